@@ -15,7 +15,7 @@ export interface Directive {
 
 /** Directives that are unsafe to ignore, each with a remedy. */
 const REFUSED: ReadonlyMap<string, string> = new Map([
-  ["loadmodule", "there are no modules; JSON, search and Bloom filters are built in"],
+  ["loadmodule", "there are no modules; those of Redis 8 are built in"],
   ["rename-command", "take commands away with ACL SETUSER, such as: ACL SETUSER default -flushall"],
 ]);
 /** The modules that come with Redis 8. Its image loads them, and CONFIG REWRITE records that. */

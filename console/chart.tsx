@@ -18,6 +18,8 @@ export interface ChartProps {
   readonly top?: number;
   /** What may be between two lines of the grid; undefined: any round number. */
   readonly steps?: readonly number[];
+  /** Whether both axes follow the data, which may be negative and of any age. */
+  readonly fitsData?: boolean;
 }
 
 const HEIGHT = 170;
@@ -35,7 +37,7 @@ function timeOfDay(seconds: number): string {
 }
 
 /** Lines over time. The latest values stand beside the title. */
-export function Chart({ title, times, series, format, top, steps }: ChartProps) {
+export function Chart({ title, times, series, format, top, steps, fitsData }: ChartProps) {
   const place = useRef<HTMLDivElement>(null);
   const plot = useRef<uPlot | undefined>(undefined);
   const data: uPlot.AlignedData = [
@@ -61,7 +63,7 @@ export function Chart({ title, times, series, format, top, steps }: ChartProps) 
           legend: { show: false },
           cursor: { y: false, points: { size: 6 } },
           scales: {
-            y: {
+            y: fitsData ? {} : {
               range: (
                 _plot,
                 _min,
@@ -74,8 +76,9 @@ export function Chart({ title, times, series, format, top, steps }: ChartProps) 
               ...axis,
               size: 28,
               space: 70,
-              incrs: TIME_STEPS,
-              values: (_plot, ticks) => ticks.map(timeOfDay),
+              ...fitsData
+                ? { size: 44 }
+                : { incrs: TIME_STEPS, values: (_plot, ticks) => ticks.map(timeOfDay) },
             },
             {
               ...axis,

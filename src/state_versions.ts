@@ -168,4 +168,10 @@ export const SINCE = {
   laterClaims: 8,
   /** CLUSTER SLOT-STATS. Nodes list their named clients for each other. */
   slotStats: 8,
+  /** Time series. */
+  timeSeries: 8,
+  /** Arrays. */
+  arrays: 8,
+  /** Cuckoo filters, count-min sketches, top-k and t-digests. */
+  sketches: 8,
 } as const;

@@ -61,7 +61,7 @@ export const IMPORT_FLAGS = {
   "skip-modules": {
     kind: kinds.toggle(),
     default: false,
-    help: "skip module data and arrays without an error",
+    help: "skip the data of other modules without an error",
     notInEnvironment: true,
   },
   "dry-run": {

@@ -262,7 +262,7 @@ function countPayload(counts: WrittenCounts, payload: Bytes): void {
   countKey(
     counts,
     type,
-    type === RDB_TYPE.module ? readModuleFormat(new Reader(payload, 1)).name : "",
+    type === RDB_TYPE.module ? readModuleFormat(new Reader(payload, 1)).name : "array",
   );
   const value = type === RDB_TYPE.streamListpacks5 ? readValue(payload) : undefined;
   if (value?.type === "stream" && isAmbiguous(value.contents)) counts.ambiguous++;

@@ -6,10 +6,13 @@ export function loadedBy(counts: WrittenCounts, target: RdbTarget): string {
   const { newer, modules, streams86, streams88, ambiguous } = counts;
   const servers = ["Balsa"];
   const types = MODULE_TYPES.filter(({ name }) => modules[name] > 0);
-  const labels = types.map(({ label }) => `the ${label} module`).join(" and ");
+  const names = types.filter(({ rdbType }) => rdbType === undefined)
+    .map(({ label, exported }) => exported.moduleLabel ?? label);
+  const labels = [...new Set(names)].map((name) => `the ${name} module`).join(" and ");
   const module = labels && ` (with ${labels})`;
   const isForValkey = target.startsWith("valkey");
-  const redis = streams88 > 0 ? "8.8" : streams86 > 0 ? "8.6" : newer > 0 ? "7.4" : "7.0";
+  const ofCore = streams88 > 0 ? "8.8" : streams86 > 0 ? "8.6" : newer > 0 ? "7.4" : "7.0";
+  const redis = [ofCore, ...types.map(({ exported }) => exported.redisMin ?? ofCore)].sort().at(-1);
   const isLongForm = ambiguous > 0 && (target === "redis-7.0" || target === "valkey-9.0");
   if (!isForValkey && !isLongForm) servers.push(`Redis ${redis} and newer${module}`);
   else if (!isForValkey && redis !== "8.8") servers.push(`Redis ${redis} to 8.6${module}`);

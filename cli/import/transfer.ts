@@ -6,7 +6,6 @@ import {
   type RdbItem,
   type RdbKey,
 } from "../../src/commands/rdb/file_reader.ts";
-import { foreignType } from "../../src/commands/rdb/value.ts";
 import { DATABASE_COUNT } from "../../src/constants.ts";
 import { missingDatabase } from "../client/missing_database.ts";
 import { rawValue } from "../client/raw_arguments.ts";
@@ -60,14 +59,13 @@ export class Selection {
         if (!this.#has(db, key)) return false;
         if (key === undefined && this.#warn !== undefined) {
           this.#warn(
-            `warning: skipping data other than keys of the ${
-              foreignType(name)
-            }: create any search indexes again with FT.CREATE`,
+            `warning: skipping data other than keys of the module type ${name}: ` +
+              "create any search indexes again with FT.CREATE",
           );
           return false;
         }
         const what = key === undefined ? "data other than keys" : keyName(key, db);
-        this.#tally.omit("module", what, `of the ${foreignType(name)}`);
+        this.#tally.omit("module", what, `of the module type ${name}`);
         return false;
       }
       case "key":

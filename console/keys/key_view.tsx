@@ -15,6 +15,7 @@ import { EarlierValues } from "./earlier_values.tsx";
 import { JsonView } from "./json_view.tsx";
 import { deletion, expiring, renaming, reverting, type Seen } from "./key_edits.ts";
 import { JSON_TYPE, moduleType } from "./key_types.ts";
+import { SeriesView } from "./series_view.tsx";
 import { StreamView } from "./stream_view.tsx";
 import { StringView } from "./string_view.tsx";
 import { SummaryView } from "./summary_view.tsx";
@@ -58,6 +59,7 @@ const VIEWS: Readonly<Record<string, ComponentType<ViewProps> | undefined>> = {
   zset: SortedSetView,
   stream: StreamView,
   vectorset: VectorSetView,
+  "TSDB-TYPE": SeriesView,
   [JSON_TYPE]: JsonView,
 };
 

@@ -57,6 +57,8 @@ export interface ClientView {
   /** Undefined for a client of the default tenant. */
   readonly login: { readonly name: Bytes } | undefined;
   protocol: 2 | 3;
+  /** Whether its replies may be written in either protocol, as over HTTP. */
+  readonly takesBothProtocols?: boolean;
   authenticated: boolean;
   /** The user name that the client authenticated with, or "default". */
   user: Bytes;

@@ -1,5 +1,6 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { Reply } from "../resp/reply.ts";
+import type { RedisOperations } from "../storage/redis_operations.ts";
 import type { WaitingPart } from "./waiting_part.ts";
 import type { ClientView } from "./client_view.ts";
 import type { DataContext } from "./data_context.ts";
@@ -105,6 +106,11 @@ export interface DataCommand extends CommandBase {
    * expiry either, and cause no event. Undefined if it would, or may. It only reads.
    */
   noopReply?(context: DataContext, argv: readonly Bytes[]): Reply | undefined;
+  /**
+   * For a read that may be long: the command that answers a request in slices, or undefined if it
+   * is short. Transactions and scripts always use `run`.
+   */
+  inSlices?(ops: RedisOperations, db: number, argv: readonly Bytes[]): LocalCommand | undefined;
   /** Only for a read that tries a write, which may change nothing: the write itself. */
   readonly tries?: DataCommand;
   /** Returns the request as the log stores it, where that differs from the client's request. */
@@ -168,6 +174,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     onlyReads: from.onlyReads,
     noopReply: from.noopReply,
     tries: from.tries,
+    inSlices: from.inSlices,
     prepare: from.prepare,
     onData: from.onData,
     denyOom: from.denyOom,

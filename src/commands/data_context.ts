@@ -42,6 +42,7 @@ import { runMetered } from "./tenants/metered.ts";
 export type EventClass =
   | "generic"
   | Exclude<KeyType, ModuleTypeName>
+  | "array"
   | "module"
   | "expired"
   | "evicted"

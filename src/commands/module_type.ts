@@ -2,10 +2,11 @@ import type { Bytes } from "../base/bytes.ts";
 import type { ModuleTypeName, ModuleValues } from "../storage/types.ts";
 import type { Command } from "./command.ts";
 import type { Descriptions } from "./command_docs/describe.ts";
+import type { DataContext } from "./data_context.ts";
 import type { Reader } from "./rdb/reader.ts";
 
 /**
- * Describes a data type that Redis has in a module. `Contents` is a value apart from its key, as
+ * Describes a data type that Redis has in a module, or has added since. `Contents` is a value apart from its key, as
  * DUMP writes it and RESTORE reads it.
  */
 export interface ModuleType<Name extends ModuleTypeName = ModuleTypeName, Contents = unknown> {
@@ -15,8 +16,8 @@ export interface ModuleType<Name extends ModuleTypeName = ModuleTypeName, Conten
   readonly label: string;
   /** The version of the state machine that introduced the type. */
   readonly since: number;
-  /** The entry in MODULE LIST. Some clients offer a type only if its module is there. */
-  readonly module: { readonly name: string; readonly version: number };
+  /** Its own entry in MODULE LIST. Some clients offer a type only if its module is there. */
+  readonly module?: { readonly name: string; readonly version: number };
   readonly aclCategory: string;
   readonly commands: readonly Command[];
   readonly descriptions: Descriptions;
@@ -29,8 +30,14 @@ export interface ModuleType<Name extends ModuleTypeName = ModuleTypeName, Conten
     readonly loadedBy: readonly ("Redis" | "Valkey")[];
     readonly plural: string;
     readonly note: string;
+    /** The name of the module, if it is not `label`. */
+    readonly moduleLabel?: string;
+    /** The first version of Redis that loads the format, if that is later than 7.0. */
+    readonly redisMin?: "8.6" | "8.8";
   };
-  /** The version of the module's format that `write` uses. */
+  /** The number of the type in RDB files, if Redis has it without a module. */
+  readonly rdbType?: number;
+  /** The version of the module's format that `write` uses, or with `rdbType` that of RDB. */
   readonly rdbVersion: number;
   /** The contents of a stored value. They are valid until it changes. */
   dump(value: ModuleValues[Name]): Contents;
@@ -42,4 +49,6 @@ export interface ModuleType<Name extends ModuleTypeName = ModuleTypeName, Conten
   write(contents: Contents): Iterable<Bytes>;
   /** The value's share of MEMORY USAGE. */
   memoryBytes(value: ModuleValues[Name]): number;
+  /** Called after RENAME, for values that name each other. */
+  renamed?(context: DataContext, from: Bytes, to: Bytes): void;
 }

@@ -1,13 +1,29 @@
 import type { ModuleTypeName } from "../storage/types.ts";
+import { arrayType } from "./arrays/type.ts";
 import { bloomType } from "./bloom/type.ts";
 import type { Descriptions } from "./command_docs/describe.ts";
+import { countMinType } from "./count_min/type.ts";
+import { cuckooType } from "./cuckoo/type.ts";
 import { jsonType } from "./json/type.ts";
 import type { ModuleType } from "./module_type.ts";
 import { searchDescriptions } from "./search/commands.ts";
+import { tDigestType } from "./t_digest/type.ts";
+import { timeSeriesType } from "./time_series/type.ts";
+import { topKType } from "./top_k/type.ts";
 import { vectorSetType } from "./vector_sets/type.ts";
 
-/** The built-in types that Redis has in modules. RAFT.BACKUP RDB counts them in this order. */
-export const MODULE_TYPES: readonly ModuleType[] = [jsonType, bloomType, vectorSetType];
+/** The types that Redis has in modules, and arrays. RAFT.BACKUP RDB counts them in this order. */
+export const MODULE_TYPES: readonly ModuleType[] = [
+  jsonType,
+  bloomType,
+  vectorSetType,
+  timeSeriesType,
+  arrayType,
+  cuckooType,
+  countMinType,
+  topKType,
+  tDigestType,
+];
 
 /** The descriptions of the commands that Redis has in modules. */
 export const MODULE_DESCRIPTIONS: Descriptions = {
@@ -16,8 +32,8 @@ export const MODULE_DESCRIPTIONS: Descriptions = {
 };
 
 /** The entries of MODULE LIST. */
-export const MODULES: readonly ModuleType["module"][] = [
-  ...MODULE_TYPES.map((type) => type.module),
+export const MODULES: readonly NonNullable<ModuleType["module"]>[] = [
+  ...MODULE_TYPES.flatMap((type) => type.module ?? []),
   { name: "search", version: 21000 },
 ];
 

@@ -3,6 +3,7 @@ import { type Clock, SYSTEM_CLOCK } from "../base/clock.ts";
 import { drawRun, type Entropy, randomUint32, SYSTEM_ENTROPY } from "../base/entropy.ts";
 import type { Logger } from "../base/log.ts";
 import { SpillFile } from "../storage/cache/spill_file.ts";
+import { updateViews } from "../storage/flush/schema.ts";
 import { convertState } from "../storage/conversion/convert.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../storage/disk.ts";
@@ -184,6 +185,7 @@ function open(
     verifyStateStructure(state);
     verifyLogReaches(log, directory.logPath, readAppliedState(state));
     convertState(state, { logger: options.logger, clock });
+    updateViews(state);
     if (pending !== undefined) {
       // A read error may have passed.
       scanState(state, { withDigest: false });

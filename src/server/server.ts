@@ -96,6 +96,13 @@ export class Server {
   /** As `execute`, for a command that is not in the table of commands. */
   executeInternal(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
     try {
+      if (command.path === "read" && command.inSlices !== undefined) {
+        // Only an ordinary read is noted for client-side caching.
+        const isTracked = session.tracking !== undefined && command.keys !== undefined;
+        if (session.transaction === undefined && !isTracked) {
+          command = command.inSlices(this.#group.ops, session.db, argv) ?? command;
+        }
+      }
       return this.admission.admit(session, command, argv);
     } catch (error) {
       // Stale reads run at once, and a listener would only close their connection.

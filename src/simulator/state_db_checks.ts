@@ -1,3 +1,4 @@
+import { INDEX_DATABASE } from "../storage/databases.ts";
 import {
   CONSUMER_PENDING,
   CONSUMERS,
@@ -31,6 +32,9 @@ const WRONG: readonly (readonly [what: string, query: string])[] = [
     "(SELECT log_index FROM changes_trimmed)",
   ],
 ];
+/** The trees of indexes have the type of streams too. */
+const STREAMS = "SELECT owner FROM keys JOIN database USING (slot) " +
+  `WHERE type = 'stream' AND db <> ${INDEX_DATABASE}`;
 const prepared = new WeakMap<SqlDatabase, Map<string, SqlStatement>>();
 
 function statementOf(state: SqlDatabase, text: string): SqlStatement {
@@ -48,7 +52,8 @@ export function disorder(state: SqlDatabase): string | undefined {
   }
   try {
     const trees = storedTrees((text) => statementOf(state, text).all());
-    const [owner] = [...trees].find(([, entries]) => hasOrphans(entries)) ?? [];
+    const owner = statementOf(state, STREAMS).all().map(({ owner }) => Number(owner))
+      .find((owner) => hasOrphans(trees.get(owner) ?? []));
     return owner === undefined
       ? undefined
       : `a group or consumer that is gone has entries in ${owner}`;
@@ -60,8 +65,6 @@ export function disorder(state: SqlDatabase): string | undefined {
 
 /** Whether a stream has entries of a group or consumer that it does not have. */
 function hasOrphans(entries: readonly StoredEntry[]): boolean {
-  // Only streams have the section of pending entries, or one after it.
-  if (!entries.some(({ section }) => section >= PENDING)) return false;
   const numbers = entries.filter(({ section }) => section === GROUPS || section === CONSUMERS).map((
     { tag },
   ) => tag);

@@ -6,6 +6,7 @@ import type { KeyUsage } from "./keys/key_usage.ts";
 import type { RawKeys } from "./keys/raw_keys.ts";
 import type { ShardTable } from "./metadata/shards.ts";
 import type { WorkMeter } from "./meters/work_meter.ts";
+import type { LabelIndex } from "./keys/label_index.ts";
 import type {
   FoldersRequest,
   KeyType,
@@ -220,6 +221,8 @@ export interface RedisOperations {
   readonly shards: ShardTable;
   /** All keys in their stored form, for moves between shards. */
   readonly raw: RawKeys;
+  /** Finds time series by their labels. */
+  readonly labels: LabelIndex;
   /** What the databases take, and how their keys are used. */
   readonly usage: KeyUsage;
 

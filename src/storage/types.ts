@@ -1,13 +1,23 @@
 import type { Bytes } from "../base/bytes.ts";
+import type { PagedArray } from "./arrays/array.ts";
 import type { BloomOperations } from "./bloom/filter.ts";
 import type { JsonOperations } from "./json/document.ts";
+import type { PagedCountMin, PagedCuckoo, PagedTDigest } from "./sketches/sketch.ts";
+import type { PagedTopK } from "./sketches/top_k.ts";
+import type { PagedSeries } from "./time_series/series.ts";
 import type { VectorSetOperations } from "./vectors/vector_set.ts";
 
-/** The operations of each type that Redis has in a module, by its name. */
+/** The operations of each type that has a `ModuleType`, by its name. */
 export interface ModuleValues {
   readonly "ReJSON-RL": JsonOperations;
   readonly "MBbloom--": BloomOperations;
   readonly vectorset: VectorSetOperations;
+  readonly "TSDB-TYPE": PagedSeries;
+  readonly array: PagedArray;
+  readonly MBbloomCF: PagedCuckoo;
+  readonly "CMSk-TYPE": PagedCountMin;
+  readonly "TopK-TYPE": PagedTopK;
+  readonly "TDIS-TYPE": PagedTDigest;
 }
 export type ModuleTypeName = keyof ModuleValues;
 
@@ -22,6 +32,12 @@ export const KEY_TYPES = [
   "ReJSON-RL",
   "MBbloom--",
   "vectorset",
+  "TSDB-TYPE",
+  "array",
+  "MBbloomCF",
+  "CMSk-TYPE",
+  "TopK-TYPE",
+  "TDIS-TYPE",
 ] as const;
 export type KeyType = typeof KEY_TYPES[number];
 

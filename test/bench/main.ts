@@ -36,6 +36,7 @@ import { benchStart } from "./start.ts";
 import { benchStalls } from "./stalls.ts";
 import { benchSlowDisk } from "./slow_disk.ts";
 import { benchScaling } from "./scaling.ts";
+import { benchDataTypes } from "./data_types.ts";
 import { benchSearch } from "./search.ts";
 import { benchTls } from "./tls.ts";
 import { benchUncached } from "./uncached.ts";
@@ -55,7 +56,7 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 
 Instead of these: --streams, --scripts, --mixes [--nodes 3], --http, --tls, --growth, --ceiling,
 --costs, --large-keys, --start, --slow-disk, --small-machine, --million, --backups, --files,
---failover, --uncached, --scaling, --bulk, --search, --shards [writes|move|large-key].
+--failover, --uncached, --scaling, --bulk, --search, --types, --shards [writes|move|large-key].
 BALSA_RUNTIME=deno|binary|node measures another runtime; test/bench/README.md has the details.`;
 
 /** The subject of the table. */
@@ -240,6 +241,7 @@ async function main(): Promise<void> {
       uncached: { type: "boolean", default: false },
       scaling: { type: "boolean", default: false },
       search: { type: "boolean", default: false },
+      types: { type: "boolean", default: false },
       shards: { type: "boolean", default: false },
       bulk: { type: "boolean", default: false },
       cold: { type: "boolean", default: false },
@@ -324,6 +326,10 @@ async function main(): Promise<void> {
   }
   if (values.search) {
     console.log(`\n${await benchSearch(values.quick ? 100_000 : 1_000_000)}`);
+    return;
+  }
+  if (values.types) {
+    console.log(`\n${await benchDataTypes(values.quick ? 10_000_000 : 100_000_000)}`);
     return;
   }
   if (values.bulk) {

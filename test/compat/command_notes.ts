@@ -1,13 +1,3 @@
-/** Commands on the types that Redis 8 has added and this server has not. */
-const ARRAYS = (
-  "arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen " +
-  "armget armset arnext arop arring arscan arseek arset"
-).split(" ");
-
-function each(names: readonly string[], word: string): Readonly<Record<string, string>> {
-  return Object.fromEntries(names.map((name) => [name, word]));
-}
-
 /** Why commands of Redis are not offered; a container's reason holds for its subcommands. */
 export const NOT_OFFERED: Readonly<Record<string, string>> = {
   "module|load": "there are no modules",
@@ -18,11 +8,11 @@ export const NOT_OFFERED: Readonly<Record<string, string>> = {
   "cluster|migration": "one shard has all slots",
   "cluster|syncslots": "one shard has all slots",
   "trimslots": "one shard has all slots",
-  ...each(ARRAYS, "arrays are a type of Redis 8.8 that is not here"),
 };
 
 /** What lacks of commands that are offered. */
 export const PARTIAL: Readonly<Record<string, string>> = {
+  "arinfo": "slices are computed from the elements",
   "cluster": "one shard has all slots; members change by RAFT.NODE",
   "cluster|slot-stats": "only key-count, for which it reads all keys",
   "bgrewriteaof": "answers as if done: nothing is left to save",
@@ -52,5 +42,4 @@ export const NEWER_NOT_OFFERED: Readonly<Record<string, string>> = {
   "cluster|migration": "cluster",
   "cluster|syncslots": "cluster",
   "trimslots": "server",
-  ...each(ARRAYS, "array"),
 };

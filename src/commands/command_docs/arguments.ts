@@ -1,7 +1,16 @@
+import type { Description } from "./describe.ts";
 import type { ReplyDataObject } from "./types.ts";
 
 /** The first key of a command. */
 export const KEY: ReplyDataObject = { name: "key", type: "key", key_spec_index: 0 };
+
+/** For `destination numkeys source [source ...]`. */
+export const DESTINATION_AND_SOURCES: Partial<Description> = {
+  sourceKeys: {
+    begin_search: { type: "index", spec: { index: 2 } },
+    find_keys: { type: "keynum", spec: { keynumidx: 0, firstkey: 1, keystep: 1 } },
+  },
+};
 
 /** Describes a keyword argument, as NX. */
 export function token(word: string): ReplyDataObject {

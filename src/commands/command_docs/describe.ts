@@ -18,6 +18,8 @@ export interface Description {
   readonly access?: readonly string[];
   /** How to find keys that have no fixed position. */
   readonly movableKeys?: Omit<KeySpec, "flags">;
+  /** How to find further keys, which are only read. */
+  readonly sourceKeys?: Omit<KeySpec, "flags">;
 }
 
 /** By full name, as "client|setinfo". */
@@ -37,16 +39,22 @@ export function describe(command: Command, description: Description): CommandMet
   } = description;
   const { first, last, step } = command.keys ?? { first: 0, last: 0, step: 0 };
   const search = movableKeys ?? fixedKeys(command);
+  const { sourceKeys } = description;
+  const sources = sourceKeys ? [{ flags: statuses(["RO", "access"]), ...sourceKeys }] : [];
   return {
     info: [
       command.arity,
-      statuses([...flagsOf(command), ...flags, ...movableKeys ? ["movablekeys"] : []]),
+      statuses([
+        ...flagsOf(command),
+        ...flags,
+        ...movableKeys ?? sourceKeys ? ["movablekeys"] : [],
+      ]),
       first,
       last,
       step,
       statuses(categories),
       { "~": tips },
-      { "~": search === undefined ? [] : [{ flags: statuses(access), ...search }] },
+      { "~": search === undefined ? [] : [{ flags: statuses(access), ...search }, ...sources] },
     ],
     docs: {
       summary,

@@ -13,6 +13,14 @@ const INT_MAX = 2147483647n;
 const LONG_MAX = 9223372036854775807n;
 const ULONG_MAX = 18446744073709551615n;
 
+const SLICE_SIZE: ConfigType = {
+  parse(text) {
+    const parsed = integer(256n, 65536n).parse(text);
+    const isValid = "error" in parsed || (Number(parsed.value) & (Number(parsed.value) - 1)) === 0;
+    return isValid ? parsed : { error: "array-slice-size must be a power of two" };
+  },
+};
+
 /** CONFIG SET refuses the parameter, as it does in Redis. */
 const FIXED = { immutable: true } as const;
 /** CONFIG SET takes only the value that the parameter has. */
@@ -146,10 +154,12 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
   ...because("strings are compared by their bytes", [
     ["locale-collate", "", text()],
   ]),
-  ...because("this feature of Redis does not exist", [
-    ["array-slice-size", "4096", integer(256n, 65536n)],
+  ...because("arrays are stored in pages, not in slices", [
+    ["array-slice-size", "4096", SLICE_SIZE],
     ["array-sparse-kmax", "10", integer(0n, 256n)],
     ["array-sparse-kmin", "5", integer(0n, 256n)],
+  ]),
+  ...because("this feature of Redis does not exist", [
     ["enable-module-command", "no", text(), FIXED],
     ["enable-protected-configs", "no", text(), FIXED],
     ["key-memory-histograms", "no", yesNo(), UNCHANGEABLE],

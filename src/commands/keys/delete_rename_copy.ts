@@ -82,7 +82,10 @@ function renamenx(context: DataContext, argv: readonly Bytes[]): Reply {
 
 function renameKey(context: DataContext, from: Bytes, to: Bytes): void {
   const before = context.typeToOverwrite(to);
-  context.ops.rename(context.db, from, context.db, to);
+  const { ops, db } = context;
+  const type = moduleType(ops.findWithoutUse(db, from)!.type);
+  ops.rename(db, from, db, to);
+  type?.renamed?.(context, from, to);
   context.notify("generic", "rename_from", from);
   context.notify("generic", "rename_to", to);
   context.notifyOverwritten(to, before);

@@ -7,14 +7,7 @@ import { isModuleType } from "../module_types.ts";
 import { readModuleFormat, skipModuleData } from "./module.ts";
 import { DIVISIBLE_TYPES, skipPart } from "./parts.ts";
 import { skipValue } from "./skip.ts";
-import {
-  ARRAY,
-  type DumpedValue,
-  type DumpMaker,
-  OPCODE,
-  RDB_TYPE,
-  VALUE_BYTES_MAX,
-} from "./value.ts";
+import { type DumpedValue, type DumpMaker, OPCODE, RDB_TYPE, VALUE_BYTES_MAX } from "./value.ts";
 import { writeLength } from "./writer.ts";
 
 /** What a file holds, in file order. */
@@ -319,10 +312,9 @@ export class RdbFileReader {
     const module = type === RDB_TYPE.module ? readModuleFormat(reader).name : undefined;
     if (module === undefined) skipValue(reader, type, this.#maker);
     else skipModuleData(reader);
-    const foreign = type === RDB_TYPE.array && this.#maker === "redis" ? ARRAY : module;
-    if (foreign !== undefined && !isModuleType(foreign)) {
+    if (module !== undefined && !isModuleType(module)) {
       this.#expireAtMs = undefined;
-      return { kind: "module", name: foreign, db, key };
+      return { kind: "module", name: module, db, key };
     }
     const expireAtMs = this.#expireAtMs;
     this.#expireAtMs = undefined;
@@ -406,6 +398,7 @@ const TYPES: Partial<Record<DumpedValue["type"], readonly number[]>> = {
   ],
   set: [RDB_TYPE.set, RDB_TYPE.setIntset, RDB_TYPE.setListpack],
   zset: [RDB_TYPE.zset, RDB_TYPE.zset2, RDB_TYPE.zsetZiplist, RDB_TYPE.zsetListpack],
+  array: [RDB_TYPE.array],
   stream: [
     RDB_TYPE.streamListpacks,
     RDB_TYPE.streamListpacks2,

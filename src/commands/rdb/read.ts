@@ -7,7 +7,8 @@ import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { parseDouble } from "../numbers/double.ts";
 import { readIntset, readListpack, readZiplist, readZipmap } from "./packed.ts";
 import { BadDump, Reader } from "./reader.ts";
-import { moduleType } from "../module_types.ts";
+import type { ModuleType } from "../module_type.ts";
+import { MODULE_TYPES, moduleType } from "../module_types.ts";
 import { readModuleFormat } from "./module.ts";
 import { readStream } from "./stream_read.ts";
 import {
@@ -117,13 +118,26 @@ function readTyped(reader: Reader, type: number, stateVersion: number): DumpedVa
     case RDB_TYPE.module:
       return readModuleValue(reader, stateVersion);
     default:
-      throw new BadDump();
+      return readDescribed(
+        reader,
+        MODULE_TYPES.find(({ rdbType }) => rdbType === type),
+        0,
+        stateVersion,
+      );
   }
 }
 
 function readModuleValue(reader: Reader, stateVersion: number): DumpedValue {
   const { name, version } = readModuleFormat(reader);
-  const type = moduleType(name);
+  return readDescribed(reader, moduleType(name), version, stateVersion);
+}
+
+function readDescribed(
+  reader: Reader,
+  type: ModuleType | undefined,
+  version: number,
+  stateVersion: number,
+): DumpedValue {
   if (type === undefined || type.since > stateVersion) throw new BadDump();
   return { type: type.name, contents: type.read(reader, version) };
 }

@@ -56,14 +56,6 @@ export const RDB_TYPE = {
   array: 28,
 } as const;
 
-/** The name of Redis 8.8's array type, which is only recognized in files, to skip it. */
-export const ARRAY = "array";
-
-/** The name of an unsupported type: `ARRAY`, or that of a module. */
-export function foreignType(name: Bytes): string {
-  return name === ARRAY ? `type ${name}` : `module type ${name}`;
-}
-
 /** Opcodes of a file that are not value types. */
 export const OPCODE = {
   /** In files of Redis metadata of modules for a key, in those of Valkey a migration of slots. */
@@ -125,11 +117,12 @@ export function noCounts(): WrittenCounts {
   return { keys: 0, newer: 0, modules: {}, streams86: 0, streams88: 0, ambiguous: 0 };
 }
 
-/** Counts a key that was written with this type. `name` is used for a module type. */
+/** Counts a key that was written with this type. `name` is used for a module type or an array. */
 export function countKey(counts: WrittenCounts, type: number, name: string): void {
   counts.keys++;
   if (type === RDB_TYPE.hashWithExpiries || type === VALKEY_HASH) counts.newer++;
-  else if (type === RDB_TYPE.module) counts.modules[name] = (counts.modules[name] ?? 0) + 1;
-  else if (type === RDB_TYPE.streamListpacks4) counts.streams86++;
+  else if (type === RDB_TYPE.module || type === RDB_TYPE.array) {
+    counts.modules[name] = (counts.modules[name] ?? 0) + 1;
+  } else if (type === RDB_TYPE.streamListpacks4) counts.streams86++;
   else if (type === RDB_TYPE.streamListpacks5) counts.streams88++;
 }

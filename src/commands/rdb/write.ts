@@ -79,7 +79,7 @@ export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
     case "stream":
       return typed(streamType(value.contents), writeStream(value.contents, work));
     default:
-      return typed(RDB_TYPE.module, collected(moduleValueParts(value.type, value.contents)));
+      return typed(rdbTypeOf(value.type), collected(moduleValueParts(value.type, value.contents)));
   }
 }
 
@@ -93,9 +93,15 @@ function collected(parts: Iterable<Bytes>): Bytes[] {
   });
 }
 
+/** The byte that precedes the value of a module type. */
+export function rdbTypeOf(name: ModuleTypeName): number {
+  return moduleType(name).rdbType ?? RDB_TYPE.module;
+}
+
 /** The value of a module type, after the byte of its RDB type. It is read as it is written. */
 export function moduleValueParts(name: ModuleTypeName, contents: unknown): Iterable<Bytes> {
   const type = moduleType(name);
+  if (type.rdbType !== undefined) return type.write(contents);
   return moduleParts({ name, version: type.rdbVersion }, type.write(contents));
 }
 
@@ -106,6 +112,8 @@ export function needsNewerVersion(value: WrittenValue): boolean {
 
 /** The first RDB version that has the form in which `writeValue` writes the value. */
 export function versionOf(value: WrittenValue): number {
+  const described = moduleType(value.type);
+  if (described?.rdbType !== undefined) return described.rdbVersion;
   if (value.type !== "stream") return needsNewerVersion(value) ? VERSION_EXPIRIES : VERSION;
   const type = streamType(value.contents);
   if (type === RDB_TYPE.streamListpacks5) return VERSION_RELEASED;

@@ -25,6 +25,9 @@ const NO_FLUSH = err("Script attempted to flush while slots are taken over");
 const NO_SEARCH = err(
   "Search is not available with several shards, as an index would cover only one of them",
 );
+const NO_LABELS = err(
+  "Queries by label are not available with several shards, as they would cover only one of them",
+);
 const NO_REPLICAS = err(
   "A replica would get only one of several shards: use balsa export to copy all of them",
 );
@@ -40,6 +43,9 @@ const REFUSED: ReadonlyMap<string, ErrorReply> = new Map([
     "sentinel|",
     err("This cluster has several shards, so no single master: use a Redis Cluster client"),
   ],
+  ...["mget", "mrange", "mrevrange", "queryindex"].map((name) =>
+    [`ts.${name}`, NO_LABELS] as const
+  ),
   ["swapdb", err("SWAPDB is not allowed in cluster mode")],
   ["replicaof", NO_SOURCE],
   ["slaveof", NO_SOURCE],
@@ -74,7 +80,7 @@ export function routeOf(command: RunnableCommand, argv: readonly Bytes[]): Route
 
 function routerOf(command: RunnableCommand): Router {
   const { name, keys } = command;
-  const refusal = REFUSED.get(name.replace(/([.|]).*/, "$1"));
+  const refusal = REFUSED.get(name) ?? REFUSED.get(name.replace(/([.|]).*/, "$1"));
   if (refusal !== undefined) return () => refusal;
   if (name === "debug") {
     return (argv) =>

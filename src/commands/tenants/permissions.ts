@@ -33,6 +33,7 @@ const PERMISSIONS: Readonly<Record<TenantPermission, readonly string[]>> = {
     "ft._list ft.info ft.search ft.aggregate ft.hybrid ft.cursor ft.tagvals",
     "search.listaliases search.listindexes search.describe search.waitindexing",
     "search.query search.count search.aggregate",
+    "ts.mget ts.mrange ts.mrevrange ts.queryindex",
   ],
   write: [
     "publish spublish idempotent eval evalsha fcall flushdb flushall swapdb sflush",

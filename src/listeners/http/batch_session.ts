@@ -26,6 +26,7 @@ export type BatchOptions = SessionOptions & Omit<ExecuteOptions, "consistency">;
 
 /** A session without a connection. It runs a list of commands in order and collects the replies. */
 export class BatchSession extends Session {
+  readonly takesBothProtocols = true;
   readonly queryBufferBytes = 0;
   readonly outputBufferBytes = 0;
   /** As Upstash's servers answer. */

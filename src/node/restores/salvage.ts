@@ -169,12 +169,13 @@ function restoreAccess({ ops, metadata }: NodeStorage, losses: StateLosses): voi
   }
 }
 
-/** Search indexes would still list the lost keys. */
+/** Indexes would still list the lost keys, or may be lost themselves. */
 function rebuildIndexes({ ops, metadata: { search } }: NodeStorage): void {
   for (const index of search.all) {
     search.drop(index);
     search.create(index.definition, true);
   }
+  for (const db of ops.databases()) if (!isInternal(db)) ops.labels.rebuild(db);
   ops.setApplied(ops.applied);
   ops.flushAll();
 }

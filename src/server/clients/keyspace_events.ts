@@ -23,6 +23,7 @@ const LETTERS: Readonly<Record<EventClass, string>> = {
   hash: "h",
   zset: "z",
   stream: "t",
+  array: "a",
   module: "d",
   expired: "x",
   evicted: "e",
@@ -32,7 +33,7 @@ const LETTERS: Readonly<Record<EventClass, string>> = {
   "type changed": "c",
 };
 /** The classes that "A" stands for. */
-const ALL = "g$lshzxetd";
+const ALL = "g$lshzxetda";
 /** The letters that choose channels: two for keys, and four for the fields of hashes. */
 const CHANNELS = /[KESTIV]/;
 

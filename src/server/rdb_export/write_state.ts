@@ -23,7 +23,7 @@ import {
   VALKEY_HASH,
   type WrittenCounts,
 } from "../../commands/rdb/value.ts";
-import { moduleValueParts, writeValue } from "../../commands/rdb/write.ts";
+import { moduleValueParts, rdbTypeOf, writeValue } from "../../commands/rdb/write.ts";
 import { REDIS_VERSION } from "../../constants.ts";
 import type { Collections, CollectionType } from "../../storage/collections/types.ts";
 import { databaseNumber } from "../../storage/databases.ts";
@@ -163,7 +163,7 @@ class StateWriter {
   }
 
   #moduleValue(viewed: ViewedKey, type: ModuleTypeName): void {
-    this.#begin(viewed, RDB_TYPE.module);
+    this.#begin(viewed, rdbTypeOf(type));
     const contents = moduleType(type).dump(this.#read(viewed, type));
     for (const part of moduleValueParts(type, contents)) this.#output.raw(part);
   }

@@ -5,7 +5,6 @@ import { quoted } from "../../commands/help.ts";
 import { WHOLE_VALUE_SHARE } from "../../commands/memory_limit.ts";
 import { RdbFileReader, type RdbItem, type RdbKey } from "../../commands/rdb/file_reader.ts";
 import { Reader } from "../../commands/rdb/reader.ts";
-import { foreignType } from "../../commands/rdb/value.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 import { SourceError, type SourceSocket } from "./source_socket.ts";
 
@@ -150,7 +149,7 @@ export class SyncedData {
       case "module":
         if (item.key === undefined) return void this.skippedModules.add(item.name);
         throw new CannotFollow(
-          `the source has key '${quoted(item.key, 128)}' of the ${foreignType(item.name)}`,
+          `the source has key '${quoted(item.key, 128)}' of the module type ${item.name}`,
         );
     }
   }

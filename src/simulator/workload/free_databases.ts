@@ -4,10 +4,21 @@ import type { Prng } from "../../base/prng.ts";
 import { DEFECT_KEY } from "./commands.ts";
 import { JSON_READS, jsonWords } from "./json_words.ts";
 import { LARGE_LETTERS, largeWords } from "./large_values.ts";
+import {
+  ARRAY_READS,
+  arrayWords,
+  SERIES_READS,
+  seriesWords,
+  SKETCH_READS,
+  sketchWords,
+} from "./type_words.ts";
 import { sizedScript } from "./sized_scripts.ts";
 
-/** The letters of keys: list, hash, set, sorted set, stream, bits, HyperLogLog, number, JSON. */
-const LETTERS = ["l", "h", "s", "z", "x", "x", "b", "p", "n", "j"];
+/**
+ * The letters of keys: list, hash, set, sorted set, stream, bits, HyperLogLog, number, JSON, time
+ * series, array, sketch.
+ */
+const LETTERS = ["l", "h", "s", "z", "x", "x", "b", "p", "n", "j", "t", "r", "e"];
 /** All keys of the free databases. */
 export const FREE_KEYS: readonly Bytes[] = [...new Set(LETTERS)]
   .flatMap((letter) => [`${letter}0`, `${letter}1`]);
@@ -54,6 +65,9 @@ const READS: Readonly<Record<string, readonly string[]>> = {
   p: ["PFCOUNT"],
   n: ["GET", "STRLEN"],
   j: JSON_READS,
+  t: SERIES_READS,
+  r: ARRAY_READS,
+  e: SKETCH_READS,
 };
 
 /** The letter of the keys that most commands of a run use. */
@@ -249,6 +263,12 @@ function elementWords(random: Prng, letter: string, key: Bytes, other: Bytes): B
       return streamWords(random, key);
     case "j":
       return jsonWords(random, key, other);
+    case "t":
+      return seriesWords(random, key, other);
+    case "r":
+      return arrayWords(random, key);
+    case "e":
+      return sketchWords(random, key, other);
     case "b":
       return one(
         ["SETBIT", key, String(random.below(200)), "1"],

@@ -36,6 +36,7 @@ const ENCODINGS: readonly (Bytes | undefined)[] = [
   "skiplist",
   "quicklist",
   "stream",
+  "sliced-array",
 ];
 
 /** Longer names are compared by the runtime. */

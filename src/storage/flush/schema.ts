@@ -2,7 +2,7 @@ import { addChecksums } from "../checksums/backfill.ts";
 import { hasTenantColumn, tablesIn } from "../checksums/checked_table.ts";
 import { PERMANENT_DATABASES } from "../databases.ts";
 import { DamagedStateError } from "../errors.ts";
-import type { SqlDatabase } from "../sqlite/types.ts";
+import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
 import { createViews } from "./views.ts";
 
 /** Increases with each incompatible change of the tables below. */
@@ -99,6 +99,24 @@ export function formatOf(sql: SqlDatabase): number {
 export function prepareSchema(sql: SqlDatabase): number {
   if (formatOf(sql) === 0) create(sql);
   return formatOf(sql);
+}
+
+/**
+ * Gives an existing state.db the views of this release.
+ * If the file is locked or the disk is full, the next start tries again: only people read them.
+ */
+export function updateViews(sql: SqlDatabase): void {
+  if (formatOf(sql) !== STATE_FORMAT) return;
+  try {
+    createViews(sql);
+  } catch (error) {
+    if (!(error instanceof SqliteError)) throw error;
+    try {
+      sql.exec("ROLLBACK");
+    } catch {
+      // SQLite has ended the transaction itself.
+    }
+  }
 }
 
 /** Adds the missing rows of databases, as STATE_FORMAT_UNCHECKED numbers them, with free slots. */

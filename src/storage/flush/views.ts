@@ -1,3 +1,4 @@
+import { ARRAY, ARRAY_ELEMENTS, WIDE_INDEX } from "../arrays/array.ts";
 import { INDEX_DATABASE } from "../databases.ts";
 import { FIELD_EXPIRIES } from "../collections/hash.ts";
 import { LIST_ELEMENTS } from "../collections/list.ts";
@@ -9,6 +10,7 @@ import { PAGE_BYTES, PAGE_HEADER_BYTES, SLOT_BYTES } from "../pages/page.ts";
 import { TEXT_LENGTH_MAX } from "../sqlite/bytes.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import { ENTRIES, GROUPS, PENDING, WIDE_KEY } from "../streams/layout.ts";
+import { HEAD, HEAD_FIELDS, LABELS, TIME_SERIES } from "../time_series/series.ts";
 import type { KeyType } from "../types.ts";
 
 /*
@@ -96,6 +98,11 @@ function utc(ms: string): string {
   return `strftime('%Y-%m-%d %H:%M:%f', (${ms} + ${offset}) / 1000.0, 'unixepoch')`;
 }
 
+/** A number in the head of a time series. */
+function ofSeries(field: keyof typeof HEAD_FIELDS): string {
+  return unsigned("value", String(1 + 8 * HEAD_FIELDS[field]), 8);
+}
+
 /** The views for people: keys, and the elements of collections with their keys. */
 const VIEWS: Readonly<Record<string, string>> = {
   redis: `SELECT d.db, k.key, k.type, iif(k.owner IS NULL, k.value, '') AS value,
@@ -140,6 +147,23 @@ const VIEWS: Readonly<Record<string, string>> = {
       iif(length(rest) > 0, ${plain("substr(rest, 2)")}, NULL) AS consumer,
       iif(count < 0, NULL, ${double("count")}) AS deliveries
     FROM pending AS p JOIN groups AS g USING (owner, number) ORDER BY owner, g.name, p.name`,
+  arrays: `SELECT db, key,
+      iif(${double("bits")} = ${WIDE_INDEX}, '0x' || CAST(name AS TEXT), ${
+    double("bits")
+  }) AS position,
+      ${plain("value")} AS value
+    FROM ${entries(ARRAY, ARRAY_ELEMENTS)} ORDER BY owner, bits, name`,
+  time_series: `WITH heads AS MATERIALIZED (
+      SELECT db, key, owner, ${ofSeries("count")} AS count, ${ofSeries("time")} AS time,
+        ${ofSeries("retentionMs")} AS retention
+      FROM ${entries(TIME_SERIES, HEAD)}
+    ), labels AS MATERIALIZED (
+      SELECT owner, json_group_object(CAST(name AS TEXT), CAST(value AS TEXT)) AS labels
+      FROM ${entries(TIME_SERIES, LABELS)} GROUP BY owner
+    )
+    SELECT db, key, ${double("count")} AS samples, ${double("time")} AS last_timestamp,
+      ${double("retention")} AS retention_ms, ifnull(labels, '{}') AS labels
+    FROM heads LEFT JOIN labels USING (owner) ORDER BY owner`,
 };
 
 /** Creates the views, and replaces those of other releases. */

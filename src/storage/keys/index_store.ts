@@ -4,6 +4,9 @@ import { PagedValue } from "../pages/paged_value.ts";
 import type { Keyspace } from "./keyspace.ts";
 import type { Keyspaces } from "./keyspaces.ts";
 
+/** The trees of the labels of time series have this name and the id of their database. */
+export const LABEL_TREE = "labels ";
+
 /** Is informed of all that can change the contents of an index. */
 export interface KeyObserver {
   /** A key is about to change, or has changed. */
@@ -58,7 +61,9 @@ export class IndexStore {
     let cursor = 0;
     do {
       const page = keyspace.pages.up(cursor, 1024);
-      for (const name of page.keys) trees.push(new IndexTree(keyspace, name));
+      for (const name of page.keys) {
+        if (!name.startsWith(LABEL_TREE)) trees.push(new IndexTree(keyspace, name));
+      }
       cursor = page.cursor;
     } while (cursor !== 0);
     return trees;

@@ -12,6 +12,7 @@ import { clearPage, hasChildren, isWholePage, PAGE_HEADER_BYTES } from "../pages
 import type { TreeChange, ValueContext, ValueHost } from "../pages/paged_value.ts";
 import { NO_EXPIRY, PREFETCH_MAX } from "../redis_operations.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
+import { TIME_SERIES } from "../time_series/series.ts";
 import type { KeyType } from "../types.ts";
 import { type CachedKeys, CreatedKeys } from "./created_keys.ts";
 import { ExpiryQueue } from "./expiry_queue.ts";
@@ -31,6 +32,7 @@ export interface KeyspaceContext extends ValueContext {
   readonly tables: StateTables;
   readonly ledger: Ledger;
   readonly keyspaces: { noteChange(keyspace: Keyspace): void };
+  readonly labels: { changed(keyspace: Keyspace, key: Bytes): void };
   /** Called before a key changes. `isReplaced`: it is created, overwritten or deleted. */
   readonly willChange?: (db: number, record: CacheRecord, isReplaced: boolean) => void;
   /** Called at each change of a key. */
@@ -242,6 +244,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     record.version = 0;
     setDetails(record, { ...NO_DETAILS, owner: ++this.context.ledger.version });
     clearPage(record, 0);
+    if (type === TIME_SERIES) this.labelsChanged(key);
     this.dataBytes += KEY_BYTES + key.length;
     this.context.work.memory.keepKey(this.db, key, 0);
     return record;
@@ -293,7 +296,9 @@ export class Keyspace implements ValueHost, CachedKeys {
       if (record.has(TREE) && record.nextExpiryMs !== NO_EXPIRY) this.expiringHashes--;
     }
     this.#cache.attach(record, undefined);
-    if (!purges || !record.has(TREE)) return;
+    if (!record.has(TREE)) return;
+    if (record.type === TIME_SERIES) this.labelsChanged(record.name);
+    if (!purges) return;
     const { ledger } = this.context;
     if (record.size > LAZY_ELEMENTS_MIN && record.type !== "string") ledger.freedObjects++;
     if (hasChildren(record)) ledger.purges.add(record.owner);
@@ -331,6 +336,11 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.setNextExpiry(renamed, nextExpiryMs);
     this.#cache.attach(renamed, attachment);
     this.dataBytes += renamed.dataBytes;
+    if (type === TIME_SERIES) this.labelsChanged(toKey);
+  }
+
+  labelsChanged(key: Bytes): void {
+    this.context.labels.changed(this, key);
   }
 
   /** Sets the expiry of an existing key, and gives it a new version. */

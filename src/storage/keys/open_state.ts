@@ -22,6 +22,7 @@ import { TreeCursor } from "../pages/tree.ts";
 import type { AppliedState } from "../redis_operations.ts";
 import { RecordedDatabase } from "../sqlite/recorded_database.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
+import { LabelIndex } from "./label_index.ts";
 import type { KeyObserver } from "./index_store.ts";
 import { Keyspace, type KeyspaceContext } from "./keyspace.ts";
 import { Keyspaces } from "./keyspaces.ts";
@@ -51,6 +52,7 @@ export class OpenState implements KeyspaceContext {
   readonly flusher: StateFlusher;
   readonly schedule: FlushSchedule;
   readonly keyspaces: Keyspaces;
+  readonly labels: LabelIndex = new LabelIndex(() => this.keyspaces);
   readonly shards: ShardTable;
   applied: AppliedState;
   willChange: KeyspaceContext["willChange"];
@@ -110,6 +112,7 @@ export class OpenState implements KeyspaceContext {
 
   /** Notes that an entry is applied. */
   setApplied(state: Readonly<AppliedState>): void {
+    this.labels.endEntry();
     this.isBetween = false;
     this.isChanged = true;
     this.applied = { ...state };

@@ -5,6 +5,7 @@ import { hasChildren } from "../pages/page.ts";
 import type { PagedValue } from "../pages/paged_value.ts";
 import type { Position } from "../pages/tree.ts";
 import { NO_EXPIRY, type ScannedKey } from "../redis_operations.ts";
+import { TIME_SERIES } from "../time_series/series.ts";
 import type { KeyType, Page, PageRequest } from "../types.ts";
 import type { Keyspace } from "./keyspace.ts";
 import type { OpenState } from "./open_state.ts";
@@ -130,6 +131,7 @@ export class RawKeys {
     record.lastInsertion = counters.lastInsertion;
     record.encoding = encoding;
     keyspace.setExpiry(record, expireAtMs);
+    if (record.type === TIME_SERIES) keyspace.labelsChanged(key);
     // After a TimeShift, another field may be the first to expire.
     const first = this.#tree(keyspace, key).walkFrom(BY_EXPIRY);
     const expires = counters.nextExpiryMs !== NO_EXPIRY && first.next();

@@ -31,6 +31,7 @@ import {
   type StringEncoding,
 } from "../redis_operations.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
+import type { LabelIndex } from "./label_index.ts";
 import type { FoldersRequest, NamePage, NamesRequest, Page, PageRequest } from "../types.ts";
 import { IndexStore } from "./index_store.ts";
 import { KeyNames } from "./key_names.ts";
@@ -114,6 +115,10 @@ export class SqlRedisOperations implements RedisOperations {
   /** The changes that wait to be written. The caller should slow down clients with many writes. */
   get unwritten(): UnwrittenData {
     return this.#state.unwritten;
+  }
+
+  get labels(): LabelIndex {
+    return this.#state.labels;
   }
 
   get slabBytes(): number {
@@ -379,6 +384,7 @@ export class SqlRedisOperations implements RedisOperations {
     this.shards.emptied(db);
     this.raw.observer?.emptied(db);
     this.#state.keyspaces.empty(db);
+    this.labels.flushed(db);
     this.indexes.observer?.flushed(db);
   }
 
@@ -395,6 +401,7 @@ export class SqlRedisOperations implements RedisOperations {
     if (!isInternal(dbB)) this.#state.changed("swap", keyspace, String(dbB));
     else this.#state.changed("flush", keyspace, "");
     this.#state.keyspaces.swap(dbA, dbB);
+    this.labels.swapped(dbA, dbB);
     this.indexes.observer?.swapped(dbA, dbB);
   }
 

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { PagedArray } from "../arrays/array.ts";
 import { PagedBloom } from "../bloom/filter.ts";
 import { type CacheRecord, TREE } from "../cache/record.ts";
 import { PagedHash } from "../collections/hash.ts";
@@ -9,7 +10,10 @@ import { PagedSortedSet } from "../collections/sorted_set.ts";
 import { PagedJson } from "../json/document.ts";
 import type { PagedValue, ValueHost } from "../pages/paged_value.ts";
 import type { KeyRecord } from "../redis_operations.ts";
+import { PagedCountMin, PagedCuckoo, PagedTDigest } from "../sketches/sketch.ts";
+import { PagedTopK } from "../sketches/top_k.ts";
 import { PagedStream } from "../streams/stream.ts";
+import { PagedSeries } from "../time_series/series.ts";
 import type { KeyType } from "../types.ts";
 import { PagedVectorSet } from "../vectors/vector_set.ts";
 
@@ -24,6 +28,12 @@ const CLASSES = {
   "ReJSON-RL": PagedJson,
   "MBbloom--": PagedBloom,
   vectorset: PagedVectorSet,
+  "TSDB-TYPE": PagedSeries,
+  array: PagedArray,
+  MBbloomCF: PagedCuckoo,
+  "CMSk-TYPE": PagedCountMin,
+  "TopK-TYPE": PagedTopK,
+  "TDIS-TYPE": PagedTDigest,
 } as const satisfies Record<KeyType, new (host: ValueHost, key: Bytes) => PagedValue>;
 
 /** A handle of the value at a key. */

@@ -35,6 +35,8 @@ export interface ValueHost {
   /** Notes the change of a dirty tree. It deletes the key of an empty collection. */
   treeChanged(key: Bytes, record: CacheRecord, change: TreeChange): void;
   setNextExpiry(record: CacheRecord, nextExpiryMs: number): void;
+  /** Notes that a time series has other labels. */
+  labelsChanged(key: Bytes): void;
 }
 
 /** The entries of a section and key whose names are in [from, to). */

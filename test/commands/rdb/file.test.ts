@@ -134,10 +134,10 @@ describe("an RDB file", () => {
   }
 
   test("may hold hints, data of modules and metadata of keys", () => {
-    // The name of RedisBloom's cuckoo filters: 9 characters of 6 bits, and its version in 10.
+    // The name of RedisGraph's graphs: 9 characters of 6 bits, and its version in 10.
     const characters = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     let id = 0n;
-    for (const character of "MBbloomCF") id = id * 64n + BigInt(characters.indexOf(character));
+    for (const character of "graphdata") id = id * 64n + BigInt(characters.indexOf(character));
     const bytes = (id * 1024n + 3n).toString(16).padStart(16, "0").match(/../g)!;
     const bloom = "\x81" + String.fromCharCode(...bytes.map((byte) => parseInt(byte, 16)));
     const data = "\x01\x07\x02\x81\0\0\0\0\0\0\0\x01\x03abcd\x04abcdefgh\x05\x02hi\0";
@@ -149,14 +149,14 @@ describe("an RDB file", () => {
     expect(error).toBeUndefined();
     const key = { kind: "key", db: 3, type: "string", version: 10, memoryBytes: 65 } as const;
     expect(items).toEqual([
-      { kind: "module", name: "MBbloomCF", db: 0 },
-      { kind: "module", name: "MBbloomCF", db: 3, key: "j" },
+      { kind: "module", name: "graphdata", db: 0 },
+      { kind: "module", name: "graphdata", db: 3, key: "j" },
       { ...key, key: "k", content: "\0\x01v", expireAtMs: 1000 },
       { ...key, key: "l", content: "\0\x01w" },
     ]);
   });
 
-  test("may hold an array of Redis 8.8, which is passed over", () => {
+  test("may hold an array of Redis 8.8", () => {
     const elements = "\0\x03\x03ins\x01\x01\xff\0\0\0\0\0\0\0\x02\x02\0\0\0\0\0\0\x0c@" +
       "\x81\xff\xff\xff\xff\xff\xff\xff\xfe\0\x04tail";
     const { items, error } = read(
@@ -164,8 +164,8 @@ describe("an RDB file", () => {
     );
     expect(error).toBeUndefined();
     expect(items).toMatchObject([
-      { kind: "module", name: "array", key: "a" },
-      { kind: "module", name: "array", key: "b" },
+      { kind: "key", type: "array", key: "a" },
+      { kind: "key", type: "array", key: "b" },
       { kind: "key", key: "k", content: "\0\x01v" },
     ]);
   });

@@ -37,8 +37,8 @@ interface ModelKey {
   readonly collection: ModelCollection | undefined;
 }
 
-/** Creates an empty collection of each type. */
-const MAKE: Readonly<Record<CollectionType, () => ModelCollection>> = {
+/** Creates an empty collection. The commands of the other types are tested on pages. */
+const MAKE: Readonly<Partial<Record<CollectionType, () => ModelCollection>>> = {
   hash: () => new ModelHash(),
   set: () => new ModelSet(),
   list: () => new ModelList(),
@@ -46,9 +46,6 @@ const MAKE: Readonly<Record<CollectionType, () => ModelCollection>> = {
   stream: () => new ModelStream(),
   "ReJSON-RL": () => new ModelJson(),
   "MBbloom--": () => new ModelBloom(),
-  vectorset() {
-    throw new Error("Vector sets have no model: their commands read pages");
-  },
 };
 
 class ModelDatabase {
@@ -85,6 +82,7 @@ export class ModelRedisOperations implements RedisOperations {
   readonly work = new WorkMeter();
   readonly shards = new SettingsTable().shards;
   /** The model has no stored form. */
+  declare readonly labels: RedisOperations["labels"];
   declare readonly raw: RedisOperations["raw"];
   /** The model does not count how keys are used. */
   readonly usage = {
@@ -184,7 +182,7 @@ export class ModelRedisOperations implements RedisOperations {
   }
 
   edit<T extends CollectionType>(db: number, key: Bytes, type: T): Collections[T] {
-    const collection = this.#collection(db, key) ?? MAKE[type]();
+    const collection = this.#collection(db, key) ?? MAKE[type]!();
     this.#attach(collection, db, key);
     return collection as unknown as Collections[T];
   }

@@ -179,7 +179,13 @@ test("INFO counts what users were refused, ACL LOG numbers it, and MODULE LIST n
   expect(log.map((entry) => entry[entry.indexOf("entry-id") + 1])).toEqual([3, 2, 1, 0]);
   const [entry] = log;
   expect(entry[entry.indexOf("timestamp-created") + 1]).toBeGreaterThan(1_600_000_000_000);
-  const listed = Object.entries({ ReJSON: 20800, bf: 80800, vectorset: 1, search: 21000 })
+  const listed = Object.entries({
+    ReJSON: 20800,
+    bf: 80800,
+    vectorset: 1,
+    timeseries: 80800,
+    search: 21000,
+  })
     .map(([name, version]) => ["name", name, "ver", version, "path", "", "args", []]);
   expect(await client.command("MODULE", "LIST")).toEqual(listed);
   expect(await client.command("INFO", "modules")).toContain("\r\nmodule:name=ReJSON,ver=20800,");

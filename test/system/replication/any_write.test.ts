@@ -41,8 +41,8 @@ const DELETE_EXPIRING = `for db = 0, 15 do
     if ttl >= 0 and ttl < 60000 then redis.call('DEL', key) end
   end
 end`;
-/** The writes of Redis 8.8 to arrays and vector sets, and to the slots of its cluster. */
-const NOT_OFFERED = /^(ar|v)[a-z]+$|^trimslots$/i;
+/** The writes of Redis 8.8 to vector sets, and to the slots of its cluster. */
+const NOT_OFFERED = /^v[a-z]+$|^trimslots$/i;
 
 REDIS_8.describe("following Redis 8.8", () => {
   let balsa: Server;

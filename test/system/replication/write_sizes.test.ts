@@ -101,6 +101,14 @@ const SIZE_ONLY = rows(`
   JSON.NUMINCRBY json $.n 1; JSON.NUMMULTBY json $.n 2; JSON.STRAPPEND json $.s "x"
   JSON.NUMPOWBY json $.n 2; BF.RESERVE bloom 0.01 100000; BF.ADD bloom a; BF.MADD bloom b c
   BF.INSERT bloom ITEMS d; BF.LOADCHUNK bloom 4 abc
+  TS.CREATE ts; TS.CREATE ts2; TS.CREATERULE ts ts2 AGGREGATION sum 10; TS.ALTER ts LABELS a b
+  TS.ADD ts 1 1; TS.MADD ts 2 1 ts * 1; TS.INCRBY ts 1; TS.DECRBY ts 1; TS.DEL ts 1 1
+  TS.DELETERULE ts ts2; ARSET array 0 a b c; ARMSET array 9 a; ARINSERT array a; ARSEEK array 1
+  ARRING array 9 a; ARDEL array 0; ARDELRANGE array 0 1; CF.RESERVE cf 100000; CF.ADD cf a
+  CF.ADDNX cf b; CF.INSERT cf ITEMS c; CF.INSERTNX cf ITEMS d; CF.DEL cf a; CF.COMPACT cf
+  CF.LOADCHUNK cf 4 abc; CMS.INITBYDIM cms 2000 7; CMS.INITBYPROB cms2 0.001 0.01
+  CMS.INCRBY cms a 1; CMS.MERGE cms2 1 cms; TOPK.RESERVE top 1000; TOPK.ADD top a
+  TOPK.INCRBY top a 2; TDIGEST.CREATE td; TDIGEST.ADD td 1; TDIGEST.MERGE td 1 td; TDIGEST.RESET td
   JSON.TOGGLE json $.t; JSON.CLEAR json $.o; JSON.DEL json $.n; JSON.FORGET json $.s
   XNACK stream g FAIL IDS 1 40-1; XADD stream IDMP p 1 * f v; XADD stream IDMPAUTO p * f v
   XIDMPRECORD stream p 2 41-1; XCFGSET stream IDMP-MAXSIZE 5; FLUSHDB; FLUSHALL

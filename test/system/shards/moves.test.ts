@@ -47,6 +47,14 @@ test("each type moves with its times, in any database, there and back", async ()
     `JSON.SET json $ [${many(90_000, String).replaceAll(" ", ",")}]`,
     "JSON.ARRAPPEND json $ 1",
     "BF.MADD bloom a b",
+    "TS.CREATE series LABELS a b",
+    `TS.MADD ${many(9000, (i) => `series ${i} ${i / 7}`)}`,
+    `ARINSERT array ${many(9000, String)}`,
+    "CF.ADD cuckoo a",
+    "CMS.INITBYDIM cms 9 2",
+    "TOPK.RESERVE top 2",
+    "TOPK.ADD top a b c",
+    "TDIGEST.CREATE digest",
     "VADD vectors VALUES 2 1 2 e",
     "XADD stream 1 f v",
     "XADD stream 2 f v",
@@ -69,7 +77,9 @@ test("each type moves with its times, in any database, there and back", async ()
     "XRANGE stream - +",
     "ZSCORE zset zero",
     "VSIM vectors ELE e",
-    ..."string long hll list set zset json bloom empty".split(" ").flatMap((
+    ..."string long hll list set zset json bloom empty series array cuckoo cms top digest".split(
+      " ",
+    ).flatMap((
       key,
     ) => [`DUMP ${key}`, `OBJECT ENCODING ${key}`, `MEMORY USAGE ${key}`]),
   ].map((line) => line.split(" "));

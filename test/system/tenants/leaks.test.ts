@@ -12,7 +12,20 @@ afterAll(cleanupAll);
 
 const SECRET = "xyzzy";
 const SCRIPT = `return '${SECRET}'`;
-const KEYS = ["string", "list", "hash", "set", "zset", "stream", "json", "bloom", "vectors"];
+const KEYS = [
+  "string",
+  "list",
+  "hash",
+  "set",
+  "zset",
+  "stream",
+  "json",
+  "bloom",
+  "vectors",
+  "series",
+  "array",
+  "top",
+];
 const RUNNABLE = [...commands.values()].flatMap((command) =>
   command.path !== "container"
     ? [command]
@@ -79,6 +92,10 @@ async function fill(port: number, password: string) {
       "xgroup create stream S 0",
       'json.set json $ {"S":1}',
       "bf.add bloom S",
+      "ts.add series 1 1 labels S S",
+      "arset array 0 S",
+      "topk.reserve top 1",
+      "topk.add top S",
       "vadd vectors values 2 1 0 S",
       "ft.create index schema field text",
       "ft.create S schema S text",

@@ -1,0 +1,58 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { INT64_MAX } from "../../base/int64.ts";
+import { toUint64, type Uint64, UINT64_MAX } from "../../base/uint64.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { ARRAY, type PagedArray } from "../../storage/arrays/array.ts";
+import type { DataContext } from "../data_context.ts";
+import { SearchError } from "../search/arguments.ts";
+
+export const INDEX_MAX: bigint = UINT64_MAX - 1n;
+const INDEX = /^[ \t-\r]*\+?0*(\d{1,20})$/;
+
+/** Ends the command with an error. A text gets the code ERR. Nothing must have changed before. */
+export function refuse(error: Bytes | ErrorReply): never {
+  throw new SearchError(error);
+}
+
+/** Parses an index as C's strtoull does, but without a minus sign. */
+export function parseIndex(text: Bytes, most = INDEX_MAX): Uint64 {
+  const digits = INDEX.exec(text)?.[1];
+  if (digits !== undefined && digits.length < 16) return Number(digits);
+  if (digits === undefined || BigInt(digits) > most) refuse("invalid array index");
+  return toUint64(BigInt(digits));
+}
+
+/** RESP has no integers beyond 63 bits. */
+export function indexReply(index: Uint64): Reply {
+  return typeof index === "bigint" && index > INT64_MAX ? String(index) : index;
+}
+
+export function before(index: Uint64): Uint64 {
+  return typeof index === "number" ? index - 1 : toUint64(index - 1n);
+}
+
+export function remainder(index: Uint64, size: Uint64): Uint64 {
+  if (typeof index === "number" && typeof size === "number") return index % size;
+  return toUint64(BigInt(index) % BigInt(size));
+}
+
+export function ascending(a: Uint64, b: Uint64): [low: Uint64, high: Uint64] {
+  return a <= b ? [a, b] : [b, a];
+}
+
+/** The array at a key, if there is one. Refuses another type. */
+export function arrayAt(context: DataContext, key: Bytes): PagedArray | undefined {
+  const array = context.read(key, ARRAY);
+  return array instanceof ErrorReply ? refuse(array) : array;
+}
+
+/** The array at a key, which is empty if the key is missing. Refuses another type. */
+export function arrayToEdit(context: DataContext, key: Bytes): PagedArray {
+  const array = context.edit(key, ARRAY);
+  return array instanceof ErrorReply ? refuse(array) : array;
+}
+
+/** The indexes from one backwards. After 0 comes the last index of the array. */
+export function* backwards(from: Uint64, length: Uint64): Generator<Uint64> {
+  for (let index = from;; index = before(index === 0 ? length : index)) yield index;
+}

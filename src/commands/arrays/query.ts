@@ -1,0 +1,169 @@
+/** The commands that read elements by their indexes. */
+
+import type { Bytes } from "../../base/bytes.ts";
+import { addUint64, toUint64, type Uint64 } from "../../base/uint64.ts";
+import {
+  DoubleReply,
+  MapReply,
+  NO_SUCH_KEY,
+  NOT_INTEGER,
+  type Reply,
+  SYNTAX_ERROR,
+  wrongArity,
+} from "../../resp/reply.ts";
+import type { PagedArray } from "../../storage/arrays/array.ts";
+import type { DataContext } from "../data_context.ts";
+import { formatShortDouble } from "../numbers/double.ts";
+import { optionName, parseOffset } from "../parse.ts";
+import { nextIndex } from "./change.ts";
+import {
+  arrayAt,
+  ascending,
+  backwards,
+  before,
+  INDEX_MAX,
+  indexReply,
+  parseIndex,
+  refuse,
+} from "./indexes.ts";
+
+const RANGE_ITEMS_MAX = 1_000_000;
+
+function valueAt(context: DataContext, array: PagedArray | undefined, index: Uint64): Reply {
+  const value = array?.get(index) ?? null;
+  context.take(value?.length ?? 0);
+  return value;
+}
+
+/** ARMGET key index [index ...] */
+export function armget(context: DataContext, argv: readonly Bytes[]): Reply[] {
+  const array = arrayAt(context, argv[1]);
+  return argv.slice(2).map((text) => parseIndex(text)).map((index) =>
+    valueAt(context, array, index)
+  );
+}
+
+/** ARGETRANGE key start end */
+export function argetrange(context: DataContext, argv: readonly Bytes[]): Reply {
+  const [start, end] = [parseIndex(argv[2]), parseIndex(argv[3])];
+  const array = arrayAt(context, argv[1]);
+  const [low, high] = ascending(start, end);
+  const offsetOf = (index: Uint64) =>
+    typeof index === "number" ? index - Number(low) : Number(index - BigInt(low));
+  const count = offsetOf(high) + 1;
+  if (count > RANGE_ITEMS_MAX) refuse(`range exceeds maximum of ${RANGE_ITEMS_MAX} items`);
+  context.take(count * 8);
+  context.ops.work.spend(count / 8);
+  const values = new Array<Reply>(count).fill(null);
+  for (const [index, value] of array?.elements(low, high) ?? []) {
+    context.take(value.length);
+    values[offsetOf(index)] = value;
+  }
+  return start > end ? values.reverse() : values;
+}
+
+export function parseLimit(text: Bytes): number {
+  const limit = parseOffset(text) ?? refuse(NOT_INTEGER);
+  return limit > 0 ? limit : refuse("LIMIT must be positive");
+}
+
+/** ARSCAN key start end [LIMIT limit] */
+export function arscan(context: DataContext, argv: readonly Bytes[]): Reply {
+  const [start, end] = [parseIndex(argv[2]), parseIndex(argv[3])];
+  if (argv.length !== 4 && argv.length !== 6) return wrongArity("arscan");
+  if (argv.length === 6 && optionName(argv[4]) !== "limit") return SYNTAX_ERROR;
+  const limit = argv.length === 6 ? parseLimit(argv[5]) : Infinity;
+  const found: Reply[] = [];
+  for (const [index, value] of arrayAt(context, argv[1])?.elements(start, end) ?? []) {
+    context.take(value.length + 32);
+    if (found.push([indexReply(index), value]) === limit) break;
+  }
+  return found;
+}
+
+/** ARNEXT key */
+export function arnext(context: DataContext, argv: readonly Bytes[]): Reply {
+  const array = arrayAt(context, argv[1]);
+  const next = array === undefined ? 0 : nextIndex(array);
+  return next > INDEX_MAX ? null : indexReply(next);
+}
+
+/** ARLASTITEMS key count [REV] */
+export function arlastitems(context: DataContext, argv: readonly Bytes[]): Reply {
+  const count = parseOffset(argv[2]) ?? refuse("invalid COUNT");
+  if (count <= 0) return [];
+  if (argv.length > 4) return wrongArity("arlastitems");
+  if (argv.length === 4 && optionName(argv[3]) !== "rev") return SYNTAX_ERROR;
+  const array = arrayAt(context, argv[1]);
+  if (array === undefined) return [];
+  const { length, insertedAt, size } = array;
+  const values: Reply[] = [];
+  for (const index of backwards(insertedAt ?? before(length), length)) {
+    if (values.push(valueAt(context, array, index)) === Math.min(count, size)) break;
+  }
+  return argv.length === 4 ? values : values.reverse();
+}
+
+/** The slices of a directory block in Redis. */
+const BLOCK_SLICES = 2048n;
+
+function powerOfTwoFrom(value: number, least: number): number {
+  while (least < value) least *= 2;
+  return least;
+}
+
+/** ARINFO key [FULL]. Balsa has no slices: it reports those that Redis would build for the array. */
+export function arinfo(context: DataContext, argv: readonly Bytes[]): Reply {
+  const isFull = argv.length === 3 && optionName(argv[2]) === "full";
+  if (argv.length > 2 && !isFull) return SYNTAX_ERROR;
+  const array = arrayAt(context, argv[1]);
+  if (array === undefined) return NO_SUCH_KEY;
+  const sliceSize = context.setting("array-slice-size", 4096);
+  const sparseMax = context.setting("array-sparse-kmax", 10);
+  const sums = { dense: 0, denseSize: 0, denseCount: 0, sparse: 0, sparseSize: 0, blocks: 0 };
+  let slice = -BLOCK_SLICES;
+  for (let from: Uint64 = 0; from <= INDEX_MAX;) {
+    const [element] = array.elements(from, INDEX_MAX);
+    if (element === undefined) break;
+    const [first] = element;
+    const next = BigInt(first) / BigInt(sliceSize);
+    if (next / BLOCK_SLICES !== slice / BLOCK_SLICES) sums.blocks++;
+    slice = next;
+    const end = toUint64((slice + 1n) * BigInt(sliceSize) - 1n);
+    const count = array.countIn(first, end);
+    context.ops.work.spend(32);
+    if (count > sparseMax) {
+      const [[last]] = array.elements(end, first);
+      sums.dense++;
+      sums.denseCount += count;
+      sums.denseSize += powerOfTwoFrom(Number(BigInt(last) - BigInt(first)) + 1, 8);
+    } else {
+      sums.sparse++;
+      sums.sparseSize += Math.min(powerOfTwoFrom(count, 4), sparseMax);
+    }
+    if (end > INDEX_MAX) break;
+    from = addUint64(end, 1);
+  }
+  const isFlat = slice < BLOCK_SLICES;
+  const next = nextIndex(array);
+  const ratio = (sum: number, count: number) =>
+    new DoubleReply(formatShortDouble(sum / (count || 1)));
+  return new MapReply(Object.entries<Reply>({
+    "count": array.size,
+    "len": indexReply(array.length),
+    "next-insert-index": next > INDEX_MAX ? 0 : indexReply(next),
+    "slices": sums.dense + sums.sparse,
+    "directory-size": isFlat
+      ? powerOfTwoFrom(Number(slice) + 1, 1)
+      : powerOfTwoFrom(sums.blocks, 4),
+    "super-dir-entries": isFlat ? 0 : sums.blocks,
+    "slice-size": sliceSize,
+    ...isFull && {
+      "dense-slices": sums.dense,
+      "sparse-slices": sums.sparse,
+      "avg-dense-size": ratio(sums.denseSize, sums.dense),
+      "avg-dense-fill": ratio(sums.denseCount, sums.denseSize),
+      "avg-sparse-size": ratio(sums.sparseSize, sums.sparse),
+    },
+  }));
+}

@@ -1,0 +1,241 @@
+/**
+ * Count-min sketches (Cormode and Muthukrishnan, 2005): `depth` rows of `width` counters of 32 bits.
+ * They have the same counters as in RedisBloom after the same commands.
+ */
+
+import type { Bytes } from "../../base/bytes.ts";
+import { ErrorReply, OK, type Reply, wrongArity } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
+import {
+  type PagedCountMin,
+  SKETCH_BYTES_MAX,
+  SKETCH_PART_BYTES,
+} from "../../storage/sketches/sketch.ts";
+import { DESTINATION_AND_SOURCES } from "../command_docs/arguments.ts";
+import type { DataContext } from "../data_context.ts";
+import type { ModuleType } from "../module_type.ts";
+import { parseDouble } from "../numbers/double.ts";
+import { optionName, parseOffset } from "../parse.ts";
+import {
+  readStringField,
+  readUnsignedField,
+  stringFieldHead,
+  unsignedField,
+} from "../rdb/module.ts";
+import { BadDump } from "../rdb/reader.ts";
+import {
+  announce,
+  DEPTH_MAX,
+  fail,
+  inRedisBloom,
+  integerIn,
+  murmurHash32,
+  namedValues,
+  newSketch,
+  sketchAt,
+  UINT32_MAX,
+  uint32At,
+  uint32Bytes,
+} from "../sketches.ts";
+import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
+
+const TYPE = "CMSk-TYPE";
+const OVERFLOW = new ErrorReply("CMS: INCRBY overflow");
+
+interface Contents {
+  /** The width, the depth, and the sum of all increments. */
+  readonly header: readonly number[];
+  counters(): Iterable<Bytes>;
+}
+
+function bytesOf([width, depth]: readonly number[]): number {
+  return width * depth * 4;
+}
+
+function fits(header: readonly number[]): boolean {
+  return bytesOf(header) > 0 && bytesOf(header) <= SKETCH_BYTES_MAX && header[1] <= DEPTH_MAX;
+}
+
+function existing(context: DataContext, key: Bytes): PagedCountMin {
+  return sketchAt(context, key, TYPE) ?? fail("CMS: key does not exist");
+}
+
+function init(context: DataContext, argv: readonly Bytes[], size: () => number[]): Reply {
+  if (context.find(argv[1]) !== undefined) fail("CMS: key already exists");
+  const header = [...size(), 0];
+  if (!fits(header)) {
+    fail(`CMS: a sketch may have at most 16 GiB (4 bytes a counter) and a depth of ${DEPTH_MAX}`);
+  }
+  newSketch(context, argv[1], TYPE).create(header, bytesOf(header));
+  announce(context, argv);
+  return OK;
+}
+
+/** CMS.INITBYDIM key width depth */
+function initByDimensions(context: DataContext, argv: readonly Bytes[]): Reply {
+  return init(context, argv, () => [
+    integerIn(argv[2], 1, Infinity, "CMS: invalid width"),
+    integerIn(argv[3], 1, Infinity, "CMS: invalid depth"),
+  ]);
+}
+
+/** CMS.INITBYPROB key error probability */
+function initByProbability(context: DataContext, argv: readonly Bytes[]): Reply {
+  return init(context, argv, () => {
+    const [error, probability] = [parseDouble(argv[2]) ?? 0, parseDouble(argv[3]) ?? 0];
+    if (error <= 0 || error >= 1) fail("CMS: invalid overestimation value");
+    if (probability <= 0 || probability >= 1) fail("CMS: invalid prob value");
+    let depth = 0;
+    for (let reached = 1; reached > probability; reached /= 2) depth++;
+    return [Math.ceil(2 / error), depth];
+  });
+}
+
+/** Adds to the counters of an item, and returns the least of them. */
+function count(
+  sketch: PagedCountMin,
+  [width, depth]: readonly number[],
+  item: Bytes,
+  amount: number,
+): number {
+  let least = UINT32_MAX;
+  for (let row = 0; row < depth; row++) {
+    sketch.work.visitBytes(item.length);
+    const offset = (row * width + murmurHash32(item, row) % width) * 4;
+    const value = Math.min(UINT32_MAX, uint32At(sketch.read(offset, 4), 0) + amount);
+    if (amount > 0) sketch.write(offset, uint32Bytes(value));
+    least = Math.min(least, value);
+  }
+  return least;
+}
+
+/** CMS.INCRBY key item increment [item increment ...] */
+function incrby(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (argv.length % 2 !== 0) return wrongArity("cms.incrby");
+  const sketch = existing(context, argv[1]);
+  const amounts = argv.filter((_, at) => at > 1 && at % 2 === 1).map((text) => {
+    const amount = parseOffset(text) ?? fail("CMS: Cannot parse number");
+    return amount < 0 ? fail("CMS: Number cannot be negative") : amount;
+  });
+  const { header } = sketch;
+  const replies = amounts.map((amount, at) => {
+    header[2] = Math.min(header[2] + amount, Number.MAX_SAFE_INTEGER);
+    const least = count(sketch, header, argv[2 + 2 * at], amount);
+    return least === UINT32_MAX ? OVERFLOW : least;
+  });
+  sketch.save(header);
+  announce(context, argv);
+  return replies;
+}
+
+/** CMS.QUERY key item [item ...] */
+function query(context: DataContext, argv: readonly Bytes[]): Reply {
+  const sketch = existing(context, argv[1]);
+  const { header } = sketch;
+  return argv.slice(2).map((item) => count(sketch, header, item, 0));
+}
+
+/** CMS.MERGE destination numkeys source [source ...] [WEIGHTS weight [weight ...]] */
+function merge(context: DataContext, argv: readonly Bytes[]): Reply {
+  const target = existing(context, argv[1]);
+  const keyCount = parseOffset(argv[2]) ?? fail("CMS: invalid numkeys");
+  if (keyCount <= 0) fail("CMS: Number of keys must be positive");
+  const weightsAt = argv.findIndex((word, at) => at > 2 && optionName(word) === "weights");
+  if (weightsAt < 0 && keyCount !== argv.length - 3) fail("CMS: wrong number of keys");
+  if (weightsAt >= 0 && (weightsAt !== 3 + keyCount || argv.length !== 4 + 2 * keyCount)) {
+    fail("CMS: wrong number of keys/weights");
+  }
+  const [width, depth] = target.header;
+  const sources = argv.slice(3, 3 + keyCount).map((key, at) => {
+    const weight = weightsAt < 0
+      ? 1
+      : parseOffset(argv[weightsAt + 1 + at]) ?? fail("CMS: invalid weight value");
+    const sketch = existing(context, key);
+    const { header } = sketch;
+    if (header[0] !== width || header[1] !== depth) fail("CMS: width/depth is not equal");
+    return { sketch, weight, total: header[2] };
+  });
+  const total = sources.reduce((sum, { weight, total }) => sum + weight * total, 0);
+  if (total < 0 || total > Number.MAX_SAFE_INTEGER) fail("CMS: MERGE overflow");
+  const sketches = [target, ...sources.map(({ sketch }) => sketch)];
+  const offsets = [...new Set(sketches.flatMap((sketch) => sketch.usedOffsets()))];
+  context.hold(offsets.length * SKETCH_PART_BYTES);
+  const parts = offsets.map((offset) => {
+    const sums = new Array<number>(SKETCH_PART_BYTES / 4).fill(0);
+    for (const { sketch, weight } of sources) {
+      const part = sketch.read(offset, SKETCH_PART_BYTES);
+      for (let at = 0; at < sums.length; at++) sums[at] += weight * uint32At(part, at * 4);
+    }
+    if (sums.some((sum) => sum < 0 || sum > UINT32_MAX)) fail("CMS: MERGE overflow");
+    context.ops.work.spend(sums.length);
+    return sums.map(uint32Bytes).join("");
+  });
+  context.willKeep(offsets.length * SKETCH_PART_BYTES);
+  for (const [at, offset] of offsets.entries()) target.write(offset, parts[at]);
+  target.save([width, depth, total]);
+  announce(context, argv);
+  return OK;
+}
+
+/** CMS.INFO key */
+function info(context: DataContext, argv: readonly Bytes[]): Reply {
+  const [width, depth, count] = existing(context, argv[1]).header;
+  return namedValues({ width, depth, count });
+}
+
+/** Count-min sketches, as RedisBloom has them. */
+export const countMinType: ModuleType<typeof TYPE, Contents> = {
+  name: TYPE,
+  label: "Count-min sketch",
+  ...commandsOfType(SINCE.sketches, "cms", [
+    [
+      writes("cms.initbydim", 4, initByDimensions),
+      "key@ width# depth#",
+      "Creates a sketch of a size.",
+      FAST_IN_MODULE,
+    ],
+    [
+      writes("cms.initbyprob", 4, initByProbability),
+      "key@ error% probability%",
+      "Creates a sketch for an error rate.",
+      FAST_IN_MODULE,
+    ],
+    [
+      writes("cms.incrby", -4, incrby),
+      "key@ (item increment#)...",
+      "Increases the counts of items.",
+    ],
+    [reads("cms.query", -3, query), "key@ item...", "Returns the counts of items."],
+    [
+      writes("cms.merge", -4, merge, { copiesData: "always" }),
+      "destination@ numkeys# source@... [WEIGHTS weight#...]",
+      "Stores the sum of sketches.",
+      DESTINATION_AND_SOURCES,
+    ],
+    [reads("cms.info", 2, info), "key@", "Returns the size and the total count.", FAST_IN_MODULE],
+  ]),
+  ...inRedisBloom("Count-min sketches"),
+  summaryCommand: "CMS.INFO",
+  rdbVersion: 0,
+  dump: (sketch) => ({
+    header: sketch.header,
+    counters: () => sketch.parts(0, bytesOf(sketch.header)),
+  }),
+  fill(sketch, { header, counters }) {
+    sketch.create(header, bytesOf(header));
+    let offset = 0;
+    for (const part of counters()) sketch.write((offset += part.length) - part.length, part);
+  },
+  read(reader, version) {
+    const header = [0, 1, 2].map(() =>
+      Math.min(readUnsignedField(reader), Number.MAX_SAFE_INTEGER)
+    );
+    const counters = readStringField(reader);
+    if (version !== 0 || !fits(header) || counters.length !== bytesOf(header)) throw new BadDump();
+    return { header, counters: () => [counters] };
+  },
+  *write({ header, counters }) {
+    yield header.map(unsignedField).join("") + stringFieldHead(bytesOf(header));
+    yield* counters();
+  },
+};

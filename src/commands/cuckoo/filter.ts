@@ -1,0 +1,228 @@
+/**
+ * A cuckoo filter (Fan et al., 2014) with fingerprints of one byte. A full sub-filter is followed
+ * by another. It has the same bytes as in RedisBloom after the same commands, without randomness.
+ */
+
+import type { Bytes } from "../../base/bytes.ts";
+import { type PagedCuckoo, SKETCH_BYTES_MAX } from "../../storage/sketches/sketch.ts";
+import { murmurHash64 } from "../hyperloglogs/murmur_hash.ts";
+
+const WORD = 2 ** 32;
+const MULTIPLIER = 0x5bd1e995;
+const EMPTY = "\0";
+const FILTERS_MAX = 1024;
+/** A deletion compacts only filters of up to this size, so that it stays within the limits. */
+const COMPACTED_BYTES_MAX = 2 ** 20;
+
+export interface Shape {
+  filters: number;
+  /** The buckets of the first sub-filter: a power of 2. */
+  readonly buckets: number;
+  items: number;
+  deletions: number;
+  readonly bucketSize: number;
+  readonly iterations: number;
+  /** A power of 2, or 0 if the filter never grows. */
+  readonly expansion: number;
+}
+
+/** A fingerprint, and a hash of 64 bits whose lowest bits are one of its two buckets. */
+interface Entry {
+  readonly fingerprint: Bytes;
+  readonly high: number;
+  readonly low: number;
+}
+
+/** In the order of dumps. */
+export function numbersOf(shape: Shape): number[] {
+  const { filters, buckets, items, deletions, bucketSize, iterations, expansion } = shape;
+  return [filters, buckets, items, deletions, bucketSize, iterations, expansion];
+}
+
+export function shapeOf(numbers: readonly number[]): Shape {
+  const [filters, buckets, items, deletions, bucketSize, iterations, expansion] = numbers;
+  return { filters, buckets, items, deletions, bucketSize, iterations, expansion };
+}
+
+export function powerOfTwoFrom(value: number): number {
+  let power = 1;
+  while (power < value) power *= 2;
+  return power;
+}
+
+/** The offset of each sub-filter, and of the end. */
+export function offsetsOf({ filters, buckets, bucketSize, expansion }: Shape): number[] {
+  const offsets = [0];
+  for (let bytes = buckets * bucketSize; offsets.length <= filters; bytes *= expansion) {
+    offsets.push(offsets.at(-1)! + bytes);
+  }
+  return offsets;
+}
+
+export function isValid(shape: Shape): boolean {
+  const { filters, buckets, bucketSize, iterations, expansion } = shape;
+  return numbersOf(shape).every(Number.isSafeInteger) && filters >= 1 && filters <= FILTERS_MAX &&
+    buckets === powerOfTwoFrom(buckets) && bucketSize >= 1 && bucketSize <= 255 &&
+    iterations >= 1 && iterations < 2 ** 16 && expansion < 2 ** 16 &&
+    (expansion === 0 ? filters === 1 : expansion === powerOfTwoFrom(expansion)) &&
+    offsetsOf(shape)[filters] <= SKETCH_BYTES_MAX;
+}
+
+/** The same fingerprint with the hash of its other bucket. */
+function alternate({ fingerprint, high, low }: Entry): Entry {
+  const product = fingerprint.charCodeAt(0) * MULTIPLIER;
+  return {
+    fingerprint,
+    high: (high ^ Math.floor(product / WORD)) >>> 0,
+    low: (low ^ product) >>> 0,
+  };
+}
+
+function inBucket(fingerprint: Bytes, bucket: number): Entry {
+  return { fingerprint, high: Math.floor(bucket / WORD), low: bucket % WORD };
+}
+
+export class CuckooFilter {
+  readonly sketch: PagedCuckoo;
+  readonly shape: Shape;
+  offsets: number[];
+  readonly #savedBytes: number;
+
+  constructor(sketch: PagedCuckoo) {
+    this.sketch = sketch;
+    this.shape = shapeOf(sketch.header);
+    this.offsets = offsetsOf(this.shape);
+    this.#savedBytes = this.bytes;
+  }
+
+  get bytes(): number {
+    return this.offsets[this.shape.filters];
+  }
+
+  /** Ends the changes of a command. */
+  save(): void {
+    this.sketch.save(numbersOf(this.shape), this.bytes - this.#savedBytes);
+  }
+
+  /** About how often an item was added. */
+  count(item: Bytes): number {
+    const entry = this.#entryOf(item);
+    let count = 0;
+    for (let filter = 0; filter < this.shape.filters; filter++) {
+      for (const each of [entry, alternate(entry)]) {
+        count += this.#read(this.#offsetOf(filter, each)).split(entry.fingerprint).length - 1;
+      }
+    }
+    return count;
+  }
+
+  /** Returns false if the filter is full. */
+  add(item: Bytes): boolean {
+    const { shape } = this;
+    const entry = this.#entryOf(item);
+    if (!this.#replaceNewest(entry, EMPTY, entry.fingerprint) && !this.#displace(entry)) {
+      const grown = { ...shape, filters: shape.filters + 1 };
+      if (!isValid(grown)) return false;
+      this.offsets = offsetsOf(grown);
+      this.#replace(shape.filters++, entry, EMPTY, entry.fingerprint);
+    }
+    shape.items++;
+    return true;
+  }
+
+  /** Returns false if the item is not there. */
+  delete(item: Bytes): boolean {
+    const { shape } = this;
+    const entry = this.#entryOf(item);
+    if (!this.#replaceNewest(entry, entry.fingerprint, EMPTY)) return false;
+    shape.items = Math.max(0, shape.items - 1);
+    shape.deletions++;
+    const isDue = shape.filters > 1 && shape.deletions > shape.items * 0.1;
+    if (isDue && this.bytes <= COMPACTED_BYTES_MAX) this.compact(false);
+    return true;
+  }
+
+  /** Moves entries to earlier sub-filters, and drops the empty ones at the end. */
+  compact(isThorough: boolean): void {
+    const { shape } = this;
+    for (let filter = shape.filters - 1; filter > 0; filter--) {
+      const isEmpty = this.#moveOut(filter);
+      if (isEmpty && filter === shape.filters - 1) shape.filters--;
+      if (!isEmpty && !isThorough) break;
+    }
+    shape.deletions = 0;
+  }
+
+  #moveOut(filter: number): boolean {
+    const start = this.offsets[filter];
+    let [offset, isEmpty] = [start, true];
+    for (const part of this.sketch.parts(start, this.offsets[filter + 1])) {
+      for (let at = 0; at < part.length; at++, offset++) {
+        if (part[at] === EMPTY) continue;
+        const entry = inBucket(part[at], Math.floor((offset - start) / this.shape.bucketSize));
+        let target = 0;
+        while (target < filter && !this.#replace(target, entry, EMPTY, part[at])) target++;
+        if (target < filter) this.sketch.write(offset, EMPTY);
+        else isEmpty = false;
+      }
+    }
+    return isEmpty;
+  }
+
+  #entryOf(item: Bytes): Entry {
+    this.sketch.work.visitBytes(item.length);
+    const { high, low } = murmurHash64(item, 0);
+    // 2^32 is 1 modulo 255.
+    return { fingerprint: String.fromCharCode((high + low) % 255 + 1), high, low };
+  }
+
+  #offsetOf(filter: number, { high, low }: Entry): number {
+    const { bucketSize } = this.shape;
+    const buckets = (this.offsets[filter + 1] - this.offsets[filter]) / bucketSize;
+    const bucket = buckets <= WORD ? low % buckets : high % (buckets / WORD) * WORD + low;
+    return this.offsets[filter] + bucket * bucketSize;
+  }
+
+  #read(offset: number): Bytes {
+    return this.sketch.read(offset, this.shape.bucketSize);
+  }
+
+  /** Replaces one byte in either bucket of an entry. Returns false if neither has it. */
+  #replace(filter: number, entry: Entry, from: Bytes, to: Bytes): boolean {
+    for (const each of [entry, alternate(entry)]) {
+      const offset = this.#offsetOf(filter, each);
+      const slot = this.#read(offset).indexOf(from);
+      if (slot < 0) continue;
+      this.sketch.write(offset + slot, to);
+      return true;
+    }
+    return false;
+  }
+
+  #replaceNewest(entry: Entry, from: Bytes, to: Bytes): boolean {
+    let filter = this.shape.filters - 1;
+    while (filter >= 0 && !this.#replace(filter, entry, from, to)) filter--;
+    return filter >= 0;
+  }
+
+  /** Makes space in the last sub-filter by moving entries. It changes nothing if that fails. */
+  #displace(entry: Entry): boolean {
+    const { filters, bucketSize, iterations } = this.shape;
+    const changed = new Map<number, Bytes>();
+    const bucketAt = (offset: number) => changed.get(offset) ?? this.#read(offset);
+    let offset = this.#offsetOf(filters - 1, entry);
+    for (let step = 0; step < iterations; step++) {
+      this.sketch.work.spend(4);
+      const [bucket, slot] = [bucketAt(offset), step % bucketSize];
+      changed.set(offset, bucket.slice(0, slot) + entry.fingerprint + bucket.slice(slot + 1));
+      entry = alternate({ ...entry, fingerprint: bucket[slot] });
+      offset = this.#offsetOf(filters - 1, entry);
+      const free = bucketAt(offset).indexOf(EMPTY);
+      if (free < 0) continue;
+      for (const [at, bytes] of changed) this.sketch.write(at, bytes);
+      this.sketch.write(offset + free, entry.fingerprint);
+      return true;
+    }
+    return false;
+  }
+}

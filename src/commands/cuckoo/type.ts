@@ -1,0 +1,344 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { littleEndian } from "../../base/little_endian.ts";
+import {
+  BooleanReply,
+  ByProtocolReply,
+  ErrorReply,
+  OK,
+  type Reply,
+  wrongArity,
+} from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
+import type { PagedCuckoo } from "../../storage/sketches/sketch.ts";
+import type { DataContext } from "../data_context.ts";
+import type { DataRun } from "../define.ts";
+import type { ModuleType } from "../module_type.ts";
+import { optionName, parseOffset } from "../parse.ts";
+import {
+  readStringField,
+  readUnsignedField,
+  stringFieldHead,
+  unsignedField,
+} from "../rdb/module.ts";
+import { BadDump, Reader } from "../rdb/reader.ts";
+import {
+  announce,
+  fail,
+  inRedisBloom,
+  integerIn,
+  namedValues,
+  newSketch,
+  sketchAt,
+} from "../sketches.ts";
+import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
+import {
+  CuckooFilter,
+  isValid,
+  numbersOf,
+  offsetsOf,
+  powerOfTwoFrom,
+  type Shape,
+  shapeOf,
+} from "./filter.ts";
+
+const TYPE = "MBbloomCF";
+const RDB_VERSION = 4;
+const NOT_FOUND = "ERR not found";
+const EXISTS = "ERR item exists";
+const DEFAULTS = { capacity: 1024, bucketSize: 2, iterations: 20, expansion: 1 };
+const CAPACITY_MAX = 2 ** 30;
+/** A filter with this many sub-filters takes no more items. */
+const EXPANSIONS_MAX = 32;
+/** Smaller than RedisBloom's 16 MiB, so that the smallest node can load a chunk. */
+const CHUNK_BYTES_MAX = 2 * 2 ** 20;
+const HEADER_CHUNK_BYTES = 38;
+const FULL = new ByProtocolReply(-1, new BooleanReply(false));
+
+interface Contents {
+  readonly shape: Shape;
+  bytes(filter: number): Iterable<Bytes>;
+}
+
+function existing(context: DataContext, key: Bytes): CuckooFilter {
+  return new CuckooFilter(sketchAt(context, key, TYPE) ?? fail(NOT_FOUND));
+}
+
+/** As in RedisBloom, a key of another type counts as missing. */
+function ifPresent(context: DataContext, key: Bytes): CuckooFilter | undefined {
+  const sketch = context.read(key, TYPE);
+  return sketch === undefined || sketch instanceof ErrorReply
+    ? undefined
+    : new CuckooFilter(sketch);
+}
+
+function createIn(sketch: PagedCuckoo, shape: Shape): PagedCuckoo {
+  sketch.create(numbersOf(shape), offsetsOf(shape)[shape.filters]);
+  return sketch;
+}
+
+function create(context: DataContext, key: Bytes, settings: typeof DEFAULTS): PagedCuckoo {
+  const { capacity, bucketSize, iterations, expansion } = settings;
+  return createIn(newSketch(context, key, TYPE), {
+    filters: 1,
+    buckets: powerOfTwoFrom(Math.floor(capacity / bucketSize)),
+    items: 0,
+    deletions: 0,
+    bucketSize,
+    iterations,
+    expansion: expansion === 0 ? 0 : powerOfTwoFrom(expansion),
+  });
+}
+
+/** CF.RESERVE key capacity [BUCKETSIZE size] [MAXITERATIONS iterations] [EXPANSION expansion] */
+function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (argv.length % 2 === 0) return wrongArity("cf.reserve");
+  const capacity = parseOffset(argv[2]) ?? fail("Bad capacity");
+  const option = (name: string, least: number, most: number) => {
+    const at = argv.findIndex((word, at) => at > 2 && optionName(word) === name.toLowerCase());
+    if (at < 0) return undefined;
+    if (parseOffset(argv[at + 1] ?? "") === undefined) fail(`Couldn't parse ${name}`);
+    return integerIn(
+      argv[at + 1],
+      least,
+      most,
+      `${name}: value must be in the range [${least}, ${most}]`,
+    );
+  };
+  const iterations = option("MAXITERATIONS", 1, 65_535) ?? DEFAULTS.iterations;
+  const bucketSize = option("BUCKETSIZE", 1, 255) ?? DEFAULTS.bucketSize;
+  const expansion = option("EXPANSION", 0, 32_768) ?? DEFAULTS.expansion;
+  if (capacity < 2 * bucketSize || capacity > CAPACITY_MAX) {
+    fail(`Capacity must be in the range [2 * BUCKETSIZE, ${CAPACITY_MAX}]`);
+  }
+  if (sketchAt(context, argv[1], TYPE) !== undefined) fail(EXISTS);
+  create(context, argv[1], { capacity, bucketSize, iterations, expansion });
+  announce(context, argv);
+  return OK;
+}
+
+/** Returns 1 for each added item, 0 for one that exists, and -1 if the filter is full. */
+function addItems(
+  context: DataContext,
+  argv: readonly Bytes[],
+  items: readonly Bytes[],
+  { isUnique, capacity }: { readonly isUnique: boolean; readonly capacity: number | undefined },
+): number[] {
+  const filter = new CuckooFilter(
+    sketchAt(context, argv[1], TYPE) ??
+      create(context, argv[1], { ...DEFAULTS, capacity: capacity ?? fail(NOT_FOUND) }),
+  );
+  if (filter.shape.filters >= EXPANSIONS_MAX) fail("Maximum expansions reached");
+  const results = items.map((item) =>
+    isUnique && filter.count(item) > 0 ? 0 : filter.add(item) ? 1 : -1
+  );
+  if (results.includes(1)) {
+    filter.save();
+    announce(context, argv);
+  }
+  return results;
+}
+
+/** CF.ADD and CF.ADDNX key item */
+function add(isUnique: boolean): DataRun {
+  return (context, argv) => {
+    const [result] = addItems(context, argv, [argv[2]], { isUnique, capacity: DEFAULTS.capacity });
+    return result < 0 ? new ErrorReply("Filter is full") : new BooleanReply(result === 1);
+  };
+}
+
+/** CF.INSERT and CF.INSERTNX key [CAPACITY capacity] [NOCREATE] ITEMS item [item ...] */
+function insert(isUnique: boolean): DataRun {
+  return (context, argv) => {
+    const tooFew = wrongArity(argv[0].toLowerCase());
+    let [capacity, creates, at] = [DEFAULTS.capacity, true, 2];
+    for (let name; (name = optionName(argv[at++] ?? fail(tooFew))) !== "items";) {
+      if (name === "nocreate") creates = false;
+      else if (name !== "capacity") fail("Unknown argument received");
+      else capacity = parseOffset(argv[at++] ?? fail(tooFew)) ?? fail("Bad capacity");
+      if (capacity < 2 * DEFAULTS.bucketSize || capacity > CAPACITY_MAX) {
+        fail(`Capacity must be in the range [cf-bucket-size * 2, ${CAPACITY_MAX}]`);
+      }
+    }
+    if (at === argv.length) return tooFew;
+    const options = { isUnique, capacity: creates ? capacity : undefined };
+    const results = addItems(context, argv, argv.slice(at), options);
+    if (isUnique) return results;
+    return results.map((result) => result === 1 ? new BooleanReply(true) : FULL);
+  };
+}
+
+/** CF.MEXISTS key item [item ...] */
+function mexists(context: DataContext, argv: readonly Bytes[]): Reply[] {
+  const filter = ifPresent(context, argv[1]);
+  return argv.slice(2).map((item) => new BooleanReply((filter?.count(item) ?? 0) > 0));
+}
+
+/** CF.DEL key item */
+function del(context: DataContext, argv: readonly Bytes[]): Reply {
+  const filter = ifPresent(context, argv[1]) ?? fail("Not found");
+  if (!filter.delete(argv[2])) return new BooleanReply(false);
+  filter.save();
+  announce(context, argv);
+  return new BooleanReply(true);
+}
+
+/** CF.COMPACT key */
+function compact(context: DataContext, argv: readonly Bytes[]): Reply {
+  const filter = ifPresent(context, argv[1]) ?? fail("Cuckoo filter was not found");
+  filter.compact(true);
+  filter.save();
+  announce(context, argv);
+  return OK;
+}
+
+/** CF.INFO key */
+function info(context: DataContext, argv: readonly Bytes[]): Reply {
+  const { shape, bytes } = existing(context, argv[1]);
+  return namedValues({
+    "Size": 40 + 16 * shape.filters + bytes,
+    "Number of buckets": shape.buckets,
+    "Number of filters": shape.filters,
+    "Number of items inserted": shape.items,
+    "Number of items deleted": shape.deletions,
+    "Bucket size": shape.bucketSize,
+    "Expansion rate": shape.expansion,
+    "Max iterations": shape.iterations,
+  });
+}
+
+/** CF.DEBUG key */
+function debug(context: DataContext, argv: readonly Bytes[]): Reply {
+  const { shape } = existing(context, argv[1]);
+  return `bktsize:${shape.bucketSize} buckets:${shape.buckets} items:${shape.items} ` +
+    `deletes:${shape.deletions} filters:${shape.filters} max_iterations:${shape.iterations} ` +
+    `expansion:${shape.expansion}`;
+}
+
+/** CF.SCANDUMP key iterator. The iterator of a chunk is 1 plus the offset of its end. */
+function scandump(context: DataContext, argv: readonly Bytes[]): Reply {
+  const iterator = integerIn(argv[2], 0, Infinity, "Invalid position");
+  const { sketch, shape, offsets } = existing(context, argv[1]);
+  const limit = offsets.find((offset) => offset >= iterator);
+  if (shape.items === 0 || limit === undefined) return [0, null];
+  if (iterator === 0) {
+    const { items, buckets, deletions, filters, bucketSize, iterations, expansion } = shape;
+    const longs = [items, buckets, deletions, filters].map((value) => littleEndian(value, 8));
+    const shorts = [bucketSize, iterations, expansion].map((value) => littleEndian(value, 2));
+    return [1, [...longs, ...shorts].join("")];
+  }
+  const length = Math.min(limit - iterator + 1, CHUNK_BYTES_MAX);
+  context.take(length);
+  return [iterator + length, sketch.read(iterator - 1, length)];
+}
+
+/** CF.LOADCHUNK key iterator data */
+function loadchunk(context: DataContext, argv: readonly Bytes[]): Reply {
+  const [, key, , chunk] = argv;
+  const iterator = integerIn(argv[2], 1, Infinity, "Invalid position");
+  if (iterator === 1) {
+    if (sketchAt(context, key, TYPE) !== undefined) fail(EXISTS);
+    if (chunk.length !== HEADER_CHUNK_BYTES) fail("Invalid header");
+    const reader = new Reader(chunk);
+    const [items, buckets, deletions, filters] = [0, 1, 2, 3]
+      .map(() => reader.little(4) + reader.little(4) * 2 ** 32);
+    const shape = shapeOf([
+      filters,
+      buckets,
+      items,
+      deletions,
+      ...[0, 1, 2].map(() => reader.little(2)),
+    ]);
+    if (!isValid(shape)) fail("Couldn't create filter!");
+    createIn(newSketch(context, key, TYPE), shape);
+  } else {
+    const filter = existing(context, key);
+    const start = iterator - 1 - chunk.length;
+    if (chunk === "" || start < 0 || iterator - 1 > filter.bytes) fail("Couldn't load chunk!");
+    filter.sketch.write(start, chunk);
+    filter.save();
+  }
+  announce(context, argv);
+  return OK;
+}
+
+function read(reader: Reader, version: number): Contents {
+  const shape = shapeOf(Array.from({ length: 7 }, () => readUnsignedField(reader)));
+  if (version !== RDB_VERSION || !isValid(shape)) throw new BadDump();
+  const filters = offsetsOf(shape).slice(1).map((end, at, ends) => {
+    const [buckets, bytes] = [readUnsignedField(reader), readStringField(reader)];
+    const size = end - (ends[at - 1] ?? 0);
+    if (bytes.length !== size || buckets * shape.bucketSize !== size) throw new BadDump();
+    return bytes;
+  });
+  return { shape, bytes: (filter) => [filters[filter]] };
+}
+
+const INSERT = "key@ [CAPACITY capacity#] [NOCREATE] ITEMS item...";
+const FREES = { denyOom: false };
+
+/** Cuckoo filters, as RedisBloom has them. */
+export const cuckooType: ModuleType<typeof TYPE, Contents> = {
+  name: TYPE,
+  label: "Cuckoo filter",
+  ...commandsOfType(SINCE.sketches, "cuckoo", [
+    [
+      writes("cf.reserve", -3, reserve),
+      "key@ capacity# [BUCKETSIZE size#] [MAXITERATIONS iterations#] [EXPANSION expansion#]",
+      "Creates an empty cuckoo filter.",
+      FAST_IN_MODULE,
+    ],
+    [writes("cf.add", 3, add(false)), "key@ item", "Adds an item."],
+    [writes("cf.addnx", 3, add(true)), "key@ item", "Adds an item unless it may be present."],
+    [writes("cf.insert", -4, insert(false)), INSERT, "Adds items."],
+    [writes("cf.insertnx", -4, insert(true)), INSERT, "Adds items unless they may be present."],
+    [writes("cf.del", 3, del, FREES), "key@ item", "Deletes one copy of an item."],
+    [writes("cf.compact", 2, compact, FREES), "key@", "Drops the sub-filters that are not needed."],
+    [
+      reads("cf.exists", 3, (context, argv) => mexists(context, argv)[0]),
+      "key@ item",
+      "Tests whether an item may be present.",
+    ],
+    [reads("cf.mexists", -3, mexists), "key@ item...", "Tests whether items may be present."],
+    [
+      reads("cf.count", 3, (context, argv) => ifPresent(context, argv[1])?.count(argv[2]) ?? 0),
+      "key@ item",
+      "Estimates how often an item was added.",
+    ],
+    [
+      reads("cf.info", 2, info),
+      "key@",
+      "Returns the size and settings of a filter.",
+      FAST_IN_MODULE,
+    ],
+    [reads("cf.debug", 2, debug), "key@", "Describes a filter in one line."],
+    [reads("cf.scandump", 3, scandump), "key@ iterator#", "Returns a chunk of a filter."],
+    [
+      writes("cf.loadchunk", 4, loadchunk),
+      "key@ iterator# data",
+      "Restores a chunk from CF.SCANDUMP.",
+    ],
+  ]),
+  ...inRedisBloom("Cuckoo filters"),
+  summaryCommand: "CF.INFO",
+  rdbVersion: RDB_VERSION,
+  dump(sketch) {
+    const { shape, offsets } = new CuckooFilter(sketch);
+    return { shape, bytes: (filter) => sketch.parts(offsets[filter], offsets[filter + 1]) };
+  },
+  fill(sketch, { shape, bytes }) {
+    createIn(sketch, shape);
+    for (let [filter, offset] = [0, 0]; filter < shape.filters; filter++) {
+      for (const part of bytes(filter)) sketch.write((offset += part.length) - part.length, part);
+    }
+  },
+  read,
+  *write({ shape, bytes }) {
+    yield numbersOf(shape).map(unsignedField).join("");
+    const offsets = offsetsOf(shape);
+    for (let filter = 0; filter < shape.filters; filter++) {
+      const size = offsets[filter + 1] - offsets[filter];
+      yield unsignedField(size / shape.bucketSize) + stringFieldHead(size);
+      yield* bytes(filter);
+    }
+  },
+};

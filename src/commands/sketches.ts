@@ -1,0 +1,92 @@
+/** What the commands of cuckoo filters, count-min sketches, top-k and t-digests share. */
+
+import type { Bytes } from "../base/bytes.ts";
+import { ErrorReply, MapReply, type Reply, Status } from "../resp/reply.ts";
+import type { Collections } from "../storage/collections/types.ts";
+import type { DataContext } from "./data_context.ts";
+import type { ModuleType } from "./module_type.ts";
+import { parseOffset } from "./parse.ts";
+import { SearchError } from "./search/arguments.ts";
+
+type SketchType = "MBbloomCF" | "CMSk-TYPE" | "TopK-TYPE" | "TDIS-TYPE";
+
+/** The most rows of counters. Each item visits them all. */
+export const DEPTH_MAX = 4096;
+export const UINT32_MAX: number = 2 ** 32 - 1;
+
+/** Ends the command with an error. Nothing must have changed before. */
+export function fail(error: Bytes | ErrorReply): never {
+  throw new SearchError(typeof error === "string" ? new ErrorReply(error) : error);
+}
+
+/** The sketch at a key, if there is one. Fails for another type. */
+export function sketchAt<T extends SketchType>(
+  context: DataContext,
+  key: Bytes,
+  type: T,
+): Collections[T] | undefined {
+  const found = context.read(key, type);
+  return found instanceof ErrorReply ? fail(found) : found;
+}
+
+/** A handle for a key that does not exist. */
+export function newSketch<T extends SketchType>(
+  context: DataContext,
+  key: Bytes,
+  type: T,
+): Collections[T] {
+  const found = context.edit(key, type);
+  return found instanceof ErrorReply ? fail(found) : found;
+}
+
+/** An integer from `least` to `most`. Fails for any other text. */
+export function integerIn(text: Bytes, least: number, most: number, error: Bytes): number {
+  const value = parseOffset(text);
+  return value !== undefined && value >= least && value <= most ? value : fail(error);
+}
+
+export function namedValues(values: Readonly<Record<string, Reply>>): Reply {
+  return new MapReply(Object.entries(values).map(([name, value]) => [new Status(name), value]));
+}
+
+/** Announces a change, with the name of its command as the event. */
+export function announce(context: DataContext, [name, key]: readonly Bytes[]): void {
+  if (context.notifier !== undefined) context.notify("module", name.toLowerCase(), key);
+}
+
+/** The fields that all these types have alike. */
+export function inRedisBloom(
+  plural: string,
+): Pick<ModuleType<SketchType>, "isCopiedByRedis" | "exported" | "memoryBytes"> {
+  const note = "Only Balsa, Redis 8 or newer, and servers with RedisBloom load such a file";
+  return {
+    isCopiedByRedis: false,
+    exported: { loadedBy: ["Redis"], plural, note, moduleLabel: "Bloom" },
+    memoryBytes: (sketch) => sketch.memoryBytes,
+  };
+}
+
+export function uint32At(bytes: Bytes, at: number): number {
+  return (bytes.charCodeAt(at) | bytes.charCodeAt(at + 1) << 8 | bytes.charCodeAt(at + 2) << 16 |
+    bytes.charCodeAt(at + 3) << 24) >>> 0;
+}
+
+export function uint32Bytes(value: number): Bytes {
+  return String.fromCharCode(value & 255, value >>> 8 & 255, value >>> 16 & 255, value >>> 24);
+}
+
+const MULTIPLIER = 0x5bd1e995;
+
+/** 32-bit MurmurHash2 (Austin Appleby), little-endian. */
+export function murmurHash32(data: Bytes, seed: number): number {
+  let hash = seed ^ data.length;
+  let at = 0;
+  for (; at + 4 <= data.length; at += 4) {
+    const word = Math.imul(uint32At(data, at), MULTIPLIER);
+    hash = Math.imul(hash, MULTIPLIER) ^ Math.imul(word ^ word >>> 24, MULTIPLIER);
+  }
+  // Bytes beyond the end count as 0.
+  if (at < data.length) hash = Math.imul(hash ^ uint32At(data, at), MULTIPLIER);
+  hash = Math.imul(hash ^ hash >>> 13, MULTIPLIER);
+  return (hash ^ hash >>> 15) >>> 0;
+}

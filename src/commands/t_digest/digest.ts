@@ -1,0 +1,125 @@
+import { fromUint8Array, toBuffer } from "../../base/bytes.ts";
+import type { PagedTDigest } from "../../storage/sketches/sketch.ts";
+import { type Centroid, compressed, type Distribution, totalWeight } from "./estimates.ts";
+
+export const CENTROID_BYTES = 16;
+/** A query holds all centroids in memory. */
+export const COMPRESSION_MAX = 100_000;
+/** About the memory of a centroid as an object. */
+const HELD_BYTES = 64;
+
+export function capacityOf(compression: number): number {
+  return 6 * compression + 10;
+}
+
+/** The stored form: merged centroids in ascending order, and then those that were added since. */
+export class Digest {
+  readonly #sketch: PagedTDigest;
+  compression: number;
+  min: number;
+  max: number;
+  mergedCount: number;
+  unmergedCount: number;
+  mergedWeight: number;
+  unmergedWeight: number;
+  compressions: number;
+
+  constructor(sketch: PagedTDigest) {
+    this.#sketch = sketch;
+    [
+      this.compression,
+      this.min,
+      this.max,
+      this.mergedCount,
+      this.unmergedCount,
+      this.mergedWeight,
+      this.unmergedWeight,
+      this.compressions,
+    ] = sketch.header;
+  }
+
+  /** Gives a missing key an empty digest. */
+  static create(sketch: PagedTDigest, compression: number): Digest {
+    const header = [compression, Number.MAX_VALUE, -Number.MAX_VALUE, 0, 0, 0, 0, 0];
+    sketch.create(header, capacityOf(compression) * CENTROID_BYTES);
+    return new Digest(sketch);
+  }
+
+  get total(): number {
+    return this.mergedWeight + this.unmergedWeight;
+  }
+
+  /** Ends the changes of a command. */
+  save(): void {
+    const [before] = this.#sketch.header;
+    this.#sketch.save([
+      this.compression,
+      this.min,
+      this.max,
+      this.mergedCount,
+      this.unmergedCount,
+      this.mergedWeight,
+      this.unmergedWeight,
+      this.compressions,
+    ], (capacityOf(this.compression) - capacityOf(before)) * CENTROID_BYTES);
+  }
+
+  /** All observations, merged. It changes nothing. Undefined if there are none. */
+  distribution(): Distribution | undefined {
+    const { total, min, max } = this;
+    return total === 0 ? undefined : { centroids: this.#merged(), total, min, max };
+  }
+
+  add(centroids: readonly Centroid[]): void {
+    for (let at = 0; at < centroids.length;) {
+      const free = () => capacityOf(this.compression) - 1 - this.mergedCount - this.unmergedCount;
+      if (free() <= 0) this.assign(this.#merged(), this.compressions + 1);
+      const some = centroids.slice(at, at += Math.max(1, free()));
+      this.#write(this.mergedCount + this.unmergedCount, some);
+      this.unmergedCount += some.length;
+      this.unmergedWeight += totalWeight(some);
+      for (const { mean } of some) this.include(mean, mean);
+    }
+  }
+
+  /** Widens the range of the observations. */
+  include(min: number, max: number): void {
+    if (min < this.min) this.min = min;
+    if (max > this.max) this.max = max;
+  }
+
+  /** Replaces all centroids by merged ones. */
+  assign(centroids: readonly Centroid[], compressions: number): void {
+    this.#write(0, centroids);
+    [this.mergedCount, this.mergedWeight] = [centroids.length, totalWeight(centroids)];
+    [this.unmergedCount, this.unmergedWeight, this.compressions] = [0, 0, compressions];
+  }
+
+  reset(): void {
+    this.assign([], 0);
+    [this.min, this.max] = [Number.MAX_VALUE, -Number.MAX_VALUE];
+  }
+
+  #merged(): Centroid[] {
+    const { work } = this.#sketch;
+    const count = this.mergedCount + this.unmergedCount;
+    work.memory.need(count * HELD_BYTES);
+    work.spend(count * 4);
+    const bytes = toBuffer(this.#sketch.read(0, count * CENTROID_BYTES));
+    const all = Array.from({ length: count }, (_, at) => ({
+      mean: bytes.readDoubleLE(at * CENTROID_BYTES),
+      weight: bytes.readDoubleLE(at * CENTROID_BYTES + 8),
+    }));
+    if (this.unmergedCount === 0) return all;
+    return compressed(work.sorted(all, (a, b) => a.mean - b.mean), this.compression);
+  }
+
+  #write(position: number, centroids: readonly Centroid[]): void {
+    const view = new DataView(new ArrayBuffer(centroids.length * CENTROID_BYTES));
+    for (const [at, { mean, weight }] of centroids.entries()) {
+      view.setFloat64(at * CENTROID_BYTES, mean, true);
+      view.setFloat64(at * CENTROID_BYTES + 8, weight, true);
+    }
+    this.#sketch.write(position * CENTROID_BYTES, fromUint8Array(new Uint8Array(view.buffer)));
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * The merging t-digest of "Computing Extremely Accurate Quantiles Using t-Digests" (Dunning and Ertl,
+ * 2019). A centroid of weight 1 is an exact observation; between others, values are interpolated.
+ */
+
+import { naturalLog } from "../numbers/exact_math.ts";
+
+export interface Centroid {
+  mean: number;
+  weight: number;
+}
+
+/** Centroids in ascending order, at least one. */
+export interface Distribution {
+  readonly centroids: readonly Centroid[];
+  readonly total: number;
+  readonly min: number;
+  readonly max: number;
+}
+
+export function totalWeight(centroids: readonly Centroid[]): number {
+  return centroids.reduce((sum, { weight }) => sum + weight, 0);
+}
+
+/** Joins neighbours in ascending centroids as far as the compression allows. */
+export function compressed(sorted: readonly Centroid[], compression: number): Centroid[] {
+  const total = totalWeight(sorted);
+  const scale = total <= 1 ? Infinity : compression / (2 * Math.PI * total * naturalLog(total));
+  const merged: Centroid[] = [];
+  let before = 0;
+  for (const { mean, weight } of sorted) {
+    const last = merged.at(-1);
+    if (last !== undefined) {
+      const joined = last.weight + weight;
+      const [low, high] = [before / total, (before + joined) / total];
+      if (joined * scale <= Math.min(low * (1 - low), high * (1 - high))) {
+        const moved = last.mean + (mean - last.mean) * weight / joined;
+        last.mean = Number.isFinite(moved) ? moved : between(last.mean, last.weight, mean, weight);
+        last.weight = joined;
+        continue;
+      }
+      before += last.weight;
+    }
+    merged.push({ mean, weight });
+  }
+  return merged;
+}
+
+/** The weighted average of two ascending values. */
+function between(low: number, lowWeight: number, high: number, highWeight: number): number {
+  const total = lowWeight + highWeight;
+  let value = (low * lowWeight + high * highWeight) / total;
+  if (!Number.isFinite(value)) value = low * (lowWeight / total) + high * (highWeight / total);
+  return Math.max(low, Math.min(value, high));
+}
+
+/** The value below which a fraction of the observations lie. */
+export function quantile({ centroids, total, min, max }: Distribution, fraction: number): number {
+  const index = fraction * total;
+  const [first, last] = [centroids[0], centroids.at(-1)!];
+  if (index < 1) return min;
+  if (index < first.weight / 2) {
+    return min + (index - 1) / (first.weight / 2 - 1) * (first.mean - min);
+  }
+  if (index > total - 1) return max;
+  if (last.weight > 2 && total - index <= last.weight / 2) {
+    return max - (total - index - 1) / (last.weight / 2 - 1) * (max - last.mean);
+  }
+  let reached = first.weight / 2;
+  for (let at = 1; at < centroids.length; at++) {
+    const [left, right] = [centroids[at - 1], centroids[at]];
+    const span = (left.weight + right.weight) / 2;
+    if (reached + span > index) {
+      const fromLeft = index - reached - (left.weight === 1 ? 0.5 : 0);
+      const toRight = reached + span - index - (right.weight === 1 ? 0.5 : 0);
+      if (fromLeft < 0) return left.mean;
+      return toRight <= 0 ? right.mean : between(left.mean, toRight, right.mean, fromLeft);
+    }
+    reached += span;
+  }
+  return max;
+}
+
+/** The fraction of the observations below a value, plus half of those equal to it. */
+export function cumulative({ centroids, total, min, max }: Distribution, value: number): number {
+  const [first, last] = [centroids[0], centroids.at(-1)!];
+  if (value < min) return 0;
+  if (value > max) return 1;
+  if (centroids.length === 1) return min === max ? 0.5 : (value - min) / (max - min);
+  const tail = (share: number, { weight }: Centroid) =>
+    (share === 0 ? 0.5 : 1 + share * (weight / 2 - 1)) / total;
+  if (value < first.mean) return tail((value - min) / (first.mean - min), first);
+  if (value > last.mean) return 1 - tail((max - value) / (max - last.mean), last);
+  let reached = 0;
+  for (let at = 0; at + 1 < centroids.length; at++) {
+    const [left, right] = [centroids[at], centroids[at + 1]];
+    if (left.mean === value) {
+      let equal = 0;
+      for (; centroids[at]?.mean === value; at++) equal += centroids[at].weight;
+      return (reached + equal / 2) / total;
+    }
+    if (value < right.mean) {
+      const [leftExact, rightExact] = [left, right].map(({ weight }) => weight === 1 ? 0.5 : 0);
+      const span = (left.weight + right.weight) / 2 - leftExact - rightExact;
+      const inside = span * (value - left.mean) / (right.mean - left.mean);
+      return (reached + left.weight / 2 + leftExact + inside) / total;
+    }
+    reached += left.weight;
+  }
+  return 1 - 0.5 / total;
+}
+
+/** The mean of the observations between two fractions. */
+export function trimmedMean({ centroids, total }: Distribution, low: number, high: number): number {
+  const [from, to] = [Math.floor(total * low), Math.ceil(total * high)];
+  let [reached, sum] = [0, 0];
+  for (const { mean, weight } of centroids) {
+    sum += mean * Math.max(0, Math.min(reached + weight, to) - Math.max(reached, from));
+    reached += weight;
+  }
+  return sum / (to - from);
+}

@@ -1,0 +1,338 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { DoubleReply, OK, type Reply, wrongArity } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
+import { DESTINATION_AND_SOURCES } from "../command_docs/arguments.ts";
+import type { DataContext } from "../data_context.ts";
+import type { DataRun } from "../define.ts";
+import type { ModuleType } from "../module_type.ts";
+import { formatShortDouble, parseDouble } from "../numbers/double.ts";
+import { optionName, parseOffset } from "../parse.ts";
+import { doubleField, readDoubleField, readUnsignedField, unsignedField } from "../rdb/module.ts";
+import { BadDump, type Reader } from "../rdb/reader.ts";
+import { announce, fail, inRedisBloom, namedValues, newSketch, sketchAt } from "../sketches.ts";
+import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
+import { capacityOf, CENTROID_BYTES, COMPRESSION_MAX, Digest } from "./digest.ts";
+import {
+  type Centroid,
+  cumulative,
+  type Distribution,
+  quantile,
+  totalWeight,
+  trimmedMean,
+} from "./estimates.ts";
+
+const TYPE = "TDIS-TYPE";
+const DEFAULT_COMPRESSION = 100;
+
+interface Contents {
+  readonly compression: number;
+  readonly min: number;
+  readonly max: number;
+  readonly compressions: number;
+  readonly centroids: readonly Centroid[];
+}
+
+function refuse(text: Bytes): never {
+  fail(`ERR T-Digest: ${text}`);
+}
+
+function existing(context: DataContext, key: Bytes): Digest {
+  return new Digest(sketchAt(context, key, TYPE) ?? refuse("key does not exist"));
+}
+
+function numberOf(text: Bytes, name: string): number {
+  return parseDouble(text) ?? refuse(`error parsing ${name}`);
+}
+
+function double(value: number): Reply {
+  return new DoubleReply(Number.isNaN(value) ? "nan" : formatShortDouble(value));
+}
+
+function parseCompression(text: Bytes): number {
+  const compression = parseOffset(text) ?? refuse("error parsing compression parameter");
+  if (compression <= 0) refuse("compression parameter needs to be a positive integer");
+  if (compression > COMPRESSION_MAX) {
+    refuse(`compression parameter may be at most ${COMPRESSION_MAX}`);
+  }
+  return compression;
+}
+
+/** TDIGEST.CREATE key [COMPRESSION compression] */
+function create(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (argv.length !== 2 && argv.length !== 4) return wrongArity("tdigest.create");
+  if (sketchAt(context, argv[1], TYPE) !== undefined) refuse("key already exists");
+  if (argv.length === 4 && optionName(argv[2]) !== "compression") refuse("wrong keyword");
+  const compression = argv.length === 4 ? parseCompression(argv[3]) : DEFAULT_COMPRESSION;
+  Digest.create(newSketch(context, argv[1], TYPE), compression);
+  announce(context, argv);
+  return OK;
+}
+
+function saved(context: DataContext, argv: readonly Bytes[], digest: Digest): Reply {
+  digest.save();
+  announce(context, argv);
+  return OK;
+}
+
+/** TDIGEST.RESET key */
+function reset(context: DataContext, argv: readonly Bytes[]): Reply {
+  const digest = existing(context, argv[1]);
+  digest.reset();
+  return saved(context, argv, digest);
+}
+
+/** TDIGEST.ADD key value [value ...] */
+function add(context: DataContext, argv: readonly Bytes[]): Reply {
+  const digest = existing(context, argv[1]);
+  digest.add(
+    argv.slice(2).map((text) => {
+      const mean = numberOf(text, "val parameter");
+      if (!Number.isFinite(mean)) refuse("val parameter needs to be a finite number");
+      return { mean, weight: 1 };
+    }),
+  );
+  return saved(context, argv, digest);
+}
+
+/** TDIGEST.MERGE destination numkeys source [source ...] [COMPRESSION compression] [OVERRIDE] */
+function merge(context: DataContext, argv: readonly Bytes[]): Reply {
+  const found = sketchAt(context, argv[1], TYPE);
+  const keyCount = parseOffset(argv[2]) ?? refuse("error parsing numkeys");
+  if (keyCount <= 0) refuse("numkeys needs to be a positive integer");
+  if (keyCount > argv.length - 3) return wrongArity("tdigest.merge");
+  let compression: number | undefined;
+  let overrides = false;
+  for (let at = 3 + keyCount; at < argv.length; at++) {
+    const name = optionName(argv[at]);
+    if (name === "override") overrides = true;
+    else if (name !== "compression") refuse("wrong keyword");
+    else compression = parseCompression(argv[++at] ?? fail(wrongArity("tdigest.merge")));
+  }
+  const sources = argv.slice(3, 3 + keyCount).map((key) => existing(context, key));
+  const kept = found === undefined || overrides ? [] : [new Digest(found)];
+  compression ??= kept[0]?.compression ??
+    sources.reduce((most, source) => Math.max(most, source.compression), 0);
+  const parts = [...kept, ...sources].flatMap((source) => {
+    const distribution = source.distribution();
+    context.hold((distribution?.centroids.length ?? 0) * 4 * CENTROID_BYTES);
+    return distribution ?? [];
+  });
+  if (parts.reduce((sum, { total }) => sum + total, 0) > Number.MAX_SAFE_INTEGER) {
+    refuse("overflow detected");
+  }
+  const digest = found === undefined
+    ? Digest.create(newSketch(context, argv[1], TYPE), compression)
+    : new Digest(found);
+  digest.reset();
+  digest.compression = compression;
+  for (const { centroids, min, max } of parts) {
+    digest.add(centroids);
+    digest.include(min, max);
+  }
+  return saved(context, argv, digest);
+}
+
+/** A command that answers for each argument. An empty digest answers `ifEmpty`. */
+function estimates(
+  parse: (text: Bytes) => number,
+  estimate: (distribution: Distribution, argument: number) => Reply,
+  ifEmpty: Reply = double(NaN),
+): DataRun {
+  return (context, argv) => {
+    const digest = existing(context, argv[1]);
+    const numbers = argv.slice(2).map(parse);
+    const distribution = digest.distribution();
+    if (distribution === undefined) return numbers.map(() => ifEmpty);
+    context.ops.work.spend(numbers.length * distribution.centroids.length / 8);
+    return numbers.map((number) => estimate(distribution, number));
+  };
+}
+
+const quantiles = estimates((text) => {
+  const fraction = numberOf(text, "quantile");
+  return fraction < 0 || fraction > 1 ? refuse("quantile should be in [0,1]") : fraction;
+}, (distribution, fraction) => double(quantile(distribution, fraction)));
+
+const fractions = estimates(
+  (text) => numberOf(text, "cdf"),
+  (distribution, value) => double(cumulative(distribution, value)),
+);
+
+function ranks(isReverse: boolean): DataRun {
+  return estimates((text) => numberOf(text, "value"), (distribution, value) => {
+    const { min, max, total } = distribution;
+    if (value < min || value > max) return value < min === isReverse ? total : -1;
+    const below = cumulative(distribution, value) * total;
+    return isReverse ? total - Math.round(below) : Math.ceil(below - 0.5) + 0;
+  }, -2);
+}
+
+function byRanks(isReverse: boolean): DataRun {
+  return estimates((text) => {
+    const rank = parseOffset(text) ?? refuse("error parsing rank");
+    return rank < 0 ? refuse("rank needs to be non negative") : rank;
+  }, (distribution, rank) => {
+    const { min, max, total } = distribution;
+    if (rank === 0) return double(isReverse ? max : min);
+    if (rank >= total) return double(isReverse ? -Infinity : Infinity);
+    return double(quantile(distribution, (isReverse ? total - rank - 1 : rank) / total));
+  });
+}
+
+function extreme(name: "min" | "max"): DataRun {
+  return (context, argv) => {
+    const digest = existing(context, argv[1]);
+    return double(digest.total === 0 ? NaN : digest[name]);
+  };
+}
+
+/** TDIGEST.TRIMMED_MEAN key low high */
+function mean(context: DataContext, argv: readonly Bytes[]): Reply {
+  const digest = existing(context, argv[1]);
+  const [low, high] = [
+    numberOf(argv[2], "low_cut_percentile"),
+    numberOf(argv[3], "high_cut_percentile"),
+  ];
+  if (Math.min(low, high) < 0 || Math.max(low, high) > 1) {
+    refuse("low_cut_percentile and high_cut_percentile should be in [0,1]");
+  }
+  if (low >= high) refuse("low_cut_percentile should be lower than high_cut_percentile");
+  const distribution = digest.distribution();
+  return double(distribution === undefined ? NaN : trimmedMean(distribution, low, high));
+}
+
+/** TDIGEST.INFO key */
+function info(context: DataContext, argv: readonly Bytes[]): Reply {
+  const digest = existing(context, argv[1]);
+  const capacity = capacityOf(digest.compression);
+  return namedValues({
+    "Compression": digest.compression,
+    "Capacity": capacity,
+    "Merged nodes": digest.mergedCount,
+    "Unmerged nodes": digest.unmergedCount,
+    "Merged weight": digest.mergedWeight,
+    "Unmerged weight": digest.unmergedWeight,
+    "Observations": digest.total,
+    "Total compressions": digest.compressions,
+    "Memory usage": 80 + capacity * CENTROID_BYTES,
+  });
+}
+
+function read(reader: Reader, version: number): Contents {
+  const [double, unsigned] = [() => readDoubleField(reader), () => readUnsignedField(reader)];
+  const [compression, min, max] = [double(), double(), double()];
+  const [, count, unmerged, compressions] = [0, 1, 2, 3].map(unsigned);
+  // The weights follow from the centroids.
+  for (let field = 0; field < 2; field++) double();
+  const isValid = version === 0 && Number.isInteger(compression) && compression > 0 &&
+    compression <= COMPRESSION_MAX && count <= capacityOf(compression) && unmerged === 0 &&
+    Number.isFinite(min) && Number.isFinite(max) && Number.isSafeInteger(compressions);
+  if (!isValid) throw new BadDump();
+  const means = Array.from({ length: count }, double);
+  const centroids = means.map((mean) => ({ mean, weight: double() }));
+  const isOrdered = centroids.every(({ mean, weight }, at) =>
+    Number.isFinite(mean) && mean >= (means[at - 1] ?? mean) && Number.isInteger(weight) &&
+    weight > 0
+  );
+  if (!isOrdered || !Number.isSafeInteger(totalWeight(centroids))) throw new BadDump();
+  return { compression, min, max, compressions, centroids };
+}
+
+/** T-digests, as RedisBloom has them. */
+export const tDigestType: ModuleType<typeof TYPE, Contents> = {
+  name: TYPE,
+  label: "T-digest",
+  ...commandsOfType(SINCE.sketches, "tdigest", [
+    [
+      writes("tdigest.create", -2, create),
+      "key@ [COMPRESSION compression#]",
+      "Creates a t-digest.",
+    ],
+    [writes("tdigest.reset", 2, reset), "key@", "Removes all observations.", FAST_IN_MODULE],
+    [writes("tdigest.add", -3, add), "key@ value%...", "Adds observations."],
+    [
+      writes("tdigest.merge", -4, merge, { copiesData: "always" }),
+      "destination@ numkeys# source@... [COMPRESSION compression#] [OVERRIDE]",
+      "Merges t-digests into one.",
+      DESTINATION_AND_SOURCES,
+    ],
+    [
+      reads("tdigest.min", 2, extreme("min")),
+      "key@",
+      "Returns the least observation.",
+      FAST_IN_MODULE,
+    ],
+    [
+      reads("tdigest.max", 2, extreme("max")),
+      "key@",
+      "Returns the greatest observation.",
+      FAST_IN_MODULE,
+    ],
+    [
+      reads("tdigest.quantile", -3, quantiles),
+      "key@ quantile%...",
+      "Estimates the values at quantiles.",
+    ],
+    [
+      reads("tdigest.cdf", -3, fractions),
+      "key@ value%...",
+      "Estimates the fractions below values.",
+    ],
+    [reads("tdigest.rank", -3, ranks(false)), "key@ value%...", "Estimates the ranks of values."],
+    [
+      reads("tdigest.revrank", -3, ranks(true)),
+      "key@ value%...",
+      "Estimates the ranks of values from the top.",
+    ],
+    [
+      reads("tdigest.byrank", -3, byRanks(false)),
+      "key@ rank#...",
+      "Estimates the values at ranks.",
+    ],
+    [
+      reads("tdigest.byrevrank", -3, byRanks(true)),
+      "key@ rank#...",
+      "Estimates the values at ranks from the top.",
+    ],
+    [
+      reads("tdigest.trimmed_mean", 4, mean),
+      "key@ low% high%",
+      "Estimates the mean between two quantiles.",
+    ],
+    [
+      reads("tdigest.info", 2, info),
+      "key@",
+      "Returns the size and settings of a t-digest.",
+      FAST_IN_MODULE,
+    ],
+  ]),
+  ...inRedisBloom("T-digests"),
+  summaryCommand: "TDIGEST.INFO",
+  rdbVersion: 0,
+  dump(sketch) {
+    const digest = new Digest(sketch);
+    const { compression, min, max, unmergedCount } = digest;
+    const compressions = digest.compressions + Number(unmergedCount > 0);
+    return {
+      compression,
+      min,
+      max,
+      compressions,
+      centroids: digest.distribution()?.centroids ?? [],
+    };
+  },
+  fill(sketch, { compression, min, max, compressions, centroids }) {
+    const digest = Digest.create(sketch, compression);
+    digest.assign(centroids, compressions);
+    digest.include(min, max);
+    digest.save();
+  },
+  read,
+  *write({ compression, min, max, compressions, centroids }) {
+    yield [compression, min, max].map(doubleField).join("") +
+      [capacityOf(compression), centroids.length, 0, compressions].map(unsignedField).join("") +
+      doubleField(totalWeight(centroids)) + doubleField(0);
+    yield centroids.map(({ mean }) => doubleField(mean)).join("");
+    yield centroids.map(({ weight }) => doubleField(weight)).join("");
+  },
+};

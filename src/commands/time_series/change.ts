@@ -1,0 +1,190 @@
+/** The commands that create series, and add and delete samples. */
+
+import type { Bytes } from "../../base/bytes.ts";
+import { ErrorReply, OK, type Reply, wrongArity } from "../../resp/reply.ts";
+import { type PagedSeries, TIME_SERIES } from "../../storage/time_series/series.ts";
+import type { DataContext } from "../data_context.ts";
+import type { Rewrite } from "../rewrite.ts";
+import {
+  DEFAULT_SETTINGS,
+  Options,
+  parseBounds,
+  parseLabels,
+  parsePolicy,
+  parseSettings,
+  parseTime,
+  parseValue,
+  POLICIES,
+  type Policy,
+  refuse,
+  tsError,
+} from "./arguments.ts";
+import { bucketStart } from "./bucket.ts";
+import { existingSeries, OTHER_TYPE } from "./reading.ts";
+import { compactAgain, compactAppended, rulesOf } from "./rules.ts";
+
+const NOT_SERIES = tsError("the key is not a TSDB key");
+const INVALID_VALUE = tsError("invalid value");
+const TOO_OLD = tsError("Timestamp is older than retention");
+const BLOCKED = tsError(
+  "Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode, or " +
+    "either current or new value is NaN and DUPLICATE_POLICY is MAX/MIN/SUM",
+);
+const LAST = POLICIES.indexOf("last");
+
+/** Creates the series of a key that does not exist. */
+function createSeries(context: DataContext, key: Bytes, options: Options): PagedSeries {
+  const labels = parseLabels(options) ?? [];
+  const settings = { ...DEFAULT_SETTINGS, ...parseSettings(options) };
+  const series = context.edit(key, TIME_SERIES) as PagedSeries;
+  series.create(settings, labels);
+  return series;
+}
+
+/** TS.CREATE key [option ...] [LABELS name value ...] */
+export function create(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (context.find(argv[1]) !== undefined) return tsError("key already exists");
+  createSeries(context, argv[1], new Options(argv, 2));
+  context.notify("module", "ts.create", argv[1]);
+  return OK;
+}
+
+/** TS.ALTER key [option ...] [LABELS name value ...] */
+export function alter(context: DataContext, argv: readonly Bytes[]): Reply {
+  const options = new Options(argv, 2);
+  const [labels, settings] = [parseLabels(options), parseSettings(options)];
+  delete settings.isCompressed;
+  existingSeries(context, argv[1]).alter(settings, labels);
+  context.notify("module", "ts.alter", argv[1]);
+  return OK;
+}
+
+/** The value of a sample that is added again; undefined if the policy refuses it. */
+function merged(policy: Policy, before: number, value: number): number | undefined {
+  const [wasNan, isNan] = [Number.isNaN(before), Number.isNaN(value)];
+  if (policy === "first") return wasNan ? value : before;
+  if (policy === "last") return isNan ? before : value;
+  if (policy === "block" || wasNan !== isNan) return undefined;
+  if (policy === "sum") return before + value;
+  return (policy === "min" ? value < before : value > before) ? value : before;
+}
+
+/** Returns the time of the sample, or that of the last one if IGNORE has left it out. */
+function addSample(
+  context: DataContext,
+  series: PagedSeries,
+  time: number,
+  value: number,
+  policy = series.settings.policy,
+): number | ErrorReply {
+  const { lastTime, isEmpty, settings } = series;
+  if (time < series.oldestKept) return TOO_OLD;
+  if (
+    settings.policy === LAST && policy === LAST && !isEmpty && time >= lastTime &&
+    time - lastTime <= settings.ignoredMs &&
+    Math.abs(value - series.lastValue) <= settings.ignoredChange && series.source === undefined
+  ) return lastTime;
+  if (isEmpty || time > lastTime) {
+    series.append(time, value);
+    if (series.hasRules) compactAppended(context, series, { time, value });
+    return time;
+  }
+  if (!series.upsert(time, value, (before) => merged(POLICIES[policy], before, value))) {
+    return BLOCKED;
+  }
+  if (series.hasRules) compactAgain(context, series, [time, time]);
+  return time;
+}
+
+/** TS.ADD key timestamp value [option ...] [LABELS name value ...] */
+export function add(context: DataContext, argv: readonly Bytes[]): Reply {
+  const key = argv[1];
+  const value = parseValue(argv[3]);
+  if (value === undefined) return INVALID_VALUE;
+  const time = parseTime(argv[2], context.wallMs);
+  if (typeof time !== "number") return time;
+  let series = context.read(key, TIME_SERIES);
+  if (series instanceof ErrorReply) return NOT_SERIES;
+  let policy: number | undefined;
+  if (series === undefined) series = createSeries(context, key, new Options(argv, 4));
+  else if (argv.length > 4) policy = parsePolicy(new Options(argv, 4), "on_duplicate");
+  const reply = addSample(context, series, time, value, policy);
+  if (typeof reply === "number") context.notify("module", "ts.add", key);
+  return reply;
+}
+
+/** TS.MADD key timestamp value [key timestamp value ...] */
+export function madd(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (argv.length % 3 !== 1) return wrongArity("ts.madd");
+  const addAt = (at: number) => {
+    const value = parseValue(argv[at + 2]);
+    if (value === undefined) return INVALID_VALUE;
+    const time = parseTime(argv[at + 1], context.wallMs);
+    if (typeof time !== "number") return time;
+    const series = context.read(argv[at], TIME_SERIES);
+    if (series === undefined || series instanceof ErrorReply) return NOT_SERIES;
+    const reply = addSample(context, series, time, value);
+    if (typeof reply === "number") context.notify("module", "ts.add", argv[at]);
+    return reply;
+  };
+  const replies: Reply[] = [];
+  for (let at = 1; at < argv.length; at += 3) replies.push(addAt(at));
+  return replies;
+}
+
+/** TS.INCRBY and TS.DECRBY key amount [TIMESTAMP timestamp] [option ...] [LABELS name value ...] */
+export function changeBy(sign: 1 | -1): (context: DataContext, argv: readonly Bytes[]) => Reply {
+  return (context, argv) => {
+    const found = context.read(argv[1], TIME_SERIES);
+    if (found instanceof ErrorReply) return OTHER_TYPE;
+    const amount = parseValue(argv[2]) ?? NaN;
+    if (Number.isNaN(amount)) return tsError("invalid increase/decrease value");
+    const options = new Options(argv, 3);
+    const [text] = options.after("timestamp", 1, "invalid timestamp") ?? ["*"];
+    const time = parseTime(text, context.wallMs);
+    if (typeof time !== "number") return time;
+    const series = found ?? createSeries(context, argv[1], options);
+    if (time < series.lastTime) {
+      return new ErrorReply(
+        "TSDB: timestamp must be equal to or higher than the maximum existing timestamp",
+      );
+    }
+    if (Number.isNaN(series.lastValue)) return tsError("cannot increment/decrement NaN value");
+    const reply = addSample(context, series, time, series.lastValue + sign * amount, LAST);
+    context.notify("module", sign > 0 ? "ts.incrby" : "ts.decrby", argv[1]);
+    return reply;
+  };
+}
+
+/** TS.DEL key fromTimestamp toTimestamp */
+export function del(context: DataContext, argv: readonly Bytes[]): Reply {
+  const [from, to] = parseBounds(argv[2], argv[3]);
+  const series = existingSeries(context, argv[1]);
+  const { oldestKept } = series;
+  if (
+    oldestKept > 0 && rulesOf(context, series).some((rule) => bucketStart(rule, from) < oldestKept)
+  ) {
+    refuse(
+      "When a series has compactions, deleting samples or compaction buckets beyond the series " +
+        "retention period is not possible",
+    );
+  }
+  const deleted = series.deleteRange(from, to);
+  if (deleted > 0 && series.hasRules) compactAgain(context, series, [from, to]);
+  context.notify("module", "ts.del", argv[1]);
+  return deleted;
+}
+
+/** Replicas receive the time that "*" had in the log. */
+export const rewriteAdd: Rewrite = (argv, _reply, { wallMs }) => {
+  const isMany = argv[0].toLowerCase() === "ts.madd";
+  const isTime = (at: number) => isMany ? at % 3 === 2 : at === 2;
+  return [argv.map((word, at) => word === "*" && isTime(at) ? String(Math.floor(wallMs)) : word)];
+};
+
+export const rewriteChangeBy: Rewrite = (argv, _reply, { wallMs }) => {
+  const now = String(Math.floor(wallMs));
+  const at = new Options(argv, 3).indexOf("timestamp");
+  if (at < 0) return [argv.toSpliced(3, 0, "TIMESTAMP", now)];
+  return [argv[at + 1] === "*" ? argv.with(at + 1, now) : argv];
+};

@@ -1,0 +1,96 @@
+/** Finds series by their labels. */
+
+import type { Bytes } from "../../base/bytes.ts";
+import type { Label, PagedSeries } from "../../storage/time_series/series.ts";
+import { sorted } from "../search/sliced.ts";
+import type { Task } from "../search/task.ts";
+import { refuse } from "./arguments.ts";
+import { type Reading, seriesAt } from "./reading.ts";
+
+const KEYS_PER_STEP = 64;
+/** About the memory of a key or a label in a reply, besides its bytes. */
+const NAME_BYTES = 100;
+
+/** `name=value`, `name=(a,b)` or their negation. Without `values`: `name=` or `name!=`. */
+export interface Condition {
+  readonly name: Bytes;
+  readonly values: readonly Bytes[] | undefined;
+  /** Whether the series must have the label, with one of the values. Otherwise it must not. */
+  readonly isWanted: boolean;
+}
+
+export function parseFilter(words: readonly Bytes[]): Condition[] {
+  const conditions = words.map(parseCondition);
+  if (!conditions.some(isMatcher)) refuse("please provide at least one matcher");
+  return conditions;
+}
+
+function isMatcher({ isWanted, values }: Condition): boolean {
+  return isWanted && values !== undefined;
+}
+
+function parseCondition(word: Bytes): Condition {
+  const at = word.indexOf("=");
+  if (at < 0) refuse("failed parsing labels");
+  const isNegated = word[at - 1] === "!";
+  const [name, text] = [word.slice(0, isNegated ? at - 1 : at), word.slice(at + 1)];
+  if (text === "" || name === "") return { name, values: undefined, isWanted: isNegated };
+  if (text[0] !== "(") return { name, values: [text], isWanted: !isNegated };
+  const values = text === "()" ? [] : text.slice(1, -1).split(",");
+  if (!text.endsWith(")") || values.includes("")) refuse("failed parsing labels");
+  return { name, values, isWanted: !isNegated };
+}
+
+function matches(labels: readonly Label[], conditions: readonly Condition[]): boolean {
+  return conditions.every(({ name, values, isWanted }) =>
+    labels.some((label) => label[0] === name && (values?.includes(label[1]) ?? true)) === isWanted
+  );
+}
+
+/** Calls `visit` for each matching series, in the order of their keys. */
+export function* eachMatch(
+  reading: Reading,
+  conditions: readonly Condition[],
+  visit: (series: PagedSeries, labels: readonly Label[]) => Task<void> | void,
+): Task<void> {
+  for (const key of yield* candidates(reading, conditions)) {
+    if (reading.isOver(4)) yield;
+    const series = seriesAt(reading, key);
+    const labels = series?.labels() ?? [];
+    if (series === undefined || !matches(labels, conditions)) continue;
+    if (!reading.isVisible(key)) {
+      refuse(
+        "current user doesn't have read permission to one or more keys that match the specified " +
+          "filter",
+      );
+    }
+    reading.hold(
+      labels.reduce((sum, [name, value]) => sum + NAME_BYTES + name.length + value.length, 0),
+    );
+    yield* visit(series, labels) ?? [];
+  }
+}
+
+/** The keys that the index has for the condition that the fewest series meet. */
+function* candidates(reading: Reading, conditions: readonly Condition[]): Task<Bytes[]> {
+  const { ops, db } = reading;
+  const choices = conditions.filter(isMatcher).map(({ name, values }) => {
+    const labels = values!.map((value): Label => [name, value]);
+    ops.work.spend(labels.length * KEYS_PER_STEP);
+    return { labels, count: labels.reduce((sum, label) => sum + ops.labels.count(db, label), 0) };
+  });
+  const { labels } = choices.reduce((best, choice) => choice.count < best.count ? choice : best);
+  const keys = new Set(ops.labels.unindexed(db));
+  for (const label of labels) {
+    for (let from: Bytes | undefined = ""; from !== undefined;) {
+      const page = ops.labels.keys(db, label, from, KEYS_PER_STEP);
+      for (const key of page) {
+        reading.hold(NAME_BYTES + key.length);
+        keys.add(key);
+      }
+      from = page.length < KEYS_PER_STEP ? undefined : `${page.at(-1)}\0`;
+      if (reading.isOver(page.length)) yield;
+    }
+  }
+  return yield* sorted([...keys], (a, b) => a < b ? -1 : 1, reading);
+}

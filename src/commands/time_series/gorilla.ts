@@ -1,0 +1,164 @@
+/**
+ * The compressed chunks of RedisTimeSeries in RDB files. They use the coding of "Gorilla: A Fast,
+ * Scalable, In-Memory Time Series Database" (Pelkonen et al., 2015), with the lowest bit first.
+ */
+
+import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
+import { type Samples, setDouble } from "../../storage/time_series/chunk.ts";
+import {
+  readStringField,
+  readUnsignedField,
+  readWideField,
+  stringFieldHead,
+  unsignedField,
+} from "../rdb/module.ts";
+import { BadDump, type Reader } from "../rdb/reader.ts";
+
+/** The bits of a change of the interval, by the number of ones before it. */
+const CHANGE_BITS = [0, 5, 8, 11, 15, 32, 64];
+/** The most bytes of a sample. */
+const SAMPLE_BYTES_MAX = 19;
+const WORD = 2 ** 32;
+const DOUBLE = new DataView(new ArrayBuffer(8));
+
+class BitWriter {
+  readonly bytes: Uint8Array;
+  at = 0;
+
+  constructor(size: number) {
+    this.bytes = new Uint8Array(size);
+  }
+
+  /** Writes the lowest `count` bits of a word, at most 32. */
+  write(word: number, count: number): void {
+    while (count > 0) {
+      const taken = Math.min(count, 8 - (this.at & 7));
+      this.bytes[this.at >> 3] |= (word & ((1 << taken) - 1)) << (this.at & 7);
+      word >>>= taken;
+      count -= taken;
+      this.at += taken;
+    }
+  }
+
+  /** Writes the bits [from, to) of two words. */
+  writeWide(high: number, low: number, from: number, to: number): void {
+    if (from < 32) this.write(low >>> from, Math.min(to, 32) - from);
+    if (to > 32) this.write(high >>> Math.max(0, from - 32), to - Math.max(from, 32));
+  }
+}
+
+class BitReader {
+  readonly #bytes: Bytes;
+  #at = 0;
+
+  constructor(bytes: Bytes) {
+    this.#bytes = bytes;
+  }
+
+  /** Reads up to 32 bits as an unsigned number. Throws BadDump at the end. */
+  read(count: number): number {
+    if (this.#at + count > this.#bytes.length * 8) throw new BadDump();
+    let word = 0;
+    for (let done = 0; done < count;) {
+      const taken = Math.min(count - done, 8 - (this.#at & 7));
+      word |= (this.#bytes.charCodeAt(this.#at >>> 3) >> (this.#at & 7) & ((1 << taken) - 1)) <<
+        done;
+      done += taken;
+      this.#at += taken;
+    }
+    return word >>> 0;
+  }
+}
+
+function trailingZeros(word: number): number {
+  return 31 - Math.clz32(word & -word);
+}
+
+function bitsOf(value: number): bigint {
+  setDouble(DOUBLE, 0, value);
+  return DOUBLE.getBigUint64(0);
+}
+
+/** The fields of a chunk with these samples. Redis appends to it until it has `sizeMin` bytes. */
+export function writeCompressed({ times, values }: Samples, sizeMin: number): Bytes {
+  const out = new BitWriter(Math.max(sizeMin, (times.length + 1) * SAMPLE_BYTES_MAX));
+  let [step, leading, trailing] = [0, 32, 32];
+  const first = bitsOf(values[0] ?? 0);
+  let [high, low] = [DOUBLE.getInt32(0), DOUBLE.getInt32(4)];
+  for (let at = 1; at < times.length; at++) {
+    const change = times[at] - times[at - 1] - step;
+    step += change;
+    let size = change === 0 ? 0 : 1;
+    for (; size > 0 && size < 6; size++) {
+      const limit = 2 ** (CHANGE_BITS[size] - 1);
+      if (change >= -limit && change < limit) break;
+    }
+    out.write((1 << size) - 1, Math.min(size + 1, 6));
+    out.writeWide(Math.floor(change / WORD), change % WORD, 0, CHANGE_BITS[size]);
+
+    setDouble(DOUBLE, 0, values[at]);
+    const [highBits, lowBits] = [high ^ DOUBLE.getInt32(0), low ^ DOUBLE.getInt32(4)];
+    high ^= highBits;
+    low ^= lowBits;
+    if ((highBits | lowBits) === 0) {
+      out.write(0, 1);
+      continue;
+    }
+    const before = Math.min(31, Math.clz32(highBits));
+    const after = lowBits === 0 ? 32 + trailingZeros(highBits) : trailingZeros(lowBits);
+    const waste = before - leading + after - trailing;
+    if (before >= leading && after >= trailing && waste <= 11) out.write(1, 2);
+    else {
+      [leading, trailing] = [before, after];
+      out.write(3 | leading << 2 | (63 - leading - trailing) << 7, 13);
+    }
+    out.writeWide(highBits, lowBits, trailing, 64 - leading);
+  }
+  const size = Math.max(sizeMin, (Math.floor(out.at / 64) + 1) * 8);
+  const [last, lastTime] = [bitsOf(values.at(-1) ?? 0), times.at(-1) ?? 0];
+  return [size, times.length, out.at, first, times[0] ?? 0, lastTime, step, last, leading, trailing]
+    .map(unsignedField).join("") +
+    stringFieldHead(size) + fromUint8Array(out.bytes.subarray(0, size));
+}
+
+/** Reads the fields of a chunk, and returns what decodes it. Both throw BadDump. */
+export function readCompressed(reader: Reader): () => Samples {
+  const [, count] = [0, 1, 2].map(() => readUnsignedField(reader));
+  const [first, start] = [BigInt(readWideField(reader)), readUnsignedField(reader)];
+  // The state for appending follows from the samples.
+  for (let field = 0; field < 5; field++) readWideField(reader);
+  const bytes = readStringField(reader);
+  if (count > 1 + bytes.length * 4) throw new BadDump();
+  return () => {
+    reader.need(count * 16);
+    return decode(new BitReader(bytes), count, start, first);
+  };
+}
+
+function decode(bits: BitReader, count: number, time: number, first: bigint): Samples {
+  DOUBLE.setBigUint64(0, first);
+  const samples: Samples = { times: [], values: [] };
+  let [step, leading, trailing] = [0, 32, 32];
+  for (let at = 0; at < count; at++) {
+    if (at > 0) {
+      let size = 0;
+      while (size < 6 && bits.read(1) === 1) size++;
+      const width = CHANGE_BITS[size];
+      if (width === 64) step += bits.read(32) + (bits.read(32) | 0) * WORD;
+      else if (width > 0) step += bits.read(width) << (32 - width) >> (32 - width);
+      time += step;
+    }
+    if (at > 0 && bits.read(1) === 1) {
+      if (bits.read(1) === 1) trailing = 63 - (leading = bits.read(5)) - bits.read(6);
+      if (trailing < 0) throw new BadDump();
+      const end = 64 - leading;
+      const low = trailing < 32 ? bits.read(Math.min(end, 32) - trailing) << trailing : 0;
+      const high = bits.read(end - Math.max(trailing, 32)) << Math.max(0, trailing - 32);
+      DOUBLE.setInt32(0, DOUBLE.getInt32(0) ^ high);
+      DOUBLE.setInt32(4, DOUBLE.getInt32(4) ^ low);
+    }
+    samples.times.push(time);
+    samples.values.push(DOUBLE.getFloat64(0));
+  }
+  return samples;
+}

@@ -1,0 +1,184 @@
+/** The commands that read one series. */
+
+import type { Bytes } from "../../base/bytes.ts";
+import { DoubleReply, MapReply, type Reply, Status, wrongArity } from "../../resp/reply.ts";
+import { indexOfTime } from "../../storage/time_series/chunk.ts";
+import type { PagedSeries } from "../../storage/time_series/series.ts";
+import type { DataContext } from "../data_context.ts";
+import { formatShortDouble, parseDouble } from "../numbers/double.ts";
+import { optionName } from "../parse.ts";
+import { Options, parseBound, parseBounds, POLICIES, refuse } from "./arguments.ts";
+import { parseAggregator, type Sample } from "./bucket.ts";
+import { type Aggregation, type Range, Scanner } from "./range.ts";
+import { existingSeries, type Keys, type Query } from "./reading.ts";
+import { inBothProtocols, inProtocol, labelsReply, rowsReply, sampleReply } from "./replies.ts";
+import { latestOf, parseDuration, rulesOf, sourceOf } from "./rules.ts";
+
+const AGGREGATORS_MAX = 16;
+/** About the memory of a chunk's description in a reply. */
+const CHUNK_REPLY_BYTES = 600;
+
+/** Parses the bounds at `argv[at]`, and the options of a range. */
+export function parseRange(options: Options, at: number, isReverse: boolean): Range {
+  const { argv } = options;
+  const [from, to] = parseBounds(argv[at], argv[at + 1]);
+  options.after("count", 1, "COUNT argument is missing");
+  const count = options.integer("count", "Couldn't parse COUNT") ?? Infinity;
+  if (count <= 0) refuse("Invalid COUNT value");
+  const aggregation = parseAggregation(options, at);
+  const limits = options
+    .after("filter_by_value", 2, "FILTER_BY_VALUE one or more arguments are missing");
+  const values = limits && [
+    parseDouble(limits[0]) ?? refuse("Couldn't parse MIN"),
+    parseDouble(limits[1]) ?? refuse("Couldn't parse MAX"),
+  ] as const;
+  return { from, to, isReverse, count, aggregation, values, times: parseTimes(options) };
+}
+
+function parseAggregation(options: Options, boundsAt: number): Aggregation | undefined {
+  const words = options.after("aggregation", 2, "Couldn't parse AGGREGATION");
+  if (words === undefined) {
+    if (options.has("align")) refuse("ALIGN parameter can only be used with AGGREGATION");
+    return undefined;
+  }
+  const names = words[0].split(",", AGGREGATORS_MAX + 1);
+  if (names.length > AGGREGATORS_MAX) refuse("Too many aggregation types");
+  const aggregators = names.map((name) =>
+    parseAggregator(name) ??
+      refuse(name === "" ? "Empty aggregation type in list" : "Unknown aggregation type")
+  );
+  const durationMs = parseDuration(words[1]);
+  const [reported] = options.after("buckettimestamp", 1, options.wrongArity) ?? ["-"];
+  const share = REPORTED.get(optionName(reported)) ?? refuse("unknown BUCKETTIMESTAMP parameter");
+  return {
+    aggregators,
+    durationMs,
+    alignment: parseAlignment(options, boundsAt),
+    reportedMs: Math.floor(durationMs * share),
+    reportsEmpty: options.has("empty"),
+  };
+}
+
+/** Which time of a bucket is reported, as a share of its length. */
+const REPORTED: ReadonlyMap<string, number> = new Map(
+  Object.entries({ "-": 0, start: 0, "~": 0.5, mid: 0.5, "+": 1, end: 1 }),
+);
+
+function parseAlignment(options: Options, boundsAt: number): number {
+  let [text] = options.after("align", 1, options.wrongArity) ?? ["0"];
+  const name = optionName(text);
+  if (name === "-" || name === "start") {
+    text = options.argv[boundsAt];
+    if (text === "-") refuse("start alignment can only be used with explicit start timestamp");
+  } else if (name === "+" || name === "end") {
+    text = options.argv[boundsAt + 1];
+    if (text === "+") refuse("end alignment can only be used with explicit end timestamp");
+  }
+  return parseBound(text) ?? refuse("unknown ALIGN parameter");
+}
+
+function parseTimes(options: Options): number[] | undefined {
+  const start = options.indexOf("filter_by_ts");
+  if (start < 0) return undefined;
+  const times = new Set<number>();
+  for (let at = start + 1, time; (time = parseBound(options.argv[at] ?? "")) !== undefined; at++) {
+    times.add(time);
+  }
+  if (times.size === 0) refuse("FILTER_BY_TS one or more arguments are missing");
+  return [...times].sort((a, b) => a - b);
+}
+
+/** TS.RANGE and TS.REVRANGE key fromTimestamp toTimestamp [option ...] */
+export function rangeQuery(isReverse: boolean): Query {
+  return (argv) => {
+    const options = new Options(argv, 4);
+    const range = parseRange(options, 2, isReverse);
+    return function* (reading) {
+      const series = existingSeries(reading, argv[1]);
+      const latest = options.has("latest") ? latestOf(reading, series) : undefined;
+      const rows = yield* new Scanner(reading, series, latest).rows(range);
+      return yield* inProtocol(reading, (protocol) => rowsReply(reading, rows, protocol));
+    };
+  };
+}
+
+/** The newest sample. With `isLatest` it may be that of the source's open bucket. */
+export function lastOf(keys: Keys, series: PagedSeries, isLatest: boolean): Sample | undefined {
+  const latest = isLatest ? latestOf(keys, series) : undefined;
+  return latest ??
+    (series.isEmpty ? undefined : { time: series.lastTime, value: series.lastValue });
+}
+
+/** TS.GET key [LATEST] */
+export function get(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (argv.length > 3) return wrongArity("ts.get");
+  const series = existingSeries(context, argv[1]);
+  if (argv.length === 3 && optionName(argv[2]) !== "latest") refuse("wrong 3rd argument");
+  const sample = lastOf(context, series, argv.length === 3);
+  return inBothProtocols((protocol) => sampleReply(sample, protocol));
+}
+
+/** TS.INFO key [DEBUG] */
+export function info(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (argv.length > 3) return wrongArity("ts.info");
+  const series = existingSeries(context, argv[1]);
+  const { settings } = series;
+  const labels = series.labels();
+  const rules = rulesOf(context, series).map((rule) =>
+    [rule.destination, [
+      rule.durationMs,
+      new Status(rule.aggregator.toUpperCase()),
+      rule.alignment,
+    ]] as const
+  );
+  const isDebug = argv.length === 3 && optionName(argv[2]) === "debug";
+  return fields({
+    totalSamples: series.sampleCount,
+    memoryUsage: series.memoryBytes,
+    firstTimestamp: firstTimeOf(series),
+    lastTimestamp: series.lastTime,
+    retentionTime: settings.retentionMs,
+    chunkCount: Math.max(1, series.chunkCount),
+    chunkSize: settings.chunkBytes,
+    chunkType: new Status(settings.isCompressed ? "compressed" : "uncompressed"),
+    duplicatePolicy: new Status(POLICIES[settings.policy]),
+    labels: inBothProtocols((protocol) => labelsReply(labels, protocol)),
+    sourceKey: sourceOf(context, series)?.[0].name ?? null,
+    rules: inBothProtocols((protocol) =>
+      protocol === 2 ? rules.map(([key, rest]) => [key, ...rest]) : new MapReply(rules)
+    ),
+    ignoreMaxTimeDiff: settings.ignoredMs,
+    ignoreMaxValDiff: new DoubleReply(formatShortDouble(settings.ignoredChange)),
+    ...isDebug && { keySelfName: argv[1], Chunks: chunksOf(context, series) },
+  });
+}
+
+function fields(values: Readonly<Record<string, Reply>>): Reply {
+  return new MapReply(Object.entries(values).map(([name, value]) => [new Status(name), value]));
+}
+
+function firstTimeOf(series: PagedSeries): number {
+  const start = series.chunkFor(series.oldestKept);
+  if (start === undefined || start >= series.oldestKept) return start ?? 0;
+  const { times } = series.chunk(start);
+  return times[indexOfTime(times, series.oldestKept)] ?? series.chunkAfter(start)!;
+}
+
+function chunksOf(context: DataContext, series: PagedSeries): Reply[] {
+  const describe = (
+    startTimestamp: number,
+    endTimestamp: number,
+    samples: number,
+    size: number,
+  ) => {
+    context.take(CHUNK_REPLY_BYTES);
+    const bytesPerSample = new DoubleReply(formatShortDouble(size / (samples || 1)));
+    return fields({ startTimestamp, endTimestamp, samples, size, bytesPerSample });
+  };
+  const chunks: Reply[] = series.isEmpty ? [describe(-1, -1, 0, 0)] : [];
+  for (let start = series.chunkAfter(-1); start !== undefined; start = series.chunkAfter(start)) {
+    const { times, bytes } = series.chunk(start);
+    chunks.push(describe(start, times.at(-1)!, times.length, bytes));
+  }
+  return chunks;
+}

@@ -1,0 +1,266 @@
+/** Reads a range of one series, with filters and aggregation. */
+
+import { indexOfTime, type Samples } from "../../storage/time_series/chunk.ts";
+import { type PagedSeries, TIME_SERIES } from "../../storage/time_series/series.ts";
+import { Outdated, type Task } from "../search/task.ts";
+import { TIME_MAX } from "./arguments.ts";
+import {
+  type Aggregator,
+  Bucket,
+  bucketStart,
+  type Grid,
+  interpolate,
+  type Sample,
+} from "./bucket.ts";
+import type { Reading } from "./reading.ts";
+
+/** About the memory of a bucket, and of a value in a reply. */
+export const BUCKET_BYTES = 200;
+const VALUE_BYTES = 120;
+
+export interface Aggregation extends Grid {
+  readonly aggregators: readonly Aggregator[];
+  /** A bucket is reported with its start plus this. */
+  readonly reportedMs: number;
+  readonly reportsEmpty: boolean;
+}
+
+export interface Range {
+  readonly from: number;
+  readonly to: number;
+  readonly isReverse: boolean;
+  /** The most rows. */
+  readonly count: number;
+  /** Only these times, in ascending order. */
+  readonly times?: readonly number[];
+  readonly values?: readonly [min: number, max: number];
+  readonly aggregation?: Aggregation;
+}
+
+/** Each time has `width` values. The times are in the order of the reply. */
+export interface Rows extends Samples {
+  readonly width: number;
+}
+
+/** Takes the samples [from, to) of a chunk. Returns false to end the scan. */
+type Visit = (samples: Samples, from: number, to: number) => boolean;
+
+/** A series as a query sees it: up to the sample that was the last when the query began. */
+export class Scanner {
+  readonly #reading: Reading;
+  #series: PagedSeries;
+  readonly #identity: number;
+  readonly #lastTime: number;
+  /** A further sample after the stored ones. */
+  readonly #latest: Sample | undefined;
+
+  constructor(reading: Reading, series: PagedSeries, latest?: Sample) {
+    this.#reading = reading;
+    this.#series = series;
+    this.#identity = series.identity;
+    this.#lastTime = series.isEmpty ? -1 : series.lastTime;
+    this.#latest = latest !== undefined && latest.time > this.#lastTime ? latest : undefined;
+  }
+
+  /** Visits the chunks with samples from one time to another. Returns false if `visit` did. */
+  *scan(from: number, to: number, isReverse: boolean, visit: Visit): Task<boolean> {
+    const latest = this.#latest;
+    const visitLatest = () =>
+      latest === undefined || latest.time < from || latest.time > to ||
+      visit({ times: [latest.time], values: [latest.value] }, 0, 1);
+    if (isReverse && !visitLatest()) return false;
+    let [low, high] = [Math.max(from, this.#series.oldestKept), Math.min(to, this.#lastTime)];
+    while (low <= high) {
+      const series = this.#series;
+      const start = isReverse ? series.chunkUpTo(high) : series.chunkFor(low);
+      if (start === undefined || start > high) break;
+      const chunk = series.chunk(start);
+      const { times } = chunk;
+      if (!visit(chunk, indexOfTime(times, low), indexOfTime(times, high + 1))) return false;
+      if (isReverse) high = start - 1;
+      else low = series.chunkAfter(start) ?? Infinity;
+      if (this.#reading.isOver(8 + times.length / 32)) yield* this.#pause();
+    }
+    return isReverse || visitLatest();
+  }
+
+  *#pause(): Task<void> {
+    const { ops, db } = this.#reading;
+    yield;
+    const series = ops.collection(db, this.#series.name, TIME_SERIES);
+    if (series?.identity !== this.#identity) throw new Outdated();
+    this.#series = series;
+  }
+
+  /** The nearest sample that is not NaN, at a time or after it, or else before it. */
+  *nearest(time: number, isBefore: boolean): Task<Sample | undefined> {
+    let found: Sample | undefined;
+    const [from, to] = isBefore ? [0, time] : [time, TIME_MAX];
+    yield* this.scan(from, to, isBefore, ({ times, values }, from, to) => {
+      for (let step = 0; step < to - from && found === undefined; step++) {
+        const at = isBefore ? to - 1 - step : from + step;
+        if (!Number.isNaN(values[at])) found = { time: times[at], value: values[at] };
+      }
+      return found === undefined;
+    });
+    return found;
+  }
+
+  /** Visits the samples of a range that pass its filters. */
+  *#filtered({ from, to, isReverse, times, values }: Range, visit: Visit): Task<void> {
+    const passing: Visit = values === undefined ? visit : (samples, from, to) => {
+      let end = from;
+      for (let at = from; at < to; at++) {
+        const value = samples.values[at];
+        if (!(value >= values[0] && value <= values[1])) continue;
+        samples.times[end] = samples.times[at];
+        samples.values[end++] = value;
+      }
+      return visit(samples, from, end);
+    };
+    if (times === undefined) return void (yield* this.scan(from, to, isReverse, passing));
+    for (const time of isReverse ? times.toReversed() : times) {
+      if (time >= from && time <= to && !(yield* this.scan(time, time, isReverse, passing))) return;
+    }
+  }
+
+  /** The rows of a range. */
+  *rows(range: Range): Task<Rows> {
+    const { aggregation, isReverse, count } = range;
+    if (aggregation !== undefined) return yield* this.#aggregated(range, aggregation);
+    const rows: Rows = { times: [], values: [], width: 1 };
+    yield* this.#filtered(range, ({ times, values }, from, to) => {
+      const taken = Math.min(to - from, count - rows.times.length);
+      this.#reading.hold(taken * 2 * VALUE_BYTES);
+      for (let step = 0; step < taken; step++) {
+        const at = isReverse ? to - 1 - step : from + step;
+        rows.times.push(times[at]);
+        rows.values.push(values[at]);
+      }
+      return rows.times.length < count;
+    });
+    return rows;
+  }
+
+  /** The buckets that have samples, in the order of the reply, until `range.count` give a row. */
+  *buckets(range: Range, aggregation: Aggregation): Task<Bucket[]> {
+    const { durationMs, aggregators, reportsEmpty } = aggregation;
+    const buckets: Bucket[] = [];
+    const step = range.isReverse ? -1 : 1;
+    let left = range.count;
+    yield* this.#filtered(range, ({ times, values }, from, to) => {
+      let bucket = buckets.at(-1);
+      for (let at = step > 0 ? from : to - 1; at >= from && at < to; at += step) {
+        const time = times[at];
+        if (bucket === undefined || time < bucket.start || time - bucket.start >= durationMs) {
+          const isRow = bucket !== undefined && (reportsEmpty || hasRow(bucket, aggregators));
+          if (isRow && --left === 0) return false;
+          this.#reading.hold(BUCKET_BYTES);
+          buckets.push(bucket = new Bucket(bucketStart(aggregation, time)));
+        }
+        bucket.add(time, values[at]);
+      }
+      return true;
+    });
+    return buckets;
+  }
+
+  *#aggregated(range: Range, aggregation: Aggregation): Task<Rows> {
+    const { durationMs, aggregators, reportsEmpty, reportedMs } = aggregation;
+    const { from, to, isReverse, count } = range;
+    const rows: Rows = { times: [], values: [], width: aggregators.length };
+    if (from > to) return rows;
+    const buckets = yield* this.buckets(range, aggregation);
+    const isWeighted = aggregators.includes("twa");
+    const needsNeighbours = isWeighted || (reportsEmpty && aggregators.includes("last"));
+    const neighbours = needsNeighbours ? yield* this.#neighbours(range, buckets, durationMs) : [];
+    const step = isReverse ? -durationMs : durationMs;
+    let [start, end] = [buckets[0]?.start, buckets.at(-1)?.start];
+    if (reportsEmpty && isWeighted) {
+      // An average can be interpolated up to the ends of the range.
+      const outer = [neighbours[0].near, neighbours[buckets.length].far];
+      const [near, far] = (isReverse ? [to, from] : [from, to])
+        .map((time) => bucketStart(aggregation, time));
+      if (outer[0] !== undefined && (buckets.length > 0 || outer[1] !== undefined)) start = near;
+      if (outer[1] !== undefined && start !== undefined) end = far;
+    }
+    if (start === undefined || end === undefined) return rows;
+    for (let at = 0; (end - start) * step >= 0 && rows.times.length < count;) {
+      const hasSamples: boolean = buckets[at]?.start === start;
+      const bucket: Bucket = hasSamples ? buckets[at] : new Bucket(start);
+      const near = neighbours[at]?.near;
+      const far = neighbours[hasSamples ? ++at : at]?.far;
+      if (reportsEmpty || hasRow(bucket, aggregators)) {
+        this.#reading.hold((1 + rows.width) * VALUE_BYTES);
+        const [before, after] = isReverse ? [far, near] : [near, far];
+        const frame = [Math.max(start, from), Math.min(start + durationMs, to)] as const;
+        const average = isWeighted ? weightedAverage(bucket, frame, before, after) : 0;
+        rows.times.push(Math.max(0, start) + reportedMs);
+        for (const aggregator of aggregators) {
+          if (aggregator === "twa") rows.values.push(average);
+          else if (aggregator !== "last" || bucket.count > 0) {
+            rows.values.push(bucket.valueOf(aggregator));
+          } else rows.values.push(before?.value ?? NaN);
+        }
+      }
+      start = reportsEmpty ? start + step : buckets[at]?.start ?? end + step;
+      if (this.#reading.isOver()) yield* this.#pause();
+    }
+    return rows;
+  }
+
+  /**
+   * For the gap before each bucket and after the last: the nearest numbers towards the start of the
+   * reply, and towards its end.
+   */
+  *#neighbours(range: Range, buckets: readonly Bucket[], durationMs: number): Task<Gap[]> {
+    const { isReverse, count } = range;
+    let { from, to } = range;
+    if (buckets.length >= count) {
+      const { start } = buckets.at(-1)!;
+      if (isReverse) from = Math.max(from, start);
+      else to = Math.min(to, start + durationMs - 1);
+    }
+    const [before, after] = [
+      yield* this.nearest(from - 1, true),
+      yield* this.nearest(to + 1, false),
+    ];
+    const firstOf = ({ firstTime, first }: Bucket) => ({ time: firstTime, value: first });
+    const lastOf = ({ lastTime, last }: Bucket) => ({ time: lastTime, value: last });
+    const gaps: Gap[] = [{ near: isReverse ? after : before, far: undefined }];
+    for (const [at, bucket] of buckets.entries()) {
+      const near = bucket.count === 0 ? gaps[at].near : (isReverse ? firstOf : lastOf)(bucket);
+      gaps.push({ near, far: undefined });
+    }
+    gaps[buckets.length].far = isReverse ? before : after;
+    for (let at = buckets.length - 1; at >= 0; at--) {
+      const bucket = buckets[at];
+      gaps[at].far = bucket.count === 0 ? gaps[at + 1].far : (isReverse ? lastOf : firstOf)(bucket);
+    }
+    return gaps;
+  }
+}
+
+interface Gap {
+  near: Sample | undefined;
+  far: Sample | undefined;
+}
+
+function hasRow(bucket: Bucket, aggregators: readonly Aggregator[]): boolean {
+  return aggregators.some((aggregator) => bucket.hasSamplesFor(aggregator));
+}
+
+/** The average over a frame of time, with lines to the samples around the bucket. */
+function weightedAverage(
+  bucket: Bucket,
+  [from, to]: readonly [number, number],
+  before: Sample | undefined,
+  after: Sample | undefined,
+): number {
+  if (bucket.count > 0) {
+    if (before !== undefined) bucket.extendBack(before, from);
+    return bucket.average(after, to);
+  }
+  if (before === undefined || after === undefined) return NaN;
+  return (interpolate(before, after, from) + interpolate(before, after, to)) / 2;
+}

@@ -1,0 +1,111 @@
+/** A query is a task, which runs in slices or, in transactions and scripts, in one step. */
+
+import { assert } from "../../base/assert.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { err, type Reply, WRONG_TYPE } from "../../resp/reply.ts";
+import type { KeyRecord, RedisOperations } from "../../storage/redis_operations.ts";
+import { type PagedSeries, TIME_SERIES } from "../../storage/time_series/series.ts";
+import { dueMs } from "../../storage/wall_offsets.ts";
+import { type DataCommand, inOneShape, type LocalCommand } from "../command.ts";
+import type { DataContext } from "../data_context.ts";
+import type { DataTraits } from "../define.ts";
+import { localCommand, type LocalRun } from "../define_local.ts";
+import { orRefusal } from "../search/arguments.ts";
+import type { Task, TaskContext } from "../search/task.ts";
+import { reads } from "../type_commands.ts";
+import { refuse, tsError } from "./arguments.ts";
+
+export const NO_KEY = tsError("the key does not exist");
+export const OTHER_TYPE = err(WRONG_TYPE.text);
+
+/** Finds keys that have not expired. */
+export interface Keys {
+  readonly ops: RedisOperations;
+  readonly db: number;
+  findSilently(key: Bytes): KeyRecord | undefined;
+}
+
+/** What a query runs with. */
+export interface Reading extends Keys, Pick<TaskContext, "isOver" | "hold" | "isVisible"> {
+  /** As `findSilently`, for the key that a request names. */
+  find(key: Bytes): KeyRecord | undefined;
+  /** Undefined if the reply must suit both protocols. */
+  readonly protocol: 2 | 3 | undefined;
+}
+
+/** Parses a request, and returns its query. */
+export type Query = (argv: readonly Bytes[]) => (reading: Reading) => Task<Reply>;
+
+/** The series at a key; undefined if the key is missing or has another type. */
+export function seriesAt(keys: Keys, key: Bytes): PagedSeries | undefined {
+  return keys.findSilently(key) && keys.ops.collection(keys.db, key, TIME_SERIES);
+}
+
+/** The series that a request names. Refuses a missing key or another type. */
+export function existingSeries(keys: Keys & Pick<Reading, "find">, key: Bytes): PagedSeries {
+  if (keys.find(key) === undefined) refuse(NO_KEY);
+  return keys.ops.collection(keys.db, key, TIME_SERIES) ?? refuse(OTHER_TYPE);
+}
+
+/** A reading that never pauses. `hold` counts its memory. */
+export function inOneStep(context: DataContext, hold: (bytes: number) => void): Reading {
+  return {
+    ops: context.ops,
+    db: context.db,
+    protocol: undefined,
+    find: (key) => context.find(key),
+    findSilently: (key) => context.findSilently(key),
+    isVisible: () => true,
+    isOver: () => false,
+    hold,
+  };
+}
+
+/** The result of a task of `inOneStep`. */
+export function finish<T>(task: Task<T>): T {
+  const step = task.next();
+  assert(step.done === true, "a query in one step does not pause");
+  return step.value;
+}
+
+/** Defines a query. `isLong` tells whether a request outside a transaction runs in slices. */
+export function queryCommand(
+  name: string,
+  arity: number,
+  query: Query,
+  isLong: (ops: RedisOperations, db: number, argv: readonly Bytes[]) => boolean,
+  traits: DataTraits = {},
+): DataCommand {
+  const command = reads(
+    name,
+    arity,
+    (context, argv) => finish(query(argv)(inOneStep(context, (bytes) => context.take(bytes)))),
+    traits,
+  );
+  const { keys, readOnlyToken = true } = command;
+  const run: LocalRun = ({ client, node }, argv) =>
+    orRefusal(() => {
+      const task = query(argv);
+      return node.search.run(client, {
+        covers: (key) => keys === undefined || key === argv[1],
+        run: (context) =>
+          task(inSlices(context, client.takesBothProtocols ? undefined : client.protocol)),
+      });
+    });
+  const sliced: LocalCommand = inOneShape(localCommand(name, arity, run, { keys, readOnlyToken }));
+  return { ...command, inSlices: (...request) => isLong(...request) ? sliced : undefined };
+}
+
+function inSlices(context: TaskContext, protocol: Reading["protocol"]): Reading {
+  const { ops, db } = context;
+  const living = (record: KeyRecord | undefined) =>
+    record && dueMs(ops.applied.wall, record.expireAtMs) > ops.applied.logTimeMs
+      ? record
+      : undefined;
+  return {
+    ...context,
+    protocol,
+    find: (key) => living(ops.find(db, key)),
+    findSilently: (key) => living(ops.findWithoutUse(db, key)),
+  };
+}

@@ -1,0 +1,255 @@
+/**
+ * Compaction rules. A rule is in effect only while its source and its destination name each other,
+ * so deleting, copying or overwriting either needs no code here.
+ */
+
+import type { Bytes } from "../../base/bytes.ts";
+import { keySlot } from "../../base/slots.ts";
+import { OK, type Reply, wrongArity } from "../../resp/reply.ts";
+import type { PagedSeries, StoredRule } from "../../storage/time_series/series.ts";
+import type { DataContext } from "../data_context.ts";
+import { optionName, parseOffset } from "../parse.ts";
+import { parseBound, refuse, TIME_MAX } from "./arguments.ts";
+import {
+  type Aggregator,
+  AGGREGATORS,
+  Bucket,
+  bucketStart,
+  type Grid,
+  parseAggregator,
+  type Sample,
+} from "./bucket.ts";
+import { type Aggregation, Scanner } from "./range.ts";
+import { existingSeries, finish, inOneStep, type Keys, seriesAt } from "./reading.ts";
+
+export interface Rule extends Grid {
+  readonly position: number;
+  readonly destination: Bytes;
+  readonly aggregator: Aggregator;
+  /** The bucket of the newest sample; undefined until the first one. */
+  open: Bucket | undefined;
+  /** The last number before that bucket, for "twa". */
+  before: Sample | undefined;
+}
+
+export function readRule({ position, destination, numbers }: StoredRule): Rule {
+  const [aggregator, durationMs, alignment, time, value] = numbers;
+  return {
+    position,
+    destination,
+    aggregator: AGGREGATORS[aggregator] as Aggregator,
+    durationMs,
+    alignment,
+    open: numbers.length > 5 ? Bucket.of(numbers.slice(5)) : undefined,
+    before: time < 0 ? undefined : { time, value },
+  };
+}
+
+export function storedRule(rule: Rule): StoredRule {
+  const { position, destination, aggregator, durationMs, alignment, open, before } = rule;
+  const { time, value } = before ?? { time: -1, value: 0 };
+  const numbers = [AGGREGATORS.indexOf(aggregator), durationMs, alignment, time, value];
+  return { position, destination, numbers: numbers.concat(open?.numbers ?? []) };
+}
+
+/** The destination of a rule that is in effect. */
+function destinationOf(keys: Keys, source: PagedSeries, key: Bytes): PagedSeries | undefined {
+  const { shards } = keys.ops;
+  if (shards.isSharded && !shards.owns(keySlot(key))) return undefined;
+  const destination = key === source.name ? undefined : seriesAt(keys, key);
+  return destination?.source === source.name ? destination : undefined;
+}
+
+/** The rules of a series that are in effect. */
+export function rulesOf(keys: Keys, series: PagedSeries): Rule[] {
+  return series.rules().filter(({ destination }) => destinationOf(keys, series, destination))
+    .map(readRule);
+}
+
+/** The series with the rule that writes to this one, and that rule. */
+export function sourceOf(keys: Keys, series: PagedSeries): [PagedSeries, Rule] | undefined {
+  const { source: key, name } = series;
+  const source = key === undefined || key === name ? undefined : seriesAt(keys, key);
+  const rule = source?.rules().find(({ destination }) => destination === name);
+  return rule && [source!, readRule(rule)];
+}
+
+/** The sample that the open bucket of its source would add to a series now. */
+export function latestOf(keys: Keys, series: PagedSeries): Sample | undefined {
+  const { open, aggregator } = sourceOf(keys, series)?.[1] ?? {};
+  if (aggregator === undefined || !open?.hasSamplesFor(aggregator)) return undefined;
+  return { time: Math.max(0, open.start), value: open.valueOf(aggregator) };
+}
+
+/** Calls `update` for each rule in effect and stores the rule. It deletes the other rules. */
+function updateRules(
+  context: DataContext,
+  series: PagedSeries,
+  update: (rule: Rule, destination: PagedSeries) => void,
+): void {
+  for (const stored of series.rules()) {
+    const destination = destinationOf(context, series, stored.destination);
+    if (destination === undefined) series.deleteRule(stored.position, stored.destination);
+    else {
+      const rule = readRule(stored);
+      update(rule, destination);
+      series.putRule(storedRule(rule));
+    }
+  }
+}
+
+function write(context: DataContext, destination: PagedSeries, { time, value }: Sample): void {
+  if (time < destination.oldestKept) return;
+  destination.upsert(time, value, () => value);
+  context.notify("module", "ts.add:dest", destination.name);
+}
+
+/** Applies the rules to a sample that was appended. */
+export function compactAppended(context: DataContext, series: PagedSeries, sample: Sample): void {
+  const isNumber = !Number.isNaN(sample.value);
+  updateRules(context, series, (rule, destination) => {
+    const { open: closed, aggregator, durationMs } = rule;
+    const start = bucketStart(rule, sample.time);
+    if (closed !== undefined && closed.start !== start) {
+      if (closed.hasSamplesFor(aggregator)) {
+        const value = aggregator === "twa"
+          ? closed.average(isNumber ? sample : undefined, closed.start + durationMs)
+          : closed.valueOf(aggregator);
+        write(context, destination, { time: Math.max(0, closed.start), value });
+      }
+      if (closed.count > 0) rule.before = { time: closed.lastTime, value: closed.last };
+    }
+    const open = rule.open = closed?.start === start ? closed : new Bucket(start);
+    open.add(sample.time, sample.value);
+    if (isNumber && open.count === 1) extend(rule);
+  });
+}
+
+/** Makes the integral of the open bucket begin at its start. */
+function extend({ open, before, aggregator }: Rule): void {
+  if (aggregator === "twa" && before !== undefined && open !== undefined && open.count > 0) {
+    open.extendBack(before, open.start);
+  }
+}
+
+/** Computes the buckets again after the samples from one time to another have changed. */
+export function compactAgain(
+  context: DataContext,
+  series: PagedSeries,
+  changed: readonly [from: number, to: number],
+): void {
+  const scanner = new Scanner(inOneStep(context, (bytes) => context.hold(bytes)), series);
+  updateRules(context, series, (rule, destination) => {
+    const { aggregator, durationMs } = rule;
+    const grid: Aggregation = {
+      ...rule,
+      aggregators: [aggregator],
+      reportedMs: 0,
+      reportsEmpty: false,
+    };
+    let [from, to] = changed;
+    if (aggregator === "twa") {
+      // The lines to the samples around them have changed too.
+      const before = finish(scanner.nearest(from - 1, true));
+      if (before !== undefined && bucketStart(rule, before.time) >= series.oldestKept) {
+        from = before.time;
+      }
+      to = finish(scanner.nearest(to + 1, false))?.time ?? to;
+    }
+    const newest = series.isEmpty ? -Infinity : bucketStart(rule, series.lastTime);
+    const wasOpen = rule.open?.start ?? newest;
+    from = bucketStart(rule, from);
+    to = bucketStart(rule, Math.min(to, TIME_MAX)) + durationMs - 1;
+    const range = { isReverse: false, count: Infinity };
+    if (to >= wasOpen) {
+      const [open] = series.isEmpty
+        ? []
+        : finish(scanner.buckets({ ...range, from: newest, to: TIME_MAX }, grid));
+      rule.open = open;
+      rule.before = open && aggregator === "twa"
+        ? finish(scanner.nearest(newest - 1, true))
+        : undefined;
+      extend(rule);
+      // A deletion may have opened an earlier bucket again.
+      if (open !== undefined) from = Math.min(from, newest);
+    }
+    // A row is of the whole bucket only if the range goes beyond its end.
+    const rows = finish(scanner.rows({ ...range, from, to: to + 1, aggregation: grid }));
+    const kept = rows.times.filter((time) => time <= to && time < Math.max(0, newest));
+    const last = Math.min(to, wasOpen - 1);
+    const isGap = kept.length !== 1 || from + durationMs <= last;
+    if (isGap && last >= 0 && destination.deleteRange(Math.max(0, from), last) > 0) {
+      context.notify("module", "ts.del:dest", destination.name);
+    }
+    for (const [at, time] of kept.entries()) {
+      write(context, destination, { time, value: rows.values[at] });
+    }
+  });
+}
+
+/** Keeps the rules of a series in effect under its new name. */
+export function renameInRules(context: DataContext, from: Bytes, to: Bytes): void {
+  const series = seriesAt(context, to)!;
+  for (const { destination } of series.rules()) {
+    const other = destination === to ? undefined : seriesAt(context, destination);
+    if (other?.source === from) other.setSource(to);
+  }
+  const key = series.source;
+  const source = key === undefined || key === to ? undefined : seriesAt(context, key);
+  const rules = source?.rules() ?? [];
+  const rule = rules.find(({ destination }) => destination === from);
+  if (source === undefined || rule === undefined) return;
+  for (const { position, destination } of rules) {
+    if (destination === from || destination === to) source.deleteRule(position, destination);
+  }
+  source.putRule({ ...rule, destination: to });
+}
+
+/** The length of buckets. */
+export function parseDuration(text: Bytes): number {
+  const durationMs = parseOffset(text) ?? refuse("Couldn't parse AGGREGATION");
+  if (durationMs <= 0) refuse("bucketDuration must be greater than zero");
+  return Math.min(durationMs, TIME_MAX + 1);
+}
+
+/** TS.CREATERULE source destination AGGREGATION aggregator bucketDuration [alignTimestamp] */
+export function createRule(context: DataContext, argv: readonly Bytes[]): Reply {
+  const [, from, to, keyword, name, duration, align = "0"] = argv;
+  if (argv.length < 6 || argv.length > 7 || optionName(keyword) !== "aggregation") {
+    return wrongArity("ts.createrule");
+  }
+  if (name.includes(",")) refuse("CREATERULE requires exactly one aggregation type");
+  const aggregator = parseAggregator(name) ?? refuse("Unknown aggregation type");
+  const durationMs = parseDuration(duration);
+  const alignment = parseBound(align) ?? refuse("Couldn't parse alignTimestamp");
+  if (from === to) refuse("the source key and destination key should be different");
+  const source = existingSeries(context, from);
+  if (sourceOf(context, source)) refuse("the source key already has a source rule");
+  const destination = existingSeries(context, to);
+  if (rulesOf(context, destination).length > 0) {
+    refuse("the destination key already has a dst rule");
+  }
+  if (sourceOf(context, destination)) refuse("the destination key already has a src rule");
+  updateRules(context, source, () => {});
+  const position = (source.rules().at(-1)?.position ?? 0) + 1;
+  const grid = { aggregator, durationMs, alignment };
+  source.putRule(
+    storedRule({ ...grid, position, destination: to, open: undefined, before: undefined }),
+  );
+  destination.setSource(from);
+  context.notify("module", "ts.createrule:src", from);
+  context.notify("module", "ts.createrule:dest", to);
+  return OK;
+}
+
+/** TS.DELETERULE source destination */
+export function deleteRule(context: DataContext, [, from, to]: readonly Bytes[]): Reply {
+  const [source, destination] = [existingSeries(context, from), existingSeries(context, to)];
+  const rule = rulesOf(context, source).find((rule) => rule.destination === to) ??
+    refuse("compaction rule does not exist");
+  source.deleteRule(rule.position, to);
+  destination.setSource(undefined);
+  context.notify("module", "ts.deleterule:src", from);
+  context.notify("module", "ts.deleterule:dest", to);
+  return OK;
+}

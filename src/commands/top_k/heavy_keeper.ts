@@ -1,0 +1,109 @@
+/**
+ * HeavyKeeper (Gong et al., 2018): rows of buckets, each with a fingerprint and a count that other
+ * items decay, and a min-heap of the k most frequent items.
+ */
+
+import type { Bytes } from "../../base/bytes.ts";
+import type { Prng } from "../../base/prng.ts";
+import type { PagedTopK, RankedItem } from "../../storage/sketches/top_k.ts";
+import { murmurHash32, UINT32_MAX, uint32At, uint32Bytes } from "../sketches.ts";
+
+export const BUCKET_BYTES = 8;
+const FINGERPRINT_SEED = 1919;
+
+export function fingerprintOf(item: Bytes): number {
+  return murmurHash32(item, FINGERPRINT_SEED);
+}
+
+/** By multiplications alone, which all processors round alike. */
+function powerOf(base: number, exponent: number): number {
+  let result = 1;
+  for (; exponent > 0; exponent >>>= 1, base *= base) if (exponent & 1) result *= base;
+  return result;
+}
+
+export class HeavyKeeper {
+  readonly sketch: PagedTopK;
+  readonly k: number;
+  readonly width: number;
+  readonly depth: number;
+  readonly decay: number;
+  #addedBytes = 0;
+
+  constructor(sketch: PagedTopK) {
+    this.sketch = sketch;
+    [this.k, this.width, this.depth, this.decay] = sketch.header;
+  }
+
+  *#buckets(item: Bytes): Generator<[offset: number, fingerprint: number, count: number]> {
+    for (let row = 0; row < this.depth; row++) {
+      this.sketch.work.visitBytes(item.length);
+      const offset = (row * this.width + murmurHash32(item, row) % this.width) * BUCKET_BYTES;
+      const bucket = this.sketch.read(offset, BUCKET_BYTES);
+      yield [offset, uint32At(bucket, 0), uint32At(bucket, 4)];
+    }
+  }
+
+  /** The estimated count of an item. */
+  count(item: Bytes): number {
+    const own = fingerprintOf(item);
+    const isRanked = this.sketch.positionOf(item) !== undefined;
+    const least = isRanked ? this.#countAt(0) : 0;
+    let most = 0;
+    for (const [, fingerprint, count] of this.#buckets(item)) {
+      if (fingerprint === own && count >= least) most = Math.max(most, count);
+    }
+    return most;
+  }
+
+  /** Counts an item. Returns the item that it expels from the top k. `save` must follow. */
+  add(item: Bytes, amount: number, prng: Prng): Bytes | undefined {
+    const { sketch } = this;
+    const own = fingerprintOf(item);
+    let most = 0;
+    for (let [offset, fingerprint, count] of this.#buckets(item)) {
+      let left = amount;
+      if (fingerprint !== own && count > 0) {
+        sketch.work.spend(amount / 4);
+        for (let chance = powerOf(this.decay, count); left > 0; left--) {
+          if (prng.next() >= chance) continue;
+          if (--count === 0) break;
+          chance = powerOf(this.decay, count);
+        }
+      }
+      if (fingerprint === own || count === 0) {
+        [fingerprint, count] = [own, Math.min(UINT32_MAX, count + left)];
+        most = Math.max(most, count);
+      }
+      sketch.write(offset, uint32Bytes(fingerprint) + uint32Bytes(count));
+    }
+    if (most < this.#countAt(0)) return undefined;
+    const position = sketch.positionOf(item);
+    const expelled = position === undefined ? sketch.itemAt(0)?.item : undefined;
+    if (expelled !== undefined) sketch.forget(expelled);
+    if (position === undefined) this.#addedBytes += 2 * (item.length - (expelled?.length ?? 0));
+    this.#sink(position ?? 0, { item, count: most });
+    return expelled;
+  }
+
+  save(): void {
+    this.sketch.save([this.k, this.width, this.depth, this.decay], this.#addedBytes);
+  }
+
+  #countAt(position: number): number {
+    return this.sketch.itemAt(position)?.count ?? 0;
+  }
+
+  /** Moves an item down the heap. At the first level it also passes an equal count. */
+  #sink(start: number, ranked: RankedItem): void {
+    let position = start;
+    for (let child = 2 * position + 1; child < this.k; child = 2 * position + 1) {
+      if (child + 1 < this.k && this.#countAt(child) > this.#countAt(child + 1)) child++;
+      const count = this.#countAt(child);
+      if (count > ranked.count || (count === ranked.count && position !== start)) break;
+      this.sketch.place(position, this.sketch.itemAt(child));
+      position = child;
+    }
+    this.sketch.place(position, ranked);
+  }
+}

@@ -1,0 +1,222 @@
+import type { Bytes } from "../../base/bytes.ts";
+import {
+  BooleanReply,
+  DoubleReply,
+  ErrorReply,
+  OK,
+  type Reply,
+  wrongArity,
+} from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
+import { SKETCH_BYTES_MAX } from "../../storage/sketches/sketch.ts";
+import type { RankedItem } from "../../storage/sketches/top_k.ts";
+import type { DataContext } from "../data_context.ts";
+import type { ModuleType } from "../module_type.ts";
+import { formatShortDouble, parseDouble } from "../numbers/double.ts";
+import { optionName, parseOffset } from "../parse.ts";
+import {
+  doubleField,
+  readDoubleField,
+  readStringField,
+  readUnsignedField,
+  stringField,
+  stringFieldHead,
+  unsignedField,
+} from "../rdb/module.ts";
+import { BadDump, type Reader } from "../rdb/reader.ts";
+import {
+  announce,
+  DEPTH_MAX,
+  fail,
+  inRedisBloom,
+  integerIn,
+  namedValues,
+  newSketch,
+  sketchAt,
+  UINT32_MAX,
+  uint32At,
+  uint32Bytes,
+} from "../sketches.ts";
+import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
+import { BUCKET_BYTES, fingerprintOf, HeavyKeeper } from "./heavy_keeper.ts";
+
+const TYPE = "TopK-TYPE";
+/** A position of the heap in a dump: fingerprint, length, a pointer, the count, and padding. */
+const POSITION_BYTES = 24;
+const AMOUNT_MAX = 100_000;
+const BAD_AMOUNT = new ErrorReply(
+  `TopK: increment must be an integer greater or equal to 0${" ".repeat(28)}` +
+    "and smaller or equal to 100,000",
+);
+
+interface Contents {
+  /** k, the width, the depth and the decay. */
+  readonly header: readonly number[];
+  buckets(): Iterable<Bytes>;
+  itemAt(position: number): RankedItem | undefined;
+}
+
+function bucketBytes([, width, depth]: readonly number[]): number {
+  return width * depth * BUCKET_BYTES;
+}
+
+function bytesOf(header: readonly number[]): number {
+  return bucketBytes(header) + header[0] * POSITION_BYTES;
+}
+
+function fits(header: readonly number[]): boolean {
+  return bytesOf(header) <= SKETCH_BYTES_MAX && header[2] <= DEPTH_MAX;
+}
+
+function existing(context: DataContext, key: Bytes): HeavyKeeper {
+  return new HeavyKeeper(sketchAt(context, key, TYPE) ?? fail("TopK: key does not exist"));
+}
+
+/** TOPK.RESERVE key k [width depth decay] */
+function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (argv.length !== 3 && argv.length !== 6) return wrongArity("topk.reserve");
+  const [, key, k, width = "8", depth = "7", decay = "0.9"] = argv;
+  if (context.find(key) !== undefined) fail("TopK: key already exists");
+  const header = [
+    integerIn(k, 1, UINT32_MAX, "TopK: invalid k"),
+    integerIn(width, 1, UINT32_MAX, "TopK: invalid width"),
+    integerIn(depth, 1, UINT32_MAX, "TopK: invalid depth"),
+    parseDouble(decay) ?? 0,
+  ];
+  if (header[3] <= 0 || header[3] > 1) fail("TopK: invalid decay value. must be '<= 1' & '> 0'");
+  if (!fits(header)) {
+    fail(`TopK: a sketch may have at most 16 GiB (8 bytes a bucket) and a depth of ${DEPTH_MAX}`);
+  }
+  newSketch(context, key, TYPE).create(header, bytesOf(header));
+  announce(context, argv);
+  return OK;
+}
+
+/** TOPK.ADD key item [item ...] and TOPK.INCRBY key item increment [item increment ...] */
+function add(step: 1 | 2): (context: DataContext, argv: readonly Bytes[]) => Reply {
+  return (context, argv) => {
+    if (argv.length % step !== 0) return wrongArity("topk.incrby");
+    const keeper = existing(context, argv[1]);
+    const replies: Reply[] = [];
+    for (let at = 2; at < argv.length && replies.at(-1) !== BAD_AMOUNT; at += step) {
+      const amount = step === 1 ? 1 : parseOffset(argv[at + 1]) ?? -1;
+      if (amount < 0 || amount > AMOUNT_MAX) replies.push(BAD_AMOUNT);
+      else replies.push(keeper.add(argv[at], amount, context.prng) ?? null);
+    }
+    keeper.save();
+    announce(context, argv);
+    return replies;
+  };
+}
+
+/** TOPK.QUERY key item [item ...] */
+function query(context: DataContext, argv: readonly Bytes[]): Reply {
+  const { sketch } = existing(context, argv[1]);
+  return argv.slice(2).map((item) => new BooleanReply(sketch.positionOf(item) !== undefined));
+}
+
+/** TOPK.COUNT key item [item ...] */
+function count(context: DataContext, argv: readonly Bytes[]): Reply {
+  const keeper = existing(context, argv[1]);
+  return argv.slice(2).map((item) => keeper.count(item));
+}
+
+/** TOPK.LIST key [WITHCOUNT] */
+function list(context: DataContext, argv: readonly Bytes[]): Reply {
+  if (argv.length > 3) return wrongArity("topk.list");
+  if (argv.length === 3 && optionName(argv[2]) !== "withcount") fail("WITHCOUNT keyword expected");
+  const items: RankedItem[] = [];
+  for (const ranked of existing(context, argv[1]).sketch.items()) {
+    context.take(ranked.item.length);
+    if (ranked.count > 0) items.push(ranked);
+  }
+  return context.ops.work.sorted(items, (a, b) => b.count - a.count)
+    .flatMap(({ item, count }) => argv.length === 3 ? [item, count] : [item]);
+}
+
+/** TOPK.INFO key */
+function info(context: DataContext, argv: readonly Bytes[]): Reply {
+  const { k, width, depth, decay } = existing(context, argv[1]);
+  return namedValues({ k, width, depth, decay: new DoubleReply(formatShortDouble(decay)) });
+}
+
+function* write({ header, buckets, itemAt }: Contents): Generator<Bytes> {
+  const [k, width, depth, decay] = header;
+  yield [k, width, depth].map(unsignedField).join("") + doubleField(decay) +
+    stringFieldHead(bucketBytes(header));
+  yield* buckets();
+  yield stringFieldHead(k * POSITION_BYTES);
+  for (let position = 0; position < k; position++) {
+    const { item, count = 0 } = itemAt(position) ?? {};
+    const head = item === undefined ? [0, 0] : [fingerprintOf(item), item.length];
+    yield [...head, 0, 0, count, 0].map(uint32Bytes).join("");
+  }
+  for (let position = 0; position < k; position++) {
+    yield stringField(`${itemAt(position)?.item ?? ""}\0`);
+  }
+}
+
+function read(reader: Reader, version: number): Contents {
+  const [k, width, depth] = [0, 1, 2].map(() => readUnsignedField(reader));
+  const header = [k, width, depth, readDoubleField(reader)];
+  const [buckets, heap] = [readStringField(reader), readStringField(reader)];
+  const isValid = version === 0 && header.every((value) => value > 0) && header[3] <= 1 &&
+    fits(header) && buckets.length === bucketBytes(header) && heap.length === k * POSITION_BYTES;
+  if (!isValid) throw new BadDump();
+  const items = Array.from({ length: k }, (_, position) => {
+    const item = readStringField(reader).slice(0, -1);
+    const count = uint32At(heap, position * POSITION_BYTES + 16);
+    return item === "" && count === 0 ? undefined : { item, count };
+  });
+  const names = items.flatMap((ranked) => ranked?.item ?? []);
+  if (new Set(names).size < names.length) throw new BadDump();
+  return { header, buckets: () => [buckets], itemAt: (position) => items[position] };
+}
+
+/** Top-k, as RedisBloom has it. */
+export const topKType: ModuleType<typeof TYPE, Contents> = {
+  name: TYPE,
+  label: "Top-k",
+  ...commandsOfType(SINCE.sketches, "topk", [
+    [
+      writes("topk.reserve", -3, reserve),
+      "key@ topk# [width# depth# decay%]",
+      "Creates a top-k sketch.",
+      FAST_IN_MODULE,
+    ],
+    [
+      writes("topk.add", -3, add(1)),
+      "key@ item...",
+      "Counts items, and returns those that they expel.",
+    ],
+    [
+      writes("topk.incrby", -4, add(2)),
+      "key@ (item increment#)...",
+      "Increases the counts of items.",
+    ],
+    [reads("topk.query", -3, query), "key@ item...", "Tests whether items are among the top k."],
+    [reads("topk.count", -3, count), "key@ item...", "Returns the counts of items."],
+    [reads("topk.list", -2, list), "key@ [WITHCOUNT]", "Returns the top k items."],
+    [reads("topk.info", 2, info), "key@", "Returns the settings of a sketch.", FAST_IN_MODULE],
+  ]),
+  ...inRedisBloom("Top-k sketches"),
+  summaryCommand: "TOPK.INFO",
+  rdbVersion: 0,
+  dump: (sketch) => ({
+    header: sketch.header,
+    buckets: () => sketch.parts(0, bucketBytes(sketch.header)),
+    itemAt: (position) => sketch.itemAt(position),
+  }),
+  fill(sketch, { header, buckets, itemAt }) {
+    sketch.create(header, bytesOf(header));
+    let [offset, itemBytes] = [0, 0];
+    for (const part of buckets()) sketch.write((offset += part.length) - part.length, part);
+    for (let position = 0; position < header[0]; position++) {
+      sketch.place(position, itemAt(position));
+      itemBytes += 2 * (itemAt(position)?.item.length ?? 0);
+    }
+    sketch.save(header, itemBytes);
+  },
+  read,
+  write,
+};

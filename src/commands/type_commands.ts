@@ -1,0 +1,74 @@
+import type { DataCommand } from "./command.ts";
+import type { Description } from "./command_docs/describe.ts";
+import { argumentsOf } from "./command_docs/syntax.ts";
+import { type DataRun, type DataTraits, FIRST_KEY, readCommand, writeCommand } from "./define.ts";
+import type { ModuleType } from "./module_type.ts";
+import { verbatim } from "./rewrite.ts";
+import { orRefusal } from "./search/arguments.ts";
+import { since } from "./since.ts";
+
+/** A command with its syntax (see command_docs/syntax.ts), summary, and more of its description. */
+export type TypeCommand = readonly [
+  command: DataCommand,
+  syntax: string,
+  summary: string,
+  more?: Partial<Description>,
+];
+
+/** Marks a command of constant time in a module. */
+export const FAST_IN_MODULE: Partial<Description> = { complexity: "O(1)" };
+
+/** Defines a read of the first key. `run` may throw SearchError to answer with an error. */
+export function reads(
+  name: string,
+  arity: number,
+  run: DataRun,
+  traits: DataTraits = {},
+): DataCommand {
+  return readCommand(name, arity, refusing(run), { keys: FIRST_KEY, ...traits });
+}
+
+/** Like `reads`, for a write that adds data and that replicas receive as it is. */
+export function writes(
+  name: string,
+  arity: number,
+  run: DataRun,
+  traits: DataTraits = {},
+): DataCommand {
+  const all = { keys: FIRST_KEY, denyOom: true, rewrite: verbatim, ...traits };
+  return writeCommand(name, arity, refusing(run), all);
+}
+
+function refusing(run: DataRun): DataRun {
+  return (context, argv) => orRefusal(() => run(context, argv));
+}
+
+/** The fields of a ModuleType that follow from its commands. */
+export function commandsOfType(
+  version: number,
+  aclCategory: string,
+  entries: readonly TypeCommand[],
+): Pick<ModuleType, "since" | "aclCategory" | "commands" | "descriptions"> {
+  const describe = ([{ path }, syntax, summary, more]: TypeCommand): Description => ({
+    summary,
+    since: "1.0.0",
+    group: "module",
+    complexity: "O(N) where N is the amount of data that it reads or changes.",
+    flags: ["module"],
+    categories: [
+      path === "write" ? "@write" : "@read",
+      ...more?.complexity === FAST_IN_MODULE.complexity ? ["@fast"] : [],
+      `@${aclCategory}`,
+    ],
+    get arguments() {
+      return argumentsOf(syntax);
+    },
+    ...more,
+  });
+  return {
+    since: version,
+    aclCategory,
+    commands: entries.map(([command]) => since(version, command)),
+    descriptions: Object.fromEntries(entries.map((entry) => [entry[0].name, describe(entry)])),
+  };
+}

@@ -1,0 +1,113 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { INDEX_DATABASE } from "../databases.ts";
+import { IndexTree, LABEL_TREE } from "./index_store.ts";
+import type { Keyspace } from "./keyspace.ts";
+import type { Keyspaces } from "./keyspaces.ts";
+import { type Label, PagedSeries, TIME_SERIES } from "../time_series/series.ts";
+
+/** The labels of a key, and an entry for each label of each key. */
+const BY_KEY = 0;
+const BY_LABEL = 1;
+
+/**
+ * Finds the time series of a database by label. Each database with labels has a tree, which follows
+ * its keys at the end of each log entry.
+ */
+export class LabelIndex {
+  readonly #keyspaces: () => Keyspaces;
+  /** The keys whose labels the running entry may have changed. */
+  readonly #changed = new Map<Keyspace, Set<Bytes>>();
+
+  constructor(keyspaces: () => Keyspaces) {
+    this.#keyspaces = keyspaces;
+  }
+
+  /** A series was created, deleted or renamed, or has other labels. */
+  changed(keyspace: Keyspace, key: Bytes): void {
+    const keys = this.#changed.get(keyspace);
+    if (keys === undefined) this.#changed.set(keyspace, new Set([key]));
+    else keys.add(key);
+  }
+
+  endEntry(): void {
+    if (this.#changed.size === 0) return;
+    for (const [{ db }, keys] of this.#changed) for (const key of keys) this.#update(db, key);
+    this.#changed.clear();
+  }
+
+  flushed(db: number): void {
+    this.#trees.remove(LABEL_TREE + db);
+  }
+
+  swapped(dbA: number, dbB: number): void {
+    const trees = this.#trees;
+    const [a, b] = [LABEL_TREE + dbA, LABEL_TREE + dbB];
+    for (const [from, to] of [[a, LABEL_TREE], [b, a], [LABEL_TREE, b]]) {
+      if (trees.recordOf(from) !== undefined) trees.renameTree(from, to, () => {});
+    }
+  }
+
+  /** Builds the tree of a database again from all its keys, at the end of the entry. */
+  rebuild(db: number): void {
+    this.flushed(db);
+    const keyspace = this.#keyspaces().get(db);
+    for (let before = Infinity; before > 0;) {
+      const page = keyspace.pages.down({ before, count: 1024, gapsMax: Infinity });
+      for (const { key, type } of page.found) if (type === TIME_SERIES) this.changed(keyspace, key);
+      before = page.next;
+    }
+  }
+
+  /** About how many series have a label. */
+  count(db: number, label: Label): number {
+    const [tree, prefix] = [this.#tree(db), prefixOf(label)];
+    return tree.rankOf(BY_LABEL, 0, `${prefix}1`) - tree.rankOf(BY_LABEL, 0, prefix);
+  }
+
+  /**
+   * Up to `limit` keys with a label, in order, from the name `from` on. The caller must check their
+   * labels, and add `unindexed`.
+   */
+  keys(db: number, label: Label, from: Bytes, limit: number): Bytes[] {
+    const prefix = `${prefixOf(label)}0`;
+    const keys: Bytes[] = [];
+    const walk = this.#tree(db).walkFrom(BY_LABEL, 0, prefix + from);
+    while (keys.length < limit && walk.next() && walk.name.startsWith(prefix)) {
+      keys.push(walk.name.slice(prefix.length));
+    }
+    return keys;
+  }
+
+  /** The keys that the running entry has changed, which may have any label. */
+  unindexed(db: number): Iterable<Bytes> {
+    return this.#changed.get(this.#keyspaces().get(db)) ?? [];
+  }
+
+  get #trees(): Keyspace {
+    return this.#keyspaces().get(INDEX_DATABASE);
+  }
+
+  #tree(db: number): IndexTree {
+    return new IndexTree(this.#trees, LABEL_TREE + db);
+  }
+
+  #update(db: number, key: Bytes): void {
+    const keyspace = this.#keyspaces().find(db);
+    const isSeries = keyspace?.recordOf(key)?.type === TIME_SERIES;
+    const labels = isSeries ? new PagedSeries(keyspace, key).labels() : [];
+    const tree = this.#tree(db);
+    const [before, after] = [tree.valueAt(BY_KEY, 0, key) ?? "[]", JSON.stringify(labels)];
+    if (before === after) return;
+    for (const label of JSON.parse(before)) tree.delete(BY_LABEL, 0, `${prefixOf(label)}0${key}`);
+    for (const label of labels) tree.put(BY_LABEL, 0, `${prefixOf(label)}0${key}`, 0, "");
+    if (labels.length > 0) tree.put(BY_KEY, 0, key, 0, after);
+    else tree.delete(BY_KEY, 0, key);
+    if (tree.seekRank(0)) tree.changed(0, 0);
+    else this.flushed(db);
+  }
+}
+
+/** The names of a label's entries are this, "0" and a key. */
+function prefixOf([name, value]: Label): Bytes {
+  return `${name.length} ${name}${value.length} ${value}`;
+}

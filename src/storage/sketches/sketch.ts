@@ -1,0 +1,115 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { storedPart } from "../collections/long_string.ts";
+import { ELEMENT_BYTES } from "../data_bytes.ts";
+import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
+import { PagedValue } from "../pages/paged_value.ts";
+
+const HEADER = 0;
+const PARTS = 1;
+/** The first section that a subclass may use. */
+export const OWN_SECTION = 2;
+
+/** Eight parts fill a page. It is a multiple of the size of every counter. */
+export const SKETCH_PART_BYTES = 480;
+/** The most bytes of a sketch. */
+export const SKETCH_BYTES_MAX: number = 2 ** 34;
+export const ENTRY_UNITS = 16;
+
+/**
+ * A probabilistic summary: some numbers, and an array of bytes whose zeros take no space. The key
+ * counts as one element, with the size that its commands state.
+ */
+export abstract class PagedSketch extends PagedValue {
+  protected get firstEncoding(): Bytes {
+    return "raw";
+  }
+
+  get memoryBytes(): number {
+    return this.record!.elementBytes;
+  }
+
+  /** Creates the key, which must not exist. */
+  create(header: readonly number[], bytes: number): void {
+    this.put(HEADER, 0, "", 0, packNumbers(header));
+    this.changed(1, ELEMENT_BYTES + bytes);
+  }
+
+  /** At most 16 numbers. None may be NaN. */
+  get header(): number[] {
+    const packed = this.valueAt(HEADER, 0, "")!;
+    this.work.spend(ENTRY_UNITS);
+    return unpackNumbers(packed, packed.length / 8).numbers as number[];
+  }
+
+  /** Ends a change, by which the sketch has grown by `addedBytes`. */
+  save(header: readonly number[], addedBytes = 0): void {
+    this.put(HEADER, 0, "", 0, packNumbers(header));
+    this.changed(0, addedBytes);
+  }
+
+  read(offset: number, length: number): Bytes {
+    let bytes = "";
+    for (const part of this.parts(offset, offset + length)) bytes += part;
+    return bytes;
+  }
+
+  /** The bytes [start, end), in parts. */
+  *parts(start: number, end: number): Generator<Bytes> {
+    for (let at = start - start % SKETCH_PART_BYTES; at < end; at += SKETCH_PART_BYTES) {
+      const [from, to] = [Math.max(0, start - at), Math.min(SKETCH_PART_BYTES, end - at)];
+      yield this.#part(at / SKETCH_PART_BYTES).slice(from, to).padEnd(to - from, "\0");
+    }
+  }
+
+  /** The offsets of the parts that are not all zero. */
+  usedOffsets(): number[] {
+    const offsets: number[] = [];
+    for (const walk = this.walkFrom(PARTS); walk.next();) {
+      this.work.spend();
+      this.work.memory.hold(8);
+      offsets.push(walk.key * SKETCH_PART_BYTES);
+    }
+    return offsets;
+  }
+
+  /** `save` must follow. */
+  write(offset: number, bytes: Bytes): void {
+    for (let done = 0; done < bytes.length;) {
+      const number = Math.floor((offset + done) / SKETCH_PART_BYTES);
+      const from = (offset + done) % SKETCH_PART_BYTES;
+      const piece = bytes.slice(done, done + SKETCH_PART_BYTES - from);
+      const before = this.#part(number);
+      const head = before.slice(0, from).padEnd(from, "\0");
+      const part = storedPart(head + piece + before.slice(from + piece.length));
+      done += piece.length;
+      if (part === before) continue;
+      this.work.memory.keepValue(`${this.edit().owner}:${number}`, part.length);
+      if (part === "") this.delete(PARTS, number, "");
+      else this.put(PARTS, number, "", 0, part);
+    }
+  }
+
+  /** A part without the zeros at its end. */
+  #part(number: number): Bytes {
+    this.work.spend(ENTRY_UNITS);
+    return this.valueAt(PARTS, number, "") ?? "";
+  }
+}
+
+export class PagedCuckoo extends PagedSketch {
+  get type(): "MBbloomCF" {
+    return "MBbloomCF";
+  }
+}
+
+export class PagedCountMin extends PagedSketch {
+  get type(): "CMSk-TYPE" {
+    return "CMSk-TYPE";
+  }
+}
+
+export class PagedTDigest extends PagedSketch {
+  get type(): "TDIS-TYPE" {
+    return "TDIS-TYPE";
+  }
+}

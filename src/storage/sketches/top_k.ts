@@ -1,0 +1,51 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { ENTRY_UNITS, OWN_SECTION, PagedSketch } from "./sketch.ts";
+
+/** The items by their position in the heap, with the count as the tag, and the reverse. */
+const BY_POSITION = OWN_SECTION;
+const BY_ITEM = OWN_SECTION + 1;
+
+export interface RankedItem {
+  readonly item: Bytes;
+  readonly count: number;
+}
+
+/** A sketch with a heap of items, of which a command reads only the positions that it needs. */
+export class PagedTopK extends PagedSketch {
+  get type(): "TopK-TYPE" {
+    return "TopK-TYPE";
+  }
+
+  itemAt(position: number): RankedItem | undefined {
+    this.work.spend(ENTRY_UNITS);
+    if (!this.seek(BY_POSITION, position, "")) return undefined;
+    const { leaf, index } = this.cursor;
+    return { item: leaf.value(index), count: leaf.tag(index) };
+  }
+
+  positionOf(item: Bytes): number | undefined {
+    this.work.spend(ENTRY_UNITS);
+    return this.seek(BY_ITEM, 0, item) ? this.cursor.leaf.tag(this.cursor.index) : undefined;
+  }
+
+  /** Overwrites a position. Its former item must be placed elsewhere or forgotten. */
+  place(position: number, ranked: RankedItem | undefined): void {
+    if (ranked === undefined) return void this.delete(BY_POSITION, position, "");
+    this.work.spend(ENTRY_UNITS);
+    this.work.memory.keepValue(`${this.edit().owner}@${position}`, 2 * ranked.item.length);
+    this.put(BY_POSITION, position, "", ranked.count, ranked.item);
+    this.put(BY_ITEM, 0, ranked.item, position, "");
+  }
+
+  forget(item: Bytes): void {
+    this.delete(BY_ITEM, 0, item);
+  }
+
+  /** The items in the order of the heap. */
+  *items(): Generator<RankedItem> {
+    for (const walk = this.walkFrom(BY_POSITION); walk.next();) {
+      this.work.spend();
+      yield { item: walk.value, count: walk.tag };
+    }
+  }
+}

@@ -1,0 +1,179 @@
+/**
+ * The samples of a chunk, one after the other. Each begins with a varint, `change * 2 + hasStep`:
+ *
+ * - With `hasStep`, the difference between this interval and the one before follows.
+ * - A `change` above 0 is 1 plus the zigzag code of the difference from the last value, in units of
+ *   the last decimal place. So a regular sample that changes by up to 31 units takes one byte.
+ * - With a `change` of 0, a byte follows. Below RAW it is the new number of decimal places, and the
+ *   value follows in those units. Otherwise it is RAW plus the number of bytes of a big-endian f64
+ *   that follow; the others are zero.
+ */
+
+import type { Bytes } from "../../base/bytes.ts";
+
+/** Samples in ascending order of time. */
+export interface Samples {
+  readonly times: number[];
+  readonly values: number[];
+}
+
+/** The last sample of a chunk, from which the next one is encoded. */
+export interface ChunkEnd {
+  time: number;
+  value: number;
+  /** The interval before the sample. */
+  step: number;
+  /** The number of decimal places, or NO_SCALE. */
+  scale: number;
+  /** The value in units of the last decimal place. */
+  units: number;
+}
+
+const NO_SCALE = -1;
+const RAW = 16;
+const POWERS = [1, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12];
+/** Keeps the first varint of a sample below 2^53. */
+const UNITS_MAX = 2 ** 49;
+const DOUBLE = new DataView(new ArrayBuffer(8));
+
+/** Prepares `end` for the first sample of a chunk, which is at `time`. */
+export function beginChunk(end: ChunkEnd, time: number): void {
+  end.time = time;
+  end.value =
+    end.step =
+    end.scale =
+    end.units =
+      0;
+}
+
+/** Returns the bytes of the next sample, and moves `end` to it. */
+export function encodeSample(end: ChunkEnd, time: number, value: number): Bytes {
+  const step = time - end.time;
+  const hasStep = step === end.step ? 0 : 1;
+  const stepBytes = hasStep === 0 ? "" : signedVarint(step - end.step);
+  const isSame = Object.is(value, end.value);
+  end.time = time;
+  end.step = step;
+  end.value = value;
+  if (isSame) return varint(2 + hasStep) + stepBytes;
+  const units = end.scale === NO_SCALE ? undefined : unitsOf(value, end.scale);
+  if (units === undefined) return varint(hasStep) + stepBytes + encodeWhole(end, value);
+  const change = units - end.units;
+  end.units = units;
+  return varint((change < 0 ? -2 * change : 2 * change + 1) * 2 + hasStep) + stepBytes;
+}
+
+function encodeWhole(end: ChunkEnd, value: number): Bytes {
+  for (let scale = 0; scale < POWERS.length; scale++) {
+    const units = unitsOf(value, scale);
+    if (units === undefined) continue;
+    end.scale = scale;
+    end.units = units;
+    return String.fromCharCode(scale) + signedVarint(units);
+  }
+  end.scale = NO_SCALE;
+  end.units = 0;
+  setDouble(DOUBLE, 0, value);
+  let length = 8;
+  while (DOUBLE.getUint8(length - 1) === 0) length--;
+  let bytes = String.fromCharCode(RAW + length);
+  for (let at = 0; at < length; at++) bytes += String.fromCharCode(DOUBLE.getUint8(at));
+  return bytes;
+}
+
+/** Writes a big-endian f64. Processors differ in the bits of NaN, so it always gets the same. */
+export function setDouble(view: DataView, at: number, value: number): void {
+  if (Number.isNaN(value)) view.setBigUint64(at, 0x7ff8n << 48n);
+  else view.setFloat64(at, value);
+}
+
+/** Undefined unless the value has at most `scale` decimal places. */
+function unitsOf(value: number, scale: number): number | undefined {
+  // The addition turns -0 into 0.
+  const units = Math.round(value * POWERS[scale]) + 0;
+  return Math.abs(units) < UNITS_MAX && Object.is(units / POWERS[scale], value) ? units : undefined;
+}
+
+function varint(value: number): Bytes {
+  let bytes = "";
+  for (; value >= 128; value = Math.floor(value / 128)) {
+    bytes += String.fromCharCode(128 + value % 128);
+  }
+  return bytes + String.fromCharCode(value);
+}
+
+/** The first byte has the sign and six bits, so that all safe integers stay exact. */
+function signedVarint(value: number): Bytes {
+  const size = Math.abs(value);
+  const first = (size % 64) * 2 + (value < 0 ? 1 : 0);
+  if (size < 64) return String.fromCharCode(first);
+  return String.fromCharCode(128 + first) + varint(Math.floor(size / 64));
+}
+
+/** Reads the chunk whose first sample is at `start`. */
+export function decodeChunk(start: number, bytes: Bytes): Samples {
+  const times: number[] = [];
+  const values: number[] = [];
+  const reader = new ChunkReader(bytes);
+  let [time, value, step, power, units] = [start, 0, 0, 1, 0];
+  while (reader.at < bytes.length) {
+    const head = reader.varint();
+    const change = Math.floor(head / 2);
+    if (head !== change * 2) step += reader.signed();
+    time += step;
+    if (change > 1) {
+      const half = Math.floor(change / 2);
+      units += change === half * 2 ? -half : half;
+      value = units / power;
+    } else if (change === 0) {
+      const form = bytes.charCodeAt(reader.at++);
+      if (form >= RAW) value = reader.double(form - RAW);
+      else value = (units = reader.signed()) / (power = POWERS[form]);
+    }
+    times.push(time);
+    values.push(value);
+  }
+  return { times, values };
+}
+
+class ChunkReader {
+  at = 0;
+  readonly #bytes: Bytes;
+
+  constructor(bytes: Bytes) {
+    this.#bytes = bytes;
+  }
+
+  varint(): number {
+    let byte = this.#bytes.charCodeAt(this.at++);
+    let value = byte & 127;
+    for (let factor = 128; byte >= 128; factor *= 128) {
+      byte = this.#bytes.charCodeAt(this.at++);
+      value += (byte & 127) * factor;
+    }
+    return value;
+  }
+
+  signed(): number {
+    const first = this.#bytes.charCodeAt(this.at++);
+    const size = ((first & 127) >> 1) + (first < 128 ? 0 : this.varint() * 64);
+    return first & 1 ? -size : size;
+  }
+
+  double(length: number): number {
+    DOUBLE.setFloat64(0, 0);
+    for (let at = 0; at < length; at++) DOUBLE.setUint8(at, this.#bytes.charCodeAt(this.at++));
+    return DOUBLE.getFloat64(0);
+  }
+}
+
+/** The index of the first of ascending times that is at least `time`. */
+export function indexOfTime(times: readonly number[], time: number): number {
+  let [low, high] = [0, times.length];
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if (times[middle] < time) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
