@@ -3,10 +3,11 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-usage="Usage: npm run release [-- --all]
+usage="Usage: npm run release [-- --linux | --all]
 
 Builds the npm package, the Helm chart, the release notes and this machine's executable (with Bun).
---all builds the executables of all released platforms instead, and downloads their runtimes."
+--linux builds those for Linux on x64 and arm64 instead, and --all those of all released platforms.
+Both download the runtimes."
 
 # NAME RUNTIME TARGET. Bun's executable would use the old SQLite of macOS, so only Linux has one.
 executables=(
@@ -18,6 +19,7 @@ executables=(
 )
 case "$*" in
   --all) ;;
+  --linux) executables=("${executables[@]:0:2}") ;;
   "") executables=("$(node -p 'process.platform + "-" + process.arch') bun") ;;
   -h | --help) echo "$usage" && exit 0 ;;
   *) echo "$usage" >&2 && exit 2 ;;
@@ -36,8 +38,22 @@ if [ ! -s "$work/NOTES.md" ]; then
   exit 1
 fi
 
+# Puts the runtime of a target into Bun's cache. Unlike Bun's own download, npm follows its settings.
+export BUN_INSTALL_CACHE_DIR=$PWD/node_modules/.cache/bun-runtimes
+fetch_bun() {
+  local name=${1/arm64/aarch64} bun_version archive
+  bun_version=$(node -p 'require("bun/package.json").version')
+  [ ! -x "$BUN_INSTALL_CACHE_DIR/$name-v$bun_version" ] || return 0
+  archive=$(npm pack --silent --pack-destination "$work" "@oven/$name@$bun_version")
+  tar -xzf "$work/$archive" -C "$work" package/bin/bun
+  mkdir -p "$BUN_INSTALL_CACHE_DIR"
+  mv "$work/package/bin/bun" "$BUN_INSTALL_CACHE_DIR/$name-v$bun_version"
+  rm -r "${work:?}/$archive" "$work/package"
+}
+
 for each in "${executables[@]}"; do
   read -r name runtime target <<<"$each"
+  [[ $target != bun-* ]] || fetch_bun "$target"
   built=$(./compile.sh --with "$runtime" ${target:+--target "$target"} | tail -n 1)
   cp "$built" "$work/balsa-$version-$name"
 done

@@ -60,16 +60,46 @@ jobs:
           EXECUTABLE: ${{ matrix.executable }}
         run: node deploy/release_check.ts --executable "dist/release/balsa-${GITHUB_REF_NAME#v}-$EXECUTABLE"
 
+  image:
+    needs: build
+    strategy:
+      matrix:
+        include:
+          - { os: ubuntu-24.04, arch: amd64 }
+          - { os: ubuntu-24.04-arm, arch: arm64 }
+    runs-on: ${{ matrix.os }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v5
+        with:
+          name: release
+          path: dist/release
+      - run: sudo apt-get update && sudo apt-get install -y buildah
+      - name: Build the image, and run it
+        env:
+          ARCH: ${{ matrix.arch }}
+        run: |
+          deploy/release_image.sh "$ARCH" .
+          image=$(docker load --input balsa-*-image-*.tar | sed -n 's/^Loaded image: //p')
+          docker run --rm "$image" version
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image-${{ matrix.arch }}
+          path: balsa-*-image-*.tar
+
   publish:
-    needs: [ci, check]
+    needs: [ci, check, image]
     runs-on: ubuntu-24.04
     permissions:
       contents: write
     steps:
       - uses: actions/download-artifact@v5
         with:
-          name: release
+          merge-multiple: true
       - run: sha256sum --check SHA256SUMS
+      - run: sha256sum balsa-*-image-*.tar >>SHA256SUMS
       - name: Publish on GitHub
         env:
           GH_TOKEN: ${{ github.token }}

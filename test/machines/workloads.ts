@@ -54,3 +54,9 @@ export async function expectSameVectorResults(
   assert.deepEqual(first.map((reply) => (reply as Decoded[]).length), [20, 20, 20, 21, 21, 21]);
   for (const other of others) assert.deepEqual(other, first);
 }
+
+/** With these variables, a node does not replace its process, which would leave the emulator. */
+export const UNREPLACED = {
+  MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "5000",
+  BUN_JSC_gcMaxHeapSize: "6000000",
+};

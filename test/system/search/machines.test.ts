@@ -1,7 +1,7 @@
 // Nodes on a CPU without AVX, where Bun has no SIMD in WebAssembly, and without WebAssembly.
 import { afterAll, expect, test } from "bun:test";
 import { testWhere } from "../../machine.ts";
-import { expectSameVectorResults } from "../../machines/workloads.ts";
+import { expectSameVectorResults, UNREPLACED } from "../../machines/workloads.ts";
 import * as harness from "../harness.ts";
 
 afterAll(harness.cleanupAll);
@@ -13,9 +13,7 @@ testWhere(process.arch === "x64" && harness.hasProgram(QEMU), `x64 and ${QEMU}`)
   "a node without AVX finds the same vectors, with the same distances",
   async () => {
     const native = await harness.startBalsa();
-    // With these set, the node does not replace its process, which would leave the emulator.
-    const env = { MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "5000", BUN_JSC_gcMaxHeapSize: "6000000" };
-    const old = await harness.startBalsa({ wrapper: [QEMU, "-cpu", "Nehalem"], env });
+    const old = await harness.startBalsa({ wrapper: [QEMU, "-cpu", "Nehalem"], env: UNREPLACED });
     await expectSameVectorResults([native.port, old.port], [native.port, old.port]);
   },
   LONG,

@@ -1,0 +1,56 @@
+import assert from "node:assert/strict";
+import { eventually, step } from "./steps.ts";
+import { configure, guestWithUnit } from "./unit.ts";
+
+const CERTS = "/etc/balsa/certs";
+const TLS = [
+  ...["PORT=0", "TLS_PORT=6379", "HTTP_PORT=0", "HTTPS_PORT=8443", "TLS_AUTH_CLIENTS=no"],
+  ...[`TLS_CERT_FILE=${CERTS}/node-1.internal.pem`, `TLS_KEY_FILE=${CERTS}/node-1.internal.key`],
+  ...[`TLS_CA_CERT_FILE=${CERTS}/ca.pem`, "TLS_PEERS=required"],
+];
+
+/** The unit as docs/deploy.md describes it. */
+export async function systemd(): Promise<void> {
+  const guest = await guestWithUnit();
+  const prints = async (script: string, text: string) => assert.equal(await guest.sh(script), text);
+  const get = "redis-cli GET hello";
+  const show = (property: string) => `systemctl show -P ${property} balsa`;
+
+  await step("a write right after the start", () => prints("redis-cli SET hello world", "OK"));
+  await step("a stop is clean", () => prints(`systemctl stop balsa; ${show("Result")}`, "success"));
+  await step("a start waits for the port", () => prints(`systemctl start balsa; ${get}`, "world"));
+  await step("the node returns after kill -9", async () => {
+    await guest.sh(`kill -9 $(${show("MainPID")})`);
+    await eventually(() => guest.sh(`${get}; ${show("NRestarts")}`), "world\n1");
+  });
+  await step("the node returns after a reboot", async () => {
+    const bootId = "/proc/sys/kernel/random/boot_id";
+    const before = await guest.sh(`cat ${bootId}; systemd-run -q --on-active=1 systemctl reboot`);
+    await eventually(() => guest.sh(`grep -qv ${before} ${bootId}; ${get}`), "world");
+  });
+  await step("a permanent user keeps the data, and writes backups", async () => {
+    await configure(guest, ["BACKUP_TO=file:///mnt/backups/balsa"]);
+    await prints(
+      `systemctl stop balsa
+      useradd --system --no-create-home balsa
+      install -d -o balsa -g balsa -m 700 /mnt/backups/balsa
+      systemctl start balsa; ${get}`,
+      "world",
+    );
+    await eventually(() => guest.sh("balsa backup-check file:///mnt/backups/balsa"));
+  });
+  await step("TLS, also after a reload", async () => {
+    await guest.sh(
+      `balsa certs --out ${CERTS} --host node-1.internal,127.0.0.1; chown -R balsa ${CERTS}`,
+    );
+    await configure(guest, TLS);
+    const secureGet = `redis-cli --tls --cacert ${CERTS}/ca.pem GET hello`;
+    await prints(`systemctl restart balsa; ${secureGet}`, "world");
+    const pid = await guest.sh(show("MainPID"));
+    await prints(`systemctl reload balsa; ${secureGet}; ${show("MainPID")}`, `world\n${pid}`);
+  });
+  await step("a start with refused settings fails", async () => {
+    await configure(guest, ["HOST=0.0.0.0"]);
+    await assert.rejects(guest.sh("systemctl restart balsa"), /Job for balsa.service failed/);
+  });
+}
