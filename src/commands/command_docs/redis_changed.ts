@@ -159,6 +159,9 @@ function changedIn72(before: Metadata): Metadata {
     const info = [arity, flags, first, last, step, categories, { "~": tips }, keys] as const;
     changed[name] = { info, docs };
   }
+  // It overwrites its destination, as SUNIONSTORE does.
+  const { sinterstore, sunionstore } = before;
+  changed.sinterstore = { ...sinterstore, info: sunionstore.info };
   for (const name of ["command|getkeys", "command|getkeysandflags"]) {
     const { info: [, ...rest], docs } = before[name];
     changed[name] = { info: [-3, ...rest], docs };

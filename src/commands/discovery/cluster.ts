@@ -1,5 +1,13 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, MapReply, NOT_INTEGER, OK, type Reply, VerbatimReply } from "../../resp/reply.ts";
+import {
+  err,
+  MapReply,
+  NOT_INTEGER,
+  OK,
+  type Reply,
+  Status,
+  VerbatimReply,
+} from "../../resp/reply.ts";
 import type { Command, LocalCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, readCommand } from "../define.ts";
@@ -13,6 +21,7 @@ import { type Endpoint, idOf } from "./endpoints.ts";
 import { slotMigrationCommands } from "./slot_migrations.ts";
 import { hostnameOf, type ListedShard, listShards, ownEpoch, preferredHost } from "./topology.ts";
 import { slotStats } from "./slot_stats.ts";
+import { hasEnded } from "../../storage/metadata/shard_state.ts";
 
 const SELF_MANAGED = err(
   "the cluster manages its slots and members itself: see RAFT.NODE and RAFT.SHARD",
@@ -107,6 +116,24 @@ function replicas(context: LocalContext, [, , asked]: readonly Bytes[]): Reply {
   return nodeLines(shard).slice(1);
 }
 
+/** CLUSTER LINKS: one connection to each member of this shard serves both directions. */
+function links({ node }: LocalContext): Reply {
+  const status = node.cluster.status();
+  const peers = status.members.filter(({ id, isConnected }) => isConnected && id !== status.nodeId);
+  return peers.flatMap(({ id }) =>
+    ["to", "from"].map((direction) =>
+      new MapReply([
+        ["direction", direction],
+        ["node", idOf(status, id)],
+        ["create-time", 0],
+        ["events", "r"],
+        ["send-buffer-allocated", 0],
+        ["send-buffer-used", 0],
+      ])
+    )
+  );
+}
+
 /** CLUSTER COUNT-FAILURE-REPORTS id: this node's own report is the only one. */
 function failureReports(context: LocalContext, [, , asked]: readonly Bytes[]): Reply {
   const all = listShards(context).flatMap(({ endpoints }) => endpoints);
@@ -127,6 +154,7 @@ function ifEnabled(run: LocalRun): LocalRun {
 function info(context: LocalContext): Reply {
   const { members } = context.node.cluster.status();
   const epoch = ownEpoch(context);
+  const { moves } = context.node.shards.table.state;
   const shards = listShards(context);
   const served = countSlots(shards.flatMap(({ isUp, slots }) => isUp ? slots : []));
   const otherNodes = shards.slice(1).flatMap(({ endpoints }) => endpoints);
@@ -144,6 +172,7 @@ function info(context: LocalContext): Reply {
     "cluster_stats_messages_sent:0",
     "cluster_stats_messages_received:0",
     "total_cluster_links_buffer_limit_exceeded:0",
+    `cluster_slot_migration_active_tasks:${moves.filter((move) => !hasEnded(move)).length}`,
     "",
   ];
   return new VerbatimReply("txt", lines.join("\r\n"));
@@ -185,7 +214,8 @@ function countKeys(context: DataContext, argv: readonly Bytes[]): Reply {
 function keysInSlot(context: DataContext, argv: readonly Bytes[]): Reply {
   const slot = parseSlot(argv[2]);
   const count = parseOffset(argv[3]);
-  if (slot === undefined || count === undefined || count < 0) return INVALID_COUNT;
+  if (parseOffset(argv[2]) === undefined || count === undefined) return NOT_INTEGER;
+  if (slot === undefined || count < 0) return INVALID_COUNT;
   const found: Bytes[] = [];
   if (count === 0 || !context.ops.shards.owns(slot)) return found;
   for (const key of context.ops.keys(context.db)) {
@@ -237,7 +267,6 @@ const refuse: LocalRun = () => SELF_MANAGED;
 const MANAGING = [
   ["addslots", -3],
   ["addslotsrange", -4],
-  ["bumpepoch", 2],
   ["delslots", -3],
   ["delslotsrange", -4],
   ["flushslots", 2],
@@ -251,11 +280,13 @@ const MANAGING = [
 /** The commands of Redis Cluster. Each Raft group is a shard, and its leader is the master. */
 export const clusterCommands: readonly Command[] = [
   localContainer("cluster", [
+    // Redis answers so when it has no need for a new epoch.
+    ["bumpepoch", 2, (context) => new Status(`STILL ${ownEpoch(context)}`)],
     ["count-failure-reports", 3, failureReports],
     ["failover", -2, failover],
     ["info", 2, ifEnabled(info)],
     ["keyslot", 3, (_context, argv) => keySlot(argv[2])],
-    ["links", 2, () => []],
+    ["links", 2, links],
     ["myid", 2, myId],
     ["myshardid", 2, myShardId],
     ["nodes", 2, ifEnabled(nodes)],

@@ -128,6 +128,10 @@ function keysReply(
 ): Reply {
   const command = runnable(table, request);
   if (command === undefined) return err("Invalid command specified");
+  // Cluster clients ask this to find the node for a command that they do not know.
+  if (command.name === "idempotent" && request.length > 3 && !/^idempotent$/i.test(request[3])) {
+    return keysReply(table, metadata, request.slice(3), withFlags);
+  }
   const known = metadata[command.name];
   if (!mayHaveKeys(known)) return err("The command has no key arguments");
   const { arity } = command;

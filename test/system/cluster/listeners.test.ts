@@ -35,6 +35,14 @@ test("a plain client gets all subscribers from any node, and a cluster client's 
   for (const subscriber of subscribers) subscriber.close();
 });
 
+test("CLUSTER LINKS has both directions for each other member", async () => {
+  const links = await cluster.nodes[0].command("CLUSTER", "LINKS") as string[][];
+  expect(links.map(([, direction]) => direction)).toEqual(["to", "from", "to", "from"]);
+  expect(links.map((link) => link[3])).toContain(
+    `${await cluster.nodes[1].command("CLUSTER", "MYID")}`,
+  );
+});
+
 test("CLIENT LIST has the named clients of all nodes, for a tenant only its own", async () => {
   const [here, there] = cluster.nodes;
   const password = await issue(await here.client(), "ADD shop");

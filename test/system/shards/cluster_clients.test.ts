@@ -96,3 +96,7 @@ test("the subscribers of a removed shard are closed", async () => {
   await subscriber.whenClosed();
   expect(textOf(await all.nodes[2].command("SUBSCRIBE", "news"))).toMatch(/shard was removed/);
 });
+
+test("COMMAND GETKEYS finds the keys of the command within IDEMPOTENT", async () => {
+  expect(await on(0, "COMMAND GETKEYS IDEMPOTENT i 1000 MSET a 1 b 2")).toEqual(["a", "b"]);
+});
