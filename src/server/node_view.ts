@@ -219,7 +219,8 @@ export class ServerNodeView implements NodeView {
     wanted: number,
     timeoutMs: number,
   ): Promise<number | ErrorReply> {
-    return waitForReplicas(this.#options, client as Session, wanted, timeoutMs);
+    const options = { ...this.#options, countFollowers: this.#options.group.replicas.counter() };
+    return waitForReplicas(options, client as Session, wanted, timeoutMs);
   }
 
   replicate(client: ClientView, position?: readonly [id: Bytes, offset: number]): void {

@@ -14,6 +14,8 @@ export interface ReplicaWaitOptions {
   readonly group: Pick<RaftGroup, "leadership" | "ops" | "raft">;
   readonly cluster: ClusterView;
   readonly clock: Clock;
+  /** Counts the Redis servers that follow this leader and hold the writes. */
+  readonly countFollowers?: () => number;
 }
 
 /**
@@ -50,7 +52,7 @@ export async function waitForReplicas(
     for (;;) {
       const { isLeader } = group.leadership;
       if (isLeader) {
-        count = holdersHere(group, index);
+        count = holdersHere(group, index) + (options.countFollowers?.() ?? 0);
       } else {
         asking ??= cluster.holders(index).then((held) => {
           count = held;

@@ -136,16 +136,22 @@ export class Replicas {
       .catch((error) => this.failed(error));
   }
 
-  /** The number of this node's replicas that have confirmed the stream up to an offset. */
-  holding(offset: number): number {
-    return this.online.filter((replica) => replica.offset >= offset).length;
-  }
-
-  /** Asks the replicas for their offsets, which they otherwise report once a second. */
-  askOffsets(): void {
-    if (this.online.length === 0 || this.#options.metadata.source.isFollowing) return;
-    this.#options.runStep(STREAM, [STREAM_NAME, "replconf", "GETACK", "*"])
-      .catch((error) => this.failed(error));
+  /**
+   * Returns a function that counts the replicas which have confirmed the stream as it is now. Its
+   * first call asks for their offsets, which they otherwise report once a second.
+   */
+  counter(): () => number {
+    const { offset } = this;
+    let hasAsked = false;
+    return () => {
+      const { online } = this;
+      const count = online.filter((replica) => replica.offset >= offset).length;
+      if (hasAsked || count === online.length) return count;
+      hasAsked = true;
+      this.#options.runStep(STREAM, [STREAM_NAME, "replconf", "GETACK", "*"])
+        .catch((error) => this.failed(error));
+      return count;
+    };
   }
 
   /** PSYNC id offset, or SYNC without a position. The session gets the stream from now on. */

@@ -57,6 +57,15 @@ test("a redis-server follows a node, which shows it", async () => {
   expect(await client.command("CLIENT", "LIST", "TYPE", "replica")).toContain("flags=S");
 });
 
+test("WAIT counts the replica that connected_slaves counts", async () => {
+  await client.command("SET", "lock", "1");
+  expect(await client.command("WAIT", "1", "0")).toBe(1);
+  const replica = await RespClient.open(redis.port);
+  expect(await replica.command("GET", "lock")).toBe("1");
+  replica.close();
+  await expectSame();
+});
+
 test("messages of clients and scripts reach the subscribers of a replica, in order", async () => {
   const subscriber = await RespClient.open(redis.port);
   await subscriber.command("SUBSCRIBE", "news");
