@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
 import { withFooter } from "../../src/commands/rdb/footer.ts";
 import { SINCE } from "../../src/state_versions.ts";
+import { updateViews } from "../../src/storage/flush/schema.ts";
 import { TIME_SERIES } from "../../src/storage/time_series/series.ts";
 import { testSeed } from "../seeds.ts";
 import DUMPS from "./module_dumps.json" with { type: "json" };
@@ -276,3 +277,10 @@ for (const retentionMs of [0, 3000]) {
     expect(ask("MEMORY USAGE s")).toBe(ask("MEMORY USAGE e"));
   }, 60_000);
 }
+
+test("a state.db of an earlier release gets the view", () => {
+  const { sql } = open();
+  sql.exec("DROP VIEW time_series");
+  updateViews(sql);
+  expect(sql.prepare("SELECT * FROM time_series").all()).toEqual([]);
+});

@@ -20,6 +20,10 @@ import {
   remainder,
 } from "./indexes.ts";
 
+function overflows(start: Uint64, count: number): boolean {
+  return typeof start === "bigint" && start + BigInt(count - 1) > INDEX_MAX;
+}
+
 /** Sets consecutive elements. Returns how many are new. */
 function setFrom(array: PagedArray, start: Uint64, values: readonly Bytes[]): number {
   let added = 0;
@@ -32,7 +36,7 @@ function setFrom(array: PagedArray, start: Uint64, values: readonly Bytes[]): nu
 /** ARSET key index value [value ...] */
 export function arset(context: DataContext, argv: readonly Bytes[]): Reply {
   const start = parseIndex(argv[2]);
-  if (BigInt(argv.length - 4) > INDEX_MAX - BigInt(start)) refuse("array index overflow");
+  if (overflows(start, argv.length - 3)) refuse("array index overflow");
   const added = setFrom(arrayToEdit(context, argv[1]), start, argv.slice(3));
   context.notify("array", "arset", argv[1]);
   return added;
@@ -87,7 +91,7 @@ export function nextIndex({ insertedAt }: PagedArray): Uint64 {
 export function arinsert(context: DataContext, argv: readonly Bytes[]): Reply {
   const array = arrayToEdit(context, argv[1]);
   const start = nextIndex(array);
-  if (BigInt(argv.length - 3) > INDEX_MAX - BigInt(start)) refuse("insert index overflow");
+  if (overflows(start, argv.length - 2)) refuse("insert index overflow");
   setFrom(array, start, argv.slice(2));
   const last = addUint64(start, argv.length - 3);
   array.setInsertedAt(last);

@@ -116,19 +116,25 @@ export function add(context: DataContext, argv: readonly Bytes[]): Reply {
 /** TS.MADD key timestamp value [key timestamp value ...] */
 export function madd(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length % 3 !== 1) return wrongArity("ts.madd");
-  const addAt = (at: number) => {
-    const value = parseValue(argv[at + 2]);
-    if (value === undefined) return INVALID_VALUE;
-    const time = parseTime(argv[at + 1], context.wallMs);
-    if (typeof time !== "number") return time;
-    const series = context.read(argv[at], TIME_SERIES);
-    if (series === undefined || series instanceof ErrorReply) return NOT_SERIES;
-    const reply = addSample(context, series, time, value);
-    if (typeof reply === "number") context.notify("module", "ts.add", argv[at]);
-    return reply;
-  };
+  const { wallMs } = context;
   const replies: Reply[] = [];
-  for (let at = 1; at < argv.length; at += 3) replies.push(addAt(at));
+  /** Adds the samples from `at` on, as long as they are for the same key. */
+  const addRun = (series: PagedSeries | undefined, at: number) => {
+    for (const key = argv[at]; argv[at] === key; at += 3) {
+      const [time, value] = [parseTime(argv[at + 1], wallMs), parseValue(argv[at + 2])];
+      let reply: Reply = value === undefined ? INVALID_VALUE : time;
+      if (typeof time === "number" && value !== undefined) {
+        reply = series === undefined ? NOT_SERIES : addSample(context, series, time, value);
+      }
+      if (typeof reply === "number") context.notify("module", "ts.add", key);
+      replies.push(reply);
+    }
+  };
+  for (let at = 1; at < argv.length; at = 1 + 3 * replies.length) {
+    const series = context.read(argv[at], TIME_SERIES);
+    if (series === undefined || series instanceof ErrorReply) addRun(undefined, at);
+    else series.together(() => addRun(series, at));
+  }
   return replies;
 }
 

@@ -90,6 +90,8 @@ export class PagedSeries extends PagedValue {
   #loaded: Head | undefined;
   /** By how much the changes since the last `#save` have increased the size. */
   #addedBytes = 0;
+  #isTogether = false;
+  #isUnsaved = false;
 
   get type(): typeof TIME_SERIES {
     return TIME_SERIES;
@@ -273,6 +275,14 @@ export class PagedSeries extends PagedValue {
     this.#push(time, value);
     this.#trim();
     this.#save();
+  }
+
+  /** Runs changes through this handle, and writes the head only once, after them. */
+  together(change: () => void): void {
+    [this.#isTogether, this.#isUnsaved] = [true, false];
+    change();
+    this.#isTogether = false;
+    if (this.#isUnsaved) this.#save();
   }
 
   /** Adds samples that are later than all others. */
@@ -468,6 +478,8 @@ export class PagedSeries extends PagedValue {
   }
 
   #save(elements = 0): void {
+    this.#isUnsaved = this.#isTogether;
+    if (this.#isTogether) return this.work.spend(2);
     const head = this.#head;
     const isNan = Number.isNaN(head.value);
     const numbers = [
@@ -490,8 +502,9 @@ export class PagedSeries extends PagedValue {
       head.units,
     ];
     this.work.spend(ENTRY_UNITS);
-    this.work.memory.keepValue(this.edit().owner, HEAD_BYTES + head.tail.length);
-    this.put(HEAD, 0, "", 0, { numbers, rest: head.tail });
+    this.seekToEdit(HEAD, 0, "");
+    this.work.memory.keepValue(this.cursor.root.owner, HEAD_BYTES + head.tail.length);
+    this.cursor.put(0, { numbers, rest: head.tail });
     this.changed(elements, this.#addedBytes);
     this.#addedBytes = 0;
   }

@@ -163,3 +163,16 @@ test("backup-check finds a damaged row in a backup whose hash is right", async (
   const { code, output } = await balsa("backup-check", file);
   expect([code, output]).toEqual([1, expect.stringContaining("wrong checksum")]);
 });
+
+test("salvage builds a lost index of labels again", async () => {
+  const node = await start();
+  await node.command("TS.CREATE", "series", "LABELS", "room", "1");
+  await node.command("RAFT.SNAPSHOT");
+  await node.stop();
+  edit(node.data, "state.db", "UPDATE keys SET checksum = checksum + 1 WHERE key = 'labels 0'");
+  edit(node.data, "log.db", "DELETE FROM log WHERE first = 1");
+  const { output, client } = await salvage(node.data);
+  expect(output).toInclude("search indexes");
+  expect(await client.command("TS.QUERYINDEX", "room=1")).toEqual(["series"]);
+  client.close();
+});

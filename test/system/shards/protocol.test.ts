@@ -82,6 +82,8 @@ test.each([
 test.each([
   ["FT.CREATE i SCHEMA f TEXT", "only one of them"],
   ["SEARCH.LISTINDEXES", "only one of them"],
+  ["TS.MRANGE - + FILTER a=b", "only one of them"],
+  ["TS.QUERYINDEX a=b", "only one of them"],
   ["SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "use a Redis Cluster client"],
   ["REPLICAOF 127.0.0.1 1", "balsa import"],
   ["PSYNC ? -1", "balsa export"],
