@@ -32,7 +32,7 @@ export async function salvage(args: readonly string[]): Promise<number> {
   return await withSqlite(settings["sqlite-driver"], ["salvage", ...args], async (name) => {
     const { salvage } = await import("../src/node/restores/salvage.ts");
     const { createLogger } = await import("../src/server/log.ts");
-    const { keys, lostKeys, otherLosses, shard } = await salvage({
+    const { keys, lostKeys, doubtedKeys, otherLosses, shard } = await salvage({
       from: dataDirectoryIn(data),
       to,
       driverName: name,
@@ -41,6 +41,9 @@ export async function salvage(args: readonly string[]): Promise<number> {
     for (const { place, key, isRewritten } of lostKeys) {
       const note = isRewritten ? " (later writes have created it again: check its value)" : "";
       console.log(`lost: key ${quoteBytes(key)} of ${place}${note}`);
+    }
+    for (const { place, key } of doubtedKeys) {
+      console.log(`check: key ${quoteBytes(key)} of ${place}, whose last writes may count twice`);
     }
     for (const loss of otherLosses) console.log(`lost: ${loss}`);
     if (lostKeys.length + otherLosses.length === 0) console.log("no loss was found");

@@ -105,6 +105,10 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     summary: "copy the intact data of a damaged directory into a new one",
     run: async (args) => (await import("./salvage.ts")).salvage(args),
   },
+  clear: {
+    summary: "clear the health problems that report lost writes",
+    run: async (args) => (await import("./admin/admin.ts")).admin("clear", args),
+  },
   certs: {
     summary: "create a TLS certificate authority and node certificates",
     run: async (args) => (await import("./certs/certs.ts")).certs(args),

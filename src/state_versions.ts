@@ -174,4 +174,6 @@ export const SINCE = {
   arrays: 8,
   /** Cuckoo filters, count-min sketches, top-k and t-digests. */
   sketches: 8,
+  /** RAFT.CLUSTER CLEAR, which deletes the records of lost writes. */
+  lostWrites: 8,
 } as const;

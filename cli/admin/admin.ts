@@ -31,7 +31,7 @@ interface Task {
   ) => Promise<Outcome>;
 }
 
-export type TaskName = "add" | "remove" | "transfer" | "snapshot";
+export type TaskName = "add" | "remove" | "transfer" | "snapshot" | "clear";
 
 const TASKS: Readonly<Record<TaskName, Task>> = {
   add: {
@@ -72,9 +72,19 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
     help: ["Takes a snapshot on the connected node, and compacts its log."],
     run: snapshot,
   },
+  clear: {
+    operands: "",
+    operandsMin: 0,
+    operandsMax: 0,
+    help: [
+      "Clears the problems writes_lost and writes_possibly_lost of the connected node's shard. It",
+      "deletes no files, and brings no writes back.",
+    ],
+    run: clear,
+  },
 };
 
-/** `balsa add`, `remove`, `transfer` and `snapshot`. Returns the exit code: 1 after an error. */
+/** `balsa add`, `remove`, `transfer`, `snapshot` and `clear`. Returns the exit code. */
 export async function admin(name: TaskName, args: readonly string[]): Promise<number> {
   const task = TASKS[name];
   const { settings, positionals, help } = parseCommandLine(task.flags ?? ADMIN_FLAGS, {
@@ -166,6 +176,11 @@ async function transfer(client: ClusterClient, [operand]: readonly string[]): Pr
 async function snapshot(client: ClusterClient): Promise<Outcome> {
   const index = Number(await client.call("RAFT.SNAPSHOT"));
   return { fields: { index }, lines: [`snapshot taken at index ${index}`] };
+}
+
+async function clear(client: ClusterClient): Promise<Outcome> {
+  const cleared = Number(await client.call("RAFT.CLUSTER", "CLEAR"));
+  return { fields: { cleared }, lines: [`reports of lost writes cleared: ${cleared}`] };
 }
 
 /**

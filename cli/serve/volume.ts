@@ -7,6 +7,8 @@ import { UsageError } from "../usage_error.ts";
 const INNER = "balsa-data";
 /** The file that marks a data directory. */
 const MARKER = "format";
+/** Together these do too: a node writes a lost marker anew. */
+const OF_A_NODE = ["lock.db", "log.db", "state.db"];
 
 /** The data files of a redis-server. */
 export interface RedisFiles {
@@ -27,7 +29,7 @@ export interface Volume {
 
 /** Whether a node has used this data directory. */
 export function hasNodeData(path: string): boolean {
-  return isFile(join(path, MARKER));
+  return isFile(join(path, MARKER)) || OF_A_NODE.every((name) => isFile(join(path, name)));
 }
 
 /** The directory in which a first start with `--data path` imports Redis's files. */
@@ -37,7 +39,7 @@ export function importDirectoryIn(path: string): string {
 
 /** The data directory of a node that has run with `--data path`. */
 export function dataDirectoryIn(path: string): string {
-  const isInner = !isFile(join(path, MARKER)) && isFile(join(path, INNER, MARKER));
+  const isInner = !hasNodeData(path) && hasNodeData(join(path, INNER));
   return isInner ? join(path, INNER) : path;
 }
 
@@ -58,7 +60,7 @@ export function examineVolume(
   const dump = [join(path, named("dbfilename", "dump.rdb"))].find(isFile);
   const files = { log, dump };
   const dataDirectory = dataDirectoryIn(path);
-  if (isFile(join(dataDirectory, MARKER))) return { path, dataDirectory, files };
+  if (hasNodeData(dataDirectory)) return { path, dataDirectory, files };
   if (log === undefined && dump === undefined) {
     // An unreadable log must not be mistaken for a missing one.
     if (namesIn(path).length > 0) requireAccess(logDirectory, constants.R_OK | constants.X_OK);

@@ -33,6 +33,7 @@ import { ClusterNode, type ClusterNodeOptions } from "./peers/cluster_node.ts";
 import { PreferredLeader } from "./peers/preferred_leader.ts";
 import type { Outside } from "./outside.ts";
 import { Verifier } from "./verify/verifier.ts";
+import { numbers } from "./peers/link.ts";
 
 const BACKUPS = "backups";
 
@@ -304,6 +305,7 @@ export class NodeCore {
       log,
       applied: ops.applied.index,
       ...RAFT_DEFAULTS,
+      noopData: numbers(log.identity.runs[0] ?? 0),
       random: () => randomFraction(entropy),
       ...this.#options.raft,
     });

@@ -2,19 +2,18 @@ import { randomBytes } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../base/assert.ts";
-import { decodeConfiguration, encodeConfiguration, memberIds } from "../raft/membership.ts";
+import { encodeConfiguration, memberIds } from "../raft/membership.ts";
 import type { Configuration, NodeId } from "../raft/types.ts";
 import { type NodeStorage, openNodeStorage } from "../server/node_storage.ts";
 import { MEMBERSHIP } from "../storage/repair_records.ts";
 import { loadSqlite } from "../storage/sqlite/load.ts";
 import type { SqliteDriverName } from "../storage/sqlite/types.ts";
 import { StorageFormatError } from "../storage/errors.ts";
+import { lastConfiguration } from "../storage/log/configuration.ts";
 
 /** The record of the founding: the founders of the old cluster no longer matter. */
 const FOUNDING_FILE = "founding.json";
 const CACHE_BYTES = 16 * 1024 * 1024;
-/** Bytes of log entries that are read at a time. */
-const READ_BYTES = 1024 * 1024;
 
 /** What is known on a node that has lost its cluster. */
 export interface RecoveryFacts {
@@ -42,7 +41,7 @@ export class Recovery {
       throw new StorageFormatError(`${storage.directory.path}: this node was never in a cluster`);
     }
     const { clusterId, nodeId } = log.identity;
-    this.#configuration = lastConfiguration(storage);
+    this.#configuration = lastConfiguration(log);
     const { addresses } = this.#configuration;
     this.facts = {
       clusterId,
@@ -113,18 +112,4 @@ export class Recovery {
       addresses: { [nodeId]: this.#configuration.addresses[nodeId] ?? "" },
     };
   }
-}
-
-/** The configuration in effect at the end of the log. Reads, and so verifies, the whole log. */
-function lastConfiguration({ log }: NodeStorage): Configuration {
-  let { configuration } = log.snapshot;
-  for (let from = log.firstIndex; from <= log.lastIndex;) {
-    const entries = log.entries(from, log.lastIndex + 1, READ_BYTES) ?? [];
-    assert(entries.length > 0, "the log has no gap");
-    for (const { kind, data } of entries) {
-      if (kind === "configuration") configuration = decodeConfiguration(data);
-    }
-    from += entries.length;
-  }
-  return configuration;
 }

@@ -69,10 +69,22 @@ function decodeOrNothing(entry: Entry): Configuration | undefined {
   }
 }
 
+/**
+ * Whether the leader has another entry in the place of a committed one, as after a majority has lost
+ * its files. This node then neither acknowledges nor takes its entries.
+ */
+function contradictsCommitted({ log }: RaftState, message: AppendRequest): boolean {
+  const { prevIndex, prevTerm, entries } = message;
+  if (prevIndex >= log.commit) return false;
+  const count = Math.min(entries.length, log.commit - prevIndex);
+  const term = count === 0 ? prevTerm : entries[count - 1].term;
+  return (log.term(prevIndex + count) ?? term) !== term;
+}
+
 /** The receiver's part of AppendEntries (figure 2). */
 export function stepAppend(state: RaftState, message: AppendRequest): void {
   const { log } = state;
-  if (!isWellFormed(message)) return;
+  if (!isWellFormed(message) || contradictsCommitted(state, message)) return;
   // Every leader's log has this node's committed entries, so only later ones are compared.
   const skip = Math.max(0, log.commit - message.prevIndex);
   if (skip > 0 && skip >= message.entries.length) {

@@ -34,7 +34,8 @@ export function becomeLeader(state: RaftState): void {
   leading.self.match = log.persisted;
   leading.beginRound(state.nowMs);
   state.leading = leading;
-  state.appendOwn("noop", NO_DATA, undefined);
+  const { data } = state.appendOwn("noop", state.options.noopData ?? NO_DATA, undefined);
+  leading.uncommittedBytes = data.length;
   roundsAnswered(state, leading);
 }
 

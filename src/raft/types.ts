@@ -8,7 +8,7 @@ export type NodeId = number;
 
 /**
  * - `normal`: an opaque batch of commands.
- * - `noop`: the empty entry that a new leader appends first.
+ * - `noop`: the entry that a new leader appends first. It has no effect.
  * - `configuration`: an encoded Configuration, in effect as soon as it is in the log.
  */
 export type EntryKind = "normal" | "noop" | "configuration";
@@ -270,6 +270,8 @@ export interface RaftOptions {
   readonly checkQuorum: boolean;
   /** After how many election timeouts without a quorum a leader steps down; 1 unless given. */
   readonly quorumTimeouts?: number;
+  /** The data of this node's no-ops, which identify the run of its process; none unless given. */
+  readonly noopData?: Uint8Array;
   /** Random numbers in [0, 1) for the election timeout. The same seed gives the same numbers. */
   random(): number;
 }

@@ -51,6 +51,7 @@ import { LateKeys } from "./writes/late_keys.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
 import { Writes } from "./writes/writes.ts";
 import { ApplySlices } from "./state_machine/apply_slices.ts";
+import { LostWritesRecords } from "./cluster/lost_writes.ts";
 
 export interface RaftGroupOptions extends GroupOptions {
   readonly identity: Identity;
@@ -81,6 +82,9 @@ export class RaftGroup {
   readonly disk: DiskSpace;
   readonly dataLimits: DataLimits;
   readonly useReports: UseReports;
+  readonly lostWrites: LostWritesRecords;
+  /** Called after the first entry of a term is applied. */
+  onTermApplied: () => void = () => {};
   /** The blocked commands of all nodes. */
   readonly waiters: Waiters;
   /** The Redis server that the cluster follows. */
@@ -123,6 +127,7 @@ export class RaftGroup {
     this.scripting = metadata.scripting;
     this.waiters = waiters;
     this.runStep = runStep;
+    this.lostWrites = new LostWritesRecords(metadata.settings, runStep);
     this.#scheduler = scheduler;
     this.#slices = new ApplySlices(clock, scheduler, log.lastIndex);
     this.#timeouts = new RequestTimeouts(options.requestTimeoutMs);
@@ -253,6 +258,11 @@ export class RaftGroup {
     if (index <= this.ops.applied.index) return Promise.resolve(true);
     this.#deadlines.noteActivity();
     return this.#appliedWaiters.wait(index, this.monotonicMs() + this.#options.requestTimeoutMs);
+  }
+
+  /** The last applied entry that is on this node's disk, and on those of a majority. */
+  get durableIndex(): number {
+    return this.ops.applied.index;
   }
 
   /** This node's role in the Raft group. */
@@ -407,6 +417,7 @@ export class RaftGroup {
       this.#machine.apply(entry);
       this.#digests.applied(this.ops.applied);
       if (entry.kind === "normal") this.writes.entryApplied();
+      else if (entry.kind === "noop") this.onTermApplied();
       if (entry.index === this.#afterEntry?.index) this.#afterEntry.run();
       if (this.#slices.endsAfter(entry.index)) break;
     }

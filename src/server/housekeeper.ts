@@ -147,7 +147,7 @@ export class Housekeeper {
     const isHurried = diskState !== "ample" && diskState !== "tight";
     if (isHurried || nowMs - this.#economyCheckedMs >= ECONOMY_CHECK_MS) {
       this.#economyCheckedMs = nowMs;
-      ops.flusher.economize(diskState !== "ample", ops.retry);
+      ops.economize(diskState !== "ample");
       // Take the freed space before others do. But a flush that failed needs it first.
       if (diskState === "exhausted" && !ops.diskFull) { while (storage.reserve.restore()); }
     }

@@ -8,27 +8,27 @@ import { convertState } from "../storage/conversion/convert.ts";
 import { type DataDirectory, openDataDirectory } from "../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../storage/disk.ts";
 import type { Disk } from "../storage/disk_interface.ts";
-import { DamagedStateError, UnrepairedError } from "../storage/errors.ts";
+import { damageOf, UnrepairedError } from "../storage/errors.ts";
 import { StorageFaults } from "../storage/faults.ts";
 import { isDiskFull, syncFileInBackground } from "../storage/files.ts";
 import { type Checkpointer, WorkerCheckpointer } from "../storage/flush/checkpointer.ts";
 import { STATE_PAGE_CACHE_BYTES } from "../storage/flush/schema.ts";
-import { readAppliedState } from "../storage/flush/tables.ts";
+import { beforeClose, checkpoint } from "../storage/flush/checkpoint.ts";
 import type { FlushLimits } from "../storage/flush/schedule.ts";
 import type { WorkLimits } from "../storage/keys/options.ts";
 import { SqlRedisOperations } from "../storage/keys/sql_operations.ts";
 import { openRaftLog, type RaftLog } from "../storage/log/raft_log.ts";
 import { type LogWriterMode, RUNS_KEPT } from "../storage/log/types.ts";
 import type { LogWriter } from "../storage/log/types.ts";
-import { DAMAGE_HISTORY, MEMBERSHIP } from "../storage/repair_records.ts";
+import { logWitnessFile } from "../storage/log/witness.ts";
+import { DAMAGE_HISTORY } from "../storage/repair_records.ts";
 import {
   asStateDamage,
-  verifyLogIdentity,
-  verifyLogReaches,
-  verifyLogWals,
+  checkLog,
+  checkState,
   verifyStateStructure,
-  verifyStateWal,
 } from "../storage/verify/at_start.ts";
+import { Inspection } from "../storage/verify/inspection.ts";
 import { type ScanResult, scanState } from "../storage/verify/scan.ts";
 import { StateScans } from "../storage/verify/scans.ts";
 import { scanInWorker, type ScanTask } from "../storage/verify/task.ts";
@@ -40,8 +40,9 @@ import {
   type StateFile,
   type StateFileOptions,
 } from "../storage/snapshots/state_file.ts";
-import { SnapshotStore } from "../storage/snapshots/store.ts";
-import { type SqlDatabase, type SqliteDriver, SqliteError } from "../storage/sqlite/types.ts";
+import type { SnapshotInfo } from "../storage/snapshots/snapshot.ts";
+import { SnapshotStore, wholeSnapshots } from "../storage/snapshots/store.ts";
+import type { SqlDatabase, SqliteDriver } from "../storage/sqlite/types.ts";
 import { makeMetadata, type Metadata, sideTablesOf } from "./metadata.ts";
 import { logBytesOn } from "./cluster/log_purger.ts";
 import { RdbFiles } from "./rdb_export/rdb_files.ts";
@@ -156,10 +157,14 @@ function open(
   let log: RaftLog | undefined;
   let state: SqlDatabase | undefined;
   try {
-    const { pending, repairs = [] } = DAMAGE_HISTORY.read(disk, directory.path) ?? {};
+    const { pending, ...history } = DAMAGE_HISTORY.read(disk, directory.path) ?? { repairs: [] };
     if (pending !== undefined && pending.kind !== "state") throw new UnrepairedError(pending);
-    const lastStart = MEMBERSHIP.read(disk, directory.path);
-    verifyLogWals(disk, directory.logPath, lastStart);
+    const mustInstall = Inspection.run(
+      driver,
+      disk,
+      directory,
+      (files) => checkFiles(files, directory),
+    );
     const logBytesMax = options.logBytesMax ?? logBytesOn(disk.totalBytes(directory.path));
     log = openRaftLog(driver, directory.logPath, {
       disk,
@@ -168,28 +173,23 @@ function open(
       writer: options.logWriter,
       makeWriter: outside.logWriter,
       reserve,
+      witness: logWitnessFile(disk, directory.path),
+      isChecked: true,
     });
     const { identity } = log;
-    verifyLogIdentity(identity, directory.logPath, lastStart);
     // An earlier run may have died while it renamed a snapshot to state.db. If that snapshot is
     // opened here, a power loss must not undo the renaming later.
     directory.sync();
     const snapshots = new SnapshotStore(directory.snapshotsPath, disk, log.snapshot);
-    verifyStateWal(disk, directory.statePath);
+    if (mustInstall) snapshots.install(directory.statePath);
     state = openState(driver, directory.statePath);
-    if (!reaches(state, log, snapshots)) {
-      state.close();
-      snapshots.install(directory.statePath);
-      state = openState(driver, directory.statePath);
-    }
-    verifyStateStructure(state);
-    verifyLogReaches(log, directory.logPath, readAppliedState(state));
+    if (mustInstall) verifyStateStructure(state);
     convertState(state, { logger: options.logger, clock });
     updateViews(state);
     if (pending !== undefined) {
       // A read error may have passed.
       scanState(state, { withDigest: false });
-      DAMAGE_HISTORY.write(disk, directory.path, { repairs });
+      DAMAGE_HISTORY.write(disk, directory.path, history);
     }
     const metadata = makeMetadata(options.changesBytes);
     const ops = new SqlRedisOperations(state, {
@@ -219,7 +219,9 @@ function open(
     const parts = { log, snapshots, ops, metadata, reserve, faults };
     return assemble(driver, { ...outside, logger: options.logger }, directory, parts);
   } catch (error) {
-    state?.close();
+    const opened = state;
+    if (opened !== undefined) beforeClose(() => checkpoint(opened, "closing", given.disk));
+    opened?.close();
     log?.abandon();
     directory.close();
     throw asStateDamage(error, directory.statePath);
@@ -231,24 +233,22 @@ function openState(driver: SqliteDriver, path: string): SqlDatabase {
 }
 
 /**
- * Whether the state reaches the start of the log. If not, a crash has interrupted the installation
- * of the snapshot at that position. Throws if that snapshot is missing too.
+ * Throws for damaged files. Returns true if a crash has interrupted the installation of the
+ * snapshot at which the log begins: state.db is then unreadable, or ends before it.
  */
-function reaches(state: SqlDatabase, log: RaftLog, snapshots: SnapshotStore): boolean {
-  const { index } = log.snapshot;
+function checkFiles(files: Inspection, directory: DataDirectory): boolean {
+  const { disk } = files;
+  const log = checkLog(files);
   try {
-    const applied = readAppliedState(state);
-    if (applied.index >= index) return true;
-    if (snapshots.holds(log.snapshot)) return false;
-    throw new DamagedStateError(
-      state.path,
-      `it ends at entry ${applied.index}, the log begins after ${index}, and there is no ` +
-        "snapshot between them",
-    );
+    checkState(files, log);
+    return false;
   } catch (error) {
-    const isUnreadable = error instanceof SqliteError || error instanceof DamagedStateError;
-    if (isUnreadable && snapshots.holds(log.snapshot)) return false;
-    throw error;
+    if (damageOf(asStateDamage(error, directory.statePath))?.kind !== "state") throw error;
+    disk.makeDirectory(directory.snapshotsPath);
+    const isAtStart = ({ index, term }: SnapshotInfo): boolean =>
+      index === log?.snapshot.index && term === log.snapshot.term;
+    if (!wholeSnapshots(disk, directory.snapshotsPath).some(isAtStart)) throw error;
+    return true;
   }
 }
 

@@ -17,7 +17,8 @@ import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { SYSTEM_DISK } from "./disk.ts";
 import { errnoOf } from "./files.ts";
-import { MEMBERSHIP } from "./repair_records.ts";
+import { readLogWitness } from "./log/witness.ts";
+import { isOfKnownRelease, MEMBERSHIP } from "./repair_records.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "./sqlite/types.ts";
 import { checkFormatVersion, damageOf, StorageFormatError } from "./errors.ts";
 
@@ -52,6 +53,7 @@ export interface DataDirectory {
 /** The files that a node writes, in a safe order for deletion. */
 const OF_THE_NODE = [
   /^(members|verify)\.json$/,
+  /^witness$/,
   /^state\.db/,
   /^snapshots$/,
   /^restored-keys/,
@@ -64,7 +66,7 @@ const OF_THE_NODE = [
 const OURS = [
   /^(state|log(-\d+)?|lock)\.db/,
   /^(founding|settings|members|verify|damage)\.json/,
-  /^(snapshots|backups|damaged|reserve|format)$/,
+  /^(snapshots|backups|damaged|reserve|format|witness)$/,
 ];
 
 /** Deletes all files that a node wrote, so the directory is like new. No process may use it. */
@@ -90,12 +92,12 @@ const held = new Set<string>();
  *
  * Throws StorageFormatError with a one-line message when the path is a file or is not writable, and
  * when the directory has files of another program, has a newer format or is in use by another
- * process. The directory is unchanged then.
+ * process. The directory is unchanged then. With `isOnlyRead`, its files may be missing or damaged.
  */
 export function openDataDirectory(
   driver: SqliteDriver,
   path: string,
-  { needsLog = true } = {},
+  { isOnlyRead = false } = {},
 ): DataDirectory {
   const absolute = resolve(path);
   try {
@@ -103,7 +105,7 @@ export function openDataDirectory(
     const real = realpathSync(absolute);
     if (held.has(real)) throw inUse(path);
     accessSync(real, constants.R_OK | constants.W_OK | constants.X_OK);
-    prepare(real, path, needsLog);
+    prepare(real, path, isOnlyRead);
     const lock = takeLock(driver, real, path);
     held.add(real);
     removeLeftovers(real);
@@ -140,17 +142,21 @@ function create(path: string): void {
   }
 }
 
+/** Whether the format file of a directory is as this release writes it. */
+export function hasValidMarker(path: string): boolean {
+  return markedVersion(path) === DIRECTORY_FORMAT_VERSION;
+}
+
+/** Whether a directory is Balsa's, even if its format file is lost or damaged. */
+export function isDataDirectory(path: string): boolean {
+  return SYSTEM_DISK.size(join(path, MARKER)) !== undefined || isOfKnownRelease(SYSTEM_DISK, path);
+}
+
 /** Checks the format file, or creates it in an empty directory. */
-function prepare(real: string, path: string, needsLog: boolean): void {
+function prepare(real: string, path: string, isOnlyRead: boolean): void {
   const names = readdirSync(real);
-  if (names.includes(MARKER)) {
-    const match = /^balsa data directory, format (\d{1,9})\n/.exec(readMarker(join(real, MARKER)));
-    if (match === null) {
-      // The checksum of this file proves that the directory is Balsa's.
-      if (MEMBERSHIP.read(SYSTEM_DISK, real) !== undefined) return writeMarker(real);
-      throw foreign(`its file "${MARKER}" is not Balsa's`);
-    }
-    checkFormatVersion(path, Number(match[1]), DIRECTORY_FORMAT_VERSION);
+  if (isDataDirectory(real)) {
+    if (!hasValidMarker(real)) repairMarker(real, path, isOnlyRead);
     if (names.includes(RESTORING)) {
       throw foreign(
         "a restore or an import into it was cut off: delete the directory and begin again",
@@ -158,8 +164,8 @@ function prepare(real: string, path: string, needsLog: boolean): void {
     }
     // log.db is created first and deleted last. Without it the node would have lost its identity,
     // its votes and the latest writes. A member of a cluster recovers from the others.
-    const isLogMissing = needsLog && names.includes(STATE) && !names.includes(LOG);
-    if (isLogMissing && !MEMBERSHIP.read(SYSTEM_DISK, real)?.others.length) {
+    const isLogMissing = !isOnlyRead && names.includes(STATE) && !names.includes(LOG);
+    if (isLogMissing && isAlone(real)) {
       throw foreign(
         `it holds "${STATE}" and not the "${LOG}" that belongs to it: ` +
           "put that back, restore a backup, or use balsa salvage",
@@ -181,6 +187,28 @@ function prepare(real: string, path: string, needsLog: boolean): void {
   writeMarker(real);
 }
 
+/** False if members.json is damaged, and the node has run: a repair then looks for the members. */
+function isAlone(real: string): boolean {
+  const membership = MEMBERSHIP.read(SYSTEM_DISK, real);
+  return membership === undefined
+    ? readLogWitness(SYSTEM_DISK, real) === undefined
+    : membership.others.length === 0;
+}
+
+/** Throws unless the checksums of other files prove that the format file is merely damaged. */
+function repairMarker(real: string, path: string, isOnlyRead: boolean): void {
+  if (isOfKnownRelease(SYSTEM_DISK, real)) return isOnlyRead ? undefined : writeMarker(real);
+  const version = markedVersion(real);
+  if (version === undefined) throw foreign(`its file "${MARKER}" is not Balsa's`);
+  checkFormatVersion(path, version, DIRECTORY_FORMAT_VERSION);
+}
+
+function markedVersion(directory: string): number | undefined {
+  const text = readMarker(join(directory, MARKER));
+  const match = /^balsa data directory, format (\d{1,9})\n/.exec(text);
+  return match === null ? undefined : Number(match[1]);
+}
+
 function writeMarker(real: string): void {
   const temporary = join(real, `${MARKER}.${process.pid}.tmp`);
   const fd = openSync(temporary, "w", 0o600);
@@ -198,7 +226,7 @@ function readMarker(path: string): string {
   try {
     return readFileSync(path, "latin1").slice(0, 1000);
   } catch (error) {
-    if (errnoOf(error) === "EISDIR") return "";
+    if (["EISDIR", "ENOENT", "EIO"].includes(errnoOf(error) ?? "")) return "";
     throw error;
   }
 }

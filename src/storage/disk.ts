@@ -2,6 +2,7 @@ import type { Disk } from "./disk_interface.ts";
 import {
   closeSync,
   ftruncateSync,
+  linkSync,
   mkdirSync,
   openSync,
   readdirSync,
@@ -21,6 +22,7 @@ export const SYSTEM_DISK: Disk = {
   close: closeSync,
   read: readSync,
   write: writeSync,
+  link: linkSync,
   removeInBackground: (path) => removeInBackground(SYSTEM_DISK, path),
   truncate: ftruncateSync,
   list: (directory) => readdirSync(directory),

@@ -19,6 +19,8 @@ export interface Disk {
   syncDirectory(path: string): void;
   /** Neither file may be open (Windows). */
   rename(from: string, to: string): void;
+  /** Gives a file a second name. Not all file systems can. */
+  link(from: string, to: string): void;
   /** Does nothing when the file does not exist. The file must not be open (Windows). */
   remove(path: string): void;
   /** Removes a file that is no longer needed, step by step: see remove_aside.ts. */

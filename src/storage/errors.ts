@@ -52,12 +52,37 @@ export function assertStored(condition: unknown, message: string): asserts condi
   if (!condition) throw new DamagedStateError("state.db", `"${message}" does not hold`);
 }
 
-/** Damage to the files of one node. */
+/** Committed entries that a node has, and its cluster has lost. */
+export interface LostEntries {
+  readonly from: number;
+  readonly to: number;
+}
+
+/** Why a node must stop, and recover from the others. */
 export interface Damage {
-  /** "divergence": state.db has valid checksums, so only a comparison shows the damage. */
-  readonly kind: "log" | "state" | "divergence";
+  /**
+   * - `log`, `state`: these files are damaged.
+   * - `divergence`: state.db has valid checksums, so only a comparison shows the damage.
+   * - `fork`: the files are intact, and the only copy of entries that the cluster has lost.
+   */
+  readonly kind: "log" | "state" | "divergence" | "fork";
   /** One line that names the file. */
   readonly message: string;
+  readonly lost?: LostEntries;
+}
+
+/** Thrown when a majority of the voters has committed other entries than this node. */
+export class ForkError extends Error {
+  override name = "ForkError";
+  readonly damage: Damage;
+
+  constructor(lost: LostEntries) {
+    super(
+      `The other members have lost the committed entries ${lost.from}..${lost.to}, ` +
+        "and the log of this node is the only copy",
+    );
+    this.damage = { kind: "fork", message: this.message, lost };
+  }
 }
 
 /** Thrown at a start for damage that an earlier run has found, and has not repaired. */
@@ -74,7 +99,7 @@ export class UnrepairedError extends Error {
 /** The damage that an error or one of its causes reports. Undefined for any other error. */
 export function damageOf(error: unknown): Damage | undefined {
   if (!(error instanceof Error)) return undefined;
-  if (error instanceof UnrepairedError) return error.damage;
+  if (error instanceof UnrepairedError || error instanceof ForkError) return error.damage;
   const { message, cause, code } = error as Error & { code?: unknown };
   if (error instanceof LogCorruptError) return { kind: "log", message };
   if (error instanceof DivergenceError) return { kind: "divergence", message };

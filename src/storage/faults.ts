@@ -40,6 +40,7 @@ export class StorageFaults {
       write: (...args) => disk.write(...args),
       truncate: (...args) => disk.truncate(...args),
       rename: (...args) => disk.rename(...args),
+      link: (...args) => disk.link(...args),
       remove: (...args) => disk.remove(...args),
       removeInBackground: (...args) => disk.removeInBackground(...args),
       list: (...args) => disk.list(...args),

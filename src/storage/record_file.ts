@@ -14,14 +14,7 @@ export class RecordFile<T> {
 
   /** Undefined if the file is missing or damaged. */
   read(disk: Disk, directory: string): T | undefined {
-    try {
-      const { checksum, value } = JSON.parse(disk.readText(join(directory, this.#name)) ?? "") ??
-        {};
-      return value !== undefined && checksum === crc32(JSON.stringify(value)) ? value : undefined;
-    } catch (error) {
-      if (error instanceof SyntaxError || errnoOf(error) === "EIO") return undefined;
-      throw error;
-    }
+    return readRecord(disk, join(directory, this.#name));
   }
 
   /** Replaces the value durably. Returns false if there is no space or no file descriptor. */
@@ -29,8 +22,7 @@ export class RecordFile<T> {
     const text = JSON.stringify(value);
     try {
       if (text === JSON.stringify(this.read(disk, directory))) return true;
-      const content = Buffer.from(`{"checksum":${crc32(text)},"value":${text}}\n`);
-      writeFileDurably(disk, join(directory, this.#name), content);
+      writeFileDurably(disk, join(directory, this.#name), Buffer.from(`${recordText(value)}\n`));
       return true;
     } catch (error) {
       if (isDiskFull(error) || lacksDescriptors(error)) return false;
@@ -40,5 +32,22 @@ export class RecordFile<T> {
 
   remove(disk: Disk, directory: string): void {
     disk.remove(join(directory, this.#name));
+  }
+}
+
+/** A value with its checksum, as JSON. */
+export function recordText(value: unknown): string {
+  const text = JSON.stringify(value);
+  return `{"checksum":${crc32(text)},"value":${text}}`;
+}
+
+/** The value in a file of `recordText`. Undefined if the file is missing or damaged. */
+export function readRecord<T>(disk: Disk, path: string): T | undefined {
+  try {
+    const { checksum, value } = JSON.parse(disk.readText(path) ?? "") ?? {};
+    return value !== undefined && checksum === crc32(JSON.stringify(value)) ? value : undefined;
+  } catch (error) {
+    if (error instanceof SyntaxError || errnoOf(error) === "EIO") return undefined;
+    throw error;
   }
 }

@@ -12,6 +12,24 @@ const hex32 = v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/));
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const address = v.pipe(v.string(), v.maxLength(300));
 
+/** The latest terms of a node's committed entries: the index, term and checksum of each start. */
+export const HistorySchema = v.pipe(
+  v.object({
+    starts: v.pipe(
+      v.array(v.union([v.strictTuple([count, count]), v.strictTuple([count, count, count])])),
+      v.minLength(1),
+      v.maxLength(64),
+    ),
+    lastIndex: count,
+  }),
+  v.transform((history): History => history),
+);
+
+interface History {
+  readonly starts: readonly (readonly [index: number, term: number, checksum?: number])[];
+  readonly lastIndex: number;
+}
+
 /** The identity that each side sends. */
 const IDENTITY = {
   /** "" if the node is in no cluster yet. */
@@ -25,6 +43,8 @@ const IDENTITY = {
   lastIndex: count,
   /** Where other nodes reach this one, "host:port". */
   address,
+  /** Absent before 0.4.0. */
+  history: v.optional(HistorySchema),
 };
 const IdentitySchema = v.object(IDENTITY);
 /** The newest version of the state machine that a side knows: see `encodeIntroduction`. */

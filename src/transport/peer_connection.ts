@@ -236,8 +236,9 @@ export class PeerConnection {
     if (this.#options.isTlsRequired && !this.isSecure) throw new HandshakeError(NEEDS_TLS);
     this.#hello = hello;
     this.purpose = hello.purpose;
-    const { clusterId, nodeId, incarnation, runs, term, lastIndex, address, knows } = hello;
-    this.remote = { clusterId, nodeId, incarnation, runs, term, lastIndex, address, knows };
+    const { protocol: _protocol, purpose: _purpose, toNodeId: _to, nonce: _nonce, ...remote } =
+      hello;
+    this.remote = remote;
     this.#challenge = { nonce: randomHex(this.#options.entropy, NONCE_BYTES) };
     this.#state = "proof";
     this.#write(FRAME.challenge, encodeJson(this.#challenge));

@@ -149,6 +149,9 @@ export class FakeCluster implements ClusterView {
   join(addresses: readonly string[]): ReturnType<ClusterView["join"]> {
     return Promise.resolve({ ok: false, error: `cannot join ${addresses.join()}` });
   }
+  clearLostWrites(): Promise<number> {
+    return Promise.resolve(0);
+  }
   holders(): Promise<number> {
     return Promise.resolve(0);
   }

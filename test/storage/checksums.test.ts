@@ -1,17 +1,15 @@
 import { afterAll, expect, test } from "bun:test";
-import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { CheckedTable, tablesIn } from "../../src/storage/checksums/checked_table.ts";
 import { keyChecksum, keyHead } from "../../src/storage/checksums/checksum.ts";
 import { convertState } from "../../src/storage/conversion/convert.ts";
-import { SYSTEM_DISK } from "../../src/storage/disk.ts";
 import { damageOf } from "../../src/storage/errors.ts";
 import { StateTables } from "../../src/storage/flush/tables.ts";
 import { SqlRedisOperations } from "../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY } from "../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
-import { verifyStateWal } from "../../src/storage/verify/at_start.ts";
 import { scanState } from "../../src/storage/verify/scan.ts";
 import { openNodeStorage } from "../../src/server/node_storage.ts";
 
@@ -100,21 +98,5 @@ test("rows of 0.2.0 are read at once, and get their checksums in the background"
   }
   sql.exec("UPDATE keys SET checksum = NULL WHERE key = 'key7'");
   expect(() => new StateTables(sql).find(0, "key7")).toThrow(/wrong checksum/);
-  sql.close();
-});
-
-test("a break in state.db-wal is damage only where a checkpoint has copied the frames", () => {
-  const { sql } = filled("wal.db", 100);
-  const copy = join(directory, "wal-copy.db");
-  const verifyBroken = () => {
-    const wal = readFileSync(`${sql.path}-wal`);
-    wal[wal.length - 5000] ^= 1;
-    writeFileSync(`${copy}-wal`, wal);
-    copyFileSync(`${sql.path}-shm`, `${copy}-shm`);
-    verifyStateWal(SYSTEM_DISK, copy);
-  };
-  expect(verifyBroken).not.toThrow();
-  sql.exec("PRAGMA wal_checkpoint(PASSIVE)");
-  expect(verifyBroken).toThrow(/wal-copy.db-wal is damaged/);
   sql.close();
 });

@@ -123,6 +123,7 @@ export const ownCommands: Descriptions = {
     summary: "Get what this node knows of the cluster",
   }),
   "raft.cluster|verify": own({ summary: "Begin to compare the data of all members" }),
+  "raft.cluster|clear": own({ summary: "Clear the reports of lost writes" }),
   "raft.cluster|help": own(HELP),
   "raft.node": own({
     ...CONTAINER,

@@ -7,6 +7,7 @@ import { defaultUser } from "../acl/user.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { since } from "../since.ts";
+import { LOST_WRITES } from "../../storage/metadata/lost_writes.ts";
 
 /** Names the log command with the settings of CONFIG SET for all nodes. No client can send it. */
 export const SETTINGS_NAME = "\0settings";
@@ -31,9 +32,14 @@ function change(context: DataContext, argv: readonly Bytes[]): Reply {
   for (let i = 1; i < argv.length; i += 2) {
     if (argv[i] === DATABASES_IN_EFFECT && Number(argv[i + 1]) < settings.databaseCount) continue;
     if (argv[i] === PASSWORD) setPassword(context, argv[i + 1]);
+    else if (isCleared(context, argv[i], argv[i + 1])) settings.delete(argv[i]);
     else settings.set(argv[i], argv[i + 1]);
   }
   return OK;
+}
+
+function isCleared({ version }: DataContext, name: Bytes, value: Bytes): boolean {
+  return value === "" && name.startsWith(LOST_WRITES) && version >= SINCE.lostWrites;
 }
 
 /** Replaces all passwords of the default user by this one, as Redis does. Its rules stay. */

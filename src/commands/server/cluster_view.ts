@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RdbTarget, WrittenCounts } from "../rdb/value.ts";
 import type { Verification } from "./verification.ts";
+import type { Reply } from "../../resp/reply.ts";
 
 /** How a node presents itself to clients. "" and 0 stand for settings that are not set. */
 export interface Announcement {
@@ -203,6 +204,8 @@ export interface ClusterView {
    * Asks the leader how many other nodes have the log up to an index that this node has applied.
    */
   holders(index: number): Promise<number>;
+  /** Clears the reports of lost writes. Resolves to their number, or to an error. */
+  clearLostWrites(): Promise<Reply>;
   /** Takes a snapshot on this node and returns its log index. */
   snapshot(): Promise<{ readonly ok: true; readonly index: number } | { ok: false; error: string }>;
   readonly copies: CopiesView;

@@ -62,6 +62,11 @@ async function clusterVerify({ node }: LocalContext): Promise<Reply> {
   return answer.ok ? answer.id : failureReply(answer);
 }
 
+/** RAFT.CLUSTER CLEAR: clears the problems that report lost writes. Returns their number. */
+function clusterClear({ node }: LocalContext): Promise<Reply> {
+  return node.cluster.clearLostWrites();
+}
+
 function statusReply(status: ClusterStatus): Reply {
   return new MapReply([
     ["cluster_id", status.clusterId],
@@ -231,6 +236,8 @@ function isAddress(text: Bytes): boolean {
 }
 
 const CLUSTER_HELP = [
+  "CLEAR",
+  "    Clear the problems that report lost writes.",
   "INIT",
   "    Return the id of the cluster that this node has founded.",
   "JOIN <host:port> [<host:port> ...]",
@@ -255,6 +262,7 @@ const NODE_HELP = [
 /** The commands for cluster management, named as in RedisRaft. */
 export const raftCommands: readonly Command[] = [
   localContainer("raft.cluster", [
+    ["clear", 2, clusterClear],
     ["init", -2, clusterInit],
     ["join", -3, clusterJoin],
     ["status", 2, clusterStatus],

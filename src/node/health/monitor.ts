@@ -37,6 +37,7 @@ export interface HealthMonitorOptions {
     | "digestDiffers"
     | "disk"
     | "leadership"
+    | "lostWrites"
     | "memoryBudget"
     | "monotonicMs"
     | "ops"
@@ -255,6 +256,7 @@ export class HealthMonitor {
         : undefined,
       whyNotJoined: whyNotJoined(),
       isRefusedAsRemoved: this.#options.isRefusedAsRemoved(),
+      lostWrites: group.lostWrites.all,
       shardProblems: this.#options.shardProblems?.(),
     };
   }

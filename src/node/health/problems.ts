@@ -1,6 +1,7 @@
 import { maxOf } from "../../base/arrays.ts";
 import type { ClusterStatus, MemberView, Problem } from "../../commands/server/cluster_view.ts";
 import type { NodeFacts } from "./report.ts";
+import type { LostWrites } from "../../storage/metadata/lost_writes.ts";
 
 /** The severity of each problem. The codes are stable: alerts and scripts depend on them. */
 export const SEVERITIES = {
@@ -10,6 +11,7 @@ export const SEVERITIES = {
   not_joined: "critical",
   digest_mismatch: "critical",
   data_damaged: "critical",
+  writes_lost: "critical",
   maxmemory_reached: "critical",
   database_limit_reached: "critical",
   too_few_replicas: "critical",
@@ -38,6 +40,7 @@ export const SEVERITIES = {
   upgrade_incomplete: "warning",
   upgrade_required: "warning",
   repeated_damage: "warning",
+  writes_possibly_lost: "warning",
   disk_full: "warning",
   disk_space_low: "warning",
   snapshot_blocked: "warning",
@@ -81,6 +84,8 @@ export interface HealthFacts {
   readonly whyNotJoined?: string;
   /** A member has refused this node as removed, and none has accepted it since. */
   readonly isRefusedAsRemoved?: boolean;
+  /** The losses that no operator has cleared. */
+  readonly lostWrites?: readonly LostWrites[];
   /** Those between this shard and the others. */
   readonly shardProblems?: readonly Problem[];
 }
@@ -91,6 +96,7 @@ export function problemsOf(facts: HealthFacts): readonly Problem[] {
     quorum,
     members,
     damage,
+    losses,
     versions,
     limits,
     disks,
@@ -209,6 +215,29 @@ function* damage(facts: HealthFacts): Problems {
         member.id,
       );
     }
+  }
+}
+
+function* losses({ lostWrites = [] }: HealthFacts): Problems {
+  for (const { node, from, to, folder } of lostWrites) {
+    if (to === undefined) {
+      yield problem(
+        "writes_possibly_lost",
+        `a majority has crashed: the last writes with memory durability before entry ${from} may be lost`,
+        "Repeat these writes if they matter. Then run balsa clear.",
+      );
+      continue;
+    }
+    const remedy = folder === undefined
+      ? "They had memory durability, and a majority has crashed. Repeat them if they matter."
+      : `Node ${node} keeps them. On its machine, run balsa salvage --data ${folder} --to NEW and ` +
+        "balsa serve --data NEW, and copy the keys that you need. If that folder is missing, the " +
+        "node waits for free space: stop it, and salvage its data directory.";
+    yield problem(
+      "writes_lost",
+      `the cluster has lost the acknowledged writes of entries ${from} to ${to}`,
+      `${remedy} Then run balsa clear.`,
+    );
   }
 }
 

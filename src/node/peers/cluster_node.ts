@@ -18,7 +18,7 @@ import type { ServeConfig } from "../../server/config.ts";
 import type { LogPurger } from "../../server/cluster/log_purger.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
+import { SINCE, STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { MEMBERSHIP, type Membership } from "../../storage/repair_records.ts";
 import { reachableAt } from "../../transport/address.ts";
 import { ClientPorts } from "./client_ports.ts";
@@ -41,6 +41,7 @@ import { PeerRouter } from "./router.ts";
 import { MemberSearch, type Whereabouts } from "./search.ts";
 import { type SnapshotCounts, Snapshots } from "../snapshot_transfer/snapshots.ts";
 import { PeerShardLinks } from "./shard_links.ts";
+import { Forks } from "./forks.ts";
 
 const NOT_JOINED_NOTICE_MS = 30_000;
 const NOT_JOINED_HINT =
@@ -93,6 +94,7 @@ export class ClusterNode {
   #recordRetry: Timer | undefined;
   #donor: Donor | undefined;
   readonly #memory: PeerMemory;
+  readonly #forks: Forks;
   readonly #search: MemberSearch;
   readonly #targets: JoinTargets;
   readonly #fatal: (error: unknown) => void;
@@ -132,6 +134,7 @@ export class ClusterNode {
     this.#withHealth = options.withHealth;
     this.#stateVersion = options.stateVersion ?? STATE_VERSION_NEWEST;
     this.#memory = new PeerMemory(storage.log);
+    this.#forks = new Forks(storage, options.fatal);
     this.#times = new PeerTimes(outside.clock);
     this.snapshots = new Snapshots({
       storage,
@@ -242,6 +245,8 @@ export class ClusterNode {
     this.snapshots.attach(group);
     this.#times.attach(this.#peers, this.router, group);
     this.#cluster ??= this.#makeCluster(group);
+    this.#forks.attach(group, this.router);
+    group.onTermApplied = () => this.#forks.announce();
     this.link.attach(this.#peers, this.router, group);
     this.#feed.attach(this.router, group);
     this.#donor = new Donor({
@@ -286,6 +291,7 @@ export class ClusterNode {
   #checkMembers(nowMs: number): number {
     this.#followMembers();
     this.#reportJoin(nowMs);
+    this.#forks.announce();
     if (this.#isPeerLost) {
       this.#isPeerLost = false;
       this.#remember(() => this.#memory.lost());
@@ -429,7 +435,10 @@ export class ClusterNode {
       return { clusterId: "", nodeId: 0, incarnation: 0, runs: [], term: 0, lastIndex: 0, ...here };
     }
     const { hardState, lastIndex } = this.#storage.log;
-    return { ...identity, term: hardState.term, lastIndex, ...here };
+    // The first release refuses names that it does not know.
+    const isKnown = this.#storage.ops.applied.version >= SINCE.rowChecksums;
+    const history = isKnown ? this.#forks.history : undefined;
+    return { ...identity, term: hardState.term, lastIndex, history, ...here };
   }
 
   #refuse(remote: PeerIdentity, purpose: Purpose): string | undefined {
@@ -445,8 +454,8 @@ export class ClusterNode {
     if (remote.nodeId === own.nodeId) {
       return "it has this node's identity: its data directory is a copy of this one's";
     }
-    const tooOld = this.#isTooOld(remote);
-    if (tooOld !== undefined) return tooOld;
+    const unfit = this.#isTooOld(remote) ?? this.#forks.refusal(remote.nodeId, remote.history);
+    if (unfit !== undefined) return unfit;
     const { origins } = this.#storage.ops.applied;
     const applied = origins.find(({ node }) => node === remote.nodeId)?.incarnation ?? 0;
     const reason = this.#memory.refusal(remote, applied);
@@ -503,6 +512,11 @@ export class ClusterNode {
       const leader = this.#peers.addressOf(this.#group.leadership.leader);
       const forwarded = leader && await this.#requests.ask(leader, request);
       return forwarded || await this.#donor.confirmMajority(request.id);
+    }
+    if (request.kind === "lost") {
+      const { id, from, to, folder } = request;
+      const error = await this.#group.lostWrites.add({ node: id, from, to, folder });
+      return error === undefined ? { ok: true, id } : { ok: false, error: error.text };
     }
     if (request.kind === "state") {
       return this.#donor.sendState(request.id, request.address, request.after);
@@ -586,7 +600,7 @@ export class ClusterNode {
         clusterId: group.identity.clusterId,
         nodeId: self,
         incarnation: group.identity.incarnation,
-        boot: this.#outside.uptime()?.boot,
+        knows: STATE_VERSION_NEWEST,
         isReplica: isReplica(configuration, self),
         others: [...new Set(members.values())].filter((address) => address !== ""),
       });

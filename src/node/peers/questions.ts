@@ -25,6 +25,13 @@ export const RequestSchema = v.variant("kind", [
   // These come from a damaged member.
   v.strictObject({ kind: v.literal("state"), id, address, after: id }),
   v.strictObject({ kind: v.literal("majority"), id }),
+  v.strictObject({
+    kind: v.literal("lost"),
+    id,
+    from: id,
+    to: id,
+    folder: v.pipe(v.string(), v.maxLength(4096)),
+  }),
 ]);
 
 /** The leader's answer to a request. */

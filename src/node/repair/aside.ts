@@ -1,6 +1,7 @@
 import { join } from "node:path";
 import { diskReserveBytes } from "../../server/disk/disk_guard.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
+import type { LostEntries } from "../../storage/errors.ts";
 
 /** The folder of the data directory with the files of the last repair. */
 const ASIDE = "damaged";
@@ -9,7 +10,7 @@ const FREE_SHARE = 2;
 
 export const STATE_FILES = /^state\.db/;
 /** With founding.json, the node would take its former place among the founders. */
-export const MEMBER_FILES = /^((state|log(-\d+)?)\.db|founding\.json$|applying$)/;
+export const MEMBER_FILES = /^((state|log(-\d+)?)\.db|founding\.json$|applying$|witness$)/;
 
 /** Deletes the files of the last repair. */
 export function clearAside(disk: Disk, directory: string): void {
@@ -24,9 +25,7 @@ export function setAside(disk: Disk, directory: string, pattern: RegExp): string
   const names = disk.list(directory).filter((name) => pattern.test(name));
   if (names.length === 0) return undefined;
   clearAside(disk, directory);
-  const bytes = names.reduce((sum, name) => sum + (disk.size(join(directory, name)) ?? 0), 0);
-  const isKept =
-    disk.freeBytes(directory) >= FREE_SHARE * bytes + diskReserveBytes(disk, directory);
+  const isKept = missingBytes(disk, directory, pattern, FREE_SHARE) === 0;
   // A database goes before its -wal file, without which it would seem whole and lack commits.
   for (const name of names.sort()) {
     if (isKept) disk.rename(join(directory, name), join(aside, name));
@@ -35,4 +34,32 @@ export function setAside(disk: Disk, directory: string, pattern: RegExp): string
   disk.syncDirectory(aside);
   disk.syncDirectory(directory);
   return isKept ? aside : undefined;
+}
+
+/** The folder that keeps the files with entries that the cluster has lost. No repair deletes it. */
+export function lostWritesFolder(directory: string, { from, to }: LostEntries): string {
+  return join(directory, `lost-writes-${from}-${to}`);
+}
+
+/** Moves a member's files to a folder, which `balsa salvage` then takes for a data directory. */
+export function keepFiles(disk: Disk, directory: string, folder: string): void {
+  disk.makeDirectory(folder);
+  disk.syncDirectory(directory);
+  for (const name of disk.list(directory).filter((name) => MEMBER_FILES.test(name))) {
+    disk.rename(join(directory, name), join(folder, name));
+  }
+  disk.syncDirectory(folder);
+  disk.syncDirectory(directory);
+}
+
+/** The free space that is missing for `count` more copies of some files, in bytes. */
+export function missingBytes(
+  disk: Disk,
+  directory: string,
+  pattern: RegExp,
+  count: number,
+): number {
+  const bytes = disk.list(directory).filter((name) => pattern.test(name))
+    .reduce((sum, name) => sum + (disk.size(join(directory, name)) ?? 0), 0);
+  return Math.max(0, count * bytes + diskReserveBytes(disk, directory) - disk.freeBytes(directory));
 }

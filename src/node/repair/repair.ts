@@ -6,7 +6,7 @@ import type { NodeStorage, StorageOutside } from "../../server/node_storage.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { DataDirectory } from "../../storage/data_directory.ts";
-import { type Damage } from "../../storage/errors.ts";
+import type { Damage, LostEntries } from "../../storage/errors.ts";
 import { errnoOf } from "../../storage/files.ts";
 import { openRaftLog, type RaftLog } from "../../storage/log/raft_log.ts";
 import {
@@ -18,7 +18,9 @@ import {
 import { DiskReserve } from "../../storage/reserve.ts";
 import { SnapshotStore } from "../../storage/snapshots/store.ts";
 import type { SqliteDriver } from "../../storage/sqlite/types.ts";
-import { verifyLogIdentity, verifyLogWals } from "../../storage/verify/at_start.ts";
+import { logWitnessFile } from "../../storage/log/witness.ts";
+import { checkLog } from "../../storage/verify/at_start.ts";
+import { Inspection } from "../../storage/verify/inspection.ts";
 import { reachableAt } from "../../transport/address.ts";
 import type { PeerIdentity } from "../../transport/handshake.ts";
 import { Peers } from "../../transport/peers.ts";
@@ -29,7 +31,16 @@ import { answerRequests, OTHER_CLUSTER, PeerRequests } from "../peers/requests.t
 import { SnapshotIntake } from "../snapshot_transfer/intake.ts";
 import { metaOf } from "../snapshot_transfer/snapshots.ts";
 import { VERIFY_RECORD } from "../verify/verifier.ts";
-import { clearAside, MEMBER_FILES, setAside, STATE_FILES } from "./aside.ts";
+import {
+  clearAside,
+  keepFiles,
+  lostWritesFolder,
+  MEMBER_FILES,
+  missingBytes,
+  setAside,
+  STATE_FILES,
+} from "./aside.ts";
+import { findMembership } from "./members.ts";
 
 const RETRY_MS = 250;
 /** A node that finds no good copy logs that: soon at first, then at longer intervals. */
@@ -60,16 +71,18 @@ export function remedies(directory: string): string {
  * see README.md. Rejects at once, with the remedies, if the node has no other members.
  */
 export async function repair(damage: Damage, options: RepairOptions): Promise<void> {
-  const { config: { dataDirectory }, driver, outside } = options;
-  const membership = MEMBERSHIP.read(outside.disk, dataDirectory);
-  if (membership === undefined || membership.others.length === 0) {
-    throw new Error(
-      `${damage.message}. No other member is known, and the files stay in place: ` +
-        remedies(dataDirectory),
-    );
-  }
+  const { config: { dataDirectory, join }, driver, outside } = options;
   const directory = outside.openDirectory(driver, dataDirectory);
   try {
+    const membership = MEMBERSHIP.read(outside.disk, dataDirectory) ??
+      Inspection.run(driver, outside.disk, directory, (files) => findMembership(files, join));
+    if (membership === undefined || membership.others.length === 0) {
+      throw new Error(
+        `${damage.message}. No other member is known, and the files stay in place: ` +
+          remedies(dataDirectory),
+      );
+    }
+    MEMBERSHIP.write(outside.disk, dataDirectory, membership);
     await new Repair(damage, { ...options, membership, directory }).run();
   } finally {
     directory.close();
@@ -116,16 +129,24 @@ class Repair {
     const damage = this.#damage;
     logger.error(`${damage.message}. This node stops serving, and recovers from the others`);
     try {
-      const keptIn = await (damage.kind === "log" ? this.#leave() : this.#replaceState());
+      const leaves = damage.kind === "log" || damage.kind === "fork";
+      const keptIn = await (leaves ? this.#leave() : this.#replaceState());
       const verified = VERIFY_RECORD.read(disk, path);
       if (verified) VERIFY_RECORD.write(disk, path, { ...verified, finding: undefined });
-      const repairs = [...this.#history.repairs, { ...damage, atMs: clock.wallMs() }];
-      if (!DAMAGE_HISTORY.write(disk, path, { repairs: repairs.slice(-REPAIRS_KEPT) })) {
+      const { repairs: before, unreported } = this.#history;
+      // After a fork, nothing is wrong with this node's disk.
+      const repairs = damage.kind === "fork"
+        ? before
+        : [...before, { ...damage, atMs: clock.wallMs() }];
+      if (
+        !DAMAGE_HISTORY.write(disk, path, { unreported, repairs: repairs.slice(-REPAIRS_KEPT) })
+      ) {
         DAMAGE_HISTORY.remove(disk, path);
         disk.syncDirectory(path);
       }
-      const what = damage.kind === "log" ? "joining as a new member" : "state.db is replaced";
-      logger.warn(`repair: ${what}`, { damagedFiles: keptIn ?? "deleted for lack of space" });
+      const what = leaves ? "joining as a new member" : "state.db is replaced";
+      const field = damage.kind === "fork" ? "keptFiles" : "damagedFiles";
+      logger.warn(`repair: ${what}`, { [field]: keptIn ?? "deleted for lack of space" });
     } finally {
       this.#intake?.stop();
       this.#peers.stop();
@@ -144,28 +165,49 @@ class Repair {
     return DAMAGE_HISTORY.write(disk, directory.path, { ...this.#history, pending: this.#damage });
   }
 
-  /** The node may have forgotten votes and entries, so its id must never be used again. */
+  /** The node gives up its votes and entries, so its id must never be used again. */
   async #leave(): Promise<string | undefined> {
     const { outside: { disk }, directory: { path }, membership } = this.#context;
-    if (this.#history.pending?.kind !== "log") {
+    const { kind, lost } = this.#damage;
+    if (this.#history.pending?.kind !== kind) {
       const isMember = membership.nodeId !== 0;
+      if (lost !== undefined) await this.#reportAndAwaitSpace(lost);
       while ((isMember && !await this.#hasMajority()) || !this.#markPending()) await this.#wait();
     }
     crashPoint("repair_decided");
-    const keptIn = setAside(disk, path, MEMBER_FILES);
+    const folder = lost && lostWritesFolder(path, lost);
+    if (folder !== undefined) keepFiles(disk, path, folder);
+    const keptIn = folder ?? setAside(disk, path, MEMBER_FILES);
     crashPoint("repair_set_aside");
     while (!MEMBERSHIP.write(disk, path, { ...membership, nodeId: 0 })) await this.#wait();
     return keptIn;
   }
 
+  /** Has the cluster record its loss. Resolves once a new copy fits beside this node's files. */
+  async #reportAndAwaitSpace(lost: LostEntries): Promise<void> {
+    const { outside: { disk }, directory: { path }, membership } = this.#context;
+    const folder = lostWritesFolder(path, lost);
+    const request = { kind: "lost", id: membership.nodeId, ...lost, folder };
+    for (let isReported = false; !isReported;) {
+      for (const address of await this.#addresses()) {
+        isReported ||= await this.#ask(address, request);
+      }
+      if (!isReported) await this.#wait();
+    }
+    for (let bytes; (bytes = missingBytes(disk, path, MEMBER_FILES, 1)) > 0;) {
+      await this.#wait(`The node keeps its files, and rejoins when ${bytes} more bytes are free`);
+    }
+  }
+
   /** Term, vote and the entries after the snapshot stay, so the node keeps all its promises. */
   async #replaceState(): Promise<string | undefined> {
-    const { outside: { disk, clock }, directory, driver, logger, membership } = this.#context;
+    const { outside: { disk, clock }, directory, driver, logger } = this.#context;
     this.#markPending();
-    verifyLogWals(disk, directory.logPath, membership);
+    Inspection.run(driver, disk, directory, checkLog);
     const reserve = new DiskReserve(disk, directory.path);
-    const log = this.#log = openRaftLog(driver, directory.logPath, { disk, reserve });
-    verifyLogIdentity(log.identity, directory.logPath, membership);
+    const witness = logWitnessFile(disk, directory.path);
+    const opening = { disk, reserve, witness, isChecked: true };
+    const log = this.#log = openRaftLog(driver, directory.logPath, opening);
     const store = new SnapshotStore(directory.snapshotsPath, disk);
     store.forget();
     const fatal = (error: unknown): void => void (this.#failure ??= error);
@@ -228,14 +270,15 @@ class Repair {
     return answer.ok;
   }
 
-  /** Pauses after all members were asked without success. */
-  #wait(): Promise<void> {
+  /** Pauses, by default after all members were asked without success. */
+  #wait(reason?: string): Promise<void> {
     const { outside: { clock }, config, logger } = this.#context;
     if (clock.monotonicMs() >= this.#noticeAtMs) {
       this.#noticeAtMs = clock.monotonicMs() + NOTICE_MS;
+      reason ??= "The repair waits for the other members. If they are lost or damaged too, " +
+        `stop this node and ${remedies(config.dataDirectory)}`;
       logger.error(
-        `${this.#damage.message}. The repair waits for the other members. If they are lost or ` +
-          `damaged too, stop this node and ${remedies(config.dataDirectory)}`,
+        `${this.#damage.message}. ${reason}`,
         { members: [...this.#refusals].map((each) => each.join(": ")).join("; ") },
       );
     }

@@ -14,8 +14,14 @@ import type { SqliteDriver, SqliteDriverName } from "../../storage/sqlite/types.
 import { foundCluster, makeDirectory } from "../new_cluster.ts";
 import { BackupError } from "../backups/copy_file.ts";
 import { metaOf } from "../snapshot_transfer/snapshots.ts";
+import { SYSTEM_CLOCK } from "../../base/clock.ts";
+import { lostWritesNames } from "../../storage/metadata/lost_writes.ts";
 
 const CACHE_BYTES = 64 * 1024 * 1024;
+/** More than any cluster commits. */
+const ENTRIES_PER_MS_MAX = 50;
+/** Allows for clocks that differ between the former cluster and this machine. */
+const CLOCK_ERROR_MS = 60_000;
 const SYNC_BYTES = 64 * 1024 * 1024;
 
 /** How `NewDirectory.make` fills the directory. */
@@ -51,7 +57,7 @@ export class NewDirectory {
     const open = () => NewDirectory.#open({ path, driver: driverName, cacheBytes });
     return await makeDirectory(path, open, async (made) => {
       await fill(made);
-      return made.#found();
+      return await made.#found();
     });
   }
 
@@ -100,27 +106,42 @@ export class NewDirectory {
   }
 
   /** Gives the directory its identity, and the cluster its only member. */
-  #found(): string {
-    const { log, ops, metadata } = this.storage;
-    if (metadata.source.isFollowing) {
-      // Its data would replace those that are restored.
-      metadata.source.leave();
-      ops.setApplied(ops.applied);
-    }
-    this.#leaveSource();
+  async #found(): Promise<string> {
+    const { log, ops } = this.storage;
+    this.#leaveFormerCluster();
+    await this.#skipIndexes();
     const clusterId = foundCluster(log, ops.applied);
     if (ops.shards.isSharded) this.edit((context) => COPY_STEPS.detach(context, clusterId));
     return clusterId;
   }
 
-  /** The former cluster may have followed a Redis, whose data would replace the restored ones. */
-  #leaveSource(): void {
-    const { ops, metadata: { source } } = this.storage;
-    if (!source.isFollowing) return;
-    const { run } = source.state;
-    source.update({ run: run + 1, host: "", port: 0, id: "", offset: -1, link: "connect" });
+  /** Removes what belongs to the former cluster, and not to its data. */
+  #leaveFormerCluster(): void {
+    const { ops, metadata: { source, settings, stream } } = this.storage;
+    // The data of the Redis that it followed would replace the restored ones.
+    if (source.isFollowing) source.leave();
     dropLoaded({ ops });
+    if (stream.state.isOn) {
+      stream.update({ run: stream.state.run + 1, isOn: false, offset: 0, db: -1, syncs: 0 });
+    }
+    for (const name of lostWritesNames(settings)) settings.delete(name);
     ops.setApplied(ops.applied);
+  }
+
+  /**
+   * Continues the log after every index that the former cluster, or another one from the same data,
+   * can have reached. Readers of their change feeds are then refused, instead of missing changes.
+   */
+  async #skipIndexes(): Promise<void> {
+    const { ops, metadata } = this.storage;
+    const { index, logTimeMs, wall } = ops.applied;
+    if (logTimeMs === 0) return;
+    const ageMs = Math.max(0, SYSTEM_CLOCK.wallMs() - logTimeMs - wall.offsetMs);
+    const skipped = Math.ceil((ageMs + CLOCK_ERROR_MS) * ENTRIES_PER_MS_MAX);
+    ops.setApplied({ ...ops.applied, index: index + skipped });
+    ops.flushAll();
+    metadata.changes.forget(index + skipped);
+    await endLog(this.storage);
   }
 }
 

@@ -1,5 +1,6 @@
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
+import type { Bytes } from "../../base/bytes.ts";
 import type { Logger } from "../../base/log.ts";
 import { LAST_ID } from "../../commands/tenant_admin/change.ts";
 import { DEFAULT_LIMITS } from "../../commands/tenants/limits.ts";
@@ -12,21 +13,26 @@ import { readAppliedState } from "../../storage/flush/tables.ts";
 import { DATABASES_IN_EFFECT } from "../../storage/metadata/settings.ts";
 import { MEMBERSHIP } from "../../storage/repair_records.ts";
 import { SalvagedLog } from "../../storage/salvage/log.ts";
-import { unlessDamaged } from "../../storage/salvage/rows.ts";
-import { salvagedName, salvageState, type StateLosses } from "../../storage/salvage/state.ts";
+import { type CopyDefects, mendStateCopy } from "../../storage/salvage/state_copy.ts";
+import { unlessDamaged } from "../../storage/sqlite/errors.ts";
+import {
+  placeOf,
+  salvagedName,
+  salvageState,
+  type StateLosses,
+} from "../../storage/salvage/state.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import {
   type SqlDatabase,
   type SqliteDriver,
   type SqliteDriverName,
 } from "../../storage/sqlite/types.ts";
-import { findWalDamage } from "../../storage/sqlite/wal_damage.ts";
 import { openStoppedNode } from "../verify/directory.ts";
 import { endLog, NewDirectory } from "./new_directory.ts";
-import { Replay } from "./replay.ts";
+import { Replay, type ReplayObserver } from "./replay.ts";
 import { countKeys } from "./saved_keys.ts";
 
-const COPIED = /^((state|log(-\d+)?)\.db|members\.json$)/;
+const COPIED = /^((state|log(-\d+)?)\.db|members\.json$|witness$)/;
 const BLOCK_BYTES = 4096;
 /** A header that states a larger size is damaged itself. */
 const STATED_BYTES_MAX = 2 ** 40;
@@ -36,6 +42,8 @@ export interface SalvageReport {
   readonly keys: number;
   /** `isRewritten`: later commands have created the key again, without its earlier value. */
   readonly lostKeys: readonly (StateLosses["keys"][number] & { readonly isRewritten: boolean })[];
+  /** Keys whose last writes may have been applied twice. */
+  readonly doubtedKeys: readonly { readonly place: string; readonly key: Bytes }[];
   readonly otherLosses: readonly string[];
   /** The shard that the data are of, if their cluster has several. */
   readonly shard?: string;
@@ -81,10 +89,16 @@ async function fill(
 ): Promise<SalvageReport> {
   const { ops } = storage;
   const statePath = join(copies, "state.db");
-  // A checkpoint has copied its frames, and the log has what came later.
-  if (findWalDamage(storage.disk, statePath, "normal") !== undefined) rmSync(`${statePath}-wal`);
+  const logPath = join(copies, "log.db");
+  const model = driver.open(storage.directory.statePath, { synchronous: "normal", readOnly: true });
+  let defects: CopyDefects;
+  try {
+    defects = mendStateCopy(driver, { path: copies, logPath, statePath }, model);
+  } finally {
+    model.close();
+  }
   const { incarnation = 0 } = MEMBERSHIP.read(storage.disk, copies) ?? {};
-  const log = new SalvagedLog(driver, join(copies, "log.db"), incarnation);
+  const log = new SalvagedLog(driver, logPath, incarnation);
   const state = unlessDamaged(() => driver.open(statePath, { synchronous: "normal" }));
   try {
     const stored = state && unlessDamaged(() => readAppliedState(state));
@@ -93,6 +107,7 @@ async function fill(
     // A log that was never compacted has all the data.
     const isLogEnough = replayable > 0 && replayable >= (stored?.index ?? 0);
     const losses = isLogEnough ? { keys: [], others: [] } : copyState(state, storage, driver);
+    if (!isLogEnough) { for (const loss of defects.losses) losses.others.push(loss); }
     if (!isLogEnough && ops.applied.index === 0) {
       losses.others.push(
         "the position of state.db in the log: its latest writes are lost, and expiries may shift",
@@ -104,6 +119,8 @@ async function fill(
       rebuildIndexes(storage);
     }
     const replay = await Replay.start(storage, logger);
+    const doubted = new Map<string, { db: number; key: Bytes }>();
+    if (defects.isAhead && !isLogEnough) replay.observe(changedKeys(doubted));
     for (const entry of log.after(ops.applied)) replay.applyEntry(entry);
     replay.flush();
     await endLog(storage);
@@ -118,11 +135,26 @@ async function fill(
       ...lost,
       isRewritten: ops.find(lost.db, lost.key) !== undefined,
     }));
-    return { keys: countKeys(storage), lostKeys, otherLosses: losses.others };
+    const doubtedKeys = [...doubted.values()].map(({ db, key }) => ({
+      key,
+      place: placeOf(db, storage.metadata.tenants),
+    }));
+    return { keys: countKeys(storage), lostKeys, doubtedKeys, otherLosses: losses.others };
   } finally {
     state?.close();
     log.close();
   }
+}
+
+/** Collects the keys that a replay changes. */
+function changedKeys(keys: Map<string, { db: number; key: Bytes }>): ReplayObserver {
+  return {
+    isIdle: false,
+    begins() {},
+    touched(kind, db, key) {
+      if (kind === "set" && !isInternal(db)) keys.set(`${db} ${key}`, { db, key });
+    },
+  };
 }
 
 function copyState(

@@ -1,6 +1,10 @@
-import { existsSync } from "node:fs";
-import { join } from "node:path";
-import { type DataDirectory, openDataDirectory } from "../../storage/data_directory.ts";
+import { Backfill } from "../../storage/checksums/backfill.ts";
+import {
+  type DataDirectory,
+  hasValidMarker,
+  isDataDirectory,
+  openDataDirectory,
+} from "../../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../../storage/disk.ts";
 import {
   DamagedStateError,
@@ -9,21 +13,14 @@ import {
   StorageFormatError,
 } from "../../storage/errors.ts";
 import { formatOf, STATE_FORMAT } from "../../storage/flush/schema.ts";
-import { readAppliedState } from "../../storage/flush/tables.ts";
-import { openRaftLog, type RaftLog } from "../../storage/log/raft_log.ts";
-import { DAMAGE_HISTORY, MEMBERSHIP } from "../../storage/repair_records.ts";
+import type { RaftLog } from "../../storage/log/raft_log.ts";
+import { DAMAGE_HISTORY } from "../../storage/repair_records.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import { checkStructure } from "../../storage/sqlite/structure.ts";
 import { type SqliteDriver, type SqliteDriverName } from "../../storage/sqlite/types.ts";
-import {
-  asStateDamage,
-  verifyLogIdentity,
-  verifyLogReaches,
-  verifyLogWals,
-  verifyStateWal,
-} from "../../storage/verify/at_start.ts";
+import { asStateDamage, checkLog, checkState } from "../../storage/verify/at_start.ts";
+import { Inspection } from "../../storage/verify/inspection.ts";
 import { scanState } from "../../storage/verify/scan.ts";
-import { Backfill } from "../../storage/checksums/backfill.ts";
 
 export interface DirectoryReport {
   /** A line for each damaged file. */
@@ -34,10 +31,10 @@ export interface DirectoryReport {
 
 /** Locks the data directory of a stopped node. Throws StorageFormatError if there is none. */
 export function openStoppedNode(driver: SqliteDriver, path: string): DataDirectory {
-  if (!existsSync(join(path, "format"))) {
+  if (!isDataDirectory(path)) {
     throw new StorageFormatError(`${path} is no data directory of a node`);
   }
-  return openDataDirectory(driver, path, { needsLog: false });
+  return openDataDirectory(driver, path, { isOnlyRead: true });
 }
 
 /** Verifies the log and state.db of a stopped node. `progress` gets the share that is done. */
@@ -48,67 +45,58 @@ export async function verifyDirectory(
 ): Promise<DirectoryReport> {
   const driver = await loadSqlite(driverName === "auto" ? undefined : driverName);
   const directory = openStoppedNode(driver, path);
-  const { logPath, statePath } = directory;
   const report: DirectoryReport = { damage: [], lacksChecksums: false };
-  const attempt = (verify: () => void): void => {
+  const attempt = (verify: (files: Inspection) => void): boolean => {
     try {
-      verify();
+      Inspection.run(driver, SYSTEM_DISK, directory, verify);
+      return true;
     } catch (error) {
-      const damage = damageOf(asStateDamage(error, statePath));
+      const damage = damageOf(asStateDamage(error, directory.statePath));
       if (damage === undefined) throw error;
       report.damage.push(damage.message);
+      return false;
     }
   };
-  let log: RaftLog | undefined;
   try {
-    attempt(() => {
-      if (!SYSTEM_DISK.size(logPath)) {
-        throw new LogCorruptError(logPath, "the file", "it is missing");
-      }
-      const lastStart = MEMBERSHIP.read(SYSTEM_DISK, path);
-      verifyLogWals(SYSTEM_DISK, logPath, lastStart);
-      log = openRaftLog(driver, logPath);
-      verifyLogIdentity(log.identity, logPath, lastStart);
-      for (let index = log.firstIndex; index <= log.lastIndex;) {
-        index = log.verifyRow(index).last + 1;
-      }
+    if (!hasValidMarker(path)) {
+      report.damage.push(`${path}: the file "format" is damaged, and a start writes it anew`);
+    }
+    const hasLog = attempt(verifyLog);
+    attempt((files) => {
+      report.lacksChecksums = !verifyState(files, hasLog ? checkLog(files) : undefined, progress);
     });
-    attempt(() => report.lacksChecksums = !verifyState(driver, directory, log, progress));
     const { pending } = DAMAGE_HISTORY.read(SYSTEM_DISK, path) ?? {};
     if (pending?.kind === "divergence") report.damage.push(pending.message);
     return report;
   } finally {
-    log?.abandon();
     directory.close();
   }
 }
 
+function verifyLog(files: Inspection): void {
+  const log = checkLog(files);
+  if (log === undefined) {
+    throw new LogCorruptError(files.directory.logPath, "the file", "it is missing");
+  }
+  for (let index = log.firstIndex; index <= log.lastIndex;) index = log.verifyRow(index).last + 1;
+}
+
 /** Returns whether all rows have a checksum. */
 function verifyState(
-  driver: SqliteDriver,
-  { statePath, logPath }: DataDirectory,
+  files: Inspection,
   log: RaftLog | undefined,
   progress: (share: number) => void,
 ): boolean {
+  const { statePath } = files.directory;
   const bytes = SYSTEM_DISK.size(statePath);
   if (!bytes) throw new DamagedStateError(statePath, "it is missing");
-  verifyStateWal(SYSTEM_DISK, statePath);
-  const sql = driver.open(statePath, { synchronous: "normal", readOnly: true });
-  try {
-    sql.exec("BEGIN");
-    checkStructure(sql, "integrity_check");
-    if (formatOf(sql) === 0) throw new DamagedStateError(statePath, "it has no tables");
-    const applied = readAppliedState(sql);
-    if (log !== undefined && applied.index < log.snapshot.index) {
-      throw new DamagedStateError(statePath, `it ends at entry ${applied.index}, before the log`);
-    }
-    if (log !== undefined) verifyLogReaches(log, logPath, applied);
-    if (formatOf(sql) !== STATE_FORMAT) return false;
-    let read = 0;
-    const onRead = (more: number): void => progress(Math.min(1, (read += more) / bytes));
-    scanState(sql, { withDigest: false, onRead });
-    return !new Backfill(sql).isPending;
-  } finally {
-    sql.close();
-  }
+  const sql = checkState(files, log);
+  if (sql === undefined) throw new DamagedStateError(statePath, "it has no tables");
+  sql.exec("BEGIN");
+  checkStructure(sql, "integrity_check");
+  if (formatOf(sql) !== STATE_FORMAT) return false;
+  let read = 0;
+  const onRead = (more: number): void => progress(Math.min(1, (read += more) / bytes));
+  scanState(sql, { withDigest: false, onRead });
+  return !new Backfill(sql).isPending;
 }

@@ -3,7 +3,7 @@ import type { NodeStorage } from "../../server/node_storage.ts";
 import { damageOf, LogCorruptError } from "../../storage/errors.ts";
 import { readingFile } from "../../storage/log/database.ts";
 import { databasePath, DATABASES_MAX } from "../../storage/log/rotation.ts";
-import { findOpenWalDamage } from "../../storage/sqlite/wal_damage.ts";
+import { findWalDamage } from "../../storage/sqlite/wal_damage.ts";
 import { ScanControl } from "../../storage/verify/task.ts";
 import type { Report } from "./messages.ts";
 
@@ -105,7 +105,7 @@ export class LocalScan {
       await sleep(clock, 1000 * bytes / bytesPerSecond);
       if (this.#control.isStopped) throw new Error("the scan was stopped");
       log.settle();
-      const offset = readingFile(path, () => findOpenWalDamage(disk, path));
+      const offset = readingFile(path, () => findWalDamage(disk, path));
       if (offset === undefined) continue;
       throw new LogCorruptError(`${path}-wal`, `offset ${offset}`, "it is damaged");
     }

@@ -20,6 +20,7 @@ const ReportSchema = v.object({
 });
 const MessageSchema = v.variant("kind", [
   v.object({ kind: v.literal("begin"), index, bytesPerSecond: v.optional(v.number()) }),
+  v.object({ kind: v.literal("request") }),
   ReportSchema,
   v.object({
     kind: v.literal("status"),

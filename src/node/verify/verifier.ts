@@ -37,6 +37,10 @@ export const VERIFY_RECORD: RecordFile<VerifyRecord> = new RecordFile("verify.js
 const SCHEDULE_CHECK_MS = 60_000;
 /** A damaged node stops after this time, in which the verdict reaches the others and the client. */
 const VERDICT_MS = 250;
+/** A member asks for a verification this long after its start, and then at growing intervals. */
+const REQUEST_MS = 1000;
+/** With this many committed entries still to apply, it waits with that. */
+const CATCHING_UP_ENTRIES = 1000;
 
 export interface VerifierOptions {
   readonly group: Pick<
@@ -67,11 +71,16 @@ export class Verifier {
     | undefined;
   #progress: Verification | undefined;
   #timer: Timer | undefined;
+  /** The time until the next request; Infinity once the data of the start were compared. */
+  #requestMs: number;
   #isStopped = false;
 
   constructor(options: VerifierOptions) {
     const { group, storage: { disk, directory }, peers, config, clock } = this.#options = options;
     this.#self = group.identity.nodeId;
+    // Its files may have changed while the node was stopped.
+    const hasOthers = memberIds(group.raft.status().configuration).length > 1;
+    this.#requestMs = hasOthers && options.storage.ops.applied.index > 0 ? REQUEST_MS : Infinity;
     this.#record = VERIFY_RECORD.read(disk, directory.path) ?? { sinceMs: clock.wallMs() };
     VERIFY_RECORD.write(disk, directory.path, this.#record);
     peers.on(VERIFY, (from, words) => this.#receive(from, decodeMessage(words)));
@@ -137,6 +146,10 @@ export class Verifier {
     const { group, storage, clock } = this.#options;
     if (message === undefined || this.#isStopped) return;
     if (message.kind === "status") return this.#learn(from, message.verification);
+    if (message.kind === "request") {
+      const isFree = group.leadership.isLeader && this.#coordinated === undefined;
+      return isFree ? void this.start(this.#options.config.number("verify-rate")) : undefined;
+    }
     const { index } = message;
     if (message.kind === "report") {
       if (index !== this.#coordinated?.tally.index) return;
@@ -191,6 +204,8 @@ export class Verifier {
     logger[result === "ok" ? "info" : "warn"]("verification ended", { index, result, finding });
     this.#save({ sinceMs: clock.wallMs(), last: verification, finding });
     const sound = new Map(members.flatMap(({ id, result }) => result === "ok" ? [[id, 0]] : []));
+    // Agreement counts only with another member.
+    if (isKnown && (own.result !== "ok" || sound.size > 1)) this.#requestMs = Infinity;
     // A new log means a new member, which only a majority can admit.
     const canRepair = damageOf(damage)?.kind === "log"
       ? majorityDigest(sound, group.raft.status().configuration) !== undefined
@@ -215,15 +230,17 @@ export class Verifier {
     }
   }
 
-  /** Sets the one timer: for the next report, or else for the schedule. */
+  /** Sets the one timer: for the next report, or else for a request or the schedule. */
   #plan(): void {
     const { clock, config } = this.#options;
     const intervalMs = 1000 * config.number("verify-interval");
     const isBusy = this.#joined !== undefined || this.#coordinated !== undefined;
     this.#timer?.cancel();
     if (this.#isStopped || (!isBusy && intervalMs === 0)) return;
-    this.#timer = clock.after(isBusy ? REPORT_MS : Math.min(intervalMs, SCHEDULE_CHECK_MS), () => {
+    const idleMs = Math.min(intervalMs, SCHEDULE_CHECK_MS, this.#requestMs);
+    this.#timer = clock.after(isBusy ? REPORT_MS : idleMs, () => {
       if (isBusy) this.#report();
+      else if (this.#requestMs !== Infinity) this.#request();
       else this.#startIfDue(intervalMs);
       this.#plan();
     });
@@ -235,6 +252,16 @@ export class Verifier {
     const { coordinator, scan, heardMs } = this.#joined;
     if (this.#options.clock.monotonicMs() - heardMs > SILENCE_MS) this.#leave();
     else this.#send(coordinator, scan.report());
+  }
+
+  /** Asks the leader for a verification, unless this node would miss it. */
+  #request(): void {
+    const { leader, commit, applied, configuration } = this.#options.group.raft.status();
+    if (memberIds(configuration).length === 1) this.#requestMs = Infinity;
+    else if (leader !== 0 && commit - applied < CATCHING_UP_ENTRIES) {
+      this.#requestMs = Math.min(2 * this.#requestMs, SCHEDULE_CHECK_MS);
+      this.#send(leader, { kind: "request" });
+    }
   }
 
   #startIfDue(intervalMs: number): void {

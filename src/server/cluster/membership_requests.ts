@@ -22,6 +22,7 @@ import type { RaftGroup } from "../group.ts";
 import { Admissions } from "./admissions.ts";
 import { missingVoters, noMajorityText } from "./reachable_majority.ts";
 import { holdersHere } from "./log_holders.ts";
+import type { Reply } from "../../resp/reply.ts";
 
 export interface ClusterOptions {
   /** Begins a verification on this leader, and returns its index. */
@@ -32,6 +33,7 @@ export interface ClusterOptions {
     | "clientPorts"
     | "disk"
     | "leadership"
+    | "lostWrites"
     | "monotonicMs"
     | "ops"
     | "raft"
@@ -167,6 +169,12 @@ export class Cluster implements ClusterView {
     const error = `Already cluster member of ${identity.clusterId}: to join another cluster, ` +
       "start a node with an empty data directory and --join HOST:PEERPORT";
     return { ok: false, error };
+  }
+
+  async clearLostWrites(): Promise<Reply> {
+    const { lostWrites } = this.#options.group;
+    const count = lostWrites.all.length;
+    return await lostWrites.clear() ?? count;
   }
 
   async holders(index: number): Promise<number> {

@@ -31,6 +31,8 @@ export class SimCheckpointer implements Checkpointer {
 
   afterCommit(): void {}
 
+  run(): void {}
+
   /** A flush that was sent to its end may still run, as a thread does not end at once. */
   close(): Promise<void> {
     this.flushWriter.close();

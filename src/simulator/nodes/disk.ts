@@ -177,6 +177,12 @@ export class SimDisk implements Disk {
     this.#faults.after("rename");
   }
 
+  link(from: string, to: string): void {
+    const inode = this.names.get(from);
+    // A -wal file is a part of its database here.
+    if (inode !== undefined) this.names.set(to, inode);
+  }
+
   remove(path: string): void {
     if (!this.names.has(path)) return;
     this.#checkUnused(path);

@@ -7,6 +7,7 @@ import { WorkerOutcome } from "../workers/outcome.ts";
 import { startWorker } from "../workers/start.ts";
 import { PacedSync } from "./paced_sync.ts";
 import { type FlushWriter, WorkerFlushWriter } from "./writer.ts";
+import { checkpoint, type CheckpointMode, uncopiedFrames } from "./checkpoint.ts";
 
 /** Copies committed pages from the -wal file to the database file, to limit the -wal file. */
 export interface Checkpointer {
@@ -19,6 +20,8 @@ export interface Checkpointer {
    * error of an earlier failed checkpoint.
    */
   afterCommit(): void;
+  /** Runs a checkpoint on this thread, unless another thread runs one or will. */
+  run(mode: CheckpointMode): void;
   /**
    * Call this after closing the connection. Resolves when nothing has the file open any more. Only
    * then may the file be replaced, as SQLite removes the -wal file by name at the last close.
@@ -63,16 +66,18 @@ export interface StateWorkerData {
 export class InlineCheckpointer implements Checkpointer {
   readonly isBusy = false;
   readonly #sql: SqlDatabase;
-  readonly #countFrames: () => number;
 
   constructor(sql: SqlDatabase) {
     this.#sql = sql;
-    this.#countFrames = frameCounter(sql);
     sql.exec("PRAGMA wal_autocheckpoint = 0");
   }
 
   afterCommit(): void {
-    if (this.#countFrames() >= FRAMES_MIN) this.#sql.exec("PRAGMA wal_checkpoint(PASSIVE)");
+    if (uncopiedFrames(this.#sql) >= FRAMES_MIN) this.run("passive");
+  }
+
+  run(mode: CheckpointMode): void {
+    checkpoint(this.#sql, mode);
   }
 
   close(): Promise<void> {
@@ -99,7 +104,7 @@ export class WorkerCheckpointer implements Checkpointer {
   #checkpointed = 0;
   readonly #outcome = new WorkerOutcome();
   readonly #sql: SqlDatabase;
-  readonly #countFrames: () => number;
+  readonly #disk: Disk;
   readonly #driver: SqliteDriverName;
   #worker: Worker | undefined;
   /** Resolves when the workers that had nothing more to do have closed the file. */
@@ -115,10 +120,10 @@ export class WorkerCheckpointer implements Checkpointer {
   ) {
     this.#idle = new IdleTimer(() => this.#rest(), idleMs);
     this.#sql = sql;
+    this.#disk = disk;
     this.#driver = driver;
     this.#sync = new PacedSync(sql.path, disk);
     this.flushWriter = new WorkerFlushWriter(() => this.#started(), this.#outcome, flushRowsMin);
-    this.#countFrames = frameCounter(sql);
     sql.exec("PRAGMA wal_autocheckpoint = 0");
   }
 
@@ -130,15 +135,18 @@ export class WorkerCheckpointer implements Checkpointer {
   afterCommit(): void {
     if (this.#error !== undefined) throw this.#error;
     if (this.isBusy) return;
-    const frames = this.#countFrames();
+    const frames = uncopiedFrames(this.#sql);
     if (frames < FRAMES_MIN) return;
-    if (this.#worker === undefined && frames <= FRAMES_INLINE_MAX) {
-      this.#sql.exec("PRAGMA wal_checkpoint(PASSIVE)");
-      return;
-    }
+    if (this.#worker === undefined && frames <= FRAMES_INLINE_MAX) return this.run("passive");
     this.isBusy = true;
     this.#started().postMessage("checkpoint");
     this.#checkpointed = this.flushWriter.sentBytes;
+  }
+
+  run(mode: CheckpointMode): void {
+    // A worker closes the file last.
+    if (this.isBusy || (mode === "closing" && this.hasWorker)) return;
+    checkpoint(this.#sql, mode, this.#disk);
   }
 
   async close(): Promise<void> {
@@ -204,13 +212,4 @@ export class WorkerCheckpointer implements Checkpointer {
     worker.unref();
     return worker;
   }
-}
-
-/** Returns a function that counts the frames of the -wal file that are not in the database yet. */
-function frameCounter(sql: SqlDatabase): () => number {
-  const statement = sql.prepare("PRAGMA wal_checkpoint(NOOP)");
-  return () => {
-    const row = statement.get();
-    return row === undefined ? 0 : Number(row.log) - Number(row.checkpointed);
-  };
 }

@@ -6,7 +6,6 @@ import { CacheRecord, PAGE } from "../cache/record.ts";
 import { type AppliedState } from "../redis_operations.ts";
 import { rollBack } from "../sqlite/read_transaction.ts";
 import { RecordWriter } from "./record_writer.ts";
-import type { FlushRetry } from "./retry.ts";
 import { StateTables, type StoredDatabase } from "./tables.ts";
 import {
   type FlushTransaction,
@@ -219,14 +218,14 @@ export class StateFlusher {
   }
 
   /**
-   * Call this regularly. `isShort` says whether the disk has little free space. If so, the files'
-   * unused space is given back when no other work is due, and if a checkpoint has space.
+   * Call this regularly. `isShort` says whether the disk has little free space. Returns whether the
+   * files' unused space is to be given back now, as no other work is due.
    */
-  economize(isShort: boolean, retry: FlushRetry): void {
+  economize(isShort: boolean): boolean {
     this.#tables.isThrifty = isShort;
-    if (!isShort || this.#frozen !== undefined || this.hasGarbage) return;
+    if (!isShort || this.#frozen !== undefined || this.hasGarbage) return false;
     this.isSparse = this.#tables.isSparse;
-    if (!this.isSparse && retry.mayCheckpoint(this.#tables)) this.#tables.cutFiles();
+    return !this.isSparse;
   }
 
   #inTransaction(body: () => void): void {

@@ -2,6 +2,7 @@ import { isDiskFull } from "../files.ts";
 import type { DiskReserve } from "../reserve.ts";
 import { SqliteError } from "../sqlite/types.ts";
 import type { StateTables } from "./tables.ts";
+import type { Checkpointer } from "./checkpointer.ts";
 
 /** The time until the next try, for each flush error that can pass by itself. */
 const RETRY_MS: ReadonlyMap<string, number> = new Map([
@@ -56,10 +57,10 @@ export class FlushRetry {
   }
 
   /** Prepares another try on a full disk: it can write over what a checkpoint has copied. */
-  prepare(tables: StateTables): void {
+  prepare(tables: StateTables, checkpointer: Pick<Checkpointer, "run">): void {
     if (!this.isDiskFull || !this.mayCheckpoint(tables)) return;
     try {
-      tables.checkpoint();
+      checkpointer.run("passive");
     } catch (error) {
       // Others may have taken the space.
       if (!isDiskFull(error)) throw error;

@@ -1,8 +1,8 @@
 import { addChecksums } from "../checksums/backfill.ts";
 import { hasTenantColumn, tablesIn } from "../checksums/checked_table.ts";
 import { PERMANENT_DATABASES } from "../databases.ts";
-import { DamagedStateError } from "../errors.ts";
 import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
+import { DamagedStateError, StorageFormatError } from "../errors.ts";
 import { createViews } from "./views.ts";
 
 /** Increases with each incompatible change of the tables below. */
@@ -18,6 +18,9 @@ export const STATE_FORMAT_CONVERTING = 1000 + STATE_FORMAT_UNCHECKED;
 export const STATE_PAGE_CACHE_BYTES = 4 * 1024 * 1024;
 /** "BLSA": distinguishes a state.db from other programs' files. */
 const APPLICATION_ID = 0x424c5341;
+
+const HAS_CHECKSUMS =
+  "SELECT count(*) FROM sqlite_schema WHERE name = 'applied' AND sql LIKE '%checksum%'";
 
 /**
  * `keys` has a row for each key. Its value is a string, or the root of a tree if it has an `owner`.
@@ -76,8 +79,8 @@ CREATE INDEX page_by_owner ON page(owner);
 `;
 
 /**
- * The format of a state.db, or 0 for an empty file. Throws an Error with the reason if the file
- * belongs to another program or has an unknown format.
+ * The format of a state.db, or 0 for an empty file. Throws DamagedStateError if the file belongs
+ * to another program, and StorageFormatError if its format is unknown.
  */
 export function formatOf(sql: SqlDatabase): number {
   const tables = pragma(sql, "SELECT count(*) FROM sqlite_schema");
@@ -87,9 +90,15 @@ export function formatOf(sql: SqlDatabase): number {
   if (applicationId !== APPLICATION_ID) {
     throw new DamagedStateError(sql.path, "it is marked as a database of another program");
   }
+  if (format < STATE_FORMAT && pragma(sql, HAS_CHECKSUMS) > 0) {
+    throw new DamagedStateError(
+      sql.path,
+      "its header names an earlier format than its tables have",
+    );
+  }
   if (format === STATE_FORMAT_CONVERTING) return format;
   if (format >= STATE_FORMAT_OLDEST && format <= STATE_FORMAT) return format;
-  throw new Error(
+  throw new StorageFormatError(
     `Cannot open ${sql.path}: its format is ${format}, this program reads ` +
       `${STATE_FORMAT_OLDEST} to ${STATE_FORMAT}`,
   );

@@ -7,6 +7,8 @@ import { WorkerOutcome } from "../workers/outcome.ts";
 import type { CheckpointResult, StateWorkerData } from "./checkpointer.ts";
 import { FlushRunner } from "./runner.ts";
 import type { FlushBatch } from "./writer.ts";
+import { SYSTEM_DISK } from "../disk.ts";
+import { checkpoint, type CheckpointMode } from "./checkpoint.ts";
 
 // The thread of WorkerCheckpointer. "checkpoint" runs a checkpoint and "close" closes the file. A
 // FlushBatch is a part of a flush, and an array before it has its long strings.
@@ -35,10 +37,11 @@ async function run(port: MessagePort, { path, driver, memory }: StateWorkerData)
   const flush = new FlushRunner(sql, new WorkerOutcome(memory));
   port.off("message", early);
   const take = (message: unknown) => {
-    if (message === "checkpoint") return port.postMessage(checkpoint(sql));
+    if (message === "checkpoint") return port.postMessage(tryCheckpoint(sql, "passive"));
     if (Array.isArray(message)) return flush.takeStrings(message);
     if (message !== "close") return flush.take(message as FlushBatch);
     flush.rollback();
+    tryCheckpoint(sql, "closing");
     sql.close();
     port.postMessage({ isClosed: true } satisfies CheckpointResult);
   };
@@ -46,9 +49,9 @@ async function run(port: MessagePort, { path, driver, memory }: StateWorkerData)
   for (const message of received) take(message);
 }
 
-function checkpoint(sql: SqlDatabase): CheckpointResult {
+function tryCheckpoint(sql: SqlDatabase, mode: CheckpointMode): CheckpointResult {
   try {
-    sql.exec("PRAGMA wal_checkpoint(PASSIVE)");
+    checkpoint(sql, mode, SYSTEM_DISK);
     return {};
   } catch (error) {
     const code = error instanceof SqliteError ? error.code : "SQLITE_ERROR";

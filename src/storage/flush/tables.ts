@@ -8,7 +8,7 @@ import { assertStored } from "../errors.ts";
 import type { AppliedState, OriginState, ScannedKey } from "../redis_operations.ts";
 import { ID_IN_SLOT, ROW_ID } from "../row_ids.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
-import { BUSY_TIMEOUT_MS, readPragma } from "../sqlite/open.ts";
+import { readPragma } from "../sqlite/open.ts";
 import { timeFromSql } from "../sqlite/time.ts";
 import { type SqlDatabase, type SqlRow, type SqlValue } from "../sqlite/types.ts";
 import type { KeyType } from "../types.ts";
@@ -323,22 +323,6 @@ export class StateTables {
   get bytes(): number {
     this.#pageBytes ??= Number(readPragma(this.sql, "page_size"));
     return Number(this.#pageCount.get()?.page_count) * this.#pageBytes;
-  }
-
-  /** Copies what is in the -wal file, if nobody reads it. The next transaction writes over it. */
-  checkpoint(): void {
-    this.sql.exec("PRAGMA wal_checkpoint(PASSIVE)");
-  }
-
-  /** Shortens the file to its present size and empties the -wal file, if possible. */
-  cutFiles(): void {
-    // Does not wait for a connection that reads to make a snapshot.
-    this.sql.exec("PRAGMA busy_timeout = 0");
-    try {
-      this.sql.exec("PRAGMA wal_checkpoint(TRUNCATE)");
-    } finally {
-      this.sql.exec(`PRAGMA busy_timeout = ${BUSY_TIMEOUT_MS}`);
-    }
   }
 
   /** Whether more than one of `share` pages is free. */

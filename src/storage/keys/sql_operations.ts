@@ -42,6 +42,7 @@ import { type SqlRedisOperationsOptions, WORK_LIMITS } from "./options.ts";
 import { randomKeyOf } from "./random_key.ts";
 import { RawKeys } from "./raw_keys.ts";
 import { FoundKey, valueOf } from "./values.ts";
+import { beforeClose } from "../flush/checkpoint.ts";
 
 /** The records that the clock hand passes in a step of the background work. */
 const TRIM_STEPS_IDLE = 4096;
@@ -468,7 +469,7 @@ export class SqlRedisOperations implements RedisOperations {
     if (this.flushWaitMs() > 0) return false;
     try {
       if (!this.flusher.isActive) {
-        this.retry.prepare(this.#state.tables);
+        this.retry.prepare(this.#state.tables, this.#checkpointer);
         // Until they are swept, the keys of an emptied database count for the size of a flush.
         const sweepsFirst = this.flusher.hasFailed && this.#state.cache.isSweeping;
         if (this.#dueWaitMs() === 0 && !sweepsFirst) this.#state.freeze();
@@ -485,6 +486,12 @@ export class SqlRedisOperations implements RedisOperations {
       this.retry.failed(error, this.memory.dirtyBytes, this.#options.now());
     }
     return this.flushWaitMs() === 0;
+  }
+
+  /** Call this regularly. `isShort`: the disk has little free space, so the files are shortened. */
+  economize(isShort: boolean): void {
+    if (!this.flusher.economize(isShort) || !this.retry.mayCheckpoint(this.#state.tables)) return;
+    this.#checkpointer.run("truncate");
   }
 
   /** By how much a checkpoint makes state.db longer, in bytes. */
@@ -573,6 +580,7 @@ export class SqlRedisOperations implements RedisOperations {
     if (!this.#isReplacing) {
       if (flushes) this.#flushUnlessFull();
       else this.flusher.abandon();
+      beforeClose(() => this.#checkpointer.run("closing"));
     }
     this.#options.spill?.clear();
     this.#state.tables.sql.close();

@@ -16,7 +16,7 @@ import type { LogJob } from "./types.ts";
 /** A -wal file that one large batch has made longer is truncated to this size when it restarts. */
 const WAL_BYTES_MAX = 24 * 1024 * 1024;
 /** Twice SQLite's default. Large rows take fewer system calls, and small ones take no longer. */
-const PAGE_BYTES = 8192;
+export const LOG_PAGE_BYTES = 8192;
 /** The page cache has space for the pages of one row. Without writes it needs much less. */
 const CACHE_BYTES_WRITING = 2 * 1024 * 1024;
 const CACHE_BYTES_READING = 64 * 1024;
@@ -26,9 +26,9 @@ const EMPTY_PAGES = 3;
 export interface LogDatabaseOptions {
   /**
    * "exclusive" locks other connections out, as commits without locks are a tenth faster.
-   * "shareable" does so until `share` is called.
+   * "shareable" does so until `share` is called. "readOnly" changes no data.
    */
-  readonly access: "exclusive" | "shareable" | "shared";
+  readonly access: "exclusive" | "shareable" | "shared" | "readOnly";
   /** The salt for the tables of an empty file. Without it, an empty file is an error. */
   readonly newSalt?: number;
 }
@@ -44,7 +44,7 @@ export function openLogConnection(
     exclusive,
     walAutocheckpointPages: 0,
     cacheBytes: CACHE_BYTES_WRITING,
-    pageBytes: PAGE_BYTES,
+    pageBytes: LOG_PAGE_BYTES,
   });
 }
 
@@ -63,7 +63,10 @@ export class LogDatabase {
     this.path = path;
     const sql = this.#sql = readingFile(
       path,
-      () => openLogConnection(driver, path, access === "exclusive"),
+      () =>
+        access === "readOnly"
+          ? driver.open(path, { synchronous: "full", readOnly: true })
+          : openLogConnection(driver, path, access === "exclusive"),
     );
     try {
       setPragma(sql, "journal_size_limit", String(WAL_BYTES_MAX), WAL_BYTES_MAX);

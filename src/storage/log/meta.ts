@@ -4,13 +4,14 @@ import type { ClockRecord, Identity, PeerRecords } from "./types.ts";
 import { readPragma } from "../sqlite/open.ts";
 import { type SqlDatabase, type SqlStatement, type SqlValue } from "../sqlite/types.ts";
 import { checkFormatVersion, LogCorruptError, StorageFormatError } from "../errors.ts";
+import type { History } from "./history.ts";
 
 /** "BlsL": marks the SQLite file as a log of Balsa. */
-const APPLICATION_ID = 0x426c734c;
+export const LOG_APPLICATION_ID = 0x426c734c;
 /** Increases when older releases cannot read the log any more. In version 1 it is one database. */
 export const LOG_FORMAT_VERSION = 2;
 
-const SCHEMA = `
+export const LOG_SCHEMA = `
 CREATE TABLE log(
   first INTEGER PRIMARY KEY,
   last INTEGER NOT NULL,
@@ -60,10 +61,12 @@ interface MetaValues {
   readonly clock: ClockRecord;
   readonly hard_state: HardState;
   readonly snapshot: SnapshotMeta;
+  /** The terms of the compacted entries. */
+  readonly history: History;
 }
 
 /** The values that move to the next database at a switch. */
-const NODE_KEYS = ["identity", "peers", "clock", "hard_state", "snapshot"] as const;
+const NODE_KEYS = ["identity", "peers", "clock", "hard_state", "snapshot", "history"] as const;
 
 /** The meta table: small values, each with a checksum of its key and value. */
 export class LogMeta {
@@ -76,7 +79,7 @@ export class LogMeta {
   constructor(database: SqlDatabase) {
     this.#path = database.path;
     if (isEmpty(database)) throw new LogCorruptError(database.path, "the file", "it is empty");
-    if (readPragma(database, "application_id") !== APPLICATION_ID) {
+    if (readPragma(database, "application_id") !== LOG_APPLICATION_ID) {
       throw new StorageFormatError(`${database.path} is not a log of Balsa: it was left as it is`);
     }
     this.#select = database.prepare("SELECT value, checksum FROM meta WHERE key = ?");
@@ -143,10 +146,10 @@ export function createTables(database: SqlDatabase, salt: number): void {
   if (!isEmpty(database)) return;
   const value = JSON.stringify({ version: LOG_FORMAT_VERSION, salt });
   database.exec("BEGIN IMMEDIATE");
-  database.exec(SCHEMA);
+  database.exec(LOG_SCHEMA);
   database.prepare("INSERT INTO meta VALUES ('format', ?, ?)")
     .run(value, metaChecksum(0, "format", value));
-  database.exec(`PRAGMA application_id = ${APPLICATION_ID}`);
+  database.exec(`PRAGMA application_id = ${LOG_APPLICATION_ID}`);
   database.exec("COMMIT");
 }
 

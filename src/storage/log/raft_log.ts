@@ -23,6 +23,10 @@ import type {
   LogWriterMode,
   PeerRecords,
 } from "./types.ts";
+import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
+import type { WitnessFile } from "../witness_file.ts";
+import { extendHistory, type History } from "./history.ts";
+import type { LogWitness } from "./witness.ts";
 
 const DATABASE_BYTES_DEFAULT = 16 * 1024 * 1024;
 const CACHE_BYTES_DEFAULT = 32 * 1024 * 1024;
@@ -49,6 +53,12 @@ export interface RaftLogOptions {
   readonly makeWriter?: (driver: SqliteDriver) => LogWriter;
   /** Frees space for essential writes on a full disk. */
   readonly reserve?: DiskReserve;
+  /** Takes the end of the log after each commit. */
+  readonly witness?: WitnessFile<LogWitness>;
+  /** Opens an existing log only to check and read it. End it with `abandon`. */
+  readonly isReadOnly?: boolean;
+  /** Skips the checks of the files, which another opening has just made. */
+  readonly isChecked?: boolean;
 }
 
 /**
@@ -68,6 +78,7 @@ export class RaftLog implements LogStore {
   readonly #rotation: LogRotation;
   readonly #cache: EntryCache;
   readonly #commits: LogCommits;
+  readonly #witness: WitnessFile<LogWitness> | undefined;
   #background: BackgroundAppends | undefined;
   #rowMemory: RowMemory | undefined;
   #identity: Identity | undefined;
@@ -99,8 +110,10 @@ export class RaftLog implements LogStore {
       commits,
       reserve,
       databaseBytes,
-      isShareable,
+      access: options.isReadOnly ? "readOnly" : isShareable ? "shareable" : "exclusive",
+      isChecked: options.isChecked === true,
     });
+    this.#witness = options.witness;
     try {
       this.#snapshot = this.#meta.snapshot;
       readingFile(this.#rotation.active.path, () => this.#load());
@@ -130,6 +143,18 @@ export class RaftLog implements LogStore {
     this.#commit(() => this.#meta.write("identity", identity));
     this.#identity = identity;
     this.#rotation.stagger(identity.nodeId);
+    this.#witness?.write(this.#witnessed());
+  }
+
+  /** The terms of the entries up to a committed one, also of those that are compacted. */
+  history(index: number): History {
+    const { index: start, term } = this.#snapshot;
+    const stored = this.#meta.read("history");
+    // An earlier release compacts the log without recording its terms.
+    const known: History = stored?.lastIndex === start
+      ? stored
+      : { starts: [[start, term]], lastIndex: start };
+    return extendHistory(known, this, Math.min(index, this.#lastIndex));
   }
 
   get peerRecords(): PeerRecords {
@@ -240,6 +265,7 @@ export class RaftLog implements LogStore {
     // A new commit index alone is a hint, written with the next entries. For an append in progress,
     // the state applies only when it is written: on a full disk other entries may replace it.
     if (isDurable) this.#hardState = state;
+    if (isDurable && (entries.length > 0 || stateChanged)) this.#witness?.write(this.#witnessed());
     return isDurable;
   }
 
@@ -259,9 +285,11 @@ export class RaftLog implements LogStore {
     assert(meta.index <= this.#lastIndex, "the log is compacted within its bounds");
     assert(meta.term === this.term(meta.index), "a snapshot has the term of its entry");
     const live = meta.index < this.#lastIndex ? this.#read(meta.index + 1) : undefined;
+    const history = this.history(meta.index);
     this.#commit(() =>
       this.#rotation.active.transaction(() => {
         this.#meta.write("snapshot", meta);
+        this.#meta.write("history", history);
         crashPoint("purge_in_transaction");
       })
     );
@@ -287,6 +315,7 @@ export class RaftLog implements LogStore {
     const term = Math.max(this.#hardState.term, meta.term);
     const votedFor = term === this.#hardState.term ? this.#hardState.votedFor : 0;
     const state = { term, votedFor, commit: meta.index };
+    this.#witness?.writeDurably(this.#witnessed(0, 0));
     this.#commit(() =>
       this.#rotation.truncate(0, () => {
         this.#meta.write("snapshot", meta);
@@ -301,6 +330,7 @@ export class RaftLog implements LogStore {
     this.#startBytes = this.#endBytes;
     this.#cache.clear();
     this.#row = undefined;
+    this.#witness?.write(this.#witnessed());
   }
 
   /** Stops the thread that writes appends, if there is one. Call this before `close`. */
@@ -332,7 +362,15 @@ export class RaftLog implements LogStore {
     } finally {
       this.#commits.failure ??= new Error(`${this.#rotation.active.path} is closed`);
       this.#rotation.close();
+      this.#witness?.close();
     }
+  }
+
+  #witnessed(lastIndex = this.#lastIndex, lastTerm = this.#lastTerm): LogWitness {
+    const { term, votedFor } = this.#hardState;
+    const { clusterId = "", nodeId = 0, incarnation = 0 } = this.#identity ?? {};
+    const knows = STATE_VERSION_NEWEST;
+    return { lastIndex, lastTerm, term, votedFor, clusterId, nodeId, incarnation, knows };
   }
 
   get #meta(): LogMeta {
@@ -421,6 +459,7 @@ export class RaftLog implements LogStore {
       const finish = () => {
         this.#appended(entries, endBytes);
         this.#hardState = state;
+        this.#witness?.write(this.#witnessed());
       };
       background.begin(active, { rows, checkpoints }, { finish, written });
       return false;
@@ -442,6 +481,9 @@ export class RaftLog implements LogStore {
     const commit = Math.min(state.commit, entries[entries.length - 1].index);
     const batch = first === this.firstIndex ? entries : [...kept, ...entries];
     const { rows, endBytes } = active.rows.encode(batch, startBytes, commit);
+    if (cut !== undefined) {
+      this.#witness?.writeDurably(this.#witnessed(first - 1, this.term(first - 1)));
+    }
     crashPoint("append_before");
     this.#commits.run(() =>
       this.#rotation.truncate(cut?.first ?? first, () => {

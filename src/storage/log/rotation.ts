@@ -34,8 +34,10 @@ export interface RotationOptions {
   readonly reserve: DiskReserve | undefined;
   /** The size at which the next database takes over, in bytes. */
   readonly databaseBytes: number;
-  /** Whether a LogWriter may connect to the databases. */
-  readonly isShareable: boolean;
+  /** "shareable": a LogWriter may connect to the databases. */
+  readonly access: "exclusive" | "shareable" | "readOnly";
+  /** Whether the files have just passed the checks of another opening. */
+  readonly isChecked: boolean;
 }
 
 /** The path of a log's database: log.db for number 0, then log-1.db, log-2.db and so on. */
@@ -62,18 +64,19 @@ export class LogRotation {
   constructor(options: RotationOptions) {
     this.#options = options;
     this.#databaseBytes = options.databaseBytes;
-    const { path, disk } = options;
+    const { path, disk, access, isChecked } = options;
     // This comes first, as SQLite deletes a -wal file when it closes its database.
-    for (let number = 0; number < DATABASES_MAX; number++) {
+    for (let number = 0; number < DATABASES_MAX && !isChecked; number++) {
       const file = databasePath(path, number);
-      const offset = readingFile(file, () => findWalDamage(disk, file, "full"));
+      const offset = readingFile(file, () => findWalDamage(disk, file));
       if (offset === undefined) continue;
       const what = "it is damaged (use sqlite3 only on a copy: it would drop the later writes)";
       throw new LogCorruptError(`${file}-wal`, `offset ${offset}`, what);
     }
     try {
       const isNew = disk.size(path) === undefined;
-      this.active = this.#open(0, crypto.getRandomValues(new Uint32Array(1))[0]);
+      const [salt] = access === "readOnly" ? [] : crypto.getRandomValues(new Uint32Array(1));
+      this.active = this.#open(0, salt);
       this.#databases.push(this.active);
       if (isNew) disk.syncDirectory(dirname(path));
       readingFile(path, () => this.#load());
@@ -189,18 +192,17 @@ export class LogRotation {
   }
 
   #open(number: number, newSalt?: number): LogDatabase {
-    const { driver, disk, isShareable } = this.#options;
+    const { driver, disk, access } = this.#options;
     const path = databasePath(this.#options.path, number);
     if (newSalt === undefined && disk.size(path) === undefined) {
       throw new LogCorruptError(path, "the file", "it is missing");
     }
     // A killed process may have left a commit that is not synced. Writes to the other databases
     // will depend on it.
-    if (disk.size(`${path}-wal`)) syncFile(disk, `${path}-wal`);
-    const access = isShareable ? "shareable" : "exclusive";
+    if (access !== "readOnly" && disk.size(`${path}-wal`)) syncFile(disk, `${path}-wal`);
     const database = new LogDatabase(driver, path, { access, newSalt });
     // An exclusive connection would leave this file outdated.
-    if (!isShareable) disk.remove(`${path}-shm`);
+    if (access === "exclusive") disk.remove(`${path}-shm`);
     return database;
   }
 
@@ -215,7 +217,7 @@ export class LogRotation {
       const turn = readingFile(database.path, () => database.meta.turn);
       if (turn.number > this.active.meta.turn.number) this.active = database;
     }
-    for (const database of this.#databases) database.verifyStructure();
+    if (!this.#options.isChecked) { for (const each of this.#databases) each.verifyStructure(); }
     this.#activate(this.active);
     // Damage in the last commits of a -wal file can look like a torn write.
     for (const { last } of this.#sealed) this.holding(last);

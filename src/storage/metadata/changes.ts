@@ -150,6 +150,13 @@ export class ChangesTable implements SideTable {
     return [];
   }
 
+  /** Deletes the changes up to `index`, which state.db has reached. No flush may be in progress. */
+  forget(index: number): void {
+    this.#sql.trim.run(index);
+    this.#sql.trimmed.put(1, index);
+    this.#trimmedIndex = this.#trimmedBefore = index;
+  }
+
   // --- state.db --------------------------------------------------------------------------------
 
   load(sql: SqlDatabase, appliedIndex: number): void {

@@ -1,17 +1,22 @@
 import { readFileSync, writeFileSync } from "node:fs";
+import { dirname } from "node:path";
 import type { Entry } from "../../raft/types.ts";
 import { SYSTEM_DISK } from "../disk.ts";
-import { LogMeta } from "../log/meta.ts";
+import { LOG_PAGE_BYTES } from "../log/database.ts";
+import { LOG_APPLICATION_ID, LOG_SCHEMA, LogMeta } from "../log/meta.ts";
 import { databasePath, DATABASES_MAX } from "../log/rotation.ts";
 import { type LogRow, LogRows } from "../log/rows.ts";
 import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
-import { acceptAllFrames, findWalDamage, isWalLost } from "../sqlite/wal_damage.ts";
+import { acceptAllFrames, findWalDamage } from "../sqlite/wal_damage.ts";
 import { checkStructure } from "../sqlite/structure.ts";
-import { unlessDamaged } from "./rows.ts";
+import { readLogWitness } from "../log/witness.ts";
+import { unlessDamaged } from "../sqlite/errors.ts";
+import { readPragma } from "../sqlite/open.ts";
+import { writeFirstPage } from "./schema.ts";
 
 /** The intact rows of a damaged log. It changes the files, so give it a copy. */
 export class SalvagedLog {
-  /** The highest index that a row names. */
+  /** The highest index that a row or the witness names. */
   readonly lastIndex: number = 0;
   /** Whether damage may hide entries after `lastIndex`. */
   readonly mayLackEnd: boolean = false;
@@ -20,17 +25,17 @@ export class SalvagedLog {
 
   /** `incarnation`: that of the last start of the node, or 0. */
   constructor(driver: SqliteDriver, logPath: string, incarnation: number) {
+    this.lastIndex = readLogWitness(SYSTEM_DISK, dirname(logPath))?.lastIndex ?? 0;
     for (let number = 0; number < DATABASES_MAX; number++) {
       const path = databasePath(logPath, number);
       if (!SYSTEM_DISK.size(path)) continue;
-      this.mayLackEnd ||= isWalLost(SYSTEM_DISK, path);
-      if (findWalDamage(SYSTEM_DISK, path, "full") !== undefined) {
+      if (findWalDamage(SYSTEM_DISK, path) !== undefined) {
         const wal = readFileSync(`${path}-wal`);
         acceptAllFrames(wal);
         writeFileSync(`${path}-wal`, wal);
         this.mayLackEnd = true;
       }
-      const sql = unlessDamaged(() => driver.open(path, { synchronous: "normal", readOnly: true }));
+      const sql = openIfValid(driver, path) ?? withNewFirstPage(driver, path);
       if (sql !== undefined) this.#databases.push(sql);
       const last = sql &&
         unlessDamaged(() => sql.prepare("SELECT last FROM log ORDER BY first DESC LIMIT 1").all());
@@ -75,4 +80,28 @@ export class SalvagedLog {
   close(): void {
     for (const sql of this.#databases) sql.close();
   }
+}
+
+/** Undefined if the header or the schema is damaged. */
+function openIfValid(driver: SqliteDriver, path: string): SqlDatabase | undefined {
+  const sql = unlessDamaged(() => driver.open(path, { synchronous: "normal", readOnly: true }));
+  const isValid = sql && unlessDamaged(() => {
+    sql.prepare("SELECT * FROM log, meta");
+    return readPragma(sql, "application_id") === LOG_APPLICATION_ID;
+  });
+  if (isValid) return sql;
+  sql?.close();
+  return undefined;
+}
+
+/** The roots of the tables follow the first page, in the order of the schema. */
+function withNewFirstPage(driver: SqliteDriver, path: string): SqlDatabase | undefined {
+  const [log, meta] = LOG_SCHEMA.split(";").map((sql) => sql.trim());
+  writeFirstPage(path, {
+    pageBytes: LOG_PAGE_BYTES,
+    applicationId: LOG_APPLICATION_ID,
+    userVersion: 0,
+    tables: [{ name: "log", root: 2, sql: log }, { name: "meta", root: 3, sql: meta }],
+  });
+  return openIfValid(driver, path);
 }

@@ -1,17 +1,6 @@
-import { damageOf } from "../errors.ts";
 import { SLOT_STRIDE } from "../row_ids.ts";
-import { type SqlDatabase, SqliteError, type SqlRow } from "../sqlite/types.ts";
-
-/** The result of a read, or undefined if damage prevents it. */
-export function unlessDamaged<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    const isOfSchema = error instanceof SqliteError && error.code === "SQLITE_ERROR";
-    if (!isOfSchema && damageOf(error) === undefined) throw error;
-    return undefined;
-  }
-}
+import { unlessDamaged } from "../sqlite/errors.ts";
+import type { SqlDatabase, SqlRow } from "../sqlite/types.ts";
 
 /**
  * The rows of a table (for `keys`: of a slot), unverified. It yields undefined for each part that

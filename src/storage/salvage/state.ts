@@ -19,7 +19,8 @@ import { ID_IN_SLOT, ROW_ID } from "../row_ids.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlRow, SqlValue } from "../sqlite/types.ts";
 import { StoredTrees } from "../verify/stored_tree.ts";
-import { readableRows, unlessDamaged } from "./rows.ts";
+import { unlessDamaged } from "../sqlite/errors.ts";
+import { readableRows } from "./rows.ts";
 
 /** What could not be copied. */
 export interface StateLosses {
@@ -55,6 +56,14 @@ export function salvageState(source: SqlDatabase, target: SqlDatabase): StateLos
 /** The name for a tenant whose record is lost. */
 export function salvagedName(tenant: TenantId): Bytes {
   return `salvaged-${tenant}`;
+}
+
+/** Names a database and its tenant, as users know them. */
+export function placeOf(db: number, tenants: TenantsTable): string {
+  const tenant = tenantOf(db);
+  if (tenant === DEFAULT_TENANT) return `database ${db}`;
+  const name = tenants.withId(tenant)?.name ?? salvagedName(tenant);
+  return `database ${databaseNumber(db)} of tenant ${name}`;
 }
 
 class StateCopy {
@@ -107,13 +116,6 @@ class StateCopy {
     return this.#losses;
   }
 
-  #placeOf(db: number): string {
-    const tenant = tenantOf(db);
-    if (tenant === DEFAULT_TENANT) return `database ${db}`;
-    const name = this.#tenants.withId(tenant)?.name ?? salvagedName(tenant);
-    return `database ${databaseNumber(db)} of tenant ${name}`;
-  }
-
   /** Yields undefined in place of damaged rows. */
   *#intactRows(table: CheckedTable, slot?: number): Generator<SqlRow | undefined> {
     for (const row of readableRows(this.#source, table, slot)) {
@@ -143,7 +145,7 @@ class StateCopy {
     const lost = sums.keys < expected ? this.#copyByIndex(sums) : [];
     const unnamed = expected - sums.keys - lost.length;
     if (!isInternal(db)) {
-      const place = this.#placeOf(db);
+      const place = placeOf(db, this.#tenants);
       for (const key of lost) this.#losses.keys.push({ db, place, key });
       if (unnamed > 0) {
         this.#losses.others.push(`${unnamed} keys of ${place}, and their names`);

@@ -6,6 +6,7 @@ import { crashPoint } from "../crash_point.ts";
 import { SYSTEM_DISK } from "../disk.ts";
 import { type Disk } from "../disk_interface.ts";
 import { writeWhole } from "../files.ts";
+import { stateWitnessPath } from "../flush/checkpoint.ts";
 
 /** The bytes that are hashed between two turns of the loop. */
 export const HASH_CHUNK_BYTES = 1024 * 1024;
@@ -104,6 +105,7 @@ export function installSnapshot(
   // SQLite would apply an old WAL to the new database.
   disk.remove(`${statePath}-wal`);
   disk.remove(`${statePath}-shm`);
+  disk.remove(stateWitnessPath(statePath));
   disk.syncDirectory(dirname(statePath));
   crashPoint("install_wal_removed");
   disk.rename(snapshotPath(directory, info), statePath);

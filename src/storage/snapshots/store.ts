@@ -25,10 +25,7 @@ export class SnapshotStore {
     this.disk = disk;
     this.#directory = directory;
     disk.makeDirectory(directory);
-    const infos = disk.list(directory)
-      .filter((name) => /^snapshot-.*\.json$/.test(name))
-      .map((name) => readDescription(disk, join(directory, name)))
-      .filter((info) => info !== undefined && this.#isWhole(info)) as SnapshotInfo[];
+    const infos = wholeSnapshots(disk, directory);
     this.#current = infos.find(({ index, term }) => index === log?.index && term === log.term) ??
       infos.sort(byPosition)[infos.length - 1];
     this.#removeOthers();
@@ -72,10 +69,6 @@ export class SnapshotStore {
     this.#current = undefined;
   }
 
-  #isWhole(info: SnapshotInfo): boolean {
-    return this.disk.size(snapshotPath(this.#directory, info)) === info.bytes;
-  }
-
   #remove(info: SnapshotInfo): void {
     // The description is removed first, as a file without one is ignored.
     this.disk.remove(descriptionPath(this.#directory, info));
@@ -95,6 +88,14 @@ export class SnapshotStore {
     }
     this.disk.syncDirectory(this.#directory);
   }
+}
+
+/** The complete snapshots in a directory. It changes no file. */
+export function wholeSnapshots(disk: Disk, directory: string): SnapshotInfo[] {
+  return disk.list(directory)
+    .filter((name) => /^snapshot-.*\.json$/.test(name))
+    .flatMap((name) => readDescription(disk, join(directory, name)) ?? [])
+    .filter((info) => disk.size(snapshotPath(directory, info)) === info.bytes);
 }
 
 function byPosition(a: SnapshotInfo, b: SnapshotInfo): number {

@@ -1,5 +1,6 @@
 import { hasSpaceBeside } from "./free_space.ts";
 import { SqliteError } from "./types.ts";
+import { damageOf } from "../errors.ts";
 
 /** The primary result codes of SQLite that can occur (https://sqlite.org/rescode.html). */
 const CODE_NAMES: Readonly<Record<number, string>> = {
@@ -103,4 +104,15 @@ function codeOf(error: unknown, message: string): string {
   const match = typeof code === "string" ? PRIMARY_CODE.exec(code) : null;
   if (match) return match[1];
   return CODE_BY_MESSAGE.find(([pattern]) => pattern.test(message))?.[1] ?? "SQLITE_ERROR";
+}
+
+/** The result of a read, or undefined if damage prevents it. */
+export function unlessDamaged<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    const isOfSchema = error instanceof SqliteError && error.code === "SQLITE_ERROR";
+    if (!isOfSchema && damageOf(error) === undefined) throw error;
+    return undefined;
+  }
 }

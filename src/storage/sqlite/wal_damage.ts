@@ -1,6 +1,6 @@
 import type { Disk } from "../disk_interface.ts";
 import { errnoOf } from "../files.ts";
-import { SqliteError, type SqliteOpenOptions } from "./types.ts";
+import { SqliteError } from "./types.ts";
 
 /** The layout of a -wal file: https://www.sqlite.org/fileformat.html#the_write_ahead_log */
 const HEADER_BYTES = 32;
@@ -21,68 +21,43 @@ interface WalHeader {
   readonly checksum?: Checksum;
 }
 
-/** The layout of a -shm file: https://www.sqlite.org/walformat.html#the_wal_index_header */
-const INDEX = { bytes: 100, lastFrame: 16, salt: 32, checksum: 40, checkpointed: 96 } as const;
-
 /** Fills `view` from a position of a file. Returns false at its end. */
 type Fill = (view: DataView, position: number) => boolean;
 
-/**
- * The offset of damage that makes SQLite ignore durable commits of a database's -wal file: it takes
- * the first invalid frame for the end. Call it before the database is opened. There are two proofs
- * that a frame was durable, and so was not torn by a crash:
- *
- * - The -shm file counts it as checkpointed, or as committed if each commit is synced.
- * - Each commit is synced, and another transaction continues one at or after the frame.
- */
-export function findWalDamage(
-  disk: Disk,
-  databasePath: string,
-  synchronous: SqliteOpenOptions["synchronous"],
-): number | undefined {
-  const isSynced = synchronous === "full";
-  const durable = reading(disk, `${databasePath}-shm`, (fill) => durableFrames(fill, isSynced));
-  return isSynced || durable?.count ? findDamage(disk, databasePath, isSynced, durable) : undefined;
+/** The part of a -wal file that SQLite would read. */
+export interface WalContent {
+  /** Changes whenever the file restarts. Undefined if there is no valid header. */
+  readonly salt: string | undefined;
+  /** The number of frames up to the last valid commit. */
+  readonly frames: number;
 }
 
 /**
- * As `findWalDamage`, between two synced commits of an open database. It does not read the -shm
- * file: closing that would release the locks of this process.
+ * The offset of damage that makes SQLite ignore commits of a database that syncs each of them: it
+ * takes the first invalid frame for the end. That frame was not torn by a crash if another
+ * transaction continues a commit at or after it.
  */
-export function findOpenWalDamage(disk: Disk, databasePath: string): number | undefined {
-  return findDamage(disk, databasePath, true, undefined);
-}
-
-function findDamage(
-  disk: Disk,
-  databasePath: string,
-  isSynced: boolean,
-  durable: ReturnType<typeof durableFrames>,
-): number | undefined {
+export function findWalDamage(disk: Disk, databasePath: string): number | undefined {
   return reading(disk, `${databasePath}-wal`, (fill) => {
-    const view = new DataView(new ArrayBuffer(HEADER_BYTES));
-    if (!fill(view, 0)) return undefined;
-    for (const header of headersOf(view)) {
-      const { brokenAt, isContinued, salts } = readFrames(header, fill);
-      if (isSynced && isContinued) return brokenAt;
-      if (!durable?.count || !salts.has(durable.salt)) continue;
-      const end = HEADER_BYTES + durable.count * (FRAME_HEADER_BYTES + header.pageBytes);
-      if (brokenAt < end) return brokenAt;
+    for (const header of readHeaders(fill)) {
+      const { brokenAt, isContinued } = readFrames(header, fill);
+      if (isContinued) return brokenAt;
     }
   });
 }
 
-/**
- * Whether a -wal file is empty or missing although its -shm file counts commits that no checkpoint
- * has copied. The answer holds only if the machine has not restarted since they were written.
- */
-export function isWalLost(disk: Disk, databasePath: string): boolean {
-  if ((disk.size(`${databasePath}-wal`) ?? 0) >= HEADER_BYTES) return false;
-  return reading(
-    disk,
-    `${databasePath}-shm`,
-    (fill) => durableFrames(fill, true)?.count !== durableFrames(fill, false)?.count,
-  ) ?? false;
+/** Reads all of a database's -wal file. */
+export function readWal(disk: Disk, databasePath: string): WalContent {
+  return reading(disk, `${databasePath}-wal`, (fill) => {
+    const [header] = readHeaders(fill);
+    if (header?.salt === undefined) return undefined;
+    return { salt: header.salt.toString(16), frames: readFrames(header, fill).committed };
+  }) ?? { salt: undefined, frames: 0 };
+}
+
+/** Like `readWal`, but reads only the header. */
+export function readWalSalt(disk: Disk, databasePath: string): WalContent["salt"] {
+  return reading(disk, `${databasePath}-wal`, (fill) => readHeaders(fill)[0]?.salt?.toString(16));
 }
 
 /**
@@ -141,16 +116,9 @@ function reading<T>(disk: Disk, path: string, read: (fill: Fill) => T): T | unde
   }
 }
 
-/** The frames that a -shm file shows to be synced. After a power loss there may have been more. */
-function durableFrames(fill: Fill, isSynced: boolean): { salt: bigint; count: number } | undefined {
-  const view = new DataView(new ArrayBuffer(INDEX.bytes));
-  if (!fill(view, 0)) return undefined;
-  const word = (at: number): number => view.getInt32(at, true);
-  const stored = [word(INDEX.checksum), word(INDEX.checksum + 4)] as const;
-  if (!isSame(stored, sum(view, 0, INDEX.checksum, [0, 0], true))) return undefined;
-  const committed = word(INDEX.lastFrame);
-  const count = isSynced ? committed : Math.min(committed, word(INDEX.checkpointed));
-  return { salt: view.getBigUint64(INDEX.salt), count };
+function readHeaders(fill: Fill): WalHeader[] {
+  const view = new DataView(new ArrayBuffer(HEADER_BYTES));
+  return fill(view, 0) ? headersOf(view) : [];
 }
 
 /** The header, or those that the file may have had if it is damaged. */
@@ -166,19 +134,19 @@ function headersOf(view: DataView): WalHeader[] {
 
 /**
  * Finds where the valid frames end, whether a transaction continues a commit after that, and the
- * salts that the file may have.
+ * number of frames up to the last valid commit.
  */
 function readFrames(
   header: WalHeader,
   fill: Fill,
-): { brokenAt: number; isContinued: boolean; salts: ReadonlySet<bigint | undefined> } {
+): { brokenAt: number; isContinued: boolean; committed: number } {
   const { isLittleEndian, pageBytes } = header;
   const frame = new DataView(new ArrayBuffer(FRAME_HEADER_BYTES + pageBytes));
   let brokenAt = header.checksum === undefined ? 0 : undefined;
   let before = header.checksum ?? [0, 0];
   let isAfterCommit = false;
   let isContinued = false;
-  const salts = new Set([header.salt]);
+  let committed = 0;
   let position = HEADER_BYTES;
   for (; fill(frame, position); position += frame.byteLength) {
     const stored = storedAt(frame, 16);
@@ -187,13 +155,15 @@ function readFrames(
     const start = sum(frame, 0, 8, before, isLittleEndian);
     const continues = isCurrent &&
       isSame(stored, sum(frame, FRAME_HEADER_BYTES, frame.byteLength, start, isLittleEndian));
-    if (continues) salts.add(frame.getBigUint64(8));
     isContinued ||= continues && isAfterCommit && brokenAt !== undefined;
     if (!continues) brokenAt ??= position;
     isAfterCommit = isCurrent && frame.getUint32(4) !== 0;
+    if (isAfterCommit && brokenAt === undefined) {
+      committed = 1 + (position - HEADER_BYTES) / frame.byteLength;
+    }
     before = stored;
   }
-  return { brokenAt: brokenAt ?? position, isContinued, salts };
+  return { brokenAt: brokenAt ?? position, isContinued, committed };
 }
 
 /** Continues SQLite's checksum over the bytes from `from` to before `to`. */

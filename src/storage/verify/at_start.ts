@@ -1,28 +1,135 @@
-import { uptime } from "../../base/uptime.ts";
+import { CheckedTable, tablesIn } from "../checksums/checked_table.ts";
 import type { Disk } from "../disk_interface.ts";
-import { DamagedStateError, LogCorruptError } from "../errors.ts";
-import { formatOf } from "../flush/schema.ts";
+import { DamagedStateError, LogCorruptError, StorageFormatError } from "../errors.ts";
+import { readStateWitness } from "../flush/checkpoint.ts";
+import { formatOf, STATE_FORMAT } from "../flush/schema.ts";
+import { readAppliedState } from "../flush/tables.ts";
 import type { RaftLog } from "../log/raft_log.ts";
 import { databasePath, DATABASES_MAX } from "../log/rotation.ts";
-import type { Identity } from "../log/types.ts";
-import type { AppliedState } from "../redis_operations.ts";
-import type { Membership } from "../repair_records.ts";
+import { readLogWitness } from "../log/witness.ts";
+import { isOfKnownRelease, MEMBERSHIP } from "../repair_records.ts";
+import { unlessDamaged } from "../sqlite/errors.ts";
 import { readPragma } from "../sqlite/open.ts";
-import { checkStructure } from "../sqlite/structure.ts";
+import { checkStructure, hasValidHeader } from "../sqlite/structure.ts";
 import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
-import { findWalDamage, isWalLost } from "../sqlite/wal_damage.ts";
+import { readWal } from "../sqlite/wal_damage.ts";
+import type { Inspection } from "./inspection.ts";
 
 /** The structure of a larger state.db is not checked at a start, which would take seconds. */
 const CHECKED_BYTES_MAX = 32 * 1024 * 1024;
+/** A start reads all rows of the other tables. */
+const LARGE_TABLES: ReadonlySet<string> = new Set(["keys", "page", "changes"]);
 
 /**
- * Throws DamagedStateError if SQLite would ignore frames that a checkpoint has copied. The frames
- * before them would then hide newer pages, and all rows would still have valid checksums.
+ * Opens the log, and throws LogCorruptError if it is damaged, or lacks something that it once had
+ * synced. Undefined if the directory has no log yet.
  */
-export function verifyStateWal(disk: Disk, statePath: string): void {
-  const offset = findWalDamage(disk, statePath, "normal");
-  if (offset === undefined) return;
-  throw new DamagedStateError(`${statePath}-wal`, `it is invalid at offset ${offset}`);
+export function checkLog(files: Inspection): RaftLog | undefined {
+  const { disk, directory: { path, logPath } } = files;
+  for (let number = 0; number < DATABASES_MAX; number++) {
+    const file = databasePath(logPath, number);
+    if (!hasValidHeader(disk, file)) throw new LogCorruptError(file, "the header", "it is damaged");
+  }
+  const log = asDamage(
+    files,
+    () => files.openLog(),
+    (cause) => new LogCorruptError(logPath, "the header", "it is damaged", { cause }),
+  );
+  const lost = lostWrites(log, disk, path);
+  if (lost === undefined) return log;
+  throw new LogCorruptError(logPath, lost, "they were synced, and are missing");
+}
+
+/** What the log lacks of that which its witness and members.json know. */
+function lostWrites(log: RaftLog | undefined, disk: Disk, directory: string): string | undefined {
+  const witness = readLogWitness(disk, directory);
+  const { lastIndex = 0, hardState: { term = 0, votedFor = 0 } = {} } = log ?? {};
+  const lastTerm = log?.term(lastIndex) ?? 0;
+  if (witness !== undefined) {
+    if ((lastTerm - witness.lastTerm || lastIndex - witness.lastIndex) < 0) {
+      return `entries ${Math.min(lastIndex + 1, witness.lastIndex)}..${witness.lastIndex}`;
+    }
+    const hasVote = witness.votedFor === 0 || votedFor === witness.votedFor;
+    if (term < witness.term || (term === witness.term && !hasVote)) return "the term and the vote";
+  }
+  const incarnation = log?.identity?.incarnation ?? -1;
+  const lacksStart = [witness, MEMBERSHIP.read(disk, directory)]
+    .some((last) => last?.nodeId && incarnation < last.incarnation);
+  return lacksStart ? "the writes since the last start" : undefined;
+}
+
+/**
+ * Opens state.db, and throws DamagedStateError or SqliteError if it is damaged, or not of one
+ * moment within the log. Undefined if it has no tables yet.
+ */
+export function checkState(files: Inspection, log: RaftLog | undefined): SqlDatabase | undefined {
+  const { disk, directory: { statePath, logPath } } = files;
+  if (!hasValidHeader(disk, statePath)) throw new DamagedStateError(statePath, BAD_HEADER);
+  const opened = files.openState();
+  const format = asDamage(
+    files,
+    () => opened === undefined ? 0 : formatOf(opened),
+    (cause) => new DamagedStateError(statePath, BAD_HEADER, { cause }),
+  );
+  const sql = format === 0 ? undefined : opened;
+  if (sql !== undefined) verifyStateStructure(sql);
+  const index = sql === undefined ? 0 : readAppliedState(sql).index;
+  if (sql !== undefined) verifyOneMoment(files, index);
+  if (sql !== undefined && format === STATE_FORMAT) verifyMetadata(sql);
+  if (log === undefined) return sql;
+  if (index < log.snapshot.index) {
+    const what = `it ends at entry ${index}, the log begins after ${log.snapshot.index}, and ` +
+      "there is no snapshot between them";
+    throw new DamagedStateError(statePath, what);
+  }
+  if (log.identity === undefined || index <= log.lastIndex) return sql;
+  throw new LogCorruptError(logPath, `entries ${log.lastIndex + 1}..${index}`, "they are missing");
+}
+
+const BAD_HEADER = "its header is invalid";
+
+/** A format that is unknown is damage, unless a newer release may have written it. */
+function asDamage<T>(files: Inspection, read: () => T, damage: (cause: Error) => Error): T {
+  try {
+    return read();
+  } catch (error) {
+    const isDamage = error instanceof StorageFormatError &&
+      isOfKnownRelease(files.disk, files.directory.path);
+    throw isDamage ? damage(error) : error;
+  }
+}
+
+/**
+ * Throws DamagedStateError if state.db and its -wal file do not belong together. All rows would
+ * still have valid checksums, and a replay would apply some writes twice, or not at all.
+ */
+function verifyOneMoment(files: Inspection, index: number): void {
+  const reason = whyMixed(files, index);
+  if (reason !== undefined) throw new DamagedStateError(`${files.directory.statePath}-wal`, reason);
+}
+
+/** Why state.db, which seems to be at `index`, has pages of several moments; undefined if not. */
+export function whyMixed(files: Inspection, index: number): string | undefined {
+  const { disk, directory: { statePath } } = files;
+  const witness = readStateWitness(disk, statePath);
+  const { salt, frames } = readWal(disk, statePath);
+  const isRestarted = salt !== undefined && salt !== witness?.salt;
+  if (witness !== undefined && !isRestarted && frames < witness.frames) {
+    // Another program may have completed the checkpoint.
+    const isWhole = frames === 0 && (witness.isComplete || index > witness.index);
+    if (!isWhole) {
+      return `it has ${frames} valid frames, and a checkpoint has used ${witness.frames}`;
+    }
+  }
+  if (frames === 0) return undefined;
+  // While a checkpoint is incomplete, the file alone may be unreadable.
+  const aloneIndex = unlessDamaged(() => {
+    const alone = files.openStateAlone();
+    return alone && Number(alone.prepare("SELECT log_index FROM applied").get()?.log_index);
+  });
+  if (index < Math.max(witness?.index ?? 0, aloneIndex ?? 0)) return "it is older than state.db";
+  const isOlder = (aloneIndex ?? Infinity) < (witness?.completeIndex ?? 0);
+  return isOlder ? "it continues a later state.db" : undefined;
 }
 
 /** Finds damage that hides rows or index entries, which no checksum of a row can show. */
@@ -31,29 +138,13 @@ export function verifyStateStructure(sql: SqlDatabase): void {
   if (formatOf(sql) !== 0 && bytes <= CHECKED_BYTES_MAX) checkStructure(sql, "integrity_check");
 }
 
-/** Throws LogCorruptError for a lost -wal file of the log. Call it before the log is opened. */
-export function verifyLogWals(disk: Disk, logPath: string, last: Membership | undefined): void {
-  for (let number = 0; number < DATABASES_MAX && last?.boot !== undefined; number++) {
-    const path = databasePath(logPath, number);
-    if (!isWalLost(disk, path) || last.boot !== uptime()?.boot) continue;
-    throw new LogCorruptError(`${path}-wal`, "the file", "it is empty or missing");
+function verifyMetadata(sql: SqlDatabase): void {
+  for (const name of tablesIn(sql).filter((name) => !LARGE_TABLES.has(name))) {
+    const table = new CheckedTable(sql, name);
+    for (const row of sql.prepare(`SELECT ${table.columns} FROM ${name}`).iterate()) {
+      table.verify(row);
+    }
   }
-}
-
-/** Throws LogCorruptError if the log has lost the commit of the node's last start. */
-export function verifyLogIdentity(
-  identity: Pick<Identity, "incarnation"> | undefined,
-  logPath: string,
-  last: Membership | undefined,
-): void {
-  if (!last?.nodeId || (identity?.incarnation ?? -1) >= last.incarnation) return;
-  throw new LogCorruptError(logPath, "the writes since the last start", "they are missing");
-}
-
-/** Throws LogCorruptError unless the log has the last entry that was applied from it. */
-export function verifyLogReaches(log: RaftLog, path: string, { index }: AppliedState): void {
-  if (log.identity === undefined || index <= log.lastIndex) return;
-  throw new LogCorruptError(path, `entries ${log.lastIndex + 1}..${index}`, "they are missing");
 }
 
 /** The statements that open state.db are fixed, so a schema that they do not fit is damaged. */

@@ -78,6 +78,10 @@ export class FakeFlushCheckpointer implements Checkpointer {
     this.flushWriter = new FakeFlushWriter(other, isRunning);
   }
 
+  run(mode: Parameters<Checkpointer["run"]>[0]): void {
+    this.#inline.run(mode);
+  }
+
   afterCommit(): void {
     this.#inline.afterCommit();
   }

@@ -1,12 +1,12 @@
 // Damages random places of a data directory. DAMAGE_SEED and DAMAGE_ROUNDS choose other places.
 import { afterEach, expect, test } from "bun:test";
-import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { Prng } from "../../../src/base/prng.ts";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, scratchDirectory, until } from "../harness.ts";
-import { balsa, repairsOf, whole } from "./support.ts";
+import { balsa, problemsAt, repairsOf, whole } from "./support.ts";
 
 afterEach(cleanupAll);
 
@@ -94,7 +94,7 @@ test("a single node gives no wrong value, or stops and names the file", async ()
       "--to",
       join(scratchDirectory(), "new"),
     );
-    expect(output, what).toMatch(/salvaged [\d,]+ keys?|schema of state.db is unreadable/);
+    expect(output, what).toMatch(/salvaged [\d,]+ keys?/);
     refusals++;
   }
   expect(refusals).toBeGreaterThan(0);
@@ -124,3 +124,59 @@ test("a cluster gives no wrong value, loses no write, and repairs itself", async
   expect(expected.at(-1)).toBe(`${20 + ROUNDS}`);
   expect(cluster.nodes.some((node) => repairsOf(node) > 0)).toBe(true);
 }, 600_000);
+
+/** Zeroes or removes a file of the log or of state.db, or puts an older copy in its place. */
+function loseFile(data: string, older: string, random: Prng): string {
+  const names = readdirSync(data).sort().filter((name) => /^(log.*|state)\.db(-wal)?$/.test(name));
+  const name = random.below(2) === 0 ? "log.db-wal" : names[random.below(names.length)];
+  const path = join(data, name);
+  const kind = ["zeroed", "removed", "older"][random.below(3)];
+  if (kind === "zeroed") writeFileSync(path, readFileSync(path).fill(0));
+  else rmSync(path);
+  if (kind === "older" && readdirSync(older).includes(name)) cpSync(join(older, name), path);
+  return `seed ${SEED}: ${name} ${kind}`;
+}
+
+test(
+  "beside a lagging node, a damaged one loses no write, and health is not ok before",
+  async () => {
+    const random = new Prng(SEED);
+    const cluster = await TestCluster.start();
+    let count = 0;
+    for (let round = 0; round < ROUNDS / 4; round++) {
+      const first = random.below(3);
+      const [intact, damaged, lagging] = [0, 1, 2].map((at) => cluster.nodes[(first + at) % 3]);
+      await whole(cluster);
+      const older = scratchDirectory();
+      await lagging.kill9();
+      await cluster.leader();
+      damaged.signal("SIGSTOP");
+      cpSync(damaged.data, older, { recursive: true });
+      damaged.signal("SIGCONT");
+      for (let n = 0; n < 20; n++) count = Number(await intact.command("INCR", "counter"));
+      await cluster.kill();
+      const what = round % 4 === 3
+        ? damage(damaged.data, random)
+        : loseFile(damaged.data, older, random);
+      const from = damaged.output.length;
+      damaged.start();
+      lagging.start();
+      await until(() => /ready to accept|stops serving/.test(damaged.output.slice(from)), what);
+      await until(async () => await lagging.info() !== undefined, what);
+      expect(await problemsAt(lagging), what).not.toEqual([]);
+      intact.start();
+      await until(async () => {
+        await whole(cluster);
+        return (await balsa("verify", "-p", intact.port)).code === 0;
+      }, what);
+      for (const node of cluster.nodes) {
+        expect(await node.command("GET", "counter"), what).toBe(
+          `${count}`,
+        );
+      }
+      expect(await problemsAt(intact), what).not.toContain("writes_lost");
+    }
+    expect(cluster.nodes.some((node) => repairsOf(node) > 0)).toBe(true);
+  },
+  600_000,
+);

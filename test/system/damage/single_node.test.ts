@@ -103,7 +103,7 @@ test.each([["-wal"], ["-wal -shm"]])("the loss of the log's %s stops the start",
   node.start();
   await until(() => !node.isRunning, "the refusal");
   expect(node.output).toMatch(/log\.db.*balsa salvage/);
-  expect((await salvage(node.data)).output).toMatch(/^lost: .*any writes after/m);
+  expect((await salvage(node.data)).output).toMatch(/^lost: entries \d+ to \d+: all writes after/m);
 });
 
 test("verify finds damage in a -wal file that would stop the next start", async () => {

@@ -1,0 +1,92 @@
+import * as v from "valibot";
+import type { NodeId } from "../../raft/types.ts";
+import { majorityDigest } from "../../server/cluster/digest_check.ts";
+import type { RaftGroup } from "../../server/group.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
+import type { PeerMessages } from "../../server/peer_link.ts";
+import { ForkError } from "../../storage/errors.ts";
+import { extendHistory, forkOf, type History } from "../../storage/log/history.ts";
+import { HistorySchema } from "../../transport/handshake.ts";
+
+const MESSAGE = "history";
+
+/**
+ * Compares the committed entries of the members. They conflict only if a majority has forgotten
+ * entries, as with an older copy of a data directory, and has then committed others in their place.
+ * A node whose entries conflict with those of a majority has the only copy of the lost ones.
+ */
+export class Forks {
+  readonly #storage: Pick<NodeStorage, "log">;
+  readonly #fatal: (error: unknown) => void;
+  /** By node: the first index at which it has committed another entry than this node. */
+  readonly #forks = new Map<NodeId, number>();
+  #group: Pick<RaftGroup, "raft" | "durableIndex"> | undefined;
+  #peers: PeerMessages | undefined;
+  #history: History | undefined;
+  #announcedTerm = 0;
+
+  constructor(storage: Pick<NodeStorage, "log">, fatal: (error: unknown) => void) {
+    this.#storage = storage;
+    this.#fatal = fatal;
+  }
+
+  /** The history of this node's committed entries. */
+  get history(): History {
+    const { log } = this.#storage;
+    const committed = Math.max(log.hardState.commit, this.#group?.durableIndex ?? 0);
+    const index = Math.min(committed, log.lastIndex);
+    const known = this.#history;
+    return this.#history = known === undefined || known.lastIndex < log.snapshot.index
+      ? log.history(index)
+      : extendHistory(known, log, index);
+  }
+
+  attach(group: Pick<RaftGroup, "raft" | "durableIndex">, peers: PeerMessages): void {
+    this.#group = group;
+    this.#peers = peers;
+    peers.on(MESSAGE, (from, [, json]) => this.refusal(from, parseHistory(json)));
+    // The history in the handshake may be older than the connection.
+    peers.watch({
+      connected: ({ nodeId }) => peers.send(nodeId, [MESSAGE, JSON.stringify(this.history)]),
+      disconnected: () => {},
+    });
+  }
+
+  /** Sends the history to the connected members, if it has a new term. */
+  announce(): void {
+    if (this.#group === undefined || this.#group.raft.status().term === this.#announcedTerm) return;
+    const { history } = this;
+    const [, term] = history.starts[history.starts.length - 1];
+    if (term === this.#announcedTerm) return;
+    this.#announcedTerm = term;
+    this.#peers?.broadcast([MESSAGE, JSON.stringify(history)]);
+  }
+
+  /**
+   * Takes the history of another member, and returns why that is refused, if they conflict. Stops
+   * this node if a majority of the voters does.
+   */
+  refusal(node: NodeId, history: History | undefined): string | undefined {
+    const index = history && forkOf(this.history, history);
+    if (index === undefined) {
+      this.#forks.delete(node);
+      return undefined;
+    }
+    this.#forks.set(node, index);
+    const conflicting = new Map([...this.#forks.keys()].map((id) => [id, 0]));
+    const configuration = this.#group?.raft.configuration;
+    if (configuration !== undefined && majorityDigest(conflicting, configuration) !== undefined) {
+      this.#fatal(new ForkError({ from: index, to: this.#storage.log.lastIndex }));
+    }
+    return `the two nodes have committed different entries from index ${index} on: ` +
+      "start all voters, and delete no data";
+  }
+}
+
+function parseHistory(json = ""): History | undefined {
+  try {
+    return v.parse(HistorySchema, JSON.parse(json));
+  } catch {
+    return undefined;
+  }
+}

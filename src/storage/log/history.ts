@@ -1,0 +1,55 @@
+import { crc32 } from "node:zlib";
+import type { LogReader } from "../../raft/types.ts";
+
+/**
+ * The first entry of a term. Its checksum tells two leaders of one term apart, which nodes elect
+ * that have forgotten their votes. Without a checksum, the term may have begun earlier.
+ */
+export type TermStart = readonly [index: number, term: number, checksum?: number];
+
+/** The latest terms of a log's committed entries. It identifies them, also after a compaction. */
+export interface History {
+  /** Oldest first; at least one. */
+  readonly starts: readonly TermStart[];
+  readonly lastIndex: number;
+}
+
+/** A history must fit in a handshake. */
+export const HISTORY_TERMS_MAX = 24;
+
+/** Continues a history with the entries of `log` up to `lastIndex`. */
+export function extendHistory(known: History, log: LogReader, lastIndex: number): History {
+  if (lastIndex <= known.lastIndex) return known;
+  const [, knownTerm] = known.starts[known.starts.length - 1];
+  const found: TermStart[] = [];
+  // Terms never decrease, so each start is found by bisection, from the last one backwards.
+  for (let end = lastIndex; end > known.lastIndex && found.length < HISTORY_TERMS_MAX;) {
+    const term = log.term(end) as number;
+    if (term === knownTerm) break;
+    let first = known.lastIndex + 1;
+    for (let last = end; first < last;) {
+      const middle = first + Math.floor((last - first) / 2);
+      if (log.term(middle) === term) last = middle;
+      else first = middle + 1;
+    }
+    const [{ data }] = log.entries(first, first + 1, 0) ?? [];
+    found.unshift([first, term, data.length === 0 ? 0 : crc32(data)]);
+    end = first - 1;
+  }
+  return { starts: known.starts.concat(found).slice(-HISTORY_TERMS_MAX), lastIndex };
+}
+
+/** The first index at which two histories are known to have different entries, if there is one. */
+export function forkOf(a: History, b: History): number | undefined {
+  const first = Math.max(a.starts[0][0], b.starts[0][0]);
+  const last = Math.min(a.lastIndex, b.lastIndex);
+  const indexes = a.starts.concat(b.starts).map(([index]) => index).sort((x, y) => x - y);
+  return indexes.filter((index) => index >= first && index <= last).find((index) => {
+    const [[, termA, sumA], [, termB, sumB]] = [startOf(a, index), startOf(b, index)];
+    return termA !== termB || (sumA !== undefined && sumB !== undefined && sumA !== sumB);
+  });
+}
+
+function startOf({ starts }: History, index: number): TermStart {
+  return starts.findLast(([first]) => first <= index) as TermStart;
+}

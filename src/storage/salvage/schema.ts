@@ -1,0 +1,143 @@
+import { Buffer } from "node:buffer";
+import { CheckedTable, tablesIn } from "../checksums/checked_table.ts";
+import { SYSTEM_DISK } from "../disk.ts";
+import { readPragma } from "../sqlite/open.ts";
+import { unlessDamaged } from "../sqlite/errors.ts";
+import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
+
+// The first page of a database has its header and schema: https://www.sqlite.org/fileformat.html
+
+export interface FirstPage {
+  readonly pageBytes: number;
+  readonly applicationId: number;
+  readonly userVersion: number;
+  readonly tables: readonly StoredTable[];
+}
+
+interface StoredTable {
+  readonly name: string;
+  /** The number of its root page, below 128. */
+  readonly root: number;
+  readonly sql: string;
+}
+
+const HEADER_BYTES = 100;
+const TABLE_LEAF = 13;
+/** The first byte of each kind of page of a tree. */
+const TREE_PAGES: readonly number[] = [2, 5, 10, TABLE_LEAF];
+/** SQLite keeps the roots of state.db's tables among its first pages. */
+const ROOT_MAX = 64;
+
+/**
+ * Gives a copy of state.db a new first page, with the tables of the intact database `model`. Each
+ * table is found by the checksums of its rows. Returns false if one of their roots is damaged too.
+ */
+export function rebuildSchema(driver: SqliteDriver, path: string, model: SqlDatabase): boolean {
+  const page = {
+    pageBytes: Number(readPragma(model, "page_size")),
+    applicationId: Number(readPragma(model, "application_id")),
+    userVersion: Number(readPragma(model, "user_version")),
+  };
+  const using = <T>(
+    tables: readonly StoredTable[],
+    use: (sql: SqlDatabase) => T,
+  ): T | undefined => {
+    writeFirstPage(path, { ...page, tables });
+    const sql = unlessDamaged(() => driver.open(path, { synchronous: "normal", readOnly: true }));
+    try {
+      return sql && unlessDamaged(() => use(sql));
+    } finally {
+      sql?.close();
+    }
+  };
+  const found: StoredTable[] = [];
+  const empty = [definitionOf(model, "backfill")];
+  for (const name of tablesIn(model)) {
+    const sql = definitionOf(model, name);
+    const table = numbers(2, ROOT_MAX).map((root) => ({ name, root, sql })).find((table) =>
+      using([table], (sql) => {
+        const rows = new CheckedTable(sql, name);
+        return sql.prepare(`SELECT ${rows.columns} FROM ${name} LIMIT 4`).all()
+          .some((row) => row.checksum === rows.checksumOf(rows.valuesOf(row)));
+      })
+    );
+    if (table === undefined) empty.push(sql);
+    else found.push(table);
+  }
+  const lastRoot = Number(model.prepare("SELECT max(rootpage) AS n FROM sqlite_schema").get()?.n);
+  const isWhole = numbers(3, lastRoot).every((root) => isTreePage(path, root, page.pageBytes));
+  writeFirstPage(path, { ...page, tables: found });
+  unlessDamaged(() => {
+    const sql = driver.open(path, { synchronous: "normal" });
+    try {
+      for (const definition of empty) sql.exec(definition);
+    } finally {
+      sql.close();
+    }
+  });
+  return isWhole;
+}
+
+/** Replaces the first page of a closed database. It has no indexes and no free pages afterwards. */
+export function writeFirstPage(path: string, { pageBytes, tables, ...ids }: FirstPage): void {
+  const page = Buffer.alloc(pageBytes);
+  page.write("SQLite format 3");
+  page.writeUInt16BE(pageBytes, 16);
+  // WAL mode, no reserved bytes, and the fixed payload fractions.
+  page.set([2, 2, 0, 64, 32, 32], 18);
+  page.writeUInt32BE(4, 44); // The schema format.
+  page.writeUInt32BE(1, 56); // UTF-8.
+  page.writeUInt32BE(ids.userVersion, 60);
+  page.writeUInt32BE(ids.applicationId, 68);
+  let start = pageBytes;
+  for (const [at, { name, root, sql }] of tables.entries()) {
+    const text = (value: string): number[] => varint(13 + 2 * value.length);
+    const types = [text("table"), text(name), text(name), [1], text(sql)].flat();
+    const values = Buffer.from(`table${name}${name}${String.fromCharCode(root)}${sql}`);
+    const head = [varint(1 + types.length + values.length), at + 1, 1 + types.length, types].flat();
+    start -= head.length + values.length;
+    page.set(head, start);
+    page.set(values, start + head.length);
+    page.writeUInt16BE(start, HEADER_BYTES + 8 + 2 * at);
+  }
+  page[HEADER_BYTES] = TABLE_LEAF;
+  page.writeUInt16BE(tables.length, HEADER_BYTES + 3);
+  page.writeUInt16BE(start, HEADER_BYTES + 5);
+  const fd = SYSTEM_DISK.open(path, "r+");
+  try {
+    SYSTEM_DISK.write(fd, page, 0, pageBytes, 0);
+  } finally {
+    SYSTEM_DISK.close(fd);
+  }
+}
+
+/** The statement that creates a table, without the constraints that need an index. */
+function definitionOf(model: SqlDatabase, table: string): string {
+  const columns = model.prepare(`PRAGMA table_info(${table})`).all();
+  const hasOneKey = columns.filter(({ pk }) => pk !== 0).length === 1;
+  const texts = columns.map(({ name, type, pk, dflt_value: otherwise }) => {
+    const key = hasOneKey && pk === 1 && type === "INTEGER" ? " PRIMARY KEY" : "";
+    return `${name} ${type}${key}${otherwise === null ? "" : ` DEFAULT ${otherwise}`}`;
+  });
+  return `CREATE TABLE ${table}(${texts.join()})`;
+}
+
+function isTreePage(path: string, number: number, pageBytes: number): boolean {
+  const first = new Uint8Array(1);
+  const fd = SYSTEM_DISK.open(path, "r");
+  try {
+    SYSTEM_DISK.read(fd, first, 0, 1, (number - 1) * pageBytes);
+  } finally {
+    SYSTEM_DISK.close(fd);
+  }
+  return TREE_PAGES.includes(first[0]);
+}
+
+/** For values below 2^14. */
+function varint(value: number): number[] {
+  return value < 0x80 ? [value] : [0x80 | value >> 7, value & 0x7f];
+}
+
+function numbers(first: number, last: number): number[] {
+  return Array.from({ length: last - first + 1 }, (_, at) => first + at);
+}

@@ -1,0 +1,122 @@
+import { basename, join } from "node:path";
+import type { DataDirectory } from "../data_directory.ts";
+import type { Disk } from "../disk_interface.ts";
+import { errnoOf } from "../files.ts";
+import { readingFile } from "../log/database.ts";
+import { openRaftLog, type RaftLog } from "../log/raft_log.ts";
+import { databasePath, DATABASES_MAX } from "../log/rotation.ts";
+import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
+
+type Place = Pick<DataDirectory, "path" | "logPath" | "statePath">;
+
+/** The second names of the files begin with this. */
+const PREFIX = "inspected-";
+/** The errors of a file system without hard links. */
+const NO_LINKS: ReadonlySet<unknown> = new Set(["EPERM", "ENOTSUP", "ENOSYS", "EXDEV", "EISDIR"]);
+
+/**
+ * Reads the databases of a locked data directory, and changes none of their files.
+ *
+ * Even a read-only connection resets the -shm file, and deletes the -wal file of an empty database.
+ * So it opens hard links, beside which SQLite makes files of their own. On a file system without
+ * hard links, it opens the files themselves.
+ */
+export class Inspection {
+  readonly disk: Disk;
+  readonly directory: Place;
+  readonly #driver: SqliteDriver;
+  readonly #open: { close(): void }[] = [];
+
+  private constructor(driver: SqliteDriver, disk: Disk, directory: Place) {
+    this.#driver = driver;
+    this.disk = disk;
+    this.directory = directory;
+  }
+
+  /** Returns what `use` returns. All that it has opened is closed afterwards. */
+  static run<T>(
+    driver: SqliteDriver,
+    disk: Disk,
+    directory: Place,
+    use: (files: Inspection) => T,
+  ): T {
+    const files = new Inspection(driver, disk, directory);
+    // A crash may have left links.
+    files.#close();
+    try {
+      return use(files);
+    } catch (error) {
+      if (error instanceof Error) {
+        const prefixed = join(directory.path, PREFIX);
+        error.message = error.message.replaceAll(prefixed, prefixed.slice(0, -PREFIX.length));
+      }
+      throw error;
+    } finally {
+      files.#close();
+    }
+  }
+
+  /** Opens and checks the log, as `openRaftLog` does. Undefined if it is missing or empty. */
+  openLog(): RaftLog | undefined {
+    const { logPath } = this.directory;
+    if (!this.disk.size(logPath)) return undefined;
+    const [path] = Array.from(
+      { length: DATABASES_MAX },
+      (_, number) => this.#link(databasePath(logPath, number)),
+    );
+    const table = readingFile(
+      path,
+      () => this.#connect(path).prepare("SELECT 1 AS one FROM sqlite_schema LIMIT 1").get(),
+    );
+    if (table === undefined) return undefined;
+    const log = openRaftLog(this.#driver, path, { disk: this.disk, isReadOnly: true });
+    this.#open.push({ close: () => log.abandon() });
+    return log;
+  }
+
+  /** Opens state.db. Undefined if it is missing or empty. */
+  openState(): SqlDatabase | undefined {
+    const { statePath } = this.directory;
+    return this.disk.size(statePath) ? this.#connect(this.#link(statePath)) : undefined;
+  }
+
+  /** Opens state.db without its -wal file. Undefined if that is not possible. */
+  openStateAlone(): SqlDatabase | undefined {
+    const { path, statePath } = this.directory;
+    const alone = join(path, `${PREFIX}alone.db`);
+    return this.#tryLink(statePath, alone) ? this.#connect(alone) : undefined;
+  }
+
+  #connect(path: string): SqlDatabase {
+    const sql = this.#driver.open(path, { synchronous: "normal", readOnly: true });
+    this.#open.push(sql);
+    return sql;
+  }
+
+  /** Returns the path at which to open a database. */
+  #link(path: string): string {
+    const linked = join(this.directory.path, PREFIX + basename(path));
+    if (this.disk.size(path) === undefined) return linked;
+    if (!this.#tryLink(path, linked)) return path;
+    if (this.disk.size(`${path}-wal`) !== undefined) this.disk.link(`${path}-wal`, `${linked}-wal`);
+    return linked;
+  }
+
+  #tryLink(from: string, to: string): boolean {
+    try {
+      this.disk.link(from, to);
+      return true;
+    } catch (error) {
+      if (NO_LINKS.has(errnoOf(error))) return false;
+      throw error;
+    }
+  }
+
+  #close(): void {
+    for (const each of this.#open.splice(0)) each.close();
+    const { path } = this.directory;
+    for (const name of this.disk.list(path)) {
+      if (name.startsWith(PREFIX)) this.disk.remove(join(path, name));
+    }
+  }
+}

@@ -1,0 +1,62 @@
+import { Buffer } from "node:buffer";
+import { dirname } from "node:path";
+import type { Disk } from "./disk_interface.ts";
+import { isDiskFull, lacksDescriptors } from "./files.ts";
+import { recordText } from "./record_file.ts";
+
+/** One sector, which a disk writes whole or not at all. */
+const FILE_BYTES = 512;
+
+/**
+ * A small record that says how far a database has got, so that a loss shows which the database
+ * itself cannot. It is overwritten in place, and `readRecord` reads it. It may be behind, but never
+ * ahead. A missing or damaged one proves nothing.
+ */
+export class WitnessFile<T> {
+  readonly #disk: Disk;
+  readonly #path: string;
+  readonly #bytes = Buffer.alloc(FILE_BYTES);
+  #fd: number | undefined;
+
+  constructor(disk: Disk, path: string) {
+    this.#disk = disk;
+    this.#path = path;
+  }
+
+  /** Writes a value without an fsync. Returns false if there is no space or no file descriptor. */
+  write(value: T): boolean {
+    try {
+      this.#bytes.fill(" ", this.#bytes.write(recordText(value), "latin1"));
+      return this.#disk.write(this.#fd ?? this.#open(), this.#bytes, 0, FILE_BYTES, 0) ===
+        FILE_BYTES;
+    } catch (error) {
+      if (isDiskFull(error) || lacksDescriptors(error)) return false;
+      throw error;
+    }
+  }
+
+  /** Writes a value durably. If it cannot, it removes the former one, and returns false. */
+  writeDurably(value: T): boolean {
+    if (this.write(value)) {
+      this.#disk.sync(this.#fd as number);
+      return true;
+    }
+    this.close();
+    if (this.#disk.size(this.#path) === undefined) return false;
+    this.#disk.remove(this.#path);
+    this.#disk.syncDirectory(dirname(this.#path));
+    return false;
+  }
+
+  close(): void {
+    if (this.#fd !== undefined) this.#disk.close(this.#fd);
+    this.#fd = undefined;
+  }
+
+  #open(): number {
+    const isThere = this.#disk.size(this.#path) === FILE_BYTES;
+    this.#fd = this.#disk.open(this.#path, isThere ? "r+" : "w");
+    if (!isThere) this.#disk.syncDirectory(dirname(this.#path));
+    return this.#fd;
+  }
+}
