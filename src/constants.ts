@@ -93,6 +93,8 @@ export const RAFT_DEFAULTS = {
   inflightMax: 4,
   appendBytesMax: 1024 * 1024,
   uncommittedBytesMax: UNCOMMITTED_BYTES_MAX,
+  unsyncedMsMax: 1000,
+  unsyncedBytesMax: 8 * 1024 * 1024,
   preVote: true,
   checkQuorum: true,
   quorumTimeouts: 3,

@@ -176,4 +176,6 @@ export const SINCE = {
   sketches: 8,
   /** RAFT.CLUSTER CLEAR, which deletes the records of lost writes. */
   lostWrites: 8,
+  /** Entries may be committed in memory: receipts between nodes, and CLIENT DURABILITY. */
+  memoryDurability: 8,
 } as const;

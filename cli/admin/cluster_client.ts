@@ -2,6 +2,7 @@ import { type Bytes, utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
 import type {
   BackupStatus,
   ClusterStatus,
+  DurabilityStatus,
   MemberView,
   Problem,
 } from "../../src/commands/server/cluster_view.ts";
@@ -87,6 +88,7 @@ export function statusOf(reply: Reply): ClusterStatus {
     version: Math.max(1, number(map, "version")),
     members: Array.isArray(members) ? members.map(memberOf) : [],
     ...(map.get("backup") === undefined ? {} : { backup: backupOf(map.get("backup")!) }),
+    ...(map.has("durability") && { durability: durabilityOf(map.get("durability")!) }),
     ...(map.has("verification") && { verification: verificationOf(map.get("verification")!) }),
     ...(map.has("verifying") && { verifying: verificationOf(map.get("verifying")!) }),
     ...(Array.isArray(problems) ? { problems: problems.map(problemOf) } : {}),
@@ -106,6 +108,12 @@ function verificationOf(reply: Reply): Verification {
       detail: text(member, "detail"),
     })),
   };
+}
+
+function durabilityOf(reply: Reply): DurabilityStatus {
+  const map = fieldsOf(reply);
+  const unsyncedMs = number(map, "unsynced_ms");
+  return { level: text(map, "level"), path: text(map, "path"), unsyncedMs };
 }
 
 function problemOf(reply: Reply): Problem {

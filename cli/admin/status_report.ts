@@ -119,6 +119,13 @@ export function memberLines(report: StatusReport): string[] {
     member.digest ?? "-",
   ]);
   const lines = ["", formatTable([HEADINGS, ...rows])];
+  if (report.durability?.level === "memory" || report.durability?.path === "memory") {
+    const { level, path, unsyncedMs } = report.durability;
+    lines.push(
+      "",
+      `durability ${level}: memory writes take the ${path} path, oldest unsynced write ${unsyncedMs} ms`,
+    );
+  }
   if (report.backup !== undefined) lines.push("", backupLine(report.backup));
   if (report.verification !== undefined) {
     const { result, index, timeMs } = report.verification;

@@ -69,7 +69,8 @@ export function checkHelp(): string {
 
 function endpointOf(text: string, settings: Settings<typeof CHECK_FLAGS>): Endpoint {
   const { host, port } = parseAddress(text)!;
-  return new Endpoint({ host, port, password: settings.password, user: settings.user });
+  const { password, user, durability } = settings;
+  return new Endpoint({ host, port, password, user, durability });
 }
 
 function neverBegun(): never {

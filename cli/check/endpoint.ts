@@ -9,6 +9,7 @@ export interface EndpointOptions {
   readonly port: number;
   readonly password?: string;
   readonly user?: string;
+  readonly durability?: string;
 }
 
 /** How long no writes are sent to a node that refused one as a replica. */
@@ -88,15 +89,20 @@ export class Connections {
   }
 }
 
-async function connect({ host, port, password, user }: EndpointOptions): Promise<RespClient> {
+async function connect(options: EndpointOptions): Promise<RespClient> {
+  const { host, port, password, user, durability } = options;
   const client = await RespClient.connect(host, port);
-  if (!password) return client;
-  const words = [user ?? [], password].flat().map(utf8Encode);
-  const reply = await callWithin(client, ["AUTH", ...words], SIGN_IN_TIMEOUT_MS);
-  if (reply === undefined) throw new ConnectionError(`No answer from ${hostPort(host, port)}`);
-  if (!(reply instanceof ErrorReply)) return client;
-  client.close();
-  throw new AnswerError(reply.text);
+  const requests: string[][] = [];
+  if (password) requests.push(["AUTH", ...[user ?? [], password].flat().map(utf8Encode)]);
+  if (durability !== undefined) requests.push(["CLIENT", "DURABILITY", durability]);
+  for (const words of requests) {
+    const reply = await callWithin(client, words, SIGN_IN_TIMEOUT_MS);
+    if (reply === undefined) throw new ConnectionError(`No answer from ${hostPort(host, port)}`);
+    if (!(reply instanceof ErrorReply)) continue;
+    client.close();
+    throw new AnswerError(reply.text);
+  }
+  return client;
 }
 
 /** Returns the reply. If it does not come in time, closes the connection and returns undefined. */

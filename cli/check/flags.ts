@@ -37,6 +37,12 @@ export const CHECK_FLAGS = {
     defaultText: "random",
     help: "seed for the generated commands",
   },
+  durability: {
+    ...own,
+    kind: kinds.choice("disk", "memory"),
+    defaultText: "that of the store",
+    help: "durability level of the writes (Balsa only)",
+  },
   password: CLI_FLAGS.password,
   user: CLI_FLAGS.user,
   json: { ...own, kind: kinds.toggle(), default: false, help: "print JSON" },

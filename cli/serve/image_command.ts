@@ -13,7 +13,7 @@ import { redisArguments } from "./redis_arguments.ts";
 const FLAGS = withAliases({ ...SERVE_FLAGS, ...PARAMETER_FLAGS });
 const REDIS_NAMES: ReadonlySet<string> = new Set(
   ["user", ...CONFIG_PARAMETERS.flatMap(({ name, alias }) => [name, alias ?? name])]
-    .filter((name) => name !== "command-memory-limit" && name !== "db"),
+    .filter((name) => !["command-memory-limit", "db", "durability", "consistency"].includes(name)),
 );
 
 /**

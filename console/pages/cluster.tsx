@@ -82,6 +82,15 @@ export function Cluster() {
             <Fact name="Term">{known(count(status.term))}</Fact>
             <Fact name="Commit index">{known(count(status.commit))}</Fact>
             <Fact name="Applied index">{known(count(status.applied))}</Fact>
+            {status.durability !== undefined && (
+              <>
+                <Fact name="Durability">{known(status.durability.level)}</Fact>
+                <Fact name="Write path">{known(status.durability.path)}</Fact>
+                <Fact name="Oldest unsynced write">
+                  {known(`${count(status.durability.unsyncedMs)} ms`)}
+                </Fact>
+              </>
+            )}
             <Fact name="Last verification">
               {known(
                 status.verification === undefined

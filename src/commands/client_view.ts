@@ -68,8 +68,9 @@ export interface ClientView {
   isReadOnly: boolean;
   /** CLIENT CAPA REDIRECT. */
   acceptsRedirects: boolean;
-  /** The level set by CLIENT CONSISTENCY. */
+  /** The levels set by CLIENT CONSISTENCY and CLIENT DURABILITY, or else the defaults. */
   consistency: Consistency;
+  durability: Durability;
   /**
    * The mode set by CLIENT REPLY. The server sends replies only in mode "on". Mode "skip" drops the
    * reply of the next command and then returns to "on". CLIENT REPLY itself follows its new mode.
@@ -117,3 +118,9 @@ export class ClientTraffic {
     return true;
   }
 }
+
+/**
+ * When a write is acknowledged. `disk`: a majority has synced it. `memory`: also when every voter has
+ * received it.
+ */
+export type Durability = "disk" | "memory";

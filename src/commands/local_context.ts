@@ -138,6 +138,11 @@ export interface NodeView {
     wanted: number,
     timeoutMs: number,
   ): Promise<number | ErrorReply>;
+  /** WAITAOF: as WAIT, and whether the writes are synced on this node and on a majority. */
+  waitForDisks(
+    client: ClientView,
+    wanted: WaitAofArguments,
+  ): Promise<[local: number, others: number] | ErrorReply>;
   /** PSYNC id offset, or SYNC without a position: the client gets all data and then each change. */
   replicate(client: ClientView, position?: readonly [id: Bytes, offset: number]): void;
   /** REPLCONF name value … */
@@ -165,4 +170,11 @@ export interface NodeView {
 export interface LocalContext {
   readonly client: ClientView;
   readonly node: NodeView;
+}
+
+export interface WaitAofArguments {
+  /** How many local and other copies to wait for. */
+  readonly local: number;
+  readonly wanted: number;
+  readonly timeoutMs: number;
 }

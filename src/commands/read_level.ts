@@ -1,4 +1,4 @@
-import type { Consistency } from "./client_view.ts";
+import type { Consistency, Durability } from "./client_view.ts";
 
 const UNIT_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 } as const;
 const STALE = "stale";
@@ -24,4 +24,10 @@ export function isStale(consistency: Consistency): boolean {
 export function ageMaxMs(consistency: Consistency): number | undefined {
   if (consistency === STALE || !isStale(consistency)) return undefined;
   return Number.parseInt(consistency.slice(STALE.length + 1));
+}
+
+/** Parses a durability level. */
+export function parseDurability(text: string): Durability | undefined {
+  const level = text.trim().toLowerCase();
+  return level === "disk" || level === "memory" ? level : undefined;
 }

@@ -34,6 +34,7 @@ import { PreferredLeader } from "./peers/preferred_leader.ts";
 import type { Outside } from "./outside.ts";
 import { Verifier } from "./verify/verifier.ts";
 import { numbers } from "./peers/link.ts";
+import { sleep } from "../base/clock.ts";
 
 const BACKUPS = "backups";
 
@@ -161,6 +162,7 @@ export class NodeCore {
     this.#health = this.#makeHealth(loop);
     this.cluster.attach(loop.group);
     this.#addTasks(loop);
+    this.#reportLoss(loop).catch(this.#options.fatal);
     this.deadlines.start();
   }
 
@@ -221,6 +223,18 @@ export class NodeCore {
     }, PROMPT_CHECK_MS);
   }
 
+  /** Has the cluster record the entries for which this node has restarted. */
+  async #reportLoss({ group }: Loop): Promise<void> {
+    const { storage: { disk, directory }, outside } = this.#options;
+    const { unreported, ...history } = DAMAGE_HISTORY.read(disk, directory.path) ?? { repairs: [] };
+    if (unreported === undefined) return;
+    do {
+      await sleep(outside.clock, BACKGROUND_CHECK_MS);
+      if (this.#isStopped) return;
+    } while (await group.lostWrites.add({ node: group.identity.nodeId, ...unreported }));
+    DAMAGE_HISTORY.write(disk, directory.path, history);
+  }
+
   stop(): void {
     this.#isStopped = true;
     this.shards?.stop();
@@ -243,7 +257,7 @@ export class NodeCore {
         return { id, version, shards: shards.map(({ id }) => id) };
       },
       log: storage.log,
-      applied: () => storage.ops.applied,
+      applied: () => this.group?.memory.durableState ?? storage.ops.applied,
       logTimeMs: () => this.group!.time.nowMs(),
       confirmedMs: () => {
         // A leader without peers begins its rounds only in turns.
@@ -309,6 +323,7 @@ export class NodeCore {
       random: () => randomFraction(entropy),
       ...this.#options.raft,
     });
+    ops.indexMax = () => raft.durableIndex;
     const { link, router, snapshots, clientPorts } = this.cluster;
     // A long command does not count as lag, as the peers hear from this node meanwhile.
     const onSent = (nowMs: number) => this.group?.driver.lag.running(nowMs, this.deadlines.wakeMs);

@@ -25,7 +25,7 @@ export interface MetricSources {
   readonly server: Pick<Server, "metrics" | "sessions">;
   readonly group: Pick<
     RaftGroup,
-    "dataLimits" | "disk" | "keyMetrics" | "ops" | "snapshotIndex" | "time"
+    "dataLimits" | "disk" | "durability" | "keyMetrics" | "ops" | "snapshotIndex" | "time"
   >;
   readonly storage: NodeStorage;
   readonly cluster: ClusterStatus;
@@ -201,6 +201,16 @@ const OF_RAFT: readonly MetricFamily[] = [
     "raft_applied_index",
     "Last entry applied to the data.",
     ({ group }) => group.ops.applied.index,
+  ),
+  gauge(
+    "raft_unsynced_age_seconds",
+    "Age of the oldest write that this node has not synced.",
+    ({ group }) => group.durability.unsyncedMs / 1000,
+  ),
+  gauge(
+    "raft_memory_path",
+    "1 while writes of memory durability do not wait for disks.",
+    ({ group }) => Number(group.durability.path === "memory"),
   ),
   gauge("raft_last_index", "Last entry of the log.", ({ raft }) => raft.lastIndex),
   gauge(

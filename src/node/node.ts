@@ -377,7 +377,8 @@ export class Node implements RunningServer {
       if (group.leadership.isLeader) await this.#core.cluster.handOver(HANDOVER_MS);
       group.beginStop();
       const deadlineMs = clock.monotonicMs() + STOP_GRACE_MS;
-      while (!connections.isIdle && clock.monotonicMs() < deadlineMs) await sleep(clock, 5);
+      const isBusy = () => !connections.isIdle || group.durableIndex < group.ops.applied.index;
+      while (isBusy() && clock.monotonicMs() < deadlineMs) await sleep(clock, 5);
     }
     connections?.migrations.stop();
     group?.source.stop();
@@ -386,6 +387,7 @@ export class Node implements RunningServer {
     await sleep(clock, 5);
     for (const listener of this.#respListeners) listener.closeAll(true);
     await this.#core.backup?.finish();
+    if (!this.#hasFailed) group?.syncLog();
     this.#core.stop();
     this.isUnused = this.joins.length > 0 && isUnused(this.#storage);
     await this.#storage.close();

@@ -16,6 +16,7 @@ export function becomeFollower(state: RaftState, term: number, leader: NodeId): 
   if (term !== state.term) {
     state.term = term;
     state.votedFor = 0;
+    state.leaderAllowsDelay = true;
   }
   state.role = "follower";
   state.leader = leader;
@@ -70,8 +71,8 @@ function decodeOrNothing(entry: Entry): Configuration | undefined {
 }
 
 /**
- * Whether the leader has another entry in the place of a committed one, as after a majority has lost
- * its files. This node then neither acknowledges nor takes its entries.
+ * Whether the leader has another entry in the place of a committed one, as after a majority has
+ * lost its files. This node then neither acknowledges nor takes its entries.
  */
 function contradictsCommitted({ log }: RaftState, message: AppendRequest): boolean {
   const { prevIndex, prevTerm, entries } = message;
@@ -100,13 +101,31 @@ export function stepAppend(state: RaftState, message: AppendRequest): void {
     return;
   }
   const lastNew = message.prevIndex + message.entries.length;
-  if (!takeEntries(state, message.entries, skip)) return;
+  const { memory } = message;
+  if (!takeEntries(state, message.entries, skip, memory?.mayDelay)) return;
   commitOnFollower(state, Math.min(message.commit, lastNew));
   respondAppend(state, message, true, lastNew, 0, 0);
+  if (memory === undefined) return;
+  log.memoryCommit = Math.max(log.memoryCommit, Math.min(memory.commit, lastNew));
+  state.leaderAllowsDelay = memory.mayDelay;
+  // A receipt reveals the term.
+  if (message.entries.length === 0 || log.durableTerm !== state.term) return;
+  if (!state.countsUnsynced || state.isDiskBehind) return;
+  const { id: from, term } = state;
+  const { from: to, round } = message;
+  state.sendNow({ type: "receipt", from, to, term, index: lastNew, round });
 }
 
-/** Appends new entries and truncates conflicting ones. False when a configuration is invalid. */
-function takeEntries(state: RaftState, entries: readonly Entry[], skip: number): boolean {
+/**
+ * Appends new entries and truncates conflicting ones. False when a configuration is invalid, or an
+ * entry that was committed in memory conflicts.
+ */
+function takeEntries(
+  state: RaftState,
+  entries: readonly Entry[],
+  skip: number,
+  mayDelay = false,
+): boolean {
   const { log } = state;
   let from = skip;
   while (from < entries.length && log.matches(entries[from].index, entries[from].term)) from++;
@@ -119,6 +138,11 @@ function takeEntries(state: RaftState, entries: readonly Entry[], skip: number):
     decoded.push(configuration);
   }
   const first = entries[from].index;
+  if (first <= log.memoryCommit) {
+    state.forgotten = { from: first, to: log.memoryCommit, isCertain: true };
+    return false;
+  }
+  state.mustSync ||= !mayDelay;
   if (first <= log.lastIndex) {
     log.truncateFrom(first);
     state.configurationsTruncated(first);
@@ -188,6 +212,11 @@ function isCommittedBy(state: RaftState, { from, snapshot }: InstallSnapshot): b
   if (log.matches(index, term)) {
     commitOnFollower(state, index);
     return true;
+  }
+  // Only a later leader can lack entries that were committed in memory.
+  if (log.memoryCommit > log.commit && log.term(log.memoryCommit) !== term) {
+    state.forgotten = { from: log.commit + 1, to: log.memoryCommit, isCertain: false };
+    return false;
   }
   log.restore(snapshot);
   state.configurations = [{ index, configuration }];

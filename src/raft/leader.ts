@@ -14,8 +14,10 @@ import type {
   MembershipChange,
   NodeId,
   Proposed,
+  Receipt,
   Refusal,
 } from "./types.ts";
+import { advanceMemoryCommit, isMemoryPath } from "./memory_commit.ts";
 
 const NO_DATA = new Uint8Array(0);
 
@@ -103,10 +105,11 @@ function transferLimitMs({ baseTimeoutMs, farthestMs }: RaftState): number {
 export function flushLeader(state: RaftState, leading: Leadership): void {
   leaveJointWhenCommitted(state, leading);
   if (state.leading !== leading) return;
+  if (leading.memoryIndexes.length > 0) advanceMemoryCommit(state, leading);
   const isOwnTermCommitted = state.log.commit >= leading.termStartIndex;
   if (isOwnTermCommitted && leading.rounds.wantsRound) {
     leading.beginRound(state.nowMs);
-    leading.rounds.assign(state.log.commit);
+    leading.rounds.assign(state.log.visible);
     for (const peer of leading.peers) {
       if (!leading.isVoter(peer)) continue;
       if (peer.isPrompt) sendHeartbeat(state, leading, peer);
@@ -195,6 +198,7 @@ export function proposeOnLeader(
   leading: Leadership,
   data: Uint8Array,
   local: unknown,
+  inMemory: boolean,
 ): Proposed {
   if (leading.transferTarget !== 0) return { ok: false, reason: "transferring" };
   const bytes = leading.uncommittedBytes + data.length;
@@ -202,7 +206,8 @@ export function proposeOnLeader(
     return { ok: false, reason: "window_full" };
   }
   leading.uncommittedBytes = bytes;
-  const entry = state.appendOwn("normal", data, local);
+  const entry = state.appendOwn("normal", data, local, inMemory);
+  state.mustSync ||= !state.countsUnsynced || !isMemoryPath(state, leading);
   return { ok: true, index: entry.index, term: entry.term };
 }
 
@@ -243,6 +248,15 @@ export function stepAppendResponse(
   if (peer.state === "replicate") peer.free(message.index);
   else if (peer.match === message.index) followsAgain(state, peer);
   if (isNews) matchAdvanced(state, leading, peer);
+}
+
+export function stepReceipt(state: RaftState, leading: Leadership, message: Receipt): void {
+  const peer = leading.peer(message.from);
+  if (peer === undefined) return;
+  heardFrom(state, leading, peer, message.round);
+  if (peer.state !== "replicate" || message.index >= peer.next) return;
+  peer.received = Math.max(peer.received, message.index);
+  peer.free(message.index);
 }
 
 /** Resumes pipelined appends: the answer shows up to which entry the two logs match. */

@@ -21,6 +21,11 @@ export class Leadership {
   readonly termStartIndex: number;
   /** Size of this term's uncommitted entries, in bytes. */
   uncommittedBytes = 0;
+  /** This term's uncommitted entries that may be committed in memory, in order. */
+  readonly memoryIndexes: number[] = [];
+  /** The last such entry, and the last one that needs disks. */
+  lastMemoryIndex = 0;
+  lastDiskIndex = 0;
   heartbeatSentMs: number;
   /** When full windows are next widened. */
   widenAtMs = -Infinity;

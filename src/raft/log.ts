@@ -10,12 +10,12 @@ const COMPACT_SLOTS = 1024;
 /**
  * The log as the core sees it: the durable part, read through LogReader, and a tail in memory.
  *
- * The tail holds each entry until it is both durable on this node and applied. So the core never
+ * The tail holds each entry until it is both durable and applied. So the core never
  * asks the log reader for an entry that may be missing, and the proposer's `local` stays with its
  * entry.
  *
- *     firstIndex - 1 <= applied <= handed <= min(commit, persisted)
- *     commit <= lastIndex, persisted <= written <= lastIndex, tailFirst <= persisted + 1
+ *     firstIndex - 1 <= applied <= handed <= max(min(commit, persisted), memoryCommit)
+ *     visible <= lastIndex, persisted <= written <= lastIndex, tailFirst <= persisted + 1
  */
 export class RaftLog {
   readonly #reader: LogReader;
@@ -29,7 +29,10 @@ export class RaftLog {
 
   lastIndex: number;
   lastTerm: number;
+  /** The last entry that the disks of a majority have committed. */
   commit: number;
+  /** The last entry that was committed in the memory of all voters. It may be below `commit`. */
+  memoryCommit = 0;
   /** The last index that is durable on this node. */
   persisted: number;
   /** The last index handed out to be made durable. */
@@ -68,6 +71,16 @@ export class RaftLog {
     const term = index === 0 ? 0 : this.#reader.term(index);
     assert(term !== undefined, `the log does not know the term of its entry ${index}`);
     return term;
+  }
+
+  /** The last entry that is committed in either way. */
+  get visible(): number {
+    return Math.max(this.commit, this.memoryCommit);
+  }
+
+  /** The last entry that is committed by the disks of a majority, and durable on this node. */
+  get durable(): number {
+    return Math.min(this.commit, this.persisted);
   }
 
   /** The first index that is not compacted. */
@@ -133,7 +146,7 @@ export class RaftLog {
 
   /** Removes all entries from `index` on. */
   truncateFrom(index: number): void {
-    assert(index > this.commit, `entry ${index} is committed and cannot be truncated`);
+    assert(index > this.visible, `entry ${index} is committed and cannot be truncated`);
     const term = this.term(index - 1);
     assert(term !== undefined, `nothing is known below the truncation at ${index}`);
     const keep = Math.max(0, index - this.#tailFirst);
@@ -182,6 +195,7 @@ export class RaftLog {
     this.lastIndex = meta.index;
     this.lastTerm = meta.term;
     this.commit = meta.index;
+    this.memoryCommit = 0;
     this.persisted = meta.index;
     this.written = meta.index;
     this.handed = meta.index;
@@ -224,8 +238,19 @@ export class RaftLog {
     return this.written < this.lastIndex;
   }
 
-  beginPersist(term: number, votedFor: NodeId): PersistToken {
-    return this.#persists.begin(term, votedFor, this.written);
+  /** Begins the write of the `entries` that were taken last. */
+  beginPersist(
+    { term, votedFor, nowMs }: { term: number; votedFor: NodeId; nowMs: number },
+    entries: readonly Entry[] = NO_ENTRIES,
+  ): PersistToken {
+    let bytes = 0;
+    for (let at = 0; at < entries.length; at++) bytes += entries[at].data.length;
+    return this.#persists.begin({ term, votedFor, lastIndex: this.written, bytes, beganMs: nowMs });
+  }
+
+  /** Whether a write in progress began before `sinceMs`, or all of them exceed `bytesMax`. */
+  isBehind(sinceMs: number, bytesMax: number): boolean {
+    return this.#persists.oldestMs < sinceMs || this.#persists.bytes > bytesMax;
   }
 
   get persistsInProgress(): boolean {
@@ -246,19 +271,20 @@ export class RaftLog {
     const lastIndex = this.#persists.complete(token);
     if (lastIndex <= this.persisted) return false;
     this.persisted = lastIndex;
+    this.#release();
     return true;
   }
 
   get hasCommitted(): boolean {
-    return !this.isPaused && this.handed < this.commit && this.handed < this.persisted;
+    return !this.isPaused && (this.handed < this.durable || this.handed < this.memoryCommit);
   }
 
   /**
-   * Takes the entries to apply. They are durable on this node: otherwise a crash could leave the
-   * state machine ahead of its log.
+   * Takes the entries to apply. Unless they were committed in memory, they are durable on this
+   * node: so a cluster that uses only disks can store all that it has applied.
    */
   takeCommitted(bytesMax: number): readonly Entry[] {
-    const to = Math.min(this.commit, this.persisted);
+    const to = Math.max(this.durable, this.memoryCommit);
     if (this.handed >= to || this.isPaused) return NO_ENTRIES;
     const entries = this.slice(this.handed + 1, to + 1, bytesMax);
     assert(entries !== undefined && entries.length > 0, `entry ${this.handed + 1} is not stored`);
@@ -267,9 +293,10 @@ export class RaftLog {
     return entries;
   }
 
-  /** Frees applied entries. They are durable too, as only durable entries are handed out. */
+  /** Frees the entries that are applied and durable. */
   #release(): void {
-    while (this.#tailFirst <= this.applied && this.#head < this.#tail.length) {
+    const last = Math.min(this.applied, this.durable);
+    while (this.#tailFirst <= last && this.#head < this.#tail.length) {
       this.#tail[this.#head++] = FREED;
       this.#tailFirst++;
     }

@@ -13,6 +13,9 @@ const MESSAGE_TYPES = [
   "install_snapshot",
   "install_snapshot_response",
   "timeout_now",
+  "receipt",
+  // An append with the part `memory`.
+  "memory_append",
 ] as const;
 
 const ENTRY_KINDS: readonly EntryKind[] = ["normal", "noop", "configuration"];
@@ -32,7 +35,8 @@ interface Header {
 /** Encodes a message for the peer transport. The `local` of entries is not sent. */
 export function encodeMessage(message: Message): Uint8Array {
   const writer = new ByteWriter(expectedBytes(message));
-  writer.byte(MESSAGE_TYPES.indexOf(message.type));
+  const hasMemory = message.type === "append" && message.memory !== undefined;
+  writer.byte(MESSAGE_TYPES.indexOf(hasMemory ? "memory_append" : message.type));
   writer.uint(message.from);
   writer.uint(message.to);
   writer.uint(message.term);
@@ -57,6 +61,10 @@ function encodeBody(writer: ByteWriter, message: Message): void {
       writer.uint(message.index);
       writer.uint(message.hintIndex);
       writer.uint(message.hintTerm);
+      writer.uint(message.round);
+      return;
+    case "receipt":
+      writer.uint(message.index);
       writer.uint(message.round);
       return;
     case "vote":
@@ -100,6 +108,15 @@ function encodeAppend(writer: ByteWriter, message: AppendRequest): void {
     writer.uint(entry.term);
     writer.bytes(entry.data);
   }
+  if (message.memory === undefined) return;
+  writer.uint(message.memory.commit);
+  writer.byte(message.memory.mayDelay ? 1 : 0);
+}
+
+/** An append with the part `memory`. Spreading its fields would be several times slower. */
+export function withMemory(append: AppendRequest, memory: AppendRequest["memory"]): AppendRequest {
+  const { type, from, to, term, prevIndex, prevTerm, entries, commit, round } = append;
+  return { type, from, to, term, prevIndex, prevTerm, entries, commit, round, memory };
 }
 
 /**
@@ -116,11 +133,22 @@ export function decodeMessage(bytes: Uint8Array, isKept = false): Message {
   return message;
 }
 
-function decodeBody(reader: ByteReader, type: Message["type"], header: Header): Message {
+function decodeBody(
+  reader: ByteReader,
+  type: typeof MESSAGE_TYPES[number],
+  header: Header,
+): Message {
   const { from, to, term } = header;
   switch (type) {
     case "append":
       return decodeAppend(reader, header);
+    case "memory_append":
+      return withMemory(decodeAppend(reader, header), {
+        commit: reader.uint(),
+        mayDelay: reader.boolean(),
+      });
+    case "receipt":
+      return { type, from, to, term, index: reader.uint(), round: reader.uint() };
     case "append_response":
       return {
         type,

@@ -6,6 +6,8 @@ interface Pending {
   readonly votedFor: NodeId;
   /** The last entry that this write covers and that is still in the log. */
   lastIndex: number;
+  readonly bytes: number;
+  readonly beganMs: number;
 }
 
 /**
@@ -16,6 +18,8 @@ interface Pending {
 export class PersistQueue {
   readonly #pending: Pending[] = [];
   #sequence = 0;
+  /** The size of the entries of all writes in progress. */
+  bytes = 0;
   /** The durable term and vote. */
   term: number;
   votedFor: NodeId;
@@ -29,9 +33,16 @@ export class PersistQueue {
     return this.#pending.length === 0;
   }
 
-  begin(term: number, votedFor: NodeId, lastIndex: number): PersistToken {
+  /** When the oldest write in progress began; Infinity without one. */
+  get oldestMs(): number {
+    return this.#pending.length === 0 ? Infinity : this.#pending[0].beganMs;
+  }
+
+  begin(write: Omit<Pending, "sequence">): PersistToken {
+    const { term, votedFor, lastIndex, bytes, beganMs } = write;
     const sequence = ++this.#sequence;
-    this.#pending.push({ term, sequence, votedFor, lastIndex });
+    this.bytes += bytes;
+    this.#pending.push({ term, sequence, votedFor, lastIndex, bytes, beganMs });
     return { term, sequence };
   }
 
@@ -52,6 +63,7 @@ export class PersistQueue {
     while (at < pending.length && pending[at].sequence !== token.sequence) at++;
     if (at === pending.length || pending[at].term !== token.term) return -1;
     const { term, votedFor, lastIndex } = pending[at];
+    for (let done = 0; done <= at; done++) this.bytes -= pending[done].bytes;
     if (at === 0) pending.shift();
     else pending.splice(0, at + 1);
     this.term = term;

@@ -15,6 +15,8 @@ export class Progress {
   state: PeerStatus["state"] = "probe";
   /** All entries up to this index are durable on the node and match the leader's log. */
   match = 0;
+  /** The same for entries that the node has at least in memory. A restart may take it back. */
+  received = 0;
   /** The index of the next entry to send. */
   next: number;
   /** In `probe`: an append was sent. An answer to it or to a heartbeat ends the pause. */
@@ -27,6 +29,7 @@ export class Progress {
   snapshotRound = 0;
   /** The largest commit index sent to this node. */
   commitSent = 0;
+  memoryCommitSent = 0;
   /** The largest round that this node answered. */
   roundAcked = 0;
   /** The largest round that this node was sent a heartbeat for. */
@@ -94,6 +97,7 @@ export class Progress {
 
   #reset(state: PeerStatus["state"]): void {
     this.state = state;
+    this.received = this.match;
     this.paused = false;
     this.nudged = false;
     this.snapshotRound = 0;
@@ -150,6 +154,7 @@ export class Progress {
   advance(index: number): boolean {
     if (index <= this.match) return false;
     this.match = index;
+    this.received = Math.max(this.received, index);
     if (this.next <= index) this.next = index + 1;
     return true;
   }

@@ -31,6 +31,7 @@ import {
   stepAppendResponse,
   stepHeartbeatResponse,
   stepInstallSnapshotResponse,
+  stepReceipt,
   tickLeader,
   transferOnLeader,
 } from "./leader.ts";
@@ -38,10 +39,11 @@ import { isReplica } from "./membership.ts";
 import { ReadyMaker } from "./ready.ts";
 import { RaftState } from "./state.ts";
 import { signsOfLife } from "./signs_of_life.ts";
-import { statusOf } from "./status.ts";
+import { hasLease, statusOf } from "./status.ts";
 import type {
   AppendRequest,
   Configuration,
+  Entry,
   InstallSnapshot,
   MembershipChange,
   Message,
@@ -232,6 +234,7 @@ export class Raft implements RaftCore {
     const { leading } = state;
     if (leading === undefined) return;
     if (message.type === "append_response") stepAppendResponse(state, leading, message);
+    else if (message.type === "receipt") stepReceipt(state, leading, message);
     else if (message.type === "heartbeat_response") stepHeartbeatResponse(state, leading, message);
     else stepInstallSnapshotResponse(state, leading, message);
   }
@@ -245,10 +248,10 @@ export class Raft implements RaftCore {
     return true;
   }
 
-  propose(data: Uint8Array, local?: unknown): Proposed {
+  propose(data: Uint8Array, local?: unknown, inMemory = false): Proposed {
     const { leading } = this.#state;
     if (leading === undefined) return NOT_LEADER;
-    return proposeOnLeader(this.#state, leading, data, local);
+    return proposeOnLeader(this.#state, leading, data, local, inMemory);
   }
 
   changeMembership(change: MembershipChange): Proposed {
@@ -354,7 +357,30 @@ export class Raft implements RaftCore {
 
   get uncommitted(): number {
     const { log } = this.#state;
-    return log.lastIndex - log.commit;
+    return log.lastIndex - log.visible;
+  }
+
+  get durableIndex(): number {
+    return this.#state.log.durable;
+  }
+
+  entries(from: number, to: number, bytesMax: number): readonly Entry[] | undefined {
+    const { log } = this.#state;
+    return log.slice(from, Math.min(to, log.lastIndex + 1), bytesMax);
+  }
+
+  get mayReadLocally(): boolean {
+    const { log } = this.#state;
+    // While this leader's disk is full, committed entries may not be applied yet.
+    return hasLease(this.#state) && log.applied === log.visible;
+  }
+
+  get countsUnsynced(): boolean {
+    return this.#state.countsUnsynced;
+  }
+
+  set countsUnsynced(counts: boolean) {
+    this.#state.countsUnsynced = counts;
   }
 
   get holdsCommitNotice(): boolean {

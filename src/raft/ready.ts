@@ -30,7 +30,8 @@ export class ReadyMaker {
       hardState === undefined && !log.hasUnwritten && !log.hasCommitted &&
       state.messages.length === 0 && state.messagesAfterPersist.length === 0 &&
       state.readStates.length === 0 && state.readsFailed.length === 0 &&
-      state.snapshotsNeeded.length === 0 && log.dropped.length === 0 && !this.#roleChanged
+      state.snapshotsNeeded.length === 0 && log.dropped.length === 0 && !this.#roleChanged &&
+      state.forgotten === undefined
     ) return undefined;
     return this.#make(hardState);
   }
@@ -44,7 +45,7 @@ export class ReadyMaker {
     let persistToken: PersistToken | undefined;
     if (mustPersist || (state.messagesAfterPersist.length > 0 && log.persistsInProgress)) {
       messagesAfterPersist = take(state.messagesAfterPersist, MESSAGES_PER_READY);
-      persistToken = log.beginPersist(state.term, state.votedFor);
+      persistToken = log.beginPersist(state, entries);
     } else {
       // No write is in progress, so the state that these messages reveal is already durable.
       for (const message of state.messagesAfterPersist) state.messages.push(message);
@@ -53,11 +54,15 @@ export class ReadyMaker {
     const committed = log.takeCommitted(
       state.options.appendBytesMax * COMMITTED_APPENDS_PER_READY,
     );
+    const { mustSync, forgotten } = state;
+    state.mustSync = false;
+    state.forgotten = undefined;
     return {
       hardState,
       commit: log.commit,
       entries,
       persistToken,
+      mayDelay: hardState === undefined && !mustSync,
       messages: take(state.messages, MESSAGES_PER_READY),
       messagesAfterPersist,
       committed,
@@ -67,6 +72,7 @@ export class ReadyMaker {
       dropped: take(state.log.dropped),
       installSnapshot: undefined,
       roleChange: this.#takeRoleChange(),
+      forgotten,
     };
   }
 
@@ -80,9 +86,8 @@ export class ReadyMaker {
       hardState,
       commit: 0,
       entries: NONE,
-      persistToken: hardState === undefined
-        ? undefined
-        : state.log.beginPersist(state.term, state.votedFor),
+      persistToken: hardState === undefined ? undefined : state.log.beginPersist(state),
+      mayDelay: false,
       messages: NONE,
       messagesAfterPersist: NONE,
       committed: NONE,
@@ -92,6 +97,7 @@ export class ReadyMaker {
       dropped: take(state.log.dropped),
       installSnapshot: install.meta,
       roleChange: this.#takeRoleChange(),
+      forgotten: undefined,
     };
   }
 

@@ -2,7 +2,9 @@ import { assert } from "../base/assert.ts";
 import type { Leadership } from "./leadership.ts";
 import type { Progress } from "./progress.ts";
 import type { RaftState } from "./state.ts";
-import type { Entry, Message } from "./types.ts";
+import { withMemory } from "./message.ts";
+import type { AppendRequest, Entry, Message } from "./types.ts";
+import { memoryPart } from "./memory_commit.ts";
 
 const NO_ENTRIES: readonly Entry[] = Object.freeze([]);
 
@@ -34,7 +36,7 @@ function sendAppend(state: RaftState, leading: Leadership, peer: Progress): bool
     return false;
   }
   assert(entries.length > 0 || isEmpty, `entry ${peer.next} is not stored`);
-  state.sendNow({
+  const append: AppendRequest = {
     type: "append",
     from: state.id,
     to: peer.id,
@@ -44,8 +46,11 @@ function sendAppend(state: RaftState, leading: Leadership, peer: Progress): bool
     entries,
     commit: log.commit,
     round: leading.rounds.last,
-  });
+  };
+  const memory = memoryPart(state, leading, peer);
+  state.sendNow(memory === undefined ? append : withMemory(append, memory));
   peer.commitSent = log.commit;
+  peer.memoryCommitSent = log.memoryCommit;
   let bytes = 0;
   for (const { data } of entries) bytes += data.length;
   peer.sent(prevIndex + entries.length, bytes);
@@ -64,7 +69,9 @@ function replicateTo(state: RaftState, leading: Leadership, peer: Progress): voi
   }
   while (!peer.isPaused) {
     const hasEntries = peer.next <= log.lastIndex;
-    const isNoticeDue = peer.commitSent < log.commit && !state.holdsCommitNotice;
+    const isNews = peer.commitSent < log.commit ||
+      (peer.memoryCommitSent < log.memoryCommit && leading.isVoter(peer));
+    const isNoticeDue = isNews && !state.holdsCommitNotice;
     if (!hasEntries && !peer.nudged && !isNoticeDue) return;
     if (!sendAppend(state, leading, peer) || !hasEntries) return;
   }

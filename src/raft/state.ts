@@ -5,6 +5,7 @@ import { decodeConfiguration } from "./membership.ts";
 import type {
   Configuration,
   Entry,
+  Forgotten,
   Message,
   NodeId,
   RaftOptions,
@@ -86,6 +87,13 @@ export class RaftState {
   messagesAfterPersist: Message[] = [];
   /** Used on the leader; see RaftCore. */
   holdsCommitNotice = false;
+  /** See RaftCore. */
+  countsUnsynced = false;
+  /** Whether the write of the entries that were appended since the last Ready must begin at once. */
+  mustSync = false;
+  /** On a follower: whether the last append that asked for a receipt allowed a late fsync. */
+  leaderAllowsDelay = true;
+  forgotten: Forgotten | undefined;
   readStates: ReadState[] = [];
   readsFailed: number[] = [];
   snapshotsNeeded: NodeId[] = [];
@@ -156,10 +164,20 @@ export class RaftState {
     }
   }
 
+  /** Whether this node's unsynced entries are too old, or too many, to count as received. */
+  get isDiskBehind(): boolean {
+    const { unsyncedMsMax = Infinity, unsyncedBytesMax = Infinity } = this.options;
+    return this.log.isBehind(this.nowMs - unsyncedMsMax, unsyncedBytesMax);
+  }
+
   /** Appends an entry that this node made as the leader. */
-  appendOwn(kind: Entry["kind"], data: Uint8Array, local: unknown): Entry {
+  appendOwn(kind: Entry["kind"], data: Uint8Array, local: unknown, inMemory = false): Entry {
     const entry: Entry = { index: this.log.lastIndex + 1, term: this.term, kind, data, local };
     this.log.append(entry);
+    const leading = this.leading as Leadership;
+    if (inMemory) leading.memoryIndexes.push(leading.lastMemoryIndex = entry.index);
+    else leading.lastDiskIndex = entry.index;
+    this.mustSync ||= !inMemory;
     return entry;
   }
 

@@ -1,6 +1,7 @@
 import type { Leadership } from "./leadership.ts";
 import type { RaftState } from "./state.ts";
 import type { PeerStatus, RaftStatus } from "./types.ts";
+import { isMemoryPath } from "./memory_commit.ts";
 
 function peersOf(state: RaftState, leading: Leadership): PeerStatus[] {
   return leading.peers.map((peer) => ({
@@ -16,6 +17,11 @@ function peersOf(state: RaftState, leading: Leadership): PeerStatus[] {
   }));
 }
 
+/** Whether this node led at the last tick, with all earlier entries, and no other leader could exist. */
+export function hasLease({ log, leading, nowMs }: RaftState): boolean {
+  return leading !== undefined && log.commit >= leading.termStartIndex && leading.leaseValid(nowMs);
+}
+
 /** A copy of the metrics for operators and the server, as of the last tick. */
 export function statusOf(state: RaftState): RaftStatus {
   const { log, leading } = state;
@@ -25,7 +31,9 @@ export function statusOf(state: RaftState): RaftStatus {
     term: state.term,
     votedFor: state.votedFor,
     leader: state.leader,
-    commit: log.commit,
+    commit: log.visible,
+    durableCommit: log.commit,
+    isMemoryPath: leading === undefined ? state.leaderAllowsDelay : isMemoryPath(state, leading),
     applied: log.applied,
     lastIndex: log.lastIndex,
     lastTerm: log.lastTerm,
@@ -33,8 +41,7 @@ export function statusOf(state: RaftState): RaftStatus {
     configuration: state.configuration,
     configurationIndex: state.configurationIndex,
     peers: leading === undefined ? [] : peersOf(state, leading),
-    leaseValid: leading !== undefined && log.commit >= leading.termStartIndex &&
-      leading.leaseValid(state.nowMs),
+    leaseValid: hasLease(state),
     baseTimeoutMs: state.baseTimeoutMs,
     isSticky: state.isSticky(),
     contactMs: state.contactMs,

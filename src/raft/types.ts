@@ -77,8 +77,8 @@ export interface Ready {
   /** The term and vote to make durable before `persisted(persistToken)`; undefined if unchanged. */
   readonly hardState: HardState | undefined;
   /**
-   * The commit index, at most the last entry handed out so far. It is a hint to store along with
-   * other writes. 0 together with a snapshot, which replaces the log.
+   * The durable commit index, at most the last entry handed out so far. It is a hint to store along
+   * with other writes. 0 together with a snapshot, which replaces the log.
    */
   readonly commit: number;
   /**
@@ -93,13 +93,18 @@ export interface Ready {
    * still wait for the writes of earlier tokens.
    */
   readonly persistToken: PersistToken | undefined;
+  /** Whether this write may wait some milliseconds, to share an fsync with later ones. */
+  readonly mayDelay: boolean;
   /**
    * Messages to send at once. A leader's appends are among them: they need not wait for its fsync.
    */
   readonly messages: readonly Message[];
   /** Messages to send only after the persist of this Ready has completed. */
   readonly messagesAfterPersist: readonly Message[];
-  /** The committed entries to apply in order, durable on this node. Then call `applied`. */
+  /**
+   * The committed entries to apply in order. Then call `applied`. Nothing that outlives the process
+   * may depend on those after `durableIndex`.
+   */
   readonly committed: readonly Entry[];
   /** Reads that may be served once the state machine has applied `index`. */
   readonly readStates: readonly ReadState[];
@@ -121,6 +126,18 @@ export interface Ready {
   readonly dropped: readonly Entry[];
   /** The role, term and leader, if any of them changed since the last Ready. */
   readonly roleChange: RoleChange | undefined;
+  /**
+   * Set if entries that were committed in memory are lost, or may be, and this node may have
+   * applied them. It cannot follow the leader: restart it from its durable state.
+   */
+  readonly forgotten: Forgotten | undefined;
+}
+
+export interface Forgotten {
+  readonly from: number;
+  readonly to: number;
+  /** False if a snapshot would replace the entries, which may include them. */
+  readonly isCertain: boolean;
 }
 
 export interface PersistToken {
@@ -143,6 +160,7 @@ export interface RoleChange {
 export type Message =
   | AppendRequest
   | AppendResponse
+  | Receipt
   | VoteRequest
   | VoteResponse
   | HeartbeatRequest
@@ -162,8 +180,23 @@ export interface AppendRequest extends MessageBase {
   readonly prevIndex: number;
   readonly prevTerm: number;
   readonly entries: readonly Entry[];
+  /** The last entry that is committed by the disks of a majority. */
   readonly commit: number;
   /** The leader's read-index round of this message (0: none). The answer returns it. */
+  readonly round: number;
+  /** Only for voters, while entries of `memory` durability are not synced. It asks for a receipt. */
+  readonly memory?: {
+    /** The last entry that is committed in the memory of all voters. */
+    readonly commit: number;
+    /** Whether the fsync may wait some milliseconds. */
+    readonly mayDelay: boolean;
+  };
+}
+
+/** The sender has the leader's entries up to `index`, at least in memory. That is no promise. */
+export interface Receipt extends MessageBase {
+  readonly type: "receipt";
+  readonly index: number;
   readonly round: number;
 }
 
@@ -266,6 +299,9 @@ export interface RaftOptions {
   readonly appendBytesMax: number;
   /** The most proposed but uncommitted bytes. Further proposals are refused ("window_full"). */
   readonly uncommittedBytesMax: number;
+  /** With older or more unsynced entries than this, a node counts only synced ones. No default limit. */
+  readonly unsyncedMsMax?: number;
+  readonly unsyncedBytesMax?: number;
   readonly preVote: boolean;
   readonly checkQuorum: boolean;
   /** After how many election timeouts without a quorum a leader steps down; 1 unless given. */
@@ -298,7 +334,11 @@ export interface RaftStatus {
   readonly term: number;
   readonly votedFor: NodeId;
   readonly leader: NodeId;
+  /** The last committed entry, and the last one that the disks of a majority have committed. */
   readonly commit: number;
+  readonly durableCommit: number;
+  /** Whether no voter is too late for commits in memory; on a follower, as of the last such entry. */
+  readonly isMemoryPath: boolean;
   readonly applied: number;
   readonly lastIndex: number;
   readonly lastTerm: number;
@@ -334,8 +374,19 @@ export interface RaftCore {
   readonly configuration: Configuration;
   /** Handles a message from a peer. It never throws, whatever the peer sends. */
   step(message: Message): void;
-  /** Appends an entry on the leader. */
-  propose(data: Uint8Array, local?: unknown): Proposed;
+  /**
+   * Appends an entry on the leader. With `inMemory`, it is also committed once all voters have
+   * received it. Pass that only if they all know such entries.
+   */
+  propose(data: Uint8Array, local?: unknown, inMemory?: boolean): Proposed;
+  /** Whether entries that this node has not synced may count towards a commit; false by default. */
+  countsUnsynced: boolean;
+  /** The last entry that is committed by the disks of a majority, and durable on this node. */
+  readonly durableIndex: number;
+  /** As `LogReader.entries`, with the entries that are not durable yet. */
+  entries(from: number, to: number, bytesMax: number): readonly Entry[] | undefined;
+  /** Whether this node held the lease at the last tick, and has applied all committed entries. */
+  readonly mayReadLocally: boolean;
   changeMembership(change: MembershipChange): Proposed;
   /** Asks for a linearizable read point. The answer arrives in readStates or readsFailed. */
   readIndex(id: number): Refusal | undefined;

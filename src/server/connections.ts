@@ -3,7 +3,7 @@ import type { ShardsView } from "../commands/shards_view.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
 import { type Reply, Status } from "../resp/reply.ts";
 import type { Identity } from "../storage/log/types.ts";
-import { Blocking } from "./blocked_clients/blocking.ts";
+import { Blocking, type BlockingOptions } from "./blocked_clients/blocking.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
 import { AccessControl } from "./clients/access_control.ts";
 import { Answers, type AnswersOptions } from "./clients/answers.ts";
@@ -61,6 +61,7 @@ export interface ConnectionsOptions extends
   readonly waiters: Waiters;
   /** The memory that a command may use, in bytes. */
   readonly memoryBytes: () => number;
+  readonly whenDurable: BlockingOptions["whenDurable"];
 
   // How they send commands to it.
   readonly submit: Submit;
@@ -159,6 +160,7 @@ export class Connections {
       requestTimeoutMs: options.requestTimeoutMs,
       revoked,
       enqueue: options.enqueue,
+      whenDurable: options.whenDurable,
     });
 
     const tracking = this.tracking = new Tracking({

@@ -52,6 +52,11 @@ import { MemoryBudget } from "./writes/memory_budget.ts";
 import { Writes } from "./writes/writes.ts";
 import { ApplySlices } from "./state_machine/apply_slices.ts";
 import { LostWritesRecords } from "./cluster/lost_writes.ts";
+import { MemoryDurability } from "./cluster/memory_durability.ts";
+import { DefaultLevels } from "./clients/levels.ts";
+import { RollbackError } from "../storage/errors.ts";
+import type { DurabilityStatus } from "../commands/server/cluster_view.ts";
+import { DEFAULT_TENANT } from "../storage/databases.ts";
 
 export interface RaftGroupOptions extends GroupOptions {
   readonly identity: Identity;
@@ -82,6 +87,8 @@ export class RaftGroup {
   readonly disk: DiskSpace;
   readonly dataLimits: DataLimits;
   readonly useReports: UseReports;
+  readonly levels: DefaultLevels;
+  readonly memory: MemoryDurability;
   readonly lostWrites: LostWritesRecords;
   /** Called after the first entry of a term is applied. */
   onTermApplied: () => void = () => {};
@@ -144,8 +151,16 @@ export class RaftGroup {
       isLogFull: () => this.driver.diskFull,
       transferLeader: (to) => this.transferLeader(to),
     });
+    const levels = this.levels = new DefaultLevels(options.config, metadata.tenants);
+    const memory = this.memory = new MemoryDurability({
+      ...common,
+      driver: () => this.driver,
+      proposeOwn: (argv, version) => this.writes.proposeOwn(argv, version),
+      onDurable: () => options.deadlines.noteActivity(),
+    });
     const writes = this.writes = new Writes({
       ...common,
+      memory,
       advance: () => this.driver.advance(),
       isLogSlow: () => this.driver.isLogSlow,
       hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
@@ -173,6 +188,7 @@ export class RaftGroup {
     this.useReports = new UseReports(common);
     this.#evictor = new Evictor({
       ...proposing,
+      levels,
       isAwaited: clients.isEvictionAwaited,
       isFollowing: () => metadata.source.isFollowing,
     }, this.dataLimits);
@@ -204,7 +220,7 @@ export class RaftGroup {
         clients.applied(session);
       },
       monotonicMs: () => clock.monotonicMs(),
-    }, options);
+    }, { ...options, log: raft });
     const reads = this.reads = new Reads({
       ...common,
       ...clients,
@@ -226,6 +242,9 @@ export class RaftGroup {
       roleChanged: (change) => this.#roleChanged(change),
       snapshotsNeeded: (peers) => snapshots?.needed(peers),
       install: (snapshot) => snapshots?.install(snapshot),
+      forgotten: ({ from, to, isCertain }) => {
+        throw new RollbackError(isCertain ? { from, to } : undefined);
+      },
     };
     this.driver = new RaftDriver(raft, log, events, clock, options.localDisk);
     log.onWritten = schedule;
@@ -239,6 +258,7 @@ export class RaftGroup {
     this.#raftTask = deadlines.add(() => {
       this.#tickRaft(clock.monotonicMs());
       this.driver.advance();
+      memory.advanced();
       return this.driver.dueMs;
     });
   }
@@ -262,7 +282,16 @@ export class RaftGroup {
 
   /** The last applied entry that is on this node's disk, and on those of a majority. */
   get durableIndex(): number {
-    return this.ops.applied.index;
+    return this.memory.durableIndex;
+  }
+
+  get durability(): DurabilityStatus {
+    const level = this.levels.durabilityOf(DEFAULT_TENANT);
+    const { isAvailable, isAllowed } = this.memory;
+    const isInMemory = (level === "memory" || this.raft.countsUnsynced) && isAvailable &&
+      isAllowed && this.raft.status().isMemoryPath;
+    const unsyncedMs = Math.round(this.driver.unsyncedMs);
+    return { level, path: isInMemory ? "memory" : "disk", unsyncedMs };
   }
 
   /** This node's role in the Raft group. */
@@ -318,6 +347,12 @@ export class RaftGroup {
   /** From now on new data commands are refused. */
   beginStop(): void {
     this.#stopping = true;
+  }
+
+  /** The last step before a stop: blocks until the log has all entries that this node has received. */
+  syncLog(): void {
+    this.driver.syncAll();
+    this.memory.rest();
   }
 
   /** Some data was written to state.db: commands that were held back may continue. */
@@ -379,6 +414,7 @@ export class RaftGroup {
     this.source.tick(nowMs);
     this.replicas.tick(nowMs);
     this.useReports.send();
+    this.memory.tick(nowMs);
     if (this.#leadership.isLeader) this.#digests.announce(nowMs, this.ops.applied);
     return this.source.isInUse || this.replicas.isInUse ? nowMs + BACKGROUND_CHECK_MS : Infinity;
   }
@@ -392,6 +428,7 @@ export class RaftGroup {
     this.reads.start();
     if (!this.#leadership.isLeader || this.#proposeOwn()) this.writes.send();
     this.driver.advance();
+    this.memory.advanced();
     this.#deadlines.move(this.#raftTask, this.driver.dueMs);
     if (this.raft.configuration === this.#configuration) return;
     this.#configuration = this.raft.configuration;
@@ -400,6 +437,7 @@ export class RaftGroup {
 
   /** Proposes the leader's own commands. Returns false while clients' commands must wait. */
   #proposeOwn(): boolean {
+    if (!this.memory.propose()) return false;
     if (!this.#drops.propose() || !this.versions.propose()) return false;
     if (!this.memoryBudget.propose() || !this.#databaseCount.propose()) return false;
     this.#lateKeys.propose();
@@ -410,6 +448,7 @@ export class RaftGroup {
   #apply(entries: readonly Entry[]): void {
     this.#deadlines.noteActivity();
     this.#options.clients.entriesBegin();
+    const before = this.ops.applied;
     let bytes = 0;
     this.#slices.begin();
     for (const entry of entries) {
@@ -421,6 +460,7 @@ export class RaftGroup {
       if (entry.index === this.#afterEntry?.index) this.#afterEntry.run();
       if (this.#slices.endsAfter(entry.index)) break;
     }
+    this.memory.applied(before, entries[this.ops.applied.index - entries[0].index]);
     this.#options.clients.entriesApplied(bytes);
     if (this.time.applied(this.#leadership, this.#machine.exactTimeMs)) this.#scheduler.schedule();
     this.#appliedWaiters.applied(this.ops.applied.index);
@@ -440,6 +480,7 @@ export class RaftGroup {
     this.#role = role;
     this.writes.leaderChanged();
     this.reads.leaderChanged();
+    this.memory.roleChanged(isLeader);
     this.#drops.roleChanged(isLeader);
     this.versions.roleChanged(isLeader);
     this.memoryBudget.roleChanged(isLeader);
@@ -466,6 +507,7 @@ export class RaftGroup {
       if (type === "vote" || type === "vote_response" || type === "timeout_now") {
         this.raft.tick(this.monotonicMs());
       }
+      if (message.type === "append") this.memory.receiving(message);
       this.raft.step(message);
     } catch (error) {
       this.#options.fatal(error);
@@ -495,9 +537,9 @@ export class RaftGroup {
   }
 
   /** Handles commands of another node's clients, for this node as the leader of `term`. */
-  receiveForward(from: NodeId, term: number, segment: Uint8Array): void {
+  receiveForward(from: NodeId, term: number, segment: Uint8Array, inMemory = false): void {
     this.#deadlines.noteActivity();
-    this.writes.receive(from, term, segment);
+    this.writes.receive(from, term, segment, inMemory);
     this.#scheduler.schedule();
   }
 
@@ -517,6 +559,7 @@ export class RaftGroup {
   peerConnected(peer: PeerRun): void {
     const { nodeId, incarnation, knows } = peer;
     this.versions.connected(nodeId, knows);
+    this.memory.connected(peer);
     this.disk.connected(peer);
     this.#digests.connected(nodeId);
     this.useReports.connected(peer);

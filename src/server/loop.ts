@@ -54,6 +54,7 @@ export class Loop {
       redirect: (session, moved) => this.shards.gate.redirect(session, moved),
       versions: () => this.group.versions,
       enqueue: (pending) => this.group.writes.enqueue(pending),
+      whenDurable: (run) => this.group.memory.whenDurable(this.group.position.index, run),
       setNotifier: (notifier) => this.group.setNotifier(notifier),
     });
     const clients = this.#groupClients(runStep);

@@ -28,12 +28,13 @@ import { formatInfo } from "./monitoring/info.ts";
 import { type InfoSources } from "./monitoring/info_sources.ts";
 import type { LatencyMonitor } from "./monitoring/latency_monitor.ts";
 import type { Limits } from "./limits.ts";
-import { waitForReplicas } from "./blocked_clients/replica_wait.ts";
+import { waitForDisks, waitForReplicas } from "./blocked_clients/replica_wait.ts";
 import { roleOf } from "./cluster/role.ts";
 import type { Settings } from "./settings.ts";
 import type { Session } from "./clients/session.ts";
 import type { SlowLog } from "./monitoring/slow_log.ts";
 import type { LargeCommandLogs } from "./monitoring/large_commands.ts";
+import type { WaitAofArguments } from "../commands/local_context.ts";
 
 export interface NodeViewOptions {
   readonly group: RaftGroup;
@@ -221,6 +222,13 @@ export class ServerNodeView implements NodeView {
   ): Promise<number | ErrorReply> {
     const options = { ...this.#options, countFollowers: this.#options.group.replicas.counter() };
     return waitForReplicas(options, client as Session, wanted, timeoutMs);
+  }
+
+  waitForDisks(
+    client: ClientView,
+    wanted: WaitAofArguments,
+  ): Promise<[local: number, others: number] | ErrorReply> {
+    return waitForDisks(this.#options, client as Session, wanted);
   }
 
   replicate(client: ClientView, position?: readonly [id: Bytes, offset: number]): void {

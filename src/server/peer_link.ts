@@ -5,7 +5,7 @@ import type { Message, NodeId } from "../raft/types.ts";
 export interface PeerLink {
   send(messages: readonly Message[]): void;
   /** Sends commands to the leader of `term`, as an encoded segment; false if it is out of reach. */
-  forward(leader: NodeId, term: number, segment: Bytes): boolean;
+  forward(leader: NodeId, term: number, segment: Bytes, inMemory: boolean): boolean;
   /** Asks the leader for a read point; false if it is out of reach. */
   requestReadPoint(leader: NodeId, id: number): boolean;
   /** Answers a request for a read point; `index` -1: this node no longer leads. */
@@ -25,6 +25,8 @@ export interface PeerRun {
   readonly incarnation: number;
   /** The newest version of the state machine that it knows. */
   readonly knows: number;
+  /** Whether it has crashed with unsynced entries, and has not caught up since. */
+  readonly mayHaveForgotten?: boolean;
 }
 
 /** Observes the connections to the other members. */

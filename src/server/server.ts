@@ -19,10 +19,13 @@ import type { Metrics } from "./metrics/metrics.ts";
 import { asLogged, asReader, asReadOfScript } from "./reads/script_reads.ts";
 import type { LogPosition } from "./state_machine/state_machine.ts";
 import { withNodeLimits } from "./writes/stream_limits.ts";
+import type { DefaultLevels } from "./clients/levels.ts";
 
 export interface ServerOptions
   extends Omit<AdmissionOptions, "answers" | "access" | "publishFlow" | "dispatch"> {
-  readonly group: AdmissionOptions["group"] & Pick<RaftGroup, "reads" | "position" | "refusal">;
+  readonly group:
+    & AdmissionOptions["group"]
+    & Pick<RaftGroup, "identity" | "levels" | "reads" | "position" | "refusal">;
   readonly connections: Connections;
   /** The view of this node for local commands. */
   readonly node: () => NodeView;
@@ -71,10 +74,14 @@ export class Server {
     return this.#group.position;
   }
 
-  /** The read level of clients that choose none: a read replica answers from its own data. */
-  get readLevel(): Consistency {
-    const { configuration, id } = this.#group.raft.status();
-    return isReplica(configuration, id) ? "stale" : "linearizable";
+  /** A read replica answers from its own data, unless a client chooses another level. */
+  get readLevel(): Consistency | undefined {
+    const { raft: { configuration }, identity } = this.#group;
+    return isReplica(configuration, identity.nodeId) ? "stale" : undefined;
+  }
+
+  get levels(): DefaultLevels {
+    return this.#group.levels;
   }
 
   monotonicMs(): number {

@@ -121,6 +121,7 @@ export class SimBackups {
     const leader = this.#leader();
     const isInformed = (leader?.group?.leadership.term ?? 0) > this.#disturbedTerm;
     const status = isInformed ? leader?.core?.backup?.status : undefined;
+    oracle.outlives("the backup", leader?.core?.backup?.status.index ?? 0);
     const objects = keyedObjects(this.#store.copy(), KEYS);
     const problem = await unrestorable(objects);
     if (problem !== undefined) oracle.violate("a listed backup can be restored", problem);

@@ -15,9 +15,9 @@ export function watchFiles(node: SimNode, { log, snapshots }: NodeStorage, oracl
   const { machine, name } = node;
   if (!(machine instanceof MemoryMachine)) return;
   const append = log.append.bind(log);
-  log.append = (entries, hardState, written) => {
+  log.append = (entries, hardState, ...rest) => {
     const truncates = entries.length > 0 && entries[0].index <= log.lastIndex;
-    const isWritten = append(entries, hardState, written);
+    const isWritten = append(entries, hardState, ...rest);
     if (!truncates || !isWritten || node.isDamaged) return isWritten;
     for (const { raw, last } of machine.logsInUse) {
       const row = raw.prepare(ROW_BETWEEN).get(log.lastIndex, last);

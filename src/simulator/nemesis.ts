@@ -4,7 +4,8 @@ import { SINCE } from "../state_versions.ts";
 import { MEMBERSHIP } from "../storage/repair_records.ts";
 import { damageLog, damageRecord, damageState } from "./nodes/damage.ts";
 import { Scenarios } from "./scenarios.ts";
-import { RealMachine } from "./nodes/machine.ts";
+import { copyFiles, type FileCopies, restoreFiles } from "./nodes/file_copies.ts";
+import { type MemoryMachine, RealMachine } from "./nodes/machine.ts";
 import { SETTLES, type SimNode } from "./nodes/node.ts";
 import { isAddressKnown, move, othersOf } from "./addresses.ts";
 import { simulateReplicas } from "./replica_stream.ts";
@@ -42,6 +43,11 @@ const AIMED: ReadonlySet<string> = new Set([
   SETTLES,
 ]);
 
+/** The faults that go on when a majority has forgotten an entry. */
+const AFTER_LOSS = /^(kill|stop|power loss|crash|forgotten|partition|isolation|slow|snapshot)/;
+/** Share of the seeds with `memory` durability in which whole majorities crash on purpose. */
+const MAJORITY_SHARE = 0.4;
+
 /** How often a received snapshot fills the disk. */
 const FILLING_SHARE = 0.4;
 /** How often the power fails soon after a start. */
@@ -68,6 +74,8 @@ export class Nemesis {
   readonly #aimedShare: number;
   readonly #expendable: ExpendableNodes;
   readonly #aimed = new Set<SimNode>();
+  /** By node id: its files at an earlier time. */
+  readonly #copies = new Map<number, FileCopies>();
   #isOver = false;
 
   constructor(options: NemesisOptions) {
@@ -108,7 +116,14 @@ export class Nemesis {
     }
     // Damage needs a moment at which all voters run, so it is tried often.
     if (random.next() < DAMAGE_SHARE) this.#plan("damage", DAMAGE_INTERVAL_MS);
+    const hasMemory = options.world.memoryShare > 0;
+    const sparesMajority = hasMemory && random.next() >= MAJORITY_SHARE;
+    if (hasMemory) this.#plan("forgotten by a minority", options.electionTimeoutMs * 6);
+    if (hasMemory && !sparesMajority) this.#plan("forgotten by a majority", INTERVAL_MS_MAX);
     for (const kind of kinds) {
+      if (kind.startsWith("forgotten") || (sparesMajority && kind === "power loss of all")) {
+        continue;
+      }
       if (this.#random.next() >= share) continue;
       const span = INTERVAL_MS_MAX - INTERVAL_MS_MIN;
       this.#plan(kind, INTERVAL_MS_MIN + this.#random.next() ** 2 * span);
@@ -146,7 +161,7 @@ export class Nemesis {
 
   #plan(kind: string, intervalMs: number): void {
     this.#world.scheduler.after(intervalMs * (0.2 + this.#random.next() * 1.6), () => {
-      if (this.#isOver) return;
+      if (this.#isOver || (this.#world.oracle.hasLost && !AFTER_LOSS.test(kind))) return;
       if (this.#faults[kind]()) this.#world.count(kind);
       this.#plan(kind, intervalMs);
     });
@@ -216,6 +231,8 @@ export class Nemesis {
     "new leader": () => this.#scenarios.newLeader(),
     "tracked": () => this.#scenarios.tracked(),
     "lagging": () => this.#scenarios.lagging(this.#leader() ?? this.#any()),
+    "forgotten by a minority": () => this.#scenarios.forgotten(false),
+    "forgotten by a majority": () => this.#scenarios.forgotten(true),
     "damage": () => this.#damage(this.#victim()),
     "verify": () => this.#request({ kind: "verify" }),
     "move": () => {
@@ -521,7 +538,8 @@ export class Nemesis {
     const chance = random.next();
     let what: string | undefined = "read error";
     if (chance < 0.15) machine.rules.readFailsIn = 1 + random.below(20);
-    else if (chance < 0.4) what = damageState(machine, random);
+    else if (chance < 0.35) what = damageState(machine, random);
+    else if (chance < 0.5) what = this.#damageFiles(node, machine);
     else {
       node.crash(true, "its disk is damaged");
       what = (chance < 0.65 ? damageState : chance < 0.95 ? damageLog : damageRecord)(
@@ -533,5 +551,22 @@ export class Nemesis {
     world.note(`${node.name}: ${what}`);
     world.count(what);
     return node.isDamaged = true;
+  }
+
+  /** Zeroes a database, or takes it back to the last call. The other files stay as they are. */
+  #damageFiles(node: SimNode, machine: MemoryMachine): string | undefined {
+    const { id } = node;
+    node.crash(false, "a file is damaged");
+    const [now, before] = [copyFiles(machine), this.#copies.get(id)];
+    this.#copies.set(id, now);
+    const [name, paths] = this.#random.next() < 0.6
+      ? ["log", /\/log[^/]*\.db$/]
+      : ["state.db", /\/state\.db$/];
+    const isOlder = before !== undefined && this.#random.next() < 0.7;
+    if (!isOlder && this.#random.next() < 0.5) return undefined;
+    const size = this.#random.next() < 0.5 ? 0 : 4096;
+    const zeroed = new Map([...now.keys()].map((path) => [path, new Uint8Array(size)]));
+    restoreFiles(machine, isOlder ? before : zeroed, paths);
+    return `${isOlder ? "older" : "zeroed"} ${name}`;
   }
 }

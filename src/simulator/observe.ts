@@ -21,6 +21,7 @@ import type { Oracle } from "./oracle/oracle.ts";
 import { noteBlocked, unread, unserved } from "./oracle/waiting.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { World } from "./world.ts";
+import { MemoryInvariants } from "./memory_checks.ts";
 
 /** What commands on users need of a node. */
 const ACL = { nodePassword: "", newUserChannels: "resetchannels" } as NodeView["acl"];
@@ -51,6 +52,8 @@ export function watch(
   };
   const waiting = { group, cluster: cluster.view(group), clock };
   const settings = new Settings({ config: new ConfigStore(), storage, logger: NO_LOG });
+  const { unsyncedMsMax = Infinity } = node.rules.raft;
+  new MemoryInvariants({ id, group, storage, oracle, unsyncedMsMax });
   // Commits are judged by the members at the time, which the next call may change, and by the node
   // that commits, which may die in its next write.
   const ready = raft.ready.bind(raft);
@@ -149,7 +152,7 @@ function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
   // Entries that a thread writes at the end of the log, until the oracle knows that it has ended.
   let inProgress: { readonly appended: () => void; readonly lastIndex: number } | undefined;
   const append = log.append.bind(log);
-  log.append = (entries, hardState, written) => {
+  log.append = (entries, hardState, written, inBackground) => {
     oracle.appending(id, entries, hardState);
     const appended = () => oracle.appended(id, entries, hardState);
     const ended = (outcome: AppendOutcome) => {
@@ -157,7 +160,7 @@ function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
       inProgress = undefined;
       written?.(outcome);
     };
-    if (append(entries, hardState, written && ended)) {
+    if (append(entries, hardState, written && ended, inBackground)) {
       appended();
       return true;
     }
@@ -218,7 +221,12 @@ function watchState(
   const counted = watchMemory(ops.work.memory);
   let newest = 0;
   ops.setApplied = (state) => {
+    const before = ops.applied;
     setApplied(state);
+    if (!oracle.histories.applied(before, state)) {
+      oracle.violateAfterLoss("nodes never differ", `node ${id} at ${state.index}`);
+    }
+    if (oracle.hasLost) return;
     const bytes = counted();
     if ((oracle.countedBytes[state.index] ??= bytes) !== bytes) {
       const detail = `entry ${state.index}: ${bytes} bytes, not ${

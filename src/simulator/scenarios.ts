@@ -113,6 +113,42 @@ export class Scenarios {
     return true;
   }
 
+  /**
+   * Nodes crash right after a write was acknowledged, which they have not synced. The others of
+   * them are cut off, or have slow disks, so that those without the write may elect a leader.
+   */
+  forgotten(byMajority: boolean): boolean {
+    const { world, workload, random, later, crash, electionTimeoutMs } = this.#options;
+    const leader = this.#leader();
+    const { voters = [] } = world.oracle.configuration ?? {};
+    const nodes = world.nodes.filter(({ id }) => voters.includes(id));
+    const count = byMajority
+      ? nodes.length - random.below(nodes.length / 2)
+      : (nodes.length - 1) >> 1;
+    if (leader === undefined || count === 0) return false;
+    const first = random.below(nodes.length);
+    const victims = nodes.filter((_, at) => (at + first) % nodes.length < count);
+    const slow = random.next() < 0.5 ? nodes : [];
+    for (const { machine } of slow) machine.rules.stallMs = 3 * electionTimeoutMs;
+    later(3 * electionTimeoutMs, () => slow.forEach(({ machine }) => machine.rules.stallMs = 0));
+    const strike = () => {
+      world.note(`scenario: ${victims.map(({ name }) => name)} forget`);
+      for (const node of victims) crash(node, random.next() < 0.5);
+      for (const away of byMajority ? nodes.filter((node) => !victims.includes(node)) : [leader]) {
+        for (const other of world.nodes) this.#cut(away, other);
+      }
+      later(6 * electionTimeoutMs, () => world.network.heal());
+    };
+    SimClient.once(
+      world,
+      workload,
+      leader,
+      workload.probe(),
+      () => later(random.next() * 3, strike),
+    );
+    return true;
+  }
+
   #cutOff(leader: SimNode): void {
     const { world, random, later, electionTimeoutMs } = this.#options;
     world.note(`scenario: ${leader.name} is to be cut off`);

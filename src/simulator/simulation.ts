@@ -25,6 +25,7 @@ import { Oracle } from "./oracle/oracle.ts";
 import { Workload } from "./clients/workload.ts";
 import { verifyUntilSound } from "./verification.ts";
 import { World } from "./world.ts";
+import { recoverFromLoss, turnMajorityBack } from "./losses.ts";
 
 export type { SimulationOptions, SimulationResult };
 
@@ -39,6 +40,11 @@ const SEQUENCES_EVERY = 3;
 /** Every fourth seed has tenants. Its faults begin after a share of its ticks. */
 const TENANTS_EVERY = 4;
 const CALM_SHARE = 0.15;
+/** The share of connections with `memory` durability, by the remainder of the seed. */
+const MEMORY_SHARES = [0, 1, 0, 0.8, 0, 0, 0.5];
+const AFTER_LOSS_MS = 2000;
+/** In every fifth seed, a majority finally starts from older directories. */
+const TURNED_BACK_EVERY = 5;
 /** Time for a node to stop. */
 const UPGRADE_MS = 200;
 /** Share of the seeds with clients of the databases that get arbitrary commands. */
@@ -91,6 +97,8 @@ class Simulation {
   readonly #upgrades: Prng;
   #nemesis: Nemesis | undefined;
   #drain: Drain | undefined;
+  /** Until then, time stops when writes may have been lost. */
+  #expectsLoss = false;
 
   constructor(options: SimulationOptions) {
     const { seed } = options;
@@ -112,6 +120,7 @@ class Simulation {
     );
     this.#world = new World(this.#scheduler, network, this.#oracle, trace);
     const checks = new Prng(random.nextUint32());
+    this.#world.memoryShare = MEMORY_SHARES[seed % MEMORY_SHARES.length];
     this.#world.areClocksFair = this.#areClocksFair;
     this.#world.time.distanceMs = this.#rules.regionMs;
     this.#world.time.drift = this.#areClocksFair ? 0.045 : DRIFT_MAX;
@@ -133,8 +142,33 @@ class Simulation {
     this.#found();
     await this.#runUntil(() => this.#scheduler.nowMs >= ticks, ticks);
     this.#findOverdue();
-    if (this.#oracle.violation === undefined) await this.#recover();
+    if (this.#isStrict) await this.#recover();
+    if (this.#oracle.violation === undefined && this.#oracle.hasLost) await this.#recoverFromLoss();
+    else if (this.#isStrict && this.#options.seed % TURNED_BACK_EVERY === 0) await this.#turnBack();
     return this.#result();
+  }
+
+  /** Whether all invariants hold, and still apply. */
+  get #isStrict(): boolean {
+    return this.#oracle.violation === undefined && !this.#oracle.hasLost;
+  }
+
+  /** A majority has forgotten an entry. Crashes and partitions go on for a while. */
+  async #recoverFromLoss(): Promise<void> {
+    this.#expectsLoss = true;
+    this.#world.count("a majority forgot");
+    await this.#runUntil(() => false, this.#scheduler.nowMs + AFTER_LOSS_MS);
+    this.#nemesis?.heal();
+    for (const client of this.#clients) client.stop();
+    this.#world.memoryShare = 0;
+    await recoverFromLoss(this.#acceptanceOptions());
+  }
+
+  async #turnBack(): Promise<void> {
+    this.#expectsLoss = true;
+    this.#world.memoryShare = 0;
+    const options = this.#acceptanceOptions();
+    if (await turnMajorityBack(options)) await recoverFromLoss(options);
   }
 
   close(): void {
@@ -255,7 +289,7 @@ class Simulation {
   async #runUntil(isReached: () => boolean, limitMs: number): Promise<boolean> {
     const scheduler = this.#scheduler;
     const drainNow = this.#drain;
-    while (this.#oracle.violation === undefined) {
+    while (this.#expectsLoss ? this.#oracle.violation === undefined : this.#isStrict) {
       if (scheduler.nextMs > limitMs) {
         scheduler.nowMs = Math.max(scheduler.nowMs, limitMs);
         return isReached();
@@ -300,10 +334,10 @@ class Simulation {
     const options = this.#acceptanceOptions();
     if (!await verifyUntilSound(options)) return;
     await this.#serveAll();
-    if (this.#oracle.violation === undefined) await new Acceptance(options).run();
-    if (this.#oracle.violation === undefined && await this.#expire()) await this.#rest();
+    if (this.#isStrict) await new Acceptance(options).run();
+    if (this.#isStrict && await this.#expire()) await this.#rest();
     const leader = this.#leader();
-    if (this.#oracle.violation !== undefined || leader === undefined) return;
+    if (!this.#isStrict || leader === undefined) return;
     if (this.#options.seed % SEQUENCES_EVERY === 0) await new Sequences(options, leader).run();
   }
 
@@ -322,7 +356,7 @@ class Simulation {
       }
       this.#stuck("what has expired is deleted", this.#standing());
     }
-    return this.#oracle.violation === undefined;
+    return this.#isStrict;
   }
 
   /** All nodes must finish their work, and their data must be what the log says. */

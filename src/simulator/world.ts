@@ -52,6 +52,8 @@ export class World {
   /** Clients send nothing before this time, so that every candidate has all entries. */
   quietUntilMs = 0;
   electionTimeoutMs = 0;
+  /** The share of the connections with `memory` durability. */
+  memoryShare = 0;
   /** Whether all clocks run evenly enough for leases to hold. */
   areClocksFair = true;
   /** The newest version of the state machine that each node, by its id, has ever known. */
@@ -193,7 +195,9 @@ export class World {
   /** Compares the data of a node with what the log says they are. */
   checkState(node: SimNode, when: string): void {
     const { storage } = node;
-    if (storage === undefined || node.hasLostWrite || !this.isStateChecked()) return;
+    if (
+      storage === undefined || node.hasLostWrite || this.oracle.hasLost || !this.isStateChecked()
+    ) return;
     const { ops } = storage;
     this.oracle.metadata.found(node.id, storage);
     this.oracle.free.found(node.id, storage);

@@ -64,8 +64,9 @@ export interface Damage {
    * - `log`, `state`: these files are damaged.
    * - `divergence`: state.db has valid checksums, so only a comparison shows the damage.
    * - `fork`: the files are intact, and the only copy of entries that the cluster has lost.
+   * - `rollback`: the files are intact, but the data in memory are ahead of the cluster's.
    */
-  readonly kind: "log" | "state" | "divergence" | "fork";
+  readonly kind: "log" | "state" | "divergence" | "fork" | "rollback";
   /** One line that names the file. */
   readonly message: string;
   readonly lost?: LostEntries;
@@ -85,6 +86,22 @@ export class ForkError extends Error {
   }
 }
 
+/** Thrown when this node has applied entries of `memory` durability that its leader may lack. */
+export class RollbackError extends Error {
+  override name = "RollbackError";
+  readonly damage: Damage;
+
+  /** `lost`: the entries, if it is certain that they are lost. */
+  constructor(lost: LostEntries | undefined) {
+    super(
+      lost === undefined
+        ? "A snapshot replaces entries that were committed only in memory"
+        : `A majority has crashed, and lost the entries ${lost.from}..${lost.to} of memory durability`,
+    );
+    this.damage = { kind: "rollback", message: this.message, lost };
+  }
+}
+
 /** Thrown at a start for damage that an earlier run has found, and has not repaired. */
 export class UnrepairedError extends Error {
   override name = "UnrepairedError";
@@ -99,7 +116,8 @@ export class UnrepairedError extends Error {
 /** The damage that an error or one of its causes reports. Undefined for any other error. */
 export function damageOf(error: unknown): Damage | undefined {
   if (!(error instanceof Error)) return undefined;
-  if (error instanceof UnrepairedError || error instanceof ForkError) return error.damage;
+  if (error instanceof UnrepairedError) return error.damage;
+  if (error instanceof ForkError || error instanceof RollbackError) return error.damage;
   const { message, cause, code } = error as Error & { code?: unknown };
   if (error instanceof LogCorruptError) return { kind: "log", message };
   if (error instanceof DivergenceError) return { kind: "divergence", message };

@@ -2,14 +2,14 @@ import { Buffer } from "node:buffer";
 import { dirname } from "node:path";
 import type { Disk } from "./disk_interface.ts";
 import { isDiskFull, lacksDescriptors } from "./files.ts";
-import { recordText } from "./record_file.ts";
+import { readRecord, recordText } from "./record_file.ts";
 
 /** One sector, which a disk writes whole or not at all. */
 const FILE_BYTES = 512;
 
 /**
  * A small record that says how far a database has got, so that a loss shows which the database
- * itself cannot. It is overwritten in place, and `readRecord` reads it. It may be behind, but never
+ * itself cannot. It is overwritten in place. It may be behind, but never
  * ahead. A missing or damaged one proves nothing.
  */
 export class WitnessFile<T> {
@@ -21,6 +21,11 @@ export class WitnessFile<T> {
   constructor(disk: Disk, path: string) {
     this.#disk = disk;
     this.#path = path;
+  }
+
+  /** Undefined if the file is missing or damaged. */
+  read(): T | undefined {
+    return readRecord(this.#disk, this.#path);
   }
 
   /** Writes a value without an fsync. Returns false if there is no space or no file descriptor. */

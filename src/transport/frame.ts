@@ -54,6 +54,8 @@ export const FRAME = {
    * short lease (0: none). Earlier releases ignore it.
    */
   timing: 25,
+  /** As `forward`, for commands of `memory` durability. */
+  forwardMemory: 40,
 } as const;
 
 export interface Frame {

@@ -45,6 +45,8 @@ const IDENTITY = {
   address,
   /** Absent before 0.4.0. */
   history: v.optional(HistorySchema),
+  /** Whether it has crashed with unsynced entries, and has not caught up since. */
+  mayHaveForgotten: v.optional(v.boolean()),
 };
 const IdentitySchema = v.object(IDENTITY);
 /** The newest version of the state machine that a side knows: see `encodeIntroduction`. */

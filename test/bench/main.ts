@@ -27,7 +27,7 @@ import { fill, type Load, runLoad, SCRIPT } from "./load.ts";
 import { benchBulkLoad, benchMillionKeys } from "./million_keys.ts";
 import { benchLargeKeys } from "./large_keys.ts";
 import { benchMixes } from "./mixes.ts";
-import { benchOverview } from "./overview/overview.ts";
+import { benchDurability, benchOverview } from "./overview/overview.ts";
 import { type Memory, renderTable, type Row, rowName, type Sample, summarize } from "./report.ts";
 import { SHARD_BENCHMARKS } from "./shards.ts";
 import { benchSmallMachine } from "./small_machine.ts";
@@ -50,7 +50,9 @@ const REDIS_ARGS = ["--appendonly", "yes", "--appendfsync", "always"];
 
 const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET beside redis-server
 
---overview [--quick]: the main tables of docs/performance.md, in about seven minutes
+--overview [--quick]: the main tables of docs/performance.md, in about nine minutes
+
+--durability [--quick]: only its tables of both durability levels, beside appendfsync everysec
 
 --list [NAME…] [--pipeline 1,16] [--requests N] [--profile DIR]: single commands beside it
 
@@ -222,6 +224,7 @@ async function main(): Promise<void> {
     allowPositionals: true,
     options: {
       overview: { type: "boolean", default: false },
+      durability: { type: "boolean", default: false },
       ceiling: { type: "boolean", default: false },
       list: { type: "boolean", default: false },
       pipeline: { type: "string" },
@@ -263,9 +266,10 @@ async function main(): Promise<void> {
     },
   });
   if (values.help) return console.log(HELP);
-  if (values.overview) {
+  if (values.overview || values.durability) {
     const effort = values.quick ? { rounds: 1, scale: 0.2 } : { rounds: ROUNDS, scale: 1 };
-    for await (const block of benchOverview(effort)) console.log(`${block}\n`);
+    const blocks = values.overview ? benchOverview(effort) : benchDurability(effort);
+    for await (const block of blocks) console.log(`${block}\n`);
     return;
   }
   if (values.http) {

@@ -34,6 +34,7 @@ import { Transaction } from "../../src/server/clients/transaction.ts";
 import { err, ErrorReply, OK, type PushReply, type Reply } from "../../src/resp/reply.ts";
 import { SlowLog } from "../../src/server/monitoring/slow_log.ts";
 import { SettingsTable } from "../../src/storage/metadata/settings.ts";
+import type { Durability } from "../../src/commands/client_view.ts";
 
 export const NOW_US = 1_700_000_000_123_456;
 
@@ -58,6 +59,7 @@ export class FakeClient implements ClientView {
   protocol: 2 | 3 = 2;
   authenticated = true;
   user = "default";
+  durability: Durability = "disk";
   noEvict = false;
   noTouch = false;
   isReadOnly = false;
@@ -288,6 +290,9 @@ export class FakeNode implements NodeView {
   }
   waitForReplicas(): Promise<number> {
     return Promise.resolve(0);
+  }
+  waitForDisks(): Promise<[number, number]> {
+    return Promise.resolve([1, 0]);
   }
   replicate(): void {}
   configureReplica(): void {}

@@ -45,6 +45,8 @@ function bodyText(message: Message): string {
       const text = success ? `match ${index}` : `refuses ${index}, try ${hintIndex}/${hintTerm}`;
       return ` ${text}${roundText(round)}`;
     }
+    case "receipt":
+      return ` has ${message.index}${roundText(message.round)}`;
     case "vote": {
       const { preVote, transfer, lastIndex, lastTerm } = message;
       return `${preVote ? " pre" : ""} last ${lastIndex}/${lastTerm}${transfer ? " transfer" : ""}`;

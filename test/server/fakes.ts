@@ -123,6 +123,7 @@ export function pendingOf(
     argv,
     restriction: undefined,
     piece: undefined,
+    inMemory: false,
     silent: false,
     startMs: 0,
     deadlineMs,

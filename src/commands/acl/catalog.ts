@@ -48,6 +48,7 @@ export async function loadCatalog(table: ReadonlyMap<string, Command>): Promise<
 /** Subcommands that are newer than their container. */
 const SUBCOMMANDS_SINCE: ReadonlyMap<Bytes, number> = new Map([
   ["raft.cluster|verify", SINCE.rowChecksums],
+  ["client|durability", SINCE.memoryDurability],
   ["raft.cluster|clear", SINCE.lostWrites],
   ["cluster|migrateslots", SINCE.shards],
   ["cluster|getslotmigrations", SINCE.shards],

@@ -45,6 +45,21 @@ export const ownCommands: Descriptions = {
     summary: "Return a token by which HTTP requests run as a user",
     arguments: [{ name: "username", type: "string" }, { name: "password", type: "string" }],
   }),
+  "client|durability": own({
+    group: "connection",
+    flags: ["noscript", "loading", "stale"],
+    categories: ["@slow", "@connection"],
+    summary: "Show or set the durability level of the connection",
+    arguments: [{
+      name: "level",
+      type: "oneof",
+      ...OPTIONAL,
+      arguments: [
+        { name: "disk", type: "pure-token", token: "DISK" },
+        { name: "memory", type: "pure-token", token: "MEMORY" },
+      ],
+    }],
+  }),
   "client|consistency": own({
     group: "connection",
     flags: ["noscript", "loading", "stale"],

@@ -42,11 +42,14 @@ type Row = readonly [
  * is also a value of INFO and so has no colon or equals sign.
  */
 export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
-  ...because("every write is in the log, with an fsync, before its reply", [
-    ["appendfsync", "always", choice("everysec", "always", "no")],
-    ["appendonly", "yes", yesNo()],
-    ["no-appendfsync-on-rewrite", "no", yesNo()],
-  ]),
+  ...because(
+    "every write is in the log, and --durability decides whether its reply waits for the fsync",
+    [
+      ["appendfsync", "always", choice("everysec", "always", "no")],
+      ["appendonly", "yes", yesNo()],
+      ["no-appendfsync-on-rewrite", "no", yesNo()],
+    ],
+  ),
   ...because("writes are durable without snapshots; BGSAVE writes an RDB file on request", [
     ["save", "", savePoints()],
     ["stop-writes-on-bgsave-error", "yes", yesNo(), { alsoHonored: "no" }],

@@ -7,7 +7,7 @@ import { localContainer } from "../define_local.ts";
 import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { parseConsistency } from "../read_level.ts";
+import { parseConsistency, parseDurability } from "../read_level.ts";
 import { trackingSubcommands } from "./tracking.ts";
 import { parseClientFilter } from "./client_filter.ts";
 import type { ClientView } from "../client_view.ts";
@@ -122,6 +122,15 @@ function consistency({ client }: LocalContext, argv: readonly Bytes[]): Reply {
   return OK;
 }
 
+/** CLIENT DURABILITY [DISK | MEMORY]: shows or sets when the client's writes are acknowledged. */
+function durability({ client }: LocalContext, argv: readonly Bytes[]): Reply {
+  if (argv.length === 2) return client.durability;
+  const level = argv.length > 3 ? undefined : parseDurability(argv[2]);
+  if (level === undefined) return SYNTAX_ERROR;
+  client.durability = level;
+  return OK;
+}
+
 /** CLIENT REPLY <ON | OFF | SKIP>. The server drops the replies according to the mode. */
 function reply({ client }: LocalContext, argv: readonly Bytes[]): Reply {
   const mode = optionName(argv[2]);
@@ -166,6 +175,8 @@ const HELP_LINES = [
   "    Declare what the client can handle: REDIRECT.",
   "CONSISTENCY [LINEARIZABLE|LEASE|STALE [<age>]]",
   "    Show or set the read level of this connection. <age>, as 500ms, limits that of the data.",
+  "DURABILITY [DISK|MEMORY]",
+  "    Show or set whether writes of this connection wait for the disks of a majority.",
   "GETREDIR",
   "    Return the client ID we are redirecting to when tracking is enabled.",
   "GETNAME",
@@ -234,6 +245,7 @@ export const clientCommand = localContainer("client", [
   ["no-evict", 3, noEvict],
   ["no-touch", 3, noTouch],
   ["consistency", -2, consistency],
+  ["durability", -2, durability],
   ["reply", 3, reply, { noHttp: true }],
   ["pause", -3, pause],
   ["unpause", 2, unpause],

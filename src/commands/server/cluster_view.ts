@@ -89,6 +89,16 @@ export interface Problem {
   readonly remedy: string;
 }
 
+/** How the writes of a cluster become durable, as one node knows it. */
+export interface DurabilityStatus {
+  /** The level of clients and tenants that choose none. */
+  readonly level: string;
+  /** What writes of `memory` durability wait for at present: "memory" or "disk". */
+  readonly path: string;
+  /** The age of the oldest write that this node has not synced, in milliseconds; 0 without one. */
+  readonly unsyncedMs: number;
+}
+
 /** The state of the cluster, as this node knows it. */
 export interface ClusterStatus {
   readonly clusterId: string;
@@ -106,6 +116,8 @@ export interface ClusterStatus {
   /** The version of the state machine. It rises when all members know the next version. */
   readonly version: number;
   readonly members: readonly MemberView[];
+  /** Absent in the answers of earlier releases. */
+  readonly durability?: DurabilityStatus;
   /** Absent without --backup-to. */
   readonly backup?: BackupStatus;
   /** The last verification that has ended, and the one in progress. */

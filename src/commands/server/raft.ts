@@ -16,6 +16,7 @@ import type {
   BackupStatus,
   ClusterRequest,
   ClusterStatus,
+  DurabilityStatus,
   MemberView,
   Problem,
 } from "./cluster_view.ts";
@@ -81,6 +82,9 @@ function statusReply(status: ClusterStatus): Reply {
     ["digest", status.digest],
     ["version", status.version],
     ["members", status.members.map(memberReply)],
+    ...(status.durability === undefined
+      ? []
+      : [["durability", durabilityReply(status.durability)] as const]),
     ...(status.backup === undefined ? [] : [["backup", backupReply(status.backup)] as const]),
     ...(["verification", "verifying"] as const).flatMap((name) =>
       status[name] === undefined ? [] : [[name, verificationReply(status[name])] as const]
@@ -89,6 +93,10 @@ function statusReply(status: ClusterStatus): Reply {
       ? []
       : [["problems", status.problems.map(problemReply)] as const]),
   ]);
+}
+
+function durabilityReply({ level, path, unsyncedMs }: DurabilityStatus): Reply {
+  return new MapReply([["level", level], ["path", path], ["unsynced_ms", unsyncedMs]]);
 }
 
 function problemReply({ code, severity, node, message, remedy }: Problem): Reply {

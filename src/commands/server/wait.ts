@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
-import type { LocalContext } from "../local_context.ts";
+import type { LocalContext, WaitAofArguments } from "../local_context.ts";
 import { parseOffset } from "../parse.ts";
 
 interface WaitArguments {
@@ -17,7 +17,7 @@ export function parseWait(argv: readonly Bytes[]): WaitArguments | ErrorReply {
 }
 
 /** Parses the arguments of WAITAOF. */
-export function parseWaitAof(argv: readonly Bytes[]): WaitArguments | ErrorReply {
+export function parseWaitAof(argv: readonly Bytes[]): WaitAofArguments | ErrorReply {
   const local = parseOffset(argv[1]);
   if (local === undefined) return NOT_INTEGER;
   if (local < 0 || local > 1) return err("value is out of range, value must between 0 and 1");
@@ -25,7 +25,7 @@ export function parseWaitAof(argv: readonly Bytes[]): WaitArguments | ErrorReply
   if (wanted === undefined) return NOT_INTEGER;
   if (wanted < 0) return err("value is out of range, must be positive");
   const timeoutMs = parseWaitTimeout(argv[3]);
-  return timeoutMs instanceof ErrorReply ? timeoutMs : { wanted, timeoutMs };
+  return timeoutMs instanceof ErrorReply ? timeoutMs : { local, wanted, timeoutMs };
 }
 
 function parseWaitTimeout(text: Bytes): number | ErrorReply {
@@ -48,8 +48,8 @@ export function wait(
 }
 
 /**
- * WAITAOF numlocal numreplicas timeout (Redis 7.2): the same as WAIT. Nodes count only writes that
- * are on their disks, and this node has all acknowledged writes on disk.
+ * WAITAOF numlocal numreplicas timeout (Redis 7.2): as WAIT, in which nodes count only writes that
+ * are on their disks. This node counts once they are on its disk, and on those of a majority.
  */
 export function waitAof(
   { node, client }: LocalContext,
@@ -57,6 +57,5 @@ export function waitAof(
 ): Reply | Promise<Reply> {
   const parsed = parseWaitAof(argv);
   if (parsed instanceof ErrorReply) return parsed;
-  return node.waitForReplicas(client, parsed.wanted, parsed.timeoutMs)
-    .then((count) => count instanceof ErrorReply ? count : [1, count]);
+  return node.waitForDisks(client, parsed);
 }

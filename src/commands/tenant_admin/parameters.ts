@@ -23,6 +23,8 @@ const SETTINGS = [
   "slowlog-log-slower-than",
   "slowlog-max-len",
 ] as const;
+/** A tenant without a value of its own has that of the cluster. */
+const LEVELS: readonly string[] = ["durability", "consistency"];
 const VALUE_BYTES_MAX = 256;
 const SLOW_LOG_MAX = 128;
 
@@ -39,7 +41,7 @@ const BY_NAME: ReadonlyMap<string | undefined, ConfigParameter> = new Map(
 
 /** Whether each tenant has its own value: also of the parameters without effect, such as `save`. */
 function isOfTenant(parameter: ConfigParameter): boolean {
-  return SETTINGS.some((name) => name === parameter.name) ||
+  return SETTINGS.some((name) => name === parameter.name) || LEVELS.includes(parameter.name) ||
     (ACCEPTED_PARAMETERS.includes(parameter) && !parameter.immutable);
 }
 
@@ -61,6 +63,7 @@ export function shownValue(tenant: Tenant, asked: Bytes, value: Bytes): Bytes | 
   if (name === "maxmemory") return String(tenant.limits.maxmemory);
   if (name === "maxclients") return String(tenant.limits.maxclients || value);
   if (name === "slowlog-max-len") return String(slowLogLength(tenant));
+  if (LEVELS.includes(name)) return tenant.settings[name] ?? value;
   if (!isOfTenant(parameter)) return READABLE.test(name) ? value : undefined;
   return tenant.settings[name] ?? (parameter.type.parse(parameter.value) as { value: Bytes }).value;
 }
@@ -74,7 +77,7 @@ export function maySet(parameter: ConfigParameter, value: Bytes): boolean {
 export function parseTenantParameters(words: readonly Bytes[]): Bytes[] | ErrorReply {
   const types = new Map([
     ...Object.entries(LIMIT_TYPES),
-    ...SETTINGS.map((name) => [name, BY_NAME.get(name)!.type] as const),
+    ...[...SETTINGS, ...LEVELS].map((name) => [name, BY_NAME.get(name)!.type] as const),
   ]);
   const pairs: Bytes[] = [];
   for (let at = 0; at < words.length; at += 2) {

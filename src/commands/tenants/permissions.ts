@@ -13,7 +13,7 @@ const PERMISSIONS: Readonly<Record<TenantPermission, readonly string[]>> = {
     "ping echo auth hello quit reset select info time lolwut wait waitaof role monitor lastsave",
     "command readonly readwrite asking multi exec discard watch unwatch",
     "subscribe psubscribe ssubscribe unsubscribe punsubscribe sunsubscribe",
-    "client| id getname setname setinfo capa info list no-touch consistency reply tracking",
+    "client| id getname setname setinfo capa info list no-touch consistency durability reply tracking",
     "client| caching getredir trackinginfo",
     "command| count docs getkeys getkeysandflags info list",
     "acl| cat genpass whoami users list getuser",

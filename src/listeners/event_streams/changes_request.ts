@@ -28,7 +28,7 @@ export function changesSource(
   if (given instanceof HttpProblem) return given;
   const from = headers.get("last-event-id") ?? given.get("since");
   const cursor = from === undefined || from === ""
-    ? { index: appliedIndex, seen: Infinity }
+    ? { index: Math.min(appliedIndex, changes.durableIndex()), seen: Infinity }
     : parseCursor(from);
   if (cursor === undefined) {
     return new HttpProblem(400, "ERR since, or Last-Event-ID, must be an index or a former id");

@@ -99,13 +99,13 @@ function refusal(argv: readonly Bytes[], access: Access): ErrorReply | undefined
 
 /** Returns the options for running the commands of a request. */
 function how(
-  { consistency, db }: RequestOptions,
+  { consistency, durability, db }: RequestOptions,
   access: Access,
   accessNow: () => Access,
 ): ExecuteOptions {
   const login = loginOf(access);
-  if (login !== undefined) return { consistency, db, login };
-  return { consistency, db, user: userOf(access), userNow: () => userOf(accessNow()) };
+  if (login !== undefined) return { consistency, durability, db, login };
+  return { consistency, durability, db, user: userOf(access), userNow: () => userOf(accessNow()) };
 }
 
 function userOf(access: Access): Bytes | undefined {

@@ -1,6 +1,6 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
-import { parseConsistency } from "../../commands/read_level.ts";
-import { type Consistency } from "../../commands/client_view.ts";
+import { parseConsistency, parseDurability } from "../../commands/read_level.ts";
+import type { Consistency, Durability } from "../../commands/client_view.ts";
 import {
   IDEMPOTENCY_KEY_BYTES_MAX,
   IDEMPOTENCY_TTL_DEFAULT_MS,
@@ -23,7 +23,9 @@ export interface Idempotency {
 /** How a request is run and answered, according to its headers. */
 export interface RequestOptions {
   readonly format: ReplyFormat;
-  readonly consistency: Consistency;
+  /** Undefined: the level of the tenant or the cluster. */
+  readonly consistency: Consistency | undefined;
+  readonly durability: Durability | undefined;
   /** The log index that this node must have applied before the request runs. */
   readonly minIndex: number;
   readonly idempotency: Idempotency | undefined;
@@ -40,13 +42,13 @@ export class ParsedHeaders {
   /** The header Balsa-Database. */
   readonly database: Bytes | null;
   readonly clusterId: string;
-  readonly readLevel: Consistency;
+  readonly readLevel: Consistency | undefined;
 
   constructor(
     headers: HttpRequest["headers"],
     foreign: HttpProblem | undefined,
     clusterId: string,
-    readLevel: Consistency,
+    readLevel: Consistency | undefined,
   ) {
     this.authorization = headers.get("authorization");
     this.foreign = foreign;
@@ -64,7 +66,7 @@ export class ParsedHeaders {
 export function optionsOf(
   headers: HttpRequest["headers"],
   clusterId: string,
-  byDefault: Consistency = "linearizable",
+  byDefault?: Consistency,
 ): RequestOptions | HttpProblem {
   const format = replyFormat(headers);
   if (format instanceof HttpProblem) return format;
@@ -74,7 +76,12 @@ export function optionsOf(
   if (minIndex instanceof HttpProblem) return minIndex;
   const idempotency = idempotencyOf(headers);
   if (idempotency instanceof HttpProblem) return idempotency;
-  return { format, consistency, minIndex, idempotency, db: 0 };
+  const header = headers.get("balsa-durability");
+  const durability = header === null ? undefined : parseDurability(header);
+  if (header !== null && durability === undefined) {
+    return new HttpProblem(400, `ERR unsupported Balsa-Durability: ${header} (disk or memory)`);
+  }
+  return { format, consistency, durability, minIndex, idempotency, db: 0 };
 }
 
 /**
@@ -131,7 +138,7 @@ export function parseDatabase(header: Bytes, count: number): number | HttpProble
  */
 function minIndexOf(
   headers: HttpRequest["headers"],
-  consistency: Consistency,
+  consistency: Consistency | undefined,
   clusterId: string,
 ): number | HttpProblem {
   const header = headers.get("balsa-min-index");
@@ -142,7 +149,7 @@ function minIndexOf(
     }
     minIndex = Number(header);
   }
-  if (consistency === "linearizable") return minIndex;
+  if (consistency === undefined || consistency === "linearizable") return minIndex;
   const token = headers.get("upstash-sync-token");
   return token === null ? minIndex : Math.max(minIndex, indexOfSyncToken(token, clusterId));
 }

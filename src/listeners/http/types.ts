@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { HttpUsers } from "./auth.ts";
 import type { ClusterStatus, CopiesView } from "../../commands/server/cluster_view.ts";
 import type { ShardsStatus } from "../../commands/shards_view.ts";
-import type { Consistency } from "../../commands/client_view.ts";
+import type { Consistency, Durability } from "../../commands/client_view.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import type { Monitors } from "../../server/monitoring/monitors.ts";
 import type { PubSub } from "../../server/clients/pubsub.ts";
@@ -16,8 +16,9 @@ import type { TenantReport } from "./tenant_types.ts";
 
 /** How the commands of a request are run. */
 export interface ExecuteOptions {
-  /** The consistency of reads; linearizable when absent. */
+  /** The levels; when absent, those of the tenant or the cluster. */
   readonly consistency?: Consistency;
+  readonly durability?: Durability;
   /** The id of the commands' database; 0 when absent. */
   readonly db?: number;
   /** The tenant that runs the commands, in place of `user`. */
@@ -72,8 +73,8 @@ export interface HttpExecutor {
    */
   execute(commands: readonly (readonly Bytes[])[], options?: ExecuteOptions): Promise<Outcome>;
   state(): NodeState;
-  /** The consistency of reads whose request asks for none. */
-  readLevel(): Consistency;
+  /** The consistency of reads whose request asks for none, if this node has one of its own. */
+  readLevel(): Consistency | undefined;
   /** Waits until this node has applied a log entry. Resolves to false if that takes too long. */
   reached(index: number): Promise<boolean>;
   /** Whether this node can serve requests now, or the reason why not. */
@@ -119,7 +120,10 @@ export interface HttpTenants {
 }
 
 /** The changes of the latest log entries. */
-export type ChangeSource = Pick<ChangeFeed, "isSharded" | "trimmedIndex" | "read" | "follow">;
+export type ChangeSource = Pick<
+  ChangeFeed,
+  "durableIndex" | "isSharded" | "trimmedIndex" | "read" | "follow"
+>;
 
 export type HttpStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 410 | 413 | 429 | 500 | 503;
 

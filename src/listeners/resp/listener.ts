@@ -122,6 +122,7 @@ function accept(
     passwordRequired: () => server.access.passwordRequired,
     restriction: () => server.access.restrictionOf("default"),
     readLevel: server.readLevel,
+    levels: server.levels,
   }, options);
   sessions.add(session);
   server.sessions.set(session.id, session);

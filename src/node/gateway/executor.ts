@@ -41,12 +41,7 @@ export function makeHttpExecutor(
       const { isSharded } = ops.shards;
       return { index: ops.applied.index, node: nodeId, role: ROLES[role], clusterId, isSharded };
     },
-    readLevel() {
-      const { server, group } = core;
-      // A leader is never a read replica, and its status takes long to compute.
-      const isReader = server !== undefined && !group?.leadership.isLeader;
-      return isReader ? server.readLevel : "linearizable";
-    },
+    readLevel: () => core.server?.readLevel,
     reached: (index) => core.group?.whenApplied(index) ?? Promise.resolve(false),
     readiness: () => readiness(core),
     cluster: () => core.clusterView?.status(),
@@ -95,6 +90,8 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
       localAddress: "",
       passwordRequired: NEVER,
       readLevel: options?.consistency,
+      durability: options?.durability,
+      levels: server.levels,
       login: options?.login,
       user: options?.user,
       userNow: options?.userNow,

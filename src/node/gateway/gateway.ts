@@ -77,7 +77,11 @@ export class HttpGateway {
   ): Promise<HttpGateway> {
     const { config, core, storage } = options;
     const { host, password, token, readonlyToken, corsOrigin, httpHostNames, advertise } = config;
-    const feed = new ChangeFeed(storage.metadata.changes, storage.metadata.settings.shards);
+    const feed = new ChangeFeed(
+      storage.metadata.changes,
+      storage.metadata.settings.shards,
+      () => core.group?.durableIndex ?? 0,
+    );
     const tenantMetrics = new TenantMetrics();
     const page = new MetricsPage(() => metricSources(options, app, tenantMetrics));
     const executor = makeHttpExecutor({

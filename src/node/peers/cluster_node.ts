@@ -437,8 +437,11 @@ export class ClusterNode {
     const { hardState, lastIndex } = this.#storage.log;
     // The first release refuses names that it does not know.
     const isKnown = this.#storage.ops.applied.version >= SINCE.rowChecksums;
-    const history = isKnown ? this.#forks.history : undefined;
-    return { ...identity, term: hardState.term, lastIndex, history, ...here };
+    const past = isKnown && {
+      history: this.#forks.history,
+      mayHaveForgotten: this.#group?.memory.mayHaveForgotten ?? this.#storage.log.hasUnsynced,
+    };
+    return { ...identity, term: hardState.term, lastIndex, ...past, ...here };
   }
 
   #refuse(remote: PeerIdentity, purpose: Purpose): string | undefined {
@@ -485,7 +488,7 @@ export class ClusterNode {
    * it has just joined. Uncommitted entries do not count, as others may replace them.
    */
   #mayBeNew(nodeId: number): boolean {
-    const commit = this.#group?.raft.status().commit ?? this.#storage.log.hardState.commit;
+    const commit = this.#group?.raft.status().durableCommit ?? this.#storage.log.hardState.commit;
     return nodeId > JOINED_ID_BASE + commit;
   }
 

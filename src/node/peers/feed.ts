@@ -18,7 +18,7 @@ import type { PeerRouter } from "./router.ts";
 
 type Group = Pick<
   RaftGroup,
-  "clientPorts" | "leadership" | "monotonicMs" | "ops" | "raft" | "scheduleTurn"
+  "clientPorts" | "durableIndex" | "leadership" | "monotonicMs" | "raft" | "scheduleTurn"
 >;
 
 /** The size of an answer, and how long it may wait for entries. */
@@ -81,7 +81,7 @@ export class Feed {
   #tick(nowMs: number, group: Group): number {
     if (this.#waiting.size === 0 && this.#options.from === "") return Infinity;
     for (const [id, { after, sinceMs }] of this.#waiting) {
-      const isIdle = group.ops.applied.index <= after ||
+      const isIdle = group.durableIndex <= after ||
         (this.#hasPurged(after) && this.#options.snapshots.isSendingTo(id));
       if (isIdle && nowMs - sinceMs < ANSWER_MS) continue;
       this.#waiting.delete(id);
@@ -153,11 +153,9 @@ export class Feed {
     return after < this.#options.log.snapshot.index;
   }
 
-  #answer(to: NodeId, after: number, { raft, ops }: Group): void {
+  #answer(to: NodeId, after: number, { raft, durableIndex: index }: Group): void {
     const { log } = this.#options;
-    const { index } = ops.applied;
     const prevTerm = log.term(after);
-    // Applied entries are committed, and on this node's disk.
     const entries = after < index ? log.entries(after + 1, index + 1, ANSWER_BYTES) : [];
     // The other node may be ahead for a moment.
     const isKnown = after >= index || (prevTerm !== undefined && entries !== undefined);
@@ -172,7 +170,7 @@ export class Feed {
   }
 
   /** Answers a node that lacks purged entries. */
-  #answerPurged(to: NodeId, after: number, nowMs: number, { raft, ops }: Group): void {
+  #answerPurged(to: NodeId, after: number, nowMs: number, { raft, durableIndex }: Group): void {
     const { peers, snapshots } = this.#options;
     const { id: from, term } = raft.status();
     const snapshot = snapshots.feed(to, after, nowMs);
@@ -182,7 +180,7 @@ export class Feed {
       return;
     }
     // Without entries, the answer shows that this node is alive, and its commit index.
-    const commit = snapshot === "failed" ? 0 : ops.applied.index;
+    const commit = snapshot === "failed" ? 0 : durableIndex;
     this.#sendEntries(to, commit, { from, term, prevIndex: after, prevTerm: 0, entries: [] });
   }
 

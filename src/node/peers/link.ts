@@ -45,11 +45,13 @@ export class ClusterLink implements PeerLink {
       this.#heard(message);
       group.receive(message);
     });
-    router.onFrame(FRAME.forward, (from, payload) => {
-      // The frame reader reuses the payload's buffer, so the segment must be a copy.
-      const segment = Buffer.from(payload.subarray(NUMBER_BYTES));
-      group.receiveForward(from, payload.readDoubleBE(0), segment);
-    });
+    for (const type of [FRAME.forward, FRAME.forwardMemory]) {
+      router.onFrame(type, (from, payload) => {
+        // The frame reader reuses the payload's buffer, so the segment must be a copy.
+        const segment = Buffer.from(payload.subarray(NUMBER_BYTES));
+        group.receiveForward(from, payload.readDoubleBE(0), segment, type === FRAME.forwardMemory);
+      });
+    }
     router.onFrame(FRAME.readRequest, (from, payload) => {
       group.receiveReadRequest(from, payload.readDoubleBE(0));
     });
@@ -81,10 +83,11 @@ export class ClusterLink implements PeerLink {
     }
   }
 
-  forward(leader: NodeId, term: number, segment: Bytes): boolean {
+  forward(leader: NodeId, term: number, segment: Bytes, inMemory: boolean): boolean {
     if (!this.#peers?.isConnected(leader)) return false;
     const body = toBuffer(segment);
-    return this.#peers.send(leader, FRAME.forward, Buffer.concat([numbers(term), body]));
+    const type = inMemory ? FRAME.forwardMemory : FRAME.forward;
+    return this.#peers.send(leader, type, Buffer.concat([numbers(term), body]));
   }
 
   requestReadPoint(leader: NodeId, id: number): boolean {

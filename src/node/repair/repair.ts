@@ -74,6 +74,7 @@ export async function repair(damage: Damage, options: RepairOptions): Promise<vo
   const { config: { dataDirectory, join }, driver, outside } = options;
   const directory = outside.openDirectory(driver, dataDirectory);
   try {
+    if (damage.kind === "rollback") return noteRollback(damage, directory.path, options);
     const membership = MEMBERSHIP.read(outside.disk, dataDirectory) ??
       Inspection.run(driver, outside.disk, directory, (files) => findMembership(files, join));
     if (membership === undefined || membership.others.length === 0) {
@@ -87,6 +88,14 @@ export async function repair(damage: Damage, options: RepairOptions): Promise<vo
   } finally {
     directory.close();
   }
+}
+
+/** The restart itself drops what was only in memory. The node reports the loss once it runs. */
+function noteRollback({ message, lost }: Damage, directory: string, options: RepairOptions): void {
+  const { outside: { disk }, logger } = options;
+  logger.warn(`${message}. This node closes its connections, and restarts from its disk`);
+  const history = DAMAGE_HISTORY.read(disk, directory) ?? { repairs: [] };
+  if (lost !== undefined) DAMAGE_HISTORY.write(disk, directory, { ...history, unreported: lost });
 }
 
 /** A node that has given up its identity joins its former cluster, and never founds another. */

@@ -43,6 +43,8 @@ export interface BlockingOptions {
   readonly revoked: (pending: Pending) => ErrorReply | undefined;
   /** Sends a command to the log without waiting for its reply. */
   readonly enqueue: (pending: Pending) => void;
+  /** Calls `run` once the entry that is being applied is on the disks of a majority. */
+  readonly whenDurable: (run: () => void) => void;
 }
 
 /** A blocked client of this node. */
@@ -124,7 +126,13 @@ export class Blocking implements LocalBlocking {
     if (waiting.retryMs !== undefined) this.#planRetry(client, waiting.retryMs);
   }
 
+  /** A write of `memory` durability may serve a client whose own writes wait for disks. */
   served(sequence: number, reply: Reply): void {
+    if (this.#inLog.get(sequence)?.pending.inMemory !== false) this.#serve(sequence, reply);
+    else this.#options.whenDurable(() => this.#serve(sequence, reply));
+  }
+
+  #serve(sequence: number, reply: Reply): void {
     const client = this.#inLog.get(sequence);
     if (client === undefined) return;
     // Before version 5 the log does not know the user, and serves the command in any case.

@@ -4,6 +4,7 @@ import { ErrorReply } from "../../resp/reply.ts";
 import { holdersHere } from "../cluster/log_holders.ts";
 import type { RaftGroup } from "../group.ts";
 import type { Session } from "../clients/session.ts";
+import type { WaitAofArguments } from "../../commands/local_context.ts";
 
 const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 /** Pause between checks on this leader, and between requests to another leader. */
@@ -11,7 +12,7 @@ const POLL_MS = 10;
 const ASK_MS = 50;
 
 export interface ReplicaWaitOptions {
-  readonly group: Pick<RaftGroup, "leadership" | "ops" | "raft">;
+  readonly group: Pick<RaftGroup, "durableIndex" | "leadership" | "ops" | "raft">;
   readonly cluster: ClusterView;
   readonly clock: Clock;
   /** Counts the Redis servers that follow this leader and hold the writes. */
@@ -22,19 +23,21 @@ export interface ReplicaWaitOptions {
  * WAIT: resolves to the number of other nodes known to hold all that the session has written. It
  * resolves once that is `wanted`, at the timeout (0: never), or by CLIENT UNBLOCK. Every answered
  * write is applied on this node, so the applied index covers them all. In a transaction, WAIT does
- * not block.
+ * not block. With `onDisk`, it also waits until these writes are durable here and on a majority.
  */
 export async function waitForReplicas(
   options: ReplicaWaitOptions,
   session: Session,
   wanted: number,
   timeoutMs: number,
+  onDisk = false,
 ): Promise<number | ErrorReply> {
   const { group, cluster, clock } = options;
   const { index } = group.ops.applied;
   const isInTransaction = session.localRunning;
   const known = holdersHere(group, index);
-  if (known >= wanted || isInTransaction) return known;
+  const isReached = (count: number) => count >= wanted && (!onDisk || group.durableIndex >= index);
+  if (isReached(known) || isInTransaction) return known;
   const endMs = timeoutMs === 0 ? Infinity : clock.monotonicMs() + timeoutMs;
   let ended: "timeout" | "error" | "gone" | undefined;
   session.blocked = {
@@ -63,10 +66,22 @@ export async function waitForReplicas(
       }
       if (ended === "error") return UNBLOCKED;
       const isOver = ended !== undefined || clock.monotonicMs() >= endMs;
-      if (count >= wanted || isOver) return count;
-      await nap(isLeader ? POLL_MS : ASK_MS);
+      if (isReached(count) || isOver) return count;
+      await nap(isLeader || group.durableIndex < index ? POLL_MS : ASK_MS);
     }
   } finally {
     session.blocked = undefined;
   }
+}
+
+/** WAITAOF: resolves to whether the session's writes are durable here, and to the count of WAIT. */
+export async function waitForDisks(
+  options: ReplicaWaitOptions,
+  session: Session,
+  { local, wanted, timeoutMs }: WaitAofArguments,
+): Promise<[local: number, others: number] | ErrorReply> {
+  const { group } = options;
+  const { index } = group.ops.applied;
+  const count = await waitForReplicas(options, session, wanted, timeoutMs, local > 0);
+  return count instanceof ErrorReply ? count : [Number(group.durableIndex >= index), count];
 }

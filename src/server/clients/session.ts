@@ -1,5 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { ClientTraffic, type ClientView, type Consistency } from "../../commands/client_view.ts";
+import {
+  ClientTraffic,
+  type ClientView,
+  type Consistency,
+  type Durability,
+} from "../../commands/client_view.ts";
 import type { TrackingState } from "../../commands/connection/tracking_view.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { Fieldsets } from "../../commands/hashes/import.ts";
@@ -20,6 +25,7 @@ import type { User } from "../../storage/metadata/users.ts";
 import { UnwrittenShare } from "./unwritten_share.ts";
 import type { OnNoSpace } from "./unread_replies.ts";
 import type { Watches } from "./watches.ts";
+import type { DefaultLevels } from "./levels.ts";
 
 const NO_FIELDSETS: Fieldsets = new Map();
 
@@ -56,8 +62,6 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   /** See DataContext. */
   readonly deepestFirst: boolean = false;
   replyMode: "on" | "off" | "skip" = "on";
-  /** CLIENT CONSISTENCY: the read level of the session. */
-  consistency: Consistency;
   /** The channels that the client is subscribed to; undefined until the first. */
   subscription: Subscription | undefined;
   /** CLIENT TRACKING; undefined when it is off. */
@@ -91,7 +95,11 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   /** The connection is gone: replies go nowhere. */
   closed = false;
 
-  readonly #readLevel: Consistency;
+  /** The levels that the client has chosen. */
+  #consistency: Consistency | undefined;
+  #durability: Durability | undefined;
+  readonly #readLevel: Consistency | undefined;
+  readonly #levels: DefaultLevels | undefined;
   readonly #passwordRequired: () => boolean;
   readonly #restriction: (() => User | undefined) | undefined;
 
@@ -103,7 +111,9 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.remoteAddress = options.remoteAddress;
     this.localAddress = options.localAddress;
     this.isSecure = options.isSecure === true;
-    this.consistency = this.#readLevel = options.readLevel ?? "linearizable";
+    this.#consistency = this.#readLevel = options.readLevel;
+    this.#durability = options.durability;
+    this.#levels = options.levels;
     this.#passwordRequired = options.passwordRequired;
     this.authenticated = !options.passwordRequired();
     this.#restriction = options.restriction;
@@ -130,6 +140,22 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
 
   get tenant(): TenantId {
     return tenantOf(this.db);
+  }
+
+  get consistency(): Consistency {
+    return this.#consistency ?? this.#levels?.consistencyOf(this.tenant) ?? "linearizable";
+  }
+
+  set consistency(level: Consistency) {
+    this.#consistency = level;
+  }
+
+  get durability(): Durability {
+    return this.#durability ?? this.#levels?.durabilityOf(this.tenant) ?? "disk";
+  }
+
+  set durability(level: Durability) {
+    this.#durability = level;
   }
 
   /** Makes the session a tenant's, or without `login` the default tenant's. */
@@ -186,7 +212,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.noTouch = false;
     this.isReadOnly = false;
     this.replyMode = "on";
-    this.consistency = this.#readLevel;
+    this.#consistency = this.#readLevel;
+    this.#durability = undefined;
   }
 }
 
@@ -207,8 +234,11 @@ export interface SessionOptions {
   /** Whether the client speaks TLS; not if absent. */
   readonly isSecure?: boolean;
   readonly passwordRequired: () => boolean;
-  /** The read level until the client sets another; by default linearizable. */
+  /** The levels until the client sets others. They override `levels`. */
   readonly readLevel?: Consistency;
+  readonly durability?: Durability;
+  /** Without it, reads are linearizable, and writes wait for disks. */
+  readonly levels?: DefaultLevels;
   /** The rules that restrict the default user; none if absent. */
   readonly restriction?: () => User | undefined;
 }
@@ -229,6 +259,8 @@ export interface Pending {
   readonly restriction: User | undefined;
   /** Only for a piece of a large command in the outbox: the command that it belongs to. */
   readonly piece: PieceOf | undefined;
+  /** Whether it has `memory` durability. Changes of users always wait for disks. */
+  readonly inMemory: boolean;
   /** CLIENT REPLY OFF or SKIP was on when the command was sent. */
   readonly silent: boolean;
   /** When the command came, on the monotonic clock. */
@@ -266,6 +298,7 @@ export function makePending(
     argv,
     restriction: session.restriction,
     piece: undefined,
+    inMemory: session.durability === "memory" && !command.name.startsWith("acl"),
     silent,
     startMs,
     deadlineMs,

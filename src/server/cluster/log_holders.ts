@@ -6,15 +6,15 @@ import type { RaftGroup } from "../group.ts";
 type Group = Pick<RaftGroup, "leadership" | "ops" | "raft">;
 
 /**
- * The number of other nodes that hold the log up to `index`, as far as this node knows. Replicas do
- * not count, as no write relies on them.
+ * The number of other nodes that have synced the log up to `index`, as far as this node knows.
+ * Replicas do not count, as no write relies on them.
  */
 export function holdersHere(group: Group, index: number): number {
-  const { peers, id, configuration } = group.raft.status();
+  const { peers, id, configuration, durableCommit } = group.raft.status();
   if (group.leadership.isLeader) {
     return peers.filter((peer) => peer.match >= index && !isReplica(configuration, peer.id)).length;
   }
-  // An applied entry is committed: a majority has it.
+  if (index > durableCommit) return 0;
   const voters = votersAsOfApplied(group);
   return voters.length === 0 ? 0 : Math.floor(voters.length / 2) + (voters.includes(id) ? 0 : 1);
 }

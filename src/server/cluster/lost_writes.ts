@@ -1,13 +1,16 @@
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
-import { ErrorReply } from "../../resp/reply.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import {
   LOST_WRITES,
   type LostWrites,
   lostWritesNames,
 } from "../../storage/metadata/lost_writes.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
-import type { RunStep } from "../clients/inner_session.ts";
+
+/** Runs a command of this node through the log. */
+type RunStep = (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
 
 /** The losses that a cluster knows of. They are part of the state, so that every leader has them. */
 export class LostWritesRecords {

@@ -32,6 +32,7 @@ export interface ClusterOptions {
     | "changeMembership"
     | "clientPorts"
     | "disk"
+    | "durability"
     | "leadership"
     | "lostWrites"
     | "monotonicMs"
@@ -136,6 +137,7 @@ export class Cluster implements ClusterView {
       snapshotIndex: group.snapshotIndex,
       digest: group.ops.applied.digest.toString(16).padStart(8, "0"),
       version: group.versions.current,
+      durability: group.durability,
       members,
     });
   }

@@ -3,6 +3,7 @@ import type { Clock } from "../../base/clock.ts";
 import { RAFT_DEFAULTS } from "../../constants.ts";
 import type {
   Entry,
+  Forgotten,
   HardState,
   Message,
   NodeId,
@@ -17,6 +18,7 @@ import type { AppendOutcome, LogStore } from "../../storage/log/types.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
 import type { LocalDisk } from "../disk/disk_guard.ts";
 import { Lag } from "./lag.ts";
+import { pushAll } from "../../base/arrays.ts";
 
 /** Receives what the driver hands on from the Raft core. */
 export interface RaftEvents {
@@ -39,12 +41,17 @@ export interface RaftEvents {
    * place of log and state, then call `snapshotInstalled`.
    */
   install(snapshot: SnapshotMeta): void;
+  /** A majority has forgotten entries that were committed in memory: restart this node. */
+  forgotten(entries: Forgotten): void;
 }
 
 /** Smaller entries may use the reserve, as they may be deletions that free space. */
 export const SMALL_ENTRY_BYTES = 64 * 1024;
 /** Pause before the next attempt to write to a full disk. */
 const DISK_FULL_RETRY_MS = 250;
+/** Entries of `memory` durability gather for this long, or up to this size, and share an fsync. */
+export const SYNC_DELAY_MS = 8;
+const DELAYED_BYTES_MAX = 1024 * 1024;
 
 interface Persist {
   readonly entries: readonly Entry[];
@@ -54,6 +61,8 @@ interface Persist {
   readonly token: PersistToken | undefined;
   /** Messages to send once the entries are durable. */
   readonly messages: readonly Message[];
+  /** When the core handed it out, on the monotonic clock. */
+  readonly sinceMs: number;
 }
 
 type Gathered = Pick<Persist, "entries" | "hardState" | "commit">;
@@ -62,7 +71,7 @@ type Gathered = Pick<Persist, "entries" | "hardState" | "commit">;
 export class RaftDriver {
   readonly raft: RaftCore;
   readonly lag = new Lag();
-  /** Whether the last append was left to another thread, as on a slow disk. */
+  /** Whether the last append that clients waited for was left to another thread, as on a slow disk. */
   isLogSlow = false;
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #log: LogStore;
@@ -75,6 +84,12 @@ export class RaftDriver {
   /** How long the current write has taken, up to `#timedMs` on the clock. */
   #writeMs = 0;
   #timedMs = 0;
+  /** When the next write must begin, and the size of the entries that wait for that. */
+  #writeAtMs = Infinity;
+  #delayedBytes = 0;
+  /** Whether clients wait for one of these entries to be durable. */
+  #isAwaited = false;
+  #tickMs = 0;
   #isFull = false;
   #retryAtMs = 0;
   #durableTerm: number;
@@ -111,7 +126,24 @@ export class RaftDriver {
   get dueMs(): number {
     const dueMs = this.raft.nextTickMs();
     if (this.#inProgress > 0) return Math.min(dueMs, this.#timedMs + RAFT_DEFAULTS.heartbeatMs);
-    return this.#isFull ? Math.min(dueMs, this.#retryAtMs) : dueMs;
+    return Math.min(dueMs, this.#isFull ? this.#retryAtMs : this.#writeAtMs);
+  }
+
+  /** How long the oldest entry that this node has not synced has waited, in milliseconds. */
+  get unsyncedMs(): number {
+    const oldest = this.#unwritten.find(({ entries }) => entries.length > 0);
+    return oldest === undefined ? 0 : this.#clock.monotonicMs() - oldest.sinceMs;
+  }
+
+  /** Blocks until all that the core has handed out is durable, or the disk is full. */
+  syncAll(): void {
+    while (this.#unwritten.length > 0 && !this.#isFull) {
+      this.#writeAtMs = -Infinity;
+      this.#isAwaited = true;
+      this.#write();
+      this.#log.settle();
+      this.poll();
+    }
   }
 
   /** Runs the timers; `nowMs` on a monotonic clock. Call `advance` after it. See `Lag.running`. */
@@ -119,6 +151,8 @@ export class RaftDriver {
     this.lag.running(nowMs, sleptUntilMs);
     if (this.#inProgress > 0) this.#timeWrite(nowMs);
     this.raft.tick(nowMs);
+    this.#tickMs = nowMs;
+    if (nowMs >= this.#writeAtMs) this.#write();
     if (this.#isFull && nowMs >= this.#retryAtMs) {
       this.#retryAtMs = nowMs + DISK_FULL_RETRY_MS;
       this.#write(true);
@@ -163,6 +197,7 @@ export class RaftDriver {
   }
 
   #handle(ready: Ready): void {
+    if (ready.forgotten !== undefined) return this.#events.forgotten(ready.forgotten);
     if (ready.messages.length > 0) this.#events.send(ready.messages);
     if (ready.persistToken !== undefined || ready.messagesAfterPersist.length > 0) {
       this.#persist({
@@ -171,7 +206,8 @@ export class RaftDriver {
         commit: ready.commit,
         token: ready.persistToken,
         messages: ready.messagesAfterPersist,
-      });
+        sinceMs: this.#tickMs,
+      }, ready.mayDelay);
     }
     if (ready.committed.length > 0) {
       crashPoint("apply_before");
@@ -192,21 +228,38 @@ export class RaftDriver {
     if (ready.installSnapshot !== undefined) this.#events.install(ready.installSnapshot);
   }
 
-  #persist(persist: Persist): void {
+  #persist(persist: Persist, mayDelay: boolean): void {
+    const { entries, sinceMs } = persist;
     this.#unwritten.push(persist);
+    this.#isAwaited ||= !mayDelay;
+    if (mayDelay) {
+      for (let i = 0; i < entries.length; i++) this.#delayedBytes += entries[i].data.length;
+    }
+    if (!mayDelay || this.#delayedBytes >= DELAYED_BYTES_MAX) this.#writeAtMs = -Infinity;
+    else if (entries.length > 0) {
+      this.#writeAtMs = Math.min(this.#writeAtMs, sinceMs + SYNC_DELAY_MS);
+    }
     this.#write();
   }
 
   /**
-   * Persists all pending work: everything queued in one commit, then the next. `isRetry`: the disk
+   * Persists all work once some is due: everything queued in one commit, then the next. `isRetry`: the disk
    * was full, so items are written one by one, as a small one may fit.
    */
   #write(isRetry = false): void {
     while (this.#unwritten.length > 0 && this.#inProgress === 0 && (!this.#isFull || isRetry)) {
+      // Without a time, there are only messages that have waited for earlier writes.
+      if (this.#writeAtMs > this.#tickMs && this.#writeAtMs !== Infinity) return;
       const gathered = this.#gather(this.#isFull ? 1 : Infinity);
       this.#inProgress = gathered.count;
+      const isAwaited = this.#isAwaited;
+      if (gathered.count === this.#unwritten.length) {
+        this.#writeAtMs = Infinity;
+        this.#delayedBytes = 0;
+        this.#isAwaited = false;
+      }
       const startMs = this.#clock.monotonicMs();
-      const isDurable = this.#append(gathered);
+      const isDurable = this.#append(gathered, isAwaited);
       this.#timedMs = this.#clock.monotonicMs();
       this.#writeMs = this.#timedMs - startMs;
       if (!isDurable) return;
@@ -216,14 +269,15 @@ export class RaftDriver {
 
   /** Gathers what one commit can write: consecutive entries, and the latest vote. */
   #gather(countMax: number): Gathered & { count: number } {
-    let { entries, hardState, commit } = this.#unwritten[0];
+    let { hardState, commit } = this.#unwritten[0];
+    const entries = this.#unwritten[0].entries.slice();
     let count = 1;
     for (; count < Math.min(countMax, this.#unwritten.length); count++) {
       const next = this.#unwritten[count];
       if (next.entries.length > 0 && entries.length > 0) {
         if (next.entries[0].index !== entries[entries.length - 1].index + 1) break;
       }
-      if (next.entries.length > 0) entries = entries.concat(next.entries);
+      pushAll(entries, next.entries);
       hardState = next.hardState ?? hardState;
       commit = Math.max(commit, next.commit);
     }
@@ -234,7 +288,7 @@ export class RaftDriver {
    * Returns whether the write is durable; false: it will be later, or the disk is full. Throws any
    * other failure.
    */
-  #append({ entries, hardState, commit }: Gathered): boolean {
+  #append({ entries, hardState, commit }: Gathered, isAwaited: boolean): boolean {
     // The commit index is a hint, written with the next append: by itself it costs no fsync.
     const voteChanged = hardState !== undefined &&
       (hardState.term !== this.#durableTerm || hardState.votedFor !== this.#durableVote);
@@ -249,8 +303,9 @@ export class RaftDriver {
     const term = voteChanged ? hardState.term : this.#durableTerm;
     const votedFor = voteChanged ? hardState.votedFor : this.#durableVote;
     try {
-      const isDurable = this.#log.append(entries, { term, votedFor, commit }, this.#ended);
-      this.isLogSlow = !isDurable;
+      const state = { term, votedFor, commit };
+      const isDurable = this.#log.append(entries, state, this.#ended, !isAwaited);
+      this.isLogSlow = !isDurable && isAwaited;
       if (voteChanged) {
         assert(isDurable, "a vote is durable at once");
         this.#durableTerm = term;
@@ -288,9 +343,17 @@ export class RaftDriver {
     const written = this.#unwritten.splice(0, this.#inProgress);
     this.#inProgress = 0;
     this.#isFull = false;
-    for (const { token, messages } of written) {
+    for (const [at, { token, messages }] of written.entries()) {
       if (token !== undefined) this.raft.persisted(token);
-      if (messages.length > 0) this.#events.send(messages);
+      if (messages.length === 0 || isSuperseded(messages, written[at + 1]?.messages)) continue;
+      this.#events.send(messages);
     }
   }
+}
+
+/** Whether the messages are one acknowledgement, which the first of the `next` ones includes. */
+function isSuperseded(messages: readonly Message[], next: readonly Message[] | undefined): boolean {
+  const [a, b] = [messages[0], next?.[0]];
+  return messages.length === 1 && a.type === "append_response" && b?.type === "append_response" &&
+    a.success && b.success && a.to === b.to && a.term === b.term && a.index <= b.index;
 }

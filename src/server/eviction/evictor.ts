@@ -9,6 +9,7 @@ import type { Writes } from "../writes/writes.ts";
 import type { DataLimit, DataLimits } from "./data_limits.ts";
 import { EVICT_NAME } from "./evict_command.ts";
 import { Victims } from "./victims.ts";
+import type { DefaultLevels } from "../clients/levels.ts";
 
 /** The limits of one entry: keys, their names, and the time to choose them. */
 const KEYS_PER_ENTRY = 512;
@@ -23,6 +24,7 @@ const FREE_SHARE_MAX = 1 / 16;
 const FREE_BYTES_MAX = 4 * 1024 * 1024;
 
 export interface EvictorOptions {
+  readonly levels: DefaultLevels;
   readonly raft: RaftCore;
   readonly ops: RedisOperations;
   readonly writes: Writes;
@@ -87,7 +89,7 @@ export class Evictor {
       this.#seen = this.#limits.of(DEFAULT_TENANT);
       this.#freeShare = FREE_SHARE;
     }
-    const { writes, clock, raft } = this.#options;
+    const { writes, clock, raft, levels } = this.#options;
     const words: Bytes[] = [];
     const endMs = clock.monotonicMs() + STEP_MS;
     const exceeded = this.#exceeded();
@@ -100,7 +102,8 @@ export class Evictor {
     this.#freeShare = this.#options.isAwaited()
       ? Math.min(FREE_SHARE_MAX, this.#freeShare * 2)
       : Math.max(FREE_SHARE, this.#freeShare * 0.9);
-    if (writes.proposeOwn([EVICT_NAME, ...words], SINCE.eviction)) {
+    const inMemory = exceeded.every(({ tenant }) => levels.durabilityOf(tenant) === "memory");
+    if (writes.proposeOwn([EVICT_NAME, ...words], SINCE.eviction, inMemory)) {
       this.#index = raft.status().lastIndex;
     }
   }

@@ -8,17 +8,18 @@ const GATHER_MS = 5;
 
 /** The changes that this node has applied. It wakes any number of readers when new ones come. */
 export class ChangeFeed {
+  readonly durableIndex: () => number;
   readonly #changes: ChangesTable;
   readonly #shards: ShardTable;
   readonly #readers = new Set<() => void>();
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(changes: ChangesTable, shards: ShardTable) {
+  /** Readers get no changes after `durableIndex`, which a crash of a majority could still lose. */
+  constructor(changes: ChangesTable, shards: ShardTable, durableIndex: () => number) {
+    this.durableIndex = durableIndex;
     this.#shards = shards;
     this.#changes = changes;
-    changes.onEntry = () => {
-      if (this.#readers.size > 0) this.#timer ??= setTimeout(() => this.#wake(), GATHER_MS);
-    };
+    changes.onEntry = () => this.#wakeSoon();
   }
 
   /** With several shards there is no feed, as their logs have no common order. */
@@ -33,13 +34,21 @@ export class ChangeFeed {
 
   /** The changes of the next entries after an index, oldest first; empty if there are none. */
   read(after: number): readonly EntryChanges[] {
-    return this.#changes.read(after);
+    const entries = this.#changes.read(after);
+    const last = this.durableIndex();
+    if ((entries.at(-1)?.index ?? 0) <= last) return entries;
+    this.#wakeSoon();
+    return entries.filter(({ index }) => index <= last);
   }
 
   /** Calls `wake` whenever there is more to read, until the returned function is called. */
   follow(wake: () => void): () => void {
     this.#readers.add(wake);
     return () => this.#readers.delete(wake);
+  }
+
+  #wakeSoon(): void {
+    if (this.#readers.size > 0) this.#timer ??= setTimeout(() => this.#wake(), GATHER_MS);
   }
 
   #wake(): void {

@@ -9,6 +9,7 @@ import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
 import type { Look, Session } from "../clients/session.ts";
 import { commandBytes } from "../entries/batch.ts";
+import { isStale } from "../../commands/read_level.ts";
 
 /** Longer requests are not tried, as they would be processed twice. */
 const TRIED_WORDS_MAX = 64;
@@ -48,7 +49,7 @@ export class Noops {
     this.look = undefined;
     // After an entry with a write of the same client, only the log says what this one finds.
     if (command.noopReply === undefined || session.pendingLog > 0) return command;
-    if (session.consistency !== "linearizable" || !this.#looksIdle(session, command, argv)) {
+    if (isStale(session.consistency) || !this.#looksIdle(session, command, argv)) {
       return command;
     }
     let read = this.#tries.get(command);

@@ -20,7 +20,7 @@ import type { PeerLink } from "../peer_link.ts";
 import { shardRefusal } from "../shards/request_route.ts";
 import { DataAge } from "./data_age.ts";
 import { WaitingReads } from "./waiting_reads.ts";
-import { Noops } from "./noops.ts";
+import { CHANGES, Noops } from "./noops.ts";
 import { isReadNoMore } from "./script_reads.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import { NO_SPACE_NOW, type UnreadReplies } from "../clients/unread_replies.ts";
@@ -279,9 +279,7 @@ export class Reads {
     if (!leadership().isLeader) return false;
     // The lease is as of the last tick, which may be long ago after a stall.
     raft.tick(clock.monotonicMs());
-    const { leaseValid, applied, commit } = raft.status();
-    // While this leader's disk is full, committed entries may not be applied yet.
-    return leaseValid && applied === commit;
+    return raft.mayReadLocally;
   }
 
   /** Runs one read at once, on this node's state as it is (read levels lease and stale). */
@@ -367,6 +365,9 @@ export class Reads {
       pending.session.onGiveUp?.();
       return elsewhere;
     }
+    // The reply to a write of `disk` durability must not depend on entries that may be lost.
+    const isTried = command.tries !== undefined && !pending.inMemory;
+    if (isTried && context.ops.applied.index > this.#options.raft.durableIndex) return CHANGES;
     const { look } = pending;
     if (look !== undefined && this.noops.isCurrent(look, context)) return look.reply;
     const { unread, readWaiting, undo } = this.#options;

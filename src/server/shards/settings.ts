@@ -6,7 +6,13 @@ import type { ServeConfig } from "../config.ts";
 import type { ShardOptions } from "./options.ts";
 
 /** Parameters of CONFIG SET that change what a client gets for its keys. */
-const PARAMETERS = ["maxmemory-policy", "maxmemory", "notify-keyspace-events", "durability"];
+const PARAMETERS = [
+  "maxmemory-policy",
+  "maxmemory",
+  "notify-keyspace-events",
+  "durability",
+  "consistency",
+];
 
 /** The flags of a node that concern shards. */
 export type ShardFlags = Pick<ServeConfig, "backup" | "tls" | "futureShard">;

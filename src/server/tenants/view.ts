@@ -72,6 +72,7 @@ export function tenantView(
     searchResultsMax: () => node.searchResultsMax(),
     authenticate: (...login) => node.authenticate(...login),
     waitForReplicas: (...wait) => node.waitForReplicas(...wait),
+    waitForDisks: (...wait) => node.waitForDisks(...wait),
 
     // The commands that use these are refused.
     get latencyMonitor() {

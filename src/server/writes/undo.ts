@@ -44,6 +44,8 @@ export interface UndoOptions {
   /** This node's log, with all applied entries. */
   readonly log: {
     entries(from: number, to: number, bytesMax: number): readonly Entry[] | undefined;
+    /** The last entry that state.db may have; absent: any. */
+    readonly durableIndex?: number;
   };
   readonly logger: Logger;
 }
@@ -210,7 +212,11 @@ export class Undo {
       const from = ops.applied.index + 1;
       const entries = this.#options.log.entries(from, index + 1, ENTRIES_BYTES) ?? [];
       if (entries.length === 0) throw new Error(`Cannot undo a command: entry ${from} is gone`);
-      for (const entry of entries) this.#applying.applyOnce(entry);
+      for (const entry of entries) {
+        this.#applying.applyOnce(entry);
+        // The flush below must wait for later entries, and another undo may come first.
+        if (entry.index === this.#options.log.durableIndex && entry.index < index) ops.reload();
+      }
     }
     // After this, the next command that throws leaves little to apply again.
     ops.reload();

@@ -32,13 +32,15 @@ import type { Leadership } from "../cluster/leadership.ts";
 import type { LogClock } from "../cluster/log_clock.ts";
 import { SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
 import { LargeCommands } from "./large_commands.ts";
-import { Outbox } from "./outbox.ts";
+import { Outbox, type OutboxBatch } from "./outbox.ts";
 import type { PeerLink } from "../peer_link.ts";
 import type { Pending, Session } from "../clients/session.ts";
+import type { MemoryDurability } from "../cluster/memory_durability.ts";
 
 export interface WritesOptions {
   /** Whether an fsync of the log takes long. */
   readonly isLogSlow: () => boolean;
+  readonly memory: Pick<MemoryDurability, "isAvailable" | "use">;
   readonly raft: RaftCore;
   readonly ops: RedisOperations;
   readonly clock: Clock;
@@ -78,6 +80,7 @@ const FEW_COMMANDS = 128;
 interface ForeignSegment {
   readonly segment: Segment;
   readonly bytes: Uint8Array;
+  readonly inMemory: boolean;
 }
 
 /**
@@ -114,6 +117,8 @@ export class Writes {
   #noticeTimer: Timer | undefined;
   /** The last entry with commands of other nodes. */
   #foreignIndex = 0;
+  /** Whether the last entry with commands of clients had `memory` durability. */
+  #wasInMemory = false;
 
   constructor(options: WritesOptions) {
     this.#options = options;
@@ -176,14 +181,25 @@ export class Writes {
       const batch = this.outbox.takeUnsent();
       const { nodeId, incarnation } = identity;
       const segment = encodeSegment({ node: nodeId, incarnation, ...batch });
-      if (!link.forward(leader, term, segment)) return this.outbox.untake(batch);
+      if (!link.forward(leader, term, segment, this.#isInMemory(batch))) {
+        return this.outbox.untake(batch);
+      }
     }
   }
 
-  /** Proposes an entry without commands, which moves log time: keys expire on an idle node too. */
+  /** Whether all commands of a batch have `memory` durability. */
+  #isInMemory({ commands }: OutboxBatch): boolean {
+    for (let at = 0; at < commands.length; at++) if (!commands[at].inMemory) return false;
+    return this.#options.memory.isAvailable;
+  }
+
+  /**
+   * Proposes an entry without commands, which moves log time: keys expire on an idle node too. It
+   * has the durability of the last writes, since any entry of theirs would expire the same keys.
+   */
   proposeTick(): void {
     if (!this.#isTimeKnown || this.#tickProposed) return;
-    this.#tickProposed = this.#proposeEntry([], []);
+    this.#tickProposed = this.#proposeEntry([], [], this.#wasInMemory);
   }
 
   /** Sends a command of this node about blocked commands. Nobody waits for its reply. */
@@ -203,7 +219,7 @@ export class Writes {
    * first version of the state machine that knows it. Returns false if it must be tried again,
    * before any other entry.
    */
-  proposeOwn(argv: readonly Bytes[], version = STATE_VERSION_FIRST): boolean {
+  proposeOwn(argv: readonly Bytes[], version = STATE_VERSION_FIRST, inMemory = false): boolean {
     if (!this.#isTimeKnown) return false;
     const { term } = this.#options.leadership();
     if (this.#ownsTerm !== term) this.#owns = 0;
@@ -214,7 +230,14 @@ export class Writes {
       firstSequence: this.#owns + 1,
       commands: [{ db: 0, argv }],
     };
-    if (!this.#proposeEntry([segment], [segment], version)) return false;
+    if (
+      !this.#proposeEntry(
+        [segment],
+        [segment],
+        inMemory && this.#options.memory.isAvailable,
+        version,
+      )
+    ) return false;
     this.#owns++;
     return true;
   }
@@ -258,7 +281,7 @@ export class Writes {
   }
 
   /** Takes commands of another node's clients. If it cannot, they are dropped and sent again. */
-  receive(from: NodeId, term: number, bytes: Uint8Array): void {
+  receive(from: NodeId, term: number, bytes: Uint8Array, inMemory = false): void {
     const { leadership, hasSpaceFor } = this.#options;
     const { isLeader, term: ownTerm } = leadership();
     if (!isLeader || term !== ownTerm) return;
@@ -282,7 +305,7 @@ export class Writes {
     }
     const end = firstSequence + commands.length;
     this.#expected.set(from, { incarnation, next: Math.max(next ?? 0, end) });
-    this.#foreign.push({ segment, bytes });
+    this.#foreign.push({ segment, bytes, inMemory });
     this.#foreignBytes += bytes.length;
   }
 
@@ -382,7 +405,9 @@ export class Writes {
         segments.push(segment);
         encoded.push(bytes);
       }
-      if (!this.#proposeEntry(segments, encoded)) {
+      this.#wasInMemory = (own === undefined || this.#isInMemory(own)) &&
+        foreign.every(({ inMemory }) => inMemory);
+      if (!this.#proposeEntry(segments, encoded, this.#wasInMemory)) {
         if (own !== undefined) this.outbox.untake(own);
         this.#foreign = foreign.concat(this.#foreign);
         for (const { bytes } of foreign) this.#foreignBytes += bytes.length;
@@ -448,15 +473,18 @@ export class Writes {
   #proposeEntry(
     segments: readonly Segment[],
     encoded: readonly EntrySegment[],
+    inMemory: boolean,
     version = STATE_VERSION_FIRST,
   ): boolean {
     const { raft, ops, time, prng, identity } = this.#options;
+    // This may take an fsync, so the entry is dated afterwards.
+    if (inMemory) this.#options.memory.use();
     const isFirst = Math.max(version, ops.applied.version) < SINCE.elapsedLogTime;
     const timeMs = isFirst ? time.nowMs() : time.exactNowMs();
     const wallAheadMs = isFirst ? undefined : time.offsetMs();
     const seed = prng.nextUint32();
     const batch: Batch = { timeMs, wallAheadMs, seed, segments };
-    const proposed = raft.propose(encodeBatch(timeMs, seed, encoded, wallAheadMs), batch);
+    const proposed = raft.propose(encodeBatch(timeMs, seed, encoded, wallAheadMs), batch, inMemory);
     if (!proposed.ok) return false;
     this.#proposedIndex = proposed.index;
     if (!isFirst && ops.applied.version < SINCE.elapsedLogTime) this.#raisingIndex = proposed.index;

@@ -214,6 +214,7 @@ interface Kept {
 /** A client must be notified of a change within this many checks. */
 const HEARING_MS = 50;
 const INVALIDATION_CHECKS = 3;
+const GOLDEN_RATIO = 1.618;
 
 /** One connection of a client to a process. */
 class SimSession extends Session {
@@ -255,6 +256,8 @@ class SimSession extends Session {
     this.#workload = workload;
     this.node = node;
     this.process = process;
+    // The multiples of the golden ratio are spread evenly, and need no random number.
+    if (this.id * GOLDEN_RATIO % 1 < world.memoryShare) this.durability = "memory";
   }
 
   get isLive(): boolean {
@@ -384,6 +387,7 @@ class SimSession extends Session {
     }
     this.#world.answered(() => {
       const text = replyText(reply);
+      if (this.#world.oracle.hasLost) return this.onReply(text);
       if (
         text.startsWith("-MISCONF") && !this.#world.nodes.some(({ machine }) => machine.wasFull)
       ) {
@@ -397,10 +401,9 @@ class SimSession extends Session {
       }
       if (operation.argv[0] === "WAIT") this.#workload.holds(this.node.id, operation.takenAt, text);
       this.#world.note(`client ${this.id} gets ${text.slice(0, 60)}`);
-      this.#staleFloor = Math.max(
-        this.#staleFloor,
-        this.#workload.answered(operation, text, this.#staleFloor),
-      );
+      const at = this.#workload.answered(operation, text, this.#staleFloor);
+      this.#staleFloor = Math.max(this.#staleFloor, at);
+      if (this.durability === "disk") this.#workload.mustBeDurable(operation, at);
       this.onReply(text);
     });
   }

@@ -279,6 +279,14 @@ export class Workload {
     }
   }
 
+  /** A client of `disk` durability has a reply that comes from position `at`. */
+  mustBeDurable({ argv, reads = [] }: Operation, at: Position): void {
+    const { durable } = this.#oracle;
+    if (READS.test(argv[0]) || reads.length > 1 || at <= endOf(durable)) return;
+    const what = `${argv.join(" ")} is answered from ${at}, and disks have committed ${durable}`;
+    this.#oracle.violate("a disk write waits for a majority's disks", what);
+  }
+
   /** A node says how many others hold what it has applied, as WAIT does. */
   holds(node: NodeId, index: number, reply: string): void {
     const count = Number(reply.slice(1));

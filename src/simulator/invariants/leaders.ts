@@ -20,7 +20,7 @@ const TRANSFER_ROUND_TRIPS = 5;
 const LEASE_SHARE = 0.9;
 const ROUNDING_MS = 0.001;
 
-const ANSWERS: ReadonlySet<string> = new Set(["append_response", "heartbeat_response"]);
+const ANSWERS: ReadonlySet<string> = new Set(["append_response", "heartbeat_response", "receipt"]);
 
 /**
  * A leader commits what a quorum has, and leads while it hears a quorum: otherwise the cluster
@@ -133,13 +133,14 @@ export class LeaderInvariants {
     for (const { to, term, commit } of heartbeats) {
       if (before?.term !== term) continue;
       const matchIn = ({ peers }: RaftStatus) => peers.find((peer) => peer.id === to)?.match ?? 0;
-      if (commit >= Math.min(before.commit, matchIn(before), matchIn(now))) continue;
+      if (commit >= Math.min(before.durableCommit, matchIn(before), matchIn(now))) continue;
       violate("a heartbeat carries the commit index", `node ${id} sends ${commit} to ${to}`);
     }
   }
 
   /** An entry of the leader's own term is committed when a quorum has it (figure 2). */
-  #judgeCommit({ role, term, configuration, peers, persistedIndex, commit }: RaftStatus): void {
+  #judgeCommit(status: RaftStatus): void {
+    const { role, term, configuration, peers, persistedIndex, durableCommit: commit } = status;
     const { id, termAt, violate } = this.#options;
     if (role !== "leader") return;
     const matches = new Map(peers.map(({ id, match }) => [id, match]));

@@ -65,7 +65,7 @@ export function nodeRules(random: Prng, electionTimeoutMs: number): NodeRules {
   return {
     ...rules,
     flushLimits,
-    raft: { ...rules.raft, appendBytesMax },
+    raft: { ...rules.raft, appendBytesMax, unsyncedMsMax: requestTimeoutMs % 2 === 0 ? 1000 : 50 },
     snapshotIdleMs,
     regionMs,
   };

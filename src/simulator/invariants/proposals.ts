@@ -49,10 +49,10 @@ export class ProposalInvariants {
     const { group } = options;
     const { raft } = group;
     const receive = group.receiveForward.bind(group);
-    group.receiveForward = (from, term, segment) => {
+    group.receiveForward = (from, term, segment, inMemory) => {
       this.#enter(raft.status().term);
       if (term === this.#term) this.#receive(from, decodeSegment(segment));
-      receive(from, term, segment);
+      receive(from, term, segment, inMemory);
     };
     const disconnected = group.peerDisconnected.bind(group);
     group.peerDisconnected = (id) => {
@@ -60,9 +60,9 @@ export class ProposalInvariants {
       disconnected(id);
     };
     const propose = raft.propose.bind(raft);
-    raft.propose = (data, local) => {
+    raft.propose = (data, local, inMemory) => {
       this.#enter(raft.status().term);
-      const proposed = propose(data, local);
+      const proposed = propose(data, local, inMemory);
       if (proposed.ok) this.#judge(data);
       if (proposed.ok && local !== undefined) this.#open.add(keyOf(proposed));
       return proposed;

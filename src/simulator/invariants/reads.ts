@@ -111,7 +111,8 @@ export class ReadInvariants {
   }
 
   #hear(message: Message): void {
-    if (message.type !== "append_response" && message.type !== "heartbeat_response") return;
+    const { type } = message;
+    if (type !== "append_response" && type !== "heartbeat_response" && type !== "receipt") return;
     const { term, configuration } = this.#options.raft.status();
     this.#enter(term);
     if (message.term !== this.#term) return;

@@ -49,7 +49,7 @@ export function damageLog({ logsInUse }: MemoryMachine, random: Prng): string | 
     ? ["meta", "key"]
     : ["log", "first"];
   const ids = raw.prepare(`SELECT ${by} AS id FROM ${table} ORDER BY 1`).all().map(({ id }) => id);
-  // Only the -wal and -shm files show the loss of the last row, and this SQLite has none.
+  // After a power loss, the witness may not know the last row.
   if (fault === "lost write") ids.pop();
   return damageRow(raw, { table, by, ids }, fault, random) ? `${fault} in the log` : undefined;
 }

@@ -79,6 +79,19 @@ export class SimDisk implements Disk {
     this.#closeAll();
   }
 
+  /** Replaces or deletes a file durably, while no process runs. */
+  replace(path: string, bytes: Uint8Array | "as it is" | undefined): void {
+    let inode = this.names.get(path);
+    if (bytes !== "as it is") inode = bytes && { bytes, durable: bytes, database: undefined };
+    for (const names of [this.names, this.#durableNames]) {
+      if (inode === undefined) names.delete(path);
+      else names.set(path, inode);
+    }
+    if (inode !== undefined) {
+      [inode.bytes, inode.durable] = [inode.bytes.slice(), inode.bytes.slice()];
+    }
+  }
+
   /** The file of a database, created if missing. Its name is durable at once. */
   databaseFile(path: string): Inode {
     let inode = this.names.get(path);
@@ -211,7 +224,10 @@ export class SimDisk implements Disk {
   makeDirectory(): void {}
 
   size(path: string): number | undefined {
-    return (this.names.get(path) ?? this.#walOf(path))?.bytes.length;
+    const inode = this.names.get(path);
+    // An open database has no bytes here, and must not look empty.
+    if (inode?.database !== undefined) return Math.max(1, inode.bytes.length);
+    return (inode ?? this.#walOf(path))?.bytes.length;
   }
 
   modifiedMs(path: string): number | undefined {

@@ -42,6 +42,7 @@ export const SETTLES = "settles";
 const SILENCE_MS_MIN = 2000;
 /** Time for work in progress when a process is asked to stop. */
 const STOP_MS_MAX = 50;
+const STOPPED = "stopped";
 const LOG_FILE = /^log.*\.db$/;
 
 /** One machine with the production code of a node on it. */
@@ -165,6 +166,11 @@ export class SimNode {
     if (process === undefined || !process.isAlive) return;
     const { world } = this.#options;
     world.note(`${this.name} ${isPowerLost ? "loses power" : "is killed"}: ${why}`);
+    const forgotten = this.core?.group === undefined ? 0 : world.oracle.crashed(this.id);
+    if (forgotten > 0) world.count("entries forgotten");
+    if (forgotten > 0 && why === STOPPED && !this.machine.wasFull) {
+      world.oracle.violateAfterLoss("a clean stop loses nothing", this.name);
+    }
     process.die(isPowerLost && this.#random.next() < 0.5);
     this.machine.crashed(isPowerLost);
     if (isPowerLost) {
@@ -186,9 +192,10 @@ export class SimNode {
     group.beginStop();
     process.clock.after(this.#random.next() * STOP_MS_MAX, () => {
       this.#isClosing = true;
+      group.syncLog();
       core.stop();
       storage.close()
-        .then(() => this.process === process && this.crash(false, "stopped"))
+        .then(() => this.process === process && this.crash(false, STOPPED))
         .catch((error) => this.#threw(process, error));
     });
   }
@@ -227,7 +234,7 @@ export class SimNode {
       }
       // Until it has its new id, it counts as a wiped node.
       if (damage.kind === "log" && this.hasIdentity) this.ids.push(0);
-      this.isDamaged = this.hasLostWrite = false;
+      if (damage.kind !== "rollback") this.isDamaged = this.hasLostWrite = false;
       process.enter(() => this.#boot(process));
     }).catch((error) => this.#threw(process, error));
   }
@@ -312,6 +319,7 @@ export class SimNode {
     this.#hasRepaired = false;
     const { index } = storage.ops.applied;
     world.oracle.restarted(nodeId, index, 0);
+    world.oracle.outlives(`state.db of ${this.name}`, index);
     world.checkState(this, "found at a start");
     const config = new ConfigStore({ "repl-backlog-size": "16384" });
     core.run({
@@ -325,12 +333,15 @@ export class SimNode {
   #threw(process: Process, error: unknown): void {
     if (!process.isAlive || error instanceof ProcessDied) return;
     const { world } = this.#options;
+    const kind = damageOf(error)?.kind;
+    const isOfLoss = kind === "rollback" || kind === "fork";
+    if (isOfLoss) world.count(`restart after a ${kind}`);
     const isExpected = isDiskFull(error) || isIoError(error) ||
-      (this.isDamaged && damageOf(error) !== undefined);
+      (isOfLoss ? world.oracle.hasLost : this.isDamaged && kind !== undefined);
     if (!isExpected) {
       const detail = error instanceof Error ? error.stack ?? error.message : String(error);
       const invariant = damageOf(error) ? "an intact disk shows no damage" : "no unexpected error";
-      world.oracle.violate(invariant, `${this.name}: ${detail}`);
+      world.oracle.violateAfterLoss(invariant, `${this.name}: ${detail}`);
     }
     const message = error instanceof Error ? error.message : String(error);
     this.#damage = damageOf(error);

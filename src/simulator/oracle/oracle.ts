@@ -15,6 +15,8 @@ import { FreeOracle } from "./free_databases.ts";
 import { Reference } from "./reference.ts";
 import { ShadowLog, sumOf } from "../invariants/shadow_log.ts";
 import { unelected, wrongVote } from "../invariants/votes.ts";
+import { Histories } from "./histories.ts";
+import { MemoryOracle } from "./memory.ts";
 
 /** The broken invariant, and how it was broken. */
 export interface Violation {
@@ -49,13 +51,24 @@ export class Oracle {
     (invariant, detail) => this.violate(invariant, detail),
   );
   readonly free = new FreeOracle((invariant, detail) => this.violate(invariant, detail));
+  readonly memory = new MemoryOracle();
+  readonly histories = new Histories();
   readonly committed: Committed[] = [];
+  /** The last entry that the disks of a majority have committed. */
+  durable = 0;
+  /**
+   * Whether a majority has forgotten an entry, or has gone back. The log may then have several
+   * histories, so only `histories` is kept, and only `violateAfterLoss` counts.
+   */
+  hasLost = false;
   /** By index: the memory that the first node to apply an entry has counted for it. */
   readonly countedBytes: number[] = [];
   /** The members in effect at the last committed entry. */
   configuration: Configuration | undefined;
   #changedAt = 0;
-  readonly counts = { elections: 0, changes: 0, snapshots: 0, purges: 0 };
+  /** The last entry that was committed in memory. Nodes apply all up to it without their disks. */
+  #lastInMemory = 0;
+  readonly counts = { elections: 0, changes: 0, snapshots: 0, purges: 0, commitsInMemory: 0 };
   readonly shadows = new Map<NodeId, ShadowLog>();
   /** The effect of a write in progress: after a crash, it may be there or not. */
   readonly #pending = new Map<NodeId, (shadow: ShadowLog) => void>();
@@ -76,7 +89,32 @@ export class Oracle {
   });
 
   violate(invariant: string, detail: string): void {
+    if (!this.hasLost) this.violateAfterLoss(invariant, detail);
+  }
+
+  /** As `violate`, for an invariant that a loss of writes does not excuse. */
+  violateAfterLoss(invariant: string, detail: string): void {
     this.violation ??= { invariant, detail };
+  }
+
+  /** Something that outlives a process, or leaves the voters, has the entries up to `index`. */
+  outlives(what: string, index: number): void {
+    if (index <= this.durable) return;
+    const detail = `${what} is at ${index}, and disks have committed ${this.durable}`;
+    this.violate("nothing lasting is ahead of a majority's disks", detail);
+  }
+
+  /** A leader with this status has appended an entry of `memory` durability. */
+  proposedInMemory({ id, lastTerm, configuration }: RaftStatus, entry: Entry): void {
+    this.#checkEntry(id, lastTerm, entry);
+    this.memory.proposed(id, entry, configuration.voters);
+  }
+
+  /** A node's process has ended. Returns how many entries it has forgotten. */
+  crashed(id: NodeId): number {
+    const { count, isMajority } = this.memory.crashed(id, this.shadow(id), this.durable);
+    this.hasLost ||= isMajority;
+    return count;
   }
 
   get commit(): number {
@@ -95,6 +133,7 @@ export class Oracle {
     this.#begin(id, (shadow) => shadow.append(entries, hardState));
     // Checked before the write: a crash during it may leave the entries on the disk.
     const shadow = this.shadow(id);
+    this.outlives(`the commit index that node ${id} stores`, hardState?.commit ?? 0);
     const vote = wrongVote(shadow, hardState);
     if (vote !== undefined) this.violate("one vote a term", `node ${id}: ${vote}`);
     for (const [i, entry] of entries.entries()) {
@@ -221,7 +260,7 @@ export class Oracle {
       const isMine = term > message.term || (term === message.term && votedFor === message.from);
       return isMine ? undefined : `durable is term ${term}, vote ${votedFor}`;
     }
-    if (message.type === "append_response" || message.type === "heartbeat_response") {
+    if (["append_response", "heartbeat_response", "receipt"].includes(message.type)) {
       if (term < message.term) return `durable is term ${term}`;
     }
     if (message.type === "install_snapshot_response" && shadow.lastIndex < message.index) {
@@ -253,6 +292,7 @@ export class Oracle {
   /** Checks the status of a node after something happened on it. */
   check(status: RaftStatus): void {
     const { id, term, commit, applied, lastIndex } = status;
+    if (this.hasLost) return this.#followMembers(status);
     let reached = this.#reached.get(id);
     if (reached === undefined) {
       this.#reached.set(id, reached = { term: 0, commit: 0, applied: 0 });
@@ -265,13 +305,20 @@ export class Oracle {
       this.violate("applied <= commit <= last", `node ${id}: ${applied}, ${commit}, ${lastIndex}`);
     }
     if (status.role === "leader") this.#lead(status);
-    while (this.commit < commit) this.#commitNext(status);
+    while (this.durable < status.durableCommit) this.#commitNext(status);
+    while (this.commit < commit) this.#commitInMemory(status);
     if (applied > reached.applied) this.#checkApplied(status, reached.applied);
     const broken = this.#invariants.looking(status);
     if (broken !== undefined) this.violate(...broken);
     reached.term = term;
     reached.commit = commit;
     reached.applied = applied;
+  }
+
+  #followMembers({ configuration, configurationIndex, durableCommit }: RaftStatus): void {
+    if (configurationIndex > durableCommit || configurationIndex <= this.#changedAt) return;
+    this.configuration = configuration;
+    this.#changedAt = configurationIndex;
   }
 
   /** A node's process ended: what it had only in memory may be lost. */
@@ -317,20 +364,25 @@ export class Oracle {
     }
   }
 
-  /** Applied entries must be durable on the node, and the same as on all others. */
+  /** Applied entries must be the same on all nodes, and durable there unless they need not be. */
   #checkApplied({ id, applied }: RaftStatus, from: number): void {
     const shadow = this.shadow(id);
     for (let index = Math.max(from, shadow.snapshotIndex) + 1; index <= applied; index++) {
       const known = this.committed[index - 1];
       const isSame = known?.term === shadow.termAt(index) && known?.sum === shadow.sumAt(index);
-      if (isSame) continue;
+      if (isSame || (index <= this.#lastInMemory && !this.memory.differs(id, index, known.term))) {
+        continue;
+      }
       this.violate("state machine safety", `node ${id} applies another entry ${index}`);
       return;
     }
   }
 
   #commitNext(status: RaftStatus): void {
-    const index = this.commit + 1;
+    const index = ++this.durable;
+    if (index <= this.commit) {
+      return this.#checkQuorum(status, index, this.committed[index - 1].term);
+    }
     const term = this.#termOf(status, index);
     const known = term === undefined ? undefined : this.#entries.get(index * TERMS + term);
     if (term === undefined || known === undefined) {
@@ -346,6 +398,20 @@ export class Oracle {
     this.#checkQuorum(status, index, term);
     if (entry.kind === "configuration") this.#changeMembers(entry);
     this.reference.apply(entry);
+  }
+
+  #commitInMemory(status: RaftStatus): void {
+    const index = this.commit + 1;
+    const entry = this.memory.held(status.id, index);
+    const problem = this.memory.whyEarly(status, index);
+    if (problem !== undefined) {
+      const what = `node ${status.id} commits entry ${index}, although ${problem}`;
+      this.violate("committed in memory means received by all voters", what);
+    }
+    this.committed.push({ term: entry?.term ?? 0, sum: entry ? sumOf(entry) : 0, by: status.term });
+    this.counts.commitsInMemory++;
+    this.#lastInMemory = index;
+    if (entry !== undefined) this.reference.apply(entry);
   }
 
   /** The term of an entry that a node has committed, from its own or another disk. */

@@ -47,6 +47,8 @@ export interface StateFlusherOptions {
   /** A monotonic clock in milliseconds. */
   readonly now: () => number;
   readonly sideTables: readonly SideTable[];
+  /** The last entry that state.db may have. A flush of a later state waits. */
+  readonly indexMax: () => number;
 }
 
 /**
@@ -65,6 +67,7 @@ export class StateFlusher {
   readonly #cache: Cache;
   readonly #records: RecordWriter;
   readonly #now: () => number;
+  readonly #indexMax: () => number;
   readonly #sideTables: readonly SideTable[];
   readonly #remote: RemoteWriter | undefined;
   /** The state that is being written, or whose flush has failed. */
@@ -83,7 +86,7 @@ export class StateFlusher {
     tables: StateTables,
     cache: Cache,
     durable: Readonly<AppliedState>,
-    { now, sideTables }: StateFlusherOptions,
+    { now, sideTables, indexMax }: StateFlusherOptions,
     remote?: RemoteWriter,
   ) {
     this.#remote = remote;
@@ -92,6 +95,7 @@ export class StateFlusher {
     this.#records = new RecordWriter(tables.sql);
     this.#sideTables = sideTables;
     this.#now = now;
+    this.#indexMax = indexMax;
     this.durable = durable;
     this.purges = new Set(tables.purges());
     this.#hasOwnerPurges = tables.pages.hasPurges;
@@ -119,9 +123,13 @@ export class StateFlusher {
     return this.#transaction?.isRemote === true;
   }
 
-  /** Whether the flush must wait for the other thread. */
+  /** Whether the flush must wait for the other thread, or for its entries to be durable. */
   get isWaiting(): boolean {
-    return this.#transaction?.isFull === true;
+    return this.#transaction?.isFull ?? this.#isEarly;
+  }
+
+  get #isEarly(): boolean {
+    return this.#frozen !== undefined && this.#frozen.applied.index > this.#indexMax();
   }
 
   /** Slots to purge at once, or when the current flush commits. */
@@ -164,14 +172,20 @@ export class StateFlusher {
     // A command may flush. Later reads have to see what the other thread has committed.
     this.#remote?.recorder.reads.end();
     if (!this.isActive) return true;
+    if (this.#transaction === undefined && this.#isEarly) return false;
     try {
       return this.#step(this.#frozen as FrozenState, deadlineMs);
     } catch (error) {
-      this.#rollback();
-      this.#cache.failed();
-      this.hasFailed = true;
+      this.giveUp();
       throw error;
     }
+  }
+
+  /** Ends the flush without effect. The next one includes its changes. */
+  giveUp(): void {
+    this.#rollback();
+    this.#cache.failed();
+    this.hasFailed = true;
   }
 
   /** Abandons the flush. state.db then has all of it or nothing. Do not call `step` afterwards. */

@@ -34,6 +34,7 @@ export interface OpenStateOptions extends FlushScheduleOptions {
   readonly flushWriter: FlushWriter | undefined;
   readonly spill: SpillFile | undefined;
   readonly work: WorkMeter;
+  readonly indexMax: () => number;
   readonly sideTables: readonly SideTable[];
   readonly changes: ChangeRecorder | undefined;
   readonly indexes: { readonly observer: KeyObserver | undefined };

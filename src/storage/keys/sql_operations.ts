@@ -68,6 +68,8 @@ export class SqlRedisOperations implements RedisOperations {
   readonly work: WorkMeter;
   /** The error that stopped the last write to state.db. */
   readonly retry = new FlushRetry();
+  /** The last entry that is durable in the log, which state.db must not get ahead of. */
+  indexMax: () => number = () => Infinity;
   #isReplacing = false;
   #isClosed = false;
   /** While there are any, no further flush starts by itself. */
@@ -99,6 +101,7 @@ export class SqlRedisOperations implements RedisOperations {
       shards: this.shards,
       indexes: this.indexes,
       work: this.work,
+      indexMax: () => this.indexMax(),
     }, former);
   }
 
@@ -506,9 +509,9 @@ export class SqlRedisOperations implements RedisOperations {
     this.#state.cache.nowS = START_S + Math.floor(nowMs / 1000);
   }
 
-  /** Makes all applied entries durable before it returns, for shutdown and snapshots. */
+  /** Writes all applied entries before it returns. If some are after `indexMax`, they follow later. */
   flushAll(): void {
-    this.flusher.step(Infinity);
+    if (!this.flusher.step(Infinity)) return;
     if (!this.#state.isChanged && !this.flusher.hasFailed) return;
     this.#state.freeze();
     this.flusher.step(Infinity);
@@ -520,8 +523,9 @@ export class SqlRedisOperations implements RedisOperations {
    */
   flushAndHold(): () => void {
     try {
-      this.flusher.step(Infinity);
-      if (this.#state.isChanged && !this.flusher.hasFailed) this.#state.freeze();
+      const isEarly = !this.flusher.step(Infinity);
+      if (isEarly) this.flusher.giveUp();
+      if (isEarly || (this.#state.isChanged && !this.flusher.hasFailed)) this.#state.freeze();
     } catch (error) {
       this.retry.failed(error, this.memory.dirtyBytes, this.#options.now());
     }

@@ -30,8 +30,8 @@ export class BackgroundAppends {
    * Whether the other thread should write the next append. False on a full disk, where the append
    * needs the reserve.
    */
-  get isWanted(): boolean {
-    return (this.#isAlways || this.#commits.isSlow) && !this.#commits.isFull;
+  isWanted(inBackground = false): boolean {
+    return (inBackground || this.#isAlways || this.#commits.isSlow) && !this.#commits.isFull;
   }
 
   begin(database: LogDatabase, job: LogJob, pending: PendingAppend): void {

@@ -91,6 +91,7 @@ export class RaftLog implements LogStore {
   #endBytes = 0;
   /** The last row read, as a read may need several entries of it. */
   #row: LogRow | undefined;
+  #hasUnsynced: boolean;
   #closed = false;
 
   constructor(driver: SqliteDriver, path: string, options: RaftLogOptions) {
@@ -114,6 +115,7 @@ export class RaftLog implements LogStore {
       isChecked: options.isChecked === true,
     });
     this.#witness = options.witness;
+    this.#hasUnsynced = this.#witness?.read()?.hasUnsynced === true;
     try {
       this.#snapshot = this.#meta.snapshot;
       readingFile(this.#rotation.active.path, () => this.#load());
@@ -128,7 +130,7 @@ export class RaftLog implements LogStore {
   }
 
   get writer(): "inline" | "worker" {
-    return this.#background?.isWanted === true ? "worker" : "inline";
+    return this.#background?.isWanted() === true ? "worker" : "inline";
   }
 
   set onWritten(run: () => void) {
@@ -155,6 +157,18 @@ export class RaftLog implements LogStore {
       ? stored
       : { starts: [[start, term]], lastIndex: start };
     return extendHistory(known, this, Math.min(index, this.#lastIndex));
+  }
+
+  get hasUnsynced(): boolean {
+    return this.#hasUnsynced;
+  }
+
+  setHasUnsynced(hasUnsynced: boolean): boolean {
+    if (hasUnsynced === this.#hasUnsynced) return true;
+    this.#hasUnsynced = hasUnsynced;
+    const isRecorded = this.#witness?.writeDurably(this.#witnessed()) ?? true;
+    this.#hasUnsynced &&= isRecorded;
+    return isRecorded;
   }
 
   get peerRecords(): PeerRecords {
@@ -242,6 +256,7 @@ export class RaftLog implements LogStore {
     entries: readonly Entry[],
     hardState: HardState | undefined,
     written?: (outcome: AppendOutcome) => void,
+    inBackground = false,
   ): boolean {
     this.#commits.check();
     this.settle();
@@ -256,7 +271,10 @@ export class RaftLog implements LogStore {
       this.#rotation.switchIfFull(this.#lastIndex);
       if (stateChanged || entries[0].index <= this.#lastIndex) {
         this.#replaceEnd(entries, state, stateChanged);
-      } else isDurable = this.#appendUsual(entries, state, written);
+      } else {
+        const isWanted = this.#background?.isWanted(inBackground);
+        isDurable = this.#appendUsual(entries, state, isWanted ? written : undefined);
+      }
     } else if (stateChanged) {
       crashPoint("vote_before");
       this.#commit(() => this.#meta.write("hard_state", this.#storable(state)));
@@ -273,7 +291,6 @@ export class RaftLog implements LogStore {
     this.#background?.poll();
   }
 
-  /** Blocks until no append is in progress. */
   settle(): void {
     this.#background?.settle();
   }
@@ -369,8 +386,18 @@ export class RaftLog implements LogStore {
   #witnessed(lastIndex = this.#lastIndex, lastTerm = this.#lastTerm): LogWitness {
     const { term, votedFor } = this.#hardState;
     const { clusterId = "", nodeId = 0, incarnation = 0 } = this.#identity ?? {};
-    const knows = STATE_VERSION_NEWEST;
-    return { lastIndex, lastTerm, term, votedFor, clusterId, nodeId, incarnation, knows };
+    const [knows, hasUnsynced] = [STATE_VERSION_NEWEST, this.#hasUnsynced];
+    return {
+      lastIndex,
+      lastTerm,
+      term,
+      votedFor,
+      clusterId,
+      nodeId,
+      incarnation,
+      knows,
+      hasUnsynced,
+    };
   }
 
   get #meta(): LogMeta {
@@ -441,14 +468,14 @@ export class RaftLog implements LogStore {
     assert(last.term <= state.term, "no entry is of a later term than the node");
   }
 
-  /** Appends after the last entry. Returns false if `written` will be called later. */
+  /** Appends after the last entry. With `written`, another thread does, and this returns false. */
   #appendUsual(
     entries: readonly Entry[],
     state: HardState,
     written: ((outcome: AppendOutcome) => void) | undefined,
   ): boolean {
     const { active } = this.#rotation;
-    const background = written && this.#background?.isWanted ? this.#background : undefined;
+    const background = written && this.#background;
     const commit = Math.min(state.commit, entries[entries.length - 1].index);
     const memory = background === undefined
       ? this.#rowMemory ??= new RowMemory(new ArrayBuffer(OWN_ROWS_BYTES))

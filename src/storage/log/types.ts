@@ -109,13 +109,24 @@ export interface LogStore extends LogReader {
    * entries[0].index on. Returns true when they are durable. Returns false, only with `written`,
    * when another thread writes them. They are durable and in the log when `poll` calls `written`,
    * and nothing else may be appended until then. Any error is fatal, so the node must stop, except
-   * SQLITE_FULL, which means that nothing was written.
+   * SQLITE_FULL, which means that nothing was written. `inBackground`: no client waits for it, so
+   * another thread should write it even on a fast disk.
    */
   append(
     entries: readonly Entry[],
     hardState: HardState | undefined,
     written?: (outcome: AppendOutcome) => void,
+    inBackground?: boolean,
   ): boolean;
+  /** Blocks until no append is in progress. */
+  settle(): void;
+  /**
+   * Whether entries may count as committed that this log has not synced. It outlasts a crash, so
+   * the next run knows that it may have forgotten some.
+   */
+  readonly hasUnsynced: boolean;
+  /** Returns false if it cannot record a `true` durably. */
+  setHasUnsynced(hasUnsynced: boolean): boolean;
   /** Calls `written` of an append that has ended. Throws the append's error. */
   poll(): void;
   /** Called when `poll` has something to do. */

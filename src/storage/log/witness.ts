@@ -1,6 +1,5 @@
 import { join } from "node:path";
 import type { Disk } from "../disk_interface.ts";
-import { readRecord } from "../record_file.ts";
 import { WitnessFile } from "../witness_file.ts";
 
 /** What the log had synced, at least. */
@@ -15,14 +14,16 @@ export interface LogWitness {
   readonly incarnation: number;
   /** The newest version of the state machine that the writer knows. It names its release. */
   readonly knows: number;
+  /** See LogStore. */
+  readonly hasUnsynced: boolean;
 }
 
 /** Unlike `log.db*`, this name is not restored along with an older copy of the log. */
-export const LOG_WITNESS = "witness";
+const LOG_WITNESS = "witness";
 
 /** The witness of the log in a data directory. Undefined if it is missing or damaged. */
 export function readLogWitness(disk: Disk, directory: string): LogWitness | undefined {
-  return readRecord(disk, join(directory, LOG_WITNESS));
+  return logWitnessFile(disk, directory).read();
 }
 
 /** The file in which the log of a data directory keeps its witness. */

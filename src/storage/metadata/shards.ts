@@ -25,6 +25,8 @@ export class ShardTable {
   hasHidden = false;
   /** The move from this shard whose requests wait. */
   paused: Move | undefined;
+  /** Whether keys are being copied to another shard, or are about to be. */
+  isMoving = false;
   readonly #settings: NamedTable<Bytes>;
 
   constructor(settings: NamedTable<Bytes>) {
@@ -68,6 +70,7 @@ export class ShardTable {
     this.isSharded = self !== "" && (roster.shards.length > 1 || !isInRoster(state, self));
     this.hasHidden = hidden.length > 0;
     this.paused = moves.find(({ phase }) => phase === "paused");
+    this.isMoving = moves.some(({ phase }) => ["queued", "copying", "paused"].includes(phase));
   }
 
   /** Only while it is sharded. */

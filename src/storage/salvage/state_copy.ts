@@ -9,7 +9,7 @@ import { isOfKnownRelease } from "../repair_records.ts";
 import { unlessDamaged } from "../sqlite/errors.ts";
 import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
 import { acceptAllFrames } from "../sqlite/wal_damage.ts";
-import { whyMixed } from "../verify/at_start.ts";
+import { appliedIndexIn, StateMoments } from "../verify/state_moments.ts";
 import { Inspection } from "../verify/inspection.ts";
 import { rebuildSchema } from "./schema.ts";
 
@@ -33,23 +33,15 @@ export function mendStateCopy(
   const { statePath } = copies;
   const wal = `${statePath}-wal`;
   const losses: string[] = [];
-  const inspect = <T>(use: (files: Inspection, sql: SqlDatabase) => T): T | undefined =>
+  const inspect = <T>(use: (sql: SqlDatabase) => T): T | undefined =>
     Inspection.run(driver, SYSTEM_DISK, copies, (files) =>
       unlessDamaged(() => {
         const sql = files.openState();
-        return sql && use(files, sql);
+        return sql && use(sql);
       }));
   const isMixed = (): boolean => {
-    const index = inspect((_, sql) =>
-      sql.prepare("SELECT log_index FROM applied").get()?.log_index
-    );
-    return Inspection.run(
-      driver,
-      SYSTEM_DISK,
-      copies,
-      (files) => whyMixed(files, Number(index ?? 0)),
-    ) !==
-      undefined;
+    const moments = Inspection.run(driver, SYSTEM_DISK, copies, (files) => new StateMoments(files));
+    return moments.whyMixed(inspect(appliedIndexIn) ?? 0) !== undefined;
   };
   let isAhead = false;
   if (isMixed()) {
@@ -65,7 +57,7 @@ export function mendStateCopy(
       );
     }
   }
-  const isReadable = inspect((_, sql) => hasSchema(sql, copies.path));
+  const isReadable = inspect((sql) => hasSchema(sql, copies.path));
   if (SYSTEM_DISK.size(statePath) && !isReadable && !rebuildSchema(driver, statePath, model)) {
     losses.push("whole tables of state.db, possibly: check users, tenants, settings and functions");
   }

@@ -1,19 +1,17 @@
 import { CheckedTable, tablesIn } from "../checksums/checked_table.ts";
 import type { Disk } from "../disk_interface.ts";
 import { DamagedStateError, LogCorruptError, StorageFormatError } from "../errors.ts";
-import { readStateWitness } from "../flush/checkpoint.ts";
 import { formatOf, STATE_FORMAT } from "../flush/schema.ts";
 import { readAppliedState } from "../flush/tables.ts";
 import type { RaftLog } from "../log/raft_log.ts";
 import { databasePath, DATABASES_MAX } from "../log/rotation.ts";
 import { readLogWitness } from "../log/witness.ts";
 import { isOfKnownRelease, MEMBERSHIP } from "../repair_records.ts";
-import { unlessDamaged } from "../sqlite/errors.ts";
 import { readPragma } from "../sqlite/open.ts";
 import { checkStructure, hasValidHeader } from "../sqlite/structure.ts";
 import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
-import { readWal } from "../sqlite/wal_damage.ts";
 import type { Inspection } from "./inspection.ts";
+import { StateMoments } from "./state_moments.ts";
 
 /** The structure of a larger state.db is not checked at a start, which would take seconds. */
 const CHECKED_BYTES_MAX = 32 * 1024 * 1024;
@@ -65,6 +63,7 @@ function lostWrites(log: RaftLog | undefined, disk: Disk, directory: string): st
 export function checkState(files: Inspection, log: RaftLog | undefined): SqlDatabase | undefined {
   const { disk, directory: { statePath, logPath } } = files;
   if (!hasValidHeader(disk, statePath)) throw new DamagedStateError(statePath, BAD_HEADER);
+  const moments = new StateMoments(files);
   const opened = files.openState();
   const format = asDamage(
     files,
@@ -74,7 +73,8 @@ export function checkState(files: Inspection, log: RaftLog | undefined): SqlData
   const sql = format === 0 ? undefined : opened;
   if (sql !== undefined) verifyStateStructure(sql);
   const index = sql === undefined ? 0 : readAppliedState(sql).index;
-  if (sql !== undefined) verifyOneMoment(files, index);
+  const mixed = sql && moments.whyMixed(index);
+  if (mixed !== undefined) throw new DamagedStateError(`${statePath}-wal`, mixed);
   if (sql !== undefined && format === STATE_FORMAT) verifyMetadata(sql);
   if (log === undefined) return sql;
   if (index < log.snapshot.index) {
@@ -97,39 +97,6 @@ function asDamage<T>(files: Inspection, read: () => T, damage: (cause: Error) =>
       isOfKnownRelease(files.disk, files.directory.path);
     throw isDamage ? damage(error) : error;
   }
-}
-
-/**
- * Throws DamagedStateError if state.db and its -wal file do not belong together. All rows would
- * still have valid checksums, and a replay would apply some writes twice, or not at all.
- */
-function verifyOneMoment(files: Inspection, index: number): void {
-  const reason = whyMixed(files, index);
-  if (reason !== undefined) throw new DamagedStateError(`${files.directory.statePath}-wal`, reason);
-}
-
-/** Why state.db, which seems to be at `index`, has pages of several moments; undefined if not. */
-export function whyMixed(files: Inspection, index: number): string | undefined {
-  const { disk, directory: { statePath } } = files;
-  const witness = readStateWitness(disk, statePath);
-  const { salt, frames } = readWal(disk, statePath);
-  const isRestarted = salt !== undefined && salt !== witness?.salt;
-  if (witness !== undefined && !isRestarted && frames < witness.frames) {
-    // Another program may have completed the checkpoint.
-    const isWhole = frames === 0 && (witness.isComplete || index > witness.index);
-    if (!isWhole) {
-      return `it has ${frames} valid frames, and a checkpoint has used ${witness.frames}`;
-    }
-  }
-  if (frames === 0) return undefined;
-  // While a checkpoint is incomplete, the file alone may be unreadable.
-  const aloneIndex = unlessDamaged(() => {
-    const alone = files.openStateAlone();
-    return alone && Number(alone.prepare("SELECT log_index FROM applied").get()?.log_index);
-  });
-  if (index < Math.max(witness?.index ?? 0, aloneIndex ?? 0)) return "it is older than state.db";
-  const isOlder = (aloneIndex ?? Infinity) < (witness?.completeIndex ?? 0);
-  return isOlder ? "it continues a later state.db" : undefined;
 }
 
 /** Finds damage that hides rows or index entries, which no checksum of a row can show. */

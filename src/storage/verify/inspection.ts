@@ -80,11 +80,20 @@ export class Inspection {
     return this.disk.size(statePath) ? this.#connect(this.#link(statePath)) : undefined;
   }
 
-  /** Opens state.db without its -wal file. Undefined if that is not possible. */
-  openStateAlone(): SqlDatabase | undefined {
+  /**
+   * Reads state.db without its -wal file. Undefined if that is not possible. Call it before
+   * `openState`, as SQLite shares the index of a -wal file among all connections to one inode.
+   */
+  readStateAlone<T>(read: (sql: SqlDatabase) => T): T | undefined {
     const { path, statePath } = this.directory;
     const alone = join(path, `${PREFIX}alone.db`);
-    return this.#tryLink(statePath, alone) ? this.#connect(alone) : undefined;
+    if (!this.disk.size(statePath) || !this.#tryLink(statePath, alone)) return undefined;
+    const sql = this.#driver.open(alone, { synchronous: "normal", readOnly: true });
+    try {
+      return read(sql);
+    } finally {
+      sql.close();
+    }
   }
 
   #connect(path: string): SqlDatabase {

@@ -24,22 +24,21 @@ export interface Deployment {
 /** A value for Balsa, and one for Redis. */
 export type Pair<T> = readonly [balsa: T, redis: T];
 
-const REDIS_ARGS = [
-  "--appendonly",
-  "yes",
-  "--appendfsync",
-  "always",
-  "--repl-diskless-sync-delay",
-  "0",
-];
+/** How both servers are started. */
+export interface Setup {
+  readonly env?: Environment;
+  /** More flags for Balsa. */
+  readonly args?: readonly string[];
+  readonly appendfsync?: "always" | "everysec";
+}
 
 /** Runs `measure` on new deployments of both servers. */
 export async function withBoth<T>(
   nodes: number,
-  env: Environment,
+  setup: Setup,
   measure: (both: Pair<Deployment>) => Promise<T>,
 ): Promise<T> {
-  const both = await Promise.all([deployBalsa(nodes, env), deployRedis(nodes, env)]);
+  const both = await Promise.all([deployBalsa(nodes, setup), deployRedis(nodes, setup)]);
   try {
     return await measure(both);
   } finally {
@@ -47,16 +46,16 @@ export async function withBoth<T>(
   }
 }
 
-async function deployBalsa(nodes: number, env: Environment): Promise<Deployment> {
+async function deployBalsa(nodes: number, { env, args }: Setup): Promise<Deployment> {
   if (nodes === 1) {
-    const server = await startBalsa({ http: false, env });
+    const server = await startBalsa({ http: false, env, args });
     return {
       port: () => Promise.resolve(server.port),
       pids: [server.pid],
       stop: () => server.kill9(),
     };
   }
-  const cluster = await TestCluster.start({ nodes, env });
+  const cluster = await TestCluster.start({ nodes, env, args });
   return {
     port: async () => (await cluster.leader()).port,
     pids: cluster.nodes.map(({ pid }) => pid),
@@ -65,10 +64,15 @@ async function deployBalsa(nodes: number, env: Environment): Promise<Deployment>
 }
 
 /** The replicas sync their writes too, but no reply waits for them. */
-async function deployRedis(nodes: number, env: Environment): Promise<Deployment> {
-  const servers = [await startRedis(REDIS_ARGS, undefined, env)];
+async function deployRedis(
+  nodes: number,
+  { env, appendfsync = "always" }: Setup,
+): Promise<Deployment> {
+  const args = ["--appendonly", "yes", "--appendfsync", appendfsync];
+  args.push("--repl-diskless-sync-delay", "0");
+  const servers = [await startRedis(args, undefined, env)];
   const [{ port }] = servers;
-  const replicaArgs = [...REDIS_ARGS, "--replicaof", "127.0.0.1", String(port)];
+  const replicaArgs = [...args, "--replicaof", "127.0.0.1", String(port)];
   while (servers.length < nodes) servers.push(await startRedis(replicaArgs, undefined, env));
   await until(async () => {
     const info = await capture("redis-cli", ["-p", String(port), "INFO", "replication"]);

@@ -27,6 +27,10 @@ const SLOW_DISK_ROWS: readonly (readonly [title: string, clients: Clients, comma
   ["SET, 50 clients", FIFTY, "SET"],
   ["GET, 50 clients beside 10 writers", { ...FIFTY, writers: 10 }, "GET"],
 ];
+const DURABILITY_ROWS: typeof SLOW_DISK_ROWS = [
+  ...SLOW_DISK_ROWS.slice(0, 2),
+  ["GET, one client", ONE, "GET"],
+];
 const CPU_HEAD = "CPU µs, Balsa / Redis";
 const RATE_HEAD = ["Balsa/s", "Redis/s", "ratio", "p99 ms, Balsa / Redis", CPU_HEAD];
 
@@ -38,11 +42,32 @@ export async function* benchOverview(effort: Effort): AsyncIterable<string> {
     yield* await withBoth(nodes, {}, (both) => commandTables(both, effort));
   }
   yield "### A slow disk";
-  yield await withBoth(1, slow, (both) => slowDiskTable(both, effort));
+  yield await withBoth(1, { env: slow }, (both) => slowDiskTable(both, effort));
+  yield "### Durability levels";
+  yield* benchDurability(effort);
   yield "### A job queue";
   yield await jobsTable(effort);
   yield "### Idle and under light load";
   yield await quietTable(effort);
+}
+
+/** Both levels of Balsa on a slow disk, beside a Redis that syncs once a second. */
+export async function* benchDurability(effort: Effort): AsyncIterable<string> {
+  const env = await slowDisk(SLOW_FSYNC_MS);
+  for (const args of [[], ["--durability", "memory", "--consistency", "lease"]]) {
+    const rows: string[][] = [];
+    for (const [nodes, size] of SIZES) {
+      await withBoth(nodes, { env, args, appendfsync: "everysec" }, async (both) => {
+        await load(both);
+        for (const [title, clients, name] of DURABILITY_ROWS) {
+          const rates = await measureRate(both, LOADS[name], clients, effort);
+          rows.push([`${size.toLowerCase()}, ${title}`, ...rateCells(rates)]);
+        }
+      });
+    }
+    const title = args.length === 0 ? "default: `disk`, `linearizable`" : "`memory`, `lease`";
+    yield table([title, ...RATE_HEAD], rows);
+  }
 }
 
 async function commandTables(both: Pair<Deployment>, effort: Effort): Promise<string[]> {

@@ -81,6 +81,12 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["two voters and a learner", third({ role: "learner" }), "two_voters"],
   ["a member is disconnected", third(DOWN), "member_down@3"],
   ["a member is silent", third({ isSilent: true, isLagging: true, own: null }), "member_down@3"],
+  ["writes are lost", factsOf(THREE, { lostWrites: [{ node: 2, from: 5, to: 7 }] }), "writes_lost"],
+  [
+    "a majority has crashed with unsynced writes",
+    factsOf(THREE, { lostWrites: [{ node: 2, from: 5 }] }),
+    "writes_possibly_lost",
+  ],
   ["a member lags", third({ isLagging: true }), "member_lagging@3"],
   ["a member sends no report", third({ own: null }), "health_unknown@3"],
   ["no report from the leader", factsOf(THREE, { status: { nodeId: 2 } }), "health_unknown@2"],

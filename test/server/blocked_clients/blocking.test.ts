@@ -35,6 +35,7 @@ function prepare(): void {
     identity: { clusterId: "", nodeId: 1, incarnation: 1, runs: [] },
     waiters: () => waiters,
     requestTimeoutMs: 1000,
+    whenDurable: (run) => run(),
     enqueue: ({ argv }) => enqueued.push(argv),
   });
 }

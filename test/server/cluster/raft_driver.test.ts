@@ -28,6 +28,8 @@ const NOTHING: Ready = {
   dropped: [],
   installSnapshot: undefined,
   roleChange: undefined,
+  mayDelay: false,
+  forgotten: undefined,
 };
 
 const SNAPSHOT: SnapshotMeta = { index: 9, term: 1, configuration: EMPTY_CONFIGURATION };
@@ -82,6 +84,7 @@ beforeEach(() => {
   };
   driver = new RaftDriver(raft as RaftCore, log as LogStore, {
     committed: () => {},
+    forgotten: () => {},
     send: (messages) => events.push(`send ${messages.map(({ term }) => term).join()}`),
     readable: () => {},
     unreadable: () => {},

@@ -54,6 +54,7 @@ beforeEach(() => {
     clock,
     time,
     prng: fakePrng(),
+    memory: { isAvailable: true, use() {} },
     link,
     identity: { clusterId: "", nodeId: 1, incarnation: 3, runs: [] },
     leadership: () => leadership,

@@ -82,7 +82,7 @@ test("damage in the last commit of the log stops the start, and salvage names th
     node.start();
     await until(() => !node.isRunning, "the refusal");
   }
-  expect(node.output.match(/log\.db-wal: .*balsa salvage/g)).toHaveLength(2);
+  expect(node.output.match(/log\.db: entries \d+.*balsa salvage/g)).toHaveLength(2);
   const { output, client } = await salvage(node.data);
   expect(output).toMatch(/^lost: .*writes after/m);
   expect(await client.pipeline([["GET", "a"], ["LLEN", "list"]])).toEqual(["before", 2000]);

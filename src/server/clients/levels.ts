@@ -1,0 +1,29 @@
+import type { Consistency, Durability } from "../../commands/client_view.ts";
+import type { ConfigStore } from "../../commands/config/store.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
+import type { TenantsTable } from "../../storage/metadata/tenants.ts";
+
+/** The levels of clients that choose none: those of their tenant, or else those of the cluster. */
+export class DefaultLevels {
+  readonly #tenants: Pick<TenantsTable, "withId">;
+  #consistency: Consistency = "linearizable";
+  #durability: Durability = "disk";
+
+  constructor(config: Pick<ConfigStore, "follow">, tenants: Pick<TenantsTable, "withId">) {
+    this.#tenants = tenants;
+    config.follow("consistency", (value) => this.#consistency = value as Consistency);
+    config.follow("durability", (value) => this.#durability = value as Durability);
+  }
+
+  consistencyOf(tenant: TenantId): Consistency {
+    return this.#own(tenant, "consistency") as Consistency | undefined ?? this.#consistency;
+  }
+
+  durabilityOf(tenant: TenantId): Durability {
+    return this.#own(tenant, "durability") as Durability | undefined ?? this.#durability;
+  }
+
+  #own(tenant: TenantId, name: string): string | undefined {
+    return tenant === DEFAULT_TENANT ? undefined : this.#tenants.withId(tenant)?.settings[name];
+  }
+}

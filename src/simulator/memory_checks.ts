@@ -1,0 +1,94 @@
+import { isVoter } from "../raft/quorum.ts";
+import type { Message, NodeId, PersistToken } from "../raft/types.ts";
+import type { RaftGroup } from "../server/group.ts";
+import type { NodeStorage } from "../server/node_storage.ts";
+import type { Oracle } from "./oracle/oracle.ts";
+
+export interface MemoryInvariantsOptions {
+  readonly id: NodeId;
+  readonly group: RaftGroup;
+  readonly storage: NodeStorage;
+  readonly oracle: Oracle;
+  readonly unsyncedMsMax: number;
+}
+
+/**
+ * Reports to the oracle what a node has only in memory. Nothing that outlives its process or leaves
+ * the voters may depend on that, and it does not count once the node's disk is behind.
+ */
+export class MemoryInvariants {
+  readonly #options: MemoryInvariantsOptions;
+  /** The writes in progress, oldest first. */
+  #writes: { readonly token: PersistToken; readonly sinceMs: number }[] = [];
+  #nowMs = 0;
+  /** The last entry that the node has received while its disk kept up. */
+  #receivedInTime = 0;
+
+  /** Observes what goes into the core and comes out of it. */
+  constructor(options: MemoryInvariantsOptions) {
+    this.#options = options;
+    const { group: { raft }, oracle } = options;
+    const [propose, step] = [raft.propose.bind(raft), raft.step.bind(raft)];
+    const [tick, ready] = [raft.tick.bind(raft), raft.ready.bind(raft)];
+    const persisted = raft.persisted.bind(raft);
+    raft.propose = (data, local, inMemory) => {
+      const before = raft.status();
+      const proposed = propose(data, local, inMemory);
+      if (!proposed.ok || !inMemory) return proposed;
+      oracle.proposedInMemory(before, raft.entries(proposed.index, Infinity, 0)![0]);
+      return proposed;
+    };
+    raft.step = (message) => {
+      step(message);
+      this.#stepped(message);
+    };
+    raft.tick = (nowMs) => tick(this.#nowMs = nowMs);
+    raft.persisted = (token) => {
+      this.#writes = this.#writes.filter((each) => each.token.sequence > token.sequence);
+      persisted(token);
+    };
+    raft.ready = () => {
+      this.#judgeState();
+      const made = ready();
+      const token = made?.persistToken;
+      if (token !== undefined) this.#writes.push({ token, sinceMs: this.#nowMs });
+      for (const message of made?.messages ?? []) this.#judgeReceipt(message);
+      return made;
+    };
+  }
+
+  #stepped(message: Message): void {
+    if (message.type !== "append") return;
+    const { id, group: { raft }, oracle, unsyncedMsMax } = this.#options;
+    for (const entry of message.entries) {
+      const own = raft.entries(entry.index, entry.index + 1, 0)?.[0];
+      if (own?.term === entry.term) oracle.memory.received(id, entry);
+    }
+    if ((this.#writes[0]?.sinceMs ?? Infinity) < this.#nowMs - unsyncedMsMax) return;
+    this.#receivedInTime = Math.max(
+      this.#receivedInTime,
+      message.prevIndex + message.entries.length,
+    );
+  }
+
+  #judgeReceipt(message: Message): void {
+    if (message.type !== "receipt" || message.index <= this.#receivedInTime) return;
+    const { id, oracle } = this.#options;
+    oracle.violate("a node whose disk is behind sends no receipts", `node ${id}: ${message.index}`);
+  }
+
+  #judgeState(): void {
+    const { id, group, storage: { ops, metadata }, oracle } = this.#options;
+    const status = group.raft.status();
+    oracle.check(status);
+    oracle.histories.durable(group.memory.durableState);
+    const bounded = {
+      "state.db": ops.durable.index,
+      "a node without a vote": isVoter(status.configuration, id) ? 0 : ops.applied.index,
+      "the stream of Redis replicas": metadata.stream.state.isOn ? ops.applied.index : 0,
+    };
+    for (const [what, index] of Object.entries(bounded)) {
+      oracle.outlives(`${what} on node ${id}`, index);
+    }
+  }
+}

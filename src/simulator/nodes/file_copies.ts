@@ -1,0 +1,20 @@
+import type { MemoryMachine } from "./machine.ts";
+import { dump } from "./sqlite.ts";
+
+/** The bytes of files, by path. */
+export type FileCopies = ReadonlyMap<string, Uint8Array>;
+
+/** Copies the files of a machine whose process has ended. */
+export function copyFiles({ disk }: MemoryMachine): FileCopies {
+  return new Map([...disk.names].map((
+    [path, { bytes, database }],
+  ) => [path, database === undefined ? bytes.slice() : dump(database.raw, 0)]));
+}
+
+/** Gives the files that match `paths` the content of their copies, and deletes the others of them. */
+export function restoreFiles({ disk }: MemoryMachine, copies: FileCopies, paths = /./): void {
+  for (const path of new Set([...disk.names.keys(), ...copies.keys()])) {
+    // The disk has had time to write the other files.
+    disk.replace(path, paths.test(path) ? copies.get(path) : "as it is");
+  }
+}

@@ -1,0 +1,77 @@
+import type { Entry, NodeId, RaftStatus } from "../../raft/types.ts";
+import type { ShadowLog } from "../invariants/shadow_log.ts";
+
+/** An entry that its leader has allowed to be committed in memory. */
+interface Proposed {
+  readonly entry: Entry;
+  readonly voters: readonly NodeId[];
+  readonly received: Set<NodeId>;
+  /** The nodes that have crashed before they had synced it. */
+  readonly forgot: Set<NodeId>;
+}
+
+/** Which nodes have received and forgotten the entries of `memory` durability. */
+export class MemoryOracle {
+  readonly #proposed = new Map<string, Proposed>();
+  /** By node and index: what it has received since its start. */
+  readonly #held = new Map<NodeId, Map<number, Proposed>>();
+
+  proposed(id: NodeId, entry: Entry, voters: readonly NodeId[]): void {
+    this.#proposed.set(keyOf(entry), { entry, voters, received: new Set(), forgot: new Set() });
+    this.received(id, entry);
+  }
+
+  /** The log of a node has this entry now, of whatever durability. */
+  received(id: NodeId, entry: Entry): void {
+    const held = this.#held.get(id) ?? new Map<number, Proposed>();
+    this.#held.set(id, held);
+    const proposed = this.#proposed.get(keyOf(entry));
+    proposed?.received.add(id);
+    if (proposed === undefined) held.delete(entry.index);
+    else held.set(entry.index, proposed);
+  }
+
+  /** The entry of this durability that a node has at an index. */
+  held(id: NodeId, index: number): Entry | undefined {
+    return this.#held.get(id)?.get(index)?.entry;
+  }
+
+  /** Whether a node has an entry of this durability at an index, but of another term. */
+  differs(id: NodeId, index: number, term: number): boolean {
+    return (this.held(id, index)?.term ?? term) !== term;
+  }
+
+  /** Why a node must not commit the entry at `index` before the disks of a majority have it. */
+  whyEarly(
+    { id, configuration, configurationIndex, durableCommit }: RaftStatus,
+    index: number,
+  ): string | undefined {
+    const proposed = this.#held.get(id)?.get(index);
+    if (proposed === undefined) return "it needs disks";
+    if (configurationIndex > durableCommit || configuration.votersOutgoing.length > 0) {
+      return "the members are changing";
+    }
+    const lacking = configuration.voters.filter((voter) => !proposed.received.has(voter));
+    return lacking.length === 0 ? undefined : `nodes ${lacking} have not received it`;
+  }
+
+  /**
+   * A process has ended. Returns how many entries after `durable` it has forgotten, and whether a
+   * majority has now forgotten one of them.
+   */
+  crashed(id: NodeId, disk: ShadowLog, durable: number): { count: number; isMajority: boolean } {
+    const forgotten = [...this.#held.get(id)?.values() ?? []].filter(({ entry: { index, term } }) =>
+      index > Math.max(durable, disk.lastIndex) || (index > durable && disk.termAt(index) !== term)
+    );
+    this.#held.delete(id);
+    for (const { forgot } of forgotten) forgot.add(id);
+    const isMajority = forgotten.some(({ voters, forgot }) =>
+      voters.filter((voter) => forgot.has(voter)).length > voters.length / 2
+    );
+    return { count: forgotten.length, isMajority };
+  }
+}
+
+function keyOf({ index, term }: Entry): string {
+  return `${index}/${term}`;
+}

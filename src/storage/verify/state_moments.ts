@@ -1,0 +1,48 @@
+import { readStateWitness, type StateWitness } from "../flush/checkpoint.ts";
+import { unlessDamaged } from "../sqlite/errors.ts";
+import type { SqlDatabase } from "../sqlite/types.ts";
+import { readWal } from "../sqlite/wal_damage.ts";
+import type { Inspection } from "./inspection.ts";
+
+/**
+ * Whether state.db and its -wal file belong together. If they do not, all rows still have valid
+ * checksums, and a replay would apply some writes twice, or not at all.
+ */
+export class StateMoments {
+  readonly #witness: StateWitness | undefined;
+  readonly #wal: ReturnType<typeof readWal>;
+  /** The applied index without the -wal file. In the middle of a checkpoint it may be unreadable. */
+  readonly #aloneIndex: number | undefined;
+
+  /** state.db must not be open. */
+  constructor(files: Inspection) {
+    const { disk, directory: { statePath } } = files;
+    this.#witness = readStateWitness(disk, statePath);
+    this.#wal = readWal(disk, statePath);
+    if (this.#wal.frames === 0) return;
+    this.#aloneIndex = unlessDamaged(() => files.readStateAlone(appliedIndexIn));
+  }
+
+  /** Why state.db, which seems to be at `index`, has pages of several moments; undefined if not. */
+  whyMixed(index: number): string | undefined {
+    const [witness, { salt, frames }] = [this.#witness, this.#wal];
+    const isRestarted = salt !== undefined && salt !== witness?.salt;
+    if (witness !== undefined && !isRestarted && frames < witness.frames) {
+      // Another program may have completed the checkpoint.
+      const isWhole = frames === 0 && (witness.isComplete || index > witness.index);
+      if (!isWhole) {
+        return `it has ${frames} valid frames, and a checkpoint has used ${witness.frames}`;
+      }
+    }
+    if (frames === 0) return undefined;
+    const alone = this.#aloneIndex;
+    if (index < Math.max(witness?.index ?? 0, alone ?? 0)) return "it is older than state.db";
+    const isOlder = (alone ?? Infinity) < (witness?.completeIndex ?? 0);
+    return isOlder ? "it continues a later state.db" : undefined;
+  }
+}
+
+/** The applied index that state.db shows, without a check of its row. */
+export function appliedIndexIn(sql: SqlDatabase): number {
+  return Number(sql.prepare("SELECT log_index FROM applied").get()?.log_index ?? 0);
+}

@@ -1,0 +1,170 @@
+import { afterEach, expect, test } from "bun:test";
+import { slowDisk } from "../../bench/overview/deployments.ts";
+import { balsa, problemsAt, whole } from "../damage/support.ts";
+import { cleanupAll, startBalsa, until } from "../harness.ts";
+import { ask, SseReader } from "../http_client.ts";
+import { RespClient, RespError } from "../resp_client.ts";
+import { type ClusterNode, TestCluster } from "./cluster.ts";
+
+afterEach(cleanupAll);
+
+const MEMORY = ["--durability", "memory"];
+/** With such a disk, a kill right after a reply comes before the end of the fsync. */
+const slow = await slowDisk(40);
+
+async function start(args = MEMORY) {
+  const cluster = await TestCluster.start({ args, env: slow });
+  const leader = await cluster.leader();
+  const path = args === MEMORY ? "memory" : "disk";
+  await until(async () => (await leader.info())?.raft_write_path === path, "the path of writes");
+  await until(async () => (await problemsAt(leader)).length === 0, "a healthy cluster");
+  return { cluster, leader, followers: await cluster.followers() };
+}
+
+/** Increments `n`. Returns its value, and whether the reply came before a majority had synced it. */
+async function increment(client: RespClient): Promise<{ n: number; isEarly: boolean }> {
+  const n = Number(await client.command("INCR", "n"));
+  const info = String(await client.command("INFO", "raft"));
+  const field = (name: string) => Number(new RegExp(`^raft_${name}:(\\d+)`, "m").exec(info)![1]);
+  return { n, isEarly: field("durable_commit") < field("applied") };
+}
+
+async function incrementEarly(client: RespClient): Promise<number> {
+  let last = { n: 0, isEarly: false };
+  await until(async () => (last = await increment(client)).isEarly, "a reply before the fsync");
+  return last.n;
+}
+
+/** Writes without a pause, so that the last writes are in no fsync yet, and then kills the nodes. */
+async function killAmidWrites(client: RespClient, nodes: readonly ClusterNode[]): Promise<number> {
+  await incrementEarly(client);
+  let n = 0;
+  for (let left = 30; left > 0; left--) n = Number(await client.command("INCR", "n"));
+  for (const { pid } of nodes) process.kill(pid, "SIGKILL");
+  await until(() => nodes.every(({ isRunning }) => !isRunning), "the end of the processes");
+  return n;
+}
+
+async function counted(node: ClusterNode): Promise<number> {
+  let reply: unknown;
+  await until(async () => {
+    reply = await node.command("GET", "n").catch(() => undefined);
+    return reply !== undefined && !(reply instanceof RespError);
+  }, "a read");
+  return Number(reply);
+}
+
+test("the crash of a minority and a clean stop of all lose nothing, and report nothing", async () => {
+  const { cluster } = await start();
+  for (let round = 0; round < 2; round++) {
+    const leader = await cluster.leader();
+    const [victim, other] = await cluster.followers();
+    const n = await killAmidWrites(await RespClient.open(leader.port), [victim]);
+    // The node that has forgotten the writes is a part of the only majority.
+    leader.signal("SIGSTOP");
+    victim.start();
+    expect(await counted(other)).toBe(n);
+    leader.signal("SIGCONT");
+    await whole(cluster);
+  }
+  const n = await incrementEarly(await RespClient.open((await cluster.leader()).port));
+  await cluster.stop();
+  for (const node of cluster.nodes) node.start();
+  expect(await counted(cluster.nodes[0])).toBe(n);
+  await until(async () => (await problemsAt(cluster.nodes[0])).length === 0, "a healthy cluster");
+});
+
+test("with a voter down, writes wait for the disks of a majority", async () => {
+  const { cluster, leader, followers: [follower] } = await start();
+  await follower.kill9();
+  const client = await RespClient.open(leader.port);
+  for (let left = 5; left > 0; left--) expect((await increment(client)).isEarly).toBe(false);
+  expect((await leader.info())?.raft_write_path).toBe("disk");
+  expect((await balsa("status", "-p", leader.port)).output).toContain("take the disk path");
+  follower.start();
+  await whole(cluster);
+  await incrementEarly(client);
+});
+
+test("after the crash of all, the cluster returns with its disk writes, and warns", async () => {
+  const { cluster, leader } = await start();
+  const [memory, disk] = [await RespClient.open(leader.port), await RespClient.open(leader.port)];
+  await memory.command("SET", "waited", "1");
+  expect(await memory.command("WAITAOF", "1", "1", "0")).toEqual([1, expect.any(Number)]);
+  await disk.command("CLIENT", "DURABILITY", "DISK");
+  await disk.command("SET", "disk", "1");
+  const n = await killAmidWrites(memory, cluster.nodes);
+  for (const node of cluster.nodes) node.start();
+  await whole(cluster);
+  expect(await counted(leader)).toBeLessThanOrEqual(n);
+  expect(await leader.command("MGET", "waited", "disk")).toEqual(["1", "1"]);
+  await cluster.converged();
+  await until(async () => `${await problemsAt(leader)}` === "writes_possibly_lost", "the warning");
+  expect(await balsa("clear", "-p", leader.port)).toMatchObject({ code: 0 });
+  await until(async () => (await problemsAt(leader)).length === 0, "a healthy cluster");
+});
+
+test("a survivor gives up the writes that a majority has forgotten, and names them", async () => {
+  const { cluster, leader, followers } = await start();
+  const client = await RespClient.open(leader.port);
+  const n = await killAmidWrites(client, followers);
+  leader.signal("SIGSTOP");
+  for (const node of followers) node.start();
+  const kept = await counted(followers[0]);
+  leader.signal("SIGCONT");
+  await whole(cluster);
+  expect(await counted(leader)).toBe(kept);
+  // On a busy machine, the followers may have synced all before the kill.
+  const expected = kept < n ? "writes_lost" : "writes_possibly_lost";
+  await until(async () => (await problemsAt(leader)).includes(expected), "the report");
+  expect(await balsa("verify", "-p", leader.port)).toMatchObject({ code: 0 });
+});
+
+test("the level of a connection overrides that of its tenant, and that one the cluster's", async () => {
+  const { cluster, leader, followers: [follower] } = await start([]);
+  const client = await RespClient.open(leader.port);
+  const levels = (each: RespClient) =>
+    each.pipeline([["CLIENT", "DURABILITY"], ["CLIENT", "CONSISTENCY"]]);
+  expect(await levels(client)).toEqual(["disk", "linearizable"]);
+  expect((await increment(client)).isEarly).toBe(false);
+  await follower.command("CONFIG", "SET", "durability", "memory", "consistency", "lease");
+  await cluster.converged();
+  expect(await levels(client)).toEqual(["memory", "lease"]);
+  await incrementEarly(await RespClient.open(follower.port));
+
+  const added = await client.command("TENANT", "ADD", "bank", "durability", "disk") as string[];
+  const tenant = await RespClient.open(leader.port);
+  await tenant.command("AUTH", added[added.indexOf("password") + 1]);
+  expect(await levels(tenant)).toEqual(["disk", "lease"]);
+  await tenant.command("CLIENT", "DURABILITY", "MEMORY");
+  expect(await levels(tenant)).toEqual(["memory", "lease"]);
+  expect(await tenant.command("CLIENT", "DURABILITY", "tape")).toBeInstanceOf(RespError);
+  await client.command("CLIENT", "DURABILITY", "DISK");
+  expect((await increment(client)).isEarly).toBe(false);
+
+  const addresses = cluster.nodes.map(({ port }) => `127.0.0.1:${port}`).join();
+  const checked = await balsa("check", "--addr", addresses, "--seconds", 2, ...MEMORY);
+  expect(checked).toMatchObject({ code: 0 });
+});
+
+test("a single node takes the level of a request, and feeds only synced changes", async () => {
+  const server = await startBalsa({ env: slow });
+  const post = (path: string, level: string) =>
+    ask(server.httpPort, path, { headers: { "balsa-durability": level } });
+  expect((await post("/incr/n", "tape")).status).toBe(400);
+  const since = (await post("/incr/n", "disk")).headers.get("balsa-index");
+  const reader = new SseReader(server.httpPort, `/changes?since=${since}`, {});
+  await until(async () => {
+    await post("/incr/n", "memory");
+    const metrics = await (await fetch(`http://127.0.0.1:${server.httpPort}/metrics`)).text();
+    return Number(/^balsa_raft_unsynced_age_seconds (\S+)/m.exec(metrics)![1]) > 0;
+  }, "an unsynced write");
+  while (reader.events.length < 20) await post("/incr/n", "memory");
+  await server.kill9();
+  const fed = reader.events.length;
+  reader.close();
+  const again = await startBalsa({ data: server.data });
+  const client = await RespClient.open(again.port);
+  expect(Number(await client.command("GET", "n"))).toBeGreaterThanOrEqual(1 + fed);
+  await until(async () => `${await problemsAt(again)}` === "writes_possibly_lost", "the warning");
+});
