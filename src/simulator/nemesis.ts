@@ -119,7 +119,7 @@ export class Nemesis {
     const hasMemory = options.world.memoryShare > 0;
     const sparesMajority = hasMemory && random.next() >= MAJORITY_SHARE;
     if (hasMemory) this.#plan("forgotten by a minority", options.electionTimeoutMs * 6);
-    if (hasMemory && !sparesMajority) this.#plan("forgotten by a majority", INTERVAL_MS_MAX);
+    if (hasMemory && !sparesMajority) this.#plan("forgotten by a majority", INTERVAL_MS_MAX / 3);
     for (const kind of kinds) {
       if (kind.startsWith("forgotten") || (sparesMajority && kind === "power loss of all")) {
         continue;
@@ -537,12 +537,12 @@ export class Nemesis {
     if (members.some((each) => each !== node.address && !others.includes(each))) return false;
     const chance = random.next();
     let what: string | undefined = "read error";
-    if (chance < 0.15) machine.rules.readFailsIn = 1 + random.below(20);
-    else if (chance < 0.35) what = damageState(machine, random);
-    else if (chance < 0.5) what = this.#damageFiles(node, machine);
+    if (this.#copies.has(node.id) || chance > 0.75) what = this.#damageFiles(node, machine);
+    else if (chance < 0.15) machine.rules.readFailsIn = 1 + random.below(20);
+    else if (chance < 0.3) what = damageState(machine, random);
     else {
       node.crash(true, "its disk is damaged");
-      what = (chance < 0.65 ? damageState : chance < 0.95 ? damageLog : damageRecord)(
+      what = (chance < 0.5 ? damageState : chance < 0.7 ? damageLog : damageRecord)(
         machine,
         random,
       );
@@ -558,12 +558,12 @@ export class Nemesis {
     const { id } = node;
     node.crash(false, "a file is damaged");
     const [now, before] = [copyFiles(machine), this.#copies.get(id)];
-    this.#copies.set(id, now);
     const [name, paths] = this.#random.next() < 0.6
       ? ["log", /\/log[^/]*\.db$/]
       : ["state.db", /\/state\.db$/];
-    const isOlder = before !== undefined && this.#random.next() < 0.7;
-    if (!isOlder && this.#random.next() < 0.5) return undefined;
+    const isOlder = before !== undefined;
+    this.#copies.delete(id);
+    if (!isOlder && this.#random.next() < 0.6) return void this.#copies.set(id, now);
     const size = this.#random.next() < 0.5 ? 0 : 4096;
     const zeroed = new Map([...now.keys()].map((path) => [path, new Uint8Array(size)]));
     restoreFiles(machine, isOlder ? before : zeroed, paths);

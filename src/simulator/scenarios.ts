@@ -122,12 +122,12 @@ export class Scenarios {
     const leader = this.#leader();
     const { voters = [] } = world.oracle.configuration ?? {};
     const nodes = world.nodes.filter(({ id }) => voters.includes(id));
-    const count = byMajority
-      ? nodes.length - random.below(nodes.length / 2)
-      : (nodes.length - 1) >> 1;
+    const minority = (nodes.length - 1) >> 1;
+    const count = byMajority ? nodes.length - (random.next() < 0.7 ? minority : 0) : minority;
     if (leader === undefined || count === 0) return false;
-    const first = random.below(nodes.length);
-    const victims = nodes.filter((_, at) => (at + first) % nodes.length < count);
+    const isLeaderLast = random.next() < 0.7;
+    const victims = nodes.toSorted((a, b) => isLeaderLast ? +(a === leader) - +(b === leader) : 0)
+      .slice(0, count);
     const slow = random.next() < 0.5 ? nodes : [];
     for (const { machine } of slow) machine.rules.stallMs = 3 * electionTimeoutMs;
     later(3 * electionTimeoutMs, () => slow.forEach(({ machine }) => machine.rules.stallMs = 0));

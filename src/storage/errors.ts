@@ -125,3 +125,6 @@ export function damageOf(error: unknown): Damage | undefined {
   if (code === CORRUPT || code === "SQLITE_NOTADB") return { kind: "state", message };
   return damageOf(cause);
 }
+
+/** An fsync has failed. StorageFaults has reported that, and refuses all later ones. */
+export class SyncError extends Error {}

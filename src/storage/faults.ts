@@ -1,5 +1,5 @@
 import type { Disk } from "./disk_interface.ts";
-import { damageOf } from "./errors.ts";
+import { damageOf, SyncError } from "./errors.ts";
 import { lacksDescriptors } from "./files.ts";
 
 /**
@@ -93,6 +93,6 @@ export class StorageFaults {
   #fail(path: string | undefined, cause: unknown): void {
     const reason = cause instanceof Error ? cause.message : String(cause);
     const message = `Cannot sync ${path}: ${reason}. Check the disk before you restart`;
-    this.#onSyncFailure(this.#failure ??= new Error(message, { cause }));
+    this.#onSyncFailure(this.#failure ??= new SyncError(message, { cause }));
   }
 }

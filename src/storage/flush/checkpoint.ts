@@ -1,4 +1,5 @@
 import type { Disk } from "../disk_interface.ts";
+import { SyncError } from "../errors.ts";
 import { syncFile } from "../files.ts";
 import { readRecord } from "../record_file.ts";
 import { BUSY_TIMEOUT_MS } from "../sqlite/open.ts";
@@ -112,11 +113,11 @@ export function uncopiedFrames(sql: SqlDatabase): number {
   return Number(log) - Number(checkpointed);
 }
 
-/** Runs the checkpoint before a close. If SQLite cannot run it, the -wal file outlasts the close. */
+/** Runs the checkpoint before a close. If the disk refuses it, the -wal file outlasts the close. */
 export function beforeClose(closing: () => void): void {
   try {
     closing();
   } catch (error) {
-    if (!(error instanceof SqliteError)) throw error;
+    if (!(error instanceof SqliteError || error instanceof SyncError)) throw error;
   }
 }

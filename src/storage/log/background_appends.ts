@@ -31,7 +31,10 @@ export class BackgroundAppends {
    * needs the reserve.
    */
   isWanted(inBackground = false): boolean {
-    return (inBackground || this.#isAlways || this.#commits.isSlow) && !this.#commits.isFull;
+    if (this.#commits.isFull) return false;
+    // Entries that are acknowledged already must not wait for the start of a thread.
+    if (inBackground) return this.writer.prepare?.() ?? true;
+    return this.#isAlways || this.#commits.isSlow;
   }
 
   begin(database: LogDatabase, job: LogJob, pending: PendingAppend): void {

@@ -70,6 +70,8 @@ export interface LogWriter {
   onIdle?: () => void;
   /** For the rows of the next job. A writer without it gets rows with memory of their own. */
   readonly memory?: RowMemory;
+  /** Starts the thread if needed. Returns whether a job would begin at once; absent: always. */
+  prepare?(): boolean;
   begin(database: LogDatabase, job: LogJob): void;
   /**
    * The duration of the job in milliseconds when it is durable. Undefined while it runs. Throws the

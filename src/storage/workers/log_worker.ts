@@ -51,5 +51,6 @@ async function run(port: MessagePort, data: LogWorkerData): Promise<void> {
     port.postMessage("closed");
   };
   port.on("message", take);
+  port.postMessage("started");
   for (const message of received) take(message);
 }

@@ -44,6 +44,8 @@ export class WorkerLogWriter implements LogWriter {
   readonly #data: Omit<LogWorkerData, "rows">;
   readonly #outcome = new WorkerOutcome();
   #worker: Worker | undefined;
+  /** The last worker that has loaded its code. */
+  #started: Worker | undefined;
   #memory: RowMemory | undefined;
   #sent = 0;
   #error: Error | undefined;
@@ -57,10 +59,18 @@ export class WorkerLogWriter implements LogWriter {
     return this.#memory ??= new RowMemory(new SharedArrayBuffer(SHARED_BYTES));
   }
 
+  prepare(): boolean {
+    return this.#use() === this.#started;
+  }
+
+  #use(): Worker {
+    if (this.onIdle !== undefined) this.#idle.used();
+    return this.#worker ??= this.#start();
+  }
+
   begin({ path }: LogDatabase, job: LogJob): void {
     if (this.#error !== undefined) throw this.#error;
-    const worker = this.#worker ??= this.#start();
-    if (this.onIdle !== undefined) this.#idle.used();
+    const worker = this.#use();
     this.#outcome.begin();
     this.#sent = (this.#sent + 1) | 0;
     const rows = job.rows.map((row) => row.map((value) => this.#toSent(value)));
@@ -101,7 +111,7 @@ export class WorkerLogWriter implements LogWriter {
   async #closeWorker(): Promise<void> {
     const worker = this.#worker;
     if (worker === undefined || this.#error !== undefined) return;
-    this.#worker = undefined;
+    this.#worker = this.#started = undefined;
     const closed = new Promise<void>((resolve) => {
       worker.on("message", (message) => message === "closed" && resolve());
       worker.on("exit", () => resolve());
@@ -114,7 +124,11 @@ export class WorkerLogWriter implements LogWriter {
 
   #start(): Worker {
     const worker = startWorker("log_worker.ts", { ...this.#data, rows: this.memory.buffer });
-    worker.on("message", () => worker === this.#worker && this.onDone());
+    worker.on("message", (message) => {
+      if (worker !== this.#worker) return;
+      if (message === "started") this.#started = worker;
+      else this.onDone();
+    });
     const died = (cause: unknown) => {
       if (worker !== this.#worker) return;
       this.#error ??= new Error("Cannot write the log: the worker died", { cause });

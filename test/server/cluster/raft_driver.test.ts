@@ -55,6 +55,7 @@ beforeEach(() => {
   role = "leader";
   const raft: Partial<RaftCore> = {
     tick: () => {},
+    nextTickMs: () => Infinity,
     ready: () => readies.shift(),
     persisted: ({ sequence }) => events.push(`persisted ${sequence}`),
     status: () => ({ id: 1, term: 3, role }) as Partial<RaftStatus> as RaftStatus,
@@ -127,6 +128,28 @@ test("what gathers while an append is in progress is the next one; nothing leave
     "persisted 4",
     "send 1",
   ]);
+});
+
+test("entries that may wait share one fsync within 10 ms, or go with one that must not", () => {
+  const handDelayed = (entries: Entry[]) => {
+    const persistToken = { term: 1, sequence: ++tokens };
+    readies.push({ ...NOTHING, entries, persistToken, mayDelay: true });
+    driver.advance();
+  };
+  driver.tick(nowMs);
+  const startMs = nowMs;
+  handDelayed(entriesOf(1, 1));
+  driver.tick(nowMs += 5);
+  handDelayed(entriesOf(2, 2));
+  expect([events, driver.unsyncedMs]).toEqual([[], 5]);
+  expect(driver.dueMs - startMs).toBeLessThan(10);
+  driver.tick(nowMs = driver.dueMs);
+  finish("durable");
+  expect(events).toEqual(["append 1/1 2/1", "persisted 1", "persisted 2"]);
+  events = [];
+  handDelayed(entriesOf(3, 3));
+  hand(1, entriesOf(4, 4));
+  expect(events).toEqual(["append 3/1 4/1"]);
 });
 
 test("the commit index goes along with what is written, as it was when that was handed out", () => {

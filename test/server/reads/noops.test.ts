@@ -66,16 +66,17 @@ test("a key that has expired is left to the log", () => {
   expect(tried("DEL", "lock")).toBeUndefined();
 });
 
-test("writes after others of their client, with another read level or at version 1 are logged", () => {
+test("writes after others of their client, with stale reads or at version 1 are logged", () => {
   expect(tried("SETNX", "lock", "v")).toBeDefined();
   session.loggedBegins(false);
   expect(tried("SETNX", "lock", "v")).toBeUndefined();
   session.loggedEnds();
-  for (const consistency of ["lease", "stale", "stale 500ms"] as const) {
+  for (const consistency of ["stale", "stale 500ms"] as const) {
     session.consistency = consistency;
     expect(tried("SETNX", "lock", "v")).toBeUndefined();
   }
-  session.consistency = "linearizable";
+  session.consistency = "lease";
+  expect(tried("SETNX", "lock", "v")).toBeDefined();
   ops.setApplied({ ...ops.applied, version: 1 });
   expect(tried("SETNX", "lock", "v")).toBeUndefined();
 });

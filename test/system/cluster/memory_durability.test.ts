@@ -133,6 +133,8 @@ test("the level of a connection overrides that of its tenant, and that one the c
   await incrementEarly(await RespClient.open(follower.port));
 
   const added = await client.command("TENANT", "ADD", "bank", "durability", "disk") as string[];
+  const { raft_applied, raft_durable_commit } = (await leader.info())!;
+  expect(raft_durable_commit).toBe(raft_applied);
   const tenant = await RespClient.open(leader.port);
   await tenant.command("AUTH", added[added.indexOf("password") + 1]);
   expect(await levels(tenant)).toEqual(["disk", "lease"]);
