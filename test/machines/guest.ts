@@ -46,7 +46,7 @@ export class Guest {
       mkdirSync(dirname(join(media, name)), { recursive: true });
       await run(["cp", "-rL", path, join(media, name)]);
     }
-    await run(["mke2fs", "-t", "ext4", "-O", "^has_journal", "-d", media, `${media}.raw`, "4G"]);
+    await run(["mke2fs", "-t", "ext4", "-d", media, `${media}.raw`, "4G"]);
     await guest.boot();
     return guest;
   }
@@ -64,7 +64,7 @@ export class Guest {
       // The kernel has the driver of NVMe built in.
       ...["-drive", `file=${this.#folder}/disk.qcow2,if=none,id=disk`],
       ...["-device", "nvme,drive=disk,serial=1"],
-      ...["-drive", `file=${this.#folder}/media.raw,if=virtio,format=raw,readonly=on`],
+      ...["-drive", `file=${this.#folder}/media.raw,if=virtio,format=raw`],
       ...["-netdev", `user,id=net,restrict=on,${forwards.join(",")}`],
       ...["-device", "virtio-net-pci,netdev=net,romfile="],
     ];

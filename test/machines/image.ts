@@ -49,6 +49,14 @@ export async function dockerfile(): Promise<void> {
       buildah run "$(buildah from --pull-never balsa)" docker-entrypoint.sh version`);
     assert(output.split("\n").at(-1)!.includes(BALSA_VERSION), output);
   });
+  await step("the release's image runs", runReleasedImage);
+}
+
+/** Loads the archive of the release's image, and runs it. */
+async function runReleasedImage(): Promise<void> {
+  const container = `"$(buildah from --quiet docker-archive:${await buildImage()})"`;
+  const output = await withBuildah(`buildah run ${container} docker-entrypoint.sh version`);
+  assert(output.split("\n").at(-1)!.includes(BALSA_VERSION), output);
 }
 
 /** Runs a script without a network, with a new storage that has the last stage's base. */

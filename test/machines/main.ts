@@ -3,6 +3,7 @@ import process from "node:process";
 import { cleanupAll, hasProgram } from "../system/harness.ts";
 import { arm64, withoutAvx } from "./cpus.ts";
 import { dockerfile } from "./image.ts";
+import { memory } from "./memory.ts";
 import { systemd } from "./systemd.ts";
 
 interface Part {
@@ -16,6 +17,7 @@ const PARTS: Readonly<Record<string, Part>> = {
   "arm64": { run: arm64, programs: ["qemu-aarch64-static", "redis-cli"] },
   "without-avx": { run: withoutAvx, programs: ["qemu-x86_64-static"] },
   "systemd": { run: systemd, programs: FOR_GUESTS },
+  "memory": { run: memory, programs: FOR_GUESTS },
   "dockerfile": { run: dockerfile, programs: ["debootstrap", "buildah", "micromamba"] },
 };
 

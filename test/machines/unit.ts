@@ -6,14 +6,22 @@ import { executable } from "./steps.ts";
 
 export const MEMORY_MB = 256;
 
-/** Starts a guest, and installs the unit with the commands of docs/deploy.md. */
-export async function guestWithUnit(settings: readonly string[] = []): Promise<Guest> {
-  const files = { balsa: executable("x64"), deploy: join(ROOT, "deploy") };
+/** Starts a guest, and installs the unit with the commands of docs/deploy.md. `data` is a data directory. */
+export async function guestWithUnit(
+  settings: readonly string[] = [],
+  data?: string,
+): Promise<Guest> {
+  const files = { balsa: executable("x64"), deploy: join(ROOT, "deploy"), ...data && { data } };
   const guest = await Guest.start({ memoryMb: MEMORY_MB, files });
   await guest.sh(`cd /media
     install balsa /usr/local/bin/balsa
     install -D -m 600 /dev/null /etc/balsa/balsa.env
     install -m 644 deploy/systemd/balsa.service /etc/systemd/system/`);
+  if (data !== undefined) {
+    await guest.sh(`mount -o remount,rw /media
+      install -d -m 700 /var/lib/private /var/lib/private/balsa
+      mount --bind /media/data /var/lib/private/balsa`);
+  }
   await configure(guest, settings);
   await guest.sh("systemctl enable --now balsa");
   return guest;
