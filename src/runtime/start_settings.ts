@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { readdirSync, readFileSync, readlinkSync, writeFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import process from "node:process";
+import { withoutRefusedOptions } from "./bun_options.ts";
 import { addressOf, callC } from "./c_library.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 
@@ -37,7 +38,11 @@ export function applyStartSettings(isServer: boolean): void {
     const wanted = variablesFor(isServer);
     if (Object.keys(wanted).every((name) => env[name] !== undefined)) return;
     const name = readFileSync("/proc/self/comm", "utf8").trimEnd();
-    replaceProcess({ ...wanted, ...env, [PROCESS_NAME]: `${process.pid} ${name}` });
+    replaceProcess({
+      ...withoutRefusedOptions(wanted),
+      ...env,
+      [PROCESS_NAME]: `${process.pid} ${name}`,
+    });
   } catch {
     // There is no /proc, or Deno lacks a permission.
   }

@@ -1,5 +1,5 @@
 import { afterAll, expect } from "bun:test";
-import { readFileSync, symlinkSync } from "node:fs";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { testWhere } from "../machine.ts";
@@ -22,4 +22,19 @@ onLinux("a server that replaces its process keeps its id, name and inherited fil
   expect(read("environ")).toContain("MIMALLOC_PURGE_HOLES_MIN_INTERVAL=");
   expect(read("environ")).toContain("BUN_JSC_gcMaxHeapSize=");
   expect(read("comm")).toBe("linked\n");
+});
+
+onLinux("a server starts on a Bun that refuses one of the variables", async () => {
+  const directory = scratchDirectory();
+  const [bun, main] = balsaCommand("bun")!;
+  const [laterBun, preload] = [join(directory, "bun"), join(directory, "preload.js")];
+  const script = `[ -z "$BUN_JSC_gcMaxHeapSize" ] || export BUN_JSC_unknown=1\nexec ${bun} "$@"`;
+  writeFileSync(laterBun, `#!/bin/sh\n${script}\n`, { mode: 0o755 });
+  const version = 'Object.defineProperty(process.versions, "bun", { value: "9.0.0" })';
+  writeFileSync(preload, `process.execPath = ${JSON.stringify(laterBun)}; ${version};`);
+  const flags = ["--data", join(directory, "data"), "--port", "0", "--peer-port", "0"];
+  const words = [bun, "--preload", preload, main, "serve", ...flags, "--http-port", "0"];
+  const running = launch(words, "", {});
+  await running.waitFor(/ready to accept connections/);
+  expect(running.output()).toContain("does not start with BUN_JSC_gcMaxHeapSize");
 });

@@ -1,0 +1,28 @@
+import { spawnSync } from "node:child_process";
+import process from "node:process";
+
+const PREFIX = "BUN_JSC_";
+/** A release that is known to have the options, and needs no trial. */
+const KNOWN_VERSION = "1.4.5";
+const TIMEOUT_MS = 10_000;
+
+/**
+ * Leaves out the options of JavaScriptCore, with a warning, unless this Bun starts with them. Bun
+ * exits at an option that it does not know, and any release may remove one.
+ */
+export function withoutRefusedOptions(
+  variables: Readonly<Record<string, string>>,
+): Readonly<Record<string, string>> {
+  const options = Object.keys(variables).filter((name) => name.startsWith(PREFIX));
+  if (options.length === 0 || process.versions.bun === KNOWN_VERSION) return variables;
+  // With BUN_BE_BUN, a compiled executable is Bun itself. At the root it finds no bunfig.toml.
+  const { status } = spawnSync(process.execPath, ["--eval", "0"], {
+    env: { ...variables, BUN_BE_BUN: "1", LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH },
+    cwd: "/",
+    stdio: "ignore",
+    timeout: TIMEOUT_MS,
+  });
+  if (status === 0) return variables;
+  console.error(`balsa: this Bun does not start with ${options.join(", ")}: using its default`);
+  return Object.fromEntries(Object.entries(variables).filter(([name]) => !options.includes(name)));
+}
