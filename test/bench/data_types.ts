@@ -86,7 +86,7 @@ function peakMb({ pid }: Server): string {
 /** Loads a sensor with a sample each second, restarts, and averages a tenth of it by the hour. */
 async function longSeries(samples: number): Promise<string> {
   const group = makeGroup(LIMIT_MB);
-  const options = { http: false, wrapper: group?.wrapper };
+  const options = { http: false, wrapper: group?.wrapper, args: ["--request-timeout", "10m"] };
   let server = await startBalsa(options);
   const prng = new Prng(1);
   let [at, hundredths] = [0, 2000];

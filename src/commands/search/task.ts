@@ -34,6 +34,8 @@ export interface LongRead {
   covers(key: Bytes): boolean;
   /** The limit for its duration; by default the request timeout. */
   readonly timeoutMs?: number;
+  /** What to do about a timeout, if it is not a search. */
+  readonly remedy?: string;
   /** May throw SearchError. It is called again if it throws `Outdated`. */
   run(context: TaskContext): Task<Reply>;
 }

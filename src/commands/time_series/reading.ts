@@ -87,6 +87,7 @@ export function queryCommand(
     orRefusal(() => {
       const task = query(argv);
       return node.search.run(client, {
+        remedy: "narrow the range, query a compaction, or raise --request-timeout",
         covers: (key) => keys === undefined || key === argv[1],
         run: (context) =>
           task(inSlices(context, client.takesBothProtocols ? undefined : client.protocol)),

@@ -176,7 +176,7 @@ export class LongReads implements SearchView {
   #advance(running: Running, nowMs: number): Reply | undefined {
     if (running.session.closed) return null;
     if (running.task !== undefined && nowMs > running.deadlineMs) {
-      return timedOut(running.timeoutMs);
+      return timedOut(running.timeoutMs, running.read.remedy);
     }
     try {
       const step = (running.task ??= this.#start(running)).next();
@@ -250,11 +250,11 @@ const INCOMPLETE = new ErrorReply(
     "outside MULTI",
 );
 
-function timedOut(timeoutMs: number): ErrorReply {
-  return new ErrorReply(
-    `ERR Timeout limit was reached (${timeoutMs} ms): narrow the query, raise TIMEOUT, or wait ` +
-      "until FT.INFO shows that the index is complete",
-  );
+const SEARCH_REMEDY =
+  "narrow the query, raise TIMEOUT, or wait until FT.INFO shows that the index is complete";
+
+function timedOut(timeoutMs: number, remedy = SEARCH_REMEDY): ErrorReply {
+  return new ErrorReply(`ERR Timeout limit was reached (${timeoutMs} ms): ${remedy}`);
 }
 
 /**
