@@ -20,6 +20,8 @@ const FREEING: ReadonlySet<string> = new Set(
 
 /** The work for each removed key or element that is not counted. */
 const REMOVAL_UNITS = 400;
+/** The lookup of its key pays for a short request and reply. */
+const SHORT_UNITS = 40;
 const ARGUMENT_UNITS = 4;
 const ARGUMENT_BYTES_PER_UNIT = 128;
 const REPLY_BYTES_PER_UNIT = 48;
@@ -51,25 +53,27 @@ export function runMetered(
   const replyUnits = work.listedKeys > listedKeys
     ? 0
     : encodedBytes(reply, 2) / REPLY_BYTES_PER_UNIT + countItems(reply) * REPLY_ITEM_UNITS;
-  settle(work, argv.length * ARGUMENT_UNITS + bytes / ARGUMENT_BYTES_PER_UNIT + replyUnits);
+  const units = argv.length * ARGUMENT_UNITS + bytes / ARGUMENT_BYTES_PER_UNIT + replyUnits;
+  settle(work, work.owed + Math.max(0, units - SHORT_UNITS));
   return reply;
 }
 
 /** It counts only as far as it searches more than it removes. */
 function runFreeing(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
   const { work } = context.ops;
-  const { left, changes, unitsMax } = work;
-  work.left = unitsMax;
+  const { left, changes, unitsMax, owedMax } = work;
+  work.left = work.owedMax = unitsMax;
   const reply = command.run(context, argv);
-  const units = unitsMax - work.left + argv.length * ARGUMENT_UNITS;
+  const units = unitsMax - work.left + work.owed + argv.length * ARGUMENT_UNITS;
   const removed = Math.max(work.changes - changes, typeof reply === "number" ? reply : 0);
-  work.left = left;
+  [work.left, work.owedMax] = [left, owedMax];
   settle(work, Math.max(0, units - (work.changes > changes ? removed * REMOVAL_UNITS : 0)));
   return reply;
 }
 
 function settle(work: WorkMeter, units: number): void {
   work.left = Math.max(0, work.left - units);
+  work.owed = 0;
 }
 
 function movesValues({ name, copiesData }: DataCommand): boolean {

@@ -47,8 +47,7 @@ export class TenantWork {
     const refusal = this.refusal(tenant);
     if (refusal !== undefined) return refusal;
     const { left, isCalibrated } = work;
-    work.isCalibrated = true;
-    work.listedKeys = 0;
+    work.calibrate(unitsOf(tenant));
     work.left = unitsOf(tenant);
     try {
       return run();

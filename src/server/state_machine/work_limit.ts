@@ -103,6 +103,7 @@ export class WorkLimit {
   #setAllowed(units: number): void {
     this.#allowed = units;
     this.#work.left = units;
-    this.#work.isCalibrated = this.#isCalibrated && this.#tenant !== undefined;
+    if (this.#isCalibrated && this.#tenant !== undefined) this.#work.calibrate(units);
+    else this.#work.isCalibrated = false;
   }
 }

@@ -21,6 +21,9 @@ export const TENANT_UNITS = {
   firstListedKey: 1.5,
 } as const;
 
+/** The multiple of its limit that one command may be charged. */
+const OWED_FACTOR = 5;
+
 /** Thrown when a command of the log has done more work than one may. */
 export class TooMuchWork extends Error {}
 
@@ -38,6 +41,9 @@ export class WorkMeter {
   readonly unitsMax: number;
   /** Whether the running command is a tenant's, at a version with `SINCE.calibratedWork`. */
   isCalibrated = false;
+  /** What `charge` has counted for the running command, and its limit. */
+  owed = 0;
+  owedMax = Infinity;
   /** The changes of keys and elements so far. Only differences within a command have a meaning. */
   changes = 0;
   /** The bytes that the running write may have added to indexed keys. */
@@ -78,9 +84,22 @@ export class WorkMeter {
     if (tenantOf(db) !== DEFAULT_TENANT) this.spend(units);
   }
 
-  /** `spend`, if the command is calibrated. */
+  /**
+   * Counts work of a calibrated command, which is taken from `left` at its end. So one command on a
+   * large value is stopped only at several times its limit, and a loop of them at the limit.
+   */
   charge(units: number): void {
-    if (this.isCalibrated) this.spend(units);
+    if (!this.isCalibrated) return;
+    this.owed += units;
+    if (this.owed > this.owedMax) throw new TooMuchWork("The command does more work than one may");
+    this.step(units);
+  }
+
+  /** A calibrated command with this limit begins. */
+  calibrate(units: number): void {
+    this.isCalibrated = true;
+    this.owed = this.listedKeys = 0;
+    this.owedMax = units * OWED_FACTOR;
   }
 
   /**
@@ -108,10 +127,11 @@ export class WorkMeter {
 
   /** Runs what this node does for its own clients only, without a limit. */
   aside<T>(run: () => T): T {
-    const { left, broughtBytes, listedKeys } = this;
+    const { left, broughtBytes, listedKeys, owed, owedMax } = this;
     this.left = Infinity;
     const result = run();
     [this.left, this.broughtBytes, this.listedKeys] = [left, broughtBytes, listedKeys];
+    [this.owed, this.owedMax] = [owed, owedMax];
     return result;
   }
 

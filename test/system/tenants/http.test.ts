@@ -189,7 +189,8 @@ test("event streams and connections share maxclients", async () => {
 
 test("requests above max-rate get 429", async () => {
   await admin.ask("PATCH /tenants/shop", { "max-rate": 1 });
-  // The queued command takes the only token, so EXEC is refused.
+  // A transaction passes as a whole, and the next one pays for it.
+  expect(await shop.status("POST /multi-exec", Array(4).fill(["INCR", "n"]))).toBe(200);
   expect(await shop.status("POST /multi-exec", [["INCR", "n"]])).toBe(429);
   const answers = await Promise.all(Array.from({ length: 20 }, () => shop.ask("GET /get/k")));
   const refused = answers.find(({ status }) => status === 429);

@@ -54,6 +54,12 @@ test("a command that only removes always runs", async () => {
     .toEqual(["OK", 0, 0, 0, 0]);
 });
 
+test("one command on a large value runs, and a loop of them is stopped", async () => {
+  const client = await filled("large", 4000, "r('xadd', 'x', i, 'f', 'v')");
+  expect(await run(client, "xrange x - +")).toHaveLength(4000);
+  expect(await lua(client, "r('xrange', 'x', '-', '+') r('xlen', 'x')")).toMatch(LIMIT);
+});
+
 test("indexing counts by the size of the text", async () => {
   const client = await added("articles max-work 30");
   await run(client, "ft.create i schema body text");

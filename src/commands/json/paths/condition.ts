@@ -28,7 +28,7 @@ export function holds(condition: Condition, value: JsonValue, finder: ValueFinde
     case "compare": {
       const left = valuesOf(condition.left, value, finder);
       const right = valuesOf(condition.right, value, finder);
-      if (finder.work?.isCalibrated) finder.work.spend(unitsOf(left, condition.comparison, right));
+      if (finder.work?.isCalibrated) finder.work.charge(unitsOf(left, condition.comparison, right));
       return finder.version >= SINCE.redis88Json
         ? compareLists(left, condition.comparison, right)
         : legacyCompare(left, condition.comparison, right);
