@@ -86,11 +86,6 @@ export class Guest {
     return run([...this.#ssh(shared), `set -e; ${script}`], input);
   }
 
-  /** Lets the guest reach a port of the host's loopback, at the same address. */
-  reachHost(port: number): void {
-    launch([...this.#ssh([`RemoteForward=${port} 127.0.0.1:${port}`]), "sleep infinity"], "", {});
-  }
-
   #ssh(more: readonly string[]): string[] {
     const options = [
       ...["StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=ERROR"],

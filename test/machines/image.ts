@@ -7,10 +7,10 @@ import assert from "node:assert/strict";
 import { BALSA_VERSION } from "../../src/constants.ts";
 import { run, step } from "./steps.ts";
 
-export const BASE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
+const BASE_PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 /** Returns the path of the release's image for amd64. */
-export async function buildImage(): Promise<string> {
+async function buildImage(): Promise<string> {
   const out = scratchDirectory();
   await withBuildah(`deploy/release_image.sh amd64 ${out} --pull-never`);
   return join(out, `balsa-${BALSA_VERSION}-image-amd64.tar`);

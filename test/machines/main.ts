@@ -4,6 +4,7 @@ import { cleanupAll, hasProgram } from "../system/harness.ts";
 import { arm64, withoutAvx } from "./cpus.ts";
 import { dockerfile } from "./image.ts";
 import { memory } from "./memory.ts";
+import { power } from "./power.ts";
 import { systemd } from "./systemd.ts";
 
 interface Part {
@@ -18,6 +19,7 @@ const PARTS: Readonly<Record<string, Part>> = {
   "without-avx": { run: withoutAvx, programs: ["qemu-x86_64-static"] },
   "systemd": { run: systemd, programs: FOR_GUESTS },
   "memory": { run: memory, programs: FOR_GUESTS },
+  "power": { run: power, programs: FOR_GUESTS },
   "dockerfile": { run: dockerfile, programs: ["debootstrap", "buildah", "micromamba"] },
 };
 
