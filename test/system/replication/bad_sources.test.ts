@@ -65,9 +65,9 @@ const send = (socket: Socket, text: string) => socket.write(Buffer.from(text, "l
 const problem = async () => (await infoOf(balsa.port)).master_link_problem ?? "";
 
 test("an unknown command stops the following, and is named", async () => {
-  const commands = [["SELECT", "0"], ["SET", "a", "1"], ["CF.ADD", "b", "2"], ["SET", "c", "3"]];
+  const commands = [["SELECT", "0"], ["SET", "a", "1"], ["AI.RUN", "b", "2"], ["SET", "c", "3"]];
   await source((socket) => send(socket, fullSync(7, EMPTY) + commands.map(encodeCommand).join("")));
-  await until(async () => (await problem()).includes("CF.ADD"), "the problem is named");
+  await until(async () => (await problem()).includes("AI.RUN"), "the problem is named");
   const info = await infoOf(balsa.port);
   expect(info).toMatchObject({ role: "slave", master_link_status: "down" });
   expect(info.master_link_state).toBe("stopped");
@@ -136,11 +136,11 @@ test("a transaction is applied as a whole", async () => {
 });
 
 test("an unknown command in a transaction leaves the data as they were before it", async () => {
-  const commands = ["SET a 1", "MULTI", "SET b 1", "CF.ADD f 1", "EXEC"].map((row) =>
+  const commands = ["SET a 1", "MULTI", "SET b 1", "AI.RUN f 1", "EXEC"].map((row) =>
     row.split(" ")
   );
   await source((socket) => send(socket, fullSync(0, EMPTY) + commands.map(encodeCommand).join("")));
-  await until(async () => (await problem()).includes("CF.ADD"), "the problem is named");
+  await until(async () => (await problem()).includes("AI.RUN"), "the problem is named");
   expect(await client.command("MGET", "a", "b")).toEqual(["1", null]);
 });
 
