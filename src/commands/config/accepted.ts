@@ -74,7 +74,7 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
   ...because("RESTORE always checks the whole payload", [
     ["sanitize-dump-payload", "yes", choice("no", "yes", "clients")],
   ]),
-  ...because("each node has all the data, and clients of Redis Cluster work unchanged", [
+  ...because("each node has all the data of its shard, and clients of Redis Cluster work unchanged", [
     ["cluster-allow-pubsubshard-when-down", "yes", yesNo()],
     ["cluster-allow-reads-when-down", "no", yesNo()],
     ["cluster-allow-replica-migration", "yes", yesNo()],
