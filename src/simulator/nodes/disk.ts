@@ -225,9 +225,9 @@ export class SimDisk implements Disk {
 
   size(path: string): number | undefined {
     const inode = this.names.get(path);
-    // An open database has no bytes here, and must not look empty.
+    // An open database has no bytes here, and must not look empty. Its -wal file has no frames.
     if (inode?.database !== undefined) return Math.max(1, inode.bytes.length);
-    return (inode ?? this.#walOf(path))?.bytes.length;
+    return inode?.bytes.length ?? (this.#walOf(path) && 0);
   }
 
   modifiedMs(path: string): number | undefined {
