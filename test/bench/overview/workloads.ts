@@ -48,8 +48,9 @@ export async function measureRate(
       clients.writers ?? 0,
       () => send(port, { words }, { ...clients, requests }),
     );
-    // redis-benchmark counts whole milliseconds, so a very short run has no finite rate.
-    const rate = Number.isFinite(requestsPerSecond) ? requestsPerSecond : 1000 * requests;
+    // redis-benchmark counts whole milliseconds, so a very short run has no rate.
+    const isTimed = requestsPerSecond > 0 && Number.isFinite(requestsPerSecond);
+    const rate = isTimed ? requestsPerSecond : 1000 * requests;
     counts[side] = Math.max(requestsMin, Math.round(rate * ROUND_S * scale));
     return [rate, p99Ms, (processorSeconds(both[side]) - before) / requests * 1e6];
   };
