@@ -46,7 +46,8 @@ for (let seed = 1; seed <= SEEDS; seed++) {
     const focus = drawFocus(random);
     const sequences = [0, 1, 1];
     let failures = 0;
-    for (let index = 1; index <= ENTRIES; index++) {
+    // The commands of some seeds rarely write, and so rarely reach a defect.
+    for (let index = 1; index <= (failures === 0 ? 10 : 1) * ENTRIES; index++) {
       const argvs = Array.from({ length: 1 + random.below(6) }, () => randomArgv(random, focus));
       const from = 1 + random.below(2);
       const firstSequence = sequences[from];
