@@ -73,16 +73,18 @@ export async function converse(ports: readonly number[], script: string): Promis
  * majority is connected, and messages between unconnected nodes are lost.
  */
 export async function allConnected(ports: readonly number[]): Promise<void> {
-  const clients = await Promise.all(ports.map((port) => RespClient.open(port)));
-  for (const client of clients) await client.command("SUBSCRIBE", "connected");
-  const asking = await Promise.all(ports.map((port) => RespClient.open(port)));
-  for (const client of asking) {
-    await until(
-      async () => Number(await client.command("PUBLISH", "connected", "?")) === ports.length,
-      "connections between all nodes",
-    );
-  }
-  for (const client of [...clients, ...asking]) client.close();
+  const open = () => Promise.all(ports.map((port) => RespClient.open(port)));
+  const asking = await open();
+  let attempt = 0;
+  await until(async () => {
+    // A node closes its subscribers when it may have missed messages, so each attempt has new ones.
+    const [channel, clients] = [`connected ${++attempt}`, await open()];
+    await Promise.allSettled(clients.map((client) => client.command("SUBSCRIBE", channel)));
+    const counts = await Promise.all(asking.map((each) => each.command("PUBLISH", channel, "?")));
+    for (const client of clients) client.close();
+    return counts.every((count) => count === ports.length);
+  }, "connections between all nodes");
+  for (const client of asking) client.close();
 }
 
 /** Waits until the client with this ID is blocked. */
