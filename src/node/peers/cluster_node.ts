@@ -571,7 +571,10 @@ export class ClusterNode {
 
   /** Whether this node is no member any more. It may never get the entry that says so. */
   get isRemoved(): boolean {
-    return this.#isOutside || (this.isRefusedAsRemoved && this.#group?.leadership.leader === 0);
+    if (this.#isOutside || !this.isRefusedAsRemoved) return this.#isOutside;
+    // A node without a vote starts no election, and so keeps its last leader.
+    const { leader = 0, isLeader = false } = this.#group?.leadership ?? {};
+    return !isLeader && !this.#peers.isConnected(leader);
   }
 
   /** Connects to the current members, and makes a new address of this node known. */

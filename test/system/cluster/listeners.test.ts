@@ -82,9 +82,11 @@ test("a stalled node leaves connected_slaves, and its subscribers learn of lost 
   for (const client of [publisher, other]) client.close();
 });
 
-test("a removed node sends its waiting clients elsewhere", async () => {
+const ROLES = [["node", []], ["read replica", ["--replica"]]] as const;
+
+test.each(ROLES)("a removed %s sends its waiting clients elsewhere", async (_, args) => {
   const httpPort = await freePort();
-  const gone = await cluster.add(["--http-port", `${httpPort}`]);
+  const gone = await cluster.add(["--http-port", `${httpPort}`, ...args]);
   await cluster.converged();
   const leader = await cluster.leader();
   const lines = ["SUBSCRIBE news", "MONITOR", "CLIENT TRACKING ON"];
@@ -102,4 +104,5 @@ test("a removed node sends its waiting clients elsewhere", async () => {
   for (const line of ["SUBSCRIBE news", "PUBLISH news x", "XREAD BLOCK 0 STREAMS s $"]) {
     expect(textOf(await gone.command(...line.split(" ")))).toMatch(/^CLUSTERDOWN .* removed/);
   }
+  await gone.kill9();
 });

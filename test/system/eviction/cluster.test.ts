@@ -33,7 +33,8 @@ test("keys that clients read on followers stay, and all nodes have the same data
   const read = names("old", 100);
   await new Promise((resolve) => setTimeout(resolve, 2100));
   await reader.pipeline(read.map((key) => ["GET", key]));
-  await new Promise((resolve) => setTimeout(resolve, 500));
+  // Nothing shows when the leader has got the follower's report of these reads.
+  await new Promise((resolve) => setTimeout(resolve, 2000));
   await fill("new", 400);
   expect(await writer.command("EXISTS", ...read)).toBeGreaterThanOrEqual(90);
   await until(async () => {
