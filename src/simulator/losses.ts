@@ -39,9 +39,8 @@ export async function recoverFromLoss(options: Options): Promise<void> {
  */
 export async function turnMajorityBack(options: Options): Promise<boolean> {
   const { world, random, within } = options;
-  const { voters } = world.oracle.configuration!;
-  const nodes = world.nodes.filter(({ id, isUp }) => isUp && voters.includes(id));
-  if (nodes.length < Math.max(3, voters.length) || nodes[0].machine.isReal) return false;
+  const nodes = votersOf(options);
+  if (nodes.length === 0) return false;
   const back = nodes.slice(0, Math.floor(nodes.length / 2) + 1);
   const others = world.nodes.filter((node) => !back.includes(node));
   const copies = back.map((node) => {
@@ -58,14 +57,67 @@ export async function turnMajorityBack(options: Options): Promise<boolean> {
   for (const [at, node] of back.entries()) {
     node.crash(false, "its directory goes back");
     restoreFiles(node.machine as MemoryMachine, copies[at]);
-    for (const { name } of others) {
-      world.network.cut(node.name, name);
-      world.network.cut(name, node.name);
-    }
   }
+  separate(options, back, others);
   for (let left = 1 + random.below(2 * WRITES_MAX); left > 0; left--) await write(options, back);
   world.network.heal();
   return true;
+}
+
+/**
+ * All voters, or all but the leader, crash right after a write of `memory` durability, and go on
+ * without the others. Returns whether a majority has forgotten it.
+ */
+export async function crashMajority(options: Options): Promise<boolean> {
+  const { world, random } = options;
+  const survivor = random.next() < 0.5 ? leaderOf(options) : undefined;
+  const victims = votersOf(options).filter((node) => node !== survivor);
+  world.memoryShare = 1;
+  // The first such write also waits for the marks in the witnesses.
+  for (let left = 2; left > 0; left--) await write(options, [leaderOf(options) ?? world.nodes[0]]);
+  world.memoryShare = 0;
+  for (const node of victims) node.crash(true, "with a majority");
+  if (!world.oracle.hasLost) return false;
+  separate(options, victims, world.nodes.filter((node) => !victims.includes(node)));
+  await write(options, victims);
+  world.network.heal();
+  return true;
+}
+
+/** The log of one voter goes back, and its other files stay. It must not run with that log. */
+export async function turnLogBack(options: Options): Promise<void> {
+  const { world, within } = options;
+  const [node] = votersOf(options);
+  if (node === undefined) return;
+  const machine = node.machine as MemoryMachine;
+  const settle = async (): Promise<boolean> =>
+    await write(options) &&
+    await within(LIMIT_MS, () => node.group !== undefined && isEqual(options));
+  node.crash(false, "to be copied");
+  const copies = copyFiles(machine);
+  if (!await settle()) return;
+  node.crash(false, "its log goes back");
+  restoreFiles(machine, copies, /\/log[^/]*\.db$/);
+  node.isDamaged = true;
+  world.count("older log");
+  if (await settle()) return;
+  world.oracle.violate("liveness: a node with an older log is repaired", standing(options));
+}
+
+/** The voters, if there are three or more, and all run on simulated disks; otherwise none. */
+function votersOf({ world }: Options): SimNode[] {
+  const { voters } = world.oracle.configuration!;
+  const nodes = world.nodes.filter(({ id, isUp }) => isUp && voters.includes(id));
+  return nodes.length < Math.max(3, voters.length) || nodes[0].machine.isReal ? [] : nodes;
+}
+
+function separate({ world }: Options, some: readonly SimNode[], others: readonly SimNode[]): void {
+  for (const a of some) {
+    for (const b of others) {
+      world.network.cut(a.name, b.name);
+      world.network.cut(b.name, a.name);
+    }
+  }
 }
 
 /** Writes through one of the nodes until that succeeds. */

@@ -25,7 +25,7 @@ import { Oracle } from "./oracle/oracle.ts";
 import { Workload } from "./clients/workload.ts";
 import { verifyUntilSound } from "./verification.ts";
 import { World } from "./world.ts";
-import { recoverFromLoss, turnMajorityBack } from "./losses.ts";
+import { crashMajority, recoverFromLoss, turnLogBack, turnMajorityBack } from "./losses.ts";
 
 export type { SimulationOptions, SimulationResult };
 
@@ -43,8 +43,8 @@ const CALM_SHARE = 0.15;
 /** The share of connections with `memory` durability, by the remainder of the seed. */
 const MEMORY_SHARES = [0, 1, 0, 0.8, 0, 0, 0.5];
 const AFTER_LOSS_MS = 2000;
-/** In every fifth seed, a majority finally starts from older directories. */
-const TURNED_BACK_EVERY = 5;
+/** The last fault, by the remainder of the seed. It resolves to true if writes may be lost. */
+const ENDINGS = [turnMajorityBack, turnLogBack, crashMajority, undefined, undefined];
 /** Time for a node to stop. */
 const UPGRADE_MS = 200;
 /** Share of the seeds with clients of the databases that get arbitrary commands. */
@@ -144,7 +144,7 @@ class Simulation {
     this.#findOverdue();
     if (this.#isStrict) await this.#recover();
     if (this.#oracle.violation === undefined && this.#oracle.hasLost) await this.#recoverFromLoss();
-    else if (this.#isStrict && this.#options.seed % TURNED_BACK_EVERY === 0) await this.#turnBack();
+    else if (this.#isStrict) await this.#endWithLoss();
     return this.#result();
   }
 
@@ -164,11 +164,12 @@ class Simulation {
     await recoverFromLoss(this.#acceptanceOptions());
   }
 
-  async #turnBack(): Promise<void> {
+  async #endWithLoss(): Promise<void> {
     this.#expectsLoss = true;
     this.#world.memoryShare = 0;
     const options = this.#acceptanceOptions();
-    if (await turnMajorityBack(options)) await recoverFromLoss(options);
+    const ending = ENDINGS[this.#options.seed % ENDINGS.length];
+    if (await ending?.(options)) await recoverFromLoss(options);
   }
 
   close(): void {
