@@ -415,7 +415,7 @@ export class RaftGroup {
     this.replicas.tick(nowMs);
     this.useReports.send();
     this.memory.tick(nowMs);
-    if (this.#leadership.isLeader) this.#digests.announce(nowMs, this.ops.applied);
+    if (this.#leadership.isLeader) this.#digests.announce(nowMs, this.memory.durableState);
     return this.source.isInUse || this.replicas.isInUse ? nowMs + BACKGROUND_CHECK_MS : Infinity;
   }
 

@@ -61,7 +61,8 @@ export class DigestHistory {
     const comparisons = this.#comparisons;
     const digests = comparisons.get(index) ?? new Map<NodeId, number>();
     comparisons.set(index, digests.set(from, digest));
-    this.#compare(index);
+    // Earlier entries may have become durable since their digests came.
+    for (const each of comparisons.keys()) this.#compare(each);
     if (comparisons.size > COMPARISONS_MAX) comparisons.delete(minOf([...comparisons.keys()]));
   }
 
@@ -74,8 +75,12 @@ export class DigestHistory {
     }
   }
 
-  /** Whether this node had another digest at that index; false if it no longer knows. */
+  /**
+   * Whether this node had another digest at that index. False if it no longer knows, or if the
+   * entry is only in memory: a majority may have forgotten it, which is no damage.
+   */
   differs(index: number, digest: number): boolean {
+    if (index > this.#raft.durableIndex) return false;
     return this.#indexes[index % REMEMBERED] === index &&
       this.#digests[index % REMEMBERED] !== digest;
   }
