@@ -6,7 +6,7 @@ import type { Bytes } from "../../base/bytes.ts";
  *
  *   first + (restarts * lineages + lineage) * positions + position
  *
- * The first of FORMATS that has room for the position gives these numbers. A cursor has at most 14
+ * The first of FORMATS that can hold the position gives these numbers. A cursor has at most 14
  * digits, which Lua's `tostring` keeps, until a database has created 2^38 keys. It is always exact
  * as a double. `lineage` changes when all elements are replaced at once (SWAPDB, RENAME over the
  * key). Elements in both sets then have other positions, so the iteration restarts. Smaller cursors

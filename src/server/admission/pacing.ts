@@ -13,7 +13,7 @@ const DECAY = 1 / 4;
 const SCRIPTS_MAX = 4096;
 /** After commands of this duration in one turn, their sessions wait for the next one. */
 const TURN_MS = 50;
-/** A text is told from others by its length, and by this many bytes of each end. */
+/** A text is identified by its length, and by this many bytes of each end. */
 const END_BYTES = 128;
 
 export interface PacingOptions {

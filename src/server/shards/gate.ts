@@ -29,7 +29,7 @@ const NOT_A_SHARD_YET = new ErrorReply(
 
 /**
  * Redirects and delays this node's clients by what it has applied. `shardRefusal` decides what runs by
- * the log. The gate adds what only this node knows: its flags, and what other shards have told it.
+ * the log. The gate adds what only this node knows: its flags, and what other shards have reported.
  */
 export class ShardGate {
   /** Whether requests need a check although the cluster is not sharded. */

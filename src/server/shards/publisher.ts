@@ -10,7 +10,7 @@ import { isTransient } from "./calls.ts";
 import type { ShardOptions } from "./options.ts";
 
 const BATCH_BYTES = 256 * 1024;
-/** The pause before a shard is told again what it has missed. */
+/** The pause before a shard is sent again what it has missed. */
 const RETRY_MS = 500;
 /** How long a batch's reply waits for the other nodes of its shard. The call times out later. */
 const RELAY_MS_MAX = 1500;

@@ -55,7 +55,7 @@ export class ShardRepairs {
     const shards = roster.shards.filter(({ id }) => id !== lost);
     const [first] = shards;
     if (!live.includes(first.id) && roster.shards[0].id !== lost) return noAnswer(first.id);
-    // The first check spares the shards a promise that would be in vain.
+    // The first check spares the shards an unnecessary promise.
     checkCovered([this.#options.ops.shards.state], live, lost);
     const states = await Promise.all(live.map(async (id) => {
       accepted(await calls.call(id, step("adopt", copy), { timeoutMs }));
