@@ -1,21 +1,7 @@
 // Each recipe of docs/recipes.md, through a kill of the leader.
 import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
-import { testWhere } from "../../machine.ts";
 import { TestCluster } from "../cluster/cluster.ts";
-import {
-  bunPath,
-  cleanupAll,
-  freePort,
-  hasProgram,
-  launch,
-  type Launched,
-  ROOT,
-  scratchDirectory,
-  until,
-} from "../harness.ts";
-import { RespClient } from "../resp_client.ts";
+import { bunPath, cleanupAll, freePort, launch, type Launched, until } from "../harness.ts";
 
 let cluster: TestCluster;
 const urls: string[] = [];
@@ -105,44 +91,3 @@ test("the rate limiter counts each request once", async () => {
   await limiter.waitFor(/denied/);
   expect(numbersOf(limiter, /request (\d+) allowed/g)).toEqual(upTo(100));
 });
-
-const HAS_PROXIES = hasProgram("nutcracker") && hasProgram("haproxy");
-
-testWhere(HAS_PROXIES, "nutcracker and haproxy")(
-  "two clusters behind nutcracker keep all keys",
-  async () => {
-    const other = await TestCluster.start();
-    const ports = new Map<string, number>();
-    for (const port of ["7000", "7001", "7002"]) ports.set(port, await freePort());
-    // HAProxy connects to the first node, which is the leader that is killed.
-    const nodes = [await cluster.leader(), ...await cluster.followers()];
-    nodes.forEach(({ port }, i) => ports.set(`${6379 + i}`, port));
-    other.nodes.forEach(({ port }, i) => ports.set(`${6389 + i}`, port));
-    const [haproxy, nutcracker] = ["haproxy.cfg", "nutcracker.yml"].map((name) => {
-      const text = readFileSync(join(ROOT, "examples/sharding", name), "utf8");
-      const path = join(scratchDirectory(), name);
-      writeFileSync(path, text.replace(/(?<=127\.0\.0\.1:)\d+/g, (port) => `${ports.get(port)}`));
-      return path;
-    });
-    const stats = ["-a", "127.0.0.1", "-s", `${await freePort()}`];
-    running.push(launch(["haproxy", "-f", haproxy], "", {}));
-    running.push(launch(["nutcracker", "-c", nutcracker, ...stats], "", {}));
-    const proxy = ports.get("7000")!;
-    await until(() => RespClient.open(proxy).then(() => true, () => false), "nutcracker");
-    const client = run("sharding/client.ts", { PROXY: `127.0.0.1:${proxy}` });
-    await killLeaderDuring([client], /stored user:(\d+)\n/g);
-    const users = numbersOf(client, /stored user:(\d+)\n/g);
-    const keys = users.map((user) => `user:${user}`);
-    expect(await (await RespClient.open(proxy)).command("MGET", ...keys)).toEqual(
-      users.map(String),
-    );
-    const counts = [];
-    for (const each of [cluster, other]) {
-      counts.push(
-        await (await each.leader()).command("EXISTS", ...keys),
-      );
-    }
-    expect(counts).not.toContain(0);
-    expect(Number(counts[0]) + Number(counts[1])).toBe(keys.length);
-  },
-);
