@@ -178,4 +178,6 @@ export const SINCE = {
   lostWrites: 8,
   /** Entries may be committed in memory: receipts between nodes, and CLIENT DURABILITY. */
   memoryDurability: 8,
+  /** The reworded reply to a command that threw, which is part of the digest. */
+  serverBugReply: 8,
 } as const;

@@ -5,7 +5,7 @@ const STALE = "stale";
 /** The longest age that a client may allow: 24 hours. */
 const AGE_MS_MAX = 24 * UNIT_MS.h;
 
-/** Parses a read level, as in "linearizable" or "stale 500ms". */
+/** Parses a consistency level, as in "linearizable" or "stale 500ms". */
 export function parseConsistency(text: string): Consistency | undefined {
   const level = text.trim().toLowerCase();
   if (level === "linearizable" || level === "lease" || level === STALE) return level;

@@ -121,9 +121,12 @@ export class CertificateFiles {
       const reason = reasonOf(error);
       if (this.#rejection === reason) return;
       this.#rejection = reason;
-      this.#logger.error("the changed TLS certificate does not load: the former one stays", {
-        reason,
-      });
+      this.#logger.error(
+        "the changed TLS certificate does not load: the previous one stays in use",
+        {
+          reason,
+        },
+      );
     }
   }
 

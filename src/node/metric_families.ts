@@ -341,7 +341,7 @@ const OF_STORAGE: readonly MetricFamily[] = [
   ),
   counter(
     "command_defects_total",
-    "Commands that failed by a defect of the server, and were undone.",
+    "Commands that were undone because of a server bug.",
     ({ group }) => group.keyMetrics.defects,
   ),
   gauge(

@@ -257,7 +257,9 @@ export class Node implements RunningServer {
     try {
       if (sourceTls !== undefined) this.#sourceTls = readSourceTls(sourceTls);
     } catch (error) {
-      this.#logger.error("the former files for TLS replication stay", { reason: String(error) });
+      this.#logger.error("the previous files for TLS replication stay in use", {
+        reason: String(error),
+      });
     }
   }
 

@@ -216,7 +216,7 @@ export class World {
   }
 }
 
-const TIME_UNKNOWN = "all machines were restarted: log time goes on by the wall clock";
+const TIME_UNKNOWN = "all machines were restarted: log time advances by the wall clock";
 
 /** Lines of a node's log that are counted. */
 const EVENTS: ReadonlySet<string> = new Set([
@@ -224,16 +224,16 @@ const EVENTS: ReadonlySet<string> = new Set([
   "snapshot installed",
   "snapshot received",
   "snapshot made",
-  "too little free disk space: open snapshots are given up",
+  "too little free disk space: open snapshots are abandoned",
   "log purged",
   "verification ended",
   "repair: state.db is replaced",
   "repair: joining as a new member",
   TIME_UNKNOWN,
   "time of day follows the wall clock",
-  "all members know a newer version of the data",
+  "all members support a newer state machine version",
   "a command threw as it was applied: it was undone",
-  "a command has done too much: it was undone",
+  "a command exceeded the work limit: it was undone",
   "joined as a learner",
   "joined as a replica",
   "fed by another node",

@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { ageMaxMs, isStale, parseConsistency } from "../../src/commands/read_level.ts";
 
-test("a read level may limit the age of stale data", () => {
+test("a consistency level may limit the age of stale data", () => {
   const levels = ["linearizable", "Lease", " STALE ", "stale 500ms", "stale  1.5s", "stale 2h"];
   expect(levels.map(parseConsistency)).toEqual([
     "linearizable",
@@ -17,7 +17,7 @@ test("a read level may limit the age of stale data", () => {
   expect(isStale("lease")).toBe(false);
 });
 
-test("other words and ages are no read level", () => {
+test("other words and ages are no consistency level", () => {
   for (
     const text of ["", "fresh", "stale 500", "stale 0ms", "stale 0.1ms", "stale 25h", "lease 1s"]
   ) {

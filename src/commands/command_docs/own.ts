@@ -64,7 +64,7 @@ export const ownCommands: Descriptions = {
     group: "connection",
     flags: ["noscript", "loading", "stale"],
     categories: ["@slow", "@connection"],
-    summary: "Show or set the read level of the connection",
+    summary: "Show or set the consistency level of the connection",
     arguments: [{
       name: "level",
       type: "oneof",

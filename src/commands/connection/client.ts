@@ -111,8 +111,8 @@ function noTouch({ client }: LocalContext, argv: readonly Bytes[]): Reply {
 }
 
 /**
- * CLIENT CONSISTENCY [LINEARIZABLE | LEASE | STALE [age]]: shows or sets the read level. `age`, as
- * in "500ms" or "2s", limits how old the data may be.
+ * CLIENT CONSISTENCY [LINEARIZABLE | LEASE | STALE [age]]: shows or sets the consistency level.
+ * `age`, as in "500ms" or "2s", limits how old the data may be.
  */
 function consistency({ client }: LocalContext, argv: readonly Bytes[]): Reply {
   if (argv.length === 2) return client.consistency;
@@ -174,7 +174,7 @@ const HELP_LINES = [
   "CAPA <capability> [<capability> ...]",
   "    Declare what the client can handle: REDIRECT.",
   "CONSISTENCY [LINEARIZABLE|LEASE|STALE [<age>]]",
-  "    Show or set the read level of this connection. <age>, as 500ms, limits that of the data.",
+  "    Show or set this connection's consistency level. <age>, such as 500ms, limits staleness.",
   "DURABILITY [DISK|MEMORY]",
   "    Show or set whether writes of this connection wait for the disks of a majority.",
   "GETREDIR",

@@ -221,7 +221,7 @@ async function backup({ node }: LocalContext, argv: readonly Bytes[]): Promise<R
   const data = copies.read(argv[1], offset);
   if (data === "") copies.close(argv[1]);
   return data ?? err(
-    "no such backup: it was not read for a minute, is damaged, or was given up for lack of disk " +
+    "no such backup: it was not read for a minute, is damaged, or was abandoned for lack of disk " +
       "space; see the log of the node, and try again",
   );
 }

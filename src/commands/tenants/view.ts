@@ -25,7 +25,7 @@ export interface TenantsView {
   ): ErrorReply | undefined | Promise<ErrorReply | undefined>;
   /** Makes an administrator's client a tenant's. */
   use(client: ClientView, name: Bytes): Promise<Reply>;
-  /** All tenants, once this node has applied the writes that the client's read level needs. */
+  /** All tenants, once this node has applied what the client's consistency level needs. */
   list(client: ClientView): Promise<readonly Tenant[] | ErrorReply>;
   usage(tenant: Tenant): TenantUsage;
   /** Runs a step of CHANGE_TENANT. */

@@ -135,7 +135,7 @@ export class Copies implements CopiesView {
     copy.hashedBytes += data.length;
     if (copy.hashedBytes < info.bytes || copy.hash.digest("hex") === info.sha256) return true;
     snapshot.reportDamage();
-    this.#options.logger.error("a backup has changed on this disk: it is given up", {
+    this.#options.logger.error("a backup has changed on this disk: it is abandoned", {
       index: info.index,
     });
     return false;

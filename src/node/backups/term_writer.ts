@@ -167,7 +167,7 @@ export class TermWriter {
     this.#isShipping = true;
     try {
       await round;
-      if (this.#logError !== undefined) logger.info("backup goes on", {});
+      if (this.#logError !== undefined) logger.info("backup resumed", {});
       this.#logError = undefined;
       if (this.#snapshotError === undefined) this.failures = 0;
       const isPaced = this.#state === before && before.kind === "writing" &&
@@ -180,7 +180,7 @@ export class TermWriter {
       this.#isCatchingUp = true;
       this.#roundIndex = 0;
       this.#dueMs.round = this.#retryMs();
-      warn("backup failed: it is tried again", this.#logError);
+      warn("backup failed, retrying", this.#logError);
     } finally {
       this.#isShipping = false;
     }
@@ -296,7 +296,7 @@ export class TermWriter {
       if (state !== this.#state) return;
       this.#snapshotError = `a snapshot failed: ${messageOf(error)}`;
       this.#dueMs.snapshot = this.#retryMs();
-      warn("backup failed: it is tried again", this.#snapshotError);
+      warn("backup failed, retrying", this.#snapshotError);
     }
   }
 

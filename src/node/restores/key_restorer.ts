@@ -199,7 +199,7 @@ export class KeyRestorer implements KeyRestores {
     try {
       writeFileSync(path, JSON.stringify(this.#state), { mode: 0o600 });
     } catch (error) {
-      logger.warn("a restore of keys cannot be noted", { error: String(error) });
+      logger.warn("a restore of keys cannot be recorded", { error: String(error) });
     }
   }
 

@@ -81,7 +81,7 @@ export class SnapshotSource {
     const neededBytes = ops.memory.dirtyBytes * WRITES_OF_A_FLUSH + ops.growthBytes +
       reserveBytes * RESERVES_KEPT + heldBytes * HELD_SHARE_KEPT;
     if (freeBytes >= neededBytes && !ops.diskFull) return;
-    logger.warn("too little free disk space: open snapshots are given up", {
+    logger.warn("too little free disk space: open snapshots are abandoned", {
       freeBytes,
       heldBytes,
     });

@@ -253,7 +253,7 @@ export class LogClock {
     this.#guessedIn = term;
     const { ops, clock, logger } = this.#options;
     const offMs = clock.wallMs() - ops.applied.wall.offsetMs - this.#ownMs();
-    logger.info("all machines were restarted: log time goes on by the wall clock", {
+    logger.info("all machines were restarted: log time advances by the wall clock", {
       ms: Math.round(offMs),
     });
     if (offMs > 0 && offMs <= OFF_MS_MAX) this.#setTo(this.#ownMs() + offMs);

@@ -116,7 +116,7 @@ export class StateVersions {
     if (version <= Math.max(this.current, this.#raisedTo)) return true;
     if (!this.#options.writes.proposeOwn(raiseWords(version), SINCE.versionedLog)) return false;
     this.#raisedTo = version;
-    this.#options.logger.info("all members know a newer version of the data", { version });
+    this.#options.logger.info("all members support a newer state machine version", { version });
     return true;
   }
 

@@ -10,7 +10,7 @@ export interface KeyMetrics {
   /** Keys that reads looked up, and found or did not find. */
   readonly hits: number;
   readonly misses: number;
-  /** Commands that failed by a defect, and were undone. */
+  /** Commands that failed because of a bug, and were undone. */
   readonly defects: number;
 }
 

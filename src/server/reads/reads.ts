@@ -263,7 +263,7 @@ export class Reads {
     }
   }
 
-  /** Whether a session may read this node's state as it is, by its read level. */
+  /** Whether a session may read this node's state as it is, by its consistency level. */
   isReadableNow(session: Session): boolean {
     if (session.pendingReads > 0 || session.outputBlocked) return false;
     const { raft, clock, leadership, schedule } = this.#options;
@@ -282,7 +282,7 @@ export class Reads {
     return raft.mayReadLocally;
   }
 
-  /** Runs one read at once, on this node's state as it is (read levels lease and stale). */
+  /** Runs one read at once, on this node's state as it is (consistency levels lease and stale). */
   runNow(pending: Pending): void {
     pending.session.readBegins();
     this.#run([pending]);

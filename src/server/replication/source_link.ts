@@ -216,7 +216,7 @@ export class SourceLink {
       received: this.#options.received,
     });
     this.#session = session;
-    if (state.problem === "") logger.info("connecting to the server that is followed", fields);
+    if (state.problem === "") logger.info("connecting to the replication source", fields);
     try {
       await session.follow();
     } catch (error) {
@@ -246,7 +246,7 @@ export class SourceLink {
     const { host, port, link, problem: known } = this.table.state;
     if (problem !== known) {
       const fields = { host: utf8Decode(host), port, problem };
-      logger.warn("no connection to the server that is followed", fields);
+      logger.warn("no connection to the replication source", fields);
     }
     const isLogged = link === "connect" && problem === known;
     if (this.#mayLog && !isLogged) await this.#logState(session.run, "connect", problem);

@@ -95,7 +95,7 @@ export function ownershipProblems(holders: readonly Holder[], isComplete: boolea
     severity: "critical",
     message: `no shard owns ${slotsText(gaps)}: a shard runs on data from before it got them`,
     remedy: "stop that shard, and start it from its latest data, or restore its backup and run " +
-      "balsa shard add --replace. To go on without their keys, run balsa shard fix",
+      "balsa shard add --replace. To continue without their keys, run balsa shard fix",
   }];
 }
 

@@ -31,7 +31,15 @@ import { resolveLogged } from "./resolve_logged.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import type { Notifications } from "../clients/notifications.ts";
 import type { Pending, Session } from "../clients/session.ts";
-import { type Applying, REPLY_LOST, TOO_MUCH, Undo, type UndoOptions } from "../writes/undo.ts";
+import {
+  type Applying,
+  FAILED,
+  LEGACY_FAILED,
+  REPLY_LOST,
+  TOO_MUCH,
+  Undo,
+  type UndoOptions,
+} from "../writes/undo.ts";
 import { WorkLimit } from "./work_limit.ts";
 import type { Attempt, Waiters } from "../blocked_clients/waiters.ts";
 import {
@@ -271,6 +279,7 @@ export class StateMachine implements Applying {
     if (!this.undo.hasFailedSteps) return undefined;
     const failure = this.undo.failureOf(this.#index, this.#step);
     if (failure === TOO_MUCH) this.#limit.skip();
+    if (failure === FAILED && this.#context.version < SINCE.serverBugReply) return LEGACY_FAILED;
     return failure;
   }
 

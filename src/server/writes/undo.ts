@@ -11,11 +11,15 @@ import type { Pending } from "../clients/session.ts";
 
 /** The reply to a command that threw. It leaves out the error, whose words depend on the engine. */
 export const FAILED: ErrorReply = err(
+  "The command failed because of a server bug: nothing was written",
+);
+/** FAILED before `SINCE.serverBugReply`. */
+export const LEGACY_FAILED: ErrorReply = err(
   "The command failed by a defect of the server: nothing of it was written",
 );
 /** The reply if only the client's node threw, in work that it does for the client alone. */
 export const REPLY_LOST: ErrorReply = unknownOutcome(
-  "The command was executed, but its reply was lost by a defect of the server",
+  "The command was executed, but its reply was lost because of a server bug",
 );
 
 /** The reply to a command that has done too much. */
@@ -189,7 +193,9 @@ export class Undo {
     if (error instanceof TooMuchMemory) failed.rest = NO_MEMORY_NOW;
     if (error instanceof Aborted) return;
     if (refusal !== undefined) {
-      const what = error instanceof TooMuchWork ? "has done too much" : "needs too much memory";
+      const what = error instanceof TooMuchWork
+        ? "exceeded the work limit"
+        : "needs too much memory";
       this.#options.logger.warn(`a command ${what}: it was undone`, { index });
       return;
     }

@@ -69,7 +69,7 @@ export class OpenSnapshot {
 
   #checkOpen(): void {
     if (this.#reason === undefined) return;
-    throw new SnapshotGivenUp(`the snapshot was given up: ${this.#reason}`);
+    throw new SnapshotGivenUp(`the snapshot was abandoned: ${this.#reason}`);
   }
 }
 
@@ -110,7 +110,7 @@ export class SnapshotReader {
   reportDamage(): SnapshotGivenUp {
     const reason = "it has changed on this disk";
     this.#snapshot.giveUp(reason);
-    return new SnapshotGivenUp(`the snapshot was given up: ${reason}`);
+    return new SnapshotGivenUp(`the snapshot was abandoned: ${reason}`);
   }
 
   close(): void {

@@ -118,7 +118,7 @@ test("RAFT.CLUSTER STATUS reports all that the node knows", async () => {
 });
 
 describe("CLIENT CONSISTENCY", () => {
-  test("sets and reports the read level; RESET restores it", async () => {
+  test("sets and reports the consistency level; RESET restores it", async () => {
     const { client, run } = connect();
     expect(await run("CLIENT", "CONSISTENCY")).toBe("$12\r\nlinearizable\r\n");
     for (const level of ["stale", "LEASE", "Linearizable", "stale"]) {

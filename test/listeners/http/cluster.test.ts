@@ -21,7 +21,7 @@ const LEVELS: [string | undefined, string | undefined][] = [
   ["stale, lease", undefined],
 ];
 
-test("Balsa-Consistency chooses the read level of a request in each of its forms", async () => {
+test("Balsa-Consistency chooses the consistency level of a request in each of its forms", async () => {
   const levels: (string | undefined)[] = [];
   const note = (options: ExecuteOptions | undefined) => levels.push(options?.consistency);
   const server = await serveFake({

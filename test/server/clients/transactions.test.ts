@@ -45,7 +45,7 @@ test("what is watched is compared where it is, whatever database EXEC is in", ()
   expect(areUnchanged(context, watched)).toBe(false);
 });
 
-test("RESET brings back the read level that a connection begins with", () => {
+test("RESET brings back the consistency level that a connection begins with", () => {
   const session = new FakeSession();
   session.consistency = "stale";
   session.reset();

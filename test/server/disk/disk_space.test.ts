@@ -82,7 +82,7 @@ test("without enough voters with space no data is taken anywhere, and leadership
   expect([nodes[0].cluster.transferTarget(nowMs), takers()]).toEqual([undefined, []]);
   nodes[0].state = nodes[1].state = "ample";
   pass(100);
-  // DiskState that comes and goes does not count.
+  // Free space that appears only briefly does not count.
   expect(takers()).toEqual([]);
   pass(2000);
   expect([takers(), nodes[0].cluster.isShort(3)]).toEqual([[1, 2, 3], true]);

@@ -3,7 +3,7 @@ import { afterAll, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import type { Segment } from "../../../src/server/entries/batch.ts";
-import { FAILED } from "../../../src/server/writes/undo.ts";
+import { FAILED, LEGACY_FAILED } from "../../../src/server/writes/undo.ts";
 import { idempotentWords } from "../../../src/simulator/workload/commands.ts";
 import {
   drawFocus,
@@ -11,6 +11,7 @@ import {
   WAITING_WORDS,
 } from "../../../src/simulator/workload/free_databases.ts";
 import { metadataWords } from "../../../src/simulator/workload/keys.ts";
+import { SINCE } from "../../../src/state_versions.ts";
 import { ApplyingNode, removeAll } from "./applying_node.ts";
 import { Defects } from "./defects.ts";
 
@@ -79,7 +80,7 @@ for (let seed = 1; seed <= SEEDS; seed++) {
       expect(other.storage.ops.applied).toEqual(node.storage.ops.applied);
       const { replies } = from === 1 ? node : other;
       for (const [i, hasFailed] of failed.entries()) {
-        expect([argvs[i], replies.get(firstSequence + i) === FAILED]).toEqual([
+        expect([argvs[i], replies.get(firstSequence + i) === LEGACY_FAILED]).toEqual([
           argvs[i],
           hasFailed,
         ]);
@@ -102,8 +103,31 @@ test("after 16 failures an entry runs nothing more, and keeps what it has answer
   node.expect(1, argvs);
   const commands = argvs.map((argv) => ({ db: 2, argv }));
   applyWith(defects, node, 1, { node: 1, incarnation: 1, firstSequence: 1, commands });
-  const isAnswered = argvs.map((_, i) => node.replies.get(i + 1) !== FAILED);
+  const isAnswered = argvs.map((_, i) => node.replies.get(i + 1) !== LEGACY_FAILED);
   expect(isAnswered).toEqual(argvs.map((_, i) => i < 2));
   expect(argvs.map(([, key]) => node.storage.ops.find(2, key) !== undefined)).toEqual(isAnswered);
   await node.storage.close();
 });
+
+test.each([
+  [SINCE.serverBugReply - 1, "by a defect of the server: nothing of it was written"],
+  [SINCE.serverBugReply, FAILED.text],
+])(
+  "at version %d the reply, which the digest covers, is that of its release",
+  async (version, text) => {
+    const node = new ApplyingNode(1);
+    const { ops } = node.storage;
+    const segmentOf = (firstSequence: number): Segment => {
+      return { node: 1, incarnation: 1, firstSequence, commands: [{ db: 2, argv: ["INCR", "n"] }] };
+    };
+    node.apply(1, segmentOf(1));
+    ops.setApplied({ ...ops.applied, version });
+    ops.reload();
+    const defects = new Defects();
+    defects.plant({ index: 2, position: 1 }, 1, false, Infinity);
+    node.expect(2, [["INCR", "n"]]);
+    applyWith(defects, node, 2, segmentOf(2));
+    expect(node.replies.get(2)).toHaveProperty("text", expect.stringContaining(text));
+    await node.storage.close();
+  },
+);

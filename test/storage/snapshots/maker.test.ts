@@ -134,7 +134,7 @@ test("a snapshot that is given up releases the -wal file, and its readers get th
   await Promise.resolve();
   maker.giveUp("no space");
   await expect(making).rejects.toThrow("no space");
-  expect(() => reader.readChunk(0, 1)).toThrow("given up: no space");
+  expect(() => reader.readChunk(0, 1)).toThrow("abandoned: no space");
   expect(checkpoint("TRUNCATE").busy).toBe(0);
 });
 

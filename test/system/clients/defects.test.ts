@@ -7,7 +7,7 @@ import { cleanupAll, until } from "../harness.ts";
 import { RespClient, textOf } from "../resp_client.ts";
 
 const LONG = 180_000;
-const FAILED = "ERR The command failed by a defect of the server: nothing of it was written";
+const FAILED = "ERR The command failed because of a server bug: nothing was written";
 
 let cluster: TestCluster;
 

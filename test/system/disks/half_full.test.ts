@@ -125,7 +125,7 @@ test("a backup that is read too slowly is given up before writes are refused", a
   const id = await open();
   // All of this would have to stay in the -wal file, and is more than the free space.
   await fill(node, KEYS, VALUE.toUpperCase());
-  await until(() => /open snapshots are given up/.test(node.output), "a warning");
+  await until(() => /open snapshots are abandoned/.test(node.output), "a warning");
   const refusal = await node.command("RAFT.BACKUP", id, "5000");
   expect(refusal instanceof RespError && refusal.text).toContain("lack of disk space");
   expect(await node.command("RAFT.BACKUP", await open(), "0")).toStartWith("balsa backup 1");
