@@ -64,6 +64,8 @@ export interface LoopOptions extends GroupOptions {
   readonly peers: PeerMessages;
   readonly shardLinks: ShardLinks;
   readonly flags: ShardFlags;
+  /** Where other nodes reach this one. After a move, the configuration has it only later. */
+  readonly peerAddress: string;
   /** The status of this node's Raft group. */
   readonly status: () => ClusterStatus;
   readonly observer?: CommandObserver;

@@ -69,6 +69,7 @@ beforeEach(() => {
   };
   deadlines = new Deadlines({ clock, fatal });
   loop = new Loop({
+    peerAddress: "",
     flags: {},
     shardLinks: {
       serve() {},

@@ -193,9 +193,11 @@ export class ReportExchange {
    * The log ignores reports from earlier terms and indexes. But a leader that keeps sending such
    * ones, or is the only sign of its shard, has started from older data.
    */
-  #nodesOf({ id, nodes }: ShardReport, contact: Contact | undefined): ShardNodes {
-    const known = this.#options.ops.shards.state.nodes[id];
-    if (known === undefined || contact === undefined) return nodes;
+  #nodesOf(report: ShardReport, contact: Contact | undefined): ShardNodes {
+    const known = this.#options.ops.shards.state.nodes[report.id];
+    if (known === undefined) return report.nodes;
+    const nodes = withKnownPorts(report.nodes, known);
+    if (contact === undefined) return nodes;
     const isOld = (nodes.term - known.term || nodes.applied - known.applied) < 0;
     if (!isOld) contact.newestMs = contact.heardMs;
     const isLost = known.isDown || known.members.some(({ isForeign }) => isForeign);
@@ -221,4 +223,16 @@ export class ReportExchange {
     );
     return [...unknown, ...lasting.map(({ problem }) => problem)];
   }
+}
+
+/** A node that starts may lead before it listens for clients. Its last ports count until then. */
+function withKnownPorts(nodes: ShardNodes, known: ShardNodes): ShardNodes {
+  const members = nodes.members.map((member) => {
+    if (!member.isLeader || member.clientPort !== undefined) return member;
+    const { clientPort, clientTlsPort, announcement } = known.members.find(({ id }) =>
+      id === member.id
+    ) ?? {};
+    return { ...member, clientPort, clientTlsPort, announcement };
+  });
+  return { ...nodes, members };
 }

@@ -21,6 +21,7 @@ export interface ShardOptions extends
     | "status"
     | "pieceBytes"
     | "flags"
+    | "peerAddress"
   > {
   readonly group: RaftGroup;
   readonly connections: Connections;

@@ -39,7 +39,7 @@ const rosterDigests = new WeakMap<Roster, number>();
 
 export function ownReport(options: ShardOptions): ShardReport {
   const status = options.status();
-  const { clusterId, term, applied, members, role } = status;
+  const { clusterId, nodeId, term, applied, members, role } = status;
   const { state } = options.ops.shards;
   const { self, roster, runs, moves, lastAttempts } = state;
   return {
@@ -53,7 +53,7 @@ export function ownReport(options: ShardOptions): ShardReport {
         ({ id, address, role, isLeader, isConnected, clientPort, clientTlsPort, announcement }) => {
           return {
             id,
-            address,
+            address: id === nodeId ? options.peerAddress : address,
             role,
             isLeader,
             isConnected,
