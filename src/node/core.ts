@@ -303,7 +303,7 @@ export class NodeCore {
       consolePorts,
       shardProblems: () => shards.problems(),
       whyNotJoined: () => this.cluster.whyNotJoined,
-      isRefusedAsRemoved: () => this.cluster.isRefusedAsRemoved,
+      isRemoved: () => this.cluster.isRemoved,
     });
   }
 
@@ -348,6 +348,7 @@ export class NodeCore {
       peers: router,
       shardLinks: this.cluster.shardLinks,
       flags: config,
+      peerAddress: this.cluster.address,
       status: () => this.clusterView!.status(),
       deadlines: this.deadlines,
       clientPorts: clientPorts.byNode,

@@ -67,7 +67,7 @@ export interface HealthMonitorOptions {
   readonly consolePorts?: () => ConsolePorts | undefined;
   readonly shardProblems?: () => HealthFacts["shardProblems"];
   readonly whyNotJoined: () => string | undefined;
-  readonly isRefusedAsRemoved: () => boolean;
+  readonly isRemoved: () => boolean;
 }
 
 /** Exchanges health reports with the other nodes, and gathers the facts for `problemsOf`. */
@@ -255,7 +255,7 @@ export class HealthMonitor {
         ? { address, link: state.link, problem: utf8Decode(state.problem) }
         : undefined,
       whyNotJoined: whyNotJoined(),
-      isRefusedAsRemoved: this.#options.isRefusedAsRemoved(),
+      isRemoved: this.#options.isRemoved(),
       lostWrites: group.lostWrites.all,
       shardProblems: this.#options.shardProblems?.(),
     };

@@ -82,8 +82,8 @@ export interface HealthFacts {
   readonly source?: { readonly address: string; readonly link: string; readonly problem: string };
   /** Why the node is alone although it was started with --join. */
   readonly whyNotJoined?: string;
-  /** A member has refused this node as removed, and none has accepted it since. */
-  readonly isRefusedAsRemoved?: boolean;
+  /** Whether this node was removed. It may never get the entry that says so. */
+  readonly isRemoved?: boolean;
   /** The losses that no operator has cleared. */
   readonly lostWrites?: readonly LostWrites[];
   /** Those between this shard and the others. */
@@ -122,10 +122,8 @@ function problem(
   return { code, severity, ...(node === undefined ? {} : { node }), message, remedy };
 }
 
-/** A removed node may never receive the entry that completes its removal. */
-function isRemoved({ status, isRefusedAsRemoved = false }: HealthFacts): boolean {
-  return !status.members.some(({ id }) => id === status.nodeId) ||
-    (isRefusedAsRemoved && status.leader === 0);
+function isRemoved({ status, isRemoved = false }: HealthFacts): boolean {
+  return isRemoved || !status.members.some(({ id }) => id === status.nodeId);
 }
 
 function* quorum(facts: HealthFacts): Problems {

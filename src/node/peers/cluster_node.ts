@@ -102,7 +102,7 @@ export class ClusterNode {
   readonly #stateVersion: number;
   #isPeerLost = false;
   /** A member has refused this node as removed, and none has accepted it since. */
-  isRefusedAsRemoved = false;
+  #isRefusedAsRemoved = false;
   #isOutside = false;
   #notJoinedLoggedMs = -Infinity;
   readonly #times: PeerTimes;
@@ -358,7 +358,7 @@ export class ClusterNode {
       mayBeNew: (nodeId) => this.#mayBeNew(nodeId),
       connected: (peer) => {
         // A peer may have refused this node for a removal that was never committed.
-        this.isRefusedAsRemoved = false;
+        this.#isRefusedAsRemoved = false;
         if (this.#configuration?.addresses[this.#identity().nodeId]) {
           this.#config.onMembership?.(true);
         }
@@ -366,7 +366,7 @@ export class ClusterNode {
       },
       disconnected: (nodeId) => this.router.disconnected(nodeId),
       removed: () => {
-        this.isRefusedAsRemoved = true;
+        this.#isRefusedAsRemoved = true;
         this.#config.onMembership?.(false);
       },
       word: () => this.#times.word(),
@@ -571,7 +571,7 @@ export class ClusterNode {
 
   /** Whether this node is no member any more. It may never get the entry that says so. */
   get isRemoved(): boolean {
-    if (this.#isOutside || !this.isRefusedAsRemoved) return this.#isOutside;
+    if (this.#isOutside || !this.#isRefusedAsRemoved) return this.#isOutside;
     // A node without a vote starts no election, and so keeps its last leader.
     const { leader = 0, isLeader = false } = this.#group?.leadership ?? {};
     return !isLeader && !this.#peers.isConnected(leader);
@@ -581,7 +581,8 @@ export class ClusterNode {
   #followMembers(): void {
     const group = this.#group;
     if (group === undefined) return;
-    const { configuration, id: self, lastIndex, leader } = group.raft.status();
+    const { configuration, id: self, lastIndex } = group.raft.status();
+    const { leader } = group.leadership;
     // A leader that removes itself still needs its connections, to commit that and to hand over.
     const leaving = leader in configuration.addresses ? 0 : leader;
     if (configuration === this.#configuration && leaving === this.#leavingLeader) return;

@@ -99,10 +99,10 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["removed", factsOf(THREE, { status: { nodeId: 9 } }), "not_a_member@9 health_unknown@9"],
   [
     "refused as removed, by members that it cannot reach any more",
-    factsOf([{}, DOWN, DOWN], { isRefusedAsRemoved: true, status: { leader: 0 } }),
+    factsOf([{}, DOWN, DOWN], { isRemoved: true, status: { leader: 0 } }),
     "not_a_member@1 no_leader health_unknown@1",
   ],
-  ["refused by one member, but with a leader", factsOf(THREE, { isRefusedAsRemoved: true }), ""],
+  ["removed, and with its last leader", factsOf(THREE, { isRemoved: true }), "not_a_member@1"],
   ["not joined", factsOf([{}], { whyNotJoined: "alone" }), "not_joined@1"],
   ["wrong data", third({ ...DOWN, divergedAt: 7 }), "digest_mismatch@3 member_down@3"],
   ["damage without a good copy", third({ own: { damage: "a", repairs: 1 } }), "data_damaged@3"],

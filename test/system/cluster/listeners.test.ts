@@ -1,6 +1,7 @@
 // What clients assume of several nodes: counts that add up, and no silent loss of messages.
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { allConnected } from "../conversation.ts";
+import { problemsAt } from "../damage/support.ts";
 import { freePort, until } from "../harness.ts";
 import { RespClient, textOf } from "../resp_client.ts";
 import { issue, login } from "../tenants/logins.ts";
@@ -104,5 +105,6 @@ test.each(ROLES)("a removed %s sends its waiting clients elsewhere", async (_, a
   for (const line of ["SUBSCRIBE news", "PUBLISH news x", "XREAD BLOCK 0 STREAMS s $"]) {
     expect(textOf(await gone.command(...line.split(" ")))).toMatch(/^CLUSTERDOWN .* removed/);
   }
+  await until(async () => (await problemsAt(gone)).includes("not_a_member"), "the problem", 30_000);
   await gone.kill9();
 });
