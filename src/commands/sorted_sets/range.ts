@@ -34,8 +34,6 @@ const SCORES_BY_STRING = err(
   "syntax error, WITHSCORES not supported in combination with BYLEX",
 );
 
-const REMOVED_AT_ONCE = 512;
-
 /** The type of the two ends of a range. */
 type RangeKind = "rank" | "score" | "lex";
 
@@ -208,27 +206,21 @@ function zremrange(kind: RangeKind): DataCommand {
   });
 }
 
-/** Removes members of consecutive ranks, and holds only a few at a time. Returns their number. */
+/** A larger sorted set that loses all members is deleted as a whole, in the background. */
+const REMOVED_SINGLY_MAX = 512;
+
+/** Removes members of consecutive ranks. Returns their number. */
 function remove(
   { ops, db }: DataContext,
   key: Bytes,
   zset: SortedSetOperations,
   members: Iterable<ScoredMember>,
 ): number {
-  const first: Bytes[] = [];
+  let first: Bytes | undefined;
   let count = 0;
-  for (const { name } of members) if (++count <= REMOVED_AT_ONCE) first.push(name);
-  if (count <= REMOVED_AT_ONCE) {
-    for (const name of first) zset.remove(name);
-  } else if (count === zset.size) {
-    ops.del(db, key);
-  } else {
-    const start = zset.rank(first[0])!;
-    for (let left = count; left > 0; left -= REMOVED_AT_ONCE) {
-      const stop = start + Math.min(left, REMOVED_AT_ONCE) - 1;
-      for (const { name } of Array.from(zset.range(start, stop))) zset.remove(name);
-    }
-  }
+  for (const { name } of members) if (count++ === 0) first = name;
+  if (count > REMOVED_SINGLY_MAX && count === zset.size) ops.del(db, key);
+  else if (first !== undefined) zset.removeRanks(zset.rank(first)!, count);
   return count;
 }
 

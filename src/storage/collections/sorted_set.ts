@@ -12,6 +12,8 @@ export const BY_SCORE = 1;
 
 /** A range of at least this many members counts as work. */
 const LONG_RANGE = 1000;
+/** The memory for the names that `removeRanks` holds at a time. */
+const REMOVED_BYTES = 4 * 1024 * 1024;
 
 /** A sorted set. The rank of a member in its tree is its rank by score plus the size. */
 export class PagedSortedSet extends NamedCollection implements SortedSetOperations {
@@ -58,6 +60,26 @@ export class PagedSortedSet extends NamedCollection implements SortedSetOperatio
     this.delete(BY_SCORE, score, name);
     this.elementChanged(-1, -name.length);
     return true;
+  }
+
+  removeRanks(start: number, count: number): void {
+    while (count > 0) {
+      const removed: { key: number; name: Bytes }[] = [];
+      const walk = this.walk(BY_SCORE, this.size + start);
+      for (let bytes = 0; removed.length < count && bytes < REMOVED_BYTES;) {
+        assertStored(walk.next(), "a sorted set has as many members as it counts");
+        removed.push({ key: keyOfName(walk.name), name: walk.name });
+        bytes += ITEM_BYTES + walk.name.length;
+      }
+      this.deleteRanks(this.size + start, removed.length);
+      // In the order of the tree, each page is loaded once.
+      for (const { key, name } of removed.sort((a, b) => a.key - b.key)) {
+        assertStored(this.seek(BY_NAME, key, name), "a sorted set has each member in both orders");
+        this.removeName(name);
+        this.elementChanged(-1, -name.length);
+      }
+      count -= removed.length;
+    }
   }
 
   rank(name: Bytes): number | undefined {

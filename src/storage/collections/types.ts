@@ -134,6 +134,8 @@ export interface SortedSetOperations extends PagedOperations, CombinedInput {
   /** Gives an empty sorted set the result of `combine`. */
   assign(result: readonly CombinedElement[]): void;
   remove(member: Bytes): boolean;
+  /** Removes `count` members, from rank `start` on. */
+  removeRanks(start: number, count: number): void;
   rank(member: Bytes): number | undefined;
   /** The number of members with a score below `score`, or (`inclusive`) at most `score`. */
   countBelow(score: number, inclusive: boolean): number;

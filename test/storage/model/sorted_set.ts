@@ -36,6 +36,10 @@ export class ModelSortedSet extends ModelCollection implements SortedSetOperatio
     return true;
   }
 
+  removeRanks(start: number, count: number): void {
+    for (const { name } of [...this.range(start, start + count - 1)]) this.remove(name);
+  }
+
   rank(member: Bytes): number | undefined {
     const rank = this.#sorted().findIndex(({ name }) => name === member);
     return rank < 0 ? undefined : rank;
