@@ -68,6 +68,13 @@ test("nodes deaf and mute in turn, and leadership handed over: linearizable", as
   expect(result.counts.reads + result.counts.writes).toBeGreaterThan(20);
 }, 300_000);
 
+test("memory durability: partitions and the crash of a minority lose nothing", async () => {
+  const faults = [...KINDS["partitions"], "kill", "power"] as const;
+  const options = { nodes: 3, durationMs: 10_000, seed: 20260104, faults, isWhole: true, log };
+  const result = await runChaos({ ...options, durability: "memory", runtimes: [DEFAULT_RUNTIME] });
+  expect(result.counts.writes).toBeGreaterThan(20);
+}, 300_000);
+
 test("nodes on Bun, on Deno and of the compiled binary form one cluster", async () => {
   process.env.BALSA_BINARY ??= makeExecutable();
   const options = { nodes: 3, durationMs: 5000, seed: 7, isWhole: false, log };

@@ -20,6 +20,8 @@ export interface ChaosOptions {
   readonly isWhole: boolean;
   /** Makes partitions with proxies, even if there could be network namespaces. */
   readonly useProxies?: boolean;
+  /** With `memory`, the faults that crash a majority are left out, and reads use leases. */
+  readonly durability?: "disk" | "memory";
   readonly log?: (text: string) => void;
 }
 
@@ -36,6 +38,7 @@ export interface FaultRow {
   longestPauseMs: number;
 }
 
+const MEMORY_FLAGS = ["--durability", "memory", "--consistency", "lease"];
 const CLIENTS = 10;
 /** Pause of a client between commands, so that the nodes get the processors. */
 const PAUSE_MS = 8;
@@ -51,7 +54,8 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   const log = options.log ?? (() => {});
   const random = new Prng(options.seed);
   const { nodes, runtimes, isWhole, useProxies } = options;
-  const world = await World.start({ nodes, random, runtimes, isWhole, useProxies, log });
+  const args = options.durability === "memory" ? MEMORY_FLAGS : [];
+  const world = await World.start({ nodes, random, runtimes, isWhole, useProxies, args, log });
   const run = new Run(world, options, random, log);
   try {
     return await run.toEnd();
@@ -139,7 +143,8 @@ class Run {
   #next(): FaultName {
     if (this.#queue.length === 0) {
       const possible = this.#options.faults.filter((name) => {
-        const { isPossible }: Fault = FAULTS[name];
+        const { isPossible, crashesSeveral }: Fault = FAULTS[name];
+        if (crashesSeveral && this.#options.durability === "memory") return false;
         return isPossible === undefined || isPossible(this.#world);
       });
       const order = new Map(possible.map((name) => [name, this.#random.next()]));

@@ -10,6 +10,8 @@ export interface Fault {
   readonly isPossible?: (world: World) => boolean;
   /** Whether it changes the members. */
   readonly changesMembers?: boolean;
+  /** Whether it may crash a majority. */
+  readonly crashesSeveral?: boolean;
 }
 
 const canCut = ({ network }: World): boolean => network !== undefined;
@@ -19,8 +21,8 @@ const canLosePower = ({ machines }: World): boolean =>
 
 export const FAULTS = {
   kill: { run: async (world) => await kill(world, [await world.victim()]) },
-  kill_two: { run: (world) => kill(world, two(world)) },
-  kill_all: { run: (world) => kill(world, world.machines) },
+  kill_two: { crashesSeveral: true, run: (world) => kill(world, two(world)) },
+  kill_all: { crashesSeveral: true, run: (world) => kill(world, world.machines) },
   stop: {
     run: async (world) => {
       const { node } = await world.victim();
@@ -68,7 +70,11 @@ export const FAULTS = {
     isPossible: canLosePower,
     run: async (world) => await losePower(world, [await world.victim()]),
   },
-  power_all: { isPossible: canLosePower, run: (world) => losePower(world, world.machines) },
+  power_all: {
+    crashesSeveral: true,
+    isPossible: canLosePower,
+    run: (world) => losePower(world, world.machines),
+  },
   disk_full: {
     isPossible: canFill,
     run: async (world) => {

@@ -16,6 +16,7 @@ cut off, lose power, run out of disk and are replaced. What clients see must be 
   --faults NAME,…    only these: ${Object.keys(FAULTS).join(", ")}
   --runtimes NAME,…  what nodes run on: bun, deno, node, binary (those that are here)
   --proxies          partitions by proxies, also where there could be network namespaces
+  --memory           memory durability and lease reads; no fault crashes a majority
   --round SECONDS    how long one cluster lives (45)`;
 
 /** The totals of all rounds. */
@@ -92,6 +93,7 @@ async function main(): Promise<void> {
       faults: { type: "string" },
       runtimes: { type: "string" },
       proxies: { type: "boolean", default: false },
+      memory: { type: "boolean", default: false },
       round: { type: "string", default: "45" },
     },
   });
@@ -125,6 +127,7 @@ async function main(): Promise<void> {
         runtimes,
         isWhole: true,
         useProxies: values.proxies,
+        durability: values.memory ? "memory" : "disk",
         log,
       }),
     );

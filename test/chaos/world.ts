@@ -14,6 +14,8 @@ export interface WorldOptions {
   readonly isWhole: boolean;
   /** Makes partitions with proxies, even if there could be network namespaces. */
   readonly useProxies?: boolean;
+  /** Further flags for all nodes. */
+  readonly args?: readonly string[];
   readonly log: (text: string) => void;
 }
 
@@ -199,7 +201,13 @@ export class World {
       peerPort,
       data: disk?.data ?? join(scratchDirectory(), "data"),
       runtime: this.#options.runtimes[0],
-      args: [...joining, ...args, "--request-timeout", `${REQUEST_TIMEOUT_MS}ms`],
+      args: [
+        ...joining,
+        ...args,
+        ...this.#options.args ?? [],
+        "--request-timeout",
+        `${REQUEST_TIMEOUT_MS}ms`,
+      ],
       // The executable has no test switches, and would be replaced by the source.
       env: {
         ...!this.#options.runtimes.includes("binary") &&

@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process";
 import process from "node:process";
 import { patchesIn, ScratchCopy } from "../simulator/planting/scratch_copy.ts";
-import { fuzzVerdict, inconclusive, type Run, Verdicts } from "../simulator/planting/verdicts.ts";
+import { inconclusive, type Run, testVerdict, Verdicts } from "../simulator/planting/verdicts.ts";
 
 // Applies each patch of mutants/, which plants a bug in code that reads external bytes, and shows
 // the property that fails. Usage: bun run fuzz-mutants [NAME…]. Exit code 1 unless a property
@@ -28,7 +28,7 @@ try {
   if (status !== 0) throw new Error(`The tests fail without a bug:\n${stderr.slice(-2000)}`);
   for (const [name, patch] of patches) {
     const problem = copy.plant(patch);
-    if (problem === undefined) verdicts.add(name, fuzzVerdict(fuzz(copy.path)));
+    if (problem === undefined) verdicts.add(name, testVerdict(fuzz(copy.path)));
     else verdicts.add(name, inconclusive(`the patch does not apply: ${problem}`));
   }
 } finally {

@@ -1,9 +1,11 @@
 import { expect, test } from "bun:test";
-import { patchesIn, problemOf } from "./scratch_copy.ts";
-import { MUTANTS_FOLDER, readSeeds } from "./stored_seeds.ts";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { patchesIn, problemOf, ROOT } from "./scratch_copy.ts";
+import { MUTANTS_FOLDER, readSeeds, readTests } from "./stored_seeds.ts";
 
-test("each stored seed belongs to a patch", () => {
-  const names = [...readSeeds().keys()].sort();
+test("each stored seed and each named test belongs to a patch", () => {
+  const names = [...readSeeds().keys(), ...readTests().keys()].sort();
   expect(patchesIn(MUTANTS_FOLDER, names).map(([name]) => name).sort()).toEqual(names);
 });
 
@@ -16,3 +18,9 @@ test.each([MUTANTS_FOLDER, "test/fuzz/mutants"])(
     expect(problems.filter(([, problem]) => problem !== undefined)).toEqual([]);
   },
 );
+
+test("each named test exists", () => {
+  for (const [file, title] of readTests().values()) {
+    expect(readFileSync(join(ROOT, file), "utf8")).toContain(title);
+  }
+});

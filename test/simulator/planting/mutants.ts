@@ -4,26 +4,29 @@ import process from "node:process";
 import { parseArgs } from "node:util";
 import { patchesIn, ROOT, ScratchCopy } from "./scratch_copy.ts";
 import { search } from "./search.ts";
-import { MUTANTS_FOLDER, readSeeds, shardsFor, storeSeed, TICKS } from "./stored_seeds.ts";
-import { inconclusive, type Run, type Verdict, Verdicts } from "./verdicts.ts";
+import {
+  MUTANTS_FOLDER,
+  readSeeds,
+  readTests,
+  shardsFor,
+  storeSeed,
+  TICKS,
+} from "./stored_seeds.ts";
+import { inconclusive, type Run, testVerdict, type Verdict, Verdicts } from "./verdicts.ts";
 
-// Applies each patch of mutants/ to a scratch copy of the program and shows the seed that finds it,
-// as many at a time as there are processors. Usage: bun run mutants [--seeds N] [--update] [NAME…].
+// Applies each patch of mutants/ to a scratch copy of the program and shows the seed or test that
+// finds it, as many at a time as there are processors.
+// Usage: bun run mutants [--seeds N] [--update] [NAME…].
 // Exit code 1 unless a named invariant fails for each of them.
 
 /** Limit for a mutant that keeps the simulator from ending. */
 const TIME_OUT_MS = 1_200_000;
 
-async function simulate(
-  path: string,
-  shards: number | undefined,
-  firstSeed: number,
-  seeds: number,
-): Promise<Run> {
-  const args = ["--seed", firstSeed, "--seeds", seeds, "--ticks", TICKS].map(String);
-  if (shards !== undefined) args.push("--shards", String(shards));
-  const child = spawn(process.execPath, ["cli/main.ts", "sim", "--jobs", "1", ...args], {
-    cwd: path,
+async function runBun(cwd: string, args: readonly string[]): Promise<Run> {
+  const child = spawn(process.execPath, args, {
+    cwd,
+    // Servers must run from the patched source.
+    env: { ...process.env, NO_COLOR: "1", BALSA_RUNTIME: "bun" },
     stdio: ["ignore", "pipe", "pipe"],
     timeout: TIME_OUT_MS,
   });
@@ -35,9 +38,29 @@ async function simulate(
   return { stdout, stderr, status };
 }
 
+function simulate(
+  path: string,
+  shards: number | undefined,
+  firstSeed: number,
+  seeds: number,
+): Promise<Run> {
+  const args = ["--seed", firstSeed, "--seeds", seeds, "--ticks", TICKS].map(String);
+  if (shards !== undefined) args.push("--shards", String(shards));
+  return runBun(path, ["cli/main.ts", "sim", "--jobs", "1", ...args]);
+}
+
+async function judgeByTest(path: string, file: string, title: string): Promise<Verdict> {
+  const args = ["test", "--timeout", "120000", `./${file}`, "-t", title];
+  const verdict = testVerdict(await runBun(path, args));
+  if (verdict.kind !== "found" || (await runBun(ROOT, args)).status === 0) return verdict;
+  return inconclusive(`"${title}" also fails without the patch`);
+}
+
 async function judge(name: string, patch: string, copy: ScratchCopy): Promise<Verdict> {
   const problem = copy.plant(patch);
   if (problem !== undefined) return inconclusive(`the patch does not apply: ${problem}`);
+  const test = tests.get(name);
+  if (test !== undefined) return judgeByTest(copy.path, ...test);
   const shards = shardsFor(name);
   const verdict = await search(simulate.bind(null, copy.path, shards), stored.get(name), lastSeed);
   if (verdict.kind !== "found") return verdict;
@@ -59,6 +82,7 @@ const { values, positionals } = parseArgs({
 if (!/^\d+$/.test(values.seeds)) throw new Error(`--seeds takes a count: ${values.seeds}`);
 const lastSeed = Number(values.seeds);
 const stored = readSeeds();
+const tests = readTests();
 const left = patchesIn(MUTANTS_FOLDER, positionals);
 /** The runs without a patch, by seed and shards. */
 const controls = new Map<string, Promise<Run>>();
@@ -66,7 +90,7 @@ const verdicts = new Verdicts();
 
 /** Takes one patch after the other until none is left. */
 async function work(): Promise<void> {
-  const copy = new ScratchCopy(["cli"]);
+  const copy = new ScratchCopy(["cli", "test"]);
   try {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
       const [name, patch] = next;

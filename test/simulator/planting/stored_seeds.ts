@@ -7,6 +7,7 @@ export const MUTANTS_FOLDER = "test/simulator/planting/mutants";
 export const TICKS = 8000;
 
 const PATH = join(ROOT, "test/simulator/planting/seeds.json");
+const TESTS_PATH = join(ROOT, "test/simulator/planting/tests.json");
 
 /** Returns the seed that last found each planted bug, by the name of its patch. */
 export function readSeeds(): Map<string, number> {
@@ -23,4 +24,9 @@ export function storeSeed(name: string, seed: number): void {
 /** The number of shards with which a bug is searched; undefined for a bug of one Raft group. */
 export function shardsFor(name: string): number | undefined {
   return name.startsWith("shard_") ? 3 : undefined;
+}
+
+/** The tests that find the bugs which the simulator does not reach: a file and a part of a title. */
+export function readTests(): Map<string, readonly [file: string, title: string]> {
+  return new Map(Object.entries(JSON.parse(readFileSync(TESTS_PATH, "utf8"))));
 }

@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { cleanupAll, ROOT, scratchDirectory } from "../../system/harness.ts";
-import { fuzzVerdict, simulatorVerdict } from "./verdicts.ts";
+import { simulatorVerdict, testVerdict } from "./verdicts.ts";
 
 afterAll(cleanupAll);
 
@@ -44,5 +44,5 @@ test.each(
     `import { expect, test } from "bun:test"; import { anyBytes, holds } from ${fuzz};`;
   writeFileSync(join(cwd, "a.test.ts"), `${imports}\n${body}`);
   const run = spawnSync(process.execPath, ["test"], { cwd, env: {}, encoding: "utf8" });
-  expect(fuzzVerdict(run).kind, run.stderr).toBe(kind);
+  expect(testVerdict(run).kind, run.stderr).toBe(kind);
 });

@@ -32,8 +32,8 @@ export function simulatorVerdict(run: Run): Verdict {
   return found(`seed ${seed}: assertion "${assertion}"`);
 }
 
-/** Judges a run of `bun test` on fuzz tests: a property or an expectation must have failed. */
-export function fuzzVerdict(run: Run): Verdict {
+/** Judges a run of `bun test`: a property or an expectation must have failed. */
+export function testVerdict(run: Run): Verdict {
   const failures = run.stderr.matchAll(
     /([^]*?)^\((pass|fail)\) (.*?)(?: \[[\d.]+m?s\])?$(\n.*timed out after)?/gm,
   );

@@ -170,3 +170,41 @@ test("a single node takes the level of a request, and feeds only synced changes"
   expect(Number(await client.command("GET", "n"))).toBeGreaterThanOrEqual(1 + fed);
   await until(async () => `${await problemsAt(again)}` === "writes_possibly_lost", "the warning");
 });
+
+test("a voter that stops cleanly amid writes keeps all that it has confirmed", async () => {
+  const { cluster, leader, followers } = await start();
+  const client = await RespClient.open(leader.port);
+  let acknowledged = await incrementEarly(client);
+  const writing = (async () => {
+    for (;;) {
+      const reply = await client.command("INCR", "n").catch(() => undefined);
+      if (typeof reply !== "number") return;
+      acknowledged = reply;
+    }
+  })();
+  await followers[0].stop();
+  await Promise.all([leader.kill9(), followers[1].kill9()]);
+  await writing;
+  for (const node of followers) node.start();
+  expect(await counted(followers[0])).toBeGreaterThanOrEqual(acknowledged);
+  leader.start();
+  await whole(cluster);
+  expect(await problemsAt(followers[0])).not.toContain("writes_possibly_lost");
+});
+
+test("a blocked client of the disk level is served only by what the disks have", async () => {
+  const { leader } = await start();
+  const [memory, disk] = [await RespClient.open(leader.port), await RespClient.open(leader.port)];
+  await disk.command("CLIENT", "DURABILITY", "DISK");
+  for (let left = 3; left > 0; left--) {
+    const popped = disk.command("BLPOP", "jobs", "0");
+    const isBlocked = async () =>
+      /^blocked_clients:1/m.test(`${await memory.command("INFO", "clients")}`);
+    await until(isBlocked, "a blocked client");
+    const pushed = memory.command("RPUSH", "jobs", "a");
+    expect(await popped).toEqual(["jobs", "a"]);
+    const { raft_durable_commit, raft_applied } = (await leader.info())!;
+    expect(Number(raft_durable_commit)).toBeGreaterThanOrEqual(Number(raft_applied));
+    await pushed;
+  }
+});
