@@ -194,6 +194,64 @@ export const KINDS: readonly WorkKind[] = [
     "local t = {} for j = 1, 64 do t[j] = math.random() end",
   ),
   ...on(
+    fill("'TS.ADD', 'ts', i * 10, math.random()") +
+      fill("'TS.ADD', 'ts' .. i, 1, 1, 'LABELS', 'kind', 'a', 'id', i", 1000) +
+      "r('TS.CREATE', 'from') r('TS.CREATE', 'to') " +
+      "r('TS.CREATERULE', 'from', 'to', 'AGGREGATION', 'avg', 100000) " +
+      fill("'TS.ADD', 'from', i * 10, i"),
+    calls(
+      "TS.ADD new =i =i",
+      "TS.ADD ts =i*10+1 1 ON_DUPLICATE LAST",
+      "TS.ADD from =i*10+1 1 ON_DUPLICATE LAST",
+      "TS.CREATE =i LABELS a b c d",
+      "TS.RANGE ts - +",
+      "TS.RANGE ts - + AGGREGATION avg 1000",
+      "TS.REVRANGE ts - + FILTER_BY_VALUE 2 3",
+      "TS.RANGE ts 0 30000 AGGREGATION twa 1 EMPTY",
+      "TS.MGET FILTER kind=a",
+      "TS.MRANGE - + FILTER kind=a GROUPBY kind REDUCE sum",
+      "TS.QUERYINDEX kind=a id!=1",
+      "TS.INFO ts DEBUG",
+      "DUMP ts",
+    ),
+  ),
+  ...on(
+    fill("'ARSET', 'a', i * 3, i"),
+    calls(
+      "ARSET b =i*1000 =unpack(t)",
+      "ARMSET c =unpack(t)",
+      "ARMGET a =unpack(t)",
+      "ARGETRANGE a 0 60000",
+      "ARSCAN a 0 60000",
+      "AROP a 0 60000 SUM",
+      "ARGREP a - + GLOB *x*",
+      "ARGREP a - + RE (1|2)+x",
+      "ARRING r 5000 =unpack(t)",
+      "DUMP a",
+    ),
+    MANY,
+  ),
+  ...on(
+    "r('CF.RESERVE', 'cf', 1000000) r('CMS.INITBYDIM', 'cms', 20000, 5) " +
+      "r('CMS.INITBYDIM', 'sum', 20000, 5) r('TOPK.RESERVE', 'top', 100, 2000, 7, 0.9) " +
+      "r('TDIGEST.CREATE', 'td') " + fill("'TDIGEST.ADD', 'td', i") + fill("'TOPK.ADD', 'top', i"),
+    calls(
+      "CF.INSERTNX cf ITEMS =unpack(t)",
+      "CF.MEXISTS cf =unpack(t)",
+      "CMS.INCRBY cms =unpack(t)",
+      "CMS.QUERY cms =unpack(t)",
+      "CMS.MERGE sum 2 cms cms",
+      "TOPK.ADD top =unpack(t)",
+      "TOPK.INCRBY top =i 100000",
+      "TOPK.QUERY top =unpack(t)",
+      "TOPK.LIST top",
+      "TDIGEST.ADD td =unpack(t)",
+      "TDIGEST.CDF td =unpack(t)",
+      "TDIGEST.MERGE merged 2 td td",
+    ),
+    MANY,
+  ),
+  ...on(
     "r('SET', 'other', 1)",
     {
       "index: different words": text("math.random(50000)"),

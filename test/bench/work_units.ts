@@ -47,6 +47,12 @@ const machine = new StateMachine(ops, metadata, new Waiters(() => {}, metadata.w
   monotonicMs: () => 0,
 }, { log, logger: console });
 
+/** The processor time of this thread, which other processes do not lengthen. */
+function cpuMs(): number {
+  const { user, system } = process.threadCpuUsage();
+  return (user + system) / 1000;
+}
+
 /** Applies a command as an entry of its own. */
 function apply(db: number, argv: readonly string[]): { units: number; ms: number } {
   const index = log.lastIndex + 1;
@@ -55,10 +61,10 @@ function apply(db: number, argv: readonly string[]): { units: number; ms: number
   const entry = { index, term: 1, kind: "normal", data } as const;
   log.append([entry], { term: 1, votedFor: 0, commit: index });
   [request, outcome] = [argv, { reply: null, units: 0 }];
-  const startMs = performance.now();
+  const startMs = cpuMs();
   machine.apply(entry);
   if (outcome.reply instanceof ErrorReply) throw new Error(`${argv[1]}: ${outcome.reply.text}`);
-  return { units: outcome.units, ms: performance.now() - startMs };
+  return { units: outcome.units, ms: cpuMs() - startMs };
 }
 
 apply(0, [RAISE_NAME, String(STATE_VERSION_NEWEST)]);
