@@ -13,6 +13,7 @@ import { StreamTable } from "../storage/metadata/stream_position.ts";
 import { TenantsTable } from "../storage/metadata/tenants.ts";
 import { UsersTable } from "../storage/metadata/users.ts";
 import { WaitersTable } from "../storage/metadata/waiters.ts";
+import type { SideTableName } from "../storage/table_catalog.ts";
 
 /** An idle node deletes a remembered reply this long after its expiry, as that is not urgent. */
 const FORGET_DELAY_MS = 10_000;
@@ -58,9 +59,18 @@ export function makeMetadata(changesBytes = Infinity): Metadata {
 
 /** The tables that state.db has for them. */
 export function sideTablesOf(metadata: Metadata): SideTable[] {
-  const { idempotency, changes, waiters, scripts, libraries, pieces } = metadata;
-  const { users, tenants, settings } = metadata;
-  return [idempotency, changes, waiters, scripts, libraries, pieces, users, tenants, settings];
+  const tables: Record<SideTableName, SideTable> = {
+    idempotency: metadata.idempotency,
+    changes: metadata.changes,
+    waiter: metadata.waiters,
+    script: metadata.scripts,
+    library: metadata.libraries,
+    piece: metadata.pieces,
+    acl_user: metadata.users,
+    tenant: metadata.tenants,
+    setting: metadata.settings,
+  };
+  return Object.values(tables);
 }
 
 /** When an idle cluster should forget the next of its remembered replies; Infinity: never. */

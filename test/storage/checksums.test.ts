@@ -12,6 +12,7 @@ import { NO_EXPIRY } from "../../src/storage/redis_operations.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { scanState } from "../../src/storage/verify/scan.ts";
 import { openNodeStorage } from "../../src/server/node_storage.ts";
+import { TABLES } from "../../src/storage/table_catalog.ts";
 
 const driver = await loadSqlite();
 const directory = mkdtempSync(join(tmpdir(), "balsa-checksums-"));
@@ -44,6 +45,7 @@ test("each column of each table of a node is covered", async () => {
     const columns = names(`SELECT name FROM pragma_table_info('${table}')`);
     const row = Object.fromEntries(columns.map((name) => [name, name]));
     expect([...new CheckedTable(sql, table).valuesOf(row), "checksum"]).toEqual(columns);
+    expect(columns).toEqual(expect.arrayContaining([...TABLES[table].compared]));
   }
   sql.close();
 });

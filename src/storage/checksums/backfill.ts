@@ -1,5 +1,6 @@
 import type { SqlDatabase, SqlRow, SqlStatement } from "../sqlite/types.ts";
-import { CheckedTable, type TableName, tablesIn } from "./checked_table.ts";
+import type { TableName } from "../table_catalog.ts";
+import { CheckedTable, tablesIn } from "./checked_table.ts";
 
 /** The limits of one step. */
 const STEP_ROWS = 64;

@@ -1,42 +1,20 @@
 import { DamagedStateError } from "../errors.ts";
 import { ID_IN_SLOT, ROW_ID } from "../row_ids.ts";
 import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "../sqlite/types.ts";
+import { TABLE_NAMES, type TableName, TABLES } from "../table_catalog.ts";
 import { hasHead, keyChecksum, keyHead, mix } from "./checksum.ts";
-
-/** The tables of state.db, small ones first, with their columns before the last, `checksum`. */
-const COLUMNS = {
-  applied:
-    "id log_index log_term log_time_ms digest version origins configuration state_version wall",
-  database: "db slot keys expiring due last_id turns data_bytes expiring_hashes",
-  purge: "slot",
-  changes_trimmed: "id log_index",
-  acl_user: "name rules",
-  setting: "name value",
-  tenant: "name definition",
-  library: "position data tenant",
-  script: "position data tenant",
-  waiter: "position data tenant",
-  piece: "node start total data",
-  purge_owner: "owner",
-  idempotency: "id key fingerprint expire_at_ms reply tenant",
-  keys: "id slot key type version expire_at_ms value due_at_ms owner details",
-  page: "id owner data",
-  changes: "log_index log_time_ms end_bytes data",
-} as const;
-
-export type TableName = keyof typeof COLUMNS;
 
 /** The columns that `verifyHead` needs. */
 export const HEAD_COLUMNS: string = selectList("keys", "id slot key type expire_at_ms due_at_ms");
 
 export function hasTenantColumn(name: TableName): boolean {
-  return COLUMNS[name].endsWith(" tenant");
+  return TABLES[name].columns.endsWith(" tenant");
 }
 
 /** The tables that a state.db has. Those of the metadata are created when a node first opens it. */
 export function tablesIn(sql: SqlDatabase): TableName[] {
   const present = sql.prepare("SELECT name FROM sqlite_schema").all().map(({ name }) => name);
-  return (Object.keys(COLUMNS) as TableName[]).filter((name) => present.includes(name));
+  return TABLE_NAMES.filter((name) => present.includes(name));
 }
 
 /** Writes the rows of a table of state.db with a checksum, and verifies it when they are read. */
@@ -55,9 +33,9 @@ export class CheckedTable {
   constructor(sql: SqlDatabase, name: TableName) {
     this.name = name;
     this.#sql = sql;
-    this.#names = COLUMNS[name].split(" ");
+    this.#names = TABLES[name].columns.split(" ");
     this.#seed = mix(0, name);
-    this.columns = selectList(name, COLUMNS[name]);
+    this.columns = selectList(name, TABLES[name].columns);
   }
 
   /** Inserts or replaces a row. */

@@ -1,14 +1,15 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { CheckedTable, type TableName } from "../checksums/checked_table.ts";
+import { CheckedTable } from "../checksums/checked_table.ts";
 import type { SideTable } from "./side_table.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
+import { type SideTableName, TABLES } from "../table_catalog.ts";
 
 /** A table of a few small named values, stored as JSON in state.db. All are in memory too. */
 export class NamedTable<T> implements SideTable {
   /** Called when a value was changed or deleted, or without a name when all were replaced. */
   changed: (name?: Bytes, before?: T) => void = () => {};
-  readonly #table: TableName;
+  readonly #table: SideTableName;
   readonly #column: string;
   #values = new Map<Bytes, T>();
   /** Names changed since the last freeze. */
@@ -17,10 +18,10 @@ export class NamedTable<T> implements SideTable {
   #stored: CheckedTable | undefined;
   #delete: SqlStatement | undefined;
 
-  /** `table` is the table's name in state.db, and `column` the column with the values. */
-  constructor(table: TableName, column: string) {
+  /** `table` is the table's name in state.db. Its second column has the values. */
+  constructor(table: SideTableName) {
     this.#table = table;
-    this.#column = column;
+    this.#column = TABLES[table].columns.split(" ")[1];
   }
 
   get size(): number {

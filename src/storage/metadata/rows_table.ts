@@ -1,8 +1,9 @@
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
-import { CheckedTable, type TableName } from "../checksums/checked_table.ts";
+import { CheckedTable } from "../checksums/checked_table.ts";
 import { DEFAULT_TENANT, type TenantId } from "../databases.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
+import type { SideTableName } from "../table_catalog.ts";
 
 export type Row = readonly [position: number, data: Bytes, tenant: TenantId];
 
@@ -13,7 +14,7 @@ export class RowsTable implements SideTable {
   /** No row has a higher position. */
   #last = 0;
   #bytes = 0;
-  readonly #name: TableName;
+  readonly #name: SideTableName;
   #rows = new Map<number, Row>();
   /** Positions changed since the last freeze. */
   #changed = new Set<number>();
@@ -23,7 +24,7 @@ export class RowsTable implements SideTable {
   #delete: SqlStatement | undefined;
 
   /** `name` is the table's name in state.db. */
-  constructor(name: TableName) {
+  constructor(name: SideTableName) {
     this.#name = name;
   }
 

@@ -12,7 +12,7 @@ export class SettingsTable extends NamedTable<Bytes> {
   readonly shards: ShardTable = new ShardTable(this);
 
   constructor() {
-    super("setting", "value");
+    super("setting");
   }
 
   override load(sql: SqlDatabase): void {

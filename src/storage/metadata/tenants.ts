@@ -43,7 +43,7 @@ export class TenantsTable extends NamedTable<Tenant> {
   readonly #byHash = new Map<Bytes, Tenant>();
 
   constructor() {
-    super("tenant", "definition");
+    super("tenant");
     this.changed = (name, before) => name === undefined ? this.#loaded() : this.#set(name, before);
   }
 

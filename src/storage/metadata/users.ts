@@ -42,6 +42,6 @@ export function hashPassword(password: Bytes): Bytes {
 /** The users from ACL SETUSER. They are part of the state, so every node has the same ones. */
 export class UsersTable extends NamedTable<User> {
   constructor() {
-    super("acl_user", "rules");
+    super("acl_user");
   }
 }

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { CheckedTable, type TableName } from "../checksums/checked_table.ts";
+import { CheckedTable } from "../checksums/checked_table.ts";
 import { KEY_BYTES } from "../data_bytes.ts";
 import {
   databaseNumber,
@@ -18,6 +18,7 @@ import { NO_EXPIRY } from "../redis_operations.ts";
 import { ID_IN_SLOT, ROW_ID } from "../row_ids.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlRow, SqlValue } from "../sqlite/types.ts";
+import { TABLE_NAMES, type TableName, TABLES } from "../table_catalog.ts";
 import { StoredTrees } from "../verify/stored_tree.ts";
 import { unlessDamaged } from "../sqlite/errors.ts";
 import { readableRows } from "./rows.ts";
@@ -29,18 +30,6 @@ export interface StateLosses {
   /** A description of each other loss. */
   readonly others: string[];
 }
-
-/** The metadata to copy, with what users call them. The change feed starts anew. */
-const METADATA: Readonly<Partial<Record<TableName, string>>> = {
-  acl_user: "users (check ACL LIST before clients connect)",
-  setting: "settings of CONFIG SET",
-  tenant: "tenants (check balsa tenant list)",
-  library: "function libraries",
-  script: "cached scripts",
-  waiter: "blocked commands",
-  piece: "parts of an unfinished large command",
-  idempotency: "idempotency keys",
-};
 
 /**
  * Copies all intact rows of a damaged state.db to an empty one that has all tables. A key is copied
@@ -87,8 +76,9 @@ class StateCopy {
   run(): StateLosses {
     const { others } = this.#losses;
     this.#target.sql.exec("DELETE FROM changes_trimmed");
-    for (const [name, what] of Object.entries(METADATA)) {
-      if (!this.#copyTable(name as TableName)) others.push(`one or more ${what}`);
+    for (const name of TABLE_NAMES) {
+      const what = TABLES[name].salvagedAs;
+      if (what !== undefined && !this.#copyTable(name)) others.push(`one or more ${what}`);
     }
     this.#tenants.load(this.#target.sql);
     const known = [...this.#intactRows(new CheckedTable(this.#source, "database"))];

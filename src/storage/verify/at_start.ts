@@ -10,13 +10,12 @@ import { isOfKnownRelease, MEMBERSHIP } from "../repair_records.ts";
 import { readPragma } from "../sqlite/open.ts";
 import { checkStructure, hasValidHeader } from "../sqlite/structure.ts";
 import { type SqlDatabase, SqliteError } from "../sqlite/types.ts";
+import { TABLES } from "../table_catalog.ts";
 import type { Inspection } from "./inspection.ts";
 import { StateMoments } from "./state_moments.ts";
 
 /** The structure of a larger state.db is not checked at a start, which would take seconds. */
 const CHECKED_BYTES_MAX = 32 * 1024 * 1024;
-/** A start reads all rows of the other tables. */
-const LARGE_TABLES: ReadonlySet<string> = new Set(["keys", "page", "changes"]);
 
 /**
  * Opens the log, and throws LogCorruptError if it is damaged, or lacks something that it once had
@@ -106,7 +105,7 @@ export function verifyStateStructure(sql: SqlDatabase): void {
 }
 
 function verifyMetadata(sql: SqlDatabase): void {
-  for (const name of tablesIn(sql).filter((name) => !LARGE_TABLES.has(name))) {
+  for (const name of tablesIn(sql).filter((name) => !TABLES[name].isLarge)) {
     const table = new CheckedTable(sql, name);
     for (const row of sql.prepare(`SELECT ${table.columns} FROM ${name}`).iterate()) {
       table.verify(row);

@@ -1,5 +1,5 @@
 import { INDEX_DATABASE } from "../databases.ts";
-import { CheckedTable, type TableName, tablesIn } from "../checksums/checked_table.ts";
+import { CheckedTable, tablesIn } from "../checksums/checked_table.ts";
 import { mix } from "../checksums/checksum.ts";
 import { assertStored } from "../errors.ts";
 import { detailsFromSql } from "../flush/details.ts";
@@ -7,6 +7,7 @@ import { StateTables } from "../flush/tables.ts";
 import { ROW_ID } from "../row_ids.ts";
 import { bytesFromSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlRow, SqlValue } from "../sqlite/types.ts";
+import { type TableName, TABLES } from "../table_catalog.ts";
 import type { KeyType } from "../types.ts";
 import { StoredTrees } from "./stored_tree.ts";
 import { ValueDigest } from "./value_digest.ts";
@@ -25,16 +26,6 @@ export interface ScanOptions {
   readonly onRead?: (bytes: number) => void;
 }
 
-/** The columns of the metadata that are equal on all nodes. */
-const COMPARED: Readonly<Partial<Record<TableName, readonly string[]>>> = {
-  acl_user: ["name", "rules"],
-  setting: ["name", "value"],
-  tenant: ["name", "definition"],
-  library: ["data"],
-  script: ["data"],
-  waiter: ["data"],
-  idempotency: ["key", "fingerprint", "reply"],
-};
 /** The approximate size of a row and its index entries, without its strings. */
 const ROW_BYTES = 48;
 /** Whether each index leads to the row `k`. */
@@ -79,8 +70,8 @@ class StateScan {
     const table = new CheckedTable(sql, name);
     for (const row of sql.prepare(`SELECT ${table.columns} FROM ${name}`).iterate()) {
       table.verify(row);
-      const compared = COMPARED[name]?.map((column) => bytesFromSql(row[column]));
-      if (compared !== undefined) this.#add([name, row.tenant ?? null, ...compared]);
+      const compared = TABLES[name].compared.map((column) => bytesFromSql(row[column]));
+      if (compared.length > 0) this.#add([name, row.tenant ?? null, ...compared]);
       this.#read(row.data);
     }
   }

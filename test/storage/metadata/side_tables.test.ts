@@ -264,7 +264,7 @@ test("however many replies are remembered between two flushes, all are there aft
 test("a long named value is read again, written on another thread or by an earlier release", () => {
   const path = newPath();
   const open = () => driver.open(path, { synchronous: "normal" });
-  const users = new NamedTable<string[]>("acl_user", "rules");
+  const users = new NamedTable<string[]>("acl_user");
   const sql = open();
   const checkpointer = new FakeFlushCheckpointer(sql, open(), () => true);
   const ops = new SqlRedisOperations(sql, {
@@ -281,7 +281,7 @@ test("a long named value is read again, written on another thread or by an earli
   while (ops.durable.index === 0) ops.flushStep(1000);
   void ops.close();
   const again = open();
-  const read = new NamedTable<string[]>("acl_user", "rules");
+  const read = new NamedTable<string[]>("acl_user");
   read.load(again);
   expect(read.find("many")).toEqual(rules);
   const asBlob = Buffer.from(JSON.stringify(rules), "latin1");

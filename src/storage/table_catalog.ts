@@ -1,0 +1,127 @@
+/** How each part of the program treats a table of state.db. No field is optional. */
+export interface TableDeclaration {
+  /** Its columns before the last, `checksum`, separated by spaces. Their order is stored. */
+  readonly columns: string;
+  /** Whether a `SideTable` of this name writes it: see server/metadata.ts. */
+  readonly isSideTable: boolean;
+  /** Whether it is too large to be verified at each start. */
+  readonly isLarge: boolean;
+  /** The columns that `balsa verify` compares between nodes, besides `tenant`. */
+  readonly compared: readonly string[];
+  /** What users call its rows, if `balsa salvage` copies them as they are. */
+  readonly salvagedAs: string | undefined;
+}
+
+/**
+ * A table that stores keys or describes their storage. Its rows may differ between nodes, so verify
+ * and salvage have their own code for it.
+ */
+const OF_KEYS = {
+  isSideTable: false,
+  isLarge: false,
+  compared: [],
+  salvagedAs: undefined,
+} as const;
+
+/** The tables of state.db, small ones first. */
+const DECLARATIONS = {
+  applied: {
+    ...OF_KEYS,
+    columns:
+      "id log_index log_term log_time_ms digest version origins configuration state_version wall",
+  },
+  database: {
+    ...OF_KEYS,
+    columns: "db slot keys expiring due last_id turns data_bytes expiring_hashes",
+  },
+  purge: { ...OF_KEYS, columns: "slot" },
+  // Written with `changes`, and treated like it.
+  changes_trimmed: {
+    columns: "id log_index",
+    isSideTable: false,
+    isLarge: false,
+    compared: [],
+    salvagedAs: undefined,
+  },
+  acl_user: {
+    columns: "name rules",
+    isSideTable: true,
+    isLarge: false,
+    compared: ["name", "rules"],
+    salvagedAs: "users (check ACL LIST before clients connect)",
+  },
+  setting: {
+    columns: "name value",
+    isSideTable: true,
+    isLarge: false,
+    compared: ["name", "value"],
+    salvagedAs: "settings of CONFIG SET",
+  },
+  tenant: {
+    columns: "name definition",
+    isSideTable: true,
+    isLarge: false,
+    compared: ["name", "definition"],
+    salvagedAs: "tenants (check balsa tenant list)",
+  },
+  library: {
+    columns: "position data tenant",
+    isSideTable: true,
+    isLarge: false,
+    compared: ["data"],
+    salvagedAs: "function libraries",
+  },
+  script: {
+    columns: "position data tenant",
+    isSideTable: true,
+    isLarge: false,
+    compared: ["data"],
+    salvagedAs: "cached scripts",
+  },
+  waiter: {
+    columns: "position data tenant",
+    isSideTable: true,
+    isLarge: false,
+    compared: ["data"],
+    salvagedAs: "blocked commands",
+  },
+  piece: {
+    columns: "node start total data",
+    isSideTable: true,
+    isLarge: false,
+    compared: [],
+    salvagedAs: "parts of an unfinished large command",
+  },
+  purge_owner: { ...OF_KEYS, columns: "owner" },
+  idempotency: {
+    columns: "id key fingerprint expire_at_ms reply tenant",
+    isSideTable: true,
+    isLarge: false,
+    compared: ["key", "fingerprint", "reply"],
+    salvagedAs: "idempotency keys",
+  },
+  keys: {
+    ...OF_KEYS,
+    columns: "id slot key type version expire_at_ms value due_at_ms owner details",
+    isLarge: true,
+  },
+  page: { ...OF_KEYS, columns: "id owner data", isLarge: true },
+  // Each node trims the change feed by its own limit, and a salvaged node starts it anew.
+  changes: {
+    columns: "log_index log_time_ms end_bytes data",
+    isSideTable: true,
+    isLarge: true,
+    compared: [],
+    salvagedAs: undefined,
+  },
+} as const satisfies Record<string, TableDeclaration>;
+
+export type TableName = keyof typeof DECLARATIONS;
+
+/** The tables that need a `SideTable`. */
+export type SideTableName = {
+  [Name in TableName]: typeof DECLARATIONS[Name]["isSideTable"] extends true ? Name : never;
+}[TableName];
+
+export const TABLES: Readonly<Record<TableName, TableDeclaration>> = DECLARATIONS;
+export const TABLE_NAMES = Object.keys(TABLES) as readonly TableName[];
