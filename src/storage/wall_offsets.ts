@@ -3,8 +3,12 @@
  *
  * Log time counts only the time that passes. An expiry is a point in log time. If a command gave it
  * as a duration, it has whole milliseconds. If a command gave it as a time of day, it moves with
- * the wall clock. Such an expiry has a fraction, which identifies the offset used to compute it, so
- * that it can be computed again.
+ * the wall clock, so it must be computed again when the offset changes.
+ *
+ * Such an expiry is tagged with the offset that it was computed with: its fraction is
+ * (place in `past` + 1) / 1024. For example, 5000.25 is log time 5000 by `past[255]`. So an expiry
+ * stays one number, which sorts by its time, and a change of the clock rewrites no key. The tag is
+ * part of the stored format: `tagged` writes it, and `offsetOf` reads it.
  */
 export interface WallOffsets {
   /** The wall clock minus log time, in milliseconds. */
@@ -42,7 +46,9 @@ const HELD_US_MAX = 1_000_000;
  * wrong by their difference.
  */
 const OFFSETS_KEPT = 1023;
-/** From this log time on (the year 2109), numbers are not precise enough for the fraction. */
+/** A power of two, so that each tag is an exact fraction. The tag 0 stands for a duration. */
+const TAGS = OFFSETS_KEPT + 1;
+/** From this log time on (the year 2109), the 53 bits of a number leave too few for a tag. */
 export const EXACT_MS_MAX = 2 ** 42;
 
 /** The offsets after `offsetMs` is taken at a point in log time. */
@@ -80,7 +86,7 @@ export function timeOfDayUs({ offsetMs, taken, past }: WallOffsets, logTimeMs: n
 export function expiryAt({ offsetMs, taken, past }: WallOffsets, wallMs: number): number {
   const logTimeMs = wallMs - offsetMs;
   if (past.length === 0 || logTimeMs < 0 || logTimeMs >= EXACT_MS_MAX) return logTimeMs;
-  return logTimeMs + (1 + taken % OFFSETS_KEPT) / (OFFSETS_KEPT + 1);
+  return tagged(logTimeMs, taken % OFFSETS_KEPT);
 }
 
 /**
@@ -88,18 +94,27 @@ export function expiryAt({ offsetMs, taken, past }: WallOffsets, wallMs: number)
  * was already reached.
  */
 export function dueMs({ offsetMs, past }: WallOffsets, expireAtMs: number): number {
-  const wholeMs = Math.floor(expireAtMs);
-  if (wholeMs === expireAtMs) return expireAtMs;
+  if (!isTagged(expireAtMs)) return expireAtMs;
   const by = offsetOf(past, expireAtMs);
-  const wallMs = wholeMs + by.offsetMs;
+  const wallMs = Math.floor(expireAtMs) + by.offsetMs;
   return wallMs <= by.reachedMs ? -Infinity : wallMs - offsetMs;
 }
 
-/** The inverse of `expiryAt`, for an expiry with a fraction. */
+/** The inverse of `expiryAt`, for a tagged expiry. */
 export function timeOfDayOf({ past }: WallOffsets, expireAtMs: number): number {
   return Math.floor(expireAtMs) + offsetOf(past, expireAtMs).offsetMs;
 }
 
+function tagged(logTimeMs: number, place: number): number {
+  return logTimeMs + (place + 1) / TAGS;
+}
+
+function isTagged(expireAtMs: number): boolean {
+  return Math.floor(expireAtMs) !== expireAtMs;
+}
+
+/** The offset that a tagged expiry was computed with. */
 function offsetOf(past: readonly PastOffset[], expireAtMs: number): PastOffset {
-  return past[Math.round((expireAtMs - Math.floor(expireAtMs)) * (OFFSETS_KEPT + 1)) - 1];
+  const fraction = expireAtMs - Math.floor(expireAtMs);
+  return past[Math.round(fraction * TAGS) - 1];
 }

@@ -40,3 +40,10 @@ test("a thousand offsets are kept, and times that need none are exact", () => {
   expect(expiryAt(offsets, Number.MAX_SAFE_INTEGER - 5000)).toBe(Number.MAX_SAFE_INTEGER - 2000);
   expect(expiryAt(NO_OFFSETS, 12)).toBe(12);
 });
+
+test("the stored tag of an expiry never changes", () => {
+  let offsets = NO_OFFSETS;
+  for (let offsetMs = 0; offsetMs <= 255; offsetMs++) offsets = takeOffset(offsets, offsetMs, 0);
+  expect(expiryAt(offsets, 5255)).toBe(5000.25);
+  expect(dueMs(takeOffset(offsets, 1000, 0), 5000.25)).toBe(4255);
+});
