@@ -1,108 +1,87 @@
-import { type Clock, sleep } from "../../base/clock.ts";
-import { type Entropy, randomHex } from "../../base/entropy.ts";
-import type { Logger } from "../../base/log.ts";
-import type { BackupConfig } from "../../server/config.ts";
-import { audit, COMPARED_ENTRIES, continuation, intact, type Unusable } from "./audit.ts";
+import { randomHex } from "../../base/entropy.ts";
 import type { Point } from "./archive.ts";
-import { type Author, snapshotDirectory, wholeMs } from "./layout.ts";
-import type { BackupObjects } from "./objects.ts";
-import { prune } from "./prune.ts";
+import { audit, COMPARED_ENTRIES, continuation, type Unusable } from "./audit.ts";
+import {
+  Abandoned,
+  type ChainOptions,
+  type ChainOwner,
+  ChainWriter,
+  messageOf,
+  timeOfDayMs,
+} from "./chain_writer.ts";
+import { type Author, wholeMs } from "./layout.ts";
 import { Shipper } from "./shipper.ts";
-import { publish, uploadParts } from "./snapshot_upload.ts";
-import type { BackupSource, SourceSnapshot } from "./source.ts";
 
 const RETRY_MS_MAX = 30_000;
-/** The location is listed again after this many intervals, within these limits. */
-const AUDIT_INTERVALS = 15;
-const AUDIT_MS_MAX = 600_000;
-/** The interval between listings grows in proportion to the number of objects, in units of this. */
-const AUDIT_OBJECTS = 2000;
 const IDLE_MARK_MS = 60_000;
-const PRUNE_MS = 3_600_000;
-const LOG_WAIT_MS = 20;
+const COMPACTED = "entries were compacted before they were backed up";
 
-export interface TermWriterOptions
-  extends Pick<BackupConfig, "keep" | "snapshotEveryMs" | "logEveryMs"> {
-  readonly objects: BackupObjects;
-  readonly source: BackupSource;
-  readonly clock: Clock;
-  readonly entropy: Entropy;
-  readonly logger: Logger;
-  /** Logs a failure that is retried. */
-  readonly warn: (message: string, reason: string) => void;
-}
+/**
+ * The location has not been listed yet, needs a new chain, or has a chain to append to; or the term
+ * is over.
+ */
+type State = { readonly kind: "unknown" } | Unusable | ChainWriter | { readonly kind: "ended" };
 
-/** A chain that this leader appends to. */
-interface Writing {
-  readonly kind: "writing";
-  readonly shipper: Shipper;
-  /** The newest complete snapshot; undefined until a new chain has its first. */
-  snapshot: Point | undefined;
-  /** The first snapshot of a new chain, until its upload begins. */
-  opened: SourceSnapshot | undefined;
-}
-
-/** The location has not been listed yet, needs a new chain, or has a chain to append to. */
-type State = { readonly kind: "unknown" } | Unusable | Writing;
-
-/** Thrown to leave work that is no longer wanted. */
-class Abandoned extends Error {
-  override name = "Abandoned";
-}
-
-/** Writes the backup during one term of this node as the leader: see README.md. */
-export class TermWriter {
+/**
+ * Writes the backup during one term of this node as the leader: see README.md. It works in rounds,
+ * one at a time, each of which lists the location, begins a chain or appends to its log. Beside the
+ * rounds, the chain has one task at a time: a snapshot or a pruning. Times are monotonic.
+ */
+export class TermWriter implements ChainOwner {
   readonly author: Author;
-  readonly #options: TermWriterOptions;
+  /** Attempts that have failed since the last one that succeeded. */
+  failures = 0;
+  readonly #options: ChainOptions;
   #state: State = { kind: "unknown" };
-  /** When that state began, on the monotonic clock. */
+  /** When that state began. */
   #enteredMs = 0;
-  /** The log, and snapshots with pruning, each have one task at a time. */
-  #isShipping = false;
-  #isUploading = false;
-  #isEnded = false;
+  readonly #round = {
+    isRunning: false,
+    dueMs: 0,
+    /** Rounds follow each other without a pause until the log has this index. */
+    untilIndex: 0,
+    /** Why the last one failed. */
+    error: undefined as string | undefined,
+  };
+  /** The chains that this term has begun, and the earliest time for another. */
+  readonly #begun = { count: 0, nextMs: 0 };
+  /** A task may outlast its chain, and the next chain waits for it. */
+  #task: Promise<void> | undefined;
+  #idleMarkDueMs: number;
   #isHurried = false;
   /** Whether entries wait that were applied before this term, or during a failure. */
   #isCatchingUp = true;
-  /** When each kind of work is due, on the monotonic clock. */
-  readonly #dueMs = { round: 0, audit: 0, idleMark: 0, snapshot: 0, prune: 0, chain: 0 };
-  /** Segments follow each other without a pause until the log has this index. */
-  #roundIndex = 0;
-  #chainCount = 0;
-  #logError: string | undefined;
-  #snapshotError: string | undefined;
-  /** Attempts that have failed since the last one that succeeded. */
-  failures = 0;
 
-  constructor(options: TermWriterOptions, term: number) {
+  constructor(options: ChainOptions, term: number) {
     this.#options = options;
     this.author = { term, id: randomHex(options.entropy, 4) };
-    this.#dueMs.idleMark = options.clock.monotonicMs() + IDLE_MARK_MS;
+    this.#idleMarkDueMs = options.clock.monotonicMs() + IDLE_MARK_MS;
   }
 
   /** The last index that can be restored: 0 if none, undefined while that is not known. */
   get index(): number | undefined {
     const state = this.#state;
-    if (state.kind === "unknown") return undefined;
-    return state.kind === "writing" && state.snapshot !== undefined ? state.shipper.position : 0;
+    if (state.kind === "unusable") return 0;
+    if (state.kind !== "writing") return undefined;
+    return state.snapshot === undefined ? 0 : state.shipper.position;
   }
 
   /** The last index in the chain's log, which continues while its first snapshot is uploaded. */
   get position(): number | undefined {
-    return this.#state.kind === "writing" ? this.#state.shipper.position : undefined;
+    return this.#chain?.shipper.position;
   }
 
   get snapshot(): Point | undefined {
-    return this.#state.kind === "writing" ? this.#state.snapshot : undefined;
+    return this.#chain?.snapshot;
   }
 
-  /** Why the backup is unhealthy; undefined if it is. */
+  /** Why the backup is unhealthy; undefined if it is healthy. */
   get problem(): string | undefined {
     const state = this.#state;
-    const error = this.#logError ?? this.#snapshotError;
+    const error = this.#round.error ?? this.#chain?.error;
     if (error !== undefined) return error;
-    if (state.kind === "unknown") return "the backup location has not been checked yet";
     if (state.kind === "unusable") return state.reason;
+    if (state.kind !== "writing") return "the backup location has not been checked yet";
     if (state.snapshot === undefined) return "the first snapshot is being written";
     return this.#isCatchingUp ? "the backup is catching up with the log" : undefined;
   }
@@ -110,45 +89,52 @@ export class TermWriter {
   /** Whether the last attempt has failed, or the chain that is needed cannot be started now. */
   get isStuck(): boolean {
     const { clock, source } = this.#options;
-    const mustWait = clock.monotonicMs() < this.#dueMs.chain || source.confirmedMs() === -Infinity;
+    const mustWait = clock.monotonicMs() < this.#begun.nextMs || source.confirmedMs() === -Infinity;
     return this.failures > 0 || (this.#state.kind === "unusable" && mustWait);
   }
 
   /** When the next round begins; 0 while work is in progress, whose end may make more work due. */
   get dueMs(): number {
-    return this.#isShipping || this.#isUploading ? 0 : this.#dueMs.round;
+    return this.#round.isRunning || this.#task !== undefined ? 0 : this.#round.dueMs;
   }
 
   /** Starts the work that is due. */
   tick(nowMs: number): void {
-    const state = this.#state;
-    if (!this.#isShipping && (nowMs >= this.#dueMs.round || this.#mayHurry)) {
-      const round = state.kind === "writing"
-        ? this.#append(state, nowMs)
-        : state.kind === "unknown"
-        ? this.#open()
-        : this.#mayBegin(nowMs) && this.#begin(state);
-      if (round !== false) void this.#ship(round, nowMs);
+    const chain = this.#chain;
+    if (!this.#round.isRunning && (nowMs >= this.#round.dueMs || this.#mayHurry)) {
+      const round = this.#startRound(nowMs);
+      if (round !== undefined) void this.#finishRound(round, nowMs);
     }
-    if (this.#isUploading || state.kind !== "writing") return;
-    const task = this.#isSnapshotDue(state, nowMs)
-      ? this.#snapshot(state)
-      : state.snapshot !== undefined && nowMs >= this.#dueMs.prune && this.#prune(state);
-    if (task === false) return;
-    this.#isUploading = true;
-    void task.finally(() => this.#isUploading = false);
+    this.#task ??= chain?.startDueWork(nowMs)?.finally(() => this.#task = undefined);
   }
 
   /** From now on, applied entries are written at once: the node is about to stop. */
   hurry(): void {
     this.#isHurried = true;
     this.failures = 0;
-    if (this.snapshot === undefined) this.#dueMs.snapshot = 0;
+    this.#chain?.hurry();
   }
 
   end(): void {
-    this.#isEnded = true;
-    this.#enter({ kind: "unknown" });
+    this.#enter({ kind: "ended" });
+  }
+
+  retryMs(): number {
+    const { clock, logEveryMs } = this.#options;
+    const waitMs = Math.min(logEveryMs, 1000) * 2 ** Math.min(++this.failures, 10);
+    return clock.monotonicMs() + Math.min(RETRY_MS_MAX, waitMs);
+  }
+
+  hurryLog(): void {
+    if (this.#round.error === undefined) this.#round.dueMs = 0;
+  }
+
+  get #chain(): ChainWriter | undefined {
+    return this.#state.kind === "writing" ? this.#state : undefined;
+  }
+
+  get #isEnded(): boolean {
+    return this.#state.kind === "ended";
   }
 
   get #mayHurry(): boolean {
@@ -158,49 +144,62 @@ export class TermWriter {
 
   /** A deposed leader takes its successor's entries for another history: it must start no chain. */
   #mayBegin(nowMs: number): boolean {
-    return nowMs >= this.#dueMs.chain && this.#options.source.confirmedMs() >= this.#enteredMs;
+    return nowMs >= this.#begun.nextMs && this.#options.source.confirmedMs() >= this.#enteredMs;
   }
 
-  async #ship(round: Promise<void>, startMs: number): Promise<void> {
+  #startRound(nowMs: number): Promise<void> | undefined {
+    const state = this.#state;
+    switch (state.kind) {
+      case "unknown":
+        return this.#open();
+      case "unusable":
+        return this.#mayBegin(nowMs) ? this.#begin(state) : undefined;
+      case "writing":
+        return this.#append(state, nowMs);
+      case "ended":
+        return undefined;
+    }
+  }
+
+  /** Waits for a round, and plans the next. */
+  async #finishRound(work: Promise<void>, startMs: number): Promise<void> {
     const { logEveryMs, logger, warn } = this.#options;
-    const before = this.#state;
-    this.#isShipping = true;
+    const round = this.#round;
+    const chain = this.#chain;
+    round.isRunning = true;
     try {
-      await round;
-      if (this.#logError !== undefined) logger.info("backup resumed", {});
-      this.#logError = undefined;
-      if (this.#snapshotError === undefined) this.failures = 0;
-      const isPaced = this.#state === before && before.kind === "writing" &&
-        before.shipper.position >= this.#roundIndex;
+      await work;
+      if (round.error !== undefined) logger.info("backup resumed", {});
+      round.error = undefined;
+      if (this.#chain?.error === undefined) this.failures = 0;
+      const isPaced = chain === this.#state && chain.shipper.position >= round.untilIndex;
       if (isPaced) this.#isCatchingUp = false;
-      this.#dueMs.round = isPaced ? startMs + logEveryMs : 0;
+      round.dueMs = isPaced ? startMs + logEveryMs : 0;
     } catch (error) {
-      if (error instanceof Abandoned || this.#isEnded) return;
-      this.#logError = messageOf(error);
+      if (this.#isEnded) return;
+      round.error = messageOf(error);
       this.#isCatchingUp = true;
-      this.#roundIndex = 0;
-      this.#dueMs.round = this.#retryMs();
-      warn("backup failed, retrying", this.#logError);
+      round.untilIndex = 0;
+      round.dueMs = this.retryMs();
+      warn("backup failed, retrying", round.error);
     } finally {
-      this.#isShipping = false;
+      round.isRunning = false;
     }
   }
 
   /** Continues the newest chain if that is possible. */
   async #open(): Promise<void> {
-    const { objects, source, clock, snapshotEveryMs } = this.#options;
+    const { objects, source } = this.#options;
     const found = await audit(objects, source.cluster(), this.author);
     this.#check();
     if (found.kind === "unusable") return this.#enter(found);
     const end = await continuation(objects, found, source.log);
     this.#check();
     if ("kind" in end) return this.#enter(end);
-    const { chain, snapshot } = found;
+    const { chain, snapshot, log: { objectCount } } = found;
     const shipper = new Shipper(objects, source, { chain, author: this.author, end });
-    const waitMs = snapshot.logTimeMs! + snapshotEveryMs - source.logTimeMs();
-    this.#dueMs.snapshot = clock.monotonicMs() + Math.min(snapshotEveryMs, waitMs);
-    this.#planAudit(found.log.objectCount);
-    this.#enter({ kind: "writing", shipper, snapshot, opened: undefined });
+    const start = { kind: "stored", snapshot, objectCount } as const;
+    this.#enter(new ChainWriter(this.#options, this, shipper, start));
   }
 
   /** Starts a new chain. */
@@ -218,149 +217,50 @@ export class TermWriter {
     const index = Math.max(source.log.firstIndex - 1, opened.copy.index - COMPARED_ENTRIES);
     const end = { index, timeMs: wholeMs(opened.copy.timeMs) };
     const shipper = new Shipper(objects, source, { chain, author: this.author, end });
-    const level = number === undefined && this.#chainCount === 0 ? "info" : "warn";
+    const level = number === undefined && this.#begun.count === 0 ? "info" : "warn";
     logger[level]("starting a new chain of backups", { chain: chain.number, reason });
     // Two copies of a cluster replace each other's chains, but ever more rarely.
-    const pauseMs = Math.min(logEveryMs, 1000) * 4 ** this.#chainCount++;
-    this.#dueMs.chain = clock.monotonicMs() + Math.min(snapshotEveryMs, pauseMs);
-    this.#dueMs.snapshot = 0;
-    this.#enter({ kind: "writing", shipper, snapshot: undefined, opened });
+    const pauseMs = Math.min(logEveryMs, 1000) * 4 ** this.#begun.count++;
+    this.#begun.nextMs = clock.monotonicMs() + Math.min(snapshotEveryMs, pauseMs);
+    this.#enter(new ChainWriter(this.#options, this, shipper, { kind: "new", opened }));
   }
 
   /** Writes a segment, or an idle marker, and lists the location when that is due. */
-  async #append(state: Writing, nowMs: number): Promise<void> {
+  async #append(chain: ChainWriter, nowMs: number): Promise<void> {
     const { source, logEveryMs } = this.#options;
-    const { shipper } = state;
+    const { shipper } = chain;
     const { index } = source.applied();
     // What is applied meanwhile waits for the next round: each segment costs a write.
-    if (shipper.position >= this.#roundIndex) this.#roundIndex = index;
+    if (shipper.position >= this.#round.untilIndex) this.#round.untilIndex = index;
     const idleMarkMs = nowMs + Math.max(IDLE_MARK_MS, logEveryMs);
     if (shipper.position < index) {
-      this.#dueMs.idleMark = idleMarkMs;
-      if (!await shipper.ship()) return this.#abandon(state, COMPACTED);
-    } else if (nowMs >= this.#dueMs.idleMark && source.log.lastIndex === shipper.position) {
+      this.#idleMarkDueMs = idleMarkMs;
+      if (!await shipper.ship()) return this.#abandon(chain, COMPACTED);
+    } else if (nowMs >= this.#idleMarkDueMs && source.log.lastIndex === shipper.position) {
       // Since then, another leader may have committed entries.
       const unsureMs = nowMs - source.confirmedMs();
-      if (unsureMs < IDLE_MARK_MS) await shipper.markIdle(this.#timeOfDayMs() - unsureMs);
-      this.#dueMs.idleMark = idleMarkMs;
+      if (unsureMs < IDLE_MARK_MS) await shipper.markIdle(timeOfDayMs(source) - unsureMs);
+      this.#idleMarkDueMs = idleMarkMs;
     }
     this.#check();
-    const isDue = nowMs >= this.#dueMs.audit || this.#logError !== undefined;
-    if (isDue && state.snapshot !== undefined) await this.#audit(state);
+    const isDue = chain.isAuditDue(nowMs) || this.#round.error !== undefined;
+    if (!isDue || chain.snapshot === undefined) return;
+    const broken = await chain.audit();
+    if (broken !== undefined) this.#abandon(chain, broken.reason, broken.number);
   }
 
-  async #audit(state: Writing): Promise<void> {
-    const { objects, source } = this.#options;
-    const { snapshot, shipper: { chain, position } } = state;
-    const found = intact(await audit(objects, source.cluster(), this.author), chain, position);
-    this.#check();
-    if (found.kind === "unusable") return this.#abandon(state, found.reason, found.number);
-    this.#planAudit(found.log.objectCount);
-    if (state.snapshot !== snapshot || found.snapshot.index >= snapshot!.index) return;
-    // The newest snapshot is lost, but an older one and the log restore everything.
-    state.snapshot = found.snapshot;
-    this.#dueMs.snapshot = 0;
-  }
-
-  #planAudit(objectCount: number): void {
-    const { clock, logEveryMs } = this.#options;
-    const pauseMs = AUDIT_INTERVALS * logEveryMs * (1 + objectCount / AUDIT_OBJECTS);
-    this.#dueMs.audit = clock.monotonicMs() + Math.min(AUDIT_MS_MAX, pauseMs);
-  }
-
-  #abandon({ shipper: { chain } }: Writing, reason: string, newest = 0): void {
+  #abandon({ shipper: { chain } }: ChainWriter, reason: string, newest = 0): void {
     this.#enter({ kind: "unusable", reason, number: Math.max(chain.number, newest) });
   }
 
   #enter(state: State): void {
-    if (this.#state.kind === "writing") this.#state.opened?.reader.close();
+    if (this.#isEnded) return;
+    this.#chain?.close();
     this.#state = state;
     this.#enteredMs = this.#options.clock.monotonicMs();
-    this.#snapshotError = undefined;
   }
 
-  #isSnapshotDue({ snapshot, shipper }: Writing, nowMs: number): boolean {
-    return nowMs >= this.#dueMs.snapshot && shipper.position > (snapshot?.index ?? -1);
+  #check(): void {
+    if (this.#isEnded) throw new Abandoned();
   }
-
-  /** Writes a snapshot. The log is written meanwhile. */
-  async #snapshot(state: Writing): Promise<void> {
-    const { clock, snapshotEveryMs, warn } = this.#options;
-    try {
-      await this.#upload(state);
-      this.#check(state);
-      this.#snapshotError = undefined;
-      this.#dueMs.snapshot = clock.monotonicMs() + snapshotEveryMs;
-      this.#dueMs.prune = 0;
-    } catch (error) {
-      if (state !== this.#state) return;
-      this.#snapshotError = `a snapshot failed: ${messageOf(error)}`;
-      this.#dueMs.snapshot = this.#retryMs();
-      warn("backup failed, retrying", this.#snapshotError);
-    }
-  }
-
-  /** Counts a failure, and returns when to try again. */
-  #retryMs(): number {
-    const { clock, logEveryMs } = this.#options;
-    const waitMs = Math.min(logEveryMs, 1000) * 2 ** Math.min(++this.failures, 10);
-    return clock.monotonicMs() + Math.min(RETRY_MS_MAX, waitMs);
-  }
-
-  async #upload(state: Writing): Promise<void> {
-    const { objects, source, clock, entropy, logger } = this.#options;
-    const { shipper, opened } = state;
-    state.opened = undefined;
-    const snapshot = opened ?? await source.snapshot();
-    const { index } = snapshot.copy;
-    const timeMs = this.#timeOfDayMs();
-    // A state has no log time before the first write.
-    const logTimeMs = snapshot.copy.logTimeMs || source.logTimeMs();
-    const taken = { ...snapshot.copy, timeMs, logTimeMs };
-    const directory = snapshotDirectory(shipper.chain, taken, randomHex(entropy, 4));
-    const options = { objects, clock, directory, check: () => this.#check(state) };
-    const stored = await uploadParts(snapshot, options).finally(() => snapshot.reader.close());
-    // The log must reach a snapshot before it counts: the next leader continues after both.
-    while (shipper.position < index) {
-      this.#check(state);
-      if (this.#logError === undefined) this.#dueMs.round = 0;
-      await sleep(clock, LOG_WAIT_MS);
-    }
-    await publish({ ...stored, roster: source.roster?.() }, options);
-    if (state.snapshot === undefined) this.#planAudit(0);
-    state.snapshot = { index, timeMs };
-    logger.info("snapshot backed up", { index });
-  }
-
-  async #prune(state: Writing): Promise<void> {
-    const { objects: { store }, source, keep, clock, warn } = this.#options;
-    this.#dueMs.prune = clock.monotonicMs() + PRUNE_MS;
-    await prune({
-      store,
-      chain: state.shipper.chain,
-      term: this.author.term,
-      keep,
-      logTimeMs: source.logTimeMs(),
-      wallOffsetMs: source.applied().wall.offsetMs,
-      check: () => this.#check(state),
-    }).catch((error) => {
-      if (state === this.#state) warn("old backups cannot be deleted", messageOf(error));
-    });
-  }
-
-  /** By the clock that dates the entries. */
-  #timeOfDayMs(): number {
-    const { source } = this.#options;
-    return wholeMs(source.logTimeMs() + source.applied().wall.offsetMs);
-  }
-
-  #check(state = this.#state): void {
-    if (this.#isEnded || state !== this.#state) throw new Abandoned("it is no longer wanted");
-  }
-}
-
-const COMPACTED = "entries were compacted before they were backed up";
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

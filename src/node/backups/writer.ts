@@ -3,7 +3,8 @@ import { RepeatedLines } from "../../base/repeated_lines.ts";
 import type { BackupStatus } from "../../commands/server/cluster_view.ts";
 import type { Leadership } from "../../server/cluster/leadership.ts";
 import { batchTime } from "../../server/entries/batch.ts";
-import { TermWriter, type TermWriterOptions } from "./term_writer.ts";
+import type { ChainOptions } from "./chain_writer.ts";
+import { TermWriter } from "./term_writer.ts";
 
 /** A backup that lacks a write for this much longer than its interval is unhealthy. */
 const LATE_MS = 5000;
@@ -13,14 +14,14 @@ const FINISH_STEP_MS = 10;
 /** How much of the log is read at a time to find the oldest write that the backup lacks. */
 const LOOK_BYTES = 4096;
 
-export type BackupWriterOptions = Omit<TermWriterOptions, "warn">;
+export type BackupWriterOptions = Omit<ChainOptions, "warn">;
 
 /**
  * A node's part in the continuous backup: it writes it while it leads, and always keeps the log
  * that the backup lacks. Errors of the location are reported, and never disturb the node.
  */
 export class BackupWriter {
-  readonly #options: TermWriterOptions;
+  readonly #options: ChainOptions;
   readonly #repeated: RepeatedLines;
   #term: TermWriter | undefined;
   #phase: "running" | "stopping" | "stopped" = "running";

@@ -1,0 +1,202 @@
+import { type Clock, sleep } from "../../base/clock.ts";
+import { type Entropy, randomHex } from "../../base/entropy.ts";
+import type { Logger } from "../../base/log.ts";
+import type { BackupConfig } from "../../server/config.ts";
+import type { Point } from "./archive.ts";
+import { audit, intact, type Unusable } from "./audit.ts";
+import { type Author, snapshotDirectory, type SnapshotRef, wholeMs } from "./layout.ts";
+import type { BackupObjects } from "./objects.ts";
+import { prune } from "./prune.ts";
+import type { Shipper } from "./shipper.ts";
+import { publish, uploadParts } from "./snapshot_upload.ts";
+import type { BackupSource, SourceSnapshot } from "./source.ts";
+
+/** The location is listed again after this many intervals, within these limits. */
+const AUDIT_INTERVALS = 15;
+const AUDIT_MS_MAX = 600_000;
+/** The interval between listings grows in proportion to the number of objects, in units of this. */
+const AUDIT_OBJECTS = 2000;
+const PRUNE_MS = 3_600_000;
+const LOG_WAIT_MS = 20;
+
+export interface ChainOptions
+  extends Pick<BackupConfig, "keep" | "snapshotEveryMs" | "logEveryMs"> {
+  readonly objects: BackupObjects;
+  readonly source: BackupSource;
+  readonly clock: Clock;
+  readonly entropy: Entropy;
+  readonly logger: Logger;
+  /** Logs a failure that is retried. */
+  readonly warn: (message: string, reason: string) => void;
+}
+
+/** What a chain needs from the leader that writes its log. */
+export interface ChainOwner {
+  readonly author: Author;
+  /** Counts a failure, and returns when to try again. */
+  retryMs(): number;
+  /** Asks for the next segment now, as a snapshot waits for it. */
+  hurryLog(): void;
+}
+
+/** A stored chain has a snapshot, and a new one begins with an open snapshot of this node. */
+type ChainStart =
+  | { readonly kind: "stored"; readonly snapshot: SnapshotRef; readonly objectCount: number }
+  | { readonly kind: "new"; readonly opened: SourceSnapshot };
+
+/** Thrown to leave work that is no longer wanted. */
+export class Abandoned extends Error {
+  override name = "Abandoned";
+
+  constructor() {
+    super("it is no longer wanted");
+  }
+}
+
+/** The snapshots, audits and pruning of a chain that this leader appends to, until it is closed. */
+export class ChainWriter {
+  readonly kind = "writing";
+  readonly shipper: Shipper;
+  /** The newest complete snapshot; undefined until a new chain has its first. */
+  snapshot: Point | undefined;
+  /** Why the last attempt to write a snapshot failed. */
+  error: string | undefined;
+  readonly #options: ChainOptions;
+  readonly #owner: ChainOwner;
+  /** When each kind of work is due, on the monotonic clock. */
+  readonly #dueMs = { snapshot: 0, prune: 0, audit: 0 };
+  /** The first snapshot of a new chain, until its upload begins. */
+  #opened: SourceSnapshot | undefined;
+  #isClosed = false;
+
+  constructor(options: ChainOptions, owner: ChainOwner, shipper: Shipper, start: ChainStart) {
+    this.#options = options;
+    this.#owner = owner;
+    this.shipper = shipper;
+    if (start.kind === "new") {
+      this.#opened = start.opened;
+      return;
+    }
+    const { source, clock, snapshotEveryMs } = options;
+    this.snapshot = start.snapshot;
+    const waitMs = start.snapshot.logTimeMs! + snapshotEveryMs - source.logTimeMs();
+    this.#dueMs.snapshot = clock.monotonicMs() + Math.min(snapshotEveryMs, waitMs);
+    this.#planAudit(start.objectCount);
+  }
+
+  /** Starts a snapshot or a pruning, if one is due. The result never rejects. */
+  startDueWork(nowMs: number): Promise<void> | undefined {
+    const hasNewEntries = this.shipper.position > (this.snapshot?.index ?? -1);
+    if (nowMs >= this.#dueMs.snapshot && hasNewEntries) return this.#writeSnapshot();
+    return this.snapshot !== undefined && nowMs >= this.#dueMs.prune ? this.#prune() : undefined;
+  }
+
+  /** Retries a failed first snapshot at once, since nothing can be restored without it. */
+  hurry(): void {
+    if (this.snapshot === undefined) this.#dueMs.snapshot = 0;
+  }
+
+  isAuditDue(nowMs: number): boolean {
+    return nowMs >= this.#dueMs.audit;
+  }
+
+  /** Lists a chain that has a snapshot. Returns the reason if it cannot be continued. */
+  async audit(): Promise<Unusable | undefined> {
+    const { objects, source } = this.#options;
+    const { snapshot, shipper: { chain, position } } = this;
+    const listed = await audit(objects, source.cluster(), this.#owner.author);
+    const found = intact(listed, chain, position);
+    this.#check();
+    if (found.kind === "unusable") return found;
+    this.#planAudit(found.log.objectCount);
+    if (this.snapshot === snapshot && found.snapshot.index < snapshot!.index) {
+      // The newest snapshot is lost, but an older one and the log restore everything.
+      this.snapshot = found.snapshot;
+      this.#dueMs.snapshot = 0;
+    }
+    return undefined;
+  }
+
+  /** Work in progress ends at its next step. */
+  close(): void {
+    this.#isClosed = true;
+    this.#opened?.reader.close();
+  }
+
+  #planAudit(objectCount: number): void {
+    const { clock, logEveryMs } = this.#options;
+    const pauseMs = AUDIT_INTERVALS * logEveryMs * (1 + objectCount / AUDIT_OBJECTS);
+    this.#dueMs.audit = clock.monotonicMs() + Math.min(AUDIT_MS_MAX, pauseMs);
+  }
+
+  /** The log is written meanwhile. */
+  async #writeSnapshot(): Promise<void> {
+    const { clock, snapshotEveryMs, warn } = this.#options;
+    try {
+      await this.#upload();
+      this.#check();
+      this.error = undefined;
+      this.#dueMs.snapshot = clock.monotonicMs() + snapshotEveryMs;
+      this.#dueMs.prune = 0;
+    } catch (error) {
+      if (this.#isClosed) return;
+      this.error = `a snapshot failed: ${messageOf(error)}`;
+      this.#dueMs.snapshot = this.#owner.retryMs();
+      warn("backup failed, retrying", this.error);
+    }
+  }
+
+  async #upload(): Promise<void> {
+    const { objects, source, clock, entropy, logger } = this.#options;
+    const opened = this.#opened;
+    this.#opened = undefined;
+    const snapshot = opened ?? await source.snapshot();
+    const { index } = snapshot.copy;
+    const timeMs = timeOfDayMs(source);
+    // A state has no log time before the first write.
+    const logTimeMs = snapshot.copy.logTimeMs || source.logTimeMs();
+    const taken = { ...snapshot.copy, timeMs, logTimeMs };
+    const directory = snapshotDirectory(this.shipper.chain, taken, randomHex(entropy, 4));
+    const options = { objects, clock, directory, check: () => this.#check() };
+    const stored = await uploadParts(snapshot, options).finally(() => snapshot.reader.close());
+    // The log must reach a snapshot before it counts: the next leader continues after both.
+    while (this.shipper.position < index) {
+      this.#check();
+      this.#owner.hurryLog();
+      await sleep(clock, LOG_WAIT_MS);
+    }
+    await publish({ ...stored, roster: source.roster?.() }, options);
+    if (this.snapshot === undefined) this.#planAudit(0);
+    this.snapshot = { index, timeMs };
+    logger.info("snapshot backed up", { index });
+  }
+
+  async #prune(): Promise<void> {
+    const { objects: { store }, source, keep, clock, warn } = this.#options;
+    this.#dueMs.prune = clock.monotonicMs() + PRUNE_MS;
+    await prune({
+      store,
+      chain: this.shipper.chain,
+      term: this.#owner.author.term,
+      keep,
+      logTimeMs: source.logTimeMs(),
+      wallOffsetMs: source.applied().wall.offsetMs,
+      check: () => this.#check(),
+    }).catch((error) => {
+      if (!this.#isClosed) warn("old backups cannot be deleted", messageOf(error));
+    });
+  }
+
+  #check(): void {
+    if (this.#isClosed) throw new Abandoned();
+  }
+}
+
+/** The time of day by the clock that dates the entries. */
+export function timeOfDayMs(source: BackupSource): number {
+  return wholeMs(source.logTimeMs() + source.applied().wall.offsetMs);
+}
+
+export function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
