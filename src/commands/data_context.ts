@@ -219,8 +219,7 @@ export class DataContext {
 
   /** The tenant of the selected database; undefined for the default tenant, and a removed one. */
   get tenant(): Tenant | undefined {
-    const id = tenantOf(this.db);
-    return id === DEFAULT_TENANT ? undefined : this.tenants?.withId(id);
+    return this.tenants?.withId(tenantOf(this.db));
   }
 
   /** How many databases the default tenant has. */

@@ -13,15 +13,18 @@ export interface RemovalOptions {
 
 /** Sends waiting clients elsewhere, within a second after this node or its shard is removed. */
 export function watchRemoval(options: RemovalOptions): void {
-  const { loop: { server: { admission }, connections, shards: { table } } } = options;
+  const {
+    loop: { server: { admission: { removalGate, gates } }, connections, shards: { table } },
+  } = options;
   const removalNow = (): Removal | undefined => {
     if (options.isNodeRemoved()) return "node";
     return table.isSharded && !isInRoster(table.state, table.state.self) ? "shard" : undefined;
   };
   options.deadlines.add(() => {
     const removal = removalNow();
-    if (removal !== admission.removal) options.refuseStreams(removal && removedText(removal));
-    admission.removal = removal;
+    if (removal !== removalGate.removal) options.refuseStreams(removal && removedText(removal));
+    removalGate.removal = removal;
+    gates.review();
     if (removal !== undefined) connections.closeListeners();
     return Infinity;
   });

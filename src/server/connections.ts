@@ -30,6 +30,7 @@ import { ScriptCounts } from "./clients/script_counts.ts";
 import { Deliveries } from "./clients/deliveries.ts";
 import { PublishFlow } from "./clients/publish_flow.ts";
 import { PeerClients } from "./clients/peer_clients.ts";
+import { WaitQueue } from "./clients/wait_queue.ts";
 
 export interface ConnectionsOptions extends
   Pick<
@@ -49,11 +50,13 @@ export interface ConnectionsOptions extends
   > {
   readonly identity: Identity;
   readonly node: AnswersOptions["node"];
-  readonly tenants: AnswersOptions["tenants"];
+  readonly tenant: AnswersOptions["tenant"];
   readonly redirect: AnswersOptions["redirect"];
   readonly publishToShards: ShardsView["publish"];
   /** Requests another turn of the loop. */
   readonly schedule: () => void;
+  /** A gate of admission may have become active or inactive. */
+  readonly gatesChanged: () => void;
 
   // What connections read from the Raft group.
   readonly versions: () => StateVersions;
@@ -79,6 +82,7 @@ export interface ConnectionsOptions extends
 export class Connections {
   readonly sessions: Map<number, Session> = new Map();
   readonly answers: Answers;
+  readonly waiting: WaitQueue;
   readonly access: AccessControl;
   readonly restTokens: RestTokens;
   readonly transactions: Transactions;
@@ -93,20 +97,24 @@ export class Connections {
   readonly monitors: Monitors;
   readonly migrations: Migrations;
   readonly clientMemory: ClientMemory;
+  hasHadSubscriber = false;
+  readonly #gatesChanged: () => void;
 
   constructor(options: ConnectionsOptions) {
     const { config, limits, identity, clock, logger, peers, node, schedule, fatal } = options;
-    const { ops, versions, touches, submit, runStep } = options;
+    const { ops, versions, touches, submit, runStep, deadlines, gatesChanged } = options;
     const { users, tenants, settings, scripting } = options.metadata;
     const { sessions } = this;
     const revoked = (pending: Pending) => this.access.revoked(pending);
     const answers = this.answers = new Answers({ ...options, revoked });
+    const waiting = this.waiting = new WaitQueue(deadlines, (session) => answers.touch(session));
+    this.#gatesChanged = gatesChanged;
     this.clientMemory = new ClientMemory(sessions);
     this.clientMemory.maxBytes = limits.clientBytesMax;
     config.onChange(() => this.clientMemory.maxBytes = limits.clientBytesMax);
     this.peerClients = new PeerClients({ peers, clock, sessions });
     this.migrations = new Migrations({ clock, submit });
-    const deliveries = this.deliveries = new Deliveries(schedule);
+    const deliveries = this.deliveries = new Deliveries(schedule, waiting);
     this.monitors = new Monitors(
       () => clock.wallUs(),
       (isUsed) => this.#feedMonitors(isUsed),
@@ -116,10 +124,11 @@ export class Connections {
       peers,
       clock,
       deliveries,
-      flow: new PublishFlow(
-        (session) => answers.touch(session),
-        () => answers.metrics.delayedPublishes++,
-      ),
+      flow: new PublishFlow({
+        waiting,
+        gatesChanged,
+        onHeld: () => answers.metrics.delayedPublishes++,
+      }),
       onMissed: (subscribers) => {
         answers.metrics.missedSubscribers += subscribers;
         logger.warn("closed subscribers that may have missed messages", { subscribers });
@@ -196,7 +205,7 @@ export class Connections {
         command.run({ client, node: node(client as Session) }, argv) as Reply,
       askedForCount: (tenant, name) => this.scriptCounts.asked(tenant, name),
     });
-    options.deadlines.add((nowMs) => {
+    deadlines.add((nowMs) => {
       answers.metrics.sample(nowMs);
       this.clientMemory.tick(nowMs);
       return Infinity;
@@ -241,6 +250,10 @@ export class Connections {
 
   /** Returns the subscriptions of a session. The first call creates them. */
   subscriptionOf(session: Session): Subscription {
+    if (!this.hasHadSubscriber) {
+      this.hasHadSubscriber = true;
+      this.#gatesChanged();
+    }
     session.subscription ??= this.channels.of(session.tenant).open({
       isSecure: session.isSecure,
       localAddress: session.localAddress,

@@ -1,4 +1,3 @@
-import type { Bytes } from "../base/bytes.ts";
 import type { Deadlines, Task } from "../base/deadlines.ts";
 import { Prng } from "../base/prng.ts";
 import type { Notifier } from "../commands/data_context.ts";
@@ -57,6 +56,7 @@ import { DefaultLevels } from "./clients/levels.ts";
 import { RollbackError } from "../storage/errors.ts";
 import type { DurabilityStatus } from "../commands/server/cluster_view.ts";
 import { DEFAULT_TENANT } from "../storage/databases.ts";
+import type { ClientRequest } from "./clients/request.ts";
 
 export interface RaftGroupOptions extends GroupOptions {
   readonly identity: Identity;
@@ -337,11 +337,11 @@ export class RaftGroup {
   }
 
   /** Why a command may not go into the log now; undefined if it may. */
-  refusal(argv: readonly Bytes[]): ErrorReply | undefined {
+  refusal(request: ClientRequest): ErrorReply | undefined {
     if (this.#stopping) return STOPPING;
     // A node that cannot write its log cannot apply it either, and so would never answer.
     if (this.disk.isLogFull) return DISK_FULL;
-    return this.writes.refusal(argv, this.memoryBudget.bytes);
+    return this.writes.refusal(request, this.memoryBudget.bytes);
   }
 
   /** From now on new data commands are refused. */

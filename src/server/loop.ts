@@ -1,5 +1,4 @@
 import { assert } from "../base/assert.ts";
-import type { NodeView } from "../commands/local_context.ts";
 import { Waiters } from "./blocked_clients/waiters.ts";
 import type { RunStep, Submit } from "./clients/inner_session.ts";
 import type { Session } from "./clients/session.ts";
@@ -13,6 +12,7 @@ import { Server } from "./server.ts";
 import { Shards } from "./shards/shards.ts";
 import { Tenants } from "./tenants/tenants.ts";
 import { TurnScheduler } from "./turn_scheduler.ts";
+import { requestOf } from "./clients/request.ts";
 
 /**
  * The main loop of a node, and the one place that connects its clients with its Raft group. Data
@@ -36,12 +36,14 @@ export class Loop {
     const touches = new Touches(metadata.changes.recorder);
     const waiters = new Waiters(() => touches.update(), metadata.waiters);
     touches.add(waiters);
-    const common = { ...options, identity, touches, waiters, schedule: () => scheduler.schedule() };
-    const submit: Submit = (session, command, argv) => this.server.submit(session, command, argv);
+    const schedule = () => scheduler.schedule();
+    const gatesChanged = () => this.server.admission.gates.review();
+    const common = { ...options, identity, touches, waiters, schedule, gatesChanged };
+    const submit: Submit = (...request) => this.server.submit(requestOf(...request));
     const runStep: RunStep = (command, argv) => this.server.runStep(command, argv);
     const memoryBytes = () => this.group.memoryBudget.bytes;
-    const node = (session: Session): NodeView =>
-      session.login === undefined ? options.node() : this.tenants.viewOf(session, options.node());
+    const tenant = (session: Session) => this.tenants.rulesOf(session);
+    const node = (session: Session) => tenant(session).viewOf(session, options.node());
 
     const connections = this.connections = new Connections({
       ...common,
@@ -49,7 +51,7 @@ export class Loop {
       runStep,
       memoryBytes,
       node,
-      tenants: () => this.tenants,
+      tenant,
       publishToShards: (...message) => this.shards.publish(...message),
       redirect: (session, moved) => this.shards.gate.redirect(session, moved),
       versions: () => this.group.versions,
@@ -71,7 +73,10 @@ export class Loop {
       threw: (error) => group.readThrew(error),
     });
     options.config.follow("notify-keyspace-events", (value) => connections.events.configure(value));
-    options.config.onChange(() => options.deadlines.review());
+    options.config.onChange(() => {
+      gatesChanged();
+      options.deadlines.review();
+    });
   }
 
   /** Sends everything that was gathered in a turn. */
@@ -119,6 +124,7 @@ export class Loop {
       },
       snapshotInstalled: () => {
         this.shards.applied();
+        this.server.admission.gates.review();
         this.connections.snapshotInstalled();
       },
     };

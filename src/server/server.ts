@@ -20,9 +20,9 @@ import { asLogged, asReader, asReadOfScript } from "./reads/script_reads.ts";
 import type { LogPosition } from "./state_machine/state_machine.ts";
 import { withNodeLimits } from "./writes/stream_limits.ts";
 import type { DefaultLevels } from "./clients/levels.ts";
+import { type ClientRequest, requestOf, withArguments } from "./clients/request.ts";
 
-export interface ServerOptions
-  extends Omit<AdmissionOptions, "answers" | "access" | "publishFlow" | "dispatch"> {
+export interface ServerOptions extends Omit<AdmissionOptions, "dispatch"> {
   readonly group:
     & AdmissionOptions["group"]
     & Pick<RaftGroup, "identity" | "levels" | "reads" | "position" | "refusal">;
@@ -60,13 +60,7 @@ export class Server {
     this.access = connections.access;
     this.watchers = connections.transactions.watchers;
     this.clientMemory = connections.clientMemory;
-    this.admission = new Admission({
-      ...options,
-      answers: this.answers,
-      access: this.access,
-      publishFlow: connections.channels.flow,
-      dispatch: (session, command, argv) => this.#dispatch(session, command, argv),
-    });
+    this.admission = new Admission({ ...options, dispatch: (request) => this.#dispatch(request) });
   }
 
   /** The log position of the command that was applied last, also while its reply is given. */
@@ -110,7 +104,7 @@ export class Server {
           command = command.inSlices(this.#group.ops, session.db, argv) ?? command;
         }
       }
-      return this.admission.admit(session, command, argv);
+      return this.admission.admit(requestOf(session, command, argv));
     } catch (error) {
       // Stale reads run at once, and a listener would only close their connection.
       if (damageOf(error) !== undefined) this.#options.fatal(error);
@@ -120,30 +114,31 @@ export class Server {
 
   /** Runs a data command for a local command, such as CONFIG SET. Resolves to its reply. */
   async runStep(command: DataCommand, argv: readonly Bytes[]): Promise<Reply> {
-    const submit: Submit = (...request) => this.submit(...request);
+    const submit: Submit = (...request) => this.submit(requestOf(...request));
     const [reply] = await new InnerSession(submit, 0, this.answers.nowMs).run([[command, argv]]);
     return reply;
   }
 
   /** Sends an admitted request on its path: transaction queue, read, log or local. */
-  #dispatch(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  #dispatch(request: ClientRequest): boolean {
+    const { session, command, argv, bytes } = request;
     if (session.transaction !== undefined) {
-      const queued = this.#withCounts(session, command, argv) ?? [command, argv] as const;
-      return this.#connections.transactions.take(session, ...queued);
+      const script = this.#withCounts(request);
+      return this.#connections.transactions.take(script ? requestOf(session, ...script) : request);
     }
     const script = asReadOfScript(this.#group.scripting, session.tenant, command, argv) ??
-      this.#withCounts(session, command, argv);
-    if (script !== undefined) return this.submit(session, ...script);
-    if (command.path !== "local") return this.submit(session, asReader(command, argv), argv);
+      this.#withCounts(request);
+    if (script !== undefined) return this.submit(requestOf(session, ...script));
+    if (command.path !== "local") {
+      return this.submit({ session, command: asReader(command, argv), argv, bytes });
+    }
     if (command.name === "watch") return this.#connections.transactions.watch(session, argv);
     return this.answers.runLocal(session, command, argv);
   }
 
   /** A script that may call PUBSUB as it is logged; undefined for other requests. */
   #withCounts(
-    { tenant }: Session,
-    command: RunnableCommand,
-    argv: readonly Bytes[],
+    { session: { tenant }, command, argv }: ClientRequest,
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
     if (command.path !== "write" || (!command.runsScript && command.name !== "idempotent")) {
       return undefined;
@@ -154,7 +149,8 @@ export class Server {
   }
 
   /** As `execute`, for a data command that needs no admission checks. */
-  submit(session: Session, command: DataCommand, argv: readonly Bytes[]): boolean {
+  submit(request: ClientRequest<DataCommand>): boolean {
+    const { session, argv } = request;
     const { reads } = this.#group;
     const { share } = this.admission;
     if (session.localRunning) return false;
@@ -162,12 +158,12 @@ export class Server {
     share.seen(session);
     // A command that may block holds back all later ones, and would delay the replies to earlier
     // ones.
-    if (command.waiting?.mayWait(argv) && !session.idle) return false;
-    command = reads.noops.tried(session, command, argv);
+    if (request.command.waiting?.mayWait(argv) && !session.idle) return false;
+    const command = reads.noops.tried(request);
     if (command.path === "read" && session.pendingLog === 0) {
       if (session.pendingReads >= PIPELINE_DEPTH_MAX) return false;
       this.answers.begin(session, command, argv);
-      const pending = this.#pending(session, command, argv);
+      const pending = this.#pending(request, command);
       if (session.consistency !== "linearizable" && reads.isReadableNow(session)) {
         reads.runNow(pending);
         return true;
@@ -180,20 +176,21 @@ export class Server {
     }
     if (session.pendingReads > 0 && !reads.logTried(session)) return false;
     if (session.isLogFull || share.isTakenBy(session)) return false;
-    const refusal = this.#group.refusal(argv);
+    const refusal = this.#group.refusal(request);
     if (refusal !== undefined) return this.answers.reject(session, command, refusal);
     this.answers.begin(session, command, argv);
-    this.toLog(this.#pending(session, command, argv));
+    this.toLog(this.#pending(request, command));
     return true;
   }
 
-  #pending(session: Session, command: DataCommand, argv: readonly Bytes[]): Pending {
+  #pending(request: ClientRequest, command: DataCommand): Pending {
+    const { session, argv } = request;
     if (session.tracking !== undefined) {
       command = this.#connections.tracking.noting(session, command);
     }
     const startMs = this.answers.turnMs();
     const times = { startMs, deadlineMs: startMs + this.#options.requestTimeoutMs };
-    const pending = makePending(session, command, argv, times);
+    const pending = makePending(request, command, times);
     if (command.waiting?.mayWait(argv)) this.#connections.blocking.begins(pending);
     return pending;
   }
@@ -212,7 +209,7 @@ export class Server {
     const isNamed = this.#group.versions.current >= SINCE.blockedUserCheck &&
       command.path === "write" && session.login === undefined &&
       command.waiting?.mayWait(argv);
-    return isNamed ? { ...pending, argv: withUser(session.user, argv) } : pending;
+    return isNamed ? withArguments(pending, withUser(session.user, argv)) : pending;
   }
 
   /** Gives the reply of a command that was sent to the log. */

@@ -26,7 +26,6 @@ import { SLOT } from "./clients/versions.ts";
 import { readWithin } from "./reads/bounded_read.ts";
 import { asReader } from "./reads/script_reads.ts";
 import type { Answers } from "./clients/answers.ts";
-import { commandBytes } from "./entries/batch.ts";
 import { WrittenReplies } from "./entries/written_replies.ts";
 import { TOO_LARGE } from "./errors.ts";
 import { isUndecided } from "./reads/reads.ts";
@@ -41,6 +40,7 @@ import {
 import { queueRefusal, shardRefusal } from "./shards/request_route.ts";
 import { encodeTransaction, EXEC_NAME } from "./writes/transaction_entry.ts";
 import { areUnchanged, type WatchedKey, watchedKey, Watchers, Watches } from "./clients/watches.ts";
+import type { ClientRequest } from "./clients/request.ts";
 
 const EXEC_ABORTED = new ErrorReply("EXECABORT Transaction discarded because of previous errors.");
 const NOT_IN_TRANSACTION = err("Command not allowed inside a transaction");
@@ -102,7 +102,7 @@ export class Transactions {
   }
 
   /** Handles a command after MULTI. Returns false if commands in progress come first. */
-  take(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  take({ session, command, argv, bytes }: ClientRequest): boolean {
     const { answers } = this.#options;
     if (command.path === "local") {
       if (command.name === "exec") return this.#exec(session, command, argv);
@@ -113,7 +113,6 @@ export class Transactions {
     }
     const { transaction } = session;
     if (!session.mayAnswerLater || transaction === undefined) return false;
-    const bytes = commandBytes(argv);
     if (transaction.bytes + bytes > QUEUED_BYTES_MAX) {
       return answers.reject(session, command, TOO_LARGE);
     }

@@ -12,6 +12,9 @@ import type { LogStore } from "../../src/storage/log/types.ts";
 import type { RedisOperations } from "../../src/storage/redis_operations.ts";
 import type { LocalBlocking } from "../../src/server/blocked_clients/waiting_commands.ts";
 import { type Pending, Session } from "../../src/server/clients/session.ts";
+import { Deadlines } from "../../src/base/deadlines.ts";
+import { requestOf } from "../../src/server/clients/request.ts";
+import { WaitQueue } from "../../src/server/clients/wait_queue.ts";
 
 /** A client that records its replies. */
 export class FakeSession extends Session {
@@ -108,6 +111,33 @@ export function fakePrng(): Prng {
   return new RealPrng(1);
 }
 
+/** A wait queue on a clock that only `advance` moves. It records the sessions that it resumes. */
+export class FakeWaiting {
+  readonly resumed: Session[] = [];
+  readonly deadlines: Deadlines;
+  readonly queue: WaitQueue;
+  #nowMs = 0;
+  #timer: { readonly atMs: number; readonly run: () => void } | undefined;
+
+  constructor() {
+    const after = (delayMs: number, run: () => void) => {
+      this.#timer = { atMs: this.#nowMs + delayMs, run };
+      return { cancel: () => this.#timer = undefined };
+    };
+    const fatal = (error: unknown) => {
+      throw error;
+    };
+    this.deadlines = new Deadlines({ clock: { monotonicMs: () => this.#nowMs, after }, fatal });
+    this.queue = new WaitQueue(this.deadlines, (session) => this.resumed.push(session));
+    this.deadlines.start();
+  }
+
+  advance(ms: number): void {
+    this.deadlines.nowMs = this.#nowMs += ms;
+    if (this.#timer !== undefined && this.#timer.atMs <= this.#nowMs) this.#timer.run();
+  }
+}
+
 /** A command in progress, as the server makes it. */
 export function pendingOf(
   session: Session,
@@ -117,10 +147,8 @@ export function pendingOf(
   const command = resolve(argv);
   if (command instanceof ErrorReply || command.path === "local") throw new Error(argv.join());
   return {
-    session,
-    command,
+    ...requestOf(session, command, argv),
     db: 0,
-    argv,
     restriction: undefined,
     piece: undefined,
     inMemory: false,

@@ -21,6 +21,7 @@ import { FakeCluster } from "../commands/fake_views.ts";
 import { ModelRedisOperations } from "../storage/model/redis_operations.ts";
 import { MEMBERS } from "./fake_cluster.ts";
 import { FakeClock, FakeLink, fakeTime } from "./fakes.ts";
+import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 
 const OPTIONS = {
   id: 1,
@@ -31,6 +32,7 @@ const OPTIONS = {
 };
 
 let deadlines: Deadlines;
+let config: ConfigStore;
 let loop: Loop;
 let server: Server;
 let turns: (() => void)[];
@@ -63,7 +65,7 @@ beforeEach(() => {
   };
   const ops = new ModelRedisOperations();
   ops.setApplied({ ...NOTHING_APPLIED });
-  const config = new ConfigStore();
+  config = new ConfigStore();
   const fatal = (error: unknown) => {
     throw error;
   };
@@ -202,6 +204,19 @@ test("a CLIENT PAUSE WRITE does not weaken a pause of all commands", () => {
   session.receive(Buffer.from("CLIENT PAUSE 60000 ALL\r\nCLIENT PAUSE 1 WRITE\r\nGET k\r\n"));
   run();
   expect(server.admission.pause.heldCount).toBe(1);
+});
+
+test("a plain node has no active gate, and a feature has one only while it is in use", () => {
+  const { gates, pause, replicaLimit } = server.admission;
+  loop.group.ops.setApplied({ ...NOTHING_APPLIED, version: STATE_VERSION_NEWEST });
+  server.admission.entriesApplied(0);
+  expect(gates.active).toEqual([]);
+  pause.set(server.monotonicMs() + 1000, "write");
+  config.set([["min-replicas-to-write", "1"]]);
+  expect(gates.active).toEqual([replicaLimit, pause]);
+  pause.set(0, "none");
+  config.set([["min-replicas-to-write", "0"]]);
+  expect(gates.active).toEqual([]);
 });
 
 test("a client that wrote more than state.db takes waits until it has that", () => {

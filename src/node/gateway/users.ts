@@ -8,6 +8,8 @@ import { ErrorReply } from "../../resp/reply.ts";
 import type { Connections } from "../../server/connections.ts";
 import { permissionRefusal } from "../../server/tenants/permissions.ts";
 import type { User } from "../../storage/metadata/users.ts";
+import type { ExecuteOptions } from "../../listeners/http/types.ts";
+import type { AccessControl } from "../../server/clients/access_control.ts";
 
 const DEFAULT = "default";
 const TENANT_DATABASES = allDatabases(DATABASE_COUNT);
@@ -58,14 +60,7 @@ export function makeHttpUsers(
         control.checkPassword(DEFAULT, token);
       return isPassword ? accessOf(DEFAULT) : "none";
     },
-    refusal({ user, login }, argv, db) {
-      const command = resolve(argv);
-      if (command instanceof ErrorReply) return command;
-      if (login !== undefined) return permissionRefusal(login, command, argv);
-      const control = access();
-      const restriction = control?.restrictionOf(user);
-      return control?.refusal({ user, restriction }, command, argv, db)?.reply;
-    },
+    refusal: (sender, argv, db) => senderRefusal(access(), sender, argv, db),
     readableDatabases({ user, login }) {
       const control = access();
       if (login !== undefined || control?.readsAllKeys(user, UNNAMED_DATABASE)) return "all";
@@ -73,4 +68,19 @@ export function makeHttpUsers(
       return new Set(named?.filter((db) => control?.readsAllKeys(user, db)));
     },
   };
+}
+
+/** Why a command is invalid, or its sender may not run it. Without a user, it may run all. */
+export function senderRefusal(
+  access: AccessControl | undefined,
+  { user, login }: Pick<ExecuteOptions, "user" | "login">,
+  argv: readonly Bytes[],
+  db: number,
+): ErrorReply | undefined {
+  const command = resolve(argv);
+  if (command instanceof ErrorReply) return command;
+  if (login !== undefined) return permissionRefusal(login, command, argv);
+  if (user === undefined) return undefined;
+  return access?.refusal({ user, restriction: access.restrictionOf(user) }, command, argv, db)
+    ?.reply;
 }

@@ -1,17 +1,13 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { findCommand } from "../../commands/table.ts";
-import type { Session } from "../clients/session.ts";
+import type { ClientRequest } from "../clients/request.ts";
 
 /**
  * Whether a request adds data: by itself, by a command that EXEC runs, or by the command that it
  * sends with an idempotency key. For scripts this is not known.
  */
-export function addsData(
-  { transaction }: Session,
-  command: RunnableCommand,
-  argv: readonly Bytes[],
-): boolean {
+export function addsData({ session: { transaction }, command, argv }: ClientRequest): boolean {
   if (command.name !== "exec") return adds(command, argv);
   return transaction?.commands.some((each) => adds(each.command, each.argv)) ?? false;
 }

@@ -1,11 +1,13 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Deadlines } from "../../base/deadlines.ts";
-import type { RunnableCommand } from "../../commands/command.ts";
 import { isTooMuchMemory, NO_MEMORY_NOW } from "../../commands/memory_limit.ts";
 import { SESSION_LOG_BYTES_MAX } from "../../constants.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import { TOO_MUCH } from "../writes/undo.ts";
+import type { ClientRequest } from "../clients/request.ts";
+import type { WaitQueue } from "../clients/wait_queue.ts";
+import type { Gate } from "./gates.ts";
 
 /** A client that is idle this long does not count as active. */
 const ACTIVE_MS = 1000;
@@ -26,8 +28,8 @@ export interface FairShareOptions {
   /** Has a recent reading of that clock. */
   readonly deadlines: Pick<Deadlines, "nowMs">;
   readonly raft: { readonly hasOtherVoters: boolean };
-  /** Makes a session retry its waiting command, asynchronously. */
-  readonly resume: (session: Session) => void;
+  readonly waiting: WaitQueue;
+  readonly gatesChanged: () => void;
 }
 
 /**
@@ -38,11 +40,11 @@ export interface FairShareOptions {
  * - A session pauses for twice the time of a write that held up the others: one that a limit has
  *   refused, or a long one, during which followers acknowledge nothing.
  */
-export class FairShare {
+export class FairShare implements Gate {
   readonly #options: FairShareOptions;
   #bytesMax = SESSION_LOG_BYTES_MAX;
-  /** The sessions that pause, and until when. */
-  readonly #pausing = new Map<Session, number>();
+  /** When the last pause of any session ends. */
+  #pausesEndMs = -Infinity;
   /** The session of the last command; undefined if it is on another node, null before the first. */
   #latest: Session | undefined | null = null;
   #sharedUntilMs = -Infinity;
@@ -51,6 +53,10 @@ export class FairShare {
 
   constructor(options: FairShareOptions) {
     this.#options = options;
+  }
+
+  get isActive(): boolean {
+    return this.#options.deadlines.nowMs < this.#pausesEndMs;
   }
 
   /** A command has come or was applied. `session`: its session, if that is on this node. */
@@ -69,8 +75,11 @@ export class FairShare {
   }
 
   /** Whether the session's writes must wait. It is resumed when its pause ends. */
-  holdsBack(session: Session, { path }: Pick<RunnableCommand, "path">): boolean {
-    return this.#pausing.size > 0 && path === "write" && this.#pausing.has(session);
+  holdsBack({ session, command }: ClientRequest): boolean {
+    const { deadlines, waiting } = this.#options;
+    const isHeld = command.path === "write" && deadlines.nowMs < session.pausedUntilMs;
+    if (isHeld) waiting.add(this, session, session.pausedUntilMs);
+    return isHeld;
   }
 
   /** The node begins to apply entries. */
@@ -101,20 +110,6 @@ export class FairShare {
     }
   }
 
-  /** Resumes the sessions whose pause is over. Returns when the next one ends. */
-  tick(nowMs: number): number {
-    let dueMs = Infinity;
-    for (const [session, untilMs] of this.#pausing) {
-      if (untilMs > nowMs) {
-        dueMs = Math.min(dueMs, untilMs);
-      } else {
-        this.#pausing.delete(session);
-        this.#options.resume(session);
-      }
-    }
-    return dueMs;
-  }
-
   get #isShared(): boolean {
     return this.#options.deadlines.nowMs < this.#sharedUntilMs;
   }
@@ -125,7 +120,9 @@ export class FairShare {
 
   #pause(session: Session, tookMs: number, maxMs: number): void {
     if (tookMs < LONG_MS || !this.#isShared) return;
-    this.#pausing.set(session, this.#options.clock.monotonicMs() + Math.min(2 * tookMs, maxMs));
+    session.pausedUntilMs = this.#options.clock.monotonicMs() + Math.min(2 * tookMs, maxMs);
+    this.#pausesEndMs = Math.max(this.#pausesEndMs, session.pausedUntilMs);
+    this.#options.gatesChanged();
   }
 }
 

@@ -1,6 +1,5 @@
-import type { Bytes } from "../../base/bytes.ts";
 import { OUT_OF_MEMORY } from "../../commands/deny_oom.ts";
-import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
+import type { DataCommand } from "../../commands/command.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import { limitError } from "../../commands/tenants/limits.ts";
 import { ErrorReply } from "../../resp/reply.ts";
@@ -12,6 +11,13 @@ import { addsData } from "./adds_data.ts";
 import { asFull } from "../entries/run_as.ts";
 import type { Writes } from "../writes/writes.ts";
 import type { DataLimits } from "../eviction/data_limits.ts";
+import type { Deadlines } from "../../base/deadlines.ts";
+import { PROMPT_CHECK_MS } from "../../constants.ts";
+import { SINCE } from "../../state_versions.ts";
+import { type ClientRequest, requestOf } from "../clients/request.ts";
+import type { WaitQueue } from "../clients/wait_queue.ts";
+import type { StateVersions } from "../cluster/state_versions.ts";
+import type { Gate } from "./gates.ts";
 
 const NOT_FOR_FULL = new ErrorReply(
   "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'",
@@ -22,8 +28,9 @@ export interface MemoryLimitOptions {
   readonly scripting: ScriptSurroundings;
   readonly writes: Pick<Writes, "waitingBytesOf">;
   readonly tenants: Pick<TenantsTable, "withId">;
-  /** Makes a session retry its waiting command, later in this turn or in the next. */
-  readonly resume: (session: Session) => void;
+  readonly versions: Pick<StateVersions, "current">;
+  readonly waiting: WaitQueue;
+  readonly deadlines: Pick<Deadlines, "nowMs">;
   /** How long a command waits for an eviction. */
   readonly requestTimeoutMs: number;
 }
@@ -36,71 +43,56 @@ export interface MemoryLimitOptions {
  * into the log with a mark, since memory use differs between nodes. Its calls that add data are
  * then rejected, unless the script has already written something.
  */
-export class MemoryLimit {
+export class MemoryLimit implements Gate {
   readonly #options: MemoryLimitOptions;
-  /** The sessions that wait for an eviction, with their deadlines. */
-  readonly #held = new Map<Session, number>();
 
   constructor(options: MemoryLimitOptions) {
     this.#options = options;
   }
 
-  /** The number of clients that wait for evictions. */
-  get heldCount(): number {
-    return this.#held.size;
+  get isActive(): boolean {
+    return this.#options.limits.isInUse;
   }
 
   /** The error for a command that adds data beyond the limit; undefined if it may run or wait. */
-  refusal(
-    session: Session,
-    command: RunnableCommand,
-    argv: readonly Bytes[],
-    nowMs: number,
-  ): ErrorReply | undefined {
-    const { limits, scripting } = this.#options;
+  refusal(request: ClientRequest): ErrorReply | undefined {
+    const { limits, scripting, waiting } = this.#options;
+    const { session, command, argv } = request;
     if (limits.of(session.tenant).length === 0) return undefined;
     const isScript = needsSpace(scripting, session.tenant, command, argv);
-    if (!isScript && !addsData(session, command, argv)) return undefined;
+    if (!isScript && !addsData(request)) return undefined;
     const state = this.#stateOf(session.db);
-    const isOverdue = (this.#held.get(session) ?? Infinity) <= nowMs;
-    if (state !== "full" && !(state === "evicting" && isOverdue)) return undefined;
-    this.#held.delete(session);
+    if (state !== "full" && !(state === "evicting" && this.#isOverdue(session))) return undefined;
+    waiting.remove(this, session);
     const error = isScript ? NOT_FOR_FULL : OUT_OF_MEMORY;
     const tenant = this.#options.tenants.withId(session.tenant);
     return tenant ? limitError(error.text.replace(/\.$/, ""), tenant, "maxmemory") : error;
   }
 
   /** Whether a command must wait for an eviction. Its session is resumed to retry. */
-  holdsBack(
-    session: Session,
-    command: RunnableCommand,
-    argv: readonly Bytes[],
-    nowMs: number,
-  ): boolean {
-    const { limits, scripting, requestTimeoutMs } = this.#options;
+  holdsBack(request: ClientRequest): boolean {
+    const { limits, scripting, waiting, deadlines } = this.#options;
+    const { session, command, argv } = request;
     if (limits.of(session.tenant).length === 0) return false;
     // Commands after MULTI run with EXEC.
     if (session.transaction !== undefined && command.name !== "exec") return false;
-    const mayAdd = addsData(session, command, argv) ||
+    const mayAdd = addsData(request) ||
       needsSpace(scripting, session.tenant, command, argv) ||
       isScriptWithoutFlags(scripting, session.tenant, command, argv);
     const state = mayAdd ? this.#stateOf(session.db) : "free";
-    const isOverdue = (this.#held.get(session) ?? Infinity) <= nowMs;
-    if (state === "free" || state === "full" || isOverdue) {
-      this.#held.delete(session);
+    if (state === "free" || state === "full" || this.#isOverdue(session)) {
+      waiting.remove(this, session);
       return false;
     }
-    if (!this.#held.has(session)) this.#held.set(session, nowMs + requestTimeoutMs);
+    waiting.add(this, session, deadlines.nowMs + PROMPT_CHECK_MS);
     return true;
   }
 
   /** A script without flags, marked as sent above maxmemory; undefined if it needs no mark. */
-  marked(
-    session: Session,
-    command: RunnableCommand,
-    argv: readonly Bytes[],
-  ): readonly [DataCommand, readonly Bytes[]] | undefined {
-    const { limits, scripting } = this.#options;
+  restricted({ session, command, argv }: ClientRequest): ClientRequest | undefined {
+    const { limits, scripting, versions } = this.#options;
+    // Version 1 of the state machine cannot restrict a script in the log.
+    if (versions.current < SINCE.eviction) return undefined;
     if (
       limits.of(session.tenant).length === 0 ||
       !isScriptWithoutFlags(scripting, session.tenant, command, argv)
@@ -109,17 +101,12 @@ export class MemoryLimit {
     }
     const state = this.#stateOf(session.db);
     return state === "full" || state === "evicting"
-      ? asFull(command as DataCommand, argv)
+      ? requestOf(session, ...asFull(command as DataCommand, argv))
       : undefined;
   }
 
-  /** Entries were applied, or time has passed: sessions that wait may try again. */
-  resumeWaiting(): void {
-    if (this.#held.size === 0) return;
-    for (const session of this.#held.keys()) {
-      if (session.closed) this.#held.delete(session);
-      else this.#options.resume(session);
-    }
+  #isOverdue(session: Session): boolean {
+    return this.#options.waiting.waitedMs(this, session) >= this.#options.requestTimeoutMs;
   }
 
   /** "settling": below the limit, but the writes in progress may exceed it. */

@@ -3,6 +3,8 @@ import type { RunnableCommand } from "../../commands/command.ts";
 import type { RaftCore } from "../../raft/types.ts";
 import type { Session } from "../clients/session.ts";
 import { runsScript, withoutUser } from "../entries/run_as.ts";
+import type { ClientRequest } from "../clients/request.ts";
+import type { WaitQueue, WaitReason } from "../clients/wait_queue.ts";
 
 /** A session has scripts of about this duration in progress. Longer ones run one at a time. */
 const SLOW_MS = 20;
@@ -16,10 +18,12 @@ const TURN_MS = 50;
 /** A text is identified by its length, and by this many bytes of each end. */
 const END_BYTES = 128;
 
+const SLOW_SCRIPT: WaitReason = {};
+const NEXT_TURN: WaitReason = {};
+
 export interface PacingOptions {
   readonly raft: Pick<RaftCore, "status">;
-  /** Makes a session retry its waiting command at the end of the turn. */
-  readonly resume: (session: Session) => void;
+  readonly waiting: WaitQueue;
 }
 
 /**
@@ -32,21 +36,20 @@ export class Pacing {
   readonly #estimatesMs = new Map<Bytes, number>();
   /** The duration of the scripts that each session has sent since it was last idle. */
   readonly #sentMs = new WeakMap<Session, number>();
-  /** The session whose slow script is in progress, and those that wait for it, longest first. */
+  /** The session whose slow script is in progress. */
   #holder: Session | undefined;
-  readonly #waiting = new Set<Session>();
   #turnMs = 0;
-  /** The sessions that wait for the next turn. */
-  readonly #resting = new Set<Session>();
 
   constructor(options: PacingOptions) {
     this.#options = options;
   }
 
   /** Whether a request must wait. Its session is then resumed. Otherwise it counts as sent. */
-  holdsBack(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
-    if (this.#resting.size > 0 && this.#resting.has(session)) return true;
-    const names = scriptsOf(session, command, argv);
+  holdsBack(request: ClientRequest): boolean {
+    const { waiting } = this.#options;
+    const { session } = request;
+    if (waiting.has(NEXT_TURN, session)) return true;
+    const names = scriptsOf(request);
     if (names.length === 0) return false;
     let durationMs = 0;
     for (const name of names) durationMs += this.#estimatesMs.get(name) ?? NEW_MS;
@@ -54,7 +57,7 @@ export class Pacing {
     if (sentMs >= SLOW_MS && !session.idle) return true;
     if (durationMs >= SLOW_MS) {
       if (this.#isTaken) {
-        this.#waiting.add(session);
+        waiting.add(SLOW_SCRIPT, session);
         return true;
       }
       this.#holder = session;
@@ -71,7 +74,7 @@ export class Pacing {
     argv: readonly Bytes[],
     durationMs: number,
   ): void {
-    if ((this.#turnMs += durationMs) >= TURN_MS) this.#resting.add(session);
+    if ((this.#turnMs += durationMs) >= TURN_MS) this.#options.waiting.add(NEXT_TURN, session);
     const name = scriptOf(command, argv);
     if (name === undefined) return;
     this.#estimate(name, Math.max(durationMs, (this.#estimatesMs.get(name) ?? 0) * DECAY));
@@ -80,16 +83,14 @@ export class Pacing {
 
   /** Resumes the waiting sessions, before those that were just answered can go on. */
   endTurn(): void {
+    const { waiting } = this.#options;
     this.#turnMs = 0;
-    if (this.#resting.size + this.#waiting.size === 0) return;
-    for (const session of this.#resting) this.#options.resume(session);
-    this.#resting.clear();
-    for (const session of [...this.#waiting]) {
+    waiting.release(NEXT_TURN);
+    for (const session of waiting.sessions(SLOW_SCRIPT)) {
       if (this.#isTaken) break;
-      this.#waiting.delete(session);
-      if (!session.closed) session.resume();
+      waiting.resumeNow(SLOW_SCRIPT, session);
       // It has run at once, as a stale read does.
-      if (this.#resting.size > 0) break;
+      if (waiting.count(NEXT_TURN) > 0) break;
     }
   }
 
@@ -111,11 +112,7 @@ export class Pacing {
 const NONE: readonly Bytes[] = [];
 
 /** The scripts that a request starts: its own, or those that EXEC finds queued. */
-function scriptsOf(
-  { transaction }: Session,
-  command: RunnableCommand,
-  argv: readonly Bytes[],
-): readonly Bytes[] {
+function scriptsOf({ session: { transaction }, command, argv }: ClientRequest): readonly Bytes[] {
   if (transaction === undefined) {
     const name = scriptOf(command, argv);
     return name === undefined ? NONE : [name];

@@ -1,27 +1,31 @@
-import type { Bytes } from "../../base/bytes.ts";
-import type { RunnableCommand } from "../../commands/command.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import { mayWrite } from "./replica_limit.ts";
-import type { Session } from "../clients/session.ts";
+import type { ClientRequest } from "../clients/request.ts";
+import type { WaitQueue } from "../clients/wait_queue.ts";
+import type { Gate } from "./gates.ts";
 
 /** CLIENT PAUSE: holds back the commands of all clients for a time. */
-export class ClientPause {
+export class ClientPause implements Gate {
   readonly #scripting: ScriptSurroundings;
-  readonly #resume: (session: Session) => void;
-  readonly #held = new Set<Session>();
+  readonly #waiting: WaitQueue;
+  readonly #gatesChanged: () => void;
   #mode: "none" | "write" | "all" = "none";
   /** When the pause ends, on the monotonic clock. */
   #untilMs = 0;
 
-  /** `resume` makes a session retry its waiting command, asynchronously. */
-  constructor(scripting: ScriptSurroundings, resume: (session: Session) => void) {
+  constructor(scripting: ScriptSurroundings, waiting: WaitQueue, gatesChanged: () => void) {
     this.#scripting = scripting;
-    this.#resume = resume;
+    this.#waiting = waiting;
+    this.#gatesChanged = gatesChanged;
+  }
+
+  get isActive(): boolean {
+    return this.#mode !== "none";
   }
 
   /** The number of clients that wait for the end of the pause. */
   get heldCount(): number {
-    return this.#held.size;
+    return this.#waiting.count(this);
   }
 
   /** Which commands are held back. */
@@ -39,8 +43,8 @@ export class ClientPause {
     this.#untilMs = mode === "none" ? 0 : Math.max(this.#untilMs, untilMs);
     if (mode === "write" && this.#mode === "all") return;
     this.#mode = mode;
-    for (const session of this.#held) this.#resume(session);
-    this.#held.clear();
+    this.#waiting.release(this);
+    this.#gatesChanged();
   }
 
   /** Ends the pause when its time is over. Returns when that will be. */
@@ -50,12 +54,11 @@ export class ClientPause {
   }
 
   /** Whether a command must wait. CLIENT commands never do, so that a pause can be ended. */
-  holdsBack(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
-    if (this.#mode === "none") return false;
+  holdsBack(request: ClientRequest): boolean {
     const isHeld = this.#mode === "write"
-      ? mayWrite(this.#scripting, session, command, argv)
-      : !command.name.startsWith("client|");
-    if (isHeld) this.#held.add(session);
+      ? mayWrite(this.#scripting, request)
+      : !request.command.name.startsWith("client|");
+    if (isHeld) this.#waiting.add(this, request.session);
     return isHeld;
   }
 }

@@ -1,16 +1,17 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
-import { countsAsWrite, type DataCommand, type RunnableCommand } from "../../commands/command.ts";
+import { countsAsWrite, type DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { READ_ONLY } from "../../commands/scripting/calls.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { Session } from "../clients/session.ts";
 import type { Limits } from "../limits.ts";
 import type { PeerRun } from "../peer_link.ts";
 import { isScriptWithoutFlags, promisesToRead } from "../reads/script_reads.ts";
+import { type ClientRequest, requestOf } from "../clients/request.ts";
+import type { Gate } from "./gates.ts";
 
 const TOO_FEW = new ErrorReply("NOREPLICAS Not enough good replicas to write.");
 
@@ -18,7 +19,7 @@ const TOO_FEW = new ErrorReply("NOREPLICAS Not enough good replicas to write.");
  * min-replicas-to-write: refuses writes while this node is connected to fewer other nodes. A silent
  * connection ends within seconds, whatever min-replicas-max-lag says.
  */
-export class ReplicaLimit {
+export class ReplicaLimit implements Gate {
   readonly #limits: Pick<Limits, "replicasMin">;
   readonly #scripting: ScriptSurroundings;
   readonly #connected = new Set<NodeId>();
@@ -26,6 +27,10 @@ export class ReplicaLimit {
   constructor(scripting: ScriptSurroundings, limits: Pick<Limits, "replicasMin">) {
     this.#scripting = scripting;
     this.#limits = limits;
+  }
+
+  get isActive(): boolean {
+    return this.min > 0;
   }
 
   /** 0: no limit. */
@@ -51,32 +56,26 @@ export class ReplicaLimit {
   }
 
   /** The error for a write without enough replicas; undefined if it may run. */
-  refusal(
-    session: Session,
-    command: RunnableCommand,
-    argv: readonly Bytes[],
-  ): ErrorReply | undefined {
-    if (!this.isUnmet || this.#isSilent(session, command, argv)) return undefined;
-    return mayWrite(this.#scripting, session, command, argv) ? TOO_FEW : undefined;
+  refusal(request: ClientRequest): ErrorReply | undefined {
+    if (!this.isUnmet || this.#isSilent(request)) return undefined;
+    return mayWrite(this.#scripting, request) ? TOO_FEW : undefined;
   }
 
   /**
    * Returns a script without flags as one that may only read, while there are too few nodes: it is
    * not known whether it writes.
    */
-  asReadOfScript(
-    session: Session,
-    command: RunnableCommand,
-    argv: readonly Bytes[],
-  ): readonly [DataCommand, readonly Bytes[]] | undefined {
-    if (!this.isUnmet || !this.#isSilent(session, command, argv)) return undefined;
+  restricted(request: ClientRequest): ClientRequest | undefined {
+    if (!this.isUnmet || !this.#isSilent(request)) return undefined;
+    const { session, command, argv } = request;
     const words = [`${command.name}_ro`, ...argv.slice(1)];
     const read = resolve(words);
     assert(!(read instanceof ErrorReply) && read.path === "read", "it takes the same arguments");
-    return [{ ...read, name: command.name, run: (...call) => runAsRead(read, ...call) }, words];
+    const run: DataCommand["run"] = (...call) => runAsRead(read, ...call);
+    return requestOf(session, { ...read, name: command.name, run }, words);
   }
 
-  #isSilent({ tenant }: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  #isSilent({ session: { tenant }, command, argv }: ClientRequest): boolean {
     // Scripts of restricted users and idempotent ones have other arguments, and are refused whole.
     return /^eval(sha)?$/i.test(argv[0]) &&
       isScriptWithoutFlags(this.#scripting, tenant, command, argv);
@@ -96,9 +95,7 @@ function runAsRead(read: DataCommand, context: DataContext, argv: readonly Bytes
  */
 export function mayWrite(
   scripting: ScriptSurroundings,
-  { transaction, tenant }: Session,
-  command: RunnableCommand,
-  argv: readonly Bytes[],
+  { session: { transaction, tenant }, command, argv }: ClientRequest,
 ): boolean {
   if (command.name === "exec") {
     return transaction?.commands.some((queued) =>

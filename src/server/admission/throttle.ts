@@ -4,6 +4,9 @@ import { lengthOf } from "../../commands/strings/parts.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { UnwrittenData } from "../../storage/flush/unwritten_data.ts";
 import type { Session } from "../clients/session.ts";
+import { PROMPT_CHECK_MS } from "../../constants.ts";
+import type { ClientRequest } from "../clients/request.ts";
+import type { WaitQueue } from "../clients/wait_queue.ts";
 
 /** Share of the reserve: a client with more unflushed data than this must wait … */
 const SHARE_MAX = 1 / 16;
@@ -19,6 +22,7 @@ export interface WriteThrottleOptions {
   readonly unwritten: () => UnwrittenData;
   /** Whether commands that add data are accepted at all. */
   readonly takesData: () => boolean;
+  readonly waiting: WaitQueue;
 }
 
 /**
@@ -29,25 +33,20 @@ export class WriteThrottle {
   readonly #ops: WriteThrottleOptions["ops"];
   readonly #unwritten: () => UnwrittenData;
   readonly #takesData: () => boolean;
-  readonly #resume: (session: Session) => void;
-  readonly #held = new Set<Session>();
+  readonly #waiting: WaitQueue;
   /** The session that sent the latest bulk write. */
   #copier: Session | undefined;
 
-  /** `resume` makes a session retry its waiting command, asynchronously. */
-  constructor(
-    { ops, unwritten, takesData }: WriteThrottleOptions,
-    resume: (session: Session) => void,
-  ) {
+  constructor({ ops, unwritten, takesData, waiting }: WriteThrottleOptions) {
     this.#ops = ops;
     this.#takesData = takesData;
     this.#unwritten = unwritten;
-    this.#resume = resume;
+    this.#waiting = waiting;
   }
 
   /** The number of clients that wait until their writes are in state.db. */
   get heldCount(): number {
-    return this.#held.size;
+    return this.#waiting.count(this);
   }
 
   /** A command was applied. `session`: its session, if that is on this node. */
@@ -58,26 +57,26 @@ export class WriteThrottle {
   }
 
   /** Whether a request must wait. Its session is resumed when it may try again. */
-  holdsBack(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  holdsBack(request: ClientRequest): boolean {
+    const { session } = request;
     // On a full disk only deletions are accepted, and state.db may catch up only after them.
-    if (!writes(session, command) || !this.#takesData()) return false;
+    if (!writes(request) || !this.#takesData()) return false;
     const unwritten = this.#unwritten();
-    const isHeld = this.#isLarge(session, command, argv)
+    const isHeld = this.#isLarge(request)
       ? this.#holdsCopier(session, unwritten)
       : unwritten.isMuch &&
         (session.unwritten.bytes(unwritten) > unwritten.reserveBytes * SHARE_MAX ||
-          bringsMuch(argv));
-    if (isHeld) this.#held.add(session);
+          bringsMuch(request));
+    if (isHeld) this.#waiting.add(this, session);
     return isHeld;
   }
 
-  /** Resumes the sessions that need not wait any more. */
-  tick(): void {
-    const mustWait = this.#unwritten().isMuch || this.#isCopying;
-    if (this.#held.size === 0 || (mustWait && this.#takesData())) return;
-    const held = [...this.#held];
-    this.#held.clear();
-    for (const session of held) this.#resume(session);
+  /** Resumes the sessions that need not wait any more. Returns when to check again. */
+  tick(nowMs: number): number {
+    if (this.heldCount === 0) return Infinity;
+    const mustWait = (this.#unwritten().isMuch || this.#isCopying) && this.#takesData();
+    if (!mustWait) this.#waiting.release(this);
+    return nowMs + PROMPT_CHECK_MS;
   }
 
   get #isCopying(): boolean {
@@ -91,7 +90,7 @@ export class WriteThrottle {
     return false;
   }
 
-  #isLarge({ db }: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  #isLarge({ session: { db }, command, argv }: ClientRequest): boolean {
     if (!copiesData(command, argv)) return false;
     let bytes = 0;
     for (const word of argv.slice(1, ARGUMENTS_MAX)) {
@@ -103,10 +102,8 @@ export class WriteThrottle {
 }
 
 /** Whether a command writes enough by itself to use up the reserve of the other clients. */
-function bringsMuch(argv: readonly Bytes[]): boolean {
-  let bytes = argv.length * ELEMENT_BYTES;
-  for (let at = 0; at < argv.length && bytes <= LARGE_BYTES; at++) bytes += argv[at].length;
-  return bytes > LARGE_BYTES;
+function bringsMuch({ argv, bytes }: ClientRequest): boolean {
+  return bytes + argv.length * ELEMENT_BYTES > LARGE_BYTES;
 }
 
 /** Whether a request writes as much as it reads. */
@@ -116,7 +113,7 @@ function copiesData(command: RunnableCommand, argv: readonly Bytes[]): boolean {
 }
 
 /** Whether a request changes data now. Commands after MULTI do so only with EXEC. */
-function writes({ transaction }: Session, { path, name }: RunnableCommand): boolean {
+function writes({ session: { transaction }, command: { path, name } }: ClientRequest): boolean {
   if (transaction === undefined) return path === "write";
   return name === "exec" && transaction.hasWrites;
 }

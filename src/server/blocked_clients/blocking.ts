@@ -20,6 +20,7 @@ import {
   RETRY_NAME,
   REWAIT_NAME,
 } from "./waiting_commands.ts";
+import { withArguments } from "../clients/request.ts";
 
 /** Why a client is no longer blocked. */
 export type Ending = "timeout" | "error" | "gone";
@@ -259,10 +260,9 @@ export class Blocking implements LocalBlocking {
   #send(client: BlockedClient, argv: readonly Bytes[], db: number): void {
     const { pending } = client;
     this.#options.enqueue({
-      ...pending,
+      ...withArguments(pending, argv),
       command: (resolveWaiting(argv[0]) ?? resolve(argv)) as Pending["command"],
       db,
-      argv,
       deadlineMs: 0,
       wasSent: false,
       // Its reply is ignored, and it is sent again until it is applied.

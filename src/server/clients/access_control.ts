@@ -32,6 +32,7 @@ import {
   withoutUser,
 } from "../entries/run_as.ts";
 import type { Pending, Session, TenantLogin } from "./session.ts";
+import { type ClientRequest, requestOf } from "./request.ts";
 
 export interface AccessControlOptions {
   readonly users: UsersTable;
@@ -180,16 +181,17 @@ export class AccessControl {
   }
 
   /**
-   * Checks a request of a restricted user. Returns the request as it may run, true if it was
-   * refused, or false if commands of the session in progress come first.
+   * Checks a request against the rules of its user. Returns the request as it may run, true if it
+   * was refused, or false if commands of the session in progress come first.
    */
-  checked(
-    session: Session,
-    command: RunnableCommand,
-    argv: readonly Bytes[],
-  ): boolean | readonly [RunnableCommand, readonly Bytes[]] {
+  checked(request: ClientRequest): ClientRequest | boolean {
+    const { session, command, argv } = request;
+    if (session.restriction === undefined) return request;
     const refused = this.refusal(session, command, argv, session.transaction?.db ?? session.db);
-    if (refused === undefined) return this.asUser(session, command, argv);
+    if (refused === undefined) {
+      const [allowed, words] = this.asUser(session, command, argv);
+      return allowed === command && words === argv ? request : requestOf(session, allowed, words);
+    }
     if (!this.#options.answers.reject(session, command, refused.reply)) return false;
     session.lastCommand = command.name;
     if (refused.denial !== undefined) this.note(session, refused.denial);

@@ -1,5 +1,6 @@
 import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
-import type { Session } from "./session.ts";
+import type { ClientRequest } from "./request.ts";
+import type { WaitQueue } from "./wait_queue.ts";
 
 /** The steps that a tenant's deliveries take in a turn: receivers, and patterns that are tried. */
 const STEPS_PER_TURN = 5000;
@@ -20,7 +21,6 @@ interface Backlog {
   /** The waiting deliveries are those from `first` on. */
   deliveries: (readonly [deliver: Delivery, bytes: number])[];
   first: number;
-  readonly held: Set<Session>;
 }
 
 /**
@@ -31,9 +31,11 @@ export class Deliveries {
   /** The tenants with deliveries in this turn, or waiting ones. */
   readonly #backlogs = new Map<TenantId, Backlog>();
   readonly #schedule: () => void;
+  readonly #waiting: WaitQueue;
 
   /** `schedule` requests another turn. */
-  constructor(schedule: () => void) {
+  constructor(schedule: () => void, waiting: WaitQueue) {
+    this.#waiting = waiting;
     this.#schedule = schedule;
   }
 
@@ -42,7 +44,7 @@ export class Deliveries {
     if (tenant === DEFAULT_TENANT) return void deliver();
     let backlog = this.#backlogs.get(tenant);
     if (backlog === undefined) {
-      backlog = { stepsLeft: STEPS_PER_TURN, bytes: 0, deliveries: [], first: 0, held: new Set() };
+      backlog = { stepsLeft: STEPS_PER_TURN, bytes: 0, deliveries: [], first: 0 };
       this.#backlogs.set(tenant, backlog);
       this.#schedule();
     }
@@ -52,11 +54,11 @@ export class Deliveries {
   }
 
   /** Whether a command must wait for its tenant's deliveries. Its session is then resumed. */
-  holdsBack(session: Session, name: string): boolean {
+  holdsBack({ session, command: { name } }: ClientRequest): boolean {
     const backlog = this.#backlogs.get(session.tenant);
     if (backlog === undefined || backlog.bytes === 0) return false;
     if (backlog.bytes <= HOLDING_BYTES && !ORDERED.test(name)) return false;
-    backlog.held.add(session);
+    this.#waiting.add(backlog, session);
     return true;
   }
 
@@ -68,9 +70,9 @@ export class Deliveries {
       if (backlog.bytes === 0) this.#backlogs.delete(tenant);
       else this.#schedule();
       if (backlog.bytes > HOLDING_BYTES) continue;
-      const held = [...backlog.held];
-      backlog.held.clear();
-      for (const session of held) if (!session.closed) session.resume();
+      for (const session of this.#waiting.sessions(backlog)) {
+        this.#waiting.resumeNow(backlog, session);
+      }
     }
   }
 }

@@ -1,6 +1,6 @@
 import type { Consistency, Durability } from "../../commands/client_view.ts";
 import type { ConfigStore } from "../../commands/config/store.ts";
-import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
+import type { TenantId } from "../../storage/databases.ts";
 import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 
 /** The levels of clients that choose none: those of their tenant, or else those of the cluster. */
@@ -24,6 +24,6 @@ export class DefaultLevels {
   }
 
   #own(tenant: TenantId, name: string): string | undefined {
-    return tenant === DEFAULT_TENANT ? undefined : this.#tenants.withId(tenant)?.settings[name];
+    return this.#tenants.withId(tenant)?.settings[name];
   }
 }

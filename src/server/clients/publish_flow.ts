@@ -1,52 +1,64 @@
 import type { RunnableCommand } from "../../commands/command.ts";
-import type { Session } from "./session.ts";
+import type { ClientRequest } from "./request.ts";
+import type { WaitQueue } from "./wait_queue.ts";
 
 /** Publishers wait while a node or shard has not confirmed this many bytes of messages. */
 const UNCONFIRMED_BYTES_MAX = 4 * 1024 * 1024;
 /** What a message counts besides its channel and payload. */
 export const MESSAGE_BYTES = 64;
 
+export interface PublishFlowOptions {
+  readonly waiting: WaitQueue;
+  readonly gatesChanged: () => void;
+  /** Called when a session begins to wait. */
+  readonly onHeld: () => void;
+}
+
 /** Slows publishers down to the speed of the slowest receiving node or shard. */
 export class PublishFlow {
   /** The receivers that are behind. */
   readonly #behind = new Set<object>();
-  readonly #held = new Set<Session>();
-  readonly #waiting = new Set<() => void>();
-  readonly #resume: (session: Session) => void;
-  readonly #onHeld: () => void;
+  /** The callers of `drained` that wait. */
+  readonly #draining = new Set<() => void>();
+  readonly #options: PublishFlowOptions;
 
-  constructor(resume: (session: Session) => void, onHeld: () => void) {
-    this.#resume = resume;
-    this.#onHeld = onHeld;
+  constructor(options: PublishFlowOptions) {
+    this.#options = options;
+  }
+
+  /** Whether admission asks `holdsBack`. When this ends, it resumes the waiting sessions. */
+  get isActive(): boolean {
+    return this.#behind.size > 0;
   }
 
   /** A receiver has this many bytes of messages to confirm. */
   report(receiver: object, bytes: number): void {
-    if (bytes > UNCONFIRMED_BYTES_MAX) return void this.#behind.add(receiver);
-    if (!this.#behind.delete(receiver) || this.#behind.size > 0) return;
-    for (const session of this.#held) this.#resume(session);
-    this.#held.clear();
-    for (const proceed of this.#waiting) proceed();
-    this.#waiting.clear();
+    const wasActive = this.isActive;
+    if (bytes > UNCONFIRMED_BYTES_MAX) this.#behind.add(receiver);
+    else this.#behind.delete(receiver);
+    if (this.isActive === wasActive) return;
+    this.#options.gatesChanged();
+    for (const proceed of this.#draining) proceed();
+    this.#draining.clear();
   }
 
-  /** Whether a command must wait, as it may publish. Its session is then resumed. */
-  holdsBack(session: Session, command: RunnableCommand): boolean {
-    if (this.#behind.size === 0) return false;
+  /** Whether a command must wait, as it may publish. */
+  holdsBack({ session, command }: ClientRequest): boolean {
+    const { waiting, onHeld } = this.#options;
     const commands = command.name === "exec"
       ? session.transaction?.commands.map(({ command }) => command) ?? []
       : session.transaction === undefined
       ? [command]
       : [];
     if (!commands.some(mayPublish)) return false;
-    if (!this.#held.has(session)) this.#onHeld();
-    this.#held.add(session);
+    if (!waiting.has(this, session)) onHeld();
+    waiting.add(this, session);
     return true;
   }
 
   /** Resolves when no receiver is behind; undefined if none is now. */
   drained(): Promise<void> | undefined {
-    return this.#behind.size === 0 ? undefined : new Promise((done) => this.#waiting.add(done));
+    return this.isActive ? new Promise((done) => this.#draining.add(done)) : undefined;
   }
 }
 

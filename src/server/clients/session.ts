@@ -26,6 +26,7 @@ import { UnwrittenShare } from "./unwritten_share.ts";
 import type { OnNoSpace } from "./unread_replies.ts";
 import type { Watches } from "./watches.ts";
 import type { DefaultLevels } from "./levels.ts";
+import type { ClientRequest } from "./request.ts";
 
 const NO_FIELDSETS: Fieldsets = new Map();
 
@@ -80,6 +81,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   mayWatch = false;
   /** Until this time on the monotonic clock, no read of the session times out. */
   readsKeptUntilMs = 0;
+  /** Until this time its writes wait, since its last one has held up other clients. */
+  pausedUntilMs = 0;
   /** The client's writes that state.db does not have yet. */
   readonly unwritten = new UnwrittenShare();
   /** Set while the client is blocked. */
@@ -250,11 +253,8 @@ export interface Blocked {
 }
 
 /** A data command in progress, whose session waits for the reply. */
-export interface Pending {
-  readonly session: Session;
-  readonly command: DataCommand;
+export interface Pending extends ClientRequest<DataCommand> {
   readonly db: number;
-  readonly argv: readonly Bytes[];
   /** The session's rules when the command was checked. */
   readonly restriction: User | undefined;
   /** Only for a piece of a large command in the outbox: the command that it belongs to. */
@@ -284,9 +284,8 @@ export interface Look {
 
 /** Makes the pending command of a request, and uses up CLIENT REPLY SKIP. */
 export function makePending(
-  session: Session,
+  { session, argv, bytes }: ClientRequest,
   command: DataCommand,
-  argv: readonly Bytes[],
   { startMs, deadlineMs }: Pick<Pending, "startMs" | "deadlineMs">,
 ): Pending {
   const silent = session.replyMode !== "on";
@@ -296,6 +295,7 @@ export function makePending(
     command,
     db: session.db,
     argv,
+    bytes,
     restriction: session.restriction,
     piece: undefined,
     inMemory: session.durability === "memory" && !command.name.startsWith("acl"),

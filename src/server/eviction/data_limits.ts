@@ -41,6 +41,8 @@ export class DataLimits {
   /** The default tenant's `maxmemory`; 0: no limit. */
   maxBytes = 0;
   policyName: Bytes = "noeviction";
+  /** Whether any tenant or database has a limit. */
+  isInUse = false;
   /** The tenants that may be near a limit. The evictor removes those that are not. */
   readonly watched: Set<TenantId> = new Set();
   /** The number of keys sampled for each eviction. */
@@ -50,7 +52,6 @@ export class DataLimits {
   readonly #rules = new Map<TenantId, TenantRules>();
   /** The policies of the parameter `db`. */
   readonly #policies = new Map<number, EvictionPolicy | undefined>();
-  #ofDefault = NONE;
   #peak = { bytes: 0, atMs: 0 };
 
   /** Follows `config` and `tenants` from now on. */
@@ -79,7 +80,7 @@ export class DataLimits {
       if (policy !== undefined) this.#policies.set(db, parsePolicy(policy));
     }
     this.#setRules(DEFAULT_TENANT, limits, this.policyName);
-    this.#configureUse();
+    this.#rulesChanged();
   }
 
   #takeTenants(tenants: TenantsTable, changed?: TenantId): void {
@@ -91,27 +92,27 @@ export class DataLimits {
       if (tenant !== undefined) {
         const limit = { tenant: id, maxBytes: tenant.limits.maxmemory };
         this.#setRules(id, [limit], settingOf(tenant, "maxmemory-policy"));
-      } else if (id !== DEFAULT_TENANT) {
+      } else if (!tenants.exists(id)) {
         this.#rules.delete(id);
         this.watched.delete(id);
       }
     }
-    this.#configureUse();
+    this.#rulesChanged();
   }
 
   #setRules(tenant: TenantId, all: readonly DataLimit[], policy: Bytes): void {
     const limits = all.filter(({ maxBytes }) => maxBytes > 0);
     this.#rules.set(tenant, { limits, policy: parsePolicy(policy) });
-    if (tenant === DEFAULT_TENANT) this.#ofDefault = limits;
     this.watched.delete(tenant);
     this.watch(tenant);
   }
 
-  /** The use of keys is kept only while a policy needs it. */
-  #configureUse(): void {
+  #rulesChanged(): void {
+    this.isInUse = [...this.#rules.values()].some(({ limits }) => limits.length > 0);
+    // The use of keys is kept only while a policy needs it.
     const ofDatabases = [...this.#policies.values()].map((policy) => ({
       policy,
-      limits: this.#ofDefault,
+      limits: this.of(DEFAULT_TENANT),
     }));
     const all = [...this.#rules.values(), ...ofDatabases];
     const isCounted = all.some(({ policy }) => policy?.by === "lfu");
@@ -121,7 +122,7 @@ export class DataLimits {
 
   /** The limits in force for a tenant: its maxmemory, and those of single databases. */
   of(tenant: TenantId): readonly DataLimit[] {
-    return tenant === DEFAULT_TENANT ? this.#ofDefault : this.#rules.get(tenant)?.limits ?? NONE;
+    return this.#rules.get(tenant)?.limits ?? NONE;
   }
 
   /** A tenant's data may have grown. */

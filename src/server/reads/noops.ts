@@ -7,9 +7,9 @@ import { SINCE } from "../../state_versions.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
-import type { Look, Session } from "../clients/session.ts";
-import { commandBytes } from "../entries/batch.ts";
+import type { Look } from "../clients/session.ts";
 import { isStale } from "../../commands/read_level.ts";
+import type { ClientRequest } from "../clients/request.ts";
 
 /** Longer requests are not tried, as they would be processed twice. */
 const TRIED_WORDS_MAX = 64;
@@ -45,11 +45,12 @@ export class Noops {
   }
 
   /** The read that tries a write; the command itself if it is a read, or should go to the log. */
-  tried(session: Session, command: DataCommand, argv: readonly Bytes[]): DataCommand {
+  tried(request: ClientRequest<DataCommand>): DataCommand {
+    const { session, command } = request;
     this.look = undefined;
     // After an entry with a write of the same client, only the log says what this one finds.
     if (command.noopReply === undefined || session.pendingLog > 0) return command;
-    if (isStale(session.consistency) || !this.#looksIdle(session, command, argv)) {
+    if (isStale(session.consistency) || !this.#looksIdle(request)) {
       return command;
     }
     let read = this.#tries.get(command);
@@ -64,7 +65,7 @@ export class Noops {
   }
 
   /** Whether a write would leave this node's current data unchanged. */
-  #looksIdle({ db }: Session, command: DataCommand, argv: readonly Bytes[]): boolean {
+  #looksIdle({ session: { db }, command, argv, bytes }: ClientRequest<DataCommand>): boolean {
     const { applied } = this.#ops;
     if (applied.version < SINCE.noopWrites || argv.length > TRIED_WORDS_MAX) return false;
     const context = this.#context;
@@ -72,7 +73,7 @@ export class Noops {
     context.beginCommand(db);
     try {
       const reply = this.#answer(command, context, argv);
-      if (reply === CHANGES || commandBytes(argv) > TRIED_BYTES_MAX) return false;
+      if (reply === CHANGES || bytes > TRIED_BYTES_MAX) return false;
       if (LOOKED_ONCE.has(command.name)) {
         this.look = { reply, index: applied.index, expireAtMs: context.seenExpireAtMs };
       }

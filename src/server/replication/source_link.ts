@@ -2,18 +2,18 @@ import type { ConnectionOptions } from "node:tls";
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
-import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
+import type { DataCommand } from "../../commands/command.ts";
 import type { ConfigStore } from "../../commands/config/store.ts";
 import { isRefusedAtReplica, READ_ONLY } from "../../commands/replica.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
-import type { Session } from "../clients/session.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
 import { CannotFollow } from "./full_sync.ts";
 import { SOURCE, SOURCE_NAME } from "./source_command.ts";
 import { SourceSession, Superseded } from "./source_session.ts";
 import { SourceError } from "./source_socket.ts";
+import type { ClientRequest } from "../clients/request.ts";
 
 /** A source that is gone is tried again after this time. */
 const RETRY_MS = 1000;
@@ -92,13 +92,13 @@ export class SourceLink {
     return Math.floor((this.#options.clock.monotonicMs() - heardMs) / 1000);
   }
 
+  /** Whether admission asks `refusal`. */
+  get isActive(): boolean {
+    return this.table.isFollowing;
+  }
+
   /** Why a client may not send this request, as the cluster follows another server. */
-  refusal(
-    session: Session,
-    command: RunnableCommand,
-    argv: readonly Bytes[],
-  ): ErrorReply | undefined {
-    if (!this.table.isFollowing) return undefined;
+  refusal({ session, command, argv }: ClientRequest): ErrorReply | undefined {
     const isExec = command.name === "exec";
     const isWrite = isExec
       ? session.transaction?.hasWrites === true

@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer";
 import { type Bytes, sliceBytes, writeBytes } from "../../base/bytes.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { DEFAULT_TENANT, type TenantId, tenantOf } from "../../storage/databases.ts";
+import { type TenantId, tenantOf } from "../../storage/databases.ts";
 import type { RawKey, TreeCounters, TreeEntry } from "../../storage/keys/raw_keys.ts";
 import type { TimeShift } from "../../storage/keys/time_shift.ts";
 import type { RememberedRow } from "../../storage/metadata/idempotency.ts";
@@ -153,7 +153,7 @@ export class ChunkLoader {
 
   /** This shard may know of a tenant's removal before the source does. */
   #exists(tenant: TenantId): boolean {
-    return tenant === DEFAULT_TENANT || this.#context.tenants!.withId(tenant) !== undefined;
+    return this.#context.tenants!.exists(tenant);
   }
 
   #key(kind: Bytes, [key, value, expiry, encoding]: readonly Bytes[]): void {

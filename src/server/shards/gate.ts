@@ -1,7 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { Task } from "../../base/deadlines.ts";
 import { hasSlot, keySlot, SLOTS } from "../../base/slots.ts";
-import type { RunnableCommand } from "../../commands/command.ts";
 import { endpointsOf } from "../../commands/discovery/endpoints.ts";
 import { endpointsOfShard, movedReply } from "../../commands/discovery/topology.ts";
 import { Moved, type Route, routeRefusal, TAKING_OVER } from "../../commands/sharding/rules.ts";
@@ -15,6 +13,7 @@ import type { ShardOptions } from "./options.ts";
 import { RedirectTargets } from "./redirects.ts";
 import { PATIENCE_MS } from "./report.ts";
 import { routeOfQueue, routeOfRequest } from "./request_route.ts";
+import type { ClientRequest } from "../clients/request.ts";
 
 /** Throttled writers run in the last fifth of each period. */
 const THROTTLE_PERIOD_MS = 50;
@@ -32,17 +31,14 @@ const NOT_A_SHARD_YET = new ErrorReply(
  * the log. The gate adds what only this node knows: its flags, and what other shards have reported.
  */
 export class ShardGate {
-  /** Whether requests need a check although the cluster is not sharded. */
-  mayBeAwaited: boolean;
   readonly targets: RedirectTargets;
+  /** Whether requests need a check although the cluster is not sharded. */
+  #mayBeAwaited: boolean;
   readonly #options: ShardOptions;
   readonly #mover: Pick<Mover, "attempt">;
   readonly #claims: Pick<SlotClaims, "isAsking" | "doubts">;
   /** When a shard last treated this cluster as a shard, while its own state did not. */
   #listedMs = -Infinity;
-  /** Since when each session waits. */
-  readonly #held = new Map<Session, number>();
-  readonly #retrying: Task;
 
   constructor(
     options: ShardOptions,
@@ -52,18 +48,19 @@ export class ShardGate {
     this.#options = options;
     this.#mover = mover;
     this.#claims = claims;
-    this.mayBeAwaited = options.flags.futureShard === true;
+    this.#mayBeAwaited = options.flags.futureShard === true;
     this.targets = new RedirectTargets(options, () => this.resume());
-    this.#retrying = options.deadlines.add((nowMs) => {
-      this.resume();
-      return this.#held.size > 0 ? nowMs + PROMPT_CHECK_MS : Infinity;
-    });
+  }
+
+  /** Whether admission asks `refusal`. */
+  get isActive(): boolean {
+    return this.#options.ops.shards.isSharded || this.#mayBeAwaited;
   }
 
   /** Whether other shards list this cluster, although its data are from before it was added. */
   get isListed(): boolean {
     const { ops: { shards }, clock } = this.#options;
-    return this.mayBeAwaited && shards.state.self === "" &&
+    return this.#mayBeAwaited && shards.state.self === "" &&
       clock.monotonicMs() - this.#listedMs < PATIENCE_MS;
   }
 
@@ -75,35 +72,40 @@ export class ShardGate {
   }
 
   listed(): void {
-    this.mayBeAwaited = true;
+    this.#mayBeAwaited = true;
     this.#listedMs = this.#options.clock.monotonicMs();
+    this.#options.gatesChanged();
   }
 
-  /** Returns the refusal of a request, or whether it may run now. */
-  check(session: Session, command: RunnableCommand, argv: readonly Bytes[]): ErrorReply | boolean {
-    const { ops: { shards }, deadlines, requestTimeoutMs } = this.#options;
+  /** The error for a request; undefined if it may run. */
+  refusal({ session, command, argv }: ClientRequest): ErrorReply | "undecided" | undefined {
+    const { ops: { shards }, connections: { waiting } } = this.#options;
     const { transaction } = session;
     const isExec = command.name === "exec" && transaction !== undefined;
     const route = isExec
       ? routeOfQueue(shards, transaction.isBroken ? [] : transaction.commands)
       : routeOfRequest(shards, argv);
     const isWrite = isExec || command.path === "write";
-    if (this.mayBeAwaited && this.isAwaited && (isWrite || route !== undefined)) {
+    if (this.isAwaited && (isWrite || route !== undefined)) {
       return NOT_A_SHARD_YET;
     }
-    if (!shards.isSharded) return true;
+    if (!shards.isSharded) return undefined;
     const isEarly = this.#claims.isAsking && (command.path !== "local" || isExec);
-    if (isEarly || this.#mustWait(route, isWrite)) {
-      const sinceMs = this.#held.get(session) ?? deadlines.nowMs;
-      if (deadlines.nowMs - sinceMs > requestTimeoutMs) return HELD_TOO_LONG;
-      if (this.#held.size === 0) deadlines.move(this.#retrying, deadlines.nowMs + PROMPT_CHECK_MS);
-      this.#held.set(session, sinceMs);
-      return false;
-    }
-    if (this.#held.size > 0) this.#held.delete(session);
+    if (isEarly || this.#mustWait(route, isWrite)) return this.#hold(session);
+    waiting.remove(this, session);
     if (isExec && typeof route === "number") transaction.slot = route;
     const refusal = routeRefusal(shards, route);
-    return refusal instanceof Moved ? this.redirect(session, refusal) : refusal ?? true;
+    return refusal instanceof Moved ? this.redirect(session, refusal) : refusal;
+  }
+
+  /** After a timeout, the next requests of the session fail at once, for the same time again. */
+  #hold(session: Session): ErrorReply | "undecided" {
+    const { connections: { waiting }, deadlines, requestTimeoutMs } = this.#options;
+    const waitedMs = waiting.waitedMs(this, session);
+    if (waitedMs > 2 * requestTimeoutMs) waiting.remove(this, session);
+    else if (waitedMs > requestTimeoutMs) return HELD_TOO_LONG;
+    waiting.add(this, session, deadlines.nowMs + PROMPT_CHECK_MS);
+    return "undecided";
   }
 
   #mustWait(route: Route, isWrite: boolean): boolean {
@@ -120,14 +122,7 @@ export class ShardGate {
 
   /** Makes the waiting sessions try again. */
   resume(): void {
-    const { connections: { answers }, ops: { shards }, deadlines, requestTimeoutMs } =
-      this.#options;
-    for (const [session, sinceMs] of this.#held) {
-      const isOver = session.closed || !shards.isSharded ||
-        deadlines.nowMs - sinceMs > 2 * requestTimeoutMs;
-      if (isOver) this.#held.delete(session);
-      if (!session.closed) answers.touch(session);
-    }
+    this.#options.connections.waiting.retry(this);
   }
 
   /** Adds the address of the slot's master, as this client reaches it. */

@@ -26,6 +26,8 @@ export interface ShardOptions extends
   readonly group: RaftGroup;
   readonly connections: Connections;
   readonly calls: ShardCalls;
+  /** A gate of admission may have become active or inactive. */
+  readonly gatesChanged: () => void;
   /** Runs a step in this shard's log. */
   readonly run: (words: readonly Bytes[]) => Promise<Reply>;
   /** The term in which this node leads; 0 if it does not, or has stopped. */

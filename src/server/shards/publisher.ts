@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import { PUBLISH_BYTES_MAX } from "../../constants.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
+import type { TenantId } from "../../storage/databases.ts";
 import { isInRoster, type ShardId } from "../../storage/metadata/shard_state.ts";
 import { MissedMessages } from "../clients/missed_messages.ts";
 import { MESSAGE_BYTES } from "../clients/publish_flow.ts";
@@ -103,7 +103,7 @@ export class ShardPublisher {
     const { connections: { channels }, metadata: { tenants }, clock } = this.#options;
     for (let at = 1; at + 2 < words.length; at += 3) {
       const tenant = Number(words[at]);
-      if (tenant !== DEFAULT_TENANT && tenants.withId(tenant) === undefined) continue;
+      if (!tenants.exists(tenant)) continue;
       channels.of(tenant).relay.publish("channel", words[at + 1], words[at + 2]);
       channels.deliver(tenant, "channel", words[at + 1], words[at + 2]);
     }

@@ -9,6 +9,7 @@ import type { CallCounts } from "../monitoring/info.ts";
 import { CommandLog } from "../monitoring/slow_log.ts";
 import { RateLimit } from "./rate_limit.ts";
 import { TenantShare } from "./share.ts";
+import type { WaitQueue } from "../clients/wait_queue.ts";
 
 /** Scripts can make up error codes, so their number and length are limited. */
 const ERROR_CODES_MAX = 32;
@@ -61,7 +62,7 @@ export class TenantActivity {
   readonly connections: Set<Session> = new Set();
   /** Its open event streams over HTTP. They count as connections. */
   streams = 0;
-  readonly share: TenantShare = new TenantShare();
+  readonly share: TenantShare;
   readonly rate: RateLimit = new RateLimit();
   readonly slowLog: CommandLog = new CommandLog();
   /** CONFIG RESETSTAT replaces it … */
@@ -73,8 +74,9 @@ export class TenantActivity {
   peakBytes = 0;
   view: NodeView | undefined;
 
-  constructor(tenant: Tenant) {
+  constructor(tenant: Tenant, waiting: WaitQueue) {
     this.tenant = tenant;
+    this.share = new TenantShare(waiting);
   }
 
   /** Counts a new connection, or returns the error if it would exceed `maxclients`. */

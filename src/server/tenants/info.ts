@@ -10,7 +10,10 @@ import { keySizesSection } from "../monitoring/key_sizes.ts";
 import type { TenantActivity } from "./activity.ts";
 
 export interface TenantInfoSources {
-  readonly connections: Pick<Connections, "access" | "channels" | "deliveries">;
+  readonly connections: Pick<
+    Connections,
+    "access" | "answers" | "channels" | "deliveries" | "waiting"
+  >;
   readonly group: Pick<
     RaftGroup,
     "ops" | "time" | "scripting" | "dataLimits" | "versions" | "runStep"

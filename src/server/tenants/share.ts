@@ -1,4 +1,5 @@
 import type { Session } from "../clients/session.ts";
+import type { WaitQueue } from "../clients/wait_queue.ts";
 
 /** A tenant has commands of about this duration in progress at a time, and at least one. */
 const SHARE_MS = 5;
@@ -18,7 +19,7 @@ const WEIGHT = 1 / 16;
  */
 export class TenantShare {
   /** Until this time, no request is admitted. */
-  pausedUntilMs = 0;
+  #pausedUntilMs = 0;
   #averageMs = 0.05;
   /** The expected duration of the commands that were in progress at the end of the last turn … */
   #earlierMs = 0;
@@ -26,12 +27,15 @@ export class TenantShare {
   #admittedMs = 0;
   /** The sessions that may have commands in progress. */
   readonly #active = new Set<Session>();
-  /** The sessions that wait for the share, longest first. */
-  readonly #waiting = new Set<Session>();
+  readonly #waiting: WaitQueue;
+
+  constructor(waiting: WaitQueue) {
+    this.#waiting = waiting;
+  }
 
   /** Whether `endTurn` has nothing to do. */
   get isIdle(): boolean {
-    return this.#active.size + this.#waiting.size === 0;
+    return this.#active.size + this.#waiting.count(this) === 0;
   }
 
   /**
@@ -40,8 +44,9 @@ export class TenantShare {
    */
   holdsBack(session: Session, isLocal: boolean, nowMs: number): boolean {
     const takenMs = this.#admittedMs + (isLocal ? 0 : this.#earlierMs);
-    if (takenMs < SHARE_MS && nowMs >= this.pausedUntilMs) return false;
-    this.#waiting.add(session);
+    const isPaused = nowMs < this.#pausedUntilMs;
+    if (takenMs < SHARE_MS && !isPaused) return false;
+    this.#waiting.add(this, session, isPaused ? this.#pausedUntilMs : Infinity);
     return true;
   }
 
@@ -60,7 +65,7 @@ export class TenantShare {
   /** Pauses the tenant if its work has held up the others. */
   pauseAfter(durationMs: number, now: () => number): void {
     if (durationMs < LONG_MS) return;
-    this.pausedUntilMs = Math.max(this.pausedUntilMs, now() + Math.min(durationMs, PAUSE_MS_MAX));
+    this.#pausedUntilMs = Math.max(this.#pausedUntilMs, now() + Math.min(durationMs, PAUSE_MS_MAX));
   }
 
   /**
@@ -76,11 +81,13 @@ export class TenantShare {
       this.#earlierMs += count * (this.#averageMs + REQUEST_MS) +
         Math.min(session.unansweredBytes * BYTE_MS, SHARE_MS / 2);
     }
-    if (this.#waiting.size === 0 || nowMs < this.pausedUntilMs) return false;
-    for (const session of [...this.#waiting]) {
+    if (nowMs < this.#pausedUntilMs) {
+      this.#waiting.retryAt(this, this.#pausedUntilMs);
+      return false;
+    }
+    for (const session of this.#waiting.sessions(this)) {
       if (this.#earlierMs + this.#admittedMs >= SHARE_MS && this.#admittedMs > 0) break;
-      this.#waiting.delete(session);
-      if (!session.closed) session.resume();
+      this.#waiting.resumeNow(this, session);
     }
     return this.#admittedMs > 0;
   }

@@ -42,9 +42,9 @@ export class LargeCommands {
     return this.byTenant.total;
   }
 
-  push(pending: Pending, bytes: number): void {
-    this.#waiting.push(new LargeCommand(pending, bytes, this.#pieceBytes));
-    this.byTenant.add(pending.db, bytes);
+  push(pending: Pending): void {
+    this.#waiting.push(new LargeCommand(pending, this.#pieceBytes));
+    this.byTenant.add(pending.db, pending.bytes);
   }
 
   pieceApplied(): void {

@@ -1,9 +1,9 @@
 import { assert } from "../../base/assert.ts";
 import { BATCH_BYTES_MAX } from "../../constants.ts";
-import { commandBytes } from "../entries/batch.ts";
 import { PIECE_NAME } from "./pieces.ts";
 import type { Pending } from "../clients/session.ts";
 import { TenantBytes } from "./tenant_bytes.ts";
+import { withArguments } from "../clients/request.ts";
 
 /** Commands for one segment, with their numbers. */
 export interface OutboxBatch {
@@ -21,8 +21,6 @@ export interface OutboxBatch {
 export class Outbox {
   /** Numbers start at 1: #items[i] has the number #headSequence + i - #head. */
   #items: (Pending | undefined)[] = [];
-  /** The encoded size of each item. */
-  #sizes: number[] = [];
   #head = 0;
   #headSequence = 1;
   /** Index of the first item that was not sent to the present leader. */
@@ -48,11 +46,9 @@ export class Outbox {
     return this.#unsent < this.#items.length;
   }
 
-  /** `bytes`: the command's encoded size. */
-  push(pending: Pending, bytes = commandBytes(pending.argv)): void {
+  push(pending: Pending): void {
     this.#items.push(pending);
-    this.#sizes.push(bytes);
-    this.byTenant.add(pending.db, bytes);
+    this.byTenant.add(pending.db, pending.bytes);
     if (pending.piece !== undefined) this.pieces++;
   }
 
@@ -62,7 +58,7 @@ export class Outbox {
     let bytes = 0;
     let end = start;
     for (; end < this.#items.length; end++) {
-      const size = this.#sizes[end];
+      const size = this.#at(end).bytes;
       if (end > start && bytes + size > BATCH_BYTES_MAX) break;
       bytes += size;
     }
@@ -89,11 +85,9 @@ export class Outbox {
    */
   blank(at: number): void {
     const pending = this.#at(at);
-    const argv = pending.piece === undefined ? [] : [PIECE_NAME];
-    const bytes = commandBytes(argv);
-    this.byTenant.add(pending.db, bytes - this.#sizes[at]);
-    this.#sizes[at] = bytes;
-    this.#items[at] = { ...pending, argv };
+    const blank = withArguments(pending, pending.piece === undefined ? [] : [PIECE_NAME]);
+    this.byTenant.add(pending.db, blank.bytes - pending.bytes);
+    this.#items[at] = blank;
   }
 
   /**
@@ -106,7 +100,7 @@ export class Outbox {
     let pending: Pending | undefined;
     while (this.#headSequence <= sequence) {
       pending = this.#at(this.#head);
-      this.byTenant.add(pending.db, -this.#sizes[this.#head]);
+      this.byTenant.add(pending.db, -pending.bytes);
       if (pending.piece !== undefined) this.pieces--;
       this.#items[this.#head++] = undefined;
       this.#headSequence++;
@@ -145,7 +139,6 @@ export class Outbox {
       if (this.#head < this.#items.length) return;
     }
     this.#items = this.#items.slice(this.#head);
-    this.#sizes = this.#sizes.slice(this.#head);
     this.#unsent -= this.#head;
     this.#head = 0;
   }

@@ -8,6 +8,7 @@ import {
   encodeInParts,
 } from "../entries/batch.ts";
 import type { Pending } from "../clients/session.ts";
+import { withArguments } from "../clients/request.ts";
 
 /**
  * `PIECE_NAME, start, total, bytes`: a piece of a command that is too large for one entry. The name
@@ -27,9 +28,9 @@ export class LargeCommand {
   readonly #total: number;
   #sent = 0;
 
-  constructor(pending: Pending, bytes: number, pieceBytes: number) {
+  constructor(pending: Pending, pieceBytes: number) {
     this.pending = pending;
-    this.bytes = bytes;
+    this.bytes = pending.bytes;
     this.#pieceBytes = pieceBytes;
     this.#timeoutMs = pending.deadlineMs - pending.startMs;
     this.#parts = encodeInParts(pending.argv);
@@ -68,7 +69,7 @@ export class LargeCommand {
   #item(argv: readonly Bytes[], isLast: boolean): Pending {
     const { pending: whole } = this;
     const piece = { whole, isLast, timeoutMs: this.#timeoutMs };
-    return { ...whole, argv, piece, isAbandoned: !isLast };
+    return { ...withArguments(whole, argv), piece, isAbandoned: !isLast };
   }
 }
 

@@ -19,7 +19,6 @@ import type { RedisOperations } from "../../storage/redis_operations.ts";
 import {
   type Batch,
   BatchFormatError,
-  commandBytes,
   decodeSegment,
   encodeBatch,
   encodeSegment,
@@ -36,6 +35,7 @@ import { Outbox, type OutboxBatch } from "./outbox.ts";
 import type { PeerLink } from "../peer_link.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import type { MemoryDurability } from "../cluster/memory_durability.ts";
+import type { ClientRequest } from "../clients/request.ts";
 
 export interface WritesOptions {
   /** Whether an fsync of the log takes long. */
@@ -147,8 +147,7 @@ export class Writes {
   }
 
   /** Why a command is refused now: it is too large, or too much waits already. */
-  refusal(argv: readonly Bytes[], memoryBytes: number): ErrorReply | undefined {
-    const bytes = commandBytes(argv);
+  refusal({ argv, bytes }: ClientRequest, memoryBytes: number): ErrorReply | undefined {
     if (bytes > COMMAND_BYTES_MAX) return TOO_LARGE;
     if (bytes + argv.length * ITEM_BYTES > memoryBytes) return tooMuchMemory(memoryBytes);
     const isOver = this.large.isLarge(bytes)
@@ -159,12 +158,11 @@ export class Writes {
 
   /** Takes a command of a client of this node. */
   take(pending: Pending): void {
-    const bytes = commandBytes(pending.argv);
-    const { session } = pending;
+    const { session, bytes } = pending;
     // Later commands of the connection wait after a large one, even reads that went to the log.
     session.loggedTakes(bytes, this.large.isLarge(bytes));
-    if (!session.largeInProgress) return this.#push(pending, bytes);
-    this.large.push(pending, bytes);
+    if (!session.largeInProgress) return this.#push(pending);
+    this.large.push(pending);
   }
 
   /** Sends the unsent commands: into the log on the leader, otherwise to the leader. */
@@ -208,10 +206,10 @@ export class Writes {
     this.#options.schedule();
   }
 
-  #push(pending: Pending, bytes?: number): void {
+  #push(pending: Pending): void {
     // Count the time without progress from now on, not from the last command before an idle time.
     if (this.outbox.length === 0) this.#progressMs = this.#options.clock.monotonicMs();
-    this.outbox.push(pending, bytes);
+    this.outbox.push(pending);
   }
 
   /**

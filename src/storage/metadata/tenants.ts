@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { TenantId } from "../databases.ts";
+import { DEFAULT_TENANT, type TenantId } from "../databases.ts";
 import { NamedTable } from "./named_table.ts";
 
 /** A password of a tenant. It is also its HTTP token. */
@@ -49,6 +49,11 @@ export class TenantsTable extends NamedTable<Tenant> {
 
   get all(): Iterable<Tenant> {
     return this.#byId.values();
+  }
+
+  /** False for a removed tenant. The default one always exists. */
+  exists(id: TenantId): boolean {
+    return id === DEFAULT_TENANT || this.#byId.has(id);
   }
 
   withId(id: TenantId): Tenant | undefined {

@@ -7,6 +7,7 @@ import { Monitors } from "../../../src/server/monitoring/monitors.ts";
 import { PubSub } from "../../../src/server/clients/pubsub.ts";
 import { fakeExecutor } from "./fake_app.ts";
 import { Deliveries } from "../../../src/server/clients/deliveries.ts";
+import { FakeWaiting } from "../../server/fakes.ts";
 
 const pubsub = new PubSub();
 const fake = fakeExecutor({ reason: "" });
@@ -18,7 +19,7 @@ const executor: HttpExecutor = {
     return fake.execute([["ok"]]);
   },
   pubsub: () => pubsub,
-  monitors: new Monitors(() => 0, () => {}, new Deliveries(() => {})),
+  monitors: new Monitors(() => 0, () => {}, new Deliveries(() => {}, new FakeWaiting().queue)),
 };
 const app = new HttpApp(executor, {
   tokens: [],

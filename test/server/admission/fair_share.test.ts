@@ -4,7 +4,7 @@ import { SESSION_LOG_BYTES_MAX } from "../../../src/constants.ts";
 import { OK, type Reply } from "../../../src/resp/reply.ts";
 import type { Session } from "../../../src/server/clients/session.ts";
 import { FairShare } from "../../../src/server/admission/fair_share.ts";
-import { FakeSession } from "../fakes.ts";
+import { FakeSession, FakeWaiting, pendingOf } from "../fakes.ts";
 
 const MANY_WORDS = Array.from({ length: 5000 }, String);
 
@@ -12,25 +12,27 @@ const MANY_WORDS = Array.from({ length: 5000 }, String);
 function pauseMs(
   { tookMs = 40, argv = MANY_WORDS, hasOtherVoters = true, agoMs = 10, reply = OK as Reply },
 ): number {
-  let nowMs = 0;
-  const resume: Session[] = [];
-  const deadlines = { nowMs };
-  const options = { clock: { monotonicMs: () => nowMs }, raft: { hasOtherVoters } };
+  const waiting = new FakeWaiting();
+  const { deadlines, resumed } = waiting;
   const writes = new FairShare({
-    ...options,
+    clock: { monotonicMs: () => deadlines.nowMs },
+    raft: { hasOtherVoters },
     deadlines,
-    resume: (session) => resume.push(session),
+    waiting: waiting.queue,
+    gatesChanged() {},
   });
+  const isHeld = (session: Session) =>
+    writes.isActive && writes.holdsBack(pendingOf(session, ["SET", "key", "value"]));
   const [session, other] = [new FakeSession(1), new FakeSession(2)];
   writes.seen(other);
   writes.seen(session);
-  deadlines.nowMs = nowMs = agoMs;
+  waiting.advance(agoMs);
   writes.seen(session);
   writes.took({ session, argv }, reply, tookMs);
-  expect(writes.holdsBack(other, { path: "write" })).toBe(false);
-  while (writes.holdsBack(session, { path: "write" })) writes.tick(nowMs += 10);
-  expect(resume).toEqual(nowMs > agoMs ? [session] : []);
-  return nowMs - agoMs;
+  expect(isHeld(other)).toBe(false);
+  while (isHeld(session)) waiting.advance(10);
+  expect(resumed).toEqual(deadlines.nowMs > agoMs ? [session] : []);
+  return deadlines.nowMs - agoMs;
 }
 
 test("a client pauses twice as long as its long write took, within a limit", () => {
@@ -63,7 +65,8 @@ beforeEach(() => {
     clock: { monotonicMs: () => clockMs },
     raft: { hasOtherVoters: false },
     deadlines,
-    resume() {},
+    waiting: new FakeWaiting().queue,
+    gatesChanged() {},
   });
   deadlines.nowMs = NOW_MS;
   [many, few] = [new FakeSession(1), new FakeSession(2)];

@@ -6,7 +6,8 @@ import { WriteThrottle } from "../../../src/server/admission/throttle.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { UnwrittenData } from "../../../src/storage/flush/unwritten_data.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
-import { FakeSession } from "../fakes.ts";
+import { FakeSession, FakeWaiting } from "../fakes.ts";
+import { requestOf } from "../../../src/server/clients/request.ts";
 
 const CACHE_BYTES = 10_000_000;
 
@@ -23,10 +24,11 @@ beforeEach(() => {
   ops = new ModelRedisOperations();
   cache = { generation: 2, isFlushing: false, dirtyBytes: 0, frozenBytes: 0, spilledBytes: 0 };
   unwritten = new UnwrittenData(cache, CACHE_BYTES);
-  resume = [];
+  const { queue, resumed } = new FakeWaiting();
+  resume = resumed;
   takesData = true;
   const options = { ops, unwritten: () => unwritten, takesData: () => takesData };
-  throttle = new WriteThrottle(options, (each) => resume.push(each));
+  throttle = new WriteThrottle({ ...options, waiting: queue });
 });
 
 function writes(session: Session | undefined, bytes: number): void {
@@ -49,7 +51,7 @@ function flush(step: "begins" | "ends"): void {
 }
 
 function isHeld(session: Session, ...argv: string[]): boolean {
-  return throttle.holdsBack(session, resolve(argv) as RunnableCommand, argv);
+  return throttle.holdsBack(requestOf(session, resolve(argv) as RunnableCommand, argv));
 }
 
 test("who has written much waits until that is in state.db, nobody else does", () => {
@@ -61,13 +63,13 @@ test("who has written much waits until that is in state.db, nobody else does", (
   expect(isHeld(much, "SET", "k", "v")).toBe(true);
   expect(isHeld(much, "GET", "k")).toBe(false);
   expect(isHeld(little, "SET", "k", "v")).toBe(false);
-  throttle.tick();
+  throttle.tick(0);
   expect([throttle.heldCount, resume]).toEqual([1, []]);
   flush("begins");
   writes(little, 4_000_000);
   expect(isHeld(much, "SET", "k", "v")).toBe(true);
   flush("ends");
-  throttle.tick();
+  throttle.tick(0);
   expect([throttle.heldCount, resume]).toEqual([0, [much]]);
   expect(isHeld(much, "SET", "k", "v")).toBe(false);
 });
@@ -96,7 +98,7 @@ test("commands that write as much as they read go one at a time, and not beside 
   expect(isHeld(two, "COPY", "small", "c")).toBe(false);
   expect(isHeld(two, "SORT", "large")).toBe(false);
   one.loggedEnds();
-  throttle.tick();
+  throttle.tick(0);
   expect(resume).toEqual([one, two]);
   expect(isHeld(two, "BITOP", "NOT", "c", "large")).toBe(false);
   writes(one, CACHE_BYTES);
@@ -114,7 +116,7 @@ test("while much is unwritten, a client that brings much more waits, whatever it
   expect(isHeld(another, "RPUSH", "list", ...elements)).toBe(true);
   flush("begins");
   flush("ends");
-  throttle.tick();
+  throttle.tick(0);
   expect(resume).toEqual([another]);
 });
 
@@ -122,10 +124,10 @@ test("on a full disk nobody waits: only deletions are let in, and state.db needs
   const session = new FakeSession(1);
   writes(session, CACHE_BYTES);
   expect(isHeld(session, "SET", "k", "v")).toBe(true);
-  throttle.tick();
+  throttle.tick(0);
   expect(resume).toEqual([]);
   takesData = false;
-  throttle.tick();
+  throttle.tick(0);
   expect(resume).toEqual([session]);
   expect(isHeld(session, "FLUSHALL")).toBe(false);
 });

@@ -9,6 +9,7 @@ import { areUnchanged } from "../../../src/server/clients/watches.ts";
 import { ChangeRecorder } from "../../../src/storage/metadata/change_recorder.ts";
 import { FakeSession } from "../fakes.ts";
 import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
+import { requestOf } from "../../../src/server/clients/request.ts";
 
 const ops = { shards: { isSharded: false }, work: new WorkMeter() } as DataContext["ops"];
 
@@ -73,7 +74,7 @@ test("an EXEC that was given up and comes late does not let the next command go 
     for (const command of queued) {
       session.transaction!.push({ command, argv: ["X"], db: 0 }, 1, { databaseCount: 16 });
     }
-    expect(transactions.take(session, exec, ["EXEC"])).toBe(true);
+    expect(transactions.take(requestOf(session, exec, ["EXEC"]))).toBe(true);
     session.onGiveUp?.();
     // A BLPOP begins: nothing may overtake it.
     session.localBegins();

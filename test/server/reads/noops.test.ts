@@ -8,6 +8,7 @@ import { UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
 import { NO_EXPIRY, NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
 import { fakePrng, FakeSession, pendingOf } from "../fakes.ts";
+import { requestOf } from "../../../src/server/clients/request.ts";
 
 const NOW_MS = 1000;
 
@@ -28,7 +29,7 @@ beforeEach(() => {
 /** The read that tries a write; undefined if the write goes to the log. */
 function tried(...argv: Bytes[]) {
   const { command } = pendingOf(session, argv);
-  const read = noops.tried(session, command, argv);
+  const read = noops.tried(requestOf(session, command, argv));
   if (read === command) return undefined;
   return (nowMs = NOW_MS): Reply => {
     const context = new DataContext(ops, fakePrng());

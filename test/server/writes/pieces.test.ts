@@ -28,7 +28,7 @@ beforeEach(() => {
 
 function push(argv: readonly string[], deadlineMs = 1000) {
   const pending = pendingOf(new FakeSession(), argv, deadlineMs);
-  large.push(pending, 0);
+  large.push(pending);
   return pending;
 }
 

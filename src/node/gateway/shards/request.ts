@@ -5,7 +5,6 @@ import { OUTPUT_CHUNK_BYTES } from "../../../constants.ts";
 import type { ExecuteOptions } from "../../../listeners/http/types.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
 import { memoryBytes } from "../../../resp/reply_slices.ts";
-import { permissionRefusal } from "../../../server/tenants/permissions.ts";
 import {
   isInRoster,
   runIndexOf,
@@ -24,6 +23,7 @@ import {
   encodeBatch,
   runBatch,
 } from "./batch.ts";
+import { senderRefusal } from "../users.ts";
 
 const PAUSE_MS_MAX = 20;
 /** A shard's own timeout comes first, as its error says more. */
@@ -70,14 +70,8 @@ export class ShardedRequest {
 
   /** Why a command is invalid, or the sender may not run it. */
   refusal(argv: Argv): ErrorReply | undefined {
-    const command = resolve(argv);
-    if (command instanceof ErrorReply) return command;
-    const { login, user, db = 0 } = this.#options;
-    if (login !== undefined) return permissionRefusal(login, command, argv);
-    if (user === undefined) return undefined;
-    const { access } = this.#core.connections!;
-    return access.refusal({ user, restriction: access.restrictionOf(user) }, command, argv, db)
-      ?.reply;
+    const options = this.#options;
+    return senderRefusal(this.#core.connections!.access, options, argv, options.db ?? 0);
   }
 
   /** Runs commands on this node, whatever their keys. */
