@@ -214,10 +214,13 @@ export interface RedisOperations {
   // --- expiry --------------------------------------------------------------------------------
   /** The earliest expiry of any stored key or element, or NO_EXPIRY. */
   nextExpiryMs(): number;
-  /** Up to `limit` keys that have expired by `timeMs`, or have such elements, earliest first. */
+  /**
+   * Up to `limit` keys that have expired by `timeMs`, or have such elements, earliest first. They
+   * include hidden keys, which must expire too.
+   */
   expired(timeMs: number, limit: number): readonly KeyName[];
 
-  /** The hash slots of this shard. Listings, counts and listeners leave out the keys of others. */
+  /** The hash slots of this shard. `find`, listings, counts and listeners leave out other keys. */
   readonly shards: ShardTable;
   /** All keys in their stored form, for moves between shards. */
   readonly raw: RawKeys;

@@ -1,21 +1,27 @@
 import { type Bytes, utf8Encode } from "../../../src/base/bytes.ts";
+import { FOR_ALL_SHARDS } from "../../../src/commands/sharding/all_shards.ts";
 import { ErrorReply, type Reply, unknownOutcome } from "../../../src/resp/reply.ts";
 import { ConnectionError } from "../resp_client.ts";
 import type { ShardClients } from "./shard_clients.ts";
 
 /** The part of a command that changes users, and so belongs on all shards. */
 export function userChangeOf(args: readonly Bytes[]): readonly Bytes[] | undefined {
-  const name = args.slice(0, 2).join(" ").toUpperCase();
-  if (name === "ACL SETUSER" || name === "ACL DELUSER") return args;
-  if (name !== "CONFIG SET") return undefined;
+  const name = nameOf(args);
+  if (FOR_ALL_SHARDS.get(name)?.cli !== "repeat") return undefined;
+  if (name !== "config|set") return args;
   const at = args.findIndex((word, i) => i % 2 === 0 && word.toLowerCase() === "requirepass");
   return at < 0 ? undefined : ["CONFIG", "SET", ...args.slice(at, at + 2)];
 }
 
 /** Whether a command seems to cover the cluster, but covers one shard. */
 export function coversOneShard(args: readonly Bytes[]): boolean {
-  return /^(dbsize|keys|scan|flushdb|flushall|save|bgsave|function (load|delete|flush|restore)) /i
-    .test(`${args[0]} ${args[1]} `);
+  return FOR_ALL_SHARDS.get(nameOf(args))?.cli === "note";
+}
+
+/** The name of a command in FOR_ALL_SHARDS, if it is listed there. */
+function nameOf(args: readonly Bytes[]): string {
+  const name = args[0].toLowerCase();
+  return FOR_ALL_SHARDS.has(name) ? name : `${name}|${args[1]?.toLowerCase()}`;
 }
 
 /**

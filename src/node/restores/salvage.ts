@@ -133,7 +133,7 @@ async function fill(
     }
     const lostKeys = losses.keys.map((lost) => ({
       ...lost,
-      isRewritten: ops.find(lost.db, lost.key) !== undefined,
+      isRewritten: ops.raw.find(lost.db, lost.key) !== undefined,
     }));
     const doubtedKeys = [...doubted.values()].map(({ db, key }) => ({
       key,

@@ -17,7 +17,7 @@ export const EVICT: DataCommand = {
     let count = 0;
     for (let at = 1; at < argv.length; at += 3) {
       const [db, key, version] = [Number(argv[at]), argv[at + 1], Number(argv[at + 2])];
-      if (ops.shards.paused !== undefined || ops.shards.hides(key)) continue;
+      if (ops.shards.paused !== undefined) continue;
       if (ops.findWithoutUse(db, key)?.version !== version) continue;
       ops.del(db, key);
       context.notify("evicted", "evicted", key, db);

@@ -19,14 +19,15 @@ export function deleteExpired(
   let left = EXPIRE_KEYS_PER_ENTRY;
   for (const { db, key } of ops.expired(logTimeMs, EXPIRE_KEYS_PER_ENTRY)) {
     const record = ops.find(db, key);
-    if (ops.shards.hides(key)) {
+    if (record === undefined) {
+      // It is stored, so it belongs to a slot that this shard does not own.
       expireHidden(context, db, key);
       left--;
-    } else if (record !== undefined && record.expireAtMs > logTimeMs) {
+    } else if (record.expireAtMs > logTimeMs) {
       const { seen, deleted } = deleteExpiredFields(context, db, key, left);
       fields += deleted;
       left -= seen;
-    } else if (record !== undefined && !context.isPast(record.expireAtMs)) {
+    } else if (!context.isPast(record.expireAtMs)) {
       // The wall clock was set back, so the key's absolute expiry time has not come yet.
       ops.setExpiry(db, key, context.asOfNow(record.expireAtMs));
       context.effects?.replace(db, key, []);

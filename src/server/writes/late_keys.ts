@@ -27,7 +27,7 @@ export const RETIME: DataCommand = {
 function retime(context: DataContext, db: number, key: Bytes): void {
   const { ops } = context;
   const record = ops.findWithoutUse(db, key);
-  if (record === undefined || ops.shards.hides(key)) return;
+  if (record === undefined) return;
   const expireAtMs = context.asOfNow(record.expireAtMs);
   if (expireAtMs !== record.expireAtMs) ops.setExpiry(db, key, expireAtMs);
   if (record.type !== "hash") return;

@@ -147,14 +147,17 @@ export class SqlRedisOperations implements RedisOperations {
 
   find(db: number, key: Bytes): KeyRecord | undefined {
     const keyspace = this.#keyspace(db);
-    const record = keyspace.use(key);
-    return record && new FoundKey(keyspace, key, record);
+    return this.#found(keyspace, key, keyspace.use(key));
   }
 
   findWithoutUse(db: number, key: Bytes): KeyRecord | undefined {
     const keyspace = this.#keyspace(db);
-    const record = keyspace.recordOf(key);
-    return record && new FoundKey(keyspace, key, record);
+    return this.#found(keyspace, key, keyspace.recordOf(key));
+  }
+
+  #found(keyspace: Keyspace, key: Bytes, record: CacheRecord | undefined): KeyRecord | undefined {
+    if (record === undefined || this.shards.hides(key)) return undefined;
+    return new FoundKey(keyspace, key, record);
   }
 
   /** If the key was evicted from the cache, this may count from when it was read again. */

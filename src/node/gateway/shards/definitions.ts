@@ -11,19 +11,15 @@ import { unavailable } from "./gathered.ts";
 import { firstError } from "./joins.ts";
 import { type ShardedRequest, unwrap } from "./request.ts";
 
-const DEFINITIONS =
-  /^(script\|(load|flush)|function\|(load|delete|flush|restore)|acl\|(setuser|deluser))$/;
-
-/** What other shards must run after this node has run a command; undefined if nothing. */
+/** What other shards must run after this node has made a change; undefined if nothing. */
 export function sharedPart(
   request: ShardedRequest,
   argv: Argv,
   config: Pick<ConfigStore, "check">,
 ): Argv | undefined {
-  const { name } = unwrap(argv);
-  if (DEFINITIONS.test(name)) return argv;
+  if (unwrap(argv).name !== "config|set") return argv;
   // The settings of a tenant reach all shards by themselves.
-  if (name !== "config|set" || request.options.login !== undefined) return undefined;
+  if (request.options.login !== undefined) return undefined;
   const shared = argv.slice(0, 2);
   for (let at = 2; at + 1 < argv.length; at += 2) {
     const changes = config.check([[argv[at], argv[at + 1]]]);

@@ -25,15 +25,16 @@ const JOINS: ReadonlyMap<string, Join> = new Map<string, Join>([
   ["keys", (replies) => (replies as readonly Argv[]).flat()],
   ["randomkey", joinRandomKeys],
   ["scannames", joinNames],
+  ["info", joinKeyspaces],
   ["script|exists", joinScripts],
   ["tenant|list", joinTenants],
 ]);
 
-/** Undefined unless the command reads from all shards. */
+/** For a command that FOR_ALL_SHARDS joins. Undefined if this form of it concerns one node. */
 export function joinOf({ name, argv }: Unwrapped): Join | undefined {
   // Other forms of INFO describe this node, also while another shard is down.
-  const isKeyspace = name === "info" && argv.some((word) => word.toLowerCase() === "keyspace");
-  return isKeyspace ? joinKeyspaces : JOINS.get(name);
+  const isOfNode = name === "info" && !argv.some((word) => word.toLowerCase() === "keyspace");
+  return isOfNode ? undefined : JOINS.get(name);
 }
 
 /** Runs a read on all shards, until their answers cover each slot once. */

@@ -1,6 +1,7 @@
 import { pushAll } from "../../../base/arrays.ts";
 import { keySlot } from "../../../base/slots.ts";
 import type { ConfigStore } from "../../../commands/config/store.ts";
+import { FOR_ALL_SHARDS } from "../../../commands/sharding/all_shards.ts";
 import { CROSS_SLOT, joinRoutes, type Route } from "../../../commands/sharding/rules.ts";
 import type { ExecuteOptions, HttpExecutor, Outcome } from "../../../listeners/http/types.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
@@ -107,13 +108,23 @@ export class ShardRouter {
   /** Undefined unless the command concerns all shards. */
   #forAllShards(request: ShardedRequest, argv: Argv): (() => Promise<Reply>) | undefined {
     const command = unwrap(argv);
-    if (command.name === "scan") return () => scan(request, argv);
-    if (/^flush(db|all)$/.test(command.name)) return () => flush(request, command);
-    const join = joinOf(command);
-    if (join !== undefined) return () => gather(request, argv, join);
-    const shared = sharedPart(request, argv, this.#config);
-    return shared &&
-      (() => define(request, shared, async () => (await request.runHere([argv]))[0]));
+    switch (FOR_ALL_SHARDS.get(command.name)?.http) {
+      case undefined:
+        return undefined;
+      case "scan":
+        return () => scan(request, argv);
+      case "flush":
+        return () => flush(request, command);
+      case "join": {
+        const join = joinOf(command);
+        return join && (() => gather(request, argv, join));
+      }
+      case "repeat": {
+        const shared = sharedPart(request, argv, this.#config);
+        return shared &&
+          (() => define(request, shared, async () => (await request.runHere([argv]))[0]));
+      }
+    }
   }
 
   async #transaction(
