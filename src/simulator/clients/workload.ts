@@ -61,7 +61,7 @@ export type TargetedKind = "read" | "write" | "replicas" | "fill" | "empty";
 /** An age by the clock of a node may be this many times as long. */
 const SLOWEST = 1 / (1 - DRIFT_MAX);
 const NOT_DONE =
-  /^-(MISCONF|BUSY|CLUSTERDOWN|STALE|SHUTDOWN|LOADING|EXECABORT|ERR The command failed by a d)/;
+  /^-(MISCONF|BUSY|CLUSTERDOWN|STALE|SHUTDOWN|LOADING|EXECABORT|ERR The command failed )/;
 const READS = /^(GET|MGET|LRANGE|HGETALL|SMEMBERS|ZRANGE|SRANDMEMBER)$/;
 const UNKNOWN = /^-UNKNOWN/;
 
