@@ -227,6 +227,10 @@ function watchState(
       oracle.violateAfterLoss("nodes never differ", `node ${id} at ${state.index}`);
     }
     if (oracle.hasLost) return;
+    if (state.index === before.index + 1 && state.logTimeMs < before.logTimeMs) {
+      const detail = `entry ${state.index}: ${state.logTimeMs} after ${before.logTimeMs}`;
+      oracle.violate("log time never goes back", detail);
+    }
     const bytes = counted();
     if ((oracle.countedBytes[state.index] ??= bytes) !== bytes) {
       const detail = `entry ${state.index}: ${bytes} bytes, not ${

@@ -47,7 +47,7 @@ export interface Operation {
   floor: Position;
   /** The index that its node had applied when it took the request. */
   takenAt: number;
-  /** The index that the data must have at least, by the age that the read allows. */
+  /** The index that the data must have at least, by the consistency level of the read. */
   indexMin?: number;
   /** Whether it is a part of a transaction, whose EXEC reports the outcome. */
   readonly isPart?: boolean;
@@ -232,7 +232,7 @@ export class Workload {
       const before = this.#before.findLast(({ atMs }) => atMs <= nowMs - ageMs * SLOWEST);
       operation.floor = before?.known ?? 0;
       operation.indexMin = before?.commit;
-    }
+    } else if (operation.consistency === "linearizable") operation.indexMin = this.#oracle.commit;
     this.#before.push({ atMs: nowMs, known: this.#known, commit: this.#oracle.commit });
     this.counts.operations++;
   }
@@ -241,7 +241,7 @@ export class Workload {
   reads({ argv, consistency, indexMin = 0 }: Operation, index: number): void {
     if (!READS.test(argv[0]) || index >= indexMin) return;
     const what = `${argv.join(" ")} (${consistency}) is answered at ${index}, not ${indexMin}`;
-    this.#oracle.violate("stale reads are within their age", what);
+    this.#oracle.violate("a read sees all entries that its level requires", what);
   }
 
   /** A client watches a key as it was at a position, which must not be in the client's past. */

@@ -110,7 +110,7 @@ for (const { runtime, title, isMissing } of [DENO, ...TURNS.filter((t) => t.runt
     async function ask(client: RespClient, argv: readonly string[]): Promise<string> {
       void client.send(encodeCommand(argv));
       const reply = (await client.readRaw()).slice(0, 200);
-      expect(`${argv[0]}: ${reply}`).not.toMatch(/defect|call stack/);
+      expect(`${argv[0]}: ${reply}`).not.toMatch(/server bug|call stack/);
       return reply;
     }
 
