@@ -76,6 +76,7 @@ beforeEach(() => {
     shardLinks: {
       serve() {},
       clusterAt: () => undefined,
+      isConnecting: () => false,
       request: () => Promise.reject(new Error("no other shard")),
     },
     status: () => new FakeCluster().status(),

@@ -86,6 +86,10 @@ export class PeerShardLinks implements ShardLinks {
     return this.#links.get(address)?.clusterId;
   }
 
+  isConnecting(address: string): boolean {
+    return this.#links.has(address) && this.clusterAt(address) === undefined;
+  }
+
   async request(
     ...[{ shard, address }, words, timeoutMs]: Parameters<ShardLinks["request"]>
   ): Promise<Bytes> {

@@ -26,6 +26,8 @@ export interface ShardLinks {
   ): Promise<Bytes>;
   /** The cluster id of the node at an address; undefined without a connection to it. */
   clusterAt(address: string): string | undefined;
+  /** Whether an attempt to connect to an address has no result yet. */
+  isConnecting(address: string): boolean;
   /** Sets the receiver of requests. */
   serve(answer: (words: readonly Bytes[]) => Promise<Bytes>): void;
 }
@@ -92,6 +94,11 @@ export class ShardCalls {
   /** Whether it is connected to a node of another cluster there. */
   isForeign(shard: ShardId, address: string): boolean {
     return (this.#links.clusterAt(address) ?? shard) !== shard;
+  }
+
+  /** Whether a node of the shard has neither accepted nor refused a connection yet. */
+  isConnecting(shard: ShardId): boolean {
+    return this.addressesOf(shard).some((address) => this.#links.isConnecting(address));
   }
 
   /** Resolves when `reaches` is true, or the attempt has failed. */

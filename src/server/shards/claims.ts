@@ -13,9 +13,12 @@ import {
 import { supersedingClaims, unconfirmedShards } from "./claim_steps.ts";
 import { highestClaims, laterClaims } from "./holdings.ts";
 import type { ShardOptions } from "./options.ts";
-import { ANSWER_MS, PATIENCE_MS, REFRESH_MS, RETRY_MS, type ShardReport } from "./report.ts";
+import { ANSWER_MS, REFRESH_MS, RETRY_MS, type ShardReport } from "./report.ts";
 import { fromJson, step } from "./shard_command.ts";
 import { openAttempts } from "./source_steps.ts";
+
+/** How long a node that starts waits for a shard that neither answers nor refuses connections. */
+const ASK_MS = 6000;
 
 /** Where other shards contradict the state of this one. */
 interface Doubts {
@@ -166,8 +169,8 @@ export class SlotClaims {
     const { clock } = this.#options;
     this.#phase = "asking";
     await new Promise<void>((resolve, reject) => {
-      const timer = clock.after(PATIENCE_MS, resolve);
-      this.#askAll(clock.monotonicMs() + PATIENCE_MS).then(resolve, reject)
+      const timer = clock.after(ASK_MS, resolve);
+      this.#askAll(clock.monotonicMs() + ASK_MS).then(resolve, reject)
         .finally(() => timer.cancel());
     });
     for (const id of this.#others) if (!this.#answered.has(id)) this.#silent.add(id);
@@ -188,7 +191,7 @@ export class SlotClaims {
     }
   }
 
-  /** Waits for the leader of a shard until `untilMs`, unless none of its nodes can be reached. */
+  /** Waits for the leader of a shard until `untilMs`, unless all attempts to connect have failed. */
   async #ask(id: ShardId, untilMs: number): Promise<void> {
     const { calls, clock, ops: { shards }, isStopped } = this.#options;
     for (let round = 0; !isStopped(); round++) {
@@ -200,7 +203,7 @@ export class SlotClaims {
         calls.preferLeader(id, report.nodes);
         if (report.roster.version > shards.state.roster.version) await this.#fetchRoster(id);
         if (isCurrent(report)) return;
-      } else if (reply.text.startsWith("CLUSTERDOWN ")) return;
+      } else if (reply.text.startsWith("CLUSTERDOWN ") && !calls.isConnecting(id)) return;
       if (clock.monotonicMs() > untilMs) return;
       if (round > 0) await sleep(clock, RETRY_MS);
     }

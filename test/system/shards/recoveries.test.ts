@@ -3,7 +3,7 @@ import { cpSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { keySlot } from "../../../src/base/slots.ts";
 import { type ClusterNode, orThrow, TestCluster } from "../cluster/cluster.ts";
-import { cleanupAll, freePort, scratchDirectory, until } from "../harness.ts";
+import { cleanupAll, freePort, scratchDirectory, sleep, until } from "../harness.ts";
 import { RespError } from "../resp_client.ts";
 import { balsa, fails, succeeds } from "./command_line.ts";
 import { backupFlags, expectWhole, fill, idOf, KEYS, statusOf } from "./restored.ts";
@@ -209,4 +209,21 @@ test("shards that differ are a problem, and balsa shard sync repairs the setting
   await restart(b);
   await untilHealthy(a);
   await succeeds(a, "shard sync");
+}, SLOW_MS);
+
+test("a shard with older data waits for a shard that is slow to answer", async () => {
+  const all = await TestShards.start(2);
+  const [a, b] = all.nodes;
+  const key = KEYS.find((each) => keySlot(each) < 4000)!;
+  const goBack = await copyOf(a);
+  await all.move(0, 1, 0, 4000);
+  await goBack();
+  b.signal("SIGSTOP");
+  a.start();
+  await until(() => a.command("PING").then(() => true, () => false), "the listener");
+  const reply = textOf(a, "SET", key, "lost");
+  // Longer than one attempt to connect.
+  await sleep(1200);
+  b.signal("SIGCONT");
+  expect(await reply).toMatch(/^(MOVED|CLUSTERDOWN|LOADING)/);
 }, SLOW_MS);
