@@ -7,7 +7,7 @@ let cluster: TestCluster;
 beforeAll(async () => void (cluster = await TestCluster.start()));
 afterAll(() => cluster.kill());
 
-const COUNT = 8;
+const COUNT = 16;
 
 /** The different values that another client's `probe` returns while `work` is in progress. */
 async function seenDuring(work: Promise<unknown>, probe: () => Promise<unknown>): Promise<number> {
