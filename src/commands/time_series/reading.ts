@@ -18,6 +18,9 @@ import { refuse, tsError } from "./arguments.ts";
 export const NO_KEY = tsError("the key does not exist");
 export const OTHER_TYPE = err(WRONG_TYPE.text);
 
+/** A query's work grows with the rows and buckets that it holds. */
+const HELD_BYTES_PER_UNIT = 64;
+
 /** Finds keys that have not expired. */
 export interface Keys {
   readonly ops: RedisOperations;
@@ -57,7 +60,10 @@ export function inOneStep(context: DataContext, hold: (bytes: number) => void): 
     findSilently: (key) => context.findSilently(key),
     isVisible: () => true,
     isOver: () => false,
-    hold,
+    hold: (bytes) => {
+      context.ops.work.charge(bytes / HELD_BYTES_PER_UNIT);
+      hold(bytes);
+    },
   };
 }
 

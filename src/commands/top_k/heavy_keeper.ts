@@ -64,12 +64,12 @@ export class HeavyKeeper {
     for (let [offset, fingerprint, count] of this.#buckets(item)) {
       let left = amount;
       if (fingerprint !== own && count > 0) {
-        sketch.work.spend(amount / 4);
         for (let chance = powerOf(this.decay, count); left > 0; left--) {
           if (prng.next() >= chance) continue;
           if (--count === 0) break;
           chance = powerOf(this.decay, count);
         }
+        sketch.work.spend((amount - left) / 8);
       }
       if (fingerprint === own || count === 0) {
         [fingerprint, count] = [own, Math.min(UINT32_MAX, count + left)];

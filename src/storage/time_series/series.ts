@@ -265,6 +265,7 @@ export class PagedSeries extends PagedValue {
     assertStored(bytes !== undefined, "a series has the chunks that it lists");
     const { times, values } = decodeChunk(start, bytes);
     this.work.spend(ENTRY_UNITS + times.length / SAMPLES_PER_UNIT);
+    this.work.charge(times.length / 4);
     return { times, values, bytes: bytes.length };
   }
 
