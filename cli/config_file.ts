@@ -1,4 +1,5 @@
 import { decodeText } from "../src/base/decode_text.ts";
+import { messageOf } from "../src/base/errors.ts";
 import { parseJsonText } from "../src/base/json_text.ts";
 import { checkedValue } from "./checked_value.ts";
 import type { FlagTable } from "./flag.ts";
@@ -94,8 +95,4 @@ function parseFile(path: string, text: string): unknown {
   } catch (error) {
     throw new UsageError(`${path}: not JSON: ${messageOf(error)}`);
   }
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

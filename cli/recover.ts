@@ -1,5 +1,6 @@
 import { existsSync } from "node:fs";
 import process from "node:process";
+import { messageOf } from "../src/base/errors.ts";
 import type { Recovery as OpenRecovery, RecoveryFacts } from "../src/node/recover.ts";
 import { replacementLine } from "./backups/next_steps.ts";
 import { flagHelp, parseCommandLine } from "./flags.ts";
@@ -62,7 +63,7 @@ export async function recover(args: readonly string[]): Promise<number> {
       const runtime = findOtherRuntime(process.argv[1]);
       if (runtime !== undefined) return runElsewhere(runtime, ["recover", ...args]);
     }
-    console.error(`balsa: ${error instanceof Error ? error.message : error}`);
+    console.error(`balsa: ${messageOf(error)}`);
     return 1;
   } finally {
     await recovery?.close();

@@ -1,4 +1,5 @@
 import process from "node:process";
+import { messageOf } from "../src/base/errors.ts";
 import type { ClusterStatus } from "../src/commands/server/cluster_view.ts";
 import { hostPort } from "../src/runtime/listen_error.ts";
 import { STATUS_FLAGS } from "./admin/flags.ts";
@@ -93,7 +94,7 @@ async function askOthers(
   const answers = await Promise.all([
     ...named.map((address) =>
       ask(address).catch((error) => {
-        console.error(error instanceof Error ? error.message : String(error));
+        console.error(messageOf(error));
         return undefined;
       })
     ),

@@ -1,4 +1,5 @@
 import process from "node:process";
+import { messageOf } from "../src/base/errors.ts";
 import type { ServeConfig } from "../src/server/config.ts";
 
 type Driver = ServeConfig["sqliteDriver"];
@@ -21,7 +22,7 @@ export async function withSqlite(
       const runtime = findOtherRuntime(process.argv[1]);
       if (runtime !== undefined) return runElsewhere(runtime, args);
     }
-    console.error(`balsa: ${what}: ${error instanceof Error ? error.message : error}`);
+    console.error(`balsa: ${what}: ${messageOf(error)}`);
     return 1;
   }
 }

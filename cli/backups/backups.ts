@@ -1,4 +1,5 @@
 import process from "node:process";
+import { messageOf } from "../../src/base/errors.ts";
 import type { ListedChain } from "../../src/node/backups/overview.ts";
 import type { ShardSet } from "../../src/node/backups/shard_sets.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
@@ -49,7 +50,7 @@ export async function backups(args: readonly string[]): Promise<number> {
     if (backups.length > 0) return missing.length === 0 ? 0 : 1;
     console.error(`balsa: there is no backup in ${from}`);
   } catch (error) {
-    console.error(`balsa: cannot read ${from}: ${error instanceof Error ? error.message : error}`);
+    console.error(`balsa: cannot read ${from}: ${messageOf(error)}`);
   }
   return 1;
 }

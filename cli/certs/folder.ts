@@ -3,6 +3,7 @@ import { X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { join } from "node:path";
+import { messageOf } from "../../src/base/errors.ts";
 import { UsageError } from "../usage_error.ts";
 import { type Authority, certify, importKey, makeAuthority, makeKeys } from "./x509.ts";
 import { readPemFile } from "../../src/runtime/text_file.ts";
@@ -74,7 +75,7 @@ export class CertificateFolder {
       if (base64 === undefined) throw new Error("it holds no private key in PKCS #8");
       return { certificate, key: await importKey(new Uint8Array(Buffer.from(base64, "base64"))) };
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       throw new UsageError(
         `cannot sign with ${this.pathOf(AUTHORITY, "key")}: ${reason}. It must be the key of an ` +
           "authority that balsa certs has made",

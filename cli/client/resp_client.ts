@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { ConnectionOptions } from "node:tls";
 import { type Bytes, joinBuffers, toBuffer } from "../../src/base/bytes.ts";
+import { messageOf } from "../../src/base/errors.ts";
 import { encodeRequest } from "../../src/resp/encoder.ts";
 import { PushReply, type Reply } from "../../src/resp/reply.ts";
 import { ReplyDecoder } from "../../src/resp/reply_decoder.ts";
@@ -122,7 +123,7 @@ export class RespClient {
     try {
       replies = this.#decoder.decode(chunk.toString("latin1"));
     } catch (error) {
-      this.malformed = error instanceof Error ? error.message : String(error);
+      this.malformed = messageOf(error);
       const isHttp = !this.#hasReplied && chunk.toString("latin1", 0, 5) === "HTTP/";
       this.#fail(isHttp ? `${this.malformed}. ${HTTP_REMEDY}` : this.malformed);
       return;

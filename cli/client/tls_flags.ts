@@ -1,5 +1,6 @@
 import type { Buffer } from "node:buffer";
 import type { ConnectionOptions } from "node:tls";
+import { messageOf } from "../../src/base/errors.ts";
 import type { FlagTable } from "../flag.ts";
 import type { Settings } from "../flags.ts";
 import * as kinds from "../value_kinds.ts";
@@ -61,6 +62,6 @@ function fileAt(
   try {
     return readPemBlocks(path, flag === "key" ? "PRIVATE KEY" : "CERTIFICATE");
   } catch (error) {
-    throw new UsageError(`--${flag}: ${error instanceof Error ? error.message : String(error)}`);
+    throw new UsageError(`--${flag}: ${messageOf(error)}`);
   }
 }

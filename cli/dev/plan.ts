@@ -10,6 +10,7 @@ import {
 } from "node:fs";
 import { join, resolve } from "node:path";
 import * as v from "valibot";
+import { messageOf } from "../../src/base/errors.ts";
 import type { DEV_FLAGS } from "./flags.ts";
 import type { Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
@@ -190,7 +191,7 @@ function makeDirectory(path: string): void {
     if (!statSync(path).isDirectory()) throw new Error("it is a file");
   } catch (error) {
     throw new UsageError(
-      `--data: cannot use ${path}: ${error instanceof Error ? error.message : error}`,
+      `--data: cannot use ${path}: ${messageOf(error)}`,
     );
   }
 }
@@ -200,7 +201,7 @@ function readRecord(path: string): DevRecord | undefined {
     return v.parse(RecordSchema, JSON.parse(readFileSync(path, "utf8")));
   } catch (error) {
     if (error instanceof Error && "code" in error && error.code === "ENOENT") return undefined;
-    throw new UsageError(`cannot read ${path}: ${error instanceof Error ? error.message : error}`);
+    throw new UsageError(`cannot read ${path}: ${messageOf(error)}`);
   }
 }
 

@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import process from "node:process";
+import { stackOf } from "../../src/base/errors.ts";
 import { selfCommand } from "../../src/runtime/self_command.ts";
 import type { ServeConfig } from "../../src/server/config.ts";
 import { describeUnknown, unknownVariables } from "../environment.ts";
@@ -219,7 +220,7 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
   const supervisor = new Supervisor(config, logger);
   const crash = (error: unknown) => {
     if (supervisor.takes(error)) return;
-    logger.error("stopped by an uncaught error", { error: describeError(error) });
+    logger.error("stopped by an uncaught error", { error: stackOf(error) });
     process.exit(1);
   };
   process.on("uncaughtException", crash);
@@ -252,10 +253,6 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
     logger.error(describeStartError(error), errorFields(error));
     return 1;
   }
-}
-
-function describeError(error: unknown): string {
-  return error instanceof Error ? error.stack ?? error.message : String(error);
 }
 
 function describeStartError(error: unknown): string {

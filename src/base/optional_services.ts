@@ -1,3 +1,4 @@
+import { messageOf, stackOf } from "./errors.ts";
 import type { Logger } from "./log.ts";
 
 /** A service that an unexpected error has stopped. */
@@ -52,11 +53,11 @@ export class OptionalServices {
   /** Stops a service because of an error. Only the first error is logged and reported. */
   stop(name: string, error: unknown): void {
     if (this.isStopped(name)) return;
-    const message = error instanceof Error ? error.message : String(error);
+    const message = messageOf(error);
     this.#errors.set(name, message.slice(0, ERROR_CHARS_MAX));
     this.#logger.error("an optional service has stopped: restart the node to run it again", {
       service: name,
-      error: error instanceof Error ? error.stack ?? message : message,
+      error: stackOf(error),
     });
   }
 }

@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { createSecureContext } from "node:tls";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
+import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import type { TlsMaterial } from "../sockets/types.ts";
 import type { SourceTls, TlsConfig } from "../server/config.ts";
@@ -49,7 +50,7 @@ export class CertificateFiles {
       createSecureContext(this.#material);
       this.#review();
     } catch (error) {
-      throw new CertificateError(`Cannot use the TLS certificate: ${reasonOf(error)}`);
+      throw new CertificateError(`Cannot use the TLS certificate: ${messageOf(error)}`);
     }
     this.#timer = setInterval(() => this.#look(), LOOK_MS);
     this.#timer.unref?.();
@@ -118,7 +119,7 @@ export class CertificateFiles {
       if (contentOf(material) !== contentOf(this.#material)) this.#replace(material);
       this.#rejection = undefined;
     } catch (error) {
-      const reason = reasonOf(error);
+      const reason = messageOf(error);
       if (this.#rejection === reason) return;
       this.#rejection = reason;
       this.#logger.error(
@@ -163,7 +164,7 @@ export function readSourceTls({ certFile, keyFile, caFile }: SourceTls): Partial
     createSecureContext(material);
     return material;
   } catch (error) {
-    throw new CertificateError(`Cannot use the files for TLS: ${reasonOf(error)}`);
+    throw new CertificateError(`Cannot use the files for TLS: ${messageOf(error)}`);
   }
 }
 
@@ -185,8 +186,4 @@ function readPem(path: string, kind: "CERTIFICATE" | "PRIVATE KEY"): Buffer {
 
 function contentOf({ cert, key, ca }: TlsMaterial): string {
   return [cert, key, ca].map((part?: Buffer) => part?.toString("latin1") ?? "").join("\0");
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

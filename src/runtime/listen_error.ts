@@ -1,3 +1,5 @@
+import { messageOf } from "../base/errors.ts";
+
 /** The server cannot listen on a port. The message says which port and why. */
 export class ListenError extends Error {
   override name = "ListenError";
@@ -35,5 +37,5 @@ function reason(code: string, cause: unknown): string {
     case "ENOTFOUND":
       return "the host name is unknown";
   }
-  return cause instanceof Error ? cause.message : String(cause);
+  return messageOf(cause);
 }

@@ -1,4 +1,5 @@
 import { type Bytes, utf8Encode } from "../base/bytes.ts";
+import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { CHANGE_SETTINGS, PASSWORD, SETTINGS_NAME } from "../commands/config/change.ts";
 import type { ConfigChange, ConfigStore } from "../commands/config/store.ts";
@@ -275,8 +276,4 @@ function ownValues(changes: readonly ConfigChange[]): (readonly [Bytes, Bytes])[
 function loggedWords({ parameter: { name }, value }: ConfigChange): Bytes[] {
   if (name !== PASSWORD || value === "") return [name, value];
   return [name, HASHED.test(value) ? value.slice(1) : hashPassword(value)];
-}
-
-function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

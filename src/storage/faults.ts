@@ -1,3 +1,4 @@
+import { messageOf } from "../base/errors.ts";
 import type { Disk } from "./disk_interface.ts";
 import { damageOf, SyncError } from "./errors.ts";
 import { lacksDescriptors } from "./files.ts";
@@ -91,7 +92,7 @@ export class StorageFaults {
   }
 
   #fail(path: string | undefined, cause: unknown): void {
-    const reason = cause instanceof Error ? cause.message : String(cause);
+    const reason = messageOf(cause);
     const message = `Cannot sync ${path}: ${reason}. Check the disk before you restart`;
     this.#onSyncFailure(this.#failure ??= new SyncError(message, { cause }));
   }

@@ -1,6 +1,7 @@
 import type { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../base/clock.ts";
 import { type Entropy, randomFraction } from "../base/entropy.ts";
+import { messageOf } from "../base/errors.ts";
 import type { LogFields, Logger } from "../base/log.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
 import { FRAME, type Frame } from "./frame.ts";
@@ -258,7 +259,7 @@ export class Peers {
       });
     } catch (error) {
       // The address is invalid: each member chooses its own.
-      this.#dialFailed(member, address, error instanceof Error ? error.message : String(error));
+      this.#dialFailed(member, address, messageOf(error));
     }
   }
 

@@ -3,6 +3,7 @@ import { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
 import type { Server as TlsServer } from "node:tls";
 import type { Timer } from "../base/clock.ts";
+import { messageOf } from "../base/errors.ts";
 import { listenWithNode } from "../sockets/node.ts";
 import { closeAfter } from "../sockets/tcp.ts";
 import { connectTls, createTlsServer } from "../sockets/tls.ts";
@@ -118,7 +119,7 @@ class TlsDetector {
     try {
       this.#server().emit("connection", socket);
     } catch (error) {
-      this.#refused(from, `no TLS: ${error instanceof Error ? error.message : String(error)}`);
+      this.#refused(from, `no TLS: ${messageOf(error)}`);
       socket.destroy();
     }
   }

@@ -1,5 +1,6 @@
 import { type Clock, sleep } from "../../base/clock.ts";
 import { type Entropy, randomHex } from "../../base/entropy.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { BackupConfig } from "../../server/config.ts";
 import type { Point } from "./archive.ts";
@@ -195,8 +196,4 @@ export class ChainWriter {
 /** The time of day by the clock that dates the entries. */
 export function timeOfDayMs(source: BackupSource): number {
   return wholeMs(source.logTimeMs() + source.applied().wall.offsetMs);
-}
-
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { createHash, type Hash } from "node:crypto";
 import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { RdbTarget } from "../../commands/rdb/value.ts";
 import type { CopiesView, CopyFormat, CopyView } from "../../commands/server/cluster_view.ts";
@@ -63,7 +64,7 @@ export class Copies implements CopiesView {
       const copy = format === "rdb" ? this.#openRdb(target, tenant) : this.#openBackup();
       return { ok: true, ...await copy };
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       logger.error("backup failed", { reason });
       return { ok: false, error: reason };
     } finally {

@@ -1,3 +1,4 @@
+import { messageOf } from "../../base/errors.ts";
 import { randomHex } from "../../base/entropy.ts";
 import type { Point } from "./archive.ts";
 import { audit, COMPARED_ENTRIES, continuation, type Unusable } from "./audit.ts";
@@ -6,7 +7,6 @@ import {
   type ChainOptions,
   type ChainOwner,
   ChainWriter,
-  messageOf,
   timeOfDayMs,
 } from "./chain_writer.ts";
 import { type Author, wholeMs } from "./layout.ts";

@@ -1,4 +1,5 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
+import { messageOf } from "../../base/errors.ts";
 import { makeHttpTenants } from "./tenants.ts";
 import { makeHttpUsers } from "./users.ts";
 import { BatchSession } from "../../listeners/http/batch_session.ts";
@@ -51,7 +52,7 @@ export function makeHttpExecutor(
     backups: () =>
       backups?.json().then(
         (json) => ({ json }),
-        (error) => ({ error: error instanceof Error ? error.message : String(error) }),
+        (error) => ({ error: messageOf(error) }),
       ),
     users: makeHttpUsers(() => core.connections, nodePassword),
     tenants: makeHttpTenants(core),

@@ -1,6 +1,7 @@
 import { isIP } from "node:net";
 import { maxOf } from "../../base/arrays.ts";
 import type { Clock } from "../../base/clock.ts";
+import { messageOf } from "../../base/errors.ts";
 import { joinAddress, splitAddress } from "../../transport/address.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import type { Names } from "../../transport/names.ts";
@@ -80,7 +81,7 @@ export class JoinTargets {
       if (locations.length > 0) this.problems.delete(target);
       else this.problems.set(target, "DNS has no record of it");
     } catch (error) {
-      this.problems.set(target, error instanceof Error ? error.message : String(error));
+      this.problems.set(target, messageOf(error));
     }
   }
 

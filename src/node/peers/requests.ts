@@ -1,5 +1,6 @@
 import { Buffer } from "node:buffer";
 import type { Clock } from "../../base/clock.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
@@ -42,7 +43,7 @@ export class PeerRequests {
       opened.close("");
       return "it is in no other cluster";
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       return reason.endsWith(OTHER_CLUSTER) ? undefined : reason;
     }
   }
@@ -52,7 +53,7 @@ export class PeerRequests {
     try {
       return await this.#ask(address, request, hooks);
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       this.#logger.debug("no answer", { address, reason });
       hooks.failed?.(reason);
       return undefined;
@@ -101,7 +102,7 @@ export function answerRequests(
       answer(parse(payload)).then((value) => {
         connection.send(FRAME.response, Buffer.from(JSON.stringify(value)));
       }, (error) => {
-        const reason = error instanceof Error ? error.message : String(error);
+        const reason = messageOf(error);
         connection.send(
           FRAME.response,
           Buffer.from(JSON.stringify({ ok: false, error: reason })),

@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { utf8Decode } from "../../base/bytes.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { randomHex, SYSTEM_ENTROPY } from "../../base/entropy.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { EarlierValues } from "../../listeners/console/api.ts";
 import type {
   EarlierValuesRequest,
@@ -90,7 +91,7 @@ export class EarlierValuesReader implements EarlierValues {
         search.state = { phase: "reading", share: Number(value) };
       }
     } catch (error) {
-      const text = error instanceof Error ? error.message : String(error);
+      const text = messageOf(error);
       search.state = { phase: "failed", error: text };
     }
     await search.reader?.end();

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import { randomHex, SYSTEM_ENTROPY } from "../../base/entropy.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { OptionalServices } from "../../base/optional_services.ts";
 import type { Existing, RestoreState } from "../../listeners/console/restore_state.ts";
@@ -135,7 +136,7 @@ export class KeyRestorer implements KeyRestores {
         if (!isMine()) break;
       }
     } catch (error) {
-      if (isMine()) this.#end("failed", error instanceof Error ? error.message : String(error));
+      if (isMine()) this.#end("failed", messageOf(error));
     }
     await reader?.end();
     if (this.#reader === reader) this.#reader = undefined;

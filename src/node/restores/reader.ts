@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { rmSync, writeFileSync } from "node:fs";
 import process from "node:process";
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { withFooter } from "../../commands/rdb/footer.ts";
 import { encodeReply } from "../../resp/encoder.ts";
@@ -44,7 +45,7 @@ export async function readForNode(): Promise<number> {
     await restore(task, orders);
     send("end");
   } catch (error) {
-    send("failed", utf8Encode(error instanceof Error ? error.message : String(error)));
+    send("failed", utf8Encode(messageOf(error)));
   }
   // The node ends this process once it has read that.
   await orders.next();

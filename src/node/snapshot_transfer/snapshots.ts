@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { ClusterView } from "../../commands/server/cluster_view.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
 import { SNAPSHOT_IDLE_MS } from "../../constants.ts";
@@ -198,7 +199,7 @@ export class Snapshots implements SnapshotService {
       if (!this.#isNeededBefore(meta.index)) await this.#purgeTo(meta);
       return { ok: true, index: meta.index };
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       logger.error("snapshot failed", { reason });
       return { ok: false, error: isDiskFull(error) ? "disk full" : reason };
     }
@@ -377,7 +378,7 @@ export class Snapshots implements SnapshotService {
       transfer.received = metaOf(info);
       if (this.#isLeader && !transfer.isFed) this.#group!.snapshotSent(peer, transfer.received);
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       const retryMs = this.#retryMs.get(peer) ?? RETRY_MS_MIN;
       this.#retryMs.set(peer, Math.min(retryMs * 2, RETRY_MS_MAX));
       if (!this.#isStopped) {

@@ -1,5 +1,6 @@
 import { dirname, join } from "node:path";
 import type { Clock } from "../../base/clock.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { DumpsView } from "../../commands/server/dumps_view.ts";
 import { replaceInBackground } from "../../storage/remove_aside.ts";
@@ -84,7 +85,7 @@ export class Dumps implements DumpsView {
       if (tenants > 0) logger.warn("the dump leaves out tenants: use balsa backup", { tenants });
       this.failures = 0;
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
+      const reason = messageOf(error);
       logger.error("dump not saved", { path: this.#path, reason });
       this.failures++;
       return reason;

@@ -1,5 +1,6 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
+import { messageOf } from "../../base/errors.ts";
 import { lowerPriority } from "../../runtime/priority.ts";
 import { errnoOf } from "../../storage/files.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
@@ -16,7 +17,7 @@ async function run(task: RdbTask): Promise<RdbTaskResult> {
   try {
     return { file: writeRdbNow(await loadSqlite(task.driver), task) };
   } catch (error) {
-    const message = error instanceof Error ? error.message : String(error);
+    const message = messageOf(error);
     return { code: errnoOf(error) ?? "", message };
   }
 }

@@ -1,5 +1,6 @@
 import { type Bytes, fromUint8Array, utf8Encode } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { ConfigStore } from "../../commands/config/store.ts";
 import { DEFAULT_TARGET, type RdbTarget } from "../../commands/rdb/value.ts";
@@ -178,7 +179,7 @@ export class Replicas {
 
   /** The stream lacks a write. Its replicas are disconnected, and ask for what they lack. */
   failed(error: unknown): void {
-    const problem = error instanceof Error ? error.message : String(error);
+    const problem = messageOf(error);
     this.problem = utf8Encode(`replicas were disconnected: ${problem}`);
     this.#options.logger.error("replicas cannot be served: they are disconnected", { problem });
     for (const session of this.#all.keys()) session.close(true);

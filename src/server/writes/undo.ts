@@ -1,4 +1,5 @@
 import { AssertionError } from "../../base/assert.ts";
+import { stackOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { NO_MEMORY_NOW } from "../../commands/memory_limit.ts";
 import type { Entry } from "../../raft/types.ts";
@@ -204,7 +205,7 @@ export class Undo {
 
   #note(message: string, error: unknown, index?: number): void {
     this.failures++;
-    const thrown = error instanceof Error ? error.stack ?? error.message : String(error);
+    const thrown = stackOf(error);
     this.#options.logger.error(message, { index, thrown });
   }
 

@@ -1,3 +1,4 @@
+import { messageOf, stackOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { Prng } from "../../base/prng.ts";
 import { ConfigStore } from "../../commands/config/store.ts";
@@ -339,11 +340,11 @@ export class SimNode {
     const isExpected = isDiskFull(error) || isIoError(error) ||
       (isOfLoss ? world.oracle.hasLost : this.isDamaged && kind !== undefined);
     if (!isExpected) {
-      const detail = error instanceof Error ? error.stack ?? error.message : String(error);
+      const detail = stackOf(error);
       const invariant = damageOf(error) ? "an intact disk shows no damage" : "no unexpected error";
       world.oracle.violateAfterLoss(invariant, `${this.name}: ${detail}`);
     }
-    const message = error instanceof Error ? error.message : String(error);
+    const message = messageOf(error);
     this.#damage = damageOf(error);
     this.crash(false, message);
   }

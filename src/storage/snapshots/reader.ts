@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { assert } from "../../base/assert.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
+import { messageOf } from "../../base/errors.ts";
 import type { AppliedState } from "../redis_operations.ts";
 import { HASH_CHUNK_BYTES, type SnapshotInfo } from "./snapshot.ts";
 import type { StateImage } from "./state_file.ts";
@@ -48,7 +49,7 @@ export class OpenSnapshot {
     try {
       if (this.#reason === undefined) this.image.fill(chunk, offset);
     } catch (error) {
-      this.giveUp(`it cannot be read: ${error instanceof Error ? error.message : String(error)}`);
+      this.giveUp(`it cannot be read: ${messageOf(error)}`);
     }
     this.#checkOpen();
   }

@@ -1,3 +1,4 @@
+import { messageOf } from "../../base/errors.ts";
 import { hasSpaceBeside } from "./free_space.ts";
 import { SqliteError } from "./types.ts";
 import { damageOf } from "../errors.ts";
@@ -84,7 +85,7 @@ export function toSqliteError(
   hasSpace = hasSpaceBeside,
 ): SqliteError {
   if (error instanceof SqliteError) return error;
-  const message = error instanceof Error ? error.message : String(error);
+  const message = messageOf(error);
   const isFull = mayNeedSpace(error, message) && !hasSpace(path);
   const code = isFull ? "SQLITE_FULL" : codeOf(error, message);
   return new SqliteError(`${path}: ${message}`, code, { cause: error });

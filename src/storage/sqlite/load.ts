@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { existsSync } from "node:fs";
 import process from "node:process";
 import type { Bytes } from "../../base/bytes.ts";
+import { messageOf } from "../../base/errors.ts";
 import { testSwitch } from "../../base/test_switch.ts";
 import { nodeVersionProblem } from "../../runtime/node_version.ts";
 import { isSqliteNewEnough, SQLITE_VERSION_MIN } from "../../runtime/sqlite_version.ts";
@@ -175,7 +176,7 @@ async function importOf(specifier: string): Promise<unknown> {
   try {
     return await import(specifier);
   } catch (error) {
-    const reason = error instanceof Error ? error.message.split("\n")[0] : String(error);
+    const reason = messageOf(error).split("\n")[0];
     const hint = isMissing(error)
       ? `Node.js ${process.versions.node} has no SQLite of ${SQLITE_VERSION_MIN} or newer: ` +
         `update it (22.23 and 24.15 have one), or run "npm install ${specifier}" beside Balsa`

@@ -1,5 +1,6 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
+import { messageOf } from "../../base/errors.ts";
 import { lowerPriority, SLIGHTLY_NICE } from "../../runtime/priority.ts";
 import { loadSqlite } from "../sqlite/load.ts";
 import { type ScanAnswer, scanNow, type ScanTask } from "./task.ts";
@@ -16,6 +17,6 @@ async function run(task: ScanTask): Promise<ScanAnswer> {
     return scanNow(await loadSqlite(task.driver), task);
   } catch (error) {
     const code = String((error as { code?: unknown }).code ?? "");
-    return { code, message: error instanceof Error ? error.message : String(error) };
+    return { code, message: messageOf(error) };
   }
 }
