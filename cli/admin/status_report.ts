@@ -123,7 +123,8 @@ export function memberLines(report: StatusReport): string[] {
     const { level, path, unsyncedMs } = report.durability;
     lines.push(
       "",
-      `durability ${level}: memory writes take the ${path} path, oldest unsynced write ${unsyncedMs} ms`,
+      `default durability ${level}; writes at the memory level take the ${path} path; ` +
+        `oldest unsynced write ${unsyncedMs} ms`,
     );
   }
   if (report.backup !== undefined) lines.push("", backupLine(report.backup));

@@ -78,7 +78,10 @@ export async function sync({ admin, print }: ShardRequest): Promise<object> {
   print(
     `all shards have the users and functions of shard ${shortShardId(self)}`,
   );
-  print("those of release 0.4.0 or later also have its settings for eviction and notifications");
+  print(
+    "those of release 0.4.0 or later also have its durability, its consistency level, " +
+      "and its settings for eviction and notifications",
+  );
   const { problems } = await admin.status();
   const left = problems.filter(({ code }) => /^shard_(flags_differ|backup_missing)$/.test(code));
   if (left.length === 0) return { id: self };

@@ -32,6 +32,6 @@ export const LIMIT_FLAGS: FlagTable = {
   "max-rate": limit("N", "commands a second per node; 0 = no limit", DEFAULT_LIMITS["max-rate"]),
   "max-indexes": limit("N", "search indexes", DEFAULT_LIMITS["max-indexes"]),
   "max-work": limit("MS", "work of a command, script or transaction", DEFAULT_LIMITS["max-work"]),
-  durability: limit("LEVEL", "disk or memory", "that of the cluster"),
-  consistency: limit("LEVEL", "linearizable or lease", "that of the cluster"),
+  durability: limit("LEVEL", "disk, memory, or default to follow the cluster", "default"),
+  consistency: limit("LEVEL", "linearizable, lease, or default to follow the cluster", "default"),
 };

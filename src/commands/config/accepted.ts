@@ -43,7 +43,7 @@ type Row = readonly [
  */
 export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
   ...because(
-    "every write is in the log, and --durability decides whether its reply waits for the fsync",
+    "every write is in the log, and only --durability memory replies before the fsync",
     [
       ["appendfsync", "always", choice("everysec", "always", "no")],
       ["appendonly", "yes", yesNo()],

@@ -10,6 +10,7 @@ import type { DataContext } from "../data_context.ts";
 import { errQuoting, quoted } from "../help.ts";
 import { since } from "../since.ts";
 import { DEFAULT_LIMITS } from "../tenants/limits.ts";
+import { resetsLevel } from "./parameters.ts";
 
 /** Names the log command that changes a tenant. No client can send it. */
 export const TENANT_NAME = "\0tenant";
@@ -68,7 +69,8 @@ function set(context: DataContext, tenant: Tenant, pairs: readonly Bytes[]): Rep
   for (let at = 0; at < pairs.length; at += 2) {
     const [name, value] = [pairs[at], pairs[at + 1]];
     if (Object.hasOwn(limits, name)) limits = { ...limits, [name]: Number(value) };
-    else settings = { ...settings, [name]: value };
+    else if (!resetsLevel(name, value)) settings = { ...settings, [name]: value };
+    else settings = Object.fromEntries(Object.entries(settings).filter(([each]) => each !== name));
   }
   return store(context, { ...tenant, limits, settings });
 }

@@ -25,6 +25,7 @@ const SETTINGS = [
 ] as const;
 /** A tenant without a value of its own has that of the cluster. */
 const LEVELS: readonly string[] = ["durability", "consistency"];
+const OF_CLUSTER = "default";
 const VALUE_BYTES_MAX = 256;
 const SLOW_LOG_MAX = 128;
 
@@ -48,6 +49,16 @@ function isOfTenant(parameter: ConfigParameter): boolean {
 /** A tenant's value of a parameter. It never depends on the default tenant's. */
 export function settingOf({ settings }: Tenant, name: typeof SETTINGS[number]): Bytes {
   return settings[name] ?? BY_NAME.get(name)!.value;
+}
+
+/** A tenant's own levels by name, or "default" where it has that of the cluster. */
+export function levelsOf({ settings }: Tenant): Record<string, Bytes> {
+  return Object.fromEntries(LEVELS.map((name) => [name, settings[name] ?? OF_CLUSTER]));
+}
+
+/** Whether a value makes a tenant follow the cluster's level again. */
+export function resetsLevel(name: Bytes, value: Bytes | undefined): boolean {
+  return LEVELS.includes(name) && value?.toLowerCase() === OF_CLUSTER;
 }
 
 /** The entries that a tenant's slow log keeps. */
@@ -86,6 +97,10 @@ export function parseTenantParameters(words: readonly Bytes[]): Bytes[] | ErrorR
     if (type === undefined) {
       const known = [...types.keys()].join(", ");
       return errQuoting(`A tenant has no parameter '${quoted(words[at], 128)}': use ${known}`);
+    }
+    if (resetsLevel(name, words[at + 1])) {
+      pairs.push(name, OF_CLUSTER);
+      continue;
     }
     const parsed = at + 1 < words.length ? type.parse(words[at + 1]) : { error: "it has no value" };
     if ("error" in parsed) return errQuoting(`Invalid ${name}: ${parsed.error}`);

@@ -11,7 +11,7 @@ import { optionName } from "../parse.ts";
 import { DEFAULT_LIMITS } from "../tenants/limits.ts";
 import { newTenantPassword } from "../tenants/passwords.ts";
 import { noSuchTenant } from "./change.ts";
-import { parseTenantParameters, settingOf } from "./parameters.ts";
+import { levelsOf, parseTenantParameters, settingOf } from "./parameters.ts";
 
 const NAME = /^[A-Za-z0-9][\w.-]{0,63}$/;
 const INVALID_NAME = err(
@@ -89,6 +89,7 @@ export function describeTenant(node: Pick<NodeView, "tenants">, tenant: Tenant):
     ...tenant.limits,
     "maxmemory-policy": settingOf(tenant, "maxmemory-policy"),
     "notify-keyspace-events": settingOf(tenant, "notify-keyspace-events"),
+    ...levelsOf(tenant),
   }));
 }
 

@@ -138,6 +138,10 @@ test("the level of a connection overrides that of its tenant, and that one the c
   const tenant = await RespClient.open(leader.port);
   await tenant.command("AUTH", added[added.indexOf("password") + 1]);
   expect(await levels(tenant)).toEqual(["disk", "lease"]);
+  expect((await balsa("tenant", "list", "-p", leader.port)).output).toMatch(/ disk +default$/m);
+  await balsa("tenant", "set", "bank", "--durability", "default", "-p", leader.port);
+  expect(await levels(tenant)).toEqual(["memory", "lease"]);
+  await client.command("TENANT", "SET", "bank", "durability", "disk");
   await tenant.command("CLIENT", "DURABILITY", "MEMORY");
   expect(await levels(tenant)).toEqual(["memory", "lease"]);
   expect(await tenant.command("CLIENT", "DURABILITY", "tape")).toBeInstanceOf(RespError);
