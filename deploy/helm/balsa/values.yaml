@@ -70,6 +70,9 @@ persistence:
 rollout:
   # Refuses helm upgrade while a voter is down, unless its pod is the first to be replaced.
   refuseWhenVoterDown: true
+  # The time for the hook that checks this and removes members, including the pull of a new image.
+  # Keep it below Helm's --timeout.
+  hookTimeoutSeconds: 240
   # Makes any rolling update wait while a voter is not ready. Needs Kubernetes 1.30, and the right
   # to create a ValidatingAdmissionPolicy, which belongs to no namespace.
   admissionPolicy: true

@@ -67,6 +67,13 @@ testWithServer("HELM")("the chart passes helm lint, and its schema refuses wrong
   }
 });
 
+testWithServer("HELM")("the hook's timeout can be set, and has a default for older values", () => {
+  for (const [value, seconds] of [["1800", 1800], ["null", 240]]) {
+    expect(helm(["template", CHART, "--set", `rollout.hookTimeoutSeconds=${value}`]).output)
+      .toContain(`activeDeadlineSeconds: ${seconds}\n`);
+  }
+});
+
 test("the alerts and the dashboard use metrics that exist", () => {
   const names = FAMILIES.map(({ name }) => name);
   for (const file of ["templates/prometheusrule.yaml", "files/dashboard.json"]) {

@@ -11,7 +11,7 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 2
-  activeDeadlineSeconds: 240
+  activeDeadlineSeconds: {{ dig "hookTimeoutSeconds" 240 (.Values.rollout | default dict) | int }}
   template:
     metadata:
       # No Service selects these.
