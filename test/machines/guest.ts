@@ -86,6 +86,15 @@ export class Guest {
     return run([...this.#ssh(shared), `set -e; ${script}`], input);
   }
 
+  /** Makes a loopback port of the host and one of the guest reachable on both machines. */
+  sharePorts(ofHost: number, ofGuest: number): void {
+    const forwards = [
+      `RemoteForward=${ofHost} 127.0.0.1:${ofHost}`,
+      `LocalForward=${ofGuest} 127.0.0.1:${ofGuest}`,
+    ];
+    launch([...this.#ssh(forwards), "sleep infinity"], "", {});
+  }
+
   #ssh(more: readonly string[]): string[] {
     const options = [
       ...["StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null", "LogLevel=ERROR"],

@@ -2,7 +2,9 @@
 import process from "node:process";
 import { cleanupAll, hasProgram } from "../system/harness.ts";
 import { arm64, withoutAvx } from "./cpus.ts";
-import { dockerfile } from "./image.ts";
+import { docker } from "./docker.ts";
+import { dockerfile, images } from "./image.ts";
+import { chart, manifests } from "./kubernetes.ts";
 import { memory } from "./memory.ts";
 import { power } from "./power.ts";
 import { systemd } from "./systemd.ts";
@@ -13,6 +15,7 @@ interface Part {
 }
 
 const FOR_GUESTS = ["qemu-system-x86_64", "qemu-img", "debootstrap", "mke2fs", "ssh"];
+const FOR_KUBERNETES = [...FOR_GUESTS, "buildah", "micromamba"];
 
 const PARTS: Readonly<Record<string, Part>> = {
   "arm64": { run: arm64, programs: ["qemu-aarch64-static", "redis-cli"] },
@@ -21,6 +24,10 @@ const PARTS: Readonly<Record<string, Part>> = {
   "memory": { run: memory, programs: FOR_GUESTS },
   "power": { run: power, programs: FOR_GUESTS },
   "dockerfile": { run: dockerfile, programs: ["debootstrap", "buildah", "micromamba"] },
+  "images": { run: images, programs: ["debootstrap", "buildah", "qemu-aarch64-static", "ip"] },
+  "docker": { run: docker, programs: FOR_GUESTS },
+  "chart": { run: chart, programs: FOR_KUBERNETES },
+  "manifests": { run: manifests, programs: FOR_KUBERNETES },
 };
 
 const given = process.argv.slice(2);

@@ -1,0 +1,92 @@
+import assert from "node:assert/strict";
+import { join } from "node:path";
+import { ROOT } from "../system/harness.ts";
+import { Guest, SYSTEM } from "./guest.ts";
+import { BASE_PATH } from "./image.ts";
+import { eventually, executable, step } from "./steps.ts";
+
+const CLI = "redis-cli -a secret --no-auth-warning";
+const COMPOSE = "BALSA_PASSWORD=secret BALSA_CLUSTER_SECRET=another " +
+  "docker compose -f /media/context/deploy/compose/compose.yaml";
+
+const REDIS_COMPOSE = `services:
+  redis:
+    image: balsa # was redis:8
+    command: redis-server --requirepass secret --appendonly yes --save 60 1
+    volumes: ["redis-data:/data"]
+    healthcheck:
+      test: ["CMD", "redis-cli", "-a", "secret", "--raw", "incr", "ping"]
+volumes:
+  redis-data:
+`;
+
+/** Leaves a volume as redis:8 does. Debian's redis-check-rdb is Redis's server under another name. */
+const WRITE_REDIS_VOLUME = `docker volume create app_redis-data
+  data=$(docker volume inspect -f '{{.Mountpoint}}' app_redis-data)
+  ln -sf /usr/bin/redis-check-rdb redis-server
+  ./redis-server --port 7000 --dir "$data" --appendonly yes >/dev/null &
+  until [ "$(redis-cli -p 7000 SET origin redis)" = OK ]; do kill -0 $!; sleep 1; done
+  redis-cli -p 7000 SHUTDOWN; wait
+  chown -R 999:999 "$data"`;
+
+/** Docker and Compose as in docs/deploy.md. The release's executable stands for the first stage. */
+export async function docker(): Promise<void> {
+  const files = {
+    "base.tar": `${SYSTEM}/base.tar`,
+    "build/src/dist/balsa": executable("x64"),
+    "context/deploy": join(ROOT, "deploy"),
+  };
+  const guest = await Guest.start({ memoryMb: 2048, files });
+  const prints = (script: string, text: string) => eventually(() => guest.sh(script), text);
+  const state = (container: string, field: string) =>
+    `docker inspect -f '{{.State.${field}}}' ${container}`;
+  const expectCleanStop = async (container: string) => {
+    await guest.sh(`docker stop ${container}`);
+    assert.equal(await guest.sh(state(container, "ExitCode")), "0");
+  };
+
+  await step("docker build of the last stage", () =>
+    guest.sh(`systemctl start docker; cd /media
+      docker import --change "ENV PATH=${BASE_PATH}" base.tar debian:13-slim
+      docker build --build-context build=build -f context/deploy/docker/Dockerfile -t balsa context`));
+  await step("docker run, exec and stop", async () => {
+    await guest.sh(
+      "docker run -d --name balsa -e BALSA_PASSWORD=secret -p 127.0.0.1:6379:6379 -v balsa:/data balsa",
+    );
+    await prints(state("balsa", "Health.Status"), "healthy");
+    assert.equal(await guest.sh("docker exec balsa balsa cli SET hello world"), "OK");
+    assert.equal(await guest.sh(`${CLI} GET hello`), "world");
+    assert.match(await guest.sh("docker top balsa -o uid,pid"), /^UID +PID\n10001 +\d+$/);
+    await expectCleanStop("balsa");
+  });
+  await step("Compose starts a healthy cluster", async () => {
+    await guest.sh(`${COMPOSE} up -d`);
+    await prints(`${CLI} -p 6380 SET hello world`, "OK");
+    await prints(state("balsa-a-1", "Health.Status"), "healthy");
+  });
+  await step("writes go on without the leader", async () => {
+    const status = await guest.sh("docker exec balsa-a-1 balsa status");
+    const leader = / ([abc]):16379 +leader /.exec(status)?.[1];
+    assert(leader !== undefined && !status.includes("*:"), status);
+    await guest.sh(`docker kill balsa-${leader}-1`);
+    await prints(`${CLI} -p ${leader === "a" ? 6380 : 6379} SET hello again`, "OK");
+  });
+  await step("new containers keep the data", async () => {
+    await guest.sh(`${COMPOSE} down; ${COMPOSE} up -d`);
+    await prints(`${CLI} GET hello`, "again");
+    await eventually(() => guest.sh("docker exec balsa-a-1 balsa verify -p 6379"));
+    await guest.sh(`${COMPOSE} down`);
+  });
+  await step("the image replaces redis:8, and imports its volume", async () => {
+    await guest.sh(WRITE_REDIS_VOLUME);
+    await guest.sh("mkdir -p app; cd app; cat >compose.yaml; docker compose up -d", REDIS_COMPOSE);
+    const cli = `docker exec app-redis-1 ${CLI}`;
+    await prints(`${cli} GET origin`, "redis");
+    assert.match(await guest.sh("docker top app-redis-1 -o uid,pid"), /^UID +PID\n999 +\d+$/);
+    await prints(`${cli} SET hello world`, "OK");
+    await prints(state("app-redis-1", "Health.Status"), "healthy");
+    await expectCleanStop("app-redis-1");
+    await guest.sh("docker start app-redis-1");
+    await prints(`${cli} GET hello`, "world");
+  });
+}
