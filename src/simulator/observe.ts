@@ -1,4 +1,6 @@
 import { DATABASE_COUNT } from "../constants.ts";
+import type { RaftGroup } from "../server/group.ts";
+import type { PeerLink } from "../server/peer_link.ts";
 import type { Loop } from "../server/loop.ts";
 import type { MemoryMeter } from "../storage/meters/memory_meter.ts";
 import type { NodeCore } from "../node/core.ts";
@@ -11,6 +13,7 @@ import type { AppendOutcome } from "../storage/log/types.ts";
 import type { Session } from "../server/clients/session.ts";
 import { DurableInvariants } from "./invariants/durable.ts";
 import { watchFiles } from "./file_checks.ts";
+import { around, before } from "./hooks.ts";
 import { FollowerInvariants } from "./invariants/followers.ts";
 import { wrongChange } from "./oracle/keys.ts";
 import { LeaderInvariants } from "./invariants/leaders.ts";
@@ -45,24 +48,12 @@ export function watch(
   watchState(id, node, storage, world);
   watchFiles(node, storage, oracle);
   const { clock } = node.process!;
-  const step = raft.step.bind(raft);
-  raft.step = (message) => {
-    node.heardMs.set(message.from, world.scheduler.nowMs);
-    step(message);
-  };
+  before(raft, "step", ({ from }) => node.heardMs.set(from, world.scheduler.nowMs));
   const waiting = { group, cluster: cluster.view(group), clock };
   const settings = new Settings({ config: new ConfigStore(), storage, logger: NO_LOG });
   const { unsyncedMsMax = Infinity } = node.rules.raft;
   new MemoryInvariants({ id, group, storage, oracle, unsyncedMsMax });
-  // Commits are judged by the members at the time, which the next call may change, and by the node
-  // that commits, which may die in its next write.
-  const ready = raft.ready.bind(raft);
-  raft.ready = () => {
-    oracle.check(raft.status());
-    const made = ready();
-    if (made !== undefined) oracle.check(raft.status());
-    return made;
-  };
+  watchRaft(group, cluster.link, world);
   const core = {
     id,
     raft,
@@ -93,51 +84,18 @@ export function watch(
     const { time: { reported }, leadership: { isLeader, term } } = group;
     if (isLeader && reported !== undefined) world.time.inherited(term, reported.guessedIn);
   }
-  const applied = group.time.applied.bind(group.time);
-  group.time.applied = (leadership, exactMs) => {
-    if (storage.ops.applied.term === leadership.term) inherited();
-    return applied(leadership, exactMs);
-  };
-  const { blocking } = connections;
-  const read = blocking.read.bind(blocking);
-  blocking.read = (context, pending, command) => {
+  before(group.time, "applied", ({ term }) => {
+    if (storage.ops.applied.term === term) inherited();
+  });
+  around(connections.blocking, "read", (read, context, pending, command) => {
     const reply = read(context, pending, command);
     noteBlocked(storage, pending);
     return reply;
-  };
+  });
   const termAt = (index: number) => oracle.shadow(id).termAt(index);
   new LeaderInvariants({ ...core, electionTimeoutMs: world.electionTimeoutMs, termAt });
   new DurableInvariants({ ...core, termAt });
-  const change = group.changeMembership.bind(group);
-  group.changeMembership = (wanted) => {
-    oracle.check(raft.status());
-    if (wanted.kind === "remove" && !world.mayRemove(wanted.id)) {
-      // This refusal says nothing about who is a member, and the request is not repeated.
-      return { ok: false, reason: "window_full" };
-    }
-    const wasReplica = raft.status().configuration.replicas?.includes(wanted.id);
-    const changed = change(wanted);
-    if (wanted.kind === "promote" && changed.ok) {
-      if (wasReplica) oracle.violate("a replica is never promoted", `node ${wanted.id}`);
-      oracle.promoted(wanted.id, changed.index);
-    }
-    return changed;
-  };
-  // Called in a turn in which the node has become the leader and applies what it had.
-  const signsOfLife = raft.signsOfLife.bind(raft);
-  raft.signsOfLife = () => {
-    oracle.check(raft.status());
-    return signsOfLife();
-  };
-  const { link } = cluster;
-  const send = link.send.bind(link);
-  link.send = (messages) => {
-    // Heartbeats are sent between two checks, even from a node that has just won alone.
-    oracle.check(raft.status());
-    oracle.sending(messages);
-    if (world.trace.isFull) { for (const message of messages) world.noteMessage(message); }
-    send(messages);
-  };
+  watchMembers(group, world);
   return {
     acl: { ...ACL, randomHex: (digits) => String(world.nextSession()).padStart(digits, "0") },
     databaseCount: DATABASE_COUNT,
@@ -148,11 +106,52 @@ export function watch(
   } as NodeView;
 }
 
+/** Has the oracle check the core's status wherever that may have changed unseen. */
+function watchRaft({ raft }: RaftGroup, link: PeerLink, world: World): void {
+  const check = () => world.oracle.check(raft.status());
+  // Commits are judged by the members at the time, which the next call may change, and by the node
+  // that commits, which may die in its next write.
+  around(raft, "ready", (ready) => {
+    check();
+    const made = ready();
+    if (made !== undefined) check();
+    return made;
+  });
+  // Called in a turn in which the node has become the leader and applies what it had.
+  before(raft, "signsOfLife", check);
+  before(link, "send", (messages) => {
+    // Heartbeats are sent between two checks, even from a node that has just won alone.
+    check();
+    world.oracle.sending(messages);
+    if (world.trace.isFull) { for (const message of messages) world.noteMessage(message); }
+  });
+}
+
+/** Keeps the nodes that the world needs in the cluster, and reports promotions. */
+function watchMembers(group: RaftGroup, world: World): void {
+  const { oracle } = world;
+  around(group, "changeMembership", (change, wanted) => {
+    const status = group.raft.status();
+    oracle.check(status);
+    if (wanted.kind === "remove" && !world.mayRemove(wanted.id)) {
+      // This refusal says nothing about who is a member, and the request is not repeated.
+      return { ok: false, reason: "window_full" } as const;
+    }
+    const wasReplica = status.configuration.replicas?.includes(wanted.id);
+    const changed = change(wanted);
+    if (wanted.kind === "promote" && changed.ok) {
+      if (wasReplica) oracle.violate("a replica is never promoted", `node ${wanted.id}`);
+      oracle.promoted(wanted.id, changed.index);
+    }
+    return changed;
+  });
+}
+
+/** Keeps the oracle's copy of the node's log up to date. */
 function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
   // Entries that a thread writes at the end of the log, until the oracle knows that it has ended.
   let inProgress: { readonly appended: () => void; readonly lastIndex: number } | undefined;
-  const append = log.append.bind(log);
-  log.append = (entries, hardState, written, inBackground) => {
+  around(log, "append", (append, entries, hardState, written, inBackground) => {
     oracle.appending(id, entries, hardState);
     const appended = () => oracle.appended(id, entries, hardState);
     const ended = (outcome: AppendOutcome) => {
@@ -166,14 +165,13 @@ function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
     }
     inProgress = { appended, lastIndex: entries[entries.length - 1].index };
     return false;
-  };
+  });
   const settle = (): void => {
     log.settle();
     if (inProgress !== undefined && log.lastIndex >= inProgress.lastIndex) inProgress.appended();
     inProgress = undefined;
   };
-  const compact = log.compact.bind(log);
-  log.compact = (meta) => {
+  around(log, "compact", (compact, meta) => {
     settle();
     oracle.purged(id, meta.index, ops.durable.index, ops.applied.index);
     const members = oracle.shadow(id).configurationAt(meta.index);
@@ -183,32 +181,27 @@ function watchLog(id: number, { log, ops }: NodeStorage, oracle: Oracle): void {
     oracle.moving(id, (shadow) => shadow.compact(meta));
     compact(meta);
     oracle.moved(id, (shadow) => shadow.compact(meta));
-  };
-  const reset = log.reset.bind(log);
-  log.reset = (meta) => {
+  });
+  around(log, "reset", (reset, meta) => {
     oracle.counts.snapshots++;
     settle();
     oracle.moving(id, (shadow) => shadow.reset(meta));
     reset(meta);
     oracle.moved(id, (shadow) => shadow.reset(meta));
-  };
+  });
 }
 
 /** Returns a function with the sum of the memory that the writes of the last entry have counted. */
 function watchMemory(memory: MemoryMeter): () => number {
-  const [beginEntry, end] = [memory.beginEntry.bind(memory), memory.end.bind(memory)];
   let bytes = 0;
-  memory.beginEntry = () => {
-    bytes = 0;
-    beginEntry();
-  };
-  memory.end = () => {
+  before(memory, "beginEntry", () => bytes = 0);
+  before(memory, "end", () => {
     if (memory.isWriting) bytes += memory.peak + memory.kept;
-    end();
-  };
+  });
   return () => bytes;
 }
 
+/** Checks the node's state after each applied entry. */
 function watchState(
   id: number,
   node: SimNode,
@@ -217,18 +210,17 @@ function watchState(
 ): void {
   const { oracle } = world;
   const { ops } = storage;
-  const setApplied = ops.setApplied.bind(ops);
   const counted = watchMemory(ops.work.memory);
   let newest = 0;
-  ops.setApplied = (state) => {
-    const before = ops.applied;
+  around(ops, "setApplied", (setApplied, state) => {
+    const last = ops.applied;
     setApplied(state);
-    if (!oracle.histories.applied(before, state)) {
+    if (!oracle.histories.applied(last, state)) {
       oracle.violateAfterLoss("nodes never differ", `node ${id} at ${state.index}`);
     }
     if (oracle.hasLost) return;
-    if (state.index === before.index + 1 && state.logTimeMs < before.logTimeMs) {
-      const detail = `entry ${state.index}: ${state.logTimeMs} after ${before.logTimeMs}`;
+    if (state.index === last.index + 1 && state.logTimeMs < last.logTimeMs) {
+      const detail = `entry ${state.index}: ${state.logTimeMs} after ${last.logTimeMs}`;
       oracle.violate("log time never goes back", detail);
     }
     const bytes = counted();
@@ -258,5 +250,5 @@ function watchState(
     if (key === undefined) return;
     const what = `node ${id}: ${key} is not as entry ${state.index} leaves it`;
     oracle.violate("a key is as the log says", what);
-  };
+  });
 }
