@@ -23,7 +23,8 @@ cat >/etc/cni/net.d/pods.conflist <<END
 { "cniVersion": "1.0.0", "name": "pods", "plugins": [{ "type": "bridge", "isDefaultGateway": true,
   "hairpinMode": true, "ipam": { "type": "host-local", "subnet": "10.244.0.0/24" } }] }
 END
-modprobe br_netfilter
+# kube-proxy ends if it starts before the kubelet has loaded nf_conntrack.
+modprobe -a br_netfilter nf_conntrack
 # Without a route, the guest itself cannot connect to a Service.
 ip route add 10.96.0.0/24 dev eth0
 # The guest must resolve the names that Balsa gives to cluster clients.
