@@ -1,4 +1,5 @@
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ROOT } from "../system/harness.ts";
 import { Guest, SYSTEM } from "./guest.ts";
@@ -9,16 +10,8 @@ const CLI = "redis-cli -a secret --no-auth-warning";
 const COMPOSE = "BALSA_PASSWORD=secret BALSA_CLUSTER_SECRET=another " +
   "docker compose -f /media/context/deploy/compose/compose.yaml";
 
-const REDIS_COMPOSE = `services:
-  redis:
-    image: balsa # was redis:8
-    command: redis-server --requirepass secret --appendonly yes --save 60 1
-    volumes: ["redis-data:/data"]
-    healthcheck:
-      test: ["CMD", "redis-cli", "-a", "secret", "--raw", "incr", "ping"]
-volumes:
-  redis-data:
-`;
+const MANUAL = readFileSync(join(ROOT, "docs/deploy.md"), "utf8");
+const REDIS_COMPOSE = /```yaml\n(services:\n {2}redis:[^`]*)```/.exec(MANUAL)![1];
 
 /** Leaves a volume as redis:8 does. Debian's redis-check-rdb is Redis's server under another name. */
 const WRITE_REDIS_VOLUME = `docker volume create app_redis-data
