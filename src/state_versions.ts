@@ -3,9 +3,15 @@
  * and when an old log is replayed, so the effect and the reply of a logged command change only with
  * the log's version. A cluster switches to a version once all its members know it.
  *
- * Code asks for a change by its name: `context.version >= SINCE.shortDoubles`. Behaviour that only
- * earlier versions have is in functions named `legacy…`: in the folder's `legacy.ts`, or at the end
- * of the file whose private helpers they use.
+ * Each change has a name in SINCE. Handlers describe today's behaviour, and what earlier versions
+ * did instead is beside them:
+ *
+ * - commands/legacy.ts lists the commands and options that were added, and the old handlers.
+ * - commands/scripting/legacy.ts has what scripts could not call.
+ * - server/replication/legacy.ts has what Redis replicas received.
+ * - A difference in the middle of a handler is a check in place, such as
+ *   `version < SINCE.shortDoubles`. If it takes more than a line, it calls a function named
+ *   `legacy…`: in the folder's `legacy.ts`, or at the end of the file whose private helpers it uses.
  */
 
 /** The version of release 0.1.0. */
@@ -106,7 +112,7 @@ export const SINCE = {
   aclDatabases: 6,
   /** DELIFEQ and SCRIPT SHOW. */
   valkeyCommands: 6,
-  /** BYPOLYGON, AGGREGATE COUNT, and NOVALUES and NOSCORES in any position. */
+  /** BYPOLYGON and AGGREGATE COUNT. */
   redis88Options: 6,
   /** Arguments are checked in the order, and with the errors, of Redis 8.8 instead of 7.0. */
   redis88Arguments: 6,

@@ -288,7 +288,7 @@ describe("files", () => {
     const versioned = PROGRAM.filter((path) => /^src\/(commands|server|storage|node)\//.test(path));
     const compared = /\b(version|stateVersion|knows|versions\.\w+) ([<>]=?|[!=]==) [1-9]\b/;
     expect(linesThat(versioned, compared)).toEqual([]);
-    expect(linesThat(versioned, /(\bsince|Since|fromVersion)(\(|: )[1-9]/)).toEqual([]);
+    expect(linesThat(versioned, /(?<![.\w])(since|before|added|changed)(\(|: )[1-9]/)).toEqual([]);
     const used = new Set(PROGRAM.flatMap((path) => read(path).match(/(?<=SINCE\.)\w+/g) ?? []));
     expect(Object.keys(SINCE).filter((name) => !used.has(name))).toEqual([]);
   });

@@ -47,8 +47,8 @@ interface CommandBase {
   readonly inMulti?: "immediate" | "refused" | "one step";
   /** Allowed on a RESP2 connection that has subscriptions. */
   readonly allowedWhileSubscribed?: boolean;
-  /** The version of the state machine from which scripts may call the command. */
-  readonly inScriptsSince?: number;
+  /** Redis's NOSCRIPT: scripts may not call it. Of local commands, they may call only a few anyway. */
+  readonly noScript?: boolean;
   /**
    * Rejected over HTTP, where each request has its own session: the command would change that
    * session, block it, or turn it into a stream. A function decides for each request.
@@ -74,8 +74,6 @@ export interface DataCommand extends CommandBase {
   readonly path: "write" | "read";
   /** A part of another command. Only that command is counted and shown by MONITOR. */
   readonly isStep?: boolean;
-  /** Redis's NOSCRIPT: scripts may not call it. */
-  readonly noScript?: boolean;
   /** Runs a script or a function, whose calls are not known in advance. */
   readonly runsScript?: boolean;
   /** Writes as much as it reads, however short the request is. */
@@ -182,7 +180,6 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     refusedOnReplica: from.refusedOnReplica,
     inMulti: from.inMulti,
     allowedWhileSubscribed: from.allowedWhileSubscribed,
-    inScriptsSince: from.inScriptsSince,
     noHttp: from.noHttp,
     readOnlyToken: from.readOnlyToken,
     redact: from.redact,

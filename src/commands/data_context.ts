@@ -399,15 +399,6 @@ export class DataContext {
     return expiryAt(this.wall, this.wallTimeOf(expireAtMs));
   }
 
-  /**
-   * Whether the command may take from this key. Before version 6, a woken command could only use
-   * the key that woke it.
-   */
-  mayServe(key: Bytes): boolean {
-    return this.wokenBy === undefined || this.wokenBy === key ||
-      this.version >= SINCE.wakeOnAllKeys;
-  }
-
   /** Returns the record of an unexpired key of the connection's database. */
   find(key: Bytes): KeyRecord | undefined {
     return this.findInDatabase(this.db, key);

@@ -7,7 +7,10 @@ import type { Waiting } from "./waiting_part.ts";
 import { runMetered } from "./tenants/metered.ts";
 
 /** The fields of a command's entry that decide what Redis replicas receive. */
-export type Replicated = Pick<DataCommand, "rewrite" | "changesExpiryOnly" | "changesFunctions">;
+export type Replicated = Pick<
+  DataCommand,
+  "name" | "rewrite" | "changesExpiryOnly" | "changesFunctions"
+>;
 
 /** Receives each write command that runs, including those that scripts and EXEC run. */
 export interface EffectsView {

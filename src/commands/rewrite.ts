@@ -11,7 +11,7 @@ export type Commands = readonly (readonly Bytes[])[];
  * Undefined: the replica receives the new content of the changed keys instead.
  *
  * The replication stream is part of the state, so a rewrite may change only with the version of the
- * state machine: see `fromVersion`.
+ * state machine: see server/replication/legacy.ts.
  */
 export type Rewrite = (
   argv: readonly Bytes[],
@@ -39,12 +39,6 @@ export function verbatim(argv: readonly Bytes[]): Commands {
 /** For a command whose effect Redis 7.0 cannot represent. */
 export function notReplicated(): Commands {
   return [];
-}
-
-/** Uses `rewrite` from a version of the state machine on, and `earlier` before it. */
-export function fromVersion(version: number, rewrite: Rewrite, earlier?: Rewrite): Rewrite {
-  return (argv, reply, context, changes) =>
-    (context.version >= version ? rewrite : earlier)?.(argv, reply, context, changes);
 }
 
 /** The pop command for each end of a list or a sorted set. */

@@ -1,14 +1,16 @@
+import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
-import { type ErrorReply, SYNTAX_ERROR } from "../resp/reply.ts";
+import { type ErrorReply, type Reply, SYNTAX_ERROR } from "../resp/reply.ts";
 import { STATE_VERSION_FIRST } from "../state_versions.ts";
 import type { Command, DataCommand } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
+import type { DataRun } from "./define.ts";
 import { errQuoting } from "./help.ts";
 
 /**
  * Marks a write command, or only its requests for which `isNew` is true, as new in a version of the
- * state machine: `since(SINCE.json, writeCommand(…))`. Before the log reaches that version, the server
- * refuses such requests, and in the log they have the effect that they had in earlier releases.
+ * state machine: see legacy.ts. Before the log reaches that version, the server refuses such
+ * requests, and in the log they have the effect that they had in earlier releases.
  */
 export function since(
   version: number,
@@ -46,4 +48,18 @@ export function tooEarly(version: number): ErrorReply {
   return errQuoting(
     `this needs version ${version} of the data: upgrade all nodes of the cluster first`,
   );
+}
+
+/** What a command did at an earlier version. `run` is what it does from the next change on. */
+export type LegacyRun = (context: DataContext, argv: readonly Bytes[], run: DataRun) => Reply;
+
+/** Gives a command that does not block another handler before a version of the state machine. */
+export function before(version: number, command: DataCommand, legacyRun: LegacyRun): DataCommand {
+  assert(command.waiting === undefined, "a blocking command has two handlers");
+  const { run } = command;
+  return {
+    ...command,
+    run: (context, argv) =>
+      context.version < version ? legacyRun(context, argv, run) : run(context, argv),
+  };
 }

@@ -27,6 +27,7 @@ import { idempotentCommand } from "./transactions/idempotent.ts";
 import { introspectionCommands } from "./server/command.ts";
 import { keyspaceCommands } from "./keys/delete_rename_copy.ts";
 import { lcsCommands } from "./strings/lcs.ts";
+import { withEarlierVersions } from "./legacy.ts";
 import { listCommands } from "./lists/elements.ts";
 import { listBlockingCommands } from "./lists/blocking.ts";
 import { listMoveCommands } from "./lists/move.ts";
@@ -144,7 +145,7 @@ const table = new Map<string, Command>();
 for (const group of GROUPS) {
   for (const command of group) {
     assert(!table.has(command.name), `two commands named ${command.name}`);
-    table.set(command.name, inOneShape(command));
+    table.set(command.name, inOneShape(withEarlierVersions(command)));
   }
 }
 

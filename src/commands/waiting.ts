@@ -43,6 +43,7 @@ export function blockingCommand(
     putBack,
     ...traits
   } = options;
+  const replicated = { name, ...traits };
   const run = (context: DataContext, argv: readonly Bytes[]) => {
     const served = tryServe(context, argv);
     return served instanceof Waiting ? nil : served;
@@ -54,7 +55,7 @@ export function blockingCommand(
     run,
     ...traits,
     waiting: {
-      tryServe: (context, argv) => noted(context, traits, argv, () => tryServe(context, argv)),
+      tryServe: (context, argv) => noted(context, replicated, argv, () => tryServe(context, argv)),
       type,
       mayWait,
       timeoutMs,
@@ -79,21 +80,16 @@ export function popFromFirst(
   type: KeyType,
   take: (key: Bytes) => Reply | undefined,
 ): Reply | undefined {
-  const { wokenBy, version } = context;
-  // Clients that wait for the other keys keep their turn unless this one has an element too.
-  if (
-    wokenBy !== undefined && version >= SINCE.wakeOnAllKeys && context.find(wokenBy)?.type !== type
-  ) {
-    return undefined;
+  const { wokenBy } = context;
+  if (wokenBy !== undefined) {
+    // Clients that wait for the other keys keep their turn unless this one has an element too.
+    if (context.find(wokenBy)?.type !== type) return undefined;
+    if (context.version < SINCE.wakeOnAllKeys) return take(wokenBy);
   }
   for (const key of keys) {
-    if (!context.mayServe(key)) continue;
     const record = context.find(key);
     if (record === undefined) continue;
-    if (record.type !== type) {
-      if (wokenBy === undefined || version >= SINCE.wakeOnAllKeys) return WRONG_TYPE;
-      continue;
-    }
+    if (record.type !== type) return WRONG_TYPE;
     const taken = take(key);
     if (taken !== undefined) return taken;
   }

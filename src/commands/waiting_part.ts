@@ -29,8 +29,7 @@ export class Waiting {
 
 /**
  * Serves a request, or returns Waiting if it must block. Called again, with `context.wokenBy`,
- * whenever one of its keys has changed. It then takes only from keys that `context.mayServe`, and
- * keeps waiting where its first run would answer WRONGTYPE.
+ * whenever one of its keys has changed. It keeps waiting if that key has another type.
  */
 export type TryServe = (context: DataContext, argv: readonly Bytes[]) => Reply | Waiting;
 

@@ -1,7 +1,10 @@
 /** Entries of the log from before version 6 keep the replies and effects that they had. */
 
 import { expect, test } from "bun:test";
-import { resolve } from "../../src/commands/table.ts";
+import { denialReply, scriptDenialReply } from "../../src/commands/acl/denial.ts";
+import { DIFFERENCES } from "../../src/commands/legacy.ts";
+import { legacyTable } from "../../src/commands/scripting/legacy.ts";
+import { arityFits, findCommand, resolve } from "../../src/commands/table.ts";
 import { splitInline } from "../../src/resp/inline.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import { LocalRunner } from "./local_runner.ts";
@@ -34,6 +37,27 @@ const CASES: readonly (readonly [commands: string, before: string, now: string])
   ["LREM none -9223372036854775808 a", ":0", "out of range"],
   ['RPUSH l ""; SORT l STORE d', ":1", "can't be converted"],
   ['SCAN ""', "*2", "invalid cursor"],
+  ['SSCAN s " 0"', "invalid cursor", "*2"],
+  ["ZSCAN z -1", "*2", "invalid cursor"],
+  ["SCAN 0 WITHTYPE NOVALUES", "syntax error", "only be used in HSCAN"],
+  ["HSET h f v; HSCAN h 0 NOVALUES COUNT 5", "syntax error", "*1\r\n$1\r\nf"],
+  ['HSET h f v; HSCAN h "" COUNT 5 NOVALUES', "*1\r\n$1\r\nf", "invalid cursor"],
+  ["HSET h f v; HSCAN h 0 MATCH novalues", "syntax error", "*0"],
+  ["ZADD z 5 a; ZINTER 1 z AGGREGATE COUNT", "syntax error", "*1"],
+  ["SET a 1; BITCOUNT a -1 -2 x", ":0", "syntax error"],
+  ["RPUSH l a; BITPOS l 1 x", "WRONGTYPE", "not an integer"],
+  ["HPEXPIREAT h 9 FOO 1 f", "Mandatory argument", "unknown argument"],
+  ["HPEXPIRE h x FOO 1 f", "not an integer", "not an integer"],
+  ["HGETEX h FIELDS 2 f", "must match the number", "wrong number"],
+  ["HGETEX h FIELDS 1 f EX", "wrong number", "missing expire time"],
+  ["HGETEX h EX x FOO 1 f", "not an integer", "not an integer"],
+  ["SET a 1; HGETEX a FOO 1 f", "WRONGTYPE", "WRONGTYPE"],
+  ["HSETEX h FIELDS 1 f v FOO", "wrong number", "unknown argument"],
+  ["JSON.SET j $ [1]; JSON.CLEAR j $ x", ":1", "wrong number"],
+  ["JSON.SET j $ 2; JSON.NUMPOWBY j $ 2", "needs version 6", "[4]"],
+  [`SET a ${"x".repeat(44)}; OBJECT ENCODING a`, "embstr", "raw"],
+  ["EVAL \"return redis.call('WAITAOF',0,0,0)\" 0", "not allowed", "*2"],
+  ["EVAL \"return redis.call('VCARD','v')\" 0", "not allowed", ":0"],
   ["SET a 1; OBJECT REFCOUNT a", ":2147483647", ":1\r"],
   ["SET a 1; DELIFEQ a 1", "needs version 6", ":1"],
   ["EVAL \"return server.call('PING')\" 0", "nonexistent global variable 'server'", "+PONG"],
@@ -59,6 +83,39 @@ for (const [commands, before, now] of CASES) {
     }
   });
 }
+
+test.each([
+  ["SET a 1; SET a 2 IFEQ 1", "syntax error", "+OK"],
+  ["BITOP DIFF d a b", "syntax error", ":0"],
+  ["XREAD MAXCOUNT 1 STREAMS s 0", "syntax error", "*-1"],
+  ["JSON.SET j $ 1", "needs version 2", "+OK"],
+  ["EVAL \"return redis.call('BLPOP','l',0)\" 0", "not allowed", "$-1"],
+  ["EVAL \"return redis.call('WAIT',0,0)\" 0", "not allowed", ":0"],
+])("at versions 1 and 2: %s", (commands, before, now) => {
+  expect(lastReply(1, commands)).toContain(before);
+  expect(lastReply(2, commands)).toContain(now);
+});
+
+test("earlier scripts see PFMERGE without its key, and PFDEBUG as adding no data", () => {
+  const { find } = legacyTable({ find: findCommand, arityFits }, 5);
+  expect([find("pfmerge")?.keysAndFlags, find("pfdebug")?.denyOom]).toEqual([undefined, false]);
+  expect(find("pfadd")).toBe(findCommand("pfadd")!);
+});
+
+test("denials have the texts of Redis 7.0 before version 6", () => {
+  const denial = { reason: "key", object: "k", at: 1 } as const;
+  expect(denialReply(denial, "ann", 5).text).toContain("one of the keys used as arguments");
+  expect(scriptDenialReply(denial, "ann", 5).text).toContain("can't access at least one");
+});
+
+test("each difference of an earlier version names a command on data", () => {
+  for (const name of DIFFERENCES.flatMap(({ names }) => names)) {
+    const [first, second] = name.split("|");
+    const found = findCommand(first);
+    const command = found?.path === "container" ? found.subcommands.get(second) : found;
+    expect(command?.path, name).toMatch(/^(read|write)$/);
+  }
+});
 
 test("a script sees the addresses and the memory that it saw before version 6", () => {
   const script = "EVAL \"return tostring({}) .. ' ' .. collectgarbage('count')\" 0";

@@ -27,27 +27,14 @@ export function denialReply(
   username: Bytes,
   version = STATE_VERSION_NEWEST,
 ): ErrorReply {
-  const { reason, object } = denial;
-  if (version >= SINCE.redis88Denials) {
-    return new ErrorReply(`NOPERM ${denialText(denial, username)}`);
-  }
-  const what = reason === "command"
-    ? `run the '${object}' command`
-    : `access one of the ${reason}s used as arguments`;
-  return new ErrorReply(`NOPERM this user has no permissions to ${what}`);
+  if (version < SINCE.redis88Denials) return legacyDenialReply(denial);
+  return new ErrorReply(`NOPERM ${denialText(denial, username)}`);
 }
 
 /** The error for a denied call of a script. */
 export function scriptDenialReply(denial: Denial, username: Bytes, version: number): ErrorReply {
-  if (version >= SINCE.redis88Denials) {
-    return err(`ACL failure in script: ${denialText(denial, username)}`);
-  }
-  const what = denial.reason === "command"
-    ? "run this command or subcommand"
-    : denial.reason === "key"
-    ? "access at least one of the keys mentioned in the command arguments"
-    : "publish to the channel mentioned in the command";
-  return err(`The user executing the script can't ${what}`);
+  if (version < SINCE.redis88Denials) return legacyScriptDenialReply(denial);
+  return err(`ACL failure in script: ${denialText(denial, username)}`);
 }
 
 /** The reply of ACL DRYRUN, which names what is not allowed. */
@@ -56,4 +43,22 @@ export function dryRunText(denial: Denial, username: Bytes): Bytes {
   if (reason === "command") return denialText(denial, username);
   const what = reason === "database" ? `database ${object}` : `the '${object}' ${reason}`;
   return `User ${username} has no permissions to access ${what}`;
+}
+
+/** `denialReply` of Redis 7.0. */
+function legacyDenialReply({ reason, object }: Denial): ErrorReply {
+  const what = reason === "command"
+    ? `run the '${object}' command`
+    : `access one of the ${reason}s used as arguments`;
+  return new ErrorReply(`NOPERM this user has no permissions to ${what}`);
+}
+
+/** `scriptDenialReply` of Redis 7.0. */
+function legacyScriptDenialReply({ reason }: Denial): ErrorReply {
+  const what = reason === "command"
+    ? "run this command or subcommand"
+    : reason === "key"
+    ? "access at least one of the keys mentioned in the command arguments"
+    : "publish to the channel mentioned in the command";
+  return err(`The user executing the script can't ${what}`);
 }

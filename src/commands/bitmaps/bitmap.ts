@@ -9,7 +9,6 @@ import {
   SYNTAX_ERROR,
   WRONG_TYPE,
 } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import { PART_BYTES } from "../../storage/collections/long_string.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { bitAt, countBits, firstBit } from "./bits.ts";
@@ -17,10 +16,9 @@ import type { Command, KeyPositions } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { since } from "../since.ts";
 import { lengthOf, readPart, writePart } from "../strings/parts.ts";
 import { STRING_BYTES_MAX, TOO_LONG } from "../strings/ranges.ts";
-import { type Commands, fromVersion, verbatim } from "../rewrite.ts";
+import { type Commands, verbatim } from "../rewrite.ts";
 
 const OFFSET_RANGE = err("bit offset is not an integer or out of range");
 const BIT_RANGE = err("bit is not an integer or out of range");
@@ -77,33 +75,29 @@ function getbit(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** BITCOUNT key [start end [BYTE|BIT]] */
 function bitcount(context: DataContext, argv: readonly Bytes[]): Reply {
-  const error = context.version < SINCE.redis88Arguments ? undefined : countRangeError(argv);
+  const error = countRangeError(argv);
   if (error !== undefined) return error;
   const record = context.find(argv[1]);
   if (record === undefined) return 0;
   if (record.type !== "string") return WRONG_TYPE;
   const bits = lengthOf(record) * 8;
   if (argv.length === 2) return countBitsOf(context, record, 0, bits - 1);
-  if (argv.length !== 4 && argv.length !== 5) return SYNTAX_ERROR;
-  const start = parseOffset(argv[2]);
-  const end = parseOffset(argv[3]);
-  if (start === undefined || end === undefined) return NOT_INTEGER;
+  const [start, end] = [parseOffset(argv[2])!, parseOffset(argv[3])!];
   if (start < 0 && end < 0 && start > end) return 0;
-  const unit = bitsOfUnit(argv[4]);
-  if (unit === undefined) return SYNTAX_ERROR;
+  const unit = bitsOfUnit(argv[4])!;
   const [first, last] = clampRange(start, end, bits / unit);
   return countBitsOf(context, record, first * unit, last * unit + unit - 1);
 }
 
 /** The error for the range of BITCOUNT, whatever the key holds. */
-function countRangeError(argv: readonly Bytes[]): ErrorReply | undefined {
+export function countRangeError(argv: readonly Bytes[]): ErrorReply | undefined {
   if (argv.length === 3 || argv.length > 5) return SYNTAX_ERROR;
   if (argv.slice(2, 4).some((word) => parseOffset(word) === undefined)) return NOT_INTEGER;
   return bitsOfUnit(argv[4]) === undefined ? SYNTAX_ERROR : undefined;
 }
 
 /** The error for the range of BITPOS, whatever the key holds. */
-function positionRangeError(argv: readonly Bytes[]): ErrorReply | undefined {
+export function positionRangeError(argv: readonly Bytes[]): ErrorReply | undefined {
   if (argv.length > 6) return SYNTAX_ERROR;
   if (parseOffset(argv[3] ?? "0") === undefined) return NOT_INTEGER;
   if (bitsOfUnit(argv[5]) === undefined) return SYNTAX_ERROR;
@@ -176,11 +170,10 @@ function bitpos(context: DataContext, argv: readonly Bytes[]): Reply {
   if (bit === undefined) return NOT_INTEGER;
   if (bit !== 0 && bit !== 1) return NOT_A_BIT;
   const error = positionRangeError(argv);
-  if (error !== undefined && context.version >= SINCE.redis88Arguments) return error;
+  if (error !== undefined) return error;
   const record = context.find(argv[1]);
   if (record === undefined) return bit === 1 ? -1 : 0;
   if (record.type !== "string") return WRONG_TYPE;
-  if (error !== undefined) return error;
   const [start, end] = [parseOffset(argv[3] ?? "0")!, parseOffset(argv[4] ?? "-1")!];
   const unit = bitsOfUnit(argv[5])!;
   const bits = lengthOf(record) * 8;
@@ -210,7 +203,7 @@ function clampRange(start: number, end: number, length: number): [number, number
 }
 
 /** The operations that Redis 8.2 added. */
-const NEWER_OPERATIONS: readonly string[] = ["diff", "diff1", "andor", "one"];
+export const NEWER_OPERATIONS: readonly string[] = ["diff", "diff1", "andor", "one"];
 
 /** BITOP AND|OR|XOR|NOT|DIFF|DIFF1|ANDOR|ONE destkey key [key ...] */
 function bitop(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -328,14 +321,10 @@ export const bitmapCommands: readonly Command[] = [
   readCommand("getbit", 3, getbit, { keys: FIRST_KEY }),
   readCommand("bitcount", -2, bitcount, { keys: FIRST_KEY }),
   readCommand("bitpos", -3, bitpos, { keys: FIRST_KEY }),
-  since(
-    SINCE.redis8Commands,
-    writeCommand("bitop", -4, bitop, {
-      keys: BITOP_KEYS,
-      denyOom: true,
-      copiesData: "always",
-      rewrite: fromVersion(SINCE.exactReplication, rewriteBitop),
-    }),
-    (argv) => NEWER_OPERATIONS.includes(optionName(argv[1])),
-  ),
+  writeCommand("bitop", -4, bitop, {
+    keys: BITOP_KEYS,
+    denyOom: true,
+    copiesData: "always",
+    rewrite: rewriteBitop,
+  }),
 ];

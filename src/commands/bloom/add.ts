@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { BooleanReply, err, ErrorReply, OK, type Reply, wrongArity } from "../../resp/reply.ts";
 import type { BloomOperations } from "../../storage/bloom/filter.ts";
-import type { Command } from "../command.ts";
+import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { parseDouble } from "../numbers/double.ts";
 import { optionName, parseOffset } from "../parse.ts";
@@ -160,7 +160,7 @@ function setNumber(options: BloomOptions, word: Bytes, text: Bytes): Bytes | und
 }
 
 /** The commands that create filters and add items. */
-export const bloomAddCommands: readonly Command[] = [
+export const bloomAddCommands: readonly DataCommand[] = [
   bloomWrite("bf.reserve", -4, reserve),
   bloomWrite("bf.add", 3, add),
   bloomWrite("bf.madd", -3, madd),

@@ -6,7 +6,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import type { BloomHeader } from "../../storage/bloom/filter.ts";
-import type { Command } from "../command.ts";
+import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { parseOffset } from "../parse.ts";
 import { bloomRead, bloomWrite, existingFilter, missingFilter, NOT_FOUND } from "./filters.ts";
@@ -60,7 +60,7 @@ function loadchunk(context: DataContext, [, key, iteratorText, chunk]: readonly 
 }
 
 /** The commands that move a filter in chunks. */
-export const bloomChunkCommands: readonly Command[] = [
+export const bloomChunkCommands: readonly DataCommand[] = [
   bloomRead("bf.scandump", 3, scandump),
   bloomWrite("bf.loadchunk", 4, loadchunk),
 ];

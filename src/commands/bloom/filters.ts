@@ -1,13 +1,11 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { BloomOperations } from "../../storage/bloom/filter.ts";
-import type { Command } from "../command.ts";
+import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { verbatim } from "../rewrite.ts";
-import { since } from "../since.ts";
 
 export const BLOOM_TYPE = "MBbloom--";
 
@@ -26,12 +24,12 @@ export function missingFilter(context: DataContext, key: Bytes): BloomOperations
 }
 
 /** Defines a read of the filter at the first key. */
-export function bloomRead(name: string, arity: number, run: DataRun): Command {
-  return since(SINCE.bloom, readCommand(name, arity, run, { keys: FIRST_KEY }));
+export function bloomRead(name: string, arity: number, run: DataRun): DataCommand {
+  return readCommand(name, arity, run, { keys: FIRST_KEY });
 }
 
 /** Defines a write to the filter at the first key. */
-export function bloomWrite(name: string, arity: number, run: DataRun): Command {
+export function bloomWrite(name: string, arity: number, run: DataRun): DataCommand {
   const traits = { keys: FIRST_KEY, denyOom: true, rewrite: verbatim };
-  return since(SINCE.bloom, writeCommand(name, arity, run, traits));
+  return writeCommand(name, arity, run, traits);
 }

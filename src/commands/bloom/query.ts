@@ -8,7 +8,7 @@ import {
   Status,
   wrongArity,
 } from "../../resp/reply.ts";
-import type { Command } from "../command.ts";
+import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { optionName } from "../parse.ts";
 import { bloomRead, existingFilter, NOT_FOUND } from "./filters.ts";
@@ -70,7 +70,7 @@ function formatRate(rate: number): Bytes {
 }
 
 /** The commands that look up items and describe filters. */
-export const bloomQueryCommands: readonly Command[] = [
+export const bloomQueryCommands: readonly DataCommand[] = [
   bloomRead("bf.exists", 3, (context, argv) => mexists(context, argv)[0]),
   bloomRead("bf.mexists", -3, mexists),
   bloomRead("bf.card", 2, card),

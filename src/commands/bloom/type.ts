@@ -7,6 +7,7 @@ import { BLOOM_TYPE } from "./filters.ts";
 import { type BloomContents, RDB_VERSION, readRdb, writeRdb } from "./formats.ts";
 import { bloomQueryCommands } from "./query.ts";
 import { memoryBytesOf } from "./sizing.ts";
+import { since } from "../since.ts";
 
 /** Bloom filters, as RedisBloom has them. */
 export const bloomType: ModuleType<typeof BLOOM_TYPE, BloomContents> = {
@@ -15,7 +16,8 @@ export const bloomType: ModuleType<typeof BLOOM_TYPE, BloomContents> = {
   since: SINCE.bloom,
   module: { name: "bf", version: 80800 },
   aclCategory: "bloom",
-  commands: [...bloomAddCommands, ...bloomQueryCommands, ...bloomChunkCommands],
+  commands: [...bloomAddCommands, ...bloomQueryCommands, ...bloomChunkCommands]
+    .map((command) => since(SINCE.bloom, command)),
   descriptions: bloomDescriptions,
   summaryCommand: "BF.INFO",
   isCopiedByRedis: false,

@@ -13,7 +13,7 @@ import { type Position, positionOf, type Shape, spansOf, spansOfPolygon } from "
 import { optionName, parseOffset } from "../parse.ts";
 import { partialSort } from "../sort/partial_sort.ts";
 import { storeSortedSet } from "../sorted_sets/store.ts";
-import { type Commands, fromVersion, hasWord } from "../rewrite.ts";
+import { type Commands, hasWord } from "../rewrite.ts";
 import { centerOf, isInPolygon, parsePolygon } from "./polygon.ts";
 
 const NO_MEMBER = err("could not decode requested zset member");
@@ -338,13 +338,13 @@ export const geoSearchCommands: readonly Command[] = [
     keys: TWO_KEYS,
     denyOom: true,
     copiesData: "always",
-    rewrite: fromVersion(SINCE.exactReplication, rewriteSearch),
+    rewrite: rewriteSearch,
   }),
   writeCommand("georadius", -6, search(GEORADIUS), {
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
-    rewrite: fromVersion(SINCE.exactReplication, rewriteSearch),
+    rewrite: rewriteSearch,
     keysAndFlags: georadiusKeys,
   }),
   readCommand("georadius_ro", -6, search(GEORADIUS_RO), { keys: FIRST_KEY }),
@@ -352,7 +352,7 @@ export const geoSearchCommands: readonly Command[] = [
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
-    rewrite: fromVersion(SINCE.exactReplication, rewriteSearch),
+    rewrite: rewriteSearch,
     keysAndFlags: georadiusKeys,
   }),
   readCommand("georadiusbymember_ro", -5, search(BY_MEMBER_RO), { keys: FIRST_KEY }),

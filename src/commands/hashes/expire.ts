@@ -1,7 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { HashField, HashOperations } from "../../storage/collections/types.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
@@ -18,7 +17,6 @@ import {
 } from "../keys/expiry_time.ts";
 import { findField } from "./living_field.ts";
 import { optionName, parseInt32, parseOffset } from "../parse.ts";
-import { fromVersion } from "../rewrite.ts";
 import { rewriteExpiries } from "./rewrites.ts";
 import { errQuoting, quoted } from "../help.ts";
 
@@ -37,8 +35,8 @@ export const MISSING_FIELDS = err("missing FIELDS argument");
 export const REPEATED_FIELDS = err("FIELDS keyword specified multiple times");
 const SEVERAL_CONDITIONS = err("Multiple condition flags specified");
 const FIELDS_INCOMPLETE = err("FIELDS requires at least numfields and one field argument");
-const CONDITIONS: ReadonlySet<string> = new Set(["nx", "xx", "gt", "lt"]);
-const FIELDS_ABOVE_ZERO = err("Parameter `numFields` should be greater than 0");
+export const CONDITIONS: ReadonlySet<string> = new Set(["nx", "xx", "gt", "lt"]);
+export const FIELDS_ABOVE_ZERO = err("Parameter `numFields` should be greater than 0");
 
 /** The reply for each field, with Redis's values. */
 const FIELD_ABSENT = -2;
@@ -121,9 +119,7 @@ function hexpire(unit: ExpiryUnit, command: string) {
     if (existing instanceof ErrorReply) return existing;
     const expireAtMs = fieldExpiry(context, argv[2], unit, command);
     if (expireAtMs instanceof ErrorReply) return expireAtMs;
-    const request = context.version >= SINCE.redis88Arguments
-      ? parseExpire(argv)
-      : legacyParseExpire(argv);
+    const request = parseExpire(argv);
     if (request instanceof ErrorReply) return request;
     const { condition, fields } = request;
     if (existing === undefined) return fields.map(() => FIELD_ABSENT);
@@ -222,33 +218,26 @@ const hpexpiretime = fieldTimes((atMs) => atMs);
 export const hashExpireCommands: readonly Command[] = [
   writeCommand("hexpire", -6, hexpire(EX, "hexpire"), {
     keys: FIRST_KEY,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
+    rewrite: rewriteExpiries,
   }),
   writeCommand("hpexpire", -6, hexpire(PX, "hpexpire"), {
     keys: FIRST_KEY,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
+    rewrite: rewriteExpiries,
   }),
   writeCommand("hexpireat", -6, hexpire(EXAT, "hexpireat"), {
     keys: FIRST_KEY,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
+    rewrite: rewriteExpiries,
   }),
   writeCommand("hpexpireat", -6, hexpire(PXAT, "hpexpireat"), {
     keys: FIRST_KEY,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
+    rewrite: rewriteExpiries,
   }),
   writeCommand("hpersist", -5, hpersist, {
     keys: FIRST_KEY,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
+    rewrite: rewriteExpiries,
   }),
   readCommand("httl", -5, httl, { keys: FIRST_KEY }),
   readCommand("hpttl", -5, hpttl, { keys: FIRST_KEY }),
   readCommand("hexpiretime", -5, hexpiretime, { keys: FIRST_KEY }),
   readCommand("hpexpiretime", -5, hpexpiretime, { keys: FIRST_KEY }),
 ];
-
-/** The same before version 6 of the state machine: the condition comes first. */
-function legacyParseExpire(argv: readonly Bytes[]): ExpireRequest | ErrorReply {
-  const condition = CONDITIONS.has(optionName(argv[3])) ? optionName(argv[3]) : undefined;
-  const fields = parseFields(argv, condition === undefined ? 3 : 4, FIELDS_ABOVE_ZERO);
-  return fields instanceof ErrorReply ? fields : { condition, fields };
-}

@@ -10,7 +10,6 @@ import {
   type Reply,
   wrongArity,
 } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { HashOperations } from "../../storage/collections/types.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
@@ -19,8 +18,7 @@ import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { formatLongDouble } from "../numbers/format_float.ts";
 import { findField, livingFields, livingParts } from "./living_field.ts";
 import { addLongDoubles, isInfinite, parseLongDouble, ZERO } from "../numbers/long_double.ts";
-import { fromVersion, verbatim } from "../rewrite.ts";
-import { legacyRewriteIncrement } from "./legacy.ts";
+import { verbatim } from "../rewrite.ts";
 import { rewriteIncrement } from "./rewrites.ts";
 
 const HASH_NOT_INTEGER = err("hash value is not an integer");
@@ -218,6 +216,6 @@ export const hashCommands: readonly Command[] = [
   writeCommand("hincrbyfloat", 4, hincrbyfloat, {
     keys: FIRST_KEY,
     denyOom: true,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteIncrement, legacyRewriteIncrement),
+    rewrite: rewriteIncrement,
   }),
 ];

@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, wrongArity } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -8,10 +7,7 @@ import { FIRST_KEY, writeCommand } from "../define.ts";
 import { EX, EXAT, type ExpiryUnit, PX, PXAT } from "../keys/expiry_time.ts";
 import {
   fieldExpiry,
-  FIELDS_MISMATCH,
-  FIELDS_POSITIVE,
   MISSING_FIELDS,
-  NO_FIELDS,
   parseFields,
   REPEATED_FIELDS,
   unknownArgument,
@@ -19,10 +15,9 @@ import {
 } from "./expire.ts";
 import { findField } from "./living_field.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { fromVersion } from "../rewrite.ts";
 import { rewriteExpiries, rewriteSetFields } from "./rewrites.ts";
 
-const UNITS: ReadonlyMap<string, ExpiryUnit> = new Map([
+export const UNITS: ReadonlyMap<string, ExpiryUnit> = new Map([
   ["ex", EX],
   ["px", PX],
   ["exat", EXAT],
@@ -31,9 +26,9 @@ const UNITS: ReadonlyMap<string, ExpiryUnit> = new Map([
 const ONE_OF_GETEX = err("Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified");
 const ONE_OF_SETEX = err("Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified");
 const ONE_CONDITION = err("Only one of FXX or FNX arguments can be specified");
-const BAD_COUNT = err("invalid number of fields");
+export const BAD_COUNT = err("invalid number of fields");
 const ONE_KEY_CONDITION = err("Only one of NX or XX arguments can be specified");
-const MISSING_TIME = err("missing expire time");
+export const MISSING_TIME = err("missing expire time");
 
 /** HGETDEL key FIELDS numfields field [field ...] */
 function hgetdel(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -70,11 +65,8 @@ interface Options {
   fields: readonly Bytes[] | undefined;
 }
 
-/**
- * Parses the options of HGETEX or (`pairs`) HSETEX in any order. Before version 6 of the state
- * machine, the errors are those of Redis 8.0.
- */
-function parseOptions(
+/** Parses the options of HGETEX or (`pairs`) HSETEX in any order. */
+export function parseOptions(
   context: DataContext,
   argv: readonly Bytes[],
   command: string,
@@ -87,8 +79,6 @@ function parseOptions(
     keyCondition: undefined,
     fields: undefined,
   };
-  const isOld = context.version < SINCE.redis88Arguments;
-  const isOldGet = isOld && !pairs;
   for (let at = 2; at < argv.length; at++) {
     const name = optionName(argv[at]);
     const unit = UNITS.get(name);
@@ -100,34 +90,30 @@ function parseOptions(
         options.keep = true;
         continue;
       }
-      if (++at === argv.length) return isOld ? WRONG_NUMBER : MISSING_TIME;
+      if (++at === argv.length) return MISSING_TIME;
       const expireAtMs = fieldExpiry(context, argv[at], unit, command);
       if (expireAtMs instanceof ErrorReply) return expireAtMs;
       options.expireAtMs = expireAtMs;
     } else if (pairs && (name === "fnx" || name === "fxx")) {
       if (options.condition !== undefined) return ONE_CONDITION;
       options.condition = name;
-    } else if (pairs && !isOld && (name === "nx" || name === "xx")) {
+    } else if (pairs && (name === "nx" || name === "xx")) {
       if (options.keyCondition !== undefined) return ONE_KEY_CONDITION;
       options.keyCondition = name;
     } else if (name === "fields") {
       if (options.fields !== undefined) return REPEATED_FIELDS;
-      if (!isOld && at + 1 === argv.length) return wrongArity(command);
-      const count = at + 1 < argv.length ? parseOffset(argv[at + 1]) : undefined;
-      if (count === undefined || count < 1) return isOldGet ? FIELDS_POSITIVE : BAD_COUNT;
-      if (!isOld && count >= 2 ** 31) return BAD_COUNT;
+      if (at + 1 === argv.length) return wrongArity(command);
+      const count = parseOffset(argv[at + 1]);
+      if (count === undefined || count < 1 || count >= 2 ** 31) return BAD_COUNT;
       const end = at + 2 + count * (pairs ? 2 : 1);
-      if (end > argv.length) return isOldGet ? FIELDS_MISMATCH : WRONG_NUMBER;
+      if (end > argv.length) return WRONG_NUMBER;
       options.fields = argv.slice(at + 2, end);
       at = end - 1;
-    } else if (isOld && options.fields !== undefined) {
-      return pairs ? WRONG_NUMBER : FIELDS_MISMATCH;
     } else {
-      return isOldGet ? NO_FIELDS : unknownArgument(argv[at]);
+      return unknownArgument(argv[at]);
     }
   }
-  if (options.fields === undefined) return isOldGet ? NO_FIELDS : MISSING_FIELDS;
-  return options;
+  return options.fields === undefined ? MISSING_FIELDS : options;
 }
 
 /** HGETEX key [EX s|PX ms|EXAT s|PXAT ms|PERSIST] FIELDS numfields field [field ...] */
@@ -189,15 +175,15 @@ function hsetex(context: DataContext, argv: readonly Bytes[]): Reply {
 export const hashGetSetCommands: readonly Command[] = [
   writeCommand("hgetdel", -5, hgetdel, {
     keys: FIRST_KEY,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
+    rewrite: rewriteExpiries,
   }),
   writeCommand("hgetex", -5, hgetex, {
     keys: FIRST_KEY,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteExpiries),
+    rewrite: rewriteExpiries,
   }),
   writeCommand("hsetex", -6, hsetex, {
     keys: FIRST_KEY,
     denyOom: true,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteSetFields),
+    rewrite: rewriteSetFields,
   }),
 ];

@@ -1,14 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, OK, type Reply } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { ClientView } from "../client_view.ts";
-import type { Command, DataCommand } from "../command.ts";
+import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { SUBCOMMAND_KEY, writeCommand } from "../define.ts";
 import { localContainer } from "../define_local.ts";
 import type { LocalContext } from "../local_context.ts";
-import { since } from "../since.ts";
 
 /** The names of fields by the names of fieldsets, in the order in which their values come. */
 export type Fieldsets = ReadonlyMap<Bytes, readonly Bytes[]>;
@@ -106,17 +104,15 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
   return OK;
 }
 
-const SET: DataCommand = {
-  ...since(
-    SINCE.redis8Commands,
-    writeCommand("himport|set", -5, set, { keys: SUBCOMMAND_KEY, denyOom: true }),
-  ),
+const SET = writeCommand("himport|set", -5, set, {
+  keys: SUBCOMMAND_KEY,
+  denyOom: true,
   prepare: ([command, step, key, name, ...values], _node, client) => {
     const fields = fieldsOf(client, name);
     if (fields === undefined) return [command, step, key, NO_FIELDS, ""];
     return [command, step, key, FIELDS, String(fields.length), ...fields, ...values];
   },
-};
+});
 
 /** The command HIMPORT. */
 export const hashImportCommands: readonly Command[] = [

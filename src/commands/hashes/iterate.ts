@@ -55,19 +55,14 @@ function randomField(context: DataContext, hash: HashOperations): Bytes {
 
 /** HSCAN key cursor [MATCH pattern] [COUNT count] [NOVALUES] */
 function hscan(context: DataContext, argv: readonly Bytes[]): Reply {
-  const cursor = parseCursor(argv[2], context.version);
+  const cursor = parseCursor(argv[2]);
   if (cursor instanceof ErrorReply) return cursor;
   const record = context.find(argv[1]);
   const hash = context.read(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
   if (hash === undefined) return ["0", []];
-  const { version } = context;
-  // Before version 6, NOVALUES had to be the last word.
-  const isLast = version < SINCE.redis88Options && argv.length > 3 &&
-    optionName(argv[argv.length - 1]) === "novalues";
-  const options = parseScanOptions(isLast ? argv.slice(0, -1) : argv, 3, "hash", version);
+  const options = parseScanOptions(argv, 3, "hash");
   if (options instanceof ErrorReply) return options;
-  const noValues = isLast || options.namesOnly;
   const page = isCompact(context, record, hash)
     ? { cursor: "0", found: Array.from(hash.entries(), ([name]) => name) }
     : elementsAt(context, cursor, options.count, hash);
@@ -78,7 +73,7 @@ function hscan(context: DataContext, argv: readonly Bytes[]): Reply {
     if (options.pattern !== undefined && !globMatches(options.pattern, name, context.ops.work)) {
       continue;
     }
-    if (noValues) found.push(name);
+    if (options.namesOnly) found.push(name);
     else found.push(name, field.value);
   }
   return [page.cursor, found];

@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, OK, type Reply, Status, WRONG_TYPE } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -22,7 +21,7 @@ import {
   SPARSE_BYTES_DEFAULT,
 } from "./value.ts";
 import { optionName } from "../parse.ts";
-import { fromVersion, verbatim } from "../rewrite.ts";
+import { verbatim } from "../rewrite.ts";
 
 const NOT_HYPERLOGLOG = new ErrorReply(
   "WRONGTYPE Key is not a valid HyperLogLog string value.",
@@ -187,7 +186,7 @@ export const hyperloglogCommands: readonly Command[] = [
   writeCommand("pfadd", -2, guarded(pfadd), {
     keys: FIRST_KEY,
     denyOom: true,
-    rewrite: fromVersion(SINCE.exactReplication, verbatim),
+    rewrite: verbatim,
     noopReply: pfaddNoop,
   }),
   readCommand("pfcount", -2, guarded(pfcount), { keys: ALL_KEYS, countsAsWrite: true }),
@@ -197,12 +196,12 @@ export const hyperloglogCommands: readonly Command[] = [
     keysAndFlags: ([, key]) => [{ key, flags: ["RW", "access", "insert"] }],
     denyOom: true,
     copiesData: "always",
-    rewrite: fromVersion(SINCE.exactReplication, verbatim),
+    rewrite: verbatim,
   }),
   writeCommand("pfdebug", 3, guarded(pfdebug), {
     denyOom: true,
     keys: SUBCOMMAND_KEY,
-    rewrite: fromVersion(SINCE.exactReplication, verbatim),
+    rewrite: verbatim,
   }),
   { name: "pfselftest", arity: 1, path: "local", run: pfselftest },
 ];

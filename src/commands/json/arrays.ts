@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, wrongArity } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
 import { areEqual, copyValue, heldBytesOf, type JsonValue } from "../../storage/json/value.ts";
@@ -9,7 +8,6 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { parseOffset } from "../parse.ts";
-import { since } from "../since.ts";
 import { changeMatches, type ValueChange } from "./change_matches.ts";
 import {
   answering,
@@ -24,7 +22,7 @@ import {
   wrongType,
 } from "./documents.ts";
 import { locationOf } from "./paths/select.ts";
-import { fromVersion, verbatim } from "../rewrite.ts";
+import { verbatim } from "../rewrite.ts";
 
 const NO_ARRAY = err("Path does not exist or not an array");
 const OUT_OF_BOUNDS = err("index out of bounds");
@@ -173,35 +171,23 @@ function arrindex(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The JSON commands on arrays. */
 export const jsonArrayCommands: readonly Command[] = [
-  since(
-    SINCE.json,
-    writeCommand("json.arrappend", -3, answering(arrappend), {
-      keys: FIRST_KEY,
-      denyOom: true,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
-  since(
-    SINCE.json,
-    writeCommand("json.arrinsert", -4, answering(arrinsert), {
-      keys: FIRST_KEY,
-      denyOom: true,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
-  since(
-    SINCE.json,
-    writeCommand("json.arrpop", -2, answering(arrpop), {
-      keys: FIRST_KEY,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
-  since(
-    SINCE.json,
-    writeCommand("json.arrtrim", 5, answering(arrtrim), {
-      keys: FIRST_KEY,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
+  writeCommand("json.arrappend", -3, answering(arrappend), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+  }),
+  writeCommand("json.arrinsert", -4, answering(arrinsert), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+  }),
+  writeCommand("json.arrpop", -2, answering(arrpop), {
+    keys: FIRST_KEY,
+    rewrite: verbatim,
+  }),
+  writeCommand("json.arrtrim", 5, answering(arrtrim), {
+    keys: FIRST_KEY,
+    rewrite: verbatim,
+  }),
   readCommand("json.arrindex", -4, answering(arrindex), { keys: FIRST_KEY }),
 ];

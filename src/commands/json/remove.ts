@@ -1,12 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type Reply, wrongArity } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { JsonLocation } from "../../storage/json/change.ts";
 import { isContainer, JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
-import { since } from "../since.ts";
 import {
   announce,
   answering,
@@ -18,7 +16,7 @@ import {
   setAt,
 } from "./documents.ts";
 import { outermost, valueAt } from "./paths/locations.ts";
-import { fromVersion, verbatim } from "../rewrite.ts";
+import { verbatim } from "../rewrite.ts";
 
 /**
  * JSON.DEL key [path], also JSON.FORGET. Removing the last value of the root array or object
@@ -54,7 +52,7 @@ function sizeOf(value: JsonValue[] | JsonObject): number {
 
 /** JSON.CLEAR key [path]: empties arrays and objects, and sets numbers to 0. */
 function clear(context: DataContext, argv: readonly Bytes[]): Reply {
-  if (argv.length > 3 && context.version >= SINCE.redis88Json) return wrongArity("json.clear");
+  if (argv.length > 3) return wrongArity("json.clear");
   const path = pathOf(argv[2]);
   const json = editDocument(context, argv[1]);
   const matches = selectIn(context, json.root as JsonValue, path).filter(({ value }) =>
@@ -75,25 +73,16 @@ function clear(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands that remove values. */
 export const jsonRemoveCommands: readonly Command[] = [
-  since(
-    SINCE.json,
-    writeCommand("json.del", -2, answering(del), {
-      keys: FIRST_KEY,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
-  since(
-    SINCE.json,
-    writeCommand("json.forget", -2, answering(del), {
-      keys: FIRST_KEY,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
-  since(
-    SINCE.json,
-    writeCommand("json.clear", -2, answering(clear), {
-      keys: FIRST_KEY,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
+  writeCommand("json.del", -2, answering(del), {
+    keys: FIRST_KEY,
+    rewrite: verbatim,
+  }),
+  writeCommand("json.forget", -2, answering(del), {
+    keys: FIRST_KEY,
+    rewrite: verbatim,
+  }),
+  writeCommand("json.clear", -2, answering(clear), {
+    keys: FIRST_KEY,
+    rewrite: verbatim,
+  }),
 ];

@@ -14,7 +14,6 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import { formatShortDouble } from "../numbers/double.ts";
 import { power } from "../numbers/exact_math.ts";
-import { since } from "../since.ts";
 import { changeMatches } from "./change_matches.ts";
 import {
   announce,
@@ -29,7 +28,7 @@ import {
 } from "./documents.ts";
 import { changeEach } from "./paths/locations.ts";
 import type { Match } from "./paths/select.ts";
-import { fromVersion, verbatim } from "../rewrite.ts";
+import { verbatim } from "../rewrite.ts";
 
 const NO_NUMBER = err("Path does not exist or does not contains a number");
 const NO_STRING = err("Path does not exist or not a string");
@@ -132,7 +131,7 @@ function calculation(name: string, operation: Operation): DataCommand {
   });
   return writeCommand(name, 4, run, {
     keys: FIRST_KEY,
-    rewrite: fromVersion(SINCE.exactReplication, verbatim),
+    rewrite: verbatim,
   });
 }
 
@@ -188,22 +187,16 @@ function toggle(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The JSON commands on numbers, strings and booleans. */
 export const jsonScalarCommands: readonly Command[] = [
-  since(SINCE.json, calculation("json.numincrby", ADD)),
-  since(SINCE.json, calculation("json.nummultby", MULTIPLY)),
-  since(SINCE.redis88Json, calculation("json.numpowby", POWER)),
-  since(
-    SINCE.json,
-    writeCommand("json.strappend", -3, answering(strappend), {
-      keys: FIRST_KEY,
-      denyOom: true,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
-  since(
-    SINCE.json,
-    writeCommand("json.toggle", 3, answering(toggle), {
-      keys: FIRST_KEY,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
+  calculation("json.numincrby", ADD),
+  calculation("json.nummultby", MULTIPLY),
+  calculation("json.numpowby", POWER),
+  writeCommand("json.strappend", -3, answering(strappend), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+  }),
+  writeCommand("json.toggle", 3, answering(toggle), {
+    keys: FIRST_KEY,
+    rewrite: verbatim,
+  }),
 ];

@@ -8,7 +8,6 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import { optionName } from "../parse.ts";
-import { since } from "../since.ts";
 import {
   announce,
   answering,
@@ -28,7 +27,7 @@ import { mergeAt } from "./merge.ts";
 import { type JsonPath, lastStep } from "./paths/path.ts";
 import { outermost, valueAt } from "./paths/locations.ts";
 import { locationOf } from "./paths/select.ts";
-import { fromVersion, verbatim } from "../rewrite.ts";
+import { verbatim } from "../rewrite.ts";
 
 const DYNAMIC = err("wrong static path");
 const NO_ELEMENT = err("array index out of range");
@@ -192,28 +191,19 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The JSON commands that set values. */
 export const jsonSetCommands: readonly Command[] = [
-  since(
-    SINCE.json,
-    writeCommand("json.set", -4, answering(set), {
-      keys: FIRST_KEY,
-      denyOom: true,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
-  since(
-    SINCE.json,
-    writeCommand("json.mset", -4, answering(mset), {
-      keys: { first: 1, last: -1, step: 3 },
-      denyOom: true,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
-  since(
-    SINCE.json,
-    writeCommand("json.merge", 4, answering(merge), {
-      keys: FIRST_KEY,
-      denyOom: true,
-      rewrite: fromVersion(SINCE.exactReplication, verbatim),
-    }),
-  ),
+  writeCommand("json.set", -4, answering(set), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+  }),
+  writeCommand("json.mset", -4, answering(mset), {
+    keys: { first: 1, last: -1, step: 3 },
+    denyOom: true,
+    rewrite: verbatim,
+  }),
+  writeCommand("json.merge", 4, answering(merge), {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: verbatim,
+  }),
 ];

@@ -14,6 +14,7 @@ import { jsonInspectCommands } from "./inspect.ts";
 import { jsonRemoveCommands } from "./remove.ts";
 import { jsonScalarCommands } from "./scalars.ts";
 import { jsonSetCommands } from "./set.ts";
+import { since } from "../since.ts";
 
 /** In these versions of RedisJSON's format, the first field is the text of the document. */
 const TEXT_VERSIONS: readonly number[] = [2, 3];
@@ -32,7 +33,7 @@ export const jsonType: ModuleType<typeof JSON_TYPE, JsonValue> = {
     ...jsonArrayCommands,
     ...jsonScalarCommands,
     ...jsonInspectCommands,
-  ],
+  ].map((command) => command.path === "write" ? since(SINCE.json, command) : command),
   descriptions: jsonDescriptions,
   summaryCommand: "JSON.GET",
   isCopiedByRedis: true,

@@ -17,6 +17,7 @@ import { moduleType } from "../module_types.ts";
 import { ALL_KEYS, FIRST_KEY, readCommand, TWO_KEYS, writeCommand } from "../define.ts";
 import { optionName, parseInt32 } from "../parse.ts";
 import { verbatim } from "../rewrite.ts";
+import { legacyFirstLivingKey } from "./legacy.ts";
 
 const SAME_OBJECT = err("source and destination objects are the same");
 const NO_TYPE = new Status("none");
@@ -146,22 +147,13 @@ function randomkey(context: DataContext, _argv: readonly Bytes[]): Reply {
     if (context.findSilently(key) !== undefined) return key;
   }
   // Nearly all keys have expired: return the first unexpired one.
-  if (context.version >= SINCE.randomKeyByPosition) {
-    for (let before = Infinity; before !== 0;) {
-      const { next, found } = ops.page(db, { before, count: 1000, gapsMax: Infinity });
-      const live = found.find((record) => context.isLiving(record));
-      if (live !== undefined) return live.key;
-      before = next;
-    }
-    return null;
+  if (context.version < SINCE.randomKeyByPosition) return legacyFirstLivingKey(context);
+  for (let before = Infinity; before !== 0;) {
+    const { next, found } = ops.page(db, { before, count: 1000, gapsMax: Infinity });
+    const live = found.find((record) => context.isLiving(record));
+    if (live !== undefined) return live.key;
+    before = next;
   }
-  let cursor = 0;
-  do {
-    const page = ops.scan(db, cursor, 1000);
-    const live = page.keys.find((key) => context.findSilently(key) !== undefined);
-    if (live !== undefined) return live;
-    cursor = page.cursor;
-  } while (cursor !== 0);
   return null;
 }
 

@@ -20,12 +20,10 @@ import {
   VERSION_EXPIRIES,
   withFooter,
 } from "../rdb/footer.ts";
-import { since } from "../since.ts";
 import { readValue } from "../rdb/read.ts";
 import { isAmbiguous } from "../rdb/stream_write.ts";
 import { DEFAULT_TARGET, type DumpedField, type DumpedValue, LATER_TYPES } from "../rdb/value.ts";
 import { valueParts, versionOf, type WrittenValue } from "../rdb/write.ts";
-import type { Commands } from "../rewrite.ts";
 
 const BUSY_KEY = new ErrorReply("BUSYKEY Target key name already exists.");
 const NEGATIVE_TTL = err("Invalid TTL value, must be >= 0");
@@ -166,26 +164,19 @@ function parseOptions(argv: readonly Bytes[]): RestoreOptions | ErrorReply {
 }
 
 /** Whether a payload has a known version and a correct checksum, or zeros for none. */
-export function hasRightFooter({ version, ops }: DataContext, payload: Bytes): boolean {
-  if (payload.length < FOOTER_BYTES) return false;
-  const made = dumpVersionOf(payload);
-  const isKnown = version < SINCE.laterDumpFormats
-    ? made <= VERSION_EXPIRIES
-    : isKnownVersion(made);
-  if (!isKnown) return false;
-  const checksum = payload.slice(-8);
-  if (version >= SINCE.uncheckedDumps && checksum === "\0".repeat(8)) return true;
-  return crc64(payload.slice(0, -8), ops.work) === checksum;
+export function hasRightFooter(context: DataContext, payload: Bytes): boolean {
+  if (payload.length < FOOTER_BYTES || !isKnownVersion(dumpVersionOf(payload))) return false;
+  if (context.version < SINCE.uncheckedDumps) return legacyHasRightFooter(context, payload);
+  return payload.endsWith("\0".repeat(8)) || hasRightChecksum(context, payload);
+}
+
+function hasRightChecksum({ ops }: DataContext, payload: Bytes): boolean {
+  return crc64(payload.slice(0, -8), ops.work) === payload.slice(-8);
 }
 
 /** Decodes a payload with a valid footer; undefined when the value is invalid. */
 function restored({ version, ops }: DataContext, payload: Bytes): DumpedValue | undefined {
-  if (version < SINCE.laterDumpFormats) {
-    const isLater = LATER_TYPES.has(payload.charCodeAt(0));
-    return isLater
-      ? undefined
-      : readValue(payload.slice(0, -FOOTER_BYTES), "redis", undefined, version);
-  }
+  if (version < SINCE.laterDumpFormats) return legacyRestored(payload, version);
   const maker = dumpVersionOf(payload) >= VALKEY_VERSION_MIN ? "valkey" : "redis";
   const value = readValue(payload.slice(0, -FOOTER_BYTES), maker, ops.work, version);
   const isTooLate = ({ expireAtMs }: DumpedField) =>
@@ -199,34 +190,13 @@ function store({ ops, db, wall }: DataContext, key: Bytes, value: DumpedValue): 
   else dataType(value.type).fill(ops.edit(db, key, value.type), value, wall);
 }
 
-/** Before version 5, replicas receive RESTORE with an absolute expiry time. */
-function rewriteRestore(
-  argv: readonly Bytes[],
-  _reply: Reply,
-  context: DataContext,
-): Commands | undefined {
-  // The payload may have a format that the replica cannot read.
-  if (context.version >= SINCE.exactReplication) return undefined;
-  const [name, key, ttl, payload, ...options] = argv;
-  const { expireAtMs = NO_EXPIRY } = context.ops.findWithoutUse(context.db, key) ?? {};
-  if (ttl === "0" || options.some((word) => word.toLowerCase() === "absttl")) return [argv];
-  const atMs = Math.floor(context.wallTimeOf(expireAtMs));
-  return [[name, key, String(atMs), payload, ...options, "ABSTTL"]];
-}
-
 /** The commands DUMP and RESTORE. */
 export const dumpCommands: readonly Command[] = [
   readCommand("dump", 2, dump, { keys: FIRST_KEY }),
-  writeCommand("restore", -4, restore, {
-    keys: FIRST_KEY,
-    denyOom: true,
-    rewrite: rewriteRestore,
-  }),
+  // Replicas receive the key's content, as they may be unable to read the payload's format.
+  writeCommand("restore", -4, restore, { keys: FIRST_KEY, denyOom: true }),
   // Nodes of Redis Cluster send it for MIGRATE.
-  since(
-    SINCE.redis8Commands,
-    writeCommand("restore-asking", -4, restore, { keys: FIRST_KEY, denyOom: true }),
-  ),
+  writeCommand("restore-asking", -4, restore, { keys: FIRST_KEY, denyOom: true }),
 ];
 
 /** Checks that the command may read the whole value. Throws TooMuchMemory. */
@@ -235,4 +205,17 @@ function needWhole({ ops, db }: DataContext, key: Bytes, record: KeyRecord): voi
   const bytes = stream?.countedBytes ?? record.long?.length ?? record.dataBytes ?? 0;
   ops.work.memory.need(bytes);
   ops.work.charge(bytes / 8);
+}
+
+/** A checksum of zeros was wrong, and the first release knew only the versions up to Redis 7.4's. */
+function legacyHasRightFooter(context: DataContext, payload: Bytes): boolean {
+  const isLater = context.version < SINCE.laterDumpFormats &&
+    dumpVersionOf(payload) > VERSION_EXPIRIES;
+  return !isLater && hasRightChecksum(context, payload);
+}
+
+/** `restored` of the first release, which knew fewer types of values. */
+function legacyRestored(payload: Bytes, version: number): DumpedValue | undefined {
+  if (LATER_TYPES.has(payload.charCodeAt(0))) return undefined;
+  return readValue(payload.slice(0, -FOOTER_BYTES), "redis", undefined, version);
 }

@@ -19,31 +19,36 @@ const LISTPACK_SIZES = [4096, 8192, 16384, 32768, 65536];
 /** The size of a listpack whose number of elements is limited, in bytes. */
 const COUNTED_LISTPACK_BYTES_MAX = 8192;
 
-/**
- * The encoding that Redis 8.8 would use. For a list or a set of words it follows from the elements
- * alone: what became small again is a listpack at once, while Redis waits.
- */
+/** The encoding that Redis 8.8 would use. */
 export function encodingOf(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
+  if (context.version < SINCE.redis88Objects) return legacyEncodingOf(context, key, record);
   const { encoding, type } = record;
-  // In version 1 of the data, lists and sets have the names of Redis 7.0.
-  const hasNewNames = context.version >= SINCE.listpackEncodings;
-  if (hasNewNames && type === "list") {
-    return isSmallList(context, key, record) ? "listpack" : "quicklist";
-  }
-  if (hasNewNames && type === "set" && encoding !== "intset") {
-    return isSmallSet(context, key, record) ? "listpack" : "hashtable";
-  }
-  if (context.version >= SINCE.redis88Objects && type === "hash" && encoding === "listpack") {
+  if (type === "hash" && encoding === "listpack") {
     const expires = context.ops.collection(context.db, key, "hash")?.nextExpiryMs !== NO_EXPIRY;
     return expires ? "listpackex" : encoding;
   }
-  if (encoding !== undefined) return encoding;
-  const { value } = record;
+  return encodingByElements(context, key, record) ?? encoding ??
+    stringEncoding(record.value, EMBEDDED_WITH_KEY_MAX - key.length);
+}
+
+/**
+ * For a list or a set of words, the encoding follows from the elements alone: what became small
+ * again is a listpack at once, while Redis waits. Undefined for other values.
+ */
+function encodingByElements(
+  context: DataContext,
+  key: Bytes,
+  record: KeyRecord,
+): Bytes | undefined {
+  const { encoding, type } = record;
+  if (type === "list") return isSmallList(context, key, record) ? "listpack" : "quicklist";
+  if (type !== "set" || encoding === "intset") return undefined;
+  return isSmallSet(context, key, record) ? "listpack" : "hashtable";
+}
+
+function stringEncoding(value: Bytes, embeddedBytesMax: number): Bytes {
   if (parseInt64(value) !== undefined) return "int";
-  const bytesMax = context.version >= SINCE.redis88Objects
-    ? EMBEDDED_WITH_KEY_MAX - key.length
-    : EMBEDDED_BYTES_MAX;
-  return value.length <= bytesMax ? "embstr" : "raw";
+  return value.length <= embeddedBytesMax ? "embstr" : "raw";
 }
 
 function limitsOf(context: DataContext): typeof encodingLimits {
@@ -74,4 +79,12 @@ function isSmallList(context: DataContext, key: Bytes, record: KeyRecord): boole
     bytes += listpackBytes(value);
   }
   return true;
+}
+
+/** The encoding of Redis 7.2, or in version 1 of the state machine that of Redis 7.0. */
+function legacyEncodingOf(context: DataContext, key: Bytes, record: KeyRecord): Bytes {
+  const byElements = context.version < SINCE.listpackEncodings
+    ? undefined
+    : encodingByElements(context, key, record);
+  return byElements ?? record.encoding ?? stringEncoding(record.value, EMBEDDED_BYTES_MAX);
 }

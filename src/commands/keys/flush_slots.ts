@@ -7,7 +7,6 @@ import { writeCommand } from "../define.ts";
 import { keySlot, rangesOf, slotMask, type SlotRange, SLOTS } from "../../base/slots.ts";
 import { errQuoting } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { since } from "../since.ts";
 
 export const INVALID_SLOT: ErrorReply = err("Invalid or out of range slot");
 
@@ -52,5 +51,5 @@ export function parseRanges(words: readonly Bytes[]): readonly SlotRange[] | Err
 
 /** The command SFLUSH. */
 export const flushSlotsCommands: readonly Command[] = [
-  since(SINCE.redis8Commands, writeCommand("sflush", -3, sflush)),
+  writeCommand("sflush", -3, sflush),
 ];

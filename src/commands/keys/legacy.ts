@@ -1,9 +1,50 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { parseInt64 } from "../../base/int64.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { PagedOperations } from "../../storage/collections/types.ts";
 import type { DataContext } from "../data_context.ts";
+import type { DataRun } from "../define.ts";
 import { globMatches } from "../glob.ts";
+import { optionName } from "../parse.ts";
+import type { LegacyRun } from "../since.ts";
 import type { ScanOptions } from "./scan.ts";
+
+/** Redis 7 shares one object for each integer below this, and reports a fixed reference count. */
+const SHARED_INTEGERS = 10_000;
+const SHARED_REFCOUNT = 2147483647;
+/** Neither a cursor nor an option. */
+const INVALID_WORD = "?";
+
+/** SCAN, SSCAN and ZSCAN had the cursors of Redis 7.0, and neither NOVALUES nor NOSCORES. */
+export function legacyScanArguments(cursorAt: number): LegacyRun {
+  return (context, argv, run) => run(context, translated(argv, cursorAt));
+}
+
+/** HSCAN differed likewise, but knew NOVALUES as its last word. */
+export function legacyHscan(context: DataContext, argv: readonly Bytes[], run: DataRun): Reply {
+  const isLast = argv.length > 3 && optionName(argv[argv.length - 1]) === "novalues";
+  if (!isLast) return run(context, translated(argv, 2));
+  return run(context, translated(argv.slice(0, -1), 2).toSpliced(3, 0, "NOVALUES"));
+}
+
+/** Returns the request that has the same meaning today. */
+function translated(argv: readonly Bytes[], cursorAt: number): readonly Bytes[] {
+  const words = argv.with(cursorAt, cursorOfRedis7(argv[cursorAt]));
+  for (let at = cursorAt + 1; at < words.length; at++) {
+    const name = optionName(words[at]);
+    if (name === "novalues" || name === "noscores") words[at] = INVALID_WORD;
+    if (name !== "withtype") at++;
+  }
+  return words;
+}
+
+/** No space may precede a cursor, an empty one is 0, and a negative one wraps around. */
+function cursorOfRedis7(text: Bytes): Bytes {
+  const [line] = text.split("\0", 1);
+  if (/^\s/.test(line)) return INVALID_WORD;
+  if (line === "") return "0";
+  return (parseInt64(line) ?? 0) < 0 ? String(BigInt.asUintN(64, BigInt(line))) : line;
+}
 
 /** SCAN of the first release, from the oldest key to the newest. */
 export function legacyScan(context: DataContext, cursor: number, options: ScanOptions): Reply {
@@ -37,4 +78,28 @@ export function legacyElementsAt(
   if (cursor > Number.MAX_SAFE_INTEGER) return { cursor: "0", found: [] };
   const page = elements.scan(cursor, count);
   return { cursor: String(page.cursor), found: page.elements };
+}
+
+/** What RANDOMKEY of the first release returns when nearly all keys have expired. */
+export function legacyFirstLivingKey(context: DataContext): Reply {
+  let cursor = 0;
+  do {
+    const page = context.ops.scan(context.db, cursor, 1000);
+    const live = page.keys.find((key) => context.findSilently(key) !== undefined);
+    if (live !== undefined) return live;
+    cursor = page.cursor;
+  } while (cursor !== 0);
+  return null;
+}
+
+/** OBJECT REFCOUNT of Redis 7. */
+export function legacyRefcount(context: DataContext, argv: readonly Bytes[]): Reply {
+  const record = context.findSilently(argv[2]);
+  if (record === undefined) return null;
+  // Policies that compare the use of keys need an object for each of them.
+  if (context.isLocal && context.ops.usage.use.isKept) return 1;
+  const value = record.type === "string" && record.long === undefined
+    ? parseInt64(record.value)
+    : undefined;
+  return value !== undefined && value >= 0 && value < SHARED_INTEGERS ? SHARED_REFCOUNT : 1;
 }

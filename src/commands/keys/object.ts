@@ -2,7 +2,6 @@ import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { err, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { KeyRecord } from "../../storage/redis_operations.ts";
 import type { Command, ContainerCommand, DataCommand, LocalCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -11,10 +10,6 @@ import { readCommand, SUBCOMMAND_KEY } from "../define.ts";
 import { helpReply } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { EMBEDDED_BYTES_MAX, encodingOf } from "./encoding.ts";
-
-/** Redis 7 shares one object for each integer below this, and reports a fixed reference count. */
-const SHARED_INTEGERS = 10_000;
-const SHARED_REFCOUNT = 2147483647;
 
 const NO_LFU = err(
   "An LFU maxmemory policy is not selected, access frequency not tracked. Please note that " +
@@ -64,15 +59,7 @@ function idletime(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** OBJECT REFCOUNT key */
 function refcount(context: DataContext, argv: readonly Bytes[]): Reply {
-  const record = context.findSilently(argv[2]);
-  if (record === undefined) return null;
-  if (context.version >= SINCE.redis88Objects) return 1;
-  // Policies that compare the use of keys need an object for each of them.
-  if (context.isLocal && context.ops.usage.use.isKept) return 1;
-  const value = record.type === "string" && record.long === undefined
-    ? parseInt64(record.value)
-    : undefined;
-  return value !== undefined && value >= 0 && value < SHARED_INTEGERS ? SHARED_REFCOUNT : 1;
+  return context.findSilently(argv[2]) === undefined ? null : 1;
 }
 
 /** MEMORY USAGE key [SAMPLES count] */

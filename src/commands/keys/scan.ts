@@ -65,9 +65,9 @@ function tenantKeys(context: DataContext, pattern: Bytes | undefined): Reply {
  * it.
  */
 function scan(context: DataContext, argv: readonly Bytes[]): Reply {
-  const cursor = parseCursor(argv[1], context.version);
+  const cursor = parseCursor(argv[1]);
   if (cursor instanceof ErrorReply) return cursor;
-  const options = parseScanOptions(argv, 2, "keys", context.version);
+  const options = parseScanOptions(argv, 2, "keys");
   if (options instanceof ErrorReply) return options;
   if (context.version < SINCE.stableCursors) return legacyScan(context, cursor, options);
   const { ops, db } = context;
@@ -147,7 +147,6 @@ export function parseScanOptions(
   argv: readonly Bytes[],
   start: number,
   over: "keys" | "hash" | "set" | "zset",
-  version: number,
 ): ScanOptions | ErrorReply {
   const typed = over === "keys";
   const options: ScanOptions = {
@@ -164,10 +163,7 @@ export function parseScanOptions(
       continue;
     }
     const name = optionName(argv[index]);
-    if (
-      version >= SINCE.redis88Options &&
-      (name === "novalues" || (name === "noscores" && over === "zset"))
-    ) {
+    if (name === "novalues" || (name === "noscores" && over === "zset")) {
       if (name === "novalues" && over !== "hash") return NOT_OF_HASH;
       options.namesOnly = true;
       index--;
@@ -194,16 +190,13 @@ export function parseScanOptions(
 
 /**
  * Parses a cursor as strtoul does: it accepts a sign, a minus wraps around, and the text ends at a
- * zero byte. From version 6 on, as in Redis 8, spaces may precede it, but it may not be empty or a
- * plain negative integer. Numbers beyond 2^53 are rounded, as no valid cursor is that large.
+ * zero byte. As in Redis 8, spaces may precede it, but it may not be empty or a plain negative
+ * integer. Numbers beyond 2^53 are rounded, as no valid cursor is that large.
  */
-export function parseCursor(text: Bytes, version: number): number | ErrorReply {
+export function parseCursor(text: Bytes): number | ErrorReply {
   const [line] = text.split("\0", 1);
-  if (version < SINCE.redis88Arguments ? /^\s/.test(line) : (parseInt64(line) ?? 0) < 0) {
-    return INVALID_CURSOR;
-  }
   const match = /^[ \t-\r]*([+-]?)(\d+)$/.exec(line);
-  if (match === null) return line === "" && version < SINCE.redis88Arguments ? 0 : INVALID_CURSOR;
+  if (match === null || (parseInt64(line) ?? 0) < 0) return INVALID_CURSOR;
   const value = BigInt(match[2]);
   if (value > UINT64_MAX) return INVALID_CURSOR;
   return Number(match[1] === "-" ? BigInt.asUintN(64, -value) : value);

@@ -33,7 +33,7 @@ function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   const at = rest.findIndex((word, i) => i % 2 === 0 && optionName(word) === "delimiter");
   const [, delimiter] = at < 0 ? [] : rest.splice(at, 2);
   if (at >= 0 && !delimiter) return SYNTAX_ERROR;
-  const options = parseScanOptions(rest, 0, "keys", context.version);
+  const options = parseScanOptions(rest, 0, "keys");
   if (options instanceof ErrorReply) return options;
   const { pattern = "*", type, withTypes } = options;
   if (withTypes) return SYNTAX_ERROR;

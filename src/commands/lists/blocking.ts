@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { ListEnd } from "../../storage/collections/types.ts";
 import { blockingCommand, parseTimeout, popFromFirst, timeoutAt } from "../waiting.ts";
 import { type Popped, type TryServe, Waiting } from "../waiting_part.ts";
@@ -85,7 +84,6 @@ export const listBlockingCommands: readonly Command[] = [
     nil: NIL_ARRAY,
     rewrite: (_, reply) => [["LPOP", textsOf(reply)[0]]],
     putBack: (_, [key, element]) => ["LPUSH", key, element as Bytes],
-    inScriptsSince: SINCE.blockingInScripts,
     noHttp: true,
   }),
   blockingCommand("brpop", -3, pop("tail"), {
@@ -94,7 +92,6 @@ export const listBlockingCommands: readonly Command[] = [
     nil: NIL_ARRAY,
     rewrite: (_, reply) => [["RPOP", textsOf(reply)[0]]],
     putBack: (_, [key, element]) => ["RPUSH", key, element as Bytes],
-    inScriptsSince: SINCE.blockingInScripts,
     noHttp: true,
   }),
   blockingCommand("blmove", 6, blmove, {
@@ -103,7 +100,6 @@ export const listBlockingCommands: readonly Command[] = [
     nil: null,
     denyOom: true,
     rewrite: (argv) => [["LMOVE", ...argv.slice(1, 5)]],
-    inScriptsSince: SINCE.blockingInScripts,
     noHttp: true,
   }),
   blockingCommand("brpoplpush", 4, brpoplpush, {
@@ -112,7 +108,6 @@ export const listBlockingCommands: readonly Command[] = [
     nil: null,
     denyOom: true,
     rewrite: (argv) => [["RPOPLPUSH", ...argv.slice(1, 3)]],
-    inScriptsSince: SINCE.blockingInScripts,
     noHttp: true,
   }),
   blockingCommand("blmpop", -5, blmpop, {

@@ -223,7 +223,7 @@ function linsert(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** -2^63, which has no positive counterpart. */
-const COUNT_TOO_LOW = "-9223372036854775808";
+export const COUNT_TOO_LOW = "-9223372036854775808";
 const COUNT_OUT_OF_RANGE = err(
   "value is out of range, value must between -9223372036854775807 and 9223372036854775807",
 );
@@ -233,8 +233,7 @@ function lrem(context: DataContext, argv: readonly Bytes[]): Reply {
   const count = parseOffset(argv[2]);
   if (count === undefined) return NOT_INTEGER;
   // Redis 7.0 accepts it, so it may come from a source.
-  const isChecked = context.version >= SINCE.redis88Arguments && !context.isFromSource;
-  if (isChecked && argv[2] === COUNT_TOO_LOW) return COUNT_OUT_OF_RANGE;
+  if (argv[2] === COUNT_TOO_LOW && !context.isFromSource) return COUNT_OUT_OF_RANGE;
   const list = context.edit(argv[1], "list");
   if (list instanceof ErrorReply) return list;
   const limit = count === 0 ? list.length : Math.abs(count);

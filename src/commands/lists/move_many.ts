@@ -1,17 +1,15 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NIL_ARRAY, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { ListEnd } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { TWO_KEYS, writeCommand } from "../define.ts";
 import { optionName, parseAtLeast } from "../parse.ts";
-import { since } from "../since.ts";
 import { blockingCommand, parseTimeout, timeoutAt } from "../waiting.ts";
 import { Waiting } from "../waiting_part.ts";
 import { notifyPop, notifyPush } from "./elements.ts";
 import { parseEnd } from "./move.ts";
-import { type Commands, fromVersion, POPS, textsOf } from "../rewrite.ts";
+import { type Commands, POPS, textsOf } from "../rewrite.ts";
 
 const COUNT_NOT_POSITIVE = err("count should be greater than 0");
 
@@ -135,23 +133,17 @@ function rewriteMoveMany(
 
 /** The commands LMOVEM and BLMOVEM. */
 export const listMoveManyCommands: readonly Command[] = [
-  since(
-    SINCE.redis8Commands,
-    writeCommand("lmovem", -5, lmovem, {
-      keys: TWO_KEYS,
-      denyOom: true,
-      rewrite: fromVersion(SINCE.exactReplication, rewriteMoveMany),
-    }),
-  ),
-  since(
-    SINCE.redis8Commands,
-    blockingCommand("blmovem", -6, blmovem, {
-      keys: TWO_KEYS,
-      type: "list",
-      nil: NIL_ARRAY,
-      timeoutMs: (argv) => timeoutAt(argv, 5),
-      denyOom: true,
-      rewrite: fromVersion(SINCE.exactReplication, rewriteMoveMany),
-    }),
-  ),
+  writeCommand("lmovem", -5, lmovem, {
+    keys: TWO_KEYS,
+    denyOom: true,
+    rewrite: rewriteMoveMany,
+  }),
+  blockingCommand("blmovem", -6, blmovem, {
+    keys: TWO_KEYS,
+    type: "list",
+    nil: NIL_ARRAY,
+    timeoutMs: (argv) => timeoutAt(argv, 5),
+    denyOom: true,
+    rewrite: rewriteMoveMany,
+  }),
 ];

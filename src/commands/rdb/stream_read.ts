@@ -17,7 +17,7 @@ import {
   type StreamCounters,
   type StreamEntry,
 } from "../../storage/streams/types.ts";
-import { readCountAt, signedOf } from "../streams/counters.ts";
+import { estimatedReadCount, signedOf } from "../streams/counters.ts";
 import { readListpack } from "./packed.ts";
 import { BadDump, Reader } from "./reader.ts";
 import { SAME_FIELDS } from "./stream_write.ts";
@@ -48,7 +48,7 @@ export function readStream(reader: Reader, type: number): StreamContents {
     const name = reader.string();
     const lastId = readId(reader);
     const entriesRead = type === RDB_TYPE.streamListpacks
-      ? readCountAt(counted, lastId)
+      ? estimatedReadCount(counted, lastId)
       : signedOf(reader.wideLength());
     groups.push({ name, lastId, entriesRead, ...readMembers(reader, type) });
   }

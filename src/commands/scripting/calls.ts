@@ -20,7 +20,6 @@ import { parseWait, parseWaitAof } from "../server/wait.ts";
 import type { DataContext } from "../data_context.ts";
 import { ITEM_BYTES, MemoryMeter } from "../../storage/meters/memory_meter.ts";
 import { runNoted } from "../effects_view.ts";
-import { errQuoting, quoted } from "../help.ts";
 import { formatDouble, formatShortDouble } from "../numbers/double.ts";
 import { optionName, parseInt32 } from "../parse.ts";
 import { isRefusedAtReplica, READ_ONLY as NO_WRITES_HERE } from "../replica.ts";
@@ -31,6 +30,7 @@ import { encodeForScript } from "./values.ts";
 import { scriptUnitsMax } from "./work.ts";
 import { introspect, mayIntrospect } from "./introspection.ts";
 import { onlyFrees } from "../tenants/metered.ts";
+import { legacyBlockRefusal, legacyTable } from "./legacy.ts";
 
 /** Finds commands and checks their arity. */
 export interface CommandTable {
@@ -115,7 +115,9 @@ export class ScriptCalls implements ScriptHost {
     this.#slots = slots;
     this.#context = context;
     this.#surroundings = surroundings;
-    this.#commands = commands;
+    this.#commands = context.version < SINCE.redis88Scripts
+      ? legacyTable(commands, context.version)
+      : commands;
     this.#isReadOnly = isReadOnly;
     this.#memory = context.ops.work.memory;
     this.version = context.version;
@@ -183,10 +185,6 @@ export class ScriptCalls implements ScriptHost {
 
   #denial(command: RunnableCommand, argv: readonly Bytes[]): Denial | undefined {
     const { scriptUser } = this.#context;
-    // Before version 6, the key of a PFMERGE without sources was not checked.
-    if (this.version < SINCE.redis88Scripts && command.name === "pfmerge") {
-      command = { ...command, keysAndFlags: undefined };
-    }
     if (scriptUser === undefined) return undefined;
     const catalog = catalogNow();
     assert(catalog !== undefined, "the rules of users are loaded before anything runs");
@@ -275,10 +273,9 @@ export class ScriptCalls implements ScriptHost {
     if (command === undefined) return UNKNOWN;
     if (!this.#commands.arityFits(command.arity, argv.length)) return WRONG_ARITY;
     if (command.path === "container") return NOT_ALLOWED;
-    const isAllowed = command.path === "local"
-      ? LOCAL_CALLS.has(command.name) || mayIntrospect(this.#context, command)
-      : !command.noScript;
-    if (!isAllowed || this.version < (command.inScriptsSince ?? 0)) return NOT_ALLOWED;
+    const isAllowed = command.path !== "local" || LOCAL_CALLS.has(command.name) ||
+      mayIntrospect(this.#context, command);
+    if (!isAllowed || command.noScript) return NOT_ALLOWED;
     const denial = this.#denial(command, argv);
     if (denial !== undefined) {
       this.#context.scriptUser?.refused?.(denial);
@@ -291,9 +288,7 @@ export class ScriptCalls implements ScriptHost {
       : this.#slots?.refusal(shards, command, argv);
     if (elsewhere !== undefined) return elsewhere;
     if (isReplica && !isFromSource && isRefusedAtReplica(command, argv)) return NO_WRITES_HERE;
-    const addsData = command.denyOom &&
-      (this.version >= SINCE.redis88Scripts || command.name !== "pfdebug");
-    const isHeldBack = this.#context.isFull && !this.#hasWritten && addsData;
+    const isHeldBack = this.#context.isFull && !this.#hasWritten && command.denyOom;
     return isHeldBack ? OUT_OF_MEMORY : undefined;
   }
 
@@ -304,13 +299,9 @@ export class ScriptCalls implements ScriptHost {
       if (call !== undefined) return call(this, argv);
       return introspect(this.#context, this.#surroundings.outlets, command, argv);
     }
-    if (
-      this.version < SINCE.redis88Scripts && command.waiting?.type === "stream" &&
-      command.waiting.mayWait(argv)
-    ) {
-      return errQuoting(
-        `${quoted(argv[0])} command is not allowed with BLOCK option from scripts`,
-      );
+    if (this.version < SINCE.redis88Scripts) {
+      const refusal = legacyBlockRefusal(command, argv);
+      if (refusal !== undefined) return refusal;
     }
     if (command.path === "read") this.#context.onScriptRead?.(command, argv);
     else this.#hasWritten = this.#isWrite = true;

@@ -24,7 +24,6 @@ import { type CommandTable, ScriptCalls } from "./calls.ts";
 import { atVersion, parseHead, type ScriptHead, type SlotRule } from "./source.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { decodeFromScript, decodeStrings } from "./values.ts";
-import { since } from "../since.ts";
 import { chargeRun } from "./work.ts";
 import { ScriptSlots } from "../sharding/rules.ts";
 import type { ScriptOrigin } from "../../storage/metadata/scripts.ts";
@@ -309,10 +308,7 @@ export function scriptCommands(commands: CommandTable): readonly Command[] {
           noScript: true,
         }),
       ],
-      [
-        "show",
-        since(SINCE.valkeyCommands, readCommand("script|show", 3, show, { noScript: true })),
-      ],
+      ["show", readCommand("script|show", 3, show, { noScript: true })],
       ["exists", readCommand("script|exists", -3, exists, { noScript: true })],
       [
         "flush",

@@ -3,7 +3,6 @@ import { parseInt64 } from "../../base/int64.ts";
 import { REDIS_VERSION } from "../../constants.ts";
 import { err, NOT_INTEGER, OK, type Reply, Status } from "../../resp/reply.ts";
 import { SYNTAX_ERROR, VerbatimReply } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import { configCommand } from "../config/config.ts";
 import { debugCommand } from "./debug.ts";
@@ -91,8 +90,8 @@ export const serverCommands: readonly Command[] = [
   localCommand("time", 1, time, { readOnlyToken: true }),
   localCommand("lolwut", -1, lolwut),
   localCommand("shutdown", -1, shutdown, { inMulti: "refused", noHttp: true }),
-  localCommand("wait", 3, wait, { inScriptsSince: SINCE.blockingInScripts }),
-  localCommand("waitaof", 4, waitAof, { inScriptsSince: SINCE.redis88Scripts }),
+  localCommand("wait", 3, wait),
+  localCommand("waitaof", 4, waitAof),
   localCommand("role", 1, role),
   localCommand("monitor", 1, monitor, { noHttp: true }),
   localCommand("lastsave", 1, lastSave),

@@ -232,12 +232,12 @@ function sample(set: SetOperations, count: number, random: () => number): readon
 
 /** SSCAN key cursor [MATCH pattern] [COUNT count] */
 function sscan(context: DataContext, argv: readonly Bytes[]): Reply {
-  const cursor = parseCursor(argv[2], context.version);
+  const cursor = parseCursor(argv[2]);
   if (cursor instanceof ErrorReply) return cursor;
   const set = context.read(argv[1], "set");
   if (set === undefined) return ["0", []];
   if (set instanceof ErrorReply) return set;
-  const options = parseScanOptions(argv, 3, "set", context.version);
+  const options = parseScanOptions(argv, 3, "set");
   if (options instanceof ErrorReply) return options;
   const { pattern } = options;
   // Small sets of integers are returned at once, as in Redis.

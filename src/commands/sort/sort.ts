@@ -15,7 +15,6 @@ import {
   SYNTAX_ERROR,
   WRONG_TYPE,
 } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
@@ -24,7 +23,7 @@ import { storeList } from "../lists/elements.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { membersOf } from "../sets/members.ts";
 import { cString, lookUp, weightOf } from "./sort_pattern.ts";
-import { type Commands, fromVersion, hasWord } from "../rewrite.ts";
+import { type Commands, hasWord } from "../rewrite.ts";
 
 /** The units of work to sort an element among many, and to find the value of a pattern. */
 const SORTED_UNITS = 4;
@@ -303,7 +302,7 @@ export const sortCommands: readonly Command[] = [
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
-    rewrite: fromVersion(SINCE.exactReplication, rewriteSort),
+    rewrite: rewriteSort,
     onlyReads: storesNothing,
     keysAndFlags: sortKeys,
   }),

@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type DoubleReply, ErrorReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import { blockingCommand, parseTimeout, popFromFirst, timeoutAt } from "../waiting.ts";
 import { type Popped, type TryServe, Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
@@ -56,7 +55,6 @@ export const zsetBlockingCommands: readonly Command[] = [
     nil: NIL_ARRAY,
     rewrite: rewriteAsZrem,
     putBack: putBackOne,
-    inScriptsSince: SINCE.blockingInScripts,
     noHttp: true,
   }),
   blockingCommand("bzpopmax", -3, bzpop("max"), {
@@ -65,7 +63,6 @@ export const zsetBlockingCommands: readonly Command[] = [
     nil: NIL_ARRAY,
     rewrite: rewriteAsZrem,
     putBack: putBackOne,
-    inScriptsSince: SINCE.blockingInScripts,
     noHttp: true,
   }),
   blockingCommand("bzmpop", -5, bzmpop, {

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, SYNTAX_ERROR, WRONG_TYPE } from "../../resp/reply.ts";
-import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
+import { SINCE } from "../../state_versions.ts";
 import {
   type Combination,
   combine,
@@ -21,9 +21,16 @@ import { countedReadCommand, type DataRun, FIRST_KEY, writeCommand } from "../de
 import { parseDouble } from "../numbers/double.ts";
 import { optionName, parseAtLeast, parseOffset } from "../parse.ts";
 import { membersReply } from "./range.ts";
-import { type Aggregate, AGGREGATES, bySize, numberOrZero, type Source } from "./sources.ts";
+import {
+  type Aggregate,
+  AGGREGATES,
+  aggregatesByCount,
+  bySize,
+  numberOrZero,
+  type Source,
+} from "./sources.ts";
 import { storeCombined, storeSortedSet } from "./store.ts";
-import { type Commands, fromVersion, hasWord, verbatim } from "../rewrite.ts";
+import { type Commands, verbatim } from "../rewrite.ts";
 import { legacyCombine } from "./legacy.ts";
 
 const WEIGHT_NOT_FLOAT = err("weight value is not a float");
@@ -60,7 +67,7 @@ function combined(form: Form): DataRun {
     const optionsAt = countAt + 1 + keyCount;
     const inputs = argv.slice(countAt + 1, optionsAt).map((key) => findInput(context, key));
     if (inputs.includes(WRONG_TYPE)) return WRONG_TYPE;
-    const options = parseOptions(argv, optionsAt, keyCount, form, context.version);
+    const options = parseOptions(argv, optionsAt, keyCount, form);
     if (options instanceof ErrorReply) return options;
     const sources = inputs.map((input, i) => sourceOf(input, options.weights?.[i] ?? 1));
     if (form.result === "store" && context.version < SINCE.copiesKeepPositions) {
@@ -119,7 +126,6 @@ function parseOptions(
   start: number,
   keyCount: number,
   { operation, result }: Form,
-  version: number,
 ): Options | ErrorReply {
   const isWeighted = operation !== "diff" && result !== "count";
   const options = {
@@ -140,7 +146,7 @@ function parseOptions(
       }
     } else if (isWeighted && name === "aggregate" && i + 1 < argv.length) {
       const word = optionName(argv[++i]);
-      options.ignoresScores = word === "count" && version >= SINCE.redis88Options;
+      options.ignoresScores = word === "count";
       const aggregate = options.ignoresScores ? "sum" : word;
       if (!Object.hasOwn(AGGREGATES, aggregate)) return SYNTAX_ERROR;
       options.aggregate = AGGREGATES[aggregate];
@@ -155,12 +161,6 @@ function parseOptions(
     }
   }
   return options;
-}
-
-/** Whether a request that stores has AGGREGATE COUNT. */
-function aggregatesByCount(argv: readonly Bytes[]): boolean {
-  const count = parseOffset(argv[2]) ?? 0;
-  return count > 0 && hasWord(argv, 3 + count, /^count$/i);
 }
 
 /**
@@ -189,12 +189,7 @@ export const zsetCombineCommands: readonly Command[] = (["union", "inter", "diff
         keys: FIRST_KEY,
         denyOom: true,
         copiesData: "always",
-        needsVersion: (argv) =>
-          aggregatesByCount(argv) ? SINCE.redis88Options : STATE_VERSION_FIRST,
-        rewrite: fromVersion(
-          SINCE.exactReplication,
-          operation === "diff" ? verbatim : rewriteStore,
-        ),
+        rewrite: operation === "diff" ? verbatim : rewriteStore,
       },
     ),
   ]).concat(

@@ -1,8 +1,27 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
 import type { Combination } from "../../storage/collections/combine.ts";
 import type { ScoredMember } from "../../storage/collections/compare_scored.ts";
 import type { SortedSetOperations } from "../../storage/collections/types.ts";
-import { type Aggregate, bySize, numberOrZero, type Source } from "./sources.ts";
+import { optionName, parseOffset } from "../parse.ts";
+import type { LegacyRun } from "../since.ts";
+import { type Aggregate, aggregatesByCount, bySize, numberOrZero, type Source } from "./sources.ts";
+
+/** The version of the state machine that ZUNIONSTORE and the like need for a request. */
+export function versionOfStore(argv: readonly Bytes[]): number {
+  return aggregatesByCount(argv) ? SINCE.redis88Options : STATE_VERSION_FIRST;
+}
+
+/** AGGREGATE COUNT was as invalid as any unknown word. `countAt`: the position of numkeys. */
+export function legacyAggregateAt(countAt: number): LegacyRun {
+  return (context, argv, run) => {
+    const optionsAt = countAt + 1 + Math.max(0, parseOffset(argv[countAt]) ?? 0);
+    const found = argv.findIndex((word, at) =>
+      at > optionsAt && optionName(word) === "count" && optionName(argv[at - 1]) === "aggregate"
+    );
+    return run(context, found < 0 ? argv : argv.with(found, "?"));
+  };
+}
 
 /**
  * The result in the order in which the first release stored it, which ZSCAN shows. Version 1 of the

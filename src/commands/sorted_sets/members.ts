@@ -215,12 +215,12 @@ function zrank(reverse: boolean): DataRun {
 
 /** ZSCAN key cursor [MATCH pattern] [COUNT count] [NOSCORES] */
 function zscan(context: DataContext, argv: readonly Bytes[]): Reply {
-  const cursor = parseCursor(argv[2], context.version);
+  const cursor = parseCursor(argv[2]);
   if (cursor instanceof ErrorReply) return cursor;
   const zset = context.read(argv[1], "zset");
   if (zset instanceof ErrorReply) return zset;
   if (zset === undefined) return ["0", []];
-  const options = parseScanOptions(argv, 3, "zset", context.version);
+  const options = parseScanOptions(argv, 3, "zset");
   if (options instanceof ErrorReply) return options;
   const compact = compactMembers(zset);
   const page = compact === undefined

@@ -1,7 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type Int64, parseInt64 } from "../../base/int64.ts";
 import { err, ErrorReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import {
   compareIds,
   ID_ZERO,
@@ -20,7 +19,7 @@ import { oneMore } from "./counters.ts";
 import { parseId, parseRangeStart, takenEntry } from "./id.ts";
 import { noKeyOrGroup } from "./pending.ts";
 import { noteAttempt, seeConsumer } from "./read_group.ts";
-import { type Commands, fromVersion } from "../rewrite.ts";
+import type { Commands } from "../rewrite.ts";
 import { claimCommands, leadingIds, setIdCommand, withIds } from "./rewrites.ts";
 
 const COUNT_NOT_POSITIVE = err("COUNT must be > 0");
@@ -267,10 +266,10 @@ function rewriteClaimed(
 export const streamClaimCommands: readonly Command[] = [
   writeCommand("xclaim", -6, xclaim, {
     keys: FIRST_KEY,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteClaim),
+    rewrite: rewriteClaim,
   }),
   writeCommand("xautoclaim", -6, xautoclaim, {
     keys: FIRST_KEY,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteAutoClaim),
+    rewrite: rewriteAutoClaim,
   }),
 ];

@@ -1,6 +1,6 @@
 import { addInt64, type Int64, INT64_MAX, toInt64 } from "../../base/int64.ts";
 import { addUint64, type Uint64 } from "../../base/uint64.ts";
-import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
+import { SINCE } from "../../state_versions.ts";
 import {
   READ_UNKNOWN,
   type StreamCounters,
@@ -20,26 +20,29 @@ export function signedOf(value: number | bigint): Int64 {
 }
 
 /** Whether XDEL deleted an entry at or after this ID. */
-function hasDeletedAfter(stream: StreamOperations, id: StreamId, version: number): boolean {
-  const { first, maxDeletedId } = stream;
-  if (first === undefined || isZeroId(maxDeletedId)) return false;
-  if (version < SINCE.redis88Streams && compareIds(first, maxDeletedId) > 0) return false;
-  return compareIds(id, maxDeletedId) <= 0;
+function hasDeletedAfter({ first, maxDeletedId }: Counted, id: StreamId): boolean {
+  return first !== undefined && !isZeroId(maxDeletedId) && compareIds(id, maxDeletedId) <= 0;
 }
 
 /** The properties of a stream that are needed here. */
 type Counted = Pick<StreamOperations, "first" | "length" | keyof StreamCounters>;
 
 /** The number of entries added up to this ID; READ_UNKNOWN when that is unknown. */
-export function readCountAt(stream: Counted, id: StreamId, version = STATE_VERSION_FIRST): Int64 {
+function readCountAt(stream: Counted, id: StreamId): Int64 {
+  const { first, entriesAdded, maxDeletedId } = stream;
+  const isBeforeDeleted = first !== undefined && !isZeroId(id) && compareIds(id, maxDeletedId) < 0;
+  return isBeforeDeleted && signedOf(entriesAdded) !== 0
+    ? READ_UNKNOWN
+    : estimatedReadCount(stream, id);
+}
+
+/** Like `readCountAt`, but an ID before a deleted entry may have a count too. */
+export function estimatedReadCount(stream: Counted, id: StreamId): Int64 {
   const { first, length, lastId, maxDeletedId } = stream;
   const added = signedOf(stream.entriesAdded);
   if (added === 0) return 0;
   const toLast = compareIds(id, lastId);
   if (first === undefined && toLast <= 0) return added;
-  if (version >= SINCE.redis88Streams && !isZeroId(id) && compareIds(id, maxDeletedId) < 0) {
-    return READ_UNKNOWN;
-  }
   if (toLast === 0) return added;
   if (toLast > 0 || first === undefined) return READ_UNKNOWN;
   if (!isZeroId(maxDeletedId) && compareIds(maxDeletedId, first) >= 0) return READ_UNKNOWN;
@@ -58,12 +61,12 @@ export function countRead(
   before: Int64,
   version: number,
 ): Int64 {
+  if (version < SINCE.redis88Streams) return legacyCountRead(stream, id, before);
   // Entries that were trimmed or deleted before the group read them count as read.
-  const isNext = version >= SINCE.redis88Streams
-    ? compareIds(position, stream.first ?? id) >= 0 && !hasDeletedAfter(stream, position, version)
-    : !hasDeletedAfter(stream, id, version);
+  const isNext = compareIds(position, stream.first ?? id) >= 0 &&
+    !hasDeletedAfter(stream, position);
   if (before !== READ_UNKNOWN && isNext) return addInt64(before, 1) ?? READ_UNKNOWN;
-  return stream.entriesAdded === 0 ? before : readCountAt(stream, id, version);
+  return stream.entriesAdded === 0 ? before : readCountAt(stream, id);
 }
 
 /** The number of entries that a group has yet to read; undefined when that is unknown. */
@@ -74,15 +77,12 @@ export function lagOf(
 ): Int64 | undefined {
   const added = signedOf(stream.entriesAdded);
   if (added === 0) return 0;
-  if (version >= SINCE.redis88Streams) {
-    const { first, maxDeletedId } = stream;
-    if (first === undefined) return 0;
-    if (compareIds(lastId, first) < 0 && compareIds(maxDeletedId, first) < 0) return stream.length;
-  }
-  if (entriesRead !== READ_UNKNOWN && !hasDeletedAfter(stream, lastId, version)) {
-    return difference(added, entriesRead);
-  }
-  const read = readCountAt(stream, lastId, version);
+  if (version < SINCE.redis88Streams) return legacyLagOf(stream, lastId, entriesRead);
+  const { first, maxDeletedId } = stream;
+  if (first === undefined) return 0;
+  if (compareIds(lastId, first) < 0 && compareIds(maxDeletedId, first) < 0) return stream.length;
+  const isKnown = entriesRead !== READ_UNKNOWN && !hasDeletedAfter(stream, lastId);
+  const read = isKnown ? entriesRead : readCountAt(stream, lastId);
   return read === READ_UNKNOWN ? undefined : difference(added, read);
 }
 
@@ -98,4 +98,24 @@ function difference(a: Int64, b: Int64): Int64 {
   const negative = typeof b === "number" ? -b : toInt64(-b);
   const sum = negative === undefined ? undefined : addInt64(a, negative);
   return sum ?? signedOf(BigInt(a) - BigInt(b));
+}
+
+/** `countRead` of Redis 7.0. */
+function legacyCountRead(stream: Counted, id: StreamId, before: Int64): Int64 {
+  if (before !== READ_UNKNOWN && !legacyHasDeletedAfter(stream, id)) {
+    return addInt64(before, 1) ?? READ_UNKNOWN;
+  }
+  return stream.entriesAdded === 0 ? before : estimatedReadCount(stream, id);
+}
+
+/** `lagOf` of Redis 7.0. */
+function legacyLagOf(stream: Counted, lastId: StreamId, entriesRead: Int64): Int64 | undefined {
+  const isKnown = entriesRead !== READ_UNKNOWN && !legacyHasDeletedAfter(stream, lastId);
+  const read = isKnown ? entriesRead : estimatedReadCount(stream, lastId);
+  return read === READ_UNKNOWN ? undefined : difference(signedOf(stream.entriesAdded), read);
+}
+
+/** Redis 7.0 ignores deletions before the first entry. */
+function legacyHasDeletedAfter(stream: Counted, id: StreamId): boolean {
+  return hasDeletedAfter(stream, id) && compareIds(stream.first!, stream.maxDeletedId) <= 0;
 }

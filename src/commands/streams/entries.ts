@@ -39,8 +39,8 @@ import {
 } from "./id.ts";
 import { trimWithReferences } from "./references.ts";
 import { knownEntry, setInitialLimits, withIid } from "./produced.ts";
-import { type AddOrTrim, parseAddOrTrim, versionNeeded } from "./trim.ts";
-import { type Changes, type Commands, fromVersion, verbatim } from "../rewrite.ts";
+import { type AddOrTrim, parseAddOrTrim } from "./trim.ts";
+import { type Changes, type Commands, verbatim } from "../rewrite.ts";
 import { withIds } from "./rewrites.ts";
 
 const ID_ZERO_ERROR = err("The ID specified in XADD must be greater than 0-0");
@@ -277,7 +277,6 @@ function trimCommands(
   { trim, references }: AddOrTrim,
   trimmed: readonly StreamId[],
 ): Commands | undefined {
-  if (references !== undefined && context.version < SINCE.exactReplication) return undefined;
   if (trim === undefined) return [];
   const stream = context.ops.collection(context.db, key, "stream")!;
   const { first } = stream;
@@ -314,7 +313,6 @@ export const streamCommands: readonly Command[] = [
     denyOom: true,
     rewrite: rewriteAdd,
     usesNodeLimits: true,
-    needsVersion: versionNeeded(true),
   }),
   readCommand("xlen", 2, xlen, { keys: FIRST_KEY }),
   readCommand("xrange", -4, xrange, { keys: FIRST_KEY }),
@@ -324,11 +322,10 @@ export const streamCommands: readonly Command[] = [
     keys: FIRST_KEY,
     rewrite: rewriteTrim,
     usesNodeLimits: true,
-    needsVersion: versionNeeded(false),
   }),
   writeCommand("xsetid", -3, xsetid, {
     keys: FIRST_KEY,
     denyOom: true,
-    rewrite: fromVersion(SINCE.exactReplication, rewriteSetId),
+    rewrite: rewriteSetId,
   }),
 ];

@@ -16,13 +16,11 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { littleEndian, signed } from "../../base/little_endian.ts";
-import { since } from "../since.ts";
-import { xxh128 } from "../../base/xxh3.ts";
+import { xxh128, xxh3 } from "../../base/xxh3.ts";
 import { SINCE } from "../../state_versions.ts";
 import { parseId } from "./id.ts";
 import type { Produced } from "./trim.ts";
 import { notReplicated } from "../rewrite.ts";
-import { legacyDigestOf } from "./legacy.ts";
 
 const NO_PARAMETER = err("At least one parameter must be specified");
 const NO_PRODUCER = err("producer ID must be non-empty");
@@ -135,16 +133,20 @@ function xidmprecord(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The commands on what makes XADD idempotent. */
 export const streamProducedCommands: readonly Command[] = [
-  since(
-    SINCE.redis8Commands,
-    writeCommand("xcfgset", -2, xcfgset, { keys: FIRST_KEY, rewrite: notReplicated }),
-  ),
-  since(
-    SINCE.redis8Commands,
-    writeCommand("xidmprecord", 5, xidmprecord, {
-      keys: FIRST_KEY,
-      denyOom: true,
-      rewrite: notReplicated,
-    }),
-  ),
+  writeCommand("xcfgset", -2, xcfgset, { keys: FIRST_KEY, rewrite: notReplicated }),
+  writeCommand("xidmprecord", 5, xidmprecord, {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: notReplicated,
+  }),
 ];
+
+/** The digest of IDMPAUTO before version 5 of the state machine. */
+function legacyDigestOf(words: readonly Bytes[]): Bytes {
+  const pairs: Bytes[] = [];
+  for (let i = 0; i < words.length; i += 2) {
+    pairs.push(`${words[i].length}:${words[i]}${words[i + 1].length}:${words[i + 1]}`);
+  }
+  const text = pairs.sort().join("");
+  return [xxh3(text), xxh3(`${text}+`)].map((part) => part.toString(16).padStart(16, "0")).join("");
+}

@@ -10,19 +10,12 @@ import {
   idText,
   type StreamId,
 } from "../../storage/streams/id.ts";
-import { since } from "../since.ts";
 import { blockingCommand } from "../waiting.ts";
 import { Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { following, parseId, takenEntry } from "./id.ts";
-import {
-  hasBlockOption,
-  hasLaterOption,
-  parseRead,
-  UNBALANCED,
-  UNBALANCED_BEFORE,
-} from "./read_arguments.ts";
+import { hasBlockOption, parseRead, UNBALANCED, UNBALANCED_BEFORE } from "./read_arguments.ts";
 import { ReplyBounds } from "./reply_bounds.ts";
 
 const GROUP_ID = err(
@@ -59,7 +52,7 @@ function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
   const bounds = new ReplyBounds(request.countMax, request.bytesMax);
   for (const [at, key] of keys.entries()) {
     if (bounds.isReached) break;
-    if (!context.mayServe(key)) continue;
+    if (isOfOneKey && key !== context.wokenBy) continue;
     const stream = context.read(key, "stream");
     if (stream === undefined || stream instanceof ErrorReply) continue;
     if (stream.last === undefined || compareIds(stream.last, ids[at]) <= 0) continue;
@@ -119,17 +112,13 @@ function findKeys(argv: readonly Bytes[]): readonly Bytes[] {
 
 /** The command XREAD. */
 export const streamReadCommands: readonly Command[] = [
-  since(
-    SINCE.redis8Commands,
-    blockingCommand("xread", -4, xread, {
-      path: "read",
-      findKeys,
-      type: "stream",
-      nil: NIL_ARRAY,
-      mayWait: (argv) => readMayWait(argv, false),
-      timeoutMs: (argv) => blockMsOf(argv, false) ?? 0,
-      noHttp: hasBlockOption,
-    }),
-    hasLaterOption,
-  ),
+  blockingCommand("xread", -4, xread, {
+    path: "read",
+    findKeys,
+    type: "stream",
+    nil: NIL_ARRAY,
+    mayWait: (argv) => readMayWait(argv, false),
+    timeoutMs: (argv) => blockMsOf(argv, false) ?? 0,
+    noHttp: hasBlockOption,
+  }),
 ];

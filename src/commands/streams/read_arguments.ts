@@ -127,19 +127,6 @@ function parseBlock(text: Bytes): number | ErrorReply {
   return timeoutMs < 0 ? TIMEOUT_NEGATIVE : timeoutMs;
 }
 
-const LATER_OPTIONS: ReadonlySet<string> = new Set(["claim", "maxcount", "maxsize"]);
-
-/** Whether XREAD or XREADGROUP has an option that the first release did not know. */
-export function hasLaterOption(argv: readonly Bytes[]): boolean {
-  for (let i = 1; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    if (LATER_OPTIONS.has(name) || name === "streams") return name !== "streams";
-    if (name === "group") i += 2;
-    else if (name !== "noack") i++;
-  }
-  return false;
-}
-
 /** Whether BLOCK comes before STREAMS. The request need not be valid. */
 export function hasBlockOption(argv: readonly Bytes[]): boolean {
   return argv.find((word) => /^(block|streams)$/i.test(word))?.toLowerCase() === "block";

@@ -20,20 +20,15 @@ import { Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { noGroup, quoted } from "../help.ts";
-import { since } from "../since.ts";
 import { countRead, oneMore, signedOf } from "./counters.ts";
 import { entryReply, following, parseId } from "./id.ts";
 import { blockMsOf, readMayWait, WAITING_COUNT } from "./read.ts";
-import { hasBlockOption, hasLaterOption, parseRead, type ReadRequest } from "./read_arguments.ts";
+import { hasBlockOption, parseRead, type ReadRequest } from "./read_arguments.ts";
 import { headerBytes, ReplyBounds } from "./reply_bounds.ts";
 import type { Commands } from "../rewrite.ts";
 import { claimCommands, setIdCommand } from "./rewrites.ts";
 import { pushAll } from "../../base/arrays.ts";
 import { SINCE } from "../../state_versions.ts";
-
-/** What blocked clients were answered before version 6. */
-const KEY_GONE = new ErrorReply("UNBLOCKED the stream key no longer exists");
-const GROUP_GONE = noGroup("the consumer group this client was blocked on no longer exists");
 
 /** How often an empty read updates a consumer's seen time, as each update needs a log entry. */
 const SEEN_MS = 1000;
@@ -364,22 +359,22 @@ function rewriteReadGroup(
 
 /** The command XREADGROUP. */
 export const streamReadGroupCommands: readonly Command[] = [
-  since(
-    SINCE.redis8Commands,
-    blockingCommand("xreadgroup", -7, xreadgroup, {
-      changesOnlyKeys: true,
-      type: "stream",
-      nil: NIL_ARRAY,
-      mayWait: (argv) => readMayWait(argv, true),
-      timeoutMs: (argv) => blockMsOf(argv, true) ?? 0,
-      retryMs: untilIdle,
-      rewrite: rewriteReadGroup,
-      noHttp: hasBlockOption,
-      noopReply: xreadgroupNoop,
-    }),
-    hasLaterOption,
-  ),
+  blockingCommand("xreadgroup", -7, xreadgroup, {
+    changesOnlyKeys: true,
+    type: "stream",
+    nil: NIL_ARRAY,
+    mayWait: (argv) => readMayWait(argv, true),
+    timeoutMs: (argv) => blockMsOf(argv, true) ?? 0,
+    retryMs: untilIdle,
+    rewrite: rewriteReadGroup,
+    noHttp: hasBlockOption,
+    noopReply: xreadgroupNoop,
+  }),
 ];
+
+/** What blocked clients were answered before version 6. */
+const KEY_GONE = new ErrorReply("UNBLOCKED the stream key no longer exists");
+const GROUP_GONE = noGroup("the consumer group this client was blocked on no longer exists");
 
 /** Before version 6: the reply for a blocked client; undefined when there is no entry for it. */
 function legacyServeWoken(

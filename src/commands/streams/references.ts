@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, SYNTAX_ERROR, WRONG_TYPE } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import {
   compareIds,
   ID_MAX,
@@ -16,9 +15,8 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import type { EffectsView } from "../effects_view.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { since } from "../since.ts";
 import { parseIds } from "./id.ts";
-import { type Commands, fromVersion } from "../rewrite.ts";
+import type { Commands } from "../rewrite.ts";
 import { leadingIds, withIds } from "./rewrites.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 
@@ -214,18 +212,12 @@ function rewriteDeletion(
 
 /** The commands that delete entries with regard to the groups. */
 export const streamReferenceCommands: readonly Command[] = [
-  since(
-    SINCE.redis8Commands,
-    writeCommand("xdelex", -5, xdelex, {
-      keys: FIRST_KEY,
-      rewrite: fromVersion(SINCE.exactReplication, rewriteDeletion),
-    }),
-  ),
-  since(
-    SINCE.redis8Commands,
-    writeCommand("xackdel", -6, xackdel, {
-      keys: FIRST_KEY,
-      rewrite: fromVersion(SINCE.exactReplication, rewriteDeletion),
-    }),
-  ),
+  writeCommand("xdelex", -5, xdelex, {
+    keys: FIRST_KEY,
+    rewrite: rewriteDeletion,
+  }),
+  writeCommand("xackdel", -6, xackdel, {
+    keys: FIRST_KEY,
+    rewrite: rewriteDeletion,
+  }),
 ];

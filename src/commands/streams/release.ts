@@ -2,14 +2,12 @@ import type { Bytes } from "../../base/bytes.ts";
 import { type Int64, INT64_MAX, parseInt64 } from "../../base/int64.ts";
 import type { Uint64 } from "../../base/uint64.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import { idText, type StreamId } from "../../storage/streams/id.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
 import { optionName } from "../parse.ts";
-import { since } from "../since.ts";
 import { parseIds } from "./id.ts";
 import { noKeyOrGroup } from "./pending.ts";
 import type { Commands } from "../rewrite.ts";
@@ -108,8 +106,5 @@ function rewriteRelease(
 
 /** The command that releases pending entries to their group. */
 export const streamReleaseCommands: readonly Command[] = [
-  since(
-    SINCE.redis8Commands,
-    writeCommand("xnack", -7, xnack, { keys: FIRST_KEY, rewrite: rewriteRelease }),
-  ),
+  writeCommand("xnack", -7, xnack, { keys: FIRST_KEY, rewrite: rewriteRelease }),
 ];

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, SYNTAX_ERROR } from "../../resp/reply.ts";
-import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { NodeLimits } from "../../storage/streams/nodes.ts";
 import type { TrimRequest } from "../../storage/streams/types.ts";
 import { optionName, parseOffset } from "../parse.ts";
@@ -137,25 +137,6 @@ function parseProduced(name: string, producer: Bytes, iid: Bytes): Produced | Er
   if (name === "idmpauto") return { producer, iid: undefined };
   if (iid === "") return err("syntax error, IDMP requires a non-empty idempotent ID");
   return { producer, iid };
-}
-
-/** Returns the version of the state machine that a request of XADD or XTRIM needs. */
-export function versionNeeded(isAdd: boolean): (argv: readonly Bytes[]) => number {
-  return (argv) => {
-    // Most requests have no such word, and are not parsed twice.
-    if (!argv.some((word) => word.length <= 8 && isLaterOption(optionName(word)))) {
-      return STATE_VERSION_FIRST;
-    }
-    const options = parseAddOrTrim(argv, isAdd, 2);
-    if (options instanceof ErrorReply) return STATE_VERSION_FIRST;
-    return options.references === undefined && options.produced === undefined
-      ? STATE_VERSION_FIRST
-      : SINCE.redis8Commands;
-  };
-}
-
-function isLaterOption(name: string): boolean {
-  return name === "idmp" || name === "idmpauto" || referencesOf(name) !== undefined;
 }
 
 /** Parses the node limits; undefined when they are missing or invalid. */

@@ -5,9 +5,7 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, ifMissing, readCommand, writeCommand } from "../define.ts";
 import type { FoundKey } from "../found_key.ts";
 import { optionName } from "../parse.ts";
-import { since } from "../since.ts";
 import { xxh3 } from "../../base/xxh3.ts";
-import { SINCE } from "../../state_versions.ts";
 
 const DIGEST_DIGITS = 16;
 const NOT_A_DIGEST = err(`must be exactly ${DIGEST_DIGITS} hexadecimal characters`);
@@ -86,12 +84,6 @@ function delexKeys(argv: readonly Bytes[]): readonly FoundKey[] {
 /** The commands that compare values by their digests. */
 export const stringCompareCommands: readonly Command[] = [
   readCommand("digest", 2, digest, { keys: FIRST_KEY }),
-  {
-    ...since(SINCE.redis8Commands, writeCommand("delex", -2, delex, { keys: FIRST_KEY })),
-    keysAndFlags: delexKeys,
-  },
-  since(
-    SINCE.valkeyCommands,
-    writeCommand("delifeq", 3, delifeq, { keys: FIRST_KEY, noopReply: ifMissing(0) }),
-  ),
+  writeCommand("delex", -2, delex, { keys: FIRST_KEY, keysAndFlags: delexKeys }),
+  writeCommand("delifeq", 3, delifeq, { keys: FIRST_KEY, noopReply: ifMissing(0) }),
 ];

@@ -30,7 +30,6 @@ import {
   PXAT,
 } from "../keys/expiry_time.ts";
 import { optionName } from "../parse.ts";
-import { since } from "../since.ts";
 import { compareValue, type Comparison, comparisonOf } from "./compare.ts";
 import { lengthOf } from "./parts.ts";
 import { type Commands, verbatim } from "../rewrite.ts";
@@ -104,8 +103,8 @@ function meets(
   return compareValue(record?.value, condition, operand ?? "");
 }
 
-/** Whether SET has a comparison, which earlier releases do not support. */
-function compares(argv: readonly Bytes[]): boolean {
+/** Whether SET has a comparison, such as IFEQ. */
+export function compares(argv: readonly Bytes[]): boolean {
   for (let index = 3; index + 1 < argv.length; index++) {
     if (comparisonOf(optionName(argv[index])) === undefined) continue;
     const options = parseOptions(argv, 3, false);
@@ -378,19 +377,13 @@ function rewriteSet(argv: readonly Bytes[]): Commands | undefined {
 /** The commands on whole string values. */
 export const stringCommands: readonly Command[] = [
   readCommand("get", 2, get, { keys: FIRST_KEY }),
-  {
-    ...since(
-      2,
-      writeCommand("set", -3, set, {
-        keys: FIRST_KEY,
-        denyOom: true,
-        rewrite: rewriteSet,
-        noopReply: setNoop,
-      }),
-      compares,
-    ),
+  writeCommand("set", -3, set, {
+    keys: FIRST_KEY,
+    denyOom: true,
+    rewrite: rewriteSet,
+    noopReply: setNoop,
     keysAndFlags: setKeys,
-  },
+  }),
   writeCommand("setnx", 3, setnx, {
     keys: FIRST_KEY,
     denyOom: true,

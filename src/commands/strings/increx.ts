@@ -10,7 +10,6 @@ import {
   SYNTAX_ERROR,
   WRONG_TYPE,
 } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -28,7 +27,6 @@ import {
   ZERO,
 } from "../numbers/long_double.ts";
 import { optionName } from "../parse.ts";
-import { since } from "../since.ts";
 
 const NOT_AN_INCREMENT = err("Increment is not an integer or out of range");
 const NOT_A_FLOAT_INCREMENT = err("Increment is not a valid float");
@@ -247,8 +245,5 @@ function store(
 
 /** The command INCREX. */
 export const stringIncrexCommands: readonly Command[] = [
-  since(
-    SINCE.redis8Commands,
-    writeCommand("increx", -2, increx, { keys: FIRST_KEY, denyOom: true }),
-  ),
+  writeCommand("increx", -2, increx, { keys: FIRST_KEY, denyOom: true }),
 ];

@@ -7,7 +7,6 @@ import type { DataContext } from "../data_context.ts";
 import { writeCommand } from "../define.ts";
 import { parseExpiry } from "../keys/expiry_time.ts";
 import { optionName, parseInt32 } from "../parse.ts";
-import { since } from "../since.ts";
 import { parseOptions, setUntil } from "./get_set.ts";
 
 const WRONG_COUNT = err("invalid numkeys value");
@@ -55,8 +54,5 @@ function lastExpiry(argv: readonly Bytes[], optionsAt: number): readonly Bytes[]
 
 /** The command MSETEX. */
 export const stringSetManyCommands: readonly Command[] = [
-  since(
-    SINCE.redis8Commands,
-    writeCommand("msetex", -4, msetex, { changesOnlyKeys: true, denyOom: true }),
-  ),
+  writeCommand("msetex", -4, msetex, { changesOnlyKeys: true, denyOom: true }),
 ];

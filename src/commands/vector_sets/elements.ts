@@ -1,17 +1,22 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
-import { BooleanReply, err, ErrorReply, type Reply, Status } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
+import {
+  BooleanReply,
+  DoubleReply,
+  err,
+  ErrorReply,
+  type Reply,
+  Status,
+} from "../../resp/reply.ts";
 import type { VectorSetHeader, VectorSetOperations } from "../../storage/vectors/vector_set.ts";
 import type { Command, DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, FIRST_KEY, readCommand, writeCommand } from "../define.ts";
-import { doubleReply } from "../numbers/double.ts";
+import { formatShortDouble } from "../numbers/double.ts";
 import { verbatim } from "../rewrite.ts";
 import { sampleCount, takeSample } from "../sample.ts";
 import { Arguments, orRefusal, SearchError } from "../search/arguments.ts";
 import { statusMap } from "../search/results.ts";
-import { since } from "../since.ts";
 import {
   fitted,
   integerOf,
@@ -94,8 +99,9 @@ function onSet(
   };
 }
 
-function numberReply(value: number): Reply {
-  return doubleReply(value, SINCE.vectorSets);
+/** A distance, score or component as a reply. */
+export function numberReply(value: number): Reply {
+  return new DoubleReply(formatShortDouble(value));
 }
 
 /** VEMB key element [RAW] */
@@ -178,14 +184,11 @@ function vrange(context: DataContext, argv: readonly Bytes[]): Reply {
 
 function write(name: string, arity: number, run: DataRun, denyOom = false): DataCommand {
   const answer: DataRun = (context, argv) => orRefusal(() => run(context, argv));
-  return since(
-    SINCE.vectorSets,
-    writeCommand(name, arity, answer, { keys: FIRST_KEY, denyOom, rewrite: verbatim }),
-  );
+  return writeCommand(name, arity, answer, { keys: FIRST_KEY, denyOom, rewrite: verbatim });
 }
 
 function read(name: string, arity: number, run: DataRun): DataCommand {
-  return readCommand(name, arity, run, { keys: FIRST_KEY, inScriptsSince: SINCE.vectorSets });
+  return readCommand(name, arity, run, { keys: FIRST_KEY });
 }
 
 /** The commands on vector sets, except searches. */

@@ -1,13 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { REPLY_STRING_BYTES } from "../../constants.ts";
 import { ByProtocolReply, MapReply, type Reply, WRONG_TYPE } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import { Probe } from "../../storage/vectors/probe.ts";
 import type { VectorSetOperations } from "../../storage/vectors/vector_set.ts";
 import type { Command } from "../command.ts";
 import { FIRST_KEY } from "../define.ts";
 import type { LocalContext } from "../local_context.ts";
-import { doubleReply, parseDouble } from "../numbers/double.ts";
+import { parseDouble } from "../numbers/double.ts";
 import { Arguments, SearchError } from "../search/arguments.ts";
 import { indexRead } from "../search/commands.ts";
 import { RESULTS_MAX } from "../search/query/parse_query.ts";
@@ -18,6 +17,7 @@ import { Outdated, type Task, type TaskContext } from "../search/task.ts";
 import { parseFilter } from "./filter.ts";
 import { fitted, integerOf, VECTOR_SET, vectorOf } from "./parse.ts";
 import { quantize } from "./quantize.ts";
+import { numberReply } from "./elements.ts";
 
 /** With fewer elements, an exact search is fast enough. */
 const APPROXIMATED_MIN = 1000;
@@ -122,7 +122,7 @@ function readSet(
 }
 
 function scoreOf({ distance }: Neighbor): Reply {
-  return doubleReply(1 - distance / 2, SINCE.vectorSets);
+  return numberReply(1 - distance / 2);
 }
 
 /** VSIM key ELE element | FP32 blob | VALUES count value … [option …] */

@@ -5,6 +5,7 @@ import { vectorElementCommands } from "./elements.ts";
 import { RDB_VERSION, readRdb, type VectorSetContents, writeRdb } from "./formats.ts";
 import { VECTOR_SET } from "./parse.ts";
 import { vectorSearchCommands } from "./similar.ts";
+import { since } from "../since.ts";
 
 const SUMMARIES: Readonly<Record<string, string>> = {
   vadd: "Adds an element to a vector set, or replaces its vector.",
@@ -22,7 +23,8 @@ const SUMMARIES: Readonly<Record<string, string>> = {
   vlinks: "Returns the nearest neighbors of an element.",
 };
 
-const commands = [...vectorElementCommands, ...vectorSearchCommands];
+const commands = [...vectorElementCommands, ...vectorSearchCommands]
+  .map((command) => command.path === "write" ? since(SINCE.vectorSets, command) : command);
 
 /** Vector sets, as Redis 8 has them. */
 export const vectorSetType: ModuleType<typeof VECTOR_SET, VectorSetContents> = {

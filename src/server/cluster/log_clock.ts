@@ -177,19 +177,8 @@ export class LogClock {
     const { logTimeMs, version, term } = this.#options.ops.applied;
     const isOwn = isLeader && term === ownTerm;
     if (!isLeader && leader !== 0) this.#isFirst = false;
-    // The leader that ended version 1 continues from its own clock, not from the time of that
-    // entry.
-    if (version >= SINCE.elapsedLogTime && this.#aheadMs === -Infinity && isOwn) {
-      this.#aheadMs = this.#firstAheadMs;
-    }
-    const appliedMs = Math.max(logTimeMs, exactMs);
-    // A leader learns nothing from its own timestamps, though rounding may put them slightly ahead.
-    if (version >= SINCE.elapsedLogTime && appliedMs > this.#ownMs() + (isOwn ? 1 : 0)) {
-      this.#setTo(appliedMs);
-    }
+    if (version >= SINCE.elapsedLogTime) this.#learn(Math.max(logTimeMs, exactMs), term, isOwn);
     if (!isOwn) return false;
-    // A leader that has applied an entry of its own term has applied all earlier entries.
-    if (!this.#isSure && version >= SINCE.elapsedLogTime) this.#countTimeOff(term);
     this.#isSure = true;
     this.#isHearsay = false;
     const isNew = term !== this.#ledTerm;
@@ -233,6 +222,16 @@ export class LogClock {
       this.#differsSinceMs = Infinity;
     }
     return dueMs <= nowMs || this.offsetMs() !== wall.offsetMs;
+  }
+
+  /** Follows the time of an applied entry. `isOwn`: this leader has proposed it. */
+  #learn(appliedMs: number, term: number, isOwn: boolean): void {
+    // The leader that ended version 1 continues from its own clock, not from that entry's time.
+    if (isOwn && this.#aheadMs === -Infinity) this.#aheadMs = this.#firstAheadMs;
+    // A leader learns nothing from its own timestamps, though rounding may put them slightly ahead.
+    if (appliedMs > this.#ownMs() + (isOwn ? 1 : 0)) this.#setTo(appliedMs);
+    // A leader that has applied an entry of its own term has applied all earlier entries.
+    if (isOwn && !this.#isSure) this.#countTimeOff(term);
   }
 
   #ownMs(): number {

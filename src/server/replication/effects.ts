@@ -19,6 +19,7 @@ import { EVICT_NAME } from "../eviction/evict_command.ts";
 import { RETIME_NAME } from "../writes/late_keys.ts";
 import { isDefect } from "../writes/undo.ts";
 import type { Backlog } from "./backlog.ts";
+import { legacyRewriteOf } from "./legacy.ts";
 
 /** An entry that adds more than this begins a new stream: a full sync then costs less memory. */
 const ENTRY_BYTES_MAX = 384 * 2 ** 20;
@@ -230,12 +231,13 @@ export class Effects implements EffectsView, TouchListener {
 }
 
 /** Returns what a replica receives for a command that has changed something. */
-function rewritten({ rewrite }: Replicated, ...request: Parameters<Rewrite>): Commands | undefined {
+function rewritten(command: Replicated, ...request: Parameters<Rewrite>): Commands | undefined {
   const [argv, , { version }] = request;
+  if (version < SINCE.exactReplication) return legacyRewriteOf(command, argv)?.(...request);
   // It changes how expiries are stored, and not their time of day.
-  if (argv[0] === RETIME_NAME && version >= SINCE.exactReplication) return [];
+  if (argv[0] === RETIME_NAME) return [];
   // Only the log has commands whose name begins with a zero byte.
-  return argv[0].charCodeAt(0) === 0 ? undefined : rewrite?.(...request);
+  return argv[0].charCodeAt(0) === 0 ? undefined : command.rewrite?.(...request);
 }
 
 /** The commands that give a key its present content. */

@@ -478,7 +478,7 @@ export class Writes {
     // This may take an fsync, so the entry is dated afterwards.
     if (inMemory) this.#options.memory.use();
     const isFirst = Math.max(version, ops.applied.version) < SINCE.elapsedLogTime;
-    const timeMs = isFirst ? time.nowMs() : time.exactNowMs();
+    const timeMs = time.exactNowMs();
     const wallAheadMs = isFirst ? undefined : time.offsetMs();
     const seed = prng.nextUint32();
     const batch: Batch = { timeMs, wallAheadMs, seed, segments };

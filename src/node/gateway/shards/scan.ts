@@ -3,7 +3,6 @@ import type { Bytes } from "../../../base/bytes.ts";
 import { parseCursor, parseScanOptions } from "../../../commands/keys/scan.ts";
 import { beforeOf, pageCount } from "../../../commands/keys/scan_cursor.ts";
 import { ErrorReply, type Reply } from "../../../resp/reply.ts";
-import { SINCE } from "../../../state_versions.ts";
 import type { SlotRun } from "../../../storage/metadata/shard_state.ts";
 import type { Argv } from "./batch.ts";
 import { type ShardedRequest, STILL_MOVING } from "./request.ts";
@@ -34,9 +33,9 @@ interface Place {
 
 /** SCAN over all shards. */
 export async function scan(request: ShardedRequest, argv: Argv): Promise<Reply> {
-  const cursor = parseCursor(argv[1], SINCE.shards);
+  const cursor = parseCursor(argv[1]);
   if (cursor instanceof ErrorReply) return cursor;
-  const options = parseScanOptions(argv, 2, "keys", SINCE.shards);
+  const options = parseScanOptions(argv, 2, "keys");
   if (options instanceof ErrorReply) return options;
   return await request.repeat(() => page(request, argv, options.count)) ?? STILL_MOVING;
 }

@@ -1,0 +1,34 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { type Reply, WRONG_TYPE } from "../../resp/reply.ts";
+import type { DataContext } from "../data_context.ts";
+import type { DataRun } from "../define.ts";
+import { optionName, parseOffset } from "../parse.ts";
+import { countRangeError, NEWER_OPERATIONS, positionRangeError } from "./bitmap.ts";
+
+/** Whether BITOP has an operation that the first release did not know. */
+export function hasLaterOperation(argv: readonly Bytes[]): boolean {
+  return NEWER_OPERATIONS.includes(optionName(argv[1]));
+}
+
+/** BITCOUNT checked the key before its range, and the unit only if the range was not reversed. */
+export function legacyBitcount(context: DataContext, argv: readonly Bytes[], run: DataRun): Reply {
+  const error = countRangeError(argv);
+  if (error === undefined) return run(context, argv);
+  const [start = 0, end = 0] = argv.slice(2, 4).map(parseOffset);
+  const isReversed = argv.length === 5 && end < start && start < 0;
+  return byKey(context, argv[1], 0, isReversed ? 0 : error);
+}
+
+/** BITPOS checked the key before its range. */
+export function legacyBitpos(context: DataContext, argv: readonly Bytes[], run: DataRun): Reply {
+  const bit = parseOffset(argv[2]);
+  const error = bit === 0 || bit === 1 ? positionRangeError(argv) : undefined;
+  if (error === undefined) return run(context, argv);
+  return byKey(context, argv[1], bit === 1 ? -1 : 0, error);
+}
+
+function byKey(context: DataContext, key: Bytes, ifMissing: Reply, ifString: Reply): Reply {
+  const record = context.find(key);
+  if (record === undefined) return ifMissing;
+  return record.type === "string" ? ifString : WRONG_TYPE;
+}

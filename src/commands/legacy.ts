@@ -1,0 +1,92 @@
+/**
+ * How commands differ at earlier versions of the state machine. The entry of a command describes
+ * what it does today, and table.ts adds these differences to it.
+ */
+
+import type { Bytes } from "../base/bytes.ts";
+import { SINCE } from "../state_versions.ts";
+import { hasLaterOperation, legacyBitcount, legacyBitpos } from "./bitmaps/legacy.ts";
+import type { Command, DataCommand, RunnableCommand } from "./command.ts";
+import { legacyHexpire, legacyHgetex, legacyHsetex } from "./hashes/legacy.ts";
+import { legacyClear } from "./json/legacy.ts";
+import { legacyHscan, legacyRefcount, legacyScanArguments } from "./keys/legacy.ts";
+import { legacyLrem } from "./lists/legacy.ts";
+import { before, type LegacyRun, since } from "./since.ts";
+import { legacyAggregateAt, versionOfStore } from "./sorted_sets/legacy.ts";
+import { hasLaterOption, versionOfTrim } from "./streams/legacy.ts";
+import { compares } from "./strings/get_set.ts";
+
+/** The commands and subcommands that differ in one way, and how their entries get that. */
+interface Difference {
+  readonly names: readonly string[];
+  addTo(command: DataCommand): DataCommand;
+}
+
+/** If a command is in several rows, the later row sees its requests first. */
+export const DIFFERENCES: readonly Difference[] = [
+  // Commands that were added. Those of a new data type have the version of their ModuleType.
+  added(SINCE.redis8Commands, ["delex", "increx", "msetex", "himport|set", "lmovem", "blmovem"]),
+  added(SINCE.redis8Commands, ["sflush", "restore-asking"]),
+  added(SINCE.redis8Commands, ["xdelex", "xackdel", "xnack", "xcfgset", "xidmprecord"]),
+  added(SINCE.valkeyCommands, ["delifeq", "script|show"]),
+  added(SINCE.redis88Json, ["json.numpowby"]),
+
+  // Options that were added.
+  added(SINCE.redis8Commands, ["set"], compares),
+  added(SINCE.redis8Commands, ["bitop"], hasLaterOperation),
+  added(SINCE.redis8Commands, ["xread", "xreadgroup"], hasLaterOption),
+  needing(["xadd"], versionOfTrim(true)),
+  needing(["xtrim"], versionOfTrim(false)),
+  needing(["zunionstore", "zinterstore", "zdiffstore"], versionOfStore),
+  changed(SINCE.redis88Options, ["zunionstore", "zinterstore"], legacyAggregateAt(2)),
+  changed(SINCE.redis88Options, ["zunion", "zinter"], legacyAggregateAt(1)),
+
+  // Arguments that were checked differently, and other replies.
+  changed(SINCE.redis88Arguments, ["scan"], legacyScanArguments(1)),
+  changed(SINCE.redis88Arguments, ["sscan", "zscan"], legacyScanArguments(2)),
+  changed(SINCE.redis88Arguments, ["hscan"], legacyHscan),
+  changed(SINCE.redis88Arguments, ["bitcount"], legacyBitcount),
+  changed(SINCE.redis88Arguments, ["bitpos"], legacyBitpos),
+  changed(SINCE.redis88Arguments, ["lrem"], legacyLrem),
+  changed(SINCE.redis88Arguments, ["hexpire", "hpexpire"], legacyHexpire),
+  changed(SINCE.redis88Arguments, ["hexpireat", "hpexpireat"], legacyHexpire),
+  changed(SINCE.redis88Arguments, ["hgetex"], legacyHgetex),
+  changed(SINCE.redis88Arguments, ["hsetex"], legacyHsetex),
+  changed(SINCE.redis88Json, ["json.clear"], legacyClear),
+  changed(SINCE.redis88Objects, ["object|refcount"], legacyRefcount),
+];
+
+/** The commands are new in `version`, or only those of their requests for which `isNew` is true. */
+function added(
+  version: number,
+  names: readonly string[],
+  isNew?: (argv: readonly Bytes[]) => boolean,
+): Difference {
+  return { names, addTo: (command) => since(version, command, isNew) };
+}
+
+/** The server refuses a request until the log has the version that it needs. */
+function needing(names: readonly string[], needsVersion: DataCommand["needsVersion"]): Difference {
+  return { names, addTo: (command) => ({ ...command, needsVersion }) };
+}
+
+/** Before `version`, requests go to `legacyRun`. */
+function changed(version: number, names: readonly string[], legacyRun: LegacyRun): Difference {
+  return { names, addTo: (command) => before(version, command, legacyRun) };
+}
+
+/** Returns a command that behaves at each version of the state machine as it did then. */
+export function withEarlierVersions(command: Command): Command {
+  if (command.path !== "container") return withDifferences(command);
+  const subcommands = new Map<string, RunnableCommand>();
+  for (const [name, each] of command.subcommands) subcommands.set(name, withDifferences(each));
+  return { ...command, subcommands };
+}
+
+function withDifferences(command: RunnableCommand): RunnableCommand {
+  if (command.path === "local") return command;
+  for (const { names, addTo } of DIFFERENCES) {
+    if (names.includes(command.name)) command = addTo(command);
+  }
+  return command;
+}

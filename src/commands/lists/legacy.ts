@@ -1,0 +1,10 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { Reply } from "../../resp/reply.ts";
+import type { DataContext } from "../data_context.ts";
+import type { DataRun } from "../define.ts";
+import { COUNT_TOO_LOW } from "./elements.ts";
+
+/** LREM accepted the lowest 64-bit count, with the effect of the next one. */
+export function legacyLrem(context: DataContext, argv: readonly Bytes[], run: DataRun): Reply {
+  return run(context, argv[2] === COUNT_TOO_LOW ? argv.with(2, "-9223372036854775807") : argv);
+}
