@@ -342,6 +342,21 @@ describe("lease (6.4.1)", () => {
     expect(node.status.leaseValid).toBe(true);
   });
 
+  test("allows no local read until all committed entries are applied", () => {
+    const node = leader({ checkQuorum: true });
+    node.waitHeard(200, 2);
+    expect(node.raft.mayReadLocally).toBe(true);
+    node.raft.propose(DATA);
+    const unwritten = node.raft.ready()!;
+    // The followers commit the entry, and may reveal it, before this node's disk has it.
+    for (const from of [2, 3]) node.matches(from, 2);
+    expect(node.status).toMatchObject({ leaseValid: true, commit: 2, applied: 1 });
+    expect(node.raft.mayReadLocally).toBe(false);
+    node.persist(unwritten);
+    node.drain();
+    expect(node.raft.mayReadLocally).toBe(true);
+  });
+
   test("ends when a transfer begins; for the whole term once the target was asked to campaign", () => {
     const node = leader({ checkQuorum: true });
     node.waitHeard(200, 2);

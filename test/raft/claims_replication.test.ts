@@ -42,6 +42,7 @@ describe("a follower's log", () => {
     node.append({ prevIndex: 0, prevTerm: 0, entries: [entry(1, 1), entry(2, 1)] });
     const answers = ofType(node.drain().messages, "append_response");
     expect(answers).toMatchObject([{ success: true, index: 2 }]);
+    expect(node.status.lastIndex).toBe(3);
     expect(terms(node)).toEqual([1, 1, 1]);
   });
 
@@ -290,6 +291,29 @@ describe("a leader", () => {
     node.matches(8, 1);
     expect(node.status.commit).toBe(0);
     expect(node.status.peers.map(({ match }) => match)).toEqual([0, 0]);
+  });
+
+  test("does not count an acknowledgement from an earlier term of its own (5.1)", () => {
+    const node = new InHand({ terms: [1], term: 2 });
+    node.lead();
+    // In term 1 this node may have had another entry at the index of its no-op.
+    const late = { type: "append_response", from: 2, term: 1, success: true } as const;
+    node.step({ ...late, index: 2, hintIndex: 0, hintTerm: 0, round: 0 });
+    expect(node.status).toMatchObject({ role: "leader", term: 3, commit: 0 });
+    node.matches(2, 2);
+    expect(node.status.commit).toBe(2);
+  });
+
+  test("does not let a follower commit up to the hint of its refusal (5.3)", () => {
+    const node = new InHand({ terms: [1, 1, 2, 4] });
+    node.lead();
+    node.matches(3, 5);
+    // The follower has the terms 1, 3, 3: only its first entry matches.
+    const refusal = { type: "append_response", from: 2, term: 5, success: false } as const;
+    node.step({ ...refusal, index: 4, hintIndex: 3, hintTerm: 3, round: 0 });
+    node.wait(100);
+    const beats = ofType(node.drain().messages, "heartbeat");
+    expect(beats.map(({ to, commit }) => [to, commit])).toEqual([[2, 0], [3, 5]]);
   });
 
   test("a refusal that is older than what matches changes nothing", () => {

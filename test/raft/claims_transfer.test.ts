@@ -109,6 +109,15 @@ describe("transfer of leadership (3.10)", () => {
     expect(node.status.configuration.votersOutgoing).toEqual([]);
   });
 
+  test("that a deposed leader began does not disturb its successor", () => {
+    const node = new InHand();
+    node.append({ from: 3, term: 2 });
+    node.drain();
+    node.step({ type: "timeout_now", from: 2, term: 1 });
+    expect(ofType(node.drain().messages, "vote")).toEqual([]);
+    expect(node.status).toMatchObject({ role: "follower", term: 2, leader: 3 });
+  });
+
   test("makes the target stand at once, without a pre-vote, and says so in its requests", () => {
     const node = new InHand({ preVote: true });
     node.append({ term: 1 });

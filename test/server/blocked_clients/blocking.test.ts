@@ -9,6 +9,7 @@ import { OUTCOME_UNKNOWN } from "../../../src/server/errors.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
 import { Touches } from "../../../src/server/clients/touches.ts";
 import { Waiters } from "../../../src/server/blocked_clients/waiters.ts";
+import { REWAIT_NAME } from "../../../src/server/blocked_clients/waiting_commands.ts";
 import { ChangeRecorder } from "../../../src/storage/metadata/change_recorder.ts";
 import { FakeClock, FakeSession, pendingOf } from "../fakes.ts";
 
@@ -129,6 +130,12 @@ function drop(): Pending {
   blocking.dropped(waiter);
   return { ...pendingOf(session, argv), argv: enqueued.pop()!, isAbandoned: true };
 }
+
+test("a client that the leader dropped asks to wait again, in its former position", () => {
+  waiters.nextPosition();
+  expect(drop().argv).toEqual([REWAIT_NAME, "2", "1", "1", "k", "BLPOP", "k", "0"]);
+  expect(session.replies).toEqual([]);
+});
 
 test("one that was dropped and asks to wait on does so after a snapshot", () => {
   drop();

@@ -34,6 +34,12 @@ test("WAIT ends at its time-out also where the leader does not answer", async ()
   expect(performance.now() - startMs).toBeLessThan(5000);
 });
 
+test("a leader counts only the followers that have acknowledged the entry", () => {
+  const peers = [{ id: 2, match: 7, next: 8 }, { id: 3, match: 6, next: 8 }];
+  const group = groupOf(1, { peers: peers as unknown as RaftStatus["peers"] });
+  expect([6, 7, 8].map((index) => holdersHere(group, index))).toEqual([2, 1, 0]);
+});
+
 test("voters that are not in force yet for what is applied are not counted on", () => {
   const configuration = { ...MEMBERS, voters: [1, 2, 3, 4], votersOutgoing: [1, 2, 3] };
   expect(holdersHere(groupOf(2, { configuration, configurationIndex: 8 }), 7)).toBe(1);

@@ -18,7 +18,8 @@ const NO_CONFIGURATION = {
 
 let lastIndex: number;
 let snapshot: SnapshotMeta;
-let syncs: number;
+/** The last index of the state that would survive a power failure. */
+let syncedIndex: number;
 let stateBytes: number;
 let peers: Partial<PeerStatus>[];
 let snapshotHold: number;
@@ -51,7 +52,7 @@ function fakeStorage(): NodeStorage {
     },
     term: (index: number) => index >= snapshot.index ? 1 : undefined,
     compact(meta: SnapshotMeta) {
-      expect(syncs).toBeGreaterThan(0);
+      expect(syncedIndex).toBeGreaterThanOrEqual(meta.index);
       snapshot = meta;
     },
     reclaim: () => ++reclaims % 3 !== 0,
@@ -64,7 +65,10 @@ function fakeStorage(): NodeStorage {
     schedule,
   };
   const rest = {
-    syncState: () => Promise.resolve(void syncs++),
+    syncState() {
+      const { index } = ops.durable;
+      return Promise.resolve().then(() => void (syncedIndex = index));
+    },
     stateBytes: () => stateBytes,
   };
   return { log, ops, ...rest } as unknown as NodeStorage;
@@ -73,7 +77,7 @@ function fakeStorage(): NodeStorage {
 beforeEach(() => {
   lastIndex = 0;
   snapshot = { index: 0, term: 0, configuration: NO_CONFIGURATION };
-  syncs = 0;
+  syncedIndex = 0;
   stateBytes = 0;
   peers = [];
   snapshotHold = Infinity;
@@ -107,6 +111,12 @@ test("a long log keeps its newer half", async () => {
   expect(kept()).toBeLessThan(SOFT * 0.6);
   await append(10 * SOFT);
   expect(kept()).toBeLessThanOrEqual(SOFT);
+});
+
+test("entries are purged only after the state that replaces them is synced", async () => {
+  await append(3 * SOFT);
+  expect(snapshot.index).toBeGreaterThan(SOFT);
+  expect(syncedIndex).toBeGreaterThanOrEqual(snapshot.index);
 });
 
 test("what an active follower lacks is kept, up to the hard limit", async () => {

@@ -194,6 +194,15 @@ test("a vote waits for the append in progress", () => {
   ]);
 });
 
+test("of the votes that wait for one write, the latest is stored", () => {
+  hand(1, entriesOf(1, 1));
+  hand(2, [], { term: 2, votedFor: 2, commit: 0 });
+  hand(3, [], { term: 3, votedFor: 3, commit: 0 });
+  finish("durable");
+  expect(events).toContain("send 3");
+  expect(stored).toMatchObject({ term: 3, votedFor: 3 });
+});
+
 test("a snapshot is reported at once, to be installed after all that is to be written", () => {
   hand(1, entriesOf(1, 1));
   readies.push({ ...NOTHING, installSnapshot: SNAPSHOT });

@@ -1,0 +1,47 @@
+import { afterAll, expect, test } from "bun:test";
+import { Waiters } from "../../../src/server/blocked_clients/waiters.ts";
+import { dropWords, REWAIT_NAME } from "../../../src/server/blocked_clients/waiting_commands.ts";
+import { WaitersTable } from "../../../src/storage/metadata/waiters.ts";
+import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
+import { ApplyingNode, removeAll } from "../writes/applying_node.ts";
+
+const driver = await loadSqlite();
+
+afterAll(removeAll);
+
+test("a command that was dropped and waits again is served before those that came later", async () => {
+  const applying = new ApplyingNode(3);
+  const apply = (node: number, firstSequence: number, argv: readonly string[]) =>
+    applying.apply(1, { node, incarnation: 1, firstSequence, commands: [{ db: 0, argv }] });
+  const first = ["BRPOPLPUSH", "k", "first", "0"];
+  apply(1, 1, first);
+  apply(2, 1, ["BRPOPLPUSH", "k", "second", "0"]);
+  apply(3, 1, dropWords(new Map([[1, Infinity]])));
+  apply(1, 2, [REWAIT_NAME, "1", "1", "1", "k", ...first]);
+  apply(3, 2, ["RPUSH", "k", "element"]);
+  const read = ["LRANGE", "first", "0", "-1"];
+  applying.expect(3, [read]);
+  apply(3, 3, read);
+  expect(applying.replies.get(3)).toEqual(["element"]);
+  await applying.storage.close();
+});
+
+test("the blocked commands of a snapshot replace those that the node knew", () => {
+  const add = (waiters: Waiters, node: number) => {
+    const command = { db: 0, argv: ["BLPOP", "k", "0"], keys: ["k"] };
+    const position = waiters.nextPosition();
+    waiters.add({ position, node, incarnation: 1, sequence: 1, ...command });
+  };
+  const snapshot = driver.open(":memory:", { synchronous: "normal", memory: true });
+  const [sent, received] = [new WaitersTable(), new WaitersTable()];
+  sent.load(snapshot);
+  const [leader, follower] = [sent, received].map((table) => new Waiters(() => {}, table));
+  add(follower, 1);
+  for (const node of [2, 3]) add(leader, node);
+  sent.freeze();
+  expect(sent.writeSome()).toBe(true);
+  received.load(snapshot);
+  snapshot.close();
+  expect([...follower.all()]).toEqual([...leader.all()]);
+  expect(follower.nextPosition()).toBe(leader.nextPosition());
+});
