@@ -54,8 +54,8 @@ export interface ClientView {
   libVersion: Bytes;
   /** The id of the selected database. */
   db: number;
-  /** Undefined for a client of the default tenant. */
-  readonly login: { readonly name: Bytes } | undefined;
+  /** The default tenant's name is empty. */
+  readonly tenant: { readonly name: Bytes };
   protocol: 2 | 3;
   /** Whether its replies may be written in either protocol, as over HTTP. */
   readonly takesBothProtocols?: boolean;

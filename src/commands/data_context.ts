@@ -4,8 +4,9 @@ import { DATABASE_COUNT, REPLY_STRING_BYTES } from "../constants.ts";
 import { type ErrorReply, type Reply, WRONG_TYPE } from "../resp/reply.ts";
 import { SINCE, STATE_VERSION_NEWEST } from "../state_versions.ts";
 import type { Collections, CollectionType } from "../storage/collections/types.ts";
-import { DEFAULT_TENANT, siblingOf, type TenantId, tenantOf } from "../storage/databases.ts";
-import type { Tenant, TenantsTable } from "../storage/metadata/tenants.ts";
+import { type TenantId, tenantOf } from "../storage/databases.ts";
+import { siblingOf, traitsIn } from "../storage/tenant_traits.ts";
+import { type Tenant, TenantsTable } from "../storage/metadata/tenants.ts";
 import { TENANT_UNITS } from "../storage/meters/work_meter.ts";
 import {
   dueMs,
@@ -88,7 +89,7 @@ export class DataContext {
   readonly stream: StreamTable | undefined;
   /** The search indexes. Set in writes only. */
   readonly search: SearchCatalog | undefined;
-  readonly tenants: TenantsTable | undefined;
+  readonly tenants: TenantsTable;
   /** The work of tenants' reads since `beginEntry`. */
   readonly #readWork = new TenantWork();
   /** The random numbers of reads, which run on one node only. */
@@ -103,7 +104,7 @@ export class DataContext {
   countExpired: () => void = () => {};
   /** How many key lookups by reads on this node found a key, and how many did not. */
   readonly lookups = { hits: 0, misses: 0 };
-  /** Counts an event in a database of a tenant other than the default one. */
+  /** Counts an event in a database of a metered tenant. */
   countForTenant: (tenant: TenantId, event: CountedEvent) => void = () => {};
   /** How many keys were deleted to make space. */
   evictedKeys = 0;
@@ -210,16 +211,16 @@ export class DataContext {
     this.source = metadata.source;
     this.stream = metadata.stream;
     this.search = metadata.search;
-    this.tenants = metadata.tenants;
+    this.tenants = metadata.tenants ?? new TenantsTable();
   }
 
   get tenantId(): TenantId {
     return tenantOf(this.db);
   }
 
-  /** The tenant of the selected database; undefined for the default tenant, and a removed one. */
-  get tenant(): Tenant | undefined {
-    return this.tenants?.withId(tenantOf(this.db));
+  /** The tenant of the selected database. */
+  get tenant(): Tenant {
+    return this.tenants.of(tenantOf(this.db));
   }
 
   /** How many databases the default tenant has. */
@@ -234,9 +235,9 @@ export class DataContext {
 
   /** Runs a read for a client of this node, within the limits of its tenant. */
   runRead(command: DataCommand, argv: readonly Bytes[]): Reply {
-    if (this.tenantId === DEFAULT_TENANT) return command.run(this, argv);
     const { tenant } = this;
-    if (tenant === undefined) return TENANT_REMOVED;
+    if (!tenant.traits.isMetered) return command.run(this, argv);
+    if (!tenant.exists) return TENANT_REMOVED;
     return this.#readWork.read(tenant, this.ops.work, () => runMetered(this, command, argv));
   }
 
@@ -296,8 +297,7 @@ export class DataContext {
   }
 
   countEvent(db: number, event: CountedEvent): void {
-    const tenant = tenantOf(db);
-    if (tenant !== DEFAULT_TENANT) this.countForTenant(tenant, event);
+    if (traitsIn(db).isMetered) this.countForTenant(tenantOf(db), event);
   }
 
   /** Sends the keyspace event of a change to these fields of a hash, if there are any. */

@@ -1,5 +1,5 @@
 import type { TenantUsage } from "../commands/tenants/view.ts";
-import type { Tenant } from "../storage/metadata/tenants.ts";
+import type { TenantDefinition } from "../storage/metadata/tenants.ts";
 
 /** The most tenants that have a label of their own. */
 const LABELS_MAX = 100;
@@ -11,8 +11,8 @@ const NO_GAUGES = { keys: 0, usedBytes: 0, maxBytes: 0, connections: 0 };
 export type TenantSeries = Record<keyof typeof NO_GAUGES | "commands" | "rejected", number>;
 
 interface TenantSource {
-  readonly table: { readonly all: Iterable<Tenant> };
-  usage(tenant: Tenant): TenantUsage;
+  readonly table: { readonly all: Iterable<TenantDefinition> };
+  usage(tenant: TenantDefinition): TenantUsage;
 }
 
 /**

@@ -50,7 +50,6 @@ export interface ConnectionsOptions extends
   > {
   readonly identity: Identity;
   readonly node: AnswersOptions["node"];
-  readonly tenant: AnswersOptions["tenant"];
   readonly redirect: AnswersOptions["redirect"];
   readonly publishToShards: ShardsView["publish"];
   /** Requests another turn of the loop. */
@@ -241,7 +240,7 @@ export class Connections {
   /** MONITOR: reports all commands to a session until it is released. */
   monitor(session: Session): void {
     if (session.monitor !== undefined) return;
-    const close = this.monitors.watch(session.tenant, (line) => {
+    const close = this.monitors.watch(session.tenantId, (line) => {
       this.answers.touch(session);
       session.deliver(new Status(line));
     });
@@ -254,7 +253,7 @@ export class Connections {
       this.hasHadSubscriber = true;
       this.#gatesChanged();
     }
-    session.subscription ??= this.channels.of(session.tenant).open({
+    session.subscription ??= this.channels.of(session.tenantId).open({
       isSecure: session.isSecure,
       localAddress: session.localAddress,
       receive: (message) => {

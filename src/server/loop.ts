@@ -42,8 +42,7 @@ export class Loop {
     const submit: Submit = (...request) => this.server.submit(requestOf(...request));
     const runStep: RunStep = (command, argv) => this.server.runStep(command, argv);
     const memoryBytes = () => this.group.memoryBudget.bytes;
-    const tenant = (session: Session) => this.tenants.rulesOf(session);
-    const node = (session: Session) => tenant(session).viewOf(session, options.node());
+    const node = (session: Session) => session.tenant.viewOf(options.node());
 
     const connections = this.connections = new Connections({
       ...common,
@@ -51,7 +50,6 @@ export class Loop {
       runStep,
       memoryBytes,
       node,
-      tenant,
       publishToShards: (...message) => this.shards.publish(...message),
       redirect: (session, moved) => this.shards.gate.redirect(session, moved),
       versions: () => this.group.versions,
@@ -62,8 +60,8 @@ export class Loop {
     const clients = this.#groupClients(runStep);
     const group = this.group = new RaftGroup({ ...common, scheduler, clients });
     const shards = this.shards = new Shards({ ...common, connections, group });
-    const tenants = this.tenants = new Tenants({ ...common, connections, group, shards, submit });
-    this.server = new Server({ ...common, connections, group, tenants, shardGate: shards.gate });
+    this.tenants = new Tenants({ ...common, connections, group, shards, submit });
+    this.server = new Server({ ...common, connections, group, shardGate: shards.gate });
     this.longReads = new LongReads({
       ...options,
       catalog: metadata.search,

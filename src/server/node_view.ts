@@ -151,7 +151,7 @@ export class ServerNodeView implements NodeView {
     // With shards, clients ask each node.
     const isOneServer = clientPorts.get(identity.nodeId)?.announcement?.isAlwaysMaster &&
       !ops.shards.isSharded;
-    return isOneServer ? connections.peerClients.list((asker as Session).tenant) : undefined;
+    return isOneServer ? connections.peerClients.list((asker as Session).tenantId) : undefined;
   }
 
   info(sections: readonly string[]): Bytes {

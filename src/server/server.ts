@@ -126,7 +126,7 @@ export class Server {
       const script = this.#withCounts(request);
       return this.#connections.transactions.take(script ? requestOf(session, ...script) : request);
     }
-    const script = asReadOfScript(this.#group.scripting, session.tenant, command, argv) ??
+    const script = asReadOfScript(this.#group.scripting, request) ??
       this.#withCounts(request);
     if (script !== undefined) return this.submit(requestOf(session, ...script));
     if (command.path !== "local") {
@@ -138,14 +138,14 @@ export class Server {
 
   /** A script that may call PUBSUB as it is logged; undefined for other requests. */
   #withCounts(
-    { session: { tenant }, command, argv }: ClientRequest,
+    { session, command, argv }: ClientRequest,
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
     if (command.path !== "write" || (!command.runsScript && command.name !== "idempotent")) {
       return undefined;
     }
     const isLogged = this.#group.versions.current >= SINCE.introspectionInScripts &&
       runsScript(command, withoutUser(argv));
-    return isLogged ? this.#connections.scriptCounts.added(tenant, command, argv) : undefined;
+    return isLogged ? this.#connections.scriptCounts.added(session, command, argv) : undefined;
   }
 
   /** As `execute`, for a data command that needs no admission checks. */
@@ -207,7 +207,7 @@ export class Server {
   #withUser(pending: Pending): Pending {
     const { session, command, argv } = pending;
     const isNamed = this.#group.versions.current >= SINCE.blockedUserCheck &&
-      command.path === "write" && session.login === undefined &&
+      command.path === "write" && session.tenant.traits.hasUsers &&
       command.waiting?.mayWait(argv);
     return isNamed ? withArguments(pending, withUser(session.user, argv)) : pending;
   }

@@ -437,12 +437,12 @@ class TransactionRun {
 
 /** The commands after it would be queued for one tenant, and run for another. */
 function mayChangeTenant(
-  { login }: Session,
+  { tenant }: Session,
   { name }: RunnableCommand,
   argv: readonly Bytes[],
 ): boolean {
   const authenticates = name === "auth" || (name === "hello" && argv.length > 4);
-  return authenticates && (login !== undefined || argv.some(isTenantPassword));
+  return authenticates && (!tenant.traits.hasUsers || argv.some(isTenantPassword));
 }
 
 /** Whether the outcome of EXEC may depend on commands of the client that are in progress. */

@@ -37,16 +37,6 @@ export function databaseNumber(db: number): number {
   return db < TENANTS_BASE ? db : db % DATABASE_COUNT;
 }
 
-/**
- * The database with this number of the tenant that `db` belongs to; undefined if there is none.
- * `defaultCount`: how many databases the default tenant has.
- */
-export function siblingOf(db: number, number: number, defaultCount: number): number | undefined {
-  const tenant = tenantOf(db);
-  const count = tenant === DEFAULT_TENANT ? defaultCount : DATABASE_COUNT;
-  return number >= 0 && number < count ? databaseId(tenant, number) : undefined;
-}
-
 /** The staging area of a database of the default tenant. */
 export function stagingOf(db: number): number {
   return DATABASES_MAX + db;

@@ -40,7 +40,7 @@ export const NOW_US = 1_700_000_000_123_456;
 
 /** A connection without a socket. */
 export class FakeClient implements ClientView {
-  login = undefined;
+  tenant = { name: "" };
   readonly id: number;
   readonly remoteAddress: string;
   readonly localAddress = "127.0.0.1:6379";

@@ -107,5 +107,5 @@ export function clientInfoLine(client: ClientView, nowMs: number, request?: Requ
     ` tot-net-in=${traffic.bytesIn} tot-net-out=${traffic.bytesOut} tot-cmds=${traffic.commands}` +
     ` read-events=${traffic.reads} avg-pipeline-len-sum=${traffic.requests}` +
     ` avg-pipeline-len-cnt=${traffic.readsWithRequests}` +
-    (client.login === undefined ? "" : ` tenant=${client.login.name}`);
+    (client.tenant.name === "" ? "" : ` tenant=${client.tenant.name}`);
 }

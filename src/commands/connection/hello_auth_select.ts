@@ -12,7 +12,7 @@ import {
   SYNTAX_ERROR,
   wrongArity,
 } from "../../resp/reply.ts";
-import { siblingOf } from "../../storage/databases.ts";
+import { siblingOf } from "../../storage/tenant_traits.ts";
 import { isTenantPassword } from "../tenants/passwords.ts";
 import { clientCommand, INVALID_CLIENT_NAME, isClientAttribute } from "./client.ts";
 import type { Command } from "../command.ts";

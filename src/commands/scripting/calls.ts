@@ -8,7 +8,6 @@ import {
 import { DB_OUT_OF_RANGE, err, ErrorReply, OK, PONG, type Reply } from "../../resp/reply.ts";
 import type { ScriptHost } from "../../scripting/lua_instance.ts";
 import { SINCE } from "../../state_versions.ts";
-import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import { catalogNow, isLaterSubcommand } from "../acl/catalog.ts";
 import { denialOf } from "../acl/check.ts";
 import { type Denial, scriptDenialReply } from "../acl/denial.ts";
@@ -219,12 +218,12 @@ export class ScriptCalls implements ScriptHost {
   publish(space: "channel" | "shard", argv: readonly Bytes[]): Reply {
     // The message waits until the script has ended.
     this.#memory.keep(ITEM_BYTES + lengthOf(argv));
-    const { tenantId, ops, callObserver } = this.#context;
+    const { tenant, ops, callObserver } = this.#context;
     ops.work.charge(MESSAGE_UNITS);
     // Only the client's node sends it to other shards.
     const isForAll = space === "channel" && ops.shards.isSharded && callObserver !== undefined;
-    this.#surroundings.outlets.publish(tenantId, space, argv[1], argv[2], isForAll);
-    if (this.#context.tenantId === DEFAULT_TENANT) this.#context.effects?.add(argv);
+    this.#surroundings.outlets.publish(tenant.id, space, argv[1], argv[2], isForAll);
+    if (tenant.traits.reachesReplicas) this.#context.effects?.add(argv);
     return 0;
   }
 

@@ -58,7 +58,7 @@ function replyOf(
   outcome: ScriptOutcome,
   name: Bytes,
   { observedErrors: calledErrors, unitsMax, version }: ScriptCalls,
-  tenant: Tenant | undefined,
+  tenant: Tenant,
 ): Reply {
   const { kind, bytes } = outcome;
   if (kind === "done") return decodeFromScript(bytes, calledErrors, version);
@@ -69,7 +69,7 @@ function replyOf(
   const [, message, source, line] = decodeStrings(bytes);
   const where = source && line ? ` script: ${name}, on ${source}:${line}.` : "";
   if (kind === "exhausted") {
-    const spent = tenant && unitsMax < SCRIPT_UNITS_MAX
+    const spent = tenant.traits.isMetered && unitsMax < SCRIPT_UNITS_MAX
       ? `instructions: ${describeLimit(tenant, "max-work")}`
       : "units of work";
     return err(`Script stopped after ${unitsMax} ${spent}.${where}`);

@@ -1,12 +1,13 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { LIBRARIES_BYTES_MAX, TENANT_SHARE } from "../../constants.ts";
+import { LIBRARIES_BYTES_MAX } from "../../constants.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import { splitInline } from "../../resp/inline.ts";
 import type { LuaEngine, LuaSource, ScriptOutcome } from "../../scripting/lua_engine.ts";
 import { sha1Hex } from "../../scripting/lua_module.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
-import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
+import type { TenantId } from "../../storage/databases.ts";
+import { traitsOf } from "../../storage/tenant_traits.ts";
 import type { RowsTable } from "../../storage/metadata/rows_table.ts";
 import { errQuoting } from "../help.ts";
 import { decodeFromScript, decodeStrings, decodeTagged } from "./values.ts";
@@ -33,10 +34,6 @@ const BAD_NAME = err(
     "character long",
 );
 const FULL = new ErrorReply("OOM the libraries of functions take too much memory");
-const TENANT_BYTES_MAX = LIBRARIES_BYTES_MAX * TENANT_SHARE;
-const TENANT_FULL = new ErrorReply(
-  `OOM the function libraries of a tenant may have ${TENANT_BYTES_MAX} bytes: delete one first`,
-);
 
 /** The order in which FUNCTION LIST shows flags. */
 const FLAGS: readonly Bytes[] = [
@@ -275,8 +272,11 @@ export class Libraries {
     const bytesOf = (libraries: readonly Library[]) =>
       libraries.reduce((sum, { code }) => sum + code.length, 0);
     const more = bytesOf(added) - bytesOf(gone);
-    if (this.#tenant !== DEFAULT_TENANT && this.#bytes + more > TENANT_BYTES_MAX) {
-      return TENANT_FULL;
+    const ownMax = LIBRARIES_BYTES_MAX * traitsOf(this.#tenant).spaceShare;
+    if (this.#bytes + more > ownMax) {
+      return new ErrorReply(
+        `OOM the function libraries of a tenant may have ${ownMax} bytes: delete one first`,
+      );
     }
     return this.#table.dataBytes + more > LIBRARIES_BYTES_MAX ? FULL : undefined;
   }

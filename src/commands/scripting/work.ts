@@ -1,31 +1,30 @@
-/** Lua counts its work in units of its own. For a tenant, they also count towards `max-work`. */
+/** Lua counts its work in units of its own. For a metered tenant, they count towards `max-work`. */
 
 import { SCRIPT_UNITS_MAX, SCRIPT_UNITS_MAX_BEFORE } from "../../constants.ts";
 import type { ScriptOutcome } from "../../scripting/lua_engine.ts";
 import { SINCE } from "../../state_versions.ts";
-import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import type { DataContext } from "../data_context.ts";
 
 /** Lua's units in one of WorkMeter. */
 const LUA_UNITS = 16;
 
 /** The limit for the next run of a script. */
-export function scriptUnitsMax({ version, tenantId, ops }: DataContext): number {
+export function scriptUnitsMax({ version, tenant, ops }: DataContext): number {
   if (version < SINCE.workLimits) return SCRIPT_UNITS_MAX_BEFORE;
-  if (tenantId === DEFAULT_TENANT) return SCRIPT_UNITS_MAX;
+  if (!tenant.traits.isMetered) return SCRIPT_UNITS_MAX;
   return Math.min(SCRIPT_UNITS_MAX, Math.floor(ops.work.left * LUA_UNITS));
 }
 
 /** Counts a run. What a stopped script has written stays, so this never throws. */
 export function chargeRun(
-  { tenantId, ops: { work } }: DataContext,
+  { tenant, ops: { work } }: DataContext,
   { units }: ScriptOutcome,
 ): void {
-  if (tenantId === DEFAULT_TENANT) return;
+  if (!tenant.traits.isMetered) return;
   work.left = Math.max(0, work.left - Math.max(0, units ?? SCRIPT_UNITS_MAX) / LUA_UNITS);
 }
 
 /** Counts the loading of a library. Throws TooMuchWork. */
-export function chargeLoad({ tenantId, ops }: DataContext, { units }: ScriptOutcome): void {
-  if (tenantId !== DEFAULT_TENANT) ops.work.spend((units ?? SCRIPT_UNITS_MAX_BEFORE) / LUA_UNITS);
+export function chargeLoad({ tenant, ops }: DataContext, { units }: ScriptOutcome): void {
+  if (tenant.traits.isMetered) ops.work.spend((units ?? SCRIPT_UNITS_MAX_BEFORE) / LUA_UNITS);
 }

@@ -41,8 +41,8 @@ export function createIndex(context: DataContext, definition: Definition): void 
   const catalog = catalogOf(context);
   if (catalog.find(definition.db, definition.name)) throw new SearchError(INDEX_EXISTS);
   const { tenant } = context;
-  const count = catalog.countOf(context.tenantId);
-  if (tenant !== undefined && count >= tenant.limits["max-indexes"]) {
+  const count = catalog.countOf(tenant.id);
+  if (count >= tenant.limits["max-indexes"]) {
     throw new SearchError(limitError("ERR Too many indexes", tenant, "max-indexes"));
   }
   if (count >= INDEXES_MAX) {

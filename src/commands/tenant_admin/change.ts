@@ -1,10 +1,9 @@
-import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { TENANTS_MAX } from "../../constants.ts";
 import { err, type ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { TENANT_IDS_MAX, type TenantId } from "../../storage/databases.ts";
-import type { Tenant } from "../../storage/metadata/tenants.ts";
+import type { TenantDefinition } from "../../storage/metadata/tenants.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { errQuoting, quoted } from "../help.ts";
@@ -19,7 +18,7 @@ export const LAST_ID = "\0last-tenant";
 /** The passwords that a tenant may have at a time. */
 const CREDENTIALS_MAX = 16;
 
-type Step = (context: DataContext, tenant: Tenant, words: readonly Bytes[]) => Reply;
+type Step = (context: DataContext, tenant: TenantDefinition, words: readonly Bytes[]) => Reply;
 
 /** The steps that change an existing tenant. */
 const STEPS: Readonly<Record<string, Step>> = { set, rotate, revoke, remove, replace };
@@ -33,7 +32,6 @@ export const CHANGE_TENANT: DataCommand = since(SINCE.tenants, {
   isStep: true,
   run(context, [, step, name, ...words]) {
     const { tenants } = context;
-    assert(tenants !== undefined, "it runs where the state is changed");
     if (step === "add") return add(context, name, words);
     const tenant = name[0] === "#" ? tenants.withId(Number(name.slice(1))) : tenants.find(name);
     return tenant === undefined ? noSuchTenant(name) : STEPS[step](context, tenant, words);
@@ -46,7 +44,7 @@ export function noSuchTenant(name: Bytes): ErrorReply {
 
 /** `add name hash (parameter value) …` */
 function add(context: DataContext, name: Bytes, [hash, ...pairs]: readonly Bytes[]): Reply {
-  const [tenants, settings] = [context.tenants!, context.settings!];
+  const [tenants, settings] = [context.tenants, context.settings!];
   if (context.isReplica) {
     return err("A cluster that follows another server has no tenants: run REPLICAOF NO ONE first");
   }
@@ -64,7 +62,7 @@ function add(context: DataContext, name: Bytes, [hash, ...pairs]: readonly Bytes
 }
 
 /** `set tenant (parameter value) …`, with limits and settings in their canonical forms. */
-function set(context: DataContext, tenant: Tenant, pairs: readonly Bytes[]): Reply {
+function set(context: DataContext, tenant: TenantDefinition, pairs: readonly Bytes[]): Reply {
   let { limits, settings } = tenant;
   for (let at = 0; at < pairs.length; at += 2) {
     const [name, value] = [pairs[at], pairs[at + 1]];
@@ -76,7 +74,11 @@ function set(context: DataContext, tenant: Tenant, pairs: readonly Bytes[]): Rep
 }
 
 /** `rotate tenant hash [readonly] [keep]` */
-function rotate(context: DataContext, tenant: Tenant, [hash, ...options]: readonly Bytes[]): Reply {
+function rotate(
+  context: DataContext,
+  tenant: TenantDefinition,
+  [hash, ...options]: readonly Bytes[],
+): Reply {
   const isReadOnly = options.includes("readonly");
   const kept = tenant.credentials
     .filter((each) => options.includes("keep") || each.isReadOnly !== isReadOnly);
@@ -87,7 +89,7 @@ function rotate(context: DataContext, tenant: Tenant, [hash, ...options]: readon
 }
 
 /** `revoke tenant old|readonly`. Returns the number of revoked passwords. */
-function revoke(context: DataContext, tenant: Tenant, [which]: readonly Bytes[]): Reply {
+function revoke(context: DataContext, tenant: TenantDefinition, [which]: readonly Bytes[]): Reply {
   const credentials = tenant.credentials.filter(({ isReadOnly }, at, all) =>
     which === "old"
       ? all.findLastIndex((each) => each.isReadOnly === isReadOnly) === at
@@ -98,19 +100,19 @@ function revoke(context: DataContext, tenant: Tenant, [which]: readonly Bytes[])
 }
 
 /** `remove tenant` */
-function remove(context: DataContext, { id, name }: Tenant): Reply {
+function remove(context: DataContext, { id, name }: TenantDefinition): Reply {
   deleteData(context, id);
-  context.tenants!.delete(name);
+  context.tenants.delete(name);
   return OK;
 }
 
 /** `replace tenant source`: the tenant takes the id of the source, and so all its data. */
-function replace(context: DataContext, tenant: Tenant, [name]: readonly Bytes[]): Reply {
-  const source = context.tenants!.find(name);
+function replace(context: DataContext, tenant: TenantDefinition, [name]: readonly Bytes[]): Reply {
+  const source = context.tenants.find(name);
   if (source === undefined) return noSuchTenant(name);
   if (source === tenant) return err("A tenant cannot replace itself");
   deleteData(context, tenant.id);
-  context.tenants!.delete(name);
+  context.tenants.delete(name);
   return store(context, { ...tenant, id: source.id, replacedAt: context.ops.applied.index + 1 });
 }
 
@@ -121,7 +123,7 @@ export function deleteData({ ops, scripting, idempotency }: DataContext, id: Ten
   idempotency!.clear(id);
 }
 
-function store({ tenants }: DataContext, tenant: Tenant): Reply {
-  tenants!.set(tenant.name, tenant);
+function store({ tenants }: DataContext, tenant: TenantDefinition): Reply {
+  tenants.set(tenant.name, tenant);
   return OK;
 }

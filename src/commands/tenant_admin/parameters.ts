@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { COMMAND_UNITS_MAX, DATABASE_COUNT } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
-import type { Tenant, TenantLimits } from "../../storage/metadata/tenants.ts";
+import type { TenantDefinition, TenantLimits } from "../../storage/metadata/tenants.ts";
 import { ACCEPTED_PARAMETERS } from "../config/accepted.ts";
 import { CONFIG_PARAMETERS } from "../config/parameters.ts";
 import { type ConfigParameter, type ConfigType, integer, memory } from "../config/types.ts";
@@ -47,12 +47,12 @@ function isOfTenant(parameter: ConfigParameter): boolean {
 }
 
 /** A tenant's value of a parameter. It never depends on the default tenant's. */
-export function settingOf({ settings }: Tenant, name: typeof SETTINGS[number]): Bytes {
+export function settingOf({ settings }: TenantDefinition, name: typeof SETTINGS[number]): Bytes {
   return settings[name] ?? BY_NAME.get(name)!.value;
 }
 
 /** A tenant's own levels by name, or "default" where it has that of the cluster. */
-export function levelsOf({ settings }: Tenant): Record<string, Bytes> {
+export function levelsOf({ settings }: TenantDefinition): Record<string, Bytes> {
   return Object.fromEntries(LEVELS.map((name) => [name, settings[name] ?? OF_CLUSTER]));
 }
 
@@ -62,12 +62,16 @@ export function resetsLevel(name: Bytes, value: Bytes | undefined): boolean {
 }
 
 /** The entries that a tenant's slow log keeps. */
-export function slowLogLength(tenant: Tenant): number {
+export function slowLogLength(tenant: TenantDefinition): number {
   return Math.min(SLOW_LOG_MAX, Number(settingOf(tenant, "slowlog-max-len")));
 }
 
 /** What CONFIG GET shows a tenant in place of the cluster's `value`; undefined: nothing. */
-export function shownValue(tenant: Tenant, asked: Bytes, value: Bytes): Bytes | undefined {
+export function shownValue(
+  tenant: TenantDefinition,
+  asked: Bytes,
+  value: Bytes,
+): Bytes | undefined {
   const parameter = BY_NAME.get(asked.toLowerCase())!;
   const { name } = parameter;
   if (name === "databases") return String(DATABASE_COUNT);

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, MapReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
-import type { Tenant } from "../../storage/metadata/tenants.ts";
+import type { TenantDefinition } from "../../storage/metadata/tenants.ts";
 import { hashPassword } from "../../storage/metadata/users.ts";
 import type { ContainerCommand } from "../command.ts";
 import { localContainer, type LocalRun, type LocalTraits } from "../define_local.ts";
@@ -72,7 +72,10 @@ async function list({ node, client }: LocalContext, argv: readonly Bytes[]): Pro
 }
 
 /** A tenant's entry in TENANT LIST. */
-export function describeTenant(node: Pick<NodeView, "tenants">, tenant: Tenant): MapReply {
+export function describeTenant(
+  node: Pick<NodeView, "tenants">,
+  tenant: TenantDefinition,
+): MapReply {
   const { keys, usedBytes, indexes, connections, commands, rejected } = node.tenants.usage(tenant);
   const readOnly = tenant.credentials.filter(({ isReadOnly }) => isReadOnly).length;
   return new MapReply(Object.entries({

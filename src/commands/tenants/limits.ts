@@ -17,12 +17,14 @@ export const TENANT_REMOVED: ErrorReply = new ErrorReply(
 /** The beginning of the error for `max-rate`. */
 export const RATE_EXCEEDED = "BUSY Too many commands a second";
 
+type Limited = Pick<Tenant, "name" | "limits">;
+
 /** Names a limit and its remedy, for the end of an error. */
-export function describeLimit({ name, limits }: Tenant, limit: keyof TenantLimits): string {
+export function describeLimit({ name, limits }: Limited, limit: keyof TenantLimits): string {
   return `tenant '${name}' has ${limit} ${limits[limit]} (balsa tenant set ${name} --${limit})`;
 }
 
 /** An error that begins with `text`, and names the limit. */
-export function limitError(text: string, tenant: Tenant, limit: keyof TenantLimits): ErrorReply {
+export function limitError(text: string, tenant: Limited, limit: keyof TenantLimits): ErrorReply {
   return new ErrorReply(`${text}: ${describeLimit(tenant, limit)}`);
 }

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
-import type { Tenant } from "../../storage/metadata/tenants.ts";
+import type { TenantDefinition } from "../../storage/metadata/tenants.ts";
 import type { ClientView } from "../client_view.ts";
 
 /** What a tenant uses. All but the first three count this node's clients, since its start. */
@@ -26,8 +26,8 @@ export interface TenantsView {
   /** Makes an administrator's client a tenant's. */
   use(client: ClientView, name: Bytes): Promise<Reply>;
   /** All tenants, once this node has applied what the client's consistency level needs. */
-  list(client: ClientView): Promise<readonly Tenant[] | ErrorReply>;
-  usage(tenant: Tenant): TenantUsage;
+  list(client: ClientView): Promise<readonly TenantDefinition[] | ErrorReply>;
+  usage(tenant: TenantDefinition): TenantUsage;
   /** Runs a step of CHANGE_TENANT. */
   change(words: readonly Bytes[]): Promise<Reply>;
 }

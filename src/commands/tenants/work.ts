@@ -7,7 +7,7 @@ import { limitError } from "./limits.ts";
 /** The units of WorkMeter in a millisecond of `max-work`. */
 export const UNITS_PER_MS = 10_000;
 
-/** The units that one command of a tenant may spend. */
+/** The units that one command of a tenant may spend; Infinity if it has no `max-work`. */
 export function unitsOf({ limits }: Tenant): number {
   return limits["max-work"] * UNITS_PER_MS;
 }

@@ -6,7 +6,7 @@ import { parseRestToken } from "../../commands/acl/rest_token.ts";
 import { ErrorReply, type MapReply, type Reply } from "../../resp/reply.ts";
 import { VERSION_NAME } from "../../server/clients/versions.ts";
 import { isDiagnostic, type PeerCommands } from "../../server/monitoring/peer_commands.ts";
-import { type Access, type Authorizer, bearerToken, isReader, loginOf } from "../http/auth.ts";
+import { type Access, type Authorizer, bearerToken, isReader, senderTenant } from "../http/auth.ts";
 import type { BodyReader } from "../http/body.ts";
 import type { HttpCommands } from "../http/commands.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
@@ -166,11 +166,11 @@ class ConsoleApi {
 
   /** The sender's database, and how commands are checked and run in it. */
   scopeOf({ access, requestOptions: { db } }: Sender): EditOptions {
-    const login = loginOf(access);
+    const tenant = senderTenant(access);
     return {
       db,
       refusal: (argv) => this.#refusal(access, argv, db),
-      execute: (commands, how) => this.#options.executor.execute(commands, { ...how, login }),
+      execute: (commands, how) => this.#options.executor.execute(commands, { ...how, tenant }),
     };
   }
 
@@ -213,7 +213,9 @@ class ConsoleApi {
   ): Promise<Reply> {
     const { execute, db, refusal } = this.scopeOf(sender);
     // These versions are hashes of the cluster's users and settings.
-    if (kind !== "key" && loginOf(sender.access) !== undefined) throw new Refused(NOT_FOR_TENANTS);
+    if (kind !== "key" && !senderTenant(sender.access).traits.administersNode) {
+      throw new Refused(NOT_FOR_TENANTS);
+    }
     for (const name of names) {
       const refused = refusal([...READS_OF_KIND[kind], name]);
       if (refused !== undefined) return refused;
@@ -229,8 +231,10 @@ class ConsoleApi {
     authorization: string | null,
   ): Pick<SessionInfo, "kind" | "user" | "tenant"> {
     const { executor: { users, tenants }, authorizer } = this.#options;
-    const login = loginOf(access);
-    if (login !== undefined) return { kind: "tenant", user: "", tenant: tenants.report(login) };
+    const tenant = senderTenant(access);
+    if (!tenant.traits.hasUsers) {
+      return { kind: "tenant", user: "", tenant: tenants.report(tenant) };
+    }
     if (access === "read") return { kind: "readonly_token", user: "" };
     const token = bearerToken(authorization ?? "");
     if (token !== "" && users.ofToken(token) !== "none") {

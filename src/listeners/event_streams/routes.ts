@@ -1,15 +1,14 @@
 import { Hono } from "hono";
-import { ErrorReply } from "../../resp/reply.ts";
-import { databaseNumber, DEFAULT_TENANT, isInternal, tenantOf } from "../../server/tenants/ids.ts";
+import { databaseNumber, isInternal, tenantOf } from "../../server/tenants/ids.ts";
 import { pathArguments } from "../http/arguments.ts";
-import { type Access, isReader, loginOf } from "../http/auth.ts";
+import { type Access, isReader, senderTenant } from "../http/auth.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
 import { EVENT_STREAM_TYPE } from "../http/fetch_adapter.ts";
 import { noPermission } from "../http/permissions.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
 import type { HttpResponses } from "../http/response.ts";
 import { type Senders, UNAUTHORIZED } from "../http/senders.ts";
-import { type HttpExecutor, HttpProblem, NOT_STARTED } from "../http/types.ts";
+import { type HttpExecutor, NOT_STARTED } from "../http/types.ts";
 import { changesSource } from "./changes_request.ts";
 import { channelStream } from "./channel_stream.ts";
 import type { EventSource } from "./event_stream.ts";
@@ -19,7 +18,7 @@ import type { EventStreams } from "./streams.ts";
 export interface EventRoutesOptions {
   readonly executor: Pick<
     HttpExecutor,
-    "users" | "tenants" | "state" | "changes" | "pubsub" | "monitors"
+    "users" | "state" | "changes" | "pubsub" | "monitors"
   >;
   readonly senders: Senders;
   readonly responses: HttpResponses;
@@ -50,8 +49,7 @@ export function eventRoutes(options: EventRoutesOptions): Hono<HttpEnv> {
 function changes(c: HttpContext, options: EventRoutesOptions): Response {
   const { executor } = options;
   const { incoming: { headers }, target: { query }, sender } = c.var;
-  const login = loginOf(sender.access);
-  const tenant = login?.tenant ?? DEFAULT_TENANT;
+  const { id: tenant, replacedAt } = senderTenant(sender.access);
   const readableBy = (access: Access): "all" | ReadonlySet<number> => {
     if (access === "none") return new Set();
     return typeof access === "string" ? "all" : executor.users.readableDatabases(access);
@@ -62,7 +60,6 @@ function changes(c: HttpContext, options: EventRoutesOptions): Response {
     tenantOf(db) === tenant && !isInternal(db) &&
     (readable === "all" || readable.has(databaseNumber(db)));
   const appliedIndex = executor.state().index;
-  const replacedAt = login === undefined ? 0 : executor.tenants.replacedAt(login);
   const reader = { appliedIndex, replacedAt, sees };
   const make = orRefuse(changesSource(executor.changes, query, headers, reader));
   return stream(c, options, make, () => {
@@ -77,7 +74,7 @@ function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
   const argv = orRefuse(pathArguments(c.get("target").path));
   orRefuse(senders.refusal(access, argv));
   const isAllowed = () => senders.refusal(accessNow(), argv) === undefined;
-  const tenant = loginOf(access)?.tenant ?? DEFAULT_TENANT;
+  const tenant = senderTenant(access).id;
   const [pubsub, monitors] = [executor.pubsub(tenant), executor.monitors];
   if (pubsub === undefined || monitors === undefined) throw new Refused(NOT_STARTED);
   const name = argv[0].toLowerCase();
@@ -101,19 +98,13 @@ function stream(
   return send(c, response.with({ "X-Accel-Buffering": "no" }));
 }
 
-/** Opens a stream. That of a tenant counts towards its `maxclients`. */
+/** Opens a stream, unless its sender has lost the permission. */
 function open(
   c: HttpContext,
-  { streams, executor }: EventRoutesOptions,
+  { streams }: EventRoutesOptions,
   make: (wake: () => void) => EventSource,
   isAllowed: () => boolean,
 ): BodyStream {
   if (!isAllowed()) throw new Refused(UNAUTHORIZED);
-  const login = loginOf(c.get("sender").access);
-  if (login === undefined) return orRefuse(streams.open(make, isAllowed));
-  const uncount = executor.tenants.openStream(login.tenant);
-  if (uncount instanceof ErrorReply) throw new Refused(new HttpProblem(429, uncount.text));
-  const body = streams.open(make, isAllowed, { tenant: login.tenant, onClose: uncount });
-  if (body instanceof HttpProblem) uncount();
-  return orRefuse(body);
+  return orRefuse(streams.open(make, isAllowed, senderTenant(c.get("sender").access)));
 }

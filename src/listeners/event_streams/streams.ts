@@ -1,3 +1,5 @@
+import { ErrorReply } from "../../resp/reply.ts";
+import type { ClientTenant } from "../../server/clients/client_tenant.ts";
 import type { TenantId } from "../../server/tenants/ids.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
 import { type EventSource, EventStream } from "./event_stream.ts";
@@ -7,12 +9,6 @@ import { HttpProblem } from "../http/types.ts";
 export interface EventStreamsOptions {
   readonly streamsMax: number;
   readonly heartbeatMs: number;
-}
-
-/** The tenant that a stream belongs to. */
-export interface StreamOwner {
-  readonly tenant: TenantId;
-  readonly onClose: () => void;
 }
 
 /** The number of checks per heartbeat interval. */
@@ -39,17 +35,20 @@ export class EventStreams {
   /**
    * Opens a stream for the source that `make` returns, or returns the error. The source calls
    * `wake` when it has new events. `isAllowed`: whether the client may still receive them.
-   * A tenant gets at most half of the streams that others leave, so that it cannot take them all.
+   * The stream counts towards the `maxclients` of its tenant.
    */
   open(
     make: (wake: () => void) => EventSource,
     isAllowed: () => boolean,
-    owner?: StreamOwner,
+    tenant: ClientTenant,
   ): BodyStream | HttpProblem {
-    if (this.#isClosed) return STOPPING;
-    if (this.#refusal !== undefined) return new HttpProblem(503, `CLUSTERDOWN ${this.#refusal}`);
-    const own = owner === undefined ? 0 : this.#byTenant.get(owner.tenant) ?? 0;
-    if (this.#streams.size + own >= this.#options.streamsMax) return TOO_MANY;
+    const uncount = tenant.openStream();
+    if (uncount instanceof ErrorReply) return new HttpProblem(429, uncount.text);
+    const problem = this.#problem(tenant);
+    if (problem !== undefined) {
+      uncount();
+      return problem;
+    }
     // The source may call `wake` before the stream exists. Its events are then read at the first
     // pull.
     let stream: EventStream | undefined = undefined;
@@ -58,16 +57,23 @@ export class EventStreams {
       sent: (bytes) => this.#counts.bytesOut += bytes,
       closed: (which, isDropped) => {
         this.#forget(which, isDropped);
-        if (owner === undefined) return;
-        this.#countFor(owner.tenant, -1);
-        owner.onClose();
+        this.#countFor(tenant.id, -1);
+        uncount();
       },
     });
     this.#streams.set(stream, isAllowed);
-    if (owner !== undefined) this.#countFor(owner.tenant, 1);
+    this.#countFor(tenant.id, 1);
     this.#counts.streams++;
     this.#timer ??= setInterval(() => this.#beat(), this.#options.heartbeatMs / BEATS);
     return stream;
+  }
+
+  /** Why no stream may be opened. A metered tenant gets at most half of what the others leave. */
+  #problem({ id, traits }: ClientTenant): HttpProblem | undefined {
+    if (this.#isClosed) return STOPPING;
+    if (this.#refusal !== undefined) return new HttpProblem(503, `CLUSTERDOWN ${this.#refusal}`);
+    const own = traits.isMetered ? this.#byTenant.get(id) ?? 0 : 0;
+    return this.#streams.size + own >= this.#options.streamsMax ? TOO_MANY : undefined;
   }
 
   /** Ends all streams with an event that gives the reason. New streams are refused. */

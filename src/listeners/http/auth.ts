@@ -1,15 +1,15 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { isTenantPassword } from "../../commands/tenants/passwords.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
-import type { TenantLogin } from "../../server/clients/session.ts";
+import { type ClientTenant, DEFAULT_CLIENT_TENANT } from "../../server/clients/client_tenant.ts";
 
 /** A user whom ACL rules limit, or a tenant's client. */
 export interface UserAccess {
-  readonly user: Bytes;
+  readonly tenant: ClientTenant;
+  /** Absent for a tenant's token, to which no ACL rules apply. */
+  readonly user?: Bytes;
   /** The numbers of the databases that the user may use. */
   readonly databases: readonly number[];
-  /** Only for a tenant's token. ACL rules do not apply to it. */
-  readonly login?: TenantLogin;
 }
 
 /** The permissions of a request's sender. */
@@ -27,14 +27,14 @@ export interface HttpUsers {
   readableDatabases(access: UserAccess): "all" | ReadonlySet<number>;
 }
 
-/** Undefined unless the sender has a tenant's token. */
-export function loginOf(access: Access): TenantLogin | undefined {
-  return typeof access === "string" ? undefined : access.login;
+/** The tenant of a sender. The node's own tokens are the default tenant's. */
+export function senderTenant(access: Access): ClientTenant {
+  return typeof access === "string" ? DEFAULT_CLIENT_TENANT : access.tenant;
 }
 
 /** Whether the sender has `--readonly-token`, or a tenant's read-only token. */
 export function isReader(access: Access): boolean {
-  return access === "read" || loginOf(access)?.credential?.isReadOnly === true;
+  return access === "read" || senderTenant(access).credential?.isReadOnly === true;
 }
 
 /** The database of requests that name none: the user's only one, or else 0. */

@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { OUTPUT_CHUNK_BYTES, OUTPUT_HIGH_WATER_BYTES } from "../../constants.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { memoryBytes } from "../../resp/reply_slices.ts";
+import { DEFAULT_CLIENT_TENANT } from "../../server/clients/client_tenant.ts";
 import { Session, type SessionOptions } from "../../server/clients/session.ts";
 import {
   type HeldReply,
@@ -57,12 +58,12 @@ export class BatchSession extends Session {
     this.#server = server;
     this.#commands = commands;
     this.authenticated = true;
+    this.db = options.db ?? 0;
+    this.enter(options.tenant ?? DEFAULT_CLIENT_TENANT);
     let { user } = options;
     this.#runAs(user);
     this.#onUsersChanged = () => this.#runAs(user ??= options.userNow?.());
     this.protocol = 3;
-    this.db = options.db ?? 0;
-    if (options.login !== undefined) this.enter(options.login);
     this.#readsVersions = options.readsVersions ?? false;
     this.#takesRedirects = options.takesRedirects ?? false;
     if (options.watched !== undefined && options.watched.length > 0) {

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { resolve } from "../../commands/table.ts";
 import type { HttpResponse } from "./protocol/response.ts";
 import { ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
-import { type Access, isReader, loginOf } from "./auth.ts";
+import { type Access, isReader, senderTenant } from "./auth.ts";
 import type { ReplyFormat, RequestOptions } from "./request_options.ts";
 import { refusedToReaders } from "./permissions.ts";
 import { refusedOverHttp } from "./refused.ts";
@@ -103,9 +103,9 @@ function how(
   access: Access,
   accessNow: () => Access,
 ): ExecuteOptions {
-  const login = loginOf(access);
-  if (login !== undefined) return { consistency, durability, db, login };
-  return { consistency, durability, db, user: userOf(access), userNow: () => userOf(accessNow()) };
+  const tenant = senderTenant(access);
+  const user = userOf(access);
+  return { consistency, durability, db, tenant, user, userNow: () => userOf(accessNow()) };
 }
 
 function userOf(access: Access): Bytes | undefined {

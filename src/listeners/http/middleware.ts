@@ -1,6 +1,6 @@
 import type { ErrorHandler, MiddlewareHandler } from "hono";
 import { splitTarget } from "./arguments.ts";
-import { loginOf } from "./auth.ts";
+import { senderTenant } from "./auth.ts";
 import { type HttpEnv, orRefuse, Refused, send } from "./context.ts";
 import type { CorsPolicy } from "./cors.ts";
 import { fromRequest, isStreamed } from "./fetch_adapter.ts";
@@ -72,7 +72,8 @@ export function authenticate(
 
 /** Refuses the tokens of tenants. */
 export const refuseTenants: Middleware = async (c, next) => {
-  if (loginOf(c.get("sender").access) !== undefined) throw new Refused(NOT_FOR_TENANTS);
+  const { traits } = senderTenant(c.get("sender").access);
+  if (!traits.administersNode) throw new Refused(NOT_FOR_TENANTS);
   await next();
 };
 

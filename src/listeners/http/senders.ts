@@ -1,9 +1,14 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
-import { databaseId } from "../../server/tenants/ids.ts";
+import { databaseId, databaseNumber } from "../../server/tenants/ids.ts";
 import { queryToken } from "./arguments.ts";
-import { type Access, type Authorizer, defaultDatabase, hasTenantToken, loginOf } from "./auth.ts";
+import {
+  type Access,
+  type Authorizer,
+  defaultDatabase,
+  hasTenantToken,
+  senderTenant,
+} from "./auth.ts";
 import type { CorsPolicy } from "./cors.ts";
 import { HostNames } from "./host_names.ts";
 import { noPermission } from "./permissions.ts";
@@ -59,10 +64,10 @@ export class Senders {
     if (access === "none") {
       return hasTenantToken(parsed.authorization, queryToken(query)) ? NO_TENANT : UNAUTHORIZED;
     }
-    const login = loginOf(access);
-    if (login !== undefined) {
+    const tenant = senderTenant(access);
+    if (!tenant.traits.hasUsers) {
       // After TENANT REPLACE the token is still valid, but for other databases.
-      accessNow = () => this.#executor.tenants.isValid(login) ? access : "none";
+      accessNow = () => tenant.isValid ? access : "none";
     } else if (parsed.foreign !== undefined && this.#authorizer.anonymous() !== "none") {
       return parsed.foreign;
     }
@@ -73,7 +78,7 @@ export class Senders {
       ? defaultDatabase(access)
       : parseDatabase(parsed.database, this.databaseCount(access));
     if (typeof number !== "number") return number;
-    const db = login === undefined ? number : databaseId(login.tenant, number);
+    const db = databaseId(tenant.id, number);
     if (db !== requestOptions.db) requestOptions = { ...requestOptions, db };
     return this.#selectRefusal(access, db) ?? { requestOptions, access, accessNow };
   }
@@ -87,7 +92,7 @@ export class Senders {
 
   /** How many databases the sender's tenant has. */
   databaseCount(access: Access): number {
-    return loginOf(access) === undefined ? this.#executor.databaseCount() : DATABASE_COUNT;
+    return senderTenant(access).traits.databaseCount(this.#executor.databaseCount());
   }
 
   /** Returns the sender of a request that has waited, with the permissions that it has now. */
@@ -110,8 +115,9 @@ export class Senders {
 
   /** Choosing a database needs the permission for SELECT. Each command is checked besides. */
   #selectRefusal(access: Access, db: number): ErrorReply | undefined {
-    if (db === 0 || db === defaultDatabase(access) || loginOf(access)) return undefined;
-    return this.refusal(access, ["select", `${db}`]);
+    const number = databaseNumber(db);
+    if (number === 0 || number === defaultDatabase(access)) return undefined;
+    return this.refusal(access, ["select", `${number}`]);
   }
 
   /** Returns what the headers report. A client's next request mostly has the same headers. */

@@ -10,7 +10,7 @@ import type { UnreadReplies } from "../../server/clients/unread_replies.ts";
 import type { WatchedKey } from "../../server/clients/watches.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
 import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
-import type { TenantLogin } from "../../server/clients/session.ts";
+import type { ClientTenant } from "../../server/clients/client_tenant.ts";
 import type { TenantId } from "../../server/tenants/ids.ts";
 import type { TenantReport } from "./tenant_types.ts";
 
@@ -21,8 +21,8 @@ export interface ExecuteOptions {
   readonly durability?: Durability;
   /** The id of the commands' database; 0 when absent. */
   readonly db?: number;
-  /** The tenant that runs the commands, in place of `user`. */
-  readonly login?: TenantLogin;
+  /** The sender's tenant; the default tenant when absent, as for the node's own commands. */
+  readonly tenant?: ClientTenant;
   /** The user who runs the commands; when absent, everything is allowed. */
   readonly user?: Bytes;
   /**
@@ -109,14 +109,8 @@ export interface HttpExecutor {
 export interface HttpTenants {
   /** Resolves once this node knows all tokens that were issued before, or to the error. */
   catchUp(): Promise<ErrorReply | undefined>;
-  /** False once the tenant is removed or replaced, or the token revoked. */
-  isValid(login: TenantLogin): boolean;
-  /** The log index at which the tenant was last replaced; 0 if it never was. */
-  replacedAt(login: TenantLogin): number;
-  /** Counts an event stream among a tenant's connections, until the result is called. */
-  openStream(tenant: TenantId): (() => void) | ErrorReply;
-  /** Undefined for a login that is not valid. */
-  report(login: TenantLogin): TenantReport | undefined;
+  /** Undefined for a tenant that is not valid. */
+  report(tenant: ClientTenant): TenantReport | undefined;
 }
 
 /** The changes of the latest log entries. */

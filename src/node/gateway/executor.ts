@@ -54,7 +54,7 @@ export function makeHttpExecutor(
         (json) => ({ json }),
         (error) => ({ error: messageOf(error) }),
       ),
-    users: makeHttpUsers(() => core.connections, nodePassword),
+    users: makeHttpUsers(core, nodePassword),
     tenants: makeHttpTenants(core),
     databaseCount,
     get unread() {
@@ -93,7 +93,7 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
       readLevel: options?.consistency,
       durability: options?.durability,
       levels: server.levels,
-      login: options?.login,
+      tenant: options?.tenant,
       user: options?.user,
       userNow: options?.userNow,
       db: options?.db,

@@ -5,16 +5,13 @@ import { NOT_STARTED } from "../../server/errors.ts";
 import type { NodeCore } from "../core.ts";
 
 /** The tenants for HTTP requests. There are none until the node runs. */
-export function makeHttpTenants(core: Pick<NodeCore, "tenants" | "connections">): HttpTenants {
+export function makeHttpTenants(core: Pick<NodeCore, "tenants">): HttpTenants {
   return {
     catchUp: () => core.tenants?.catchUp() ?? Promise.resolve(NOT_STARTED),
-    isValid: (login) => core.connections?.access.tenantOf(login) !== undefined,
-    replacedAt: (login) => core.connections?.access.tenantOf(login)?.replacedAt ?? 0,
-    openStream: (tenant) => core.tenants?.openStream(tenant) ?? NOT_STARTED,
-    report(login) {
-      const { tenants, connections } = core;
-      const tenant = connections?.access.tenantOf(login);
-      return tenant && tenants && reportOf(describeTenant({ tenants }, tenant));
+    report({ id, isValid }) {
+      const { tenants } = core;
+      if (tenants === undefined || !isValid) return undefined;
+      return reportOf(describeTenant({ tenants }, tenants.table.withId(id)!));
     },
   };
 }

@@ -3,13 +3,17 @@ import { allDatabases, databasesOf } from "../../commands/acl/databases.ts";
 import { resolve } from "../../commands/table.ts";
 import { isTenantPassword } from "../../commands/tenants/passwords.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
-import { type Access, equalInConstantTime, type HttpUsers } from "../../listeners/http/auth.ts";
+import {
+  type Access,
+  equalInConstantTime,
+  type HttpUsers,
+  type UserAccess,
+} from "../../listeners/http/auth.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import type { Connections } from "../../server/connections.ts";
-import { permissionRefusal } from "../../server/tenants/permissions.ts";
+import { DEFAULT_CLIENT_TENANT } from "../../server/clients/client_tenant.ts";
 import type { User } from "../../storage/metadata/users.ts";
-import type { ExecuteOptions } from "../../listeners/http/types.ts";
 import type { AccessControl } from "../../server/clients/access_control.ts";
+import type { NodeCore } from "../core.ts";
 
 const DEFAULT = "default";
 const TENANT_DATABASES = allDatabases(DATABASE_COUNT);
@@ -18,14 +22,13 @@ const UNNAMED_DATABASE = -1;
 
 /**
  * The users for HTTP requests: each by its token from ACL RESTTOKEN, the default user and
- * tenants by their passwords as tokens. `connections` returns undefined until the node runs; then
- * the node's own password counts.
+ * tenants by their passwords as tokens. Until the node runs, its own password counts.
  */
 export function makeHttpUsers(
-  connections: () => Pick<Connections, "access" | "restTokens"> | undefined,
+  core: Pick<NodeCore, "connections" | "tenants">,
   nodePassword: Bytes,
 ): HttpUsers {
-  const access = () => connections()?.access;
+  const access = () => core.connections?.access;
   // There may be thousands of databases, so they are listed once for each version of a user.
   const listed = new WeakMap<User, { readonly count: number; readonly all: readonly number[] }>();
   const accessOf = (name: Bytes): Access => {
@@ -36,7 +39,7 @@ export function makeHttpUsers(
     if (known?.count !== count) {
       listed.set(rules, known = { count, all: databasesOf(rules, count) });
     }
-    return { user: name, databases: known.all };
+    return { tenant: DEFAULT_CLIENT_TENANT, user: name, databases: known.all };
   };
   return {
     anonymous() {
@@ -46,41 +49,40 @@ export function makeHttpUsers(
     ofToken(token) {
       const control = access();
       if (isTenantPassword(token)) {
-        const login = control?.loginOf(token);
-        return login === undefined ? "none" : { user: DEFAULT, databases: TENANT_DATABASES, login };
+        const tenant = core.tenants?.withPassword(token);
+        return tenant === undefined ? "none" : { tenant, databases: TENANT_DATABASES };
       }
       if (control === undefined || !control.hasUsers) {
         const password = control?.nodePassword ?? nodePassword;
         if (password !== "" && equalInConstantTime(token, password) === 1) return "all";
       }
       if (control === undefined) return "none";
-      const user = connections()?.restTokens.userOf(token);
+      const user = core.connections?.restTokens.userOf(token);
       if (user !== undefined) return accessOf(user);
       const isPassword = control.hasUsers && !control.user(DEFAULT)!.noPass &&
         control.checkPassword(DEFAULT, token);
       return isPassword ? accessOf(DEFAULT) : "none";
     },
     refusal: (sender, argv, db) => senderRefusal(access(), sender, argv, db),
-    readableDatabases({ user, login }) {
+    readableDatabases({ user }) {
       const control = access();
-      if (login !== undefined || control?.readsAllKeys(user, UNNAMED_DATABASE)) return "all";
+      if (user === undefined || control?.readsAllKeys(user, UNNAMED_DATABASE)) return "all";
       const named = control?.user(user)?.selectors.flatMap(({ databases }) => databases ?? []);
       return new Set(named?.filter((db) => control?.readsAllKeys(user, db)));
     },
   };
 }
 
-/** Why a command is invalid, or its sender may not run it. Without a user, it may run all. */
+/** Why a command is invalid, or its sender may not run it. Without a user, its tenant decides. */
 export function senderRefusal(
   access: AccessControl | undefined,
-  { user, login }: Pick<ExecuteOptions, "user" | "login">,
+  { user, tenant }: Pick<UserAccess, "user" | "tenant">,
   argv: readonly Bytes[],
   db: number,
 ): ErrorReply | undefined {
   const command = resolve(argv);
   if (command instanceof ErrorReply) return command;
-  if (login !== undefined) return permissionRefusal(login, command, argv);
-  if (user === undefined) return undefined;
+  if (user === undefined) return tenant.refusal(command, argv);
   return access?.refusal({ user, restriction: access.restrictionOf(user) }, command, argv, db)
     ?.reply;
 }

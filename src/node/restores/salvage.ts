@@ -6,7 +6,7 @@ import { LAST_ID } from "../../commands/tenant_admin/change.ts";
 import { DEFAULT_LIMITS } from "../../commands/tenants/limits.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { convertState } from "../../storage/conversion/convert.ts";
-import { DEFAULT_TENANT, isInternal, tenantOf } from "../../storage/databases.ts";
+import { databaseNumber, isInternal, tenantOf } from "../../storage/databases.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
 import { errnoOf } from "../../storage/files.ts";
 import { readAppliedState } from "../../storage/flush/tables.ts";
@@ -185,9 +185,11 @@ function restoreAccess({ ops, metadata }: NodeStorage, losses: StateLosses): voi
   const { tenants, settings } = metadata;
   for (const db of ops.databases().filter((db) => !isInternal(db) && ops.size(db) > 0)) {
     const id = tenantOf(db);
-    if (id === DEFAULT_TENANT) {
-      if (db >= settings.databaseCount) settings.set(DATABASES_IN_EFFECT, String(db + 1));
-    } else if (tenants.withId(id) === undefined) {
+    const { exists, traits } = tenants.of(id);
+    if (databaseNumber(db) >= traits.databaseCount(settings.databaseCount)) {
+      settings.set(DATABASES_IN_EFFECT, String(db + 1));
+    }
+    if (!exists) {
       const name = salvagedName(id);
       tenants.set(name, { id, name, credentials: [], limits: DEFAULT_LIMITS, settings: {} });
       losses.others.push(

@@ -5,7 +5,6 @@ import type { UnwrittenData } from "../../storage/flush/unwritten_data.ts";
 import type { RaftGroup } from "../group.ts";
 import type { Limits } from "../limits.ts";
 import type { PeerMessages } from "../peer_link.ts";
-import type { Tenants } from "../tenants/tenants.ts";
 import { FairShare } from "./fair_share.ts";
 import { ClientPause } from "./pause.ts";
 import type { Session } from "../clients/session.ts";
@@ -23,12 +22,14 @@ import { type Gate, Gates } from "./gates.ts";
 import { versionGate } from "./version_gate.ts";
 
 export interface AdmissionOptions {
-  readonly connections: Pick<Connections, "answers" | "waiting" | "channels" | "hasHadSubscriber">;
+  readonly connections: Pick<
+    Connections,
+    "access" | "answers" | "waiting" | "channels" | "hasHadSubscriber"
+  >;
   readonly group: Pick<
     RaftGroup,
     "raft" | "ops" | "scripting" | "versions" | "source" | "disk" | "dataLimits" | "writes"
   >;
-  readonly tenants: Pick<Tenants, "table" | "rulesOf">;
   readonly shardGate: Gate;
   readonly clock: Clock;
   readonly deadlines: Deadlines;
@@ -69,11 +70,7 @@ export class Admission {
     this.pacing = answers.pacing = new Pacing(common);
     this.throttle = new WriteThrottle({ ...common, takesData: () => disk.takesData });
     this.#diskLimit = new DiskLimit(common);
-    this.#memoryLimit = new MemoryLimit({
-      ...common,
-      limits: group.dataLimits,
-      tenants: options.tenants.table,
-    });
+    this.#memoryLimit = new MemoryLimit({ ...common, limits: group.dataLimits });
     this.gates = new Gates([
       options.shardGate, // MOVED, CROSSSLOT
       versionGate(versions, answers), // not all nodes know the command
@@ -95,15 +92,15 @@ export class Admission {
    * sends it again when it is resumed. The first check that fails decides the error.
    */
   admit(sent: ClientRequest): boolean {
-    const { connections: { answers }, tenants, deadlines, dispatch } = this.#options;
+    const { connections: { access, answers }, deadlines, dispatch } = this.#options;
     const { session, command } = sent;
     deadlines.noteActivity();
 
     if (!session.authenticated && !(command.path === "local" && command.noAuth === true)) {
       return answers.reject(session, command, NOT_AUTHENTICATED);
     }
-    const tenant = tenants.rulesOf(session);
-    const request = tenant.permitted(sent);
+    const { tenant } = session;
+    const request = tenant.permitted(sent, access);
     if (typeof request === "boolean") return request;
 
     const refusal = this.gates.refusal(request) ?? this.#diskLimit.refusal(request);

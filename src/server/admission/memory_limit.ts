@@ -1,10 +1,8 @@
 import { OUT_OF_MEMORY } from "../../commands/deny_oom.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
-import { limitError } from "../../commands/tenants/limits.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { tenantOf } from "../../storage/databases.ts";
-import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 import { isScriptWithoutFlags, needsSpace } from "../reads/script_reads.ts";
 import type { Session } from "../clients/session.ts";
 import { addsData } from "./adds_data.ts";
@@ -27,7 +25,6 @@ export interface MemoryLimitOptions {
   readonly limits: DataLimits;
   readonly scripting: ScriptSurroundings;
   readonly writes: Pick<Writes, "waitingBytesOf">;
-  readonly tenants: Pick<TenantsTable, "withId">;
   readonly versions: Pick<StateVersions, "current">;
   readonly waiting: WaitQueue;
   readonly deadlines: Pick<Deadlines, "nowMs">;
@@ -57,28 +54,26 @@ export class MemoryLimit implements Gate {
   /** The error for a command that adds data beyond the limit; undefined if it may run or wait. */
   refusal(request: ClientRequest): ErrorReply | undefined {
     const { limits, scripting, waiting } = this.#options;
-    const { session, command, argv } = request;
-    if (limits.of(session.tenant).length === 0) return undefined;
-    const isScript = needsSpace(scripting, session.tenant, command, argv);
+    const { session } = request;
+    if (limits.of(session.tenantId).length === 0) return undefined;
+    const isScript = needsSpace(scripting, request);
     if (!isScript && !addsData(request)) return undefined;
     const state = this.#stateOf(session.db);
     if (state !== "full" && !(state === "evicting" && this.#isOverdue(session))) return undefined;
     waiting.remove(this, session);
-    const error = isScript ? NOT_FOR_FULL : OUT_OF_MEMORY;
-    const tenant = this.#options.tenants.withId(session.tenant);
-    return tenant ? limitError(error.text.replace(/\.$/, ""), tenant, "maxmemory") : error;
+    return limits.explained(session.tenantId, isScript ? NOT_FOR_FULL : OUT_OF_MEMORY);
   }
 
   /** Whether a command must wait for an eviction. Its session is resumed to retry. */
   holdsBack(request: ClientRequest): boolean {
     const { limits, scripting, waiting, deadlines } = this.#options;
-    const { session, command, argv } = request;
-    if (limits.of(session.tenant).length === 0) return false;
+    const { session, command } = request;
+    if (limits.of(session.tenantId).length === 0) return false;
     // Commands after MULTI run with EXEC.
     if (session.transaction !== undefined && command.name !== "exec") return false;
     const mayAdd = addsData(request) ||
-      needsSpace(scripting, session.tenant, command, argv) ||
-      isScriptWithoutFlags(scripting, session.tenant, command, argv);
+      needsSpace(scripting, request) ||
+      isScriptWithoutFlags(scripting, request);
     const state = mayAdd ? this.#stateOf(session.db) : "free";
     if (state === "free" || state === "full" || this.#isOverdue(session)) {
       waiting.remove(this, session);
@@ -89,13 +84,14 @@ export class MemoryLimit implements Gate {
   }
 
   /** A script without flags, marked as sent above maxmemory; undefined if it needs no mark. */
-  restricted({ session, command, argv }: ClientRequest): ClientRequest | undefined {
+  restricted(request: ClientRequest): ClientRequest | undefined {
+    const { session, command, argv } = request;
     const { limits, scripting, versions } = this.#options;
     // Version 1 of the state machine cannot restrict a script in the log.
     if (versions.current < SINCE.eviction) return undefined;
     if (
-      limits.of(session.tenant).length === 0 ||
-      !isScriptWithoutFlags(scripting, session.tenant, command, argv)
+      limits.of(session.tenantId).length === 0 ||
+      !isScriptWithoutFlags(scripting, request)
     ) {
       return undefined;
     }

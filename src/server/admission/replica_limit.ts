@@ -75,10 +75,9 @@ export class ReplicaLimit implements Gate {
     return requestOf(session, { ...read, name: command.name, run }, words);
   }
 
-  #isSilent({ session: { tenant }, command, argv }: ClientRequest): boolean {
+  #isSilent(request: ClientRequest): boolean {
     // Scripts of restricted users and idempotent ones have other arguments, and are refused whole.
-    return /^eval(sha)?$/i.test(argv[0]) &&
-      isScriptWithoutFlags(this.#scripting, tenant, command, argv);
+    return /^eval(sha)?$/i.test(request.argv[0]) && isScriptWithoutFlags(this.#scripting, request);
   }
 }
 
@@ -95,13 +94,14 @@ function runAsRead(read: DataCommand, context: DataContext, argv: readonly Bytes
  */
 export function mayWrite(
   scripting: ScriptSurroundings,
-  { session: { transaction, tenant }, command, argv }: ClientRequest,
+  request: ClientRequest,
 ): boolean {
+  const { session, command } = request;
   if (command.name === "exec") {
-    return transaction?.commands.some((queued) =>
-      queued.command.path === "write" &&
-      !promisesToRead(scripting, tenant, queued.command, queued.argv)
+    return session.transaction?.commands.some(({ command, argv }) =>
+      command.path === "write" &&
+      !promisesToRead(scripting, { session, command, argv })
     ) ?? false;
   }
-  return countsAsWrite(command) && !promisesToRead(scripting, tenant, command, argv);
+  return countsAsWrite(command) && !promisesToRead(scripting, request);
 }

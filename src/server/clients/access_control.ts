@@ -18,7 +18,7 @@ import type { RunnableCommand } from "../../commands/command.ts";
 import { resolve } from "../../commands/table.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
-import type { Tenant, TenantsTable } from "../../storage/metadata/tenants.ts";
+import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 import { hashPassword, type User, type UsersTable } from "../../storage/metadata/users.ts";
 import type { Limits } from "../limits.ts";
 import type { Answers } from "./answers.ts";
@@ -31,12 +31,13 @@ import {
   withCounts,
   withoutUser,
 } from "../entries/run_as.ts";
-import type { Pending, Session, TenantLogin } from "./session.ts";
+import { DEFAULT_CLIENT_TENANT } from "./client_tenant.ts";
+import type { Pending, Session } from "./session.ts";
 import { type ClientRequest, requestOf } from "./request.ts";
 
 export interface AccessControlOptions {
   readonly users: UsersTable;
-  readonly tenants: TenantsTable;
+  readonly tenants: Pick<TenantsTable, "listeners">;
   readonly settings: Pick<SettingsTable, "databaseCount">;
   readonly limits: Pick<Limits, "password" | "aclLogMax">;
   readonly answers: Answers;
@@ -79,21 +80,6 @@ export class AccessControl {
   /** How many databases the default tenant has. */
   get databaseCount(): number {
     return this.#options.settings.databaseCount;
-  }
-
-  /** The login for a tenant's password or token; undefined if this node knows no such password. */
-  loginOf(password: Bytes): TenantLogin | undefined {
-    const hash = hashPassword(password);
-    const tenant = this.#options.tenants.withHash(hash);
-    const credential = tenant?.credentials.find((each) => each.hash === hash);
-    return tenant && { tenant: tenant.id, name: tenant.name, credential };
-  }
-
-  /** The tenant of a login; undefined if it was removed or replaced, or the password revoked. */
-  tenantOf({ tenant: id, name, credential }: TenantLogin): Tenant | undefined {
-    const { tenants } = this.#options;
-    const tenant = credential ? tenants.withHash(credential.hash) : tenants.find(name);
-    return tenant?.id === id ? tenant : undefined;
   }
 
   /** While set, the users are those of an earlier time, and no session is changed. */
@@ -167,7 +153,7 @@ export class AccessControl {
   /** AUTH and HELLO AUTH. `word`: the command name as the client wrote it. */
   authenticate(session: Session, name: Bytes, password: Bytes, word: Bytes): boolean {
     // A default user without password accepts any, but a tenant's client has only mistyped its own.
-    const isMistyped = session.login?.credential !== undefined && name === DEFAULT &&
+    const isMistyped = session.tenant.credential !== undefined && name === DEFAULT &&
       !this.passwordRequired;
     if (isMistyped || !this.checkPassword(name, password)) {
       this.note(session, { reason: "auth", object: word, username: name });
@@ -175,8 +161,9 @@ export class AccessControl {
     }
     session.authenticated = true;
     session.user = name;
-    session.enter();
-    this.#applyRules(session);
+    const before = session.restriction;
+    session.enter(DEFAULT_CLIENT_TENANT);
+    this.#applyRules(session, before);
     return true;
   }
 
@@ -306,9 +293,8 @@ export class AccessControl {
   }
 
   /** Gives a session its user's current rules. Closes it if it receives what they do not allow. */
-  #applyRules(session: Session): void {
-    if (session.login !== undefined) return this.#checkLogin(session, session.login);
-    const before = session.restriction;
+  #applyRules(session: Session, before = session.restriction): void {
+    if (!session.tenant.traits.hasUsers) return this.#checkLogin(session);
     session.restriction = this.restrictionOf(session.user);
     if (session.restriction === undefined) return;
     const isRefused = (argv: readonly Bytes[]) =>
@@ -321,13 +307,14 @@ export class AccessControl {
   }
 
   /** Closes a tenant's session that could not log in any more. */
-  #checkLogin(session: Session, login: TenantLogin): void {
+  #checkLogin(session: Session): void {
+    const { tenant } = session;
     const mayUse = () => {
-      const argv = ["tenant", "use", login.name];
+      const argv = ["tenant", "use", tenant.name];
       const sender = { user: session.user, restriction: this.restrictionOf(session.user) };
       return this.refusal(sender, resolve(argv) as RunnableCommand, argv, 0) === undefined;
     };
-    if (!this.tenantOf(login) || !(login.credential ?? mayUse())) this.#disconnect(session);
+    if (!tenant.isValid || !(tenant.credential ?? mayUse())) this.#disconnect(session);
   }
 
   /** A session that has changed its own user still gets the reply, but nothing else. */

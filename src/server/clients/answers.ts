@@ -27,11 +27,6 @@ export interface CommandObserver {
   expired(durationMs: number): void;
 }
 
-/** Observes the clients of a tenant. */
-export interface TenantObserver extends Pick<CommandObserver, "ran"> {
-  rejected(session: Session, command: RunnableCommand | undefined, reply: ErrorReply): void;
-}
-
 export interface AnswersOptions {
   readonly clock: Clock;
   readonly deadlines: Pick<Deadlines, "nowMs">;
@@ -40,7 +35,6 @@ export interface AnswersOptions {
   readonly fatal: (error: unknown) => void;
   /** The view of this node for local commands. */
   readonly node: (session: Session) => NodeView;
-  readonly tenant: (session: Session) => TenantObserver;
   readonly observer?: CommandObserver;
   /** Adds the address to a redirection. */
   readonly redirect: (session: Session, moved: Moved) => ErrorReply;
@@ -90,7 +84,7 @@ export class Answers {
     if (!session.idle) return false;
     session.lastActiveMs = this.#options.clock.monotonicMs();
     this.metrics.countRejected(command, reply);
-    this.#options.tenant(session).rejected(session, command, reply);
+    session.tenant.rejected(session, command, reply);
     this.give(session, broken(session, command, reply));
     return true;
   }
@@ -189,7 +183,7 @@ export class Answers {
   ): void {
     session.traffic.commands++;
     this.pacing?.ran(session, command, argv, durationMs, reply);
-    this.#options.tenant(session).ran(session, command, argv, durationMs, reply);
+    session.tenant.ran(session, command, argv, durationMs, reply);
     this.#options.observer?.ran(session, command, argv, durationMs, reply);
   }
 

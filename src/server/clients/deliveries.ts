@@ -1,4 +1,5 @@
-import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
+import type { TenantId } from "../../storage/databases.ts";
+import { traitsOf } from "../../storage/tenant_traits.ts";
 import type { ClientRequest } from "./request.ts";
 import type { WaitQueue } from "./wait_queue.ts";
 
@@ -41,7 +42,7 @@ export class Deliveries {
 
   /** Delivers a message of this size now, or after the tenant's earlier ones. */
   run(tenant: TenantId, bytes: number, deliver: Delivery): void {
-    if (tenant === DEFAULT_TENANT) return void deliver();
+    if (!traitsOf(tenant).isMetered) return void deliver();
     let backlog = this.#backlogs.get(tenant);
     if (backlog === undefined) {
       backlog = { stepsLeft: STEPS_PER_TURN, bytes: 0, deliveries: [], first: 0 };
@@ -55,7 +56,7 @@ export class Deliveries {
 
   /** Whether a command must wait for its tenant's deliveries. Its session is then resumed. */
   holdsBack({ session, command: { name } }: ClientRequest): boolean {
-    const backlog = this.#backlogs.get(session.tenant);
+    const backlog = this.#backlogs.get(session.tenantId);
     if (backlog === undefined || backlog.bytes === 0) return false;
     if (backlog.bytes <= HOLDING_BYTES && !ORDERED.test(name)) return false;
     this.#waiting.add(backlog, session);

@@ -5,11 +5,11 @@ import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 
 /** The levels of clients that choose none: those of their tenant, or else those of the cluster. */
 export class DefaultLevels {
-  readonly #tenants: Pick<TenantsTable, "withId">;
+  readonly #tenants: Pick<TenantsTable, "of">;
   #consistency: Consistency = "linearizable";
   #durability: Durability = "disk";
 
-  constructor(config: Pick<ConfigStore, "follow">, tenants: Pick<TenantsTable, "withId">) {
+  constructor(config: Pick<ConfigStore, "follow">, tenants: Pick<TenantsTable, "of">) {
     this.#tenants = tenants;
     config.follow("consistency", (value) => this.#consistency = value as Consistency);
     config.follow("durability", (value) => this.#durability = value as Durability);
@@ -24,6 +24,6 @@ export class DefaultLevels {
   }
 
   #own(tenant: TenantId, name: string): string | undefined {
-    return this.#tenants.withId(tenant)?.settings[name];
+    return this.#tenants.of(tenant).settings[name];
   }
 }

@@ -3,7 +3,8 @@ import type { Clock } from "../../base/clock.ts";
 import { clientInfoLine } from "../../commands/connection/client_info.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
-import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
+import type { TenantId } from "../../storage/databases.ts";
+import { traitsOf } from "../../storage/tenant_traits.ts";
 import type { PeerMessages, PeerRun } from "../peer_link.ts";
 import type { Session } from "./session.ts";
 
@@ -33,7 +34,7 @@ export class PeerClients {
     peers.on("clients?", (from, [, id, asker]) => {
       const tenant = Number(asker);
       const named = [...sessions.values()].filter((session) =>
-        session.name !== "" && (tenant === DEFAULT_TENANT || session.tenant === tenant)
+        session.name !== "" && (traitsOf(tenant).administersNode || session.tenantId === tenant)
       );
       const nowMs = clock.monotonicMs();
       peers.send(from, ["clients", id].concat(named.map((each) => clientInfoLine(each, nowMs))));

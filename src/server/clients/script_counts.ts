@@ -5,6 +5,7 @@ import type { ScriptSurroundings } from "../../commands/scripting/surroundings.t
 import type { TenantId } from "../../storage/databases.ts";
 import { withCounts, withoutUser } from "../entries/run_as.ts";
 import type { Channels } from "./channels.ts";
+import type { Session } from "./session.ts";
 
 /** The most bytes of names that a script takes into the log from each source. */
 const NAMES_BYTES_MAX = 8 * 1024;
@@ -32,7 +33,7 @@ export class ScriptCounts {
 
   /** A write that runs a script as it must be logged; undefined if it needs no counts. */
   added(
-    tenant: TenantId,
+    { tenantId: tenant }: Session,
     command: DataCommand,
     request: readonly Bytes[],
   ): readonly [DataCommand, readonly Bytes[]] | undefined {

@@ -10,14 +10,8 @@ import type { DataCommand } from "../../commands/command.ts";
 import type { Fieldsets } from "../../commands/hashes/import.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
-import {
-  databaseId,
-  databaseNumber,
-  DEFAULT_TENANT,
-  type TenantId,
-  tenantOf,
-} from "../../storage/databases.ts";
-import type { Credential } from "../../storage/metadata/tenants.ts";
+import { databaseId, databaseNumber, type TenantId, tenantOf } from "../../storage/databases.ts";
+import { type ClientTenant, DEFAULT_CLIENT_TENANT } from "./client_tenant.ts";
 import { InProgress } from "./in_progress.ts";
 import type { Subscription } from "./pubsub.ts";
 import { Transaction } from "./transaction.ts";
@@ -44,10 +38,10 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   name: Bytes = "";
   libName: Bytes = "";
   libVersion: Bytes = "";
-  /** The id of the selected database. It also determines the tenant. */
+  /** The id of the selected database. */
   db = 0;
-  /** Undefined for a client of the default tenant. */
-  login: TenantLogin | undefined;
+  /** The tenant that the client has entered. It permits and counts the requests. */
+  tenant: ClientTenant = DEFAULT_CLIENT_TENANT;
   /** Ends the count of the session among its tenant's connections. */
   uncount: (() => void) | undefined;
   protocol: 2 | 3 = 2;
@@ -141,12 +135,13 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   abstract flush(): void;
   abstract close(now?: boolean): void;
 
-  get tenant(): TenantId {
+  /** The owner of the selected database. A session without a client has not entered it. */
+  get tenantId(): TenantId {
     return tenantOf(this.db);
   }
 
   get consistency(): Consistency {
-    return this.#consistency ?? this.#levels?.consistencyOf(this.tenant) ?? "linearizable";
+    return this.#consistency ?? this.#levels?.consistencyOf(this.tenantId) ?? "linearizable";
   }
 
   set consistency(level: Consistency) {
@@ -154,23 +149,22 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   }
 
   get durability(): Durability {
-    return this.#durability ?? this.#levels?.durabilityOf(this.tenant) ?? "disk";
+    return this.#durability ?? this.#levels?.durabilityOf(this.tenantId) ?? "disk";
   }
 
   set durability(level: Durability) {
     this.#durability = level;
   }
 
-  /** Makes the session a tenant's, or without `login` the default tenant's. */
-  enter(login?: TenantLogin): void {
-    const tenant = login?.tenant ?? DEFAULT_TENANT;
-    if (tenant !== this.tenant) {
+  /** Moves the session to a tenant. The caller applies the rules of a user anew. */
+  enter(tenant: ClientTenant): void {
+    if (tenant.id !== this.tenantId) {
       this.release();
       const number = databaseNumber(this.db);
-      this.db = databaseId(tenant, number < DATABASE_COUNT ? number : 0);
+      this.db = databaseId(tenant.id, number < DATABASE_COUNT ? number : 0);
     }
-    this.login = login;
-    if (login !== undefined) this.restriction = undefined;
+    this.tenant = tenant;
+    this.restriction = undefined;
   }
 
   beginTransaction(): void {
@@ -206,7 +200,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.release();
     this.name = "";
     this.db = 0;
-    this.login = undefined;
+    this.tenant = DEFAULT_CLIENT_TENANT;
     this.protocol = 2;
     this.authenticated = !this.#passwordRequired();
     this.user = "default";
@@ -218,14 +212,6 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.#consistency = this.#readLevel;
     this.#durability = undefined;
   }
-}
-
-/** How a session became a tenant's. */
-export interface TenantLogin {
-  readonly tenant: TenantId;
-  readonly name: Bytes;
-  /** Absent for an administrator, after TENANT USE. */
-  readonly credential?: Credential;
 }
 
 export interface SessionOptions {

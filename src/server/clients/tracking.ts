@@ -154,7 +154,7 @@ export class Tracking implements TouchListener {
   /** Notes that a client has read these keys. */
   note(session: Session, keys: readonly Bytes[]): void {
     for (const name of keys) {
-      const key = scopedName(session.tenant, name);
+      const key = scopedName(session.tenantId, name);
       const readers = this.#readers.get(key);
       if (readers === undefined) this.#readers.set(key, new Set([session.id]));
       else readers.add(session.id);
@@ -200,7 +200,7 @@ export class Tracking implements TouchListener {
   /** A tenant has emptied databases, or (without one) a snapshot has replaced all. */
   flushed(tenant?: TenantId): void {
     const isMeant = (each: TenantId) => tenant === undefined || each === tenant;
-    const clients = [...this.#clients.values()].filter((client) => isMeant(client.tenant));
+    const clients = [...this.#clients.values()].filter((client) => isMeant(client.tenantId));
     if (clients.length === this.#clients.size) this.#readers.clear();
     else if (clients.length > 0) {
       for (const key of this.#readers.keys()) {
@@ -237,7 +237,7 @@ export class Tracking implements TouchListener {
     for (const id of readers) {
       const session = this.#clients.get(id);
       const tracking = session?.tracking;
-      if (session?.tenant !== tenant || tracking === undefined || tracking.bcast) continue;
+      if (session?.tenantId !== tenant || tracking === undefined || tracking.bcast) continue;
       if (!(tracking.noloop && session === this.#current)) this.#sendInvalidation(session, [name]);
     }
   }
@@ -267,10 +267,10 @@ export class Tracking implements TouchListener {
     changed: readonly (readonly [TenantId, Bytes, Session | undefined])[],
   ): void {
     for (const prefix of prefixes) {
-      this.#options.deliveries.run(session.tenant, 0, () => {
+      this.#options.deliveries.run(session.tenantId, 0, () => {
         const keys = changed
           .filter(([tenant, key, by]) =>
-            tenant === session.tenant && key.startsWith(prefix) && !(noloop && by === session)
+            tenant === session.tenantId && key.startsWith(prefix) && !(noloop && by === session)
           )
           .map(([, key]) => key).sort();
         if (keys.length > 0) this.#send(session, keys);
@@ -289,7 +289,7 @@ export class Tracking implements TouchListener {
     let to = session;
     if (tracking.redirect !== 0) {
       const target = this.#options.sessions.get(tracking.redirect);
-      if (target?.tenant !== session.tenant) {
+      if (target?.tenantId !== session.tenantId) {
         tracking.isBroken = true;
         if (session.protocol === 3) {
           this.#deliver(session, new PushReply(["tracking-redir-broken", tracking.redirect]));

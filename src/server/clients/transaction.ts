@@ -3,7 +3,7 @@ import type { RunnableCommand } from "../../commands/command.ts";
 import { parseInt32 } from "../../commands/parse.ts";
 import type { Budget } from "../../commands/search/view.ts";
 import { COMMAND_BYTES_MAX } from "../../constants.ts";
-import { siblingOf } from "../../storage/databases.ts";
+import { siblingOf } from "../../storage/tenant_traits.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
 
 /** A command queued after MULTI. */

@@ -2,6 +2,8 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { ConfigStore } from "../../commands/config/store.ts";
 import { parseDatabaseLimits } from "../../commands/config/database_limits.ts";
 import { settingOf } from "../../commands/tenant_admin/parameters.ts";
+import { limitError } from "../../commands/tenants/limits.ts";
+import type { ErrorReply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { DEFAULT_TENANT, type TenantId, tenantOf } from "../../storage/databases.ts";
 import type { TenantsTable } from "../../storage/metadata/tenants.ts";
@@ -32,6 +34,8 @@ const NONE: readonly DataLimit[] = [];
 
 /** The limits in force for a tenant, and its eviction policy. */
 interface TenantRules {
+  /** Adds the remedy to the error of a command that the limits refuse. */
+  readonly explain: (error: ErrorReply) => ErrorReply;
   readonly limits: readonly DataLimit[];
   readonly policy: EvictionPolicy | undefined;
 }
@@ -79,7 +83,7 @@ export class DataLimits {
       limits.push({ tenant: DEFAULT_TENANT, db, maxBytes });
       if (policy !== undefined) this.#policies.set(db, parsePolicy(policy));
     }
-    this.#setRules(DEFAULT_TENANT, limits, this.policyName);
+    this.#setRules(DEFAULT_TENANT, limits, this.policyName, (error) => error);
     this.#rulesChanged();
   }
 
@@ -91,8 +95,10 @@ export class DataLimits {
       const tenant = tenants.withId(id);
       if (tenant !== undefined) {
         const limit = { tenant: id, maxBytes: tenant.limits.maxmemory };
-        this.#setRules(id, [limit], settingOf(tenant, "maxmemory-policy"));
-      } else if (!tenants.exists(id)) {
+        const explain = ({ text }: ErrorReply) =>
+          limitError(text.replace(/\.$/, ""), tenant, "maxmemory");
+        this.#setRules(id, [limit], settingOf(tenant, "maxmemory-policy"), explain);
+      } else if (!tenants.of(id).exists) {
         this.#rules.delete(id);
         this.watched.delete(id);
       }
@@ -100,9 +106,14 @@ export class DataLimits {
     this.#rulesChanged();
   }
 
-  #setRules(tenant: TenantId, all: readonly DataLimit[], policy: Bytes): void {
+  #setRules(
+    tenant: TenantId,
+    all: readonly DataLimit[],
+    policy: Bytes,
+    explain: TenantRules["explain"],
+  ): void {
     const limits = all.filter(({ maxBytes }) => maxBytes > 0);
-    this.#rules.set(tenant, { limits, policy: parsePolicy(policy) });
+    this.#rules.set(tenant, { limits, policy: parsePolicy(policy), explain });
     this.watched.delete(tenant);
     this.watch(tenant);
   }
@@ -123,6 +134,11 @@ export class DataLimits {
   /** The limits in force for a tenant: its maxmemory, and those of single databases. */
   of(tenant: TenantId): readonly DataLimit[] {
     return this.#rules.get(tenant)?.limits ?? NONE;
+  }
+
+  /** `error` as a client of a tenant with limits gets it. */
+  explained(tenant: TenantId, error: ErrorReply): ErrorReply {
+    return this.#rules.get(tenant)!.explain(error);
   }
 
   /** A tenant's data may have grown. */

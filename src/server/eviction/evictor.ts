@@ -4,6 +4,7 @@ import type { Prng } from "../../base/prng.ts";
 import type { RaftCore } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
 import { DEFAULT_TENANT } from "../../storage/databases.ts";
+import { traitsOf } from "../../storage/tenant_traits.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Writes } from "../writes/writes.ts";
 import type { DataLimit, DataLimits } from "./data_limits.ts";
@@ -70,14 +71,14 @@ export class Evictor {
     if (this.#isDue && this.#exceeded().length > 0) this.#options.schedule();
   }
 
-  /** The limits that keys can be evicted for. A tenant without one is watched again at a write. */
+  /** The limits that keys can be evicted for. A metered tenant is watched again at its next write. */
   #exceeded(): DataLimit[] {
     const limits = this.#limits;
     return [...limits.watched].flatMap((tenant) => {
       const exceeded = limits.of(tenant).filter((limit) =>
         this.#excess(limit) > 0 && limits.databasesOf(limit).some((db) => limits.evictable(db) > 0)
       );
-      if (exceeded.length === 0 && tenant !== DEFAULT_TENANT) limits.watched.delete(tenant);
+      if (exceeded.length === 0 && traitsOf(tenant).isMetered) limits.watched.delete(tenant);
       return exceeded;
     });
   }

@@ -7,12 +7,15 @@ import { WRITES } from "../../commands/scripting/eval.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { nameOfScript } from "../../scripting/lua_module.ts";
-import type { TenantId } from "../../storage/databases.ts";
 import { AS_NAME, withoutUser } from "../entries/run_as.ts";
+import type { ClientRequest } from "../clients/request.ts";
 import type { Pending } from "../clients/session.ts";
 import type { UnreadReplies } from "../clients/unread_replies.ts";
 import { readWithin } from "./bounded_read.ts";
 import { CHANGES } from "./noops.ts";
+
+/** A request, or a command that a transaction has queued. */
+type Call = Omit<ClientRequest, "bytes">;
 
 /** Makes a read of a command that may write, if the request only reads: SORT. */
 export function asReader<C extends RunnableCommand>(command: C, request: readonly Bytes[]): C {
@@ -26,18 +29,16 @@ export function asReader<C extends RunnableCommand>(command: C, request: readonl
  */
 export function asReadOfScript(
   scripting: ScriptSurroundings,
-  tenant: TenantId,
-  command: RunnableCommand,
-  request: readonly Bytes[],
+  { session, command, argv: request }: Call,
 ): readonly [DataCommand, readonly Bytes[]] | undefined {
   if (request[0] === AS_NAME) return undefined;
   const { name } = command;
   if (name === "fcall") {
-    const flags = scripting.librariesOf(tenant).find(request[1])?.[1].flags;
+    const flags = scripting.librariesOf(session.tenantId).find(request[1])?.[1].flags;
     if (!flags?.includes("no-writes")) return undefined;
     return [{ ...command as DataCommand, path: "read" }, request];
   }
-  const argv = readOf(scripting, tenant, name, request);
+  const argv = readOf(scripting, session, name, request);
   if (argv === undefined) return undefined;
   const read = resolve(argv);
   assert(!(read instanceof ErrorReply) && read.path === "read", "it takes the same words");
@@ -47,14 +48,17 @@ export function asReadOfScript(
 /** EVAL and EVALSHA in the words of a read; undefined if the script may write. */
 function readOf(
   scripting: ScriptSurroundings,
-  tenant: TenantId,
+  session: Call["session"],
   name: Bytes,
   argv: readonly Bytes[],
 ): readonly Bytes[] | undefined {
   if (name !== "evalsha" && name !== "eval") return undefined;
   const isText = name === "eval";
   if (isText && !argv[1].startsWith("#!")) return undefined;
-  const text = scripting.table.find(tenant, isText ? nameOfScript(argv[1]) : argv[1].toLowerCase());
+  const text = scripting.table.find(
+    session.tenantId,
+    isText ? nameOfScript(argv[1]) : argv[1].toLowerCase(),
+  );
   if (text === undefined) return undefined;
   const head = parseHead(text);
   if (head instanceof ErrorReply || !head.isReadOnly) return undefined;
@@ -92,34 +96,34 @@ function bounded(command: DataCommand, unread: UnreadReplies): Pending["command"
 /** Whether a request runs a script without a shebang, which does not say what it does. */
 export function isScriptWithoutFlags(
   scripting: ScriptSurroundings,
-  tenant: TenantId,
-  command: RunnableCommand,
-  request: readonly Bytes[],
+  { session, command, argv: request }: Call,
 ): boolean {
   const words = withoutUser(request);
   const [name, script] = command.name === "idempotent"
     ? [words[3]?.toLowerCase(), words[4]]
     : [command.name, words[1]];
   if (name !== "evalsha" && name !== "eval" || script === undefined) return false;
-  const text = name === "eval" ? script : scripting.table.find(tenant, script.toLowerCase());
+  const text = name === "eval"
+    ? script
+    : scripting.table.find(session.tenantId, script.toLowerCase());
   return text?.startsWith("#!") === false;
 }
 
 /** Whether a request runs a script or function that promises not to write. */
 export function promisesToRead(
   scripting: ScriptSurroundings,
-  tenant: TenantId,
-  { name }: RunnableCommand,
-  request: readonly Bytes[],
+  { session, command: { name }, argv: request }: Call,
 ): boolean {
   const argv = withoutUser(request);
   if (name === "fcall") {
-    return scripting.librariesOf(tenant).find(argv[1])?.[1].flags.includes("no-writes") === true;
+    return scripting.librariesOf(session.tenantId).find(argv[1])?.[1].flags.includes(
+      "no-writes",
+    ) === true;
   }
   if (name !== "evalsha" && name !== "eval") return false;
   const text = name === "eval"
     ? argv[1]
-    : scripting.table.find(tenant, argv[1].toLowerCase()) ?? "";
+    : scripting.table.find(session.tenantId, argv[1].toLowerCase()) ?? "";
   const head = parseHead(text);
   return !(head instanceof ErrorReply) && head.isReadOnly;
 }
@@ -130,19 +134,17 @@ export function promisesToRead(
  */
 export function needsSpace(
   scripting: ScriptSurroundings,
-  tenant: TenantId,
-  { name }: RunnableCommand,
-  request: readonly Bytes[],
+  { session, command: { name }, argv: request }: Call,
 ): boolean {
   const argv = withoutUser(request);
   if (name === "fcall") {
-    const flags = scripting.librariesOf(tenant).find(argv[1])?.[1].flags;
+    const flags = scripting.librariesOf(session.tenantId).find(argv[1])?.[1].flags;
     return flags !== undefined && !flags.includes("no-writes") && !flags.includes("allow-oom");
   }
   if (name !== "evalsha" && name !== "eval") return false;
   const text = name === "eval"
     ? argv[1]
-    : scripting.table.find(tenant, argv[1].toLowerCase()) ?? "";
+    : scripting.table.find(session.tenantId, argv[1].toLowerCase()) ?? "";
   const head = parseHead(text);
   if (head instanceof ErrorReply || !head.hasShebang) return false;
   return !head.isReadOnly && !head.allowsFull;

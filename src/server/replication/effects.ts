@@ -9,7 +9,7 @@ import { needsNewerVersion } from "../../commands/rdb/write.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
-import { DEFAULT_TENANT, tenantOf } from "../../storage/databases.ts";
+import { traitsIn } from "../../storage/tenant_traits.ts";
 import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { StreamTable } from "../../storage/metadata/stream_position.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
@@ -77,7 +77,7 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   touched(kind: TouchKind, db: number, key: Bytes): void {
-    if (tenantOf(db) !== DEFAULT_TENANT) return;
+    if (!traitsIn(db).reachesReplicas) return;
     const isOfDatabase = kind === "flush" || kind === "swap";
     const id = `${isOfDatabase ? kind : ""}:${db}:${key}`;
     // A change of the value matters more than one of a stream's groups.
@@ -110,7 +110,7 @@ export class Effects implements EffectsView, TouchListener {
     argv: readonly Bytes[],
     reply: Reply | Waiting,
   ): void {
-    if (tenantOf(db) !== DEFAULT_TENANT) return void this.#trimmed.splice(0);
+    if (!traitsIn(db).reachesReplicas) return void this.#trimmed.splice(0);
     // Evicted keys go one by one, like expired ones.
     if (argv[0] === EVICT_NAME || (this.#touched.size === 0 && !command.changesFunctions)) return;
     const isSimple = !(reply instanceof ErrorReply) && !context.hasSeenExpired;
@@ -127,7 +127,7 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   replace(db: number, key: Bytes, commands: Commands): void {
-    if (this.#version < SINCE.exactReplication || tenantOf(db) !== DEFAULT_TENANT) return;
+    if (this.#version < SINCE.exactReplication || !traitsIn(db).reachesReplicas) return;
     this.#touched.delete(`:${db}:${key}`);
     for (const command of commands) this.#addTo(db, command);
   }

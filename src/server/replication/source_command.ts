@@ -70,7 +70,7 @@ function ofRun(
 
 /** `follow host port`: REPLICAOF host port */
 function follow(context: DataContext, source: SourceTable, [host, port]: readonly Bytes[]): Reply {
-  if (context.tenants!.size > 0) {
+  if (context.tenants.size > 0) {
     return err("A cluster with tenants cannot follow another server: use balsa import --tenant");
   }
   const { state } = source;

@@ -153,7 +153,7 @@ export class ChunkLoader {
 
   /** This shard may know of a tenant's removal before the source does. */
   #exists(tenant: TenantId): boolean {
-    return this.#context.tenants!.exists(tenant);
+    return this.#context.tenants.of(tenant).exists;
   }
 
   #key(kind: Bytes, [key, value, expiry, encoding]: readonly Bytes[]): void {

@@ -103,7 +103,7 @@ export class ShardPublisher {
     const { connections: { channels }, metadata: { tenants }, clock } = this.#options;
     for (let at = 1; at + 2 < words.length; at += 3) {
       const tenant = Number(words[at]);
-      if (!tenants.exists(tenant)) continue;
+      if (!tenants.of(tenant).exists) continue;
       channels.of(tenant).relay.publish("channel", words[at + 1], words[at + 2]);
       channels.deliver(tenant, "channel", words[at + 1], words[at + 2]);
     }

@@ -22,7 +22,7 @@ import {
   slotsOf,
   withClaims,
 } from "../../storage/metadata/shard_state.ts";
-import type { Tenant } from "../../storage/metadata/tenants.ts";
+import type { TenantDefinition } from "../../storage/metadata/tenants.ts";
 import type { User } from "../../storage/metadata/users.ts";
 import type { Metadata } from "../metadata.ts";
 import { Aborted } from "../writes/undo.ts";
@@ -38,7 +38,7 @@ export const ROSTER_CHANGED: ErrorReply = new ErrorReply(
 /** A version of the roster, with what all shards copy along with it. */
 export interface RosterCopy {
   readonly roster: Roster;
-  readonly tenants: readonly Tenant[];
+  readonly tenants: readonly TenantDefinition[];
   readonly lastTenant: Bytes;
   /** For shards that the receiver does not know yet. */
   readonly nodes: ShardState["nodes"];
@@ -148,7 +148,7 @@ function adopt(context: DataContext, copy: RosterCopy): Reply {
 }
 
 function setTenants(context: DataContext, { tenants, lastTenant }: RosterCopy): void {
-  const table = context.tenants!;
+  const table = context.tenants;
   const ids = new Set(tenants.map(({ id }) => id));
   const names = new Set(tenants.map(({ name }) => name));
   const before = new Map(
@@ -178,7 +178,7 @@ function setDefinitions(context: DataContext, { users, libraries }: SharedDefini
     if (!wanted.has(name) && name !== "default") context.users!.delete(name);
   }
   for (const [name, user] of users) context.users!.set(name, user);
-  const tenants = [...context.tenants!.all].map(({ id }) => id).sort((a, b) => a - b);
+  const tenants = [...context.tenants.all].map(({ id }) => id).sort((a, b) => a - b);
   for (const tenant of [DEFAULT_TENANT, ...tenants]) {
     const codes = libraries.filter(([id]) => id === tenant).map(([, code]) => code);
     const refusal = context.scripting!.librariesOf(tenant).restore(codes, "flush", context.version);
@@ -217,7 +217,7 @@ export const ROSTER_STEPS = {
       return ROSTER_CHANGED;
     }
     const hasOwn = !isSharded &&
-      context.tenants!.size + scripting!.librariesOf(DEFAULT_TENANT).all.length > 0;
+      context.tenants.size + scripting!.librariesOf(DEFAULT_TENANT).all.length > 0;
     if (hasOwn || ops.usage.totalKeys > 0) {
       return err("It is not empty: a new shard must have no keys, tenants or functions");
     }

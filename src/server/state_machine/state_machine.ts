@@ -13,7 +13,8 @@ import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Entry } from "../../raft/types.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
-import { DEFAULT_TENANT, type TenantId, tenantOf } from "../../storage/databases.ts";
+import { type TenantId, tenantOf } from "../../storage/databases.ts";
+import { traitsIn } from "../../storage/tenant_traits.ts";
 import type { OriginState, RedisOperations } from "../../storage/redis_operations.ts";
 import { takeOffset } from "../../storage/wall_offsets.ts";
 import type { Metadata } from "../metadata.ts";
@@ -350,7 +351,7 @@ export class StateMachine implements Applying {
     const logged = this.#pieces.complete(segment.node, segment.commands[at], pending?.argv);
     if (logged === undefined && pending !== undefined) this.#giveUp(pending, NOT_DONE);
     if (logged === undefined || logged.argv.length === 0) return;
-    if (tenantOf(logged.db) !== DEFAULT_TENANT) failure = this.#failureInTenant(logged, failure);
+    if (traitsIn(logged.db).isMetered) failure = this.#failureInTenant(logged, failure);
     failure ??= shardRefusal(this.#ops.shards, logged.argv);
     const client = failure === undefined && !this.#mustRunWithoutClient ? pending : undefined;
     const command = client?.command ?? resolveLogged(logged.argv);
@@ -361,22 +362,23 @@ export class StateMachine implements Applying {
     if (pending !== client) this.#giveUp(pending!, failure ?? REPLY_LOST);
   }
 
-  /** The reply to a tenant's write that must not run. `failure`: that of an earlier attempt. */
+  /** The reply to a metered tenant's write that must not run. `failure`: that of an earlier attempt. */
   #failureInTenant(
     { db, argv }: BatchCommand,
     failure: ErrorReply | undefined,
   ): ErrorReply | undefined {
-    const tenant = this.#metadata.tenants.withId(tenantOf(db));
-    if (tenant !== undefined) this.#local.tenantWrites?.(tenant.id);
-    const refusal = failure ?? (tenant ? this.#limit.tenants.refusal(tenant) : TENANT_REMOVED);
+    const tenant = this.#metadata.tenants.of(tenantOf(db));
+    if (tenant.exists) this.#local.tenantWrites?.(tenant.id);
+    const refusal = failure ??
+      (tenant.exists ? this.#limit.tenants.refusal(tenant) : TENANT_REMOVED);
     if (refusal === undefined) return undefined;
     // Reads have a limit of their own, and the steps of blocked commands always run.
     const command = resolveLogged(argv);
     const isWrite = !(command instanceof ErrorReply) && command.path === "write";
     if (!isWrite || resolveWaiting(argv[0]) !== undefined) return failure;
     const isFreeing = this.#context.version >= SINCE.calibratedWork && onlyFrees(command);
-    if (isFreeing && tenant !== undefined) return failure;
-    if (tenant !== undefined && failure !== undefined) this.#limit.tenants.charge(tenant);
+    if (isFreeing && tenant.exists) return failure;
+    if (tenant.exists && failure !== undefined) this.#limit.tenants.charge(tenant);
     return refusal;
   }
 

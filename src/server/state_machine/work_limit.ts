@@ -4,7 +4,7 @@ import { TenantWork, tooMuchWork, unitsOf } from "../../commands/tenants/work.ts
 import { ENTRY_COMMANDS_MAX } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
-import type { Tenant } from "../../storage/metadata/tenants.ts";
+import { type Tenant, THE_DEFAULT_TENANT } from "../../storage/metadata/tenants.ts";
 import { ITEM_BYTES, SMALL_BYTES, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import { TooMuchWork, type WorkMeter } from "../../storage/meters/work_meter.ts";
 
@@ -16,8 +16,9 @@ export class WorkLimit {
   /** The work of each tenant in this entry. */
   readonly tenants: TenantWork = new TenantWork();
   readonly #work: WorkMeter;
-  /** The tenant of the running write; undefined for the default one. */
-  #tenant: Tenant | undefined;
+  /** The tenant of the running write, and whether its `max-work` applies. */
+  #tenant = THE_DEFAULT_TENANT;
+  #hasMaxWork = false;
   /** What the rest of the entry may spend. */
   #entryLeft = Infinity;
   /** What the running write may spend; Infinity while none runs. */
@@ -37,7 +38,7 @@ export class WorkLimit {
   beginEntry(version: number, memoryBytes: number): void {
     this.#memoryBytes = memoryBytes;
     this.#keptBytes = 0;
-    this.#tenant = undefined;
+    this.#hasMaxWork = false;
     this.#isCalibrated = version >= SINCE.calibratedWork;
     this.tenants.beginBatch();
     this.#work.memory.end();
@@ -53,11 +54,12 @@ export class WorkLimit {
   }
 
   /** A write begins. */
-  begin(argv: readonly Bytes[] = [], tenant?: Tenant): void {
+  begin(argv: readonly Bytes[] = [], tenant: Tenant = THE_DEFAULT_TENANT): void {
+    const units = unitsOf(tenant);
     this.#tenant = tenant;
+    this.#hasMaxWork = units !== Infinity;
     this.#work.beginWrite();
-    if (tenant !== undefined) this.#setAllowed(Math.min(this.#next, unitsOf(tenant)));
-    else if (this.#entryLeft !== Infinity) this.#setAllowed(this.#next);
+    if (this.#entryLeft !== Infinity) this.#setAllowed(Math.min(this.#next, units));
     let ownBytes = 2 * SMALL_BYTES;
     for (let at = 0; at < argv.length; at++) ownBytes += ITEM_BYTES + argv[at].length;
     this.#ownBytes = ownBytes;
@@ -66,7 +68,7 @@ export class WorkLimit {
 
   /** The reply to the running write if `error` says that it exceeds its memory or `max-work`. */
   refusalFor(error: unknown): ErrorReply | undefined {
-    if (error instanceof TooMuchWork) return this.#tenant && tooMuchWork(this.#tenant);
+    if (error instanceof TooMuchWork && this.#hasMaxWork) return tooMuchWork(this.#tenant);
     if (!(error instanceof TooMuchMemory)) return undefined;
     const hadNearlyAll = this.#keptBytes <= this.#memoryBytes / 8;
     return hadNearlyAll ? tooMuchMemory(this.#memoryBytes) : NO_MEMORY_NOW;
@@ -86,8 +88,8 @@ export class WorkLimit {
     const units = this.#allowed - this.#work.left;
     // A command may be stopped for far more units than it has spent.
     this.#entryLeft -= Math.min(units, this.#allowed);
-    if (this.#tenant !== undefined) this.tenants.charge(this.#tenant, units);
-    this.#tenant = undefined;
+    if (this.#hasMaxWork) this.tenants.charge(this.#tenant, units);
+    this.#hasMaxWork = false;
     this.#setAllowed(Infinity);
   }
 
@@ -103,7 +105,7 @@ export class WorkLimit {
   #setAllowed(units: number): void {
     this.#allowed = units;
     this.#work.left = units;
-    if (this.#isCalibrated && this.#tenant !== undefined) this.#work.calibrate(units);
+    if (this.#isCalibrated && this.#hasMaxWork) this.#work.calibrate(units);
     else this.#work.isCalibrated = false;
   }
 }

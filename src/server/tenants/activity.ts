@@ -3,7 +3,7 @@ import type { CountedEvent } from "../../commands/data_context.ts";
 import type { NodeView } from "../../commands/local_context.ts";
 import { limitError } from "../../commands/tenants/limits.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { Tenant } from "../../storage/metadata/tenants.ts";
+import type { TenantDefinition } from "../../storage/metadata/tenants.ts";
 import type { Session } from "../clients/session.ts";
 import type { CallCounts } from "../monitoring/info.ts";
 import { CommandLog } from "../monitoring/slow_log.ts";
@@ -57,7 +57,7 @@ export class TenantStatistics {
 /** What this node knows of a tenant besides the state. It exists from the tenant's first use. */
 export class TenantActivity {
   /** The latest definition, which stays when the tenant is removed. */
-  tenant: Tenant;
+  tenant: TenantDefinition;
   /** The connections that have authenticated with one of its passwords. */
   readonly connections: Set<Session> = new Set();
   /** Its open event streams over HTTP. They count as connections. */
@@ -74,7 +74,7 @@ export class TenantActivity {
   peakBytes = 0;
   view: NodeView | undefined;
 
-  constructor(tenant: Tenant, waiting: WaitQueue) {
+  constructor(tenant: TenantDefinition, waiting: WaitQueue) {
     this.tenant = tenant;
     this.share = new TenantShare(waiting);
   }

@@ -3,7 +3,6 @@
 export {
   databaseId,
   databaseNumber,
-  DEFAULT_TENANT,
   isInternal,
   type TenantId,
   tenantOf,

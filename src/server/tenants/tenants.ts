@@ -4,58 +4,69 @@ import { WRONG_PASSWORD } from "../../commands/connection/hello_auth_select.ts";
 import type { CountedEvent } from "../../commands/data_context.ts";
 import { readCommand } from "../../commands/define.ts";
 import { CHANGE_TENANT, noSuchTenant, TENANT_NAME } from "../../commands/tenant_admin/change.ts";
-import { TENANT_REMOVED } from "../../commands/tenants/limits.ts";
 import type { TenantsView, TenantUsage } from "../../commands/tenants/view.ts";
 import { UNITS_PER_MS } from "../../commands/tenants/work.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import type { TenantId } from "../../storage/databases.ts";
-import type { Tenant, TenantsTable } from "../../storage/metadata/tenants.ts";
+import type { TenantDefinition, TenantsTable } from "../../storage/metadata/tenants.ts";
+import { hashPassword } from "../../storage/metadata/users.ts";
+import type { ClientTenant } from "../clients/client_tenant.ts";
 import { InnerSession, type Submit } from "../clients/inner_session.ts";
 import type { Session } from "../clients/session.ts";
 import type { Shards } from "../shards/shards.ts";
 import { TenantActivity } from "./activity.ts";
-import {
-  defaultTenantRules,
-  NamedTenantRules,
-  type NamedTenantRulesOptions,
-  type TenantRules,
-} from "./rules.ts";
+import { NamedTenant, type NamedTenantOptions, type TenantLogin } from "./named_tenant.ts";
+import type { TenantShare } from "./share.ts";
 
 /** A read without effect: after it, this node knows all earlier changes of tenants. */
 const CATCH_UP = readCommand("tenant", 1, () => OK, { isStep: true });
 
-export interface TenantsOptions extends Omit<NamedTenantRulesOptions, "activityOf"> {
+export interface TenantsOptions extends Omit<NamedTenantOptions, "activityOf" | "busy"> {
   readonly shards: Pick<Shards, "table" | "changeTenant">;
   readonly submit: Submit;
+  /** Requests another turn of the loop. */
+  readonly schedule: () => void;
 }
 
 /** The clients of tenants on this node: their logins, limits and metrics. See README.md. */
 export class Tenants implements TenantsView {
   readonly table: TenantsTable;
-  readonly #options: TenantsOptions;
+  readonly #options: TenantsOptions & NamedTenantOptions;
   readonly #activities = new Map<TenantId, TenantActivity>();
-  readonly #defaultRules: TenantRules;
-  readonly #namedRules: NamedTenantRules;
   readonly #now = (): number => this.#options.clock.monotonicMs();
 
   constructor(options: TenantsOptions) {
-    const { metadata, connections } = this.#options = options;
-    this.table = metadata.tenants;
-    connections.access.listeners.add(() => this.#changed());
-    this.#defaultRules = defaultTenantRules(connections.access);
-    this.#namedRules = new NamedTenantRules({
+    const { metadata, connections } = options;
+    this.#options = {
       ...options,
       activityOf: (id) => this.#activityOf(id),
-    });
+      busy: new Set<TenantShare>(),
+    };
+    this.table = metadata.tenants;
+    connections.access.listeners.add(() => this.#changed());
   }
 
-  /** The rules of a session's tenant. */
-  rulesOf(session: Session): TenantRules {
-    return session.login === undefined ? this.#defaultRules : this.#namedRules;
+  /** The tenant of a login, which need not be valid. */
+  withLogin(login: TenantLogin): ClientTenant {
+    return new NamedTenant(login, this.#options);
   }
 
+  /** The tenant with this password or token; undefined if this node knows no such password. */
+  withPassword(password: Bytes): ClientTenant | undefined {
+    const hash = hashPassword(password);
+    const found = this.table.withHash(hash);
+    const credential = found?.credentials.find((each) => each.hash === hash);
+    return found && this.withLogin({ tenant: found.id, name: found.name, credential });
+  }
+
+  /** A turn of the loop ends: each tenant gets its next share. */
   endTurn(): void {
-    this.#namedRules.endTurn();
+    const { busy, deadlines, schedule } = this.#options;
+    if (busy.size === 0) return;
+    for (const share of [...busy]) {
+      if (share.endTurn(deadlines.nowMs)) schedule();
+      if (share.isIdle) busy.delete(share);
+    }
   }
 
   #changed(): void {
@@ -82,27 +93,27 @@ export class Tenants implements TenantsView {
 
   login(session: Session, user: Bytes, password: Bytes): ReturnType<TenantsView["login"]> {
     const enter = () => this.#enter(session, user, password);
-    if (this.#options.connections.access.loginOf(password) !== undefined) return enter();
+    if (this.withPassword(password) !== undefined) return enter();
     // Another node may have just issued the password.
     return this.catchUp().then((error) => error ?? enter());
   }
 
   #enter(session: Session, user: Bytes, password: Bytes): ErrorReply | undefined {
     const { access } = this.#options.connections;
-    const login = access.loginOf(password);
-    if (login === undefined || (user !== "default" && user !== login.name)) {
+    const tenant = this.withPassword(password);
+    if (tenant === undefined || (user !== "default" && user !== tenant.name)) {
       access.note(session, { reason: "auth", object: "AUTH", username: user });
       return WRONG_PASSWORD;
     }
     if (session.closed) return undefined;
-    const activity = this.#activityOf(login.tenant)!;
+    const activity = this.#activityOf(tenant.id)!;
     const { connections } = activity;
     const refusal = connections.has(session) ? undefined : activity.admitConnection();
     if (refusal !== undefined) {
       session.close();
       return refusal;
     }
-    session.enter(login);
+    session.enter(tenant);
     session.authenticated = true;
     session.user = "default";
     connections.add(session);
@@ -110,25 +121,15 @@ export class Tenants implements TenantsView {
     return undefined;
   }
 
-  /** Counts an event stream among a tenant's connections, until the result is called. */
-  openStream(id: TenantId): (() => void) | ErrorReply {
-    const activity = this.#activityOf(id);
-    if (activity === undefined) return TENANT_REMOVED;
-    const refusal = activity.admitConnection();
-    if (refusal !== undefined) return refusal;
-    activity.streams++;
-    return () => activity.streams--;
-  }
-
   async use(session: Session, name: Bytes): Promise<Reply> {
     const error = await this.catchUp(session.consistency);
     const tenant = this.table.find(name);
     if (error !== undefined || tenant === undefined) return error ?? noSuchTenant(name);
-    session.enter({ tenant: tenant.id, name });
+    session.enter(this.withLogin({ tenant: tenant.id, name }));
     return OK;
   }
 
-  async list(session: Session): Promise<readonly Tenant[] | ErrorReply> {
+  async list(session: Session): Promise<readonly TenantDefinition[] | ErrorReply> {
     return await this.catchUp(session.consistency) ?? [...this.table.all];
   }
 
@@ -140,7 +141,7 @@ export class Tenants implements TenantsView {
     return reply instanceof ErrorReply ? reply : undefined;
   }
 
-  usage({ id }: Tenant): TenantUsage {
+  usage({ id }: TenantDefinition): TenantUsage {
     const { group: { ops, dataLimits }, metadata } = this.#options;
     const activity = this.#activities.get(id);
     return {

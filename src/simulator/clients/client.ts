@@ -194,7 +194,9 @@ export class SimClient {
     session.db = dbs.length === 1 ? dbs[0] : dbs[this.#random.below(dbs.length)];
     if (isOfTenants) {
       const { id, name, credentials } = tenants[this.#random.below(tenants.length)];
-      session.enter({ tenant: id, name, credential: credentials[0] });
+      session.enter(
+        node.core!.tenants!.withLogin({ tenant: id, name, credential: credentials[0] }),
+      );
       this.#world.count("connections of tenants");
     }
     if (session.consistency !== "stale" && this.#random.next() < 0.3) session.track();
@@ -311,7 +313,7 @@ class SimSession extends Session {
    */
   changed(index: number, changes: readonly Change[]): void {
     for (const { kind, db, key } of changes) {
-      if (kind === "swap" || tenantOf(db) !== this.tenant) continue;
+      if (kind === "swap" || tenantOf(db) !== this.tenantId) continue;
       for (const each of kind === "flush" ? this.#kept.keys() : [key]) {
         const kept = this.#kept.get(each);
         if (kept !== undefined && kept.at < index) {

@@ -1,6 +1,5 @@
-import { DATABASE_COUNT, DATABASES_MAX } from "../../constants.ts";
 import { SINCE } from "../../state_versions.ts";
-import { databaseId, DEFAULT_TENANT, isInternal, type TenantId } from "../databases.ts";
+import { isInternal, type TenantId, tenantOf } from "../databases.ts";
 import type { FrozenState } from "../flush/flusher.ts";
 import { EMPTY_DATABASE, type StoredDatabase, type StoredExpiry } from "../flush/tables.ts";
 import { type KeyName, NO_EXPIRY } from "../redis_operations.ts";
@@ -31,8 +30,8 @@ export class Keyspaces {
   readonly #changed: Keyspace[] = [];
   /** The least `earliestExpiryMs` of all keyspaces; undefined if it must be computed again. */
   #nextExpiryMs: number | undefined;
-  /** The ids of the default tenant's databases that have a keyspace, ascending. */
-  #ofDefault: readonly number[] | undefined;
+  /** The ids of each tenant's databases that have a keyspace, ascending. A list never changes. */
+  readonly #byTenant: Map<TenantId, readonly number[]>;
   /** Valid until the next entry, so that idle databases cost no time. */
   #totals: Totals | undefined;
 
@@ -45,6 +44,7 @@ export class Keyspaces {
       const keyspace = this.#add(db, row);
       if (row.due > 0) this.noteChange(keyspace);
     }
+    this.#byTenant = Map.groupBy(this.ids().filter((db) => !isInternal(db)), tenantOf);
   }
 
   /** The keyspace of a database; undefined if it was never used. */
@@ -53,21 +53,24 @@ export class Keyspaces {
   }
 
   get(db: number): Keyspace {
-    return this.#byDatabase.get(db) ?? this.#add(db, { ...EMPTY_DATABASE, slot: this.#freeSlot() });
+    return this.#byDatabase.get(db) ?? this.#create(db);
+  }
+
+  #create(db: number): Keyspace {
+    if (!isInternal(db)) {
+      const ids = this.ids(tenantOf(db));
+      this.#byTenant.set(
+        tenantOf(db),
+        ids.toSpliced(ids.findLastIndex((id) => id < db) + 1, 0, db),
+      );
+    }
+    return this.#add(db, { ...EMPTY_DATABASE, slot: this.#freeSlot() });
   }
 
   /** The ids of the databases that have a keyspace, ascending: of a tenant, or else all. */
   ids(tenant?: TenantId): readonly number[] {
     if (tenant === undefined) return [...this.#byDatabase.keys()].sort((a, b) => a - b);
-    if (tenant === DEFAULT_TENANT) {
-      return this.#ofDefault ??= this.ids().filter((db) => db < DATABASES_MAX);
-    }
-    const ids: number[] = [];
-    const first = databaseId(tenant, 0);
-    for (let db = first; db < first + DATABASE_COUNT; db++) {
-      if (this.#byDatabase.has(db)) ids.push(db);
-    }
-    return ids;
+    return this.#byTenant.get(tenant) ?? [];
   }
 
   /** The sums of all databases that clients see. */
@@ -86,14 +89,20 @@ export class Keyspaces {
   empty(db: number): void {
     const old = this.find(db);
     if (old === undefined || old.created.lastId === 0) return;
-    this.remove(db);
+    this.#remove(db);
     const endsCursors = this.#context.stateVersion >= SINCE.stableCursors && old.keys > 0;
     const cursorEpoch = old.cursorEpoch + (endsCursors ? 1 : 0);
     this.#add(db, { ...EMPTY_DATABASE, slot: this.#freeSlot(), cursorEpoch });
   }
 
+  /** Removes the keyspaces of a tenant. */
+  removeAll(tenant: TenantId): void {
+    for (const db of this.ids(tenant)) this.#remove(db);
+    this.#byTenant.delete(tenant);
+  }
+
   /** Removes the keyspace of a database. Its rows are deleted later. */
-  remove(db: number): void {
+  #remove(db: number): void {
     const old = this.get(db);
     this.#byDatabase.delete(db);
     this.bySpace.delete(old.space);
@@ -119,7 +128,6 @@ export class Keyspaces {
     keyspace.db = db;
     this.#byDatabase.set(db, keyspace);
     this.bySpace.set(keyspace.space, keyspace);
-    if (db < DATABASES_MAX && !this.#ofDefault?.includes(db)) this.#ofDefault = undefined;
     return keyspace;
   }
 

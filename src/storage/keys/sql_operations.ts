@@ -399,7 +399,7 @@ export class SqlRedisOperations implements RedisOperations {
     for (let number = 0; number < DATABASE_COUNT; number++) {
       this.deleteAll(databaseId(tenant, number));
     }
-    for (const db of this.databases(tenant)) this.#state.keyspaces.remove(db);
+    this.#state.keyspaces.removeAll(tenant);
   }
 
   swap(dbA: number, dbB: number): void {

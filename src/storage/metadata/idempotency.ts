@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
 import type { Bytes } from "../../base/bytes.ts";
-import { TENANT_SHARE } from "../../constants.ts";
 import { CheckedTable } from "../checksums/checked_table.ts";
 import { DEFAULT_TENANT, scopedName, type TenantId } from "../databases.ts";
+import { traitsOf } from "../tenant_traits.ts";
 import { ExpiryHeap, type ExpiryItem } from "./expiry_heap.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
@@ -78,9 +78,9 @@ export class IdempotencyTable implements SideTable {
     return this.#bytes >= this.bytesMax;
   }
 
-  /** Whether a tenant has used up its share of the table. The default tenant may use all of it. */
+  /** Whether a tenant has used up its share of the table. */
   isFullFor(tenant: TenantId): boolean {
-    return (this.#bytesByTenant.get(tenant) ?? 0) >= this.bytesMax * TENANT_SHARE;
+    return (this.#bytesByTenant.get(tenant) ?? 0) >= this.bytesMax * traitsOf(tenant).spaceShare;
   }
 
   /** Deletes the replies of a removed tenant. */
@@ -141,7 +141,6 @@ export class IdempotencyTable implements SideTable {
 
   #count(tenant: TenantId, bytes: number): void {
     this.#bytes += bytes;
-    if (tenant === DEFAULT_TENANT) return;
     this.#bytesByTenant.set(tenant, (this.#bytesByTenant.get(tenant) ?? 0) + bytes);
   }
 

@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { DEFAULT_TENANT, type TenantId } from "../databases.ts";
+import { type TenantTraits, traitsOf } from "../tenant_traits.ts";
 import { NamedTable } from "./named_table.ts";
 
 /** A password of a tenant. It is also its HTTP token. */
@@ -22,8 +23,8 @@ export interface TenantLimits {
   readonly "max-work": number;
 }
 
-/** A tenant as the state has it. */
-export interface Tenant {
+/** A row of the table of tenants. The default tenant has none. */
+export interface TenantDefinition {
   readonly id: TenantId;
   readonly name: Bytes;
   /** Oldest first. */
@@ -35,46 +36,71 @@ export interface Tenant {
   readonly replacedAt?: number;
 }
 
-/** All tenants but the default one, by name. */
-export class TenantsTable extends NamedTable<Tenant> {
+/** The owner of some databases. Every id has one, also after its removal. */
+export interface Tenant extends Pick<TenantDefinition, "id" | "name" | "limits" | "settings"> {
+  readonly traits: TenantTraits;
+  /** False once it is removed. */
+  readonly exists: boolean;
+}
+
+const UNLIMITED: TenantLimits = {
+  maxmemory: 0,
+  maxclients: 0,
+  "max-rate": 0,
+  "max-indexes": Infinity,
+  "max-work": Infinity,
+};
+
+function makeTenant(id: TenantId, exists: boolean, row: Partial<TenantDefinition> = {}): Tenant {
+  const { name = "", limits = UNLIMITED, settings = {} } = row;
+  return { id, name, limits, settings, traits: traitsOf(id), exists };
+}
+
+/** It has no name, and no limits or settings besides those of the cluster. */
+export const THE_DEFAULT_TENANT: Tenant = makeTenant(DEFAULT_TENANT, true);
+
+/** The tenants by id, and the definitions of the named ones by name. */
+export class TenantsTable extends NamedTable<TenantDefinition> {
   /** Each is called with the id of a changed or removed tenant, or without if all may differ. */
   readonly listeners: Set<(id?: TenantId) => void> = new Set();
-  readonly #byId = new Map<TenantId, Tenant>();
-  readonly #byHash = new Map<Bytes, Tenant>();
+  readonly #byId = new Map<TenantId, TenantDefinition>();
+  readonly #byHash = new Map<Bytes, TenantDefinition>();
+  readonly #tenants = new Map<TenantId, Tenant>([[DEFAULT_TENANT, THE_DEFAULT_TENANT]]);
+  /** The last result of `of`: most commands have the tenant of the one before. */
+  #latest = THE_DEFAULT_TENANT;
 
   constructor() {
     super("tenant");
     this.changed = (name, before) => name === undefined ? this.#loaded() : this.#set(name, before);
   }
 
-  get all(): Iterable<Tenant> {
+  get all(): Iterable<TenantDefinition> {
     return this.#byId.values();
   }
 
-  /** False for a removed tenant. The default one always exists. */
-  exists(id: TenantId): boolean {
-    return id === DEFAULT_TENANT || this.#byId.has(id);
+  of(id: TenantId): Tenant {
+    if (id !== this.#latest.id) this.#latest = this.#tenants.get(id) ?? makeTenant(id, false);
+    return this.#latest;
   }
 
-  withId(id: TenantId): Tenant | undefined {
+  withId(id: TenantId): TenantDefinition | undefined {
     return this.#byId.get(id);
   }
 
   /** The tenant that has a password with this hash. */
-  withHash(hash: Bytes): Tenant | undefined {
+  withHash(hash: Bytes): TenantDefinition | undefined {
     return this.#byHash.get(hash);
   }
 
   #loaded(): void {
-    this.#byId.clear();
+    for (const tenant of this.all) this.#forget(tenant);
     this.#byHash.clear();
     for (const name of this.names) this.#index(this.find(name)!);
     for (const listener of this.listeners) listener();
   }
 
-  #set(name: Bytes, before: Tenant | undefined): void {
-    if (before !== undefined) this.#byId.delete(before.id);
-    for (const { hash } of before?.credentials ?? []) this.#byHash.delete(hash);
+  #set(name: Bytes, before: TenantDefinition | undefined): void {
+    if (before !== undefined) this.#forget(before);
     const after = this.find(name);
     if (after !== undefined) this.#index(after);
     for (const id of new Set([before?.id, after?.id])) {
@@ -82,7 +108,16 @@ export class TenantsTable extends NamedTable<Tenant> {
     }
   }
 
-  #index(tenant: Tenant): void {
+  #forget({ id, credentials }: TenantDefinition): void {
+    this.#byId.delete(id);
+    this.#tenants.delete(id);
+    this.#latest = THE_DEFAULT_TENANT;
+    for (const { hash } of credentials) this.#byHash.delete(hash);
+  }
+
+  #index(tenant: TenantDefinition): void {
+    this.#latest = makeTenant(tenant.id, true, tenant);
+    this.#tenants.set(tenant.id, this.#latest);
     this.#byId.set(tenant.id, tenant);
     for (const { hash } of tenant.credentials) this.#byHash.set(hash, tenant);
   }

@@ -1,5 +1,5 @@
 import { COMMAND_UNITS_MAX } from "../../constants.ts";
-import { DEFAULT_TENANT, tenantOf } from "../databases.ts";
+import { traitsIn } from "../tenant_traits.ts";
 import { MemoryMeter } from "./memory_meter.ts";
 
 /** The number of items sorted at a time, which takes some ten milliseconds. */
@@ -79,9 +79,9 @@ export class WorkMeter {
     this.step(units);
   }
 
-  /** `spend`, unless the database is the default tenant's. */
+  /** `spend`, if the database's tenant is metered. */
   spendOfTenant(db: number, units: number): void {
-    if (tenantOf(db) !== DEFAULT_TENANT) this.spend(units);
+    if (traitsIn(db).isMetered) this.spend(units);
   }
 
   /**
@@ -120,7 +120,7 @@ export class WorkMeter {
 
   /** `spendOfTenant`, but once for each key that a write changes. */
   spendOnce(db: number, key: string, units: number): void {
-    if (tenantOf(db) === DEFAULT_TENANT || this.left === Infinity) return;
+    if (!traitsIn(db).isMetered || this.left === Infinity) return;
     const { size } = this.#counted;
     if (this.#counted.add(`${db} ${key}`).size > size) this.spend(units);
   }

@@ -3,7 +3,7 @@ import { CheckedTable } from "../checksums/checked_table.ts";
 import { DEFAULT_TENANT, type TenantId } from "../databases.ts";
 import { SqlRedisOperations } from "../keys/sql_operations.ts";
 import { SettingsTable } from "../metadata/settings.ts";
-import type { Tenant } from "../metadata/tenants.ts";
+import type { TenantDefinition } from "../metadata/tenants.ts";
 import type { AppliedState, RedisOperations } from "../redis_operations.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
@@ -51,7 +51,7 @@ export class StateView {
   #idOf(name: Bytes): TenantId {
     const [row] = new CheckedTable(this.#sql, "tenant").select("WHERE name = ?", bytesToSql(name));
     if (row === undefined) throw new Error("no such tenant: balsa tenant list shows all");
-    return (JSON.parse(bytesFromSql(row.definition)) as Tenant).id;
+    return (JSON.parse(bytesFromSql(row.definition)) as TenantDefinition).id;
   }
 
   get applied(): Readonly<AppliedState> {

@@ -56,9 +56,6 @@ export function fakeExecutor(ready: { reason: string }): HttpExecutor {
     },
     tenants: {
       catchUp: () => Promise.resolve(undefined),
-      isValid: () => true,
-      replacedAt: () => 0,
-      openStream: () => () => {},
       report: () => undefined,
     },
     databaseCount: () => 16,

@@ -3,6 +3,7 @@ import type { RestoreState } from "../../../src/listeners/console/restore_state.
 import type { KeyRestores } from "../../../src/listeners/console/restore_types.ts";
 import { HttpProblem } from "../../../src/listeners/http/types.ts";
 import { ErrorReply } from "../../../src/resp/reply.ts";
+import { DEFAULT_CLIENT_TENANT } from "../../../src/server/clients/client_tenant.ts";
 import { fakeExecutor, serveFake, TOKEN } from "./fake_app.ts";
 import { sendRaw } from "./raw_client.ts";
 
@@ -27,7 +28,10 @@ async function start(restores: KeyRestores | undefined) {
   const users = {
     ...executor.users,
     readableDatabases: () => new Set<number>(),
-    ofToken: (token: string) => token === "ann" ? { user: "ann", databases: [0] } : "none" as const,
+    ofToken: (token: string) =>
+      token === "ann"
+        ? { tenant: DEFAULT_CLIENT_TENANT, user: "ann", databases: [0] }
+        : "none" as const,
     refusal: () => new ErrorReply("NOPERM not for ann"),
   };
   const options = { tokens: [TOKEN], readonlyTokens: ["reader"], restores };

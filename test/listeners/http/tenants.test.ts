@@ -2,12 +2,17 @@ import { expect, test } from "bun:test";
 import type { HttpExecutor } from "../../../src/listeners/http/types.ts";
 import { HttpApp } from "../../../src/listeners/http_app.ts";
 import { ErrorReply } from "../../../src/resp/reply.ts";
+import { DEFAULT_CLIENT_TENANT } from "../../../src/server/clients/client_tenant.ts";
 import { PubSub } from "../../../src/server/clients/pubsub.ts";
 import type { Monitors } from "../../../src/server/monitoring/monitors.ts";
+import { traitsOf } from "../../../src/storage/tenant_traits.ts";
 import { fakeExecutor } from "./fake_app.ts";
 
 const TOKEN = `balsa_${"a".repeat(40)}`;
-const SHOP = { user: "default", databases: [0, 1], login: { tenant: 1, name: "shop" } };
+const SHOP = {
+  tenant: { ...DEFAULT_CLIENT_TENANT, id: 1, name: "shop", traits: traitsOf(1) },
+  databases: [0, 1],
+};
 const headers = { Authorization: `Bearer ${TOKEN}` };
 
 /** A route belongs here only with a test of its isolation in test/system/tenants/http.test.ts. */

@@ -2,9 +2,10 @@ import { expect, test } from "bun:test";
 import type { Access } from "../../../src/listeners/http/auth.ts";
 import { KeyWriter } from "../../../src/node/restores/key_writer.ts";
 import { ErrorReply, OK, type Reply } from "../../../src/resp/reply.ts";
+import { DEFAULT_CLIENT_TENANT } from "../../../src/server/clients/client_tenant.ts";
 
 const NOTHING = { keys: 0, existing: 0, forbidden: 0, expired: 0, first: [] };
-const ANN = { user: "ann", databases: [0] };
+const ANN = { tenant: DEFAULT_CLIENT_TENANT, user: "ann", databases: [0] };
 
 /** A cluster that gives each command the next of its key's replies. Ann may write a:* only. */
 function writerOn(answers: Readonly<Record<string, readonly Reply[]>>) {

@@ -11,8 +11,10 @@ import {
   unknownOutcome,
 } from "../../../resp/reply.ts";
 import { memoryBytes } from "../../../resp/reply_slices.ts";
+import { type ClientTenant, DEFAULT_CLIENT_TENANT } from "../../../server/clients/client_tenant.ts";
 import { REMOVED } from "../../../server/shards/membership.ts";
 import { fromJson, toJson } from "../../../server/shards/shard_command.ts";
+import type { TenantLogin } from "../../../server/tenants/named_tenant.ts";
 import type { SlotRun } from "../../../storage/metadata/shard_state.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
@@ -24,15 +26,24 @@ export const BATCH_CALL = "http";
 
 const TOO_LONG = unknownOutcome("The replies are too long for another shard: ask for less");
 
+/** The options of a request, with its tenant. */
+export type SenderOptions = ExecuteOptions & { readonly tenant: ClientTenant };
+
 /** Commands for one shard. */
 export interface Batch {
   readonly commands: readonly Argv[];
-  readonly options: ExecuteOptions;
+  readonly options: SenderOptions;
   readonly wantsRuns?: boolean;
   /** From a removed shard, which gets no changes of users: its `usersDigest`. */
   readonly users?: string;
   /** For a SCAN: the position in place of its cursor, which only the shard can encode. */
   readonly scanBefore?: number;
+}
+
+/** A batch between shards, besides its commands. It has no `login` for the default tenant. */
+interface BatchHead extends Omit<Batch, "commands" | "options"> {
+  readonly options: Omit<ExecuteOptions, "tenant"> & { readonly login?: TenantLogin };
+  readonly lengths: readonly number[];
 }
 
 /** A shard's answer to a batch. Commands with a `Moved` reply have not run. */
@@ -72,24 +83,34 @@ export async function runBatch(core: NodeCore, batch: Batch): Promise<Answer> {
 }
 
 /** The words of the call for a batch. */
-export function encodeBatch({ commands, ...rest }: Batch): Argv {
+export function encodeBatch({ commands, options: { tenant, ...options }, ...rest }: Batch): Argv {
+  const login = tenant.name !== ""
+    ? { tenant: tenant.id, name: tenant.name, credential: tenant.credential }
+    : undefined;
   const lengths = commands.map(({ length }) => length);
-  return [BATCH_CALL, toJson({ ...rest, lengths })].concat(commands.flat());
+  const head: BatchHead = { options: { ...options, login }, ...rest, lengths };
+  return [BATCH_CALL, toJson(head)].concat(commands.flat());
+}
+
+function decodeBatch(core: NodeCore, words: Argv): Batch {
+  const { lengths, options: { login, ...options }, ...rest } = fromJson<BatchHead>(words[1]);
+  let at = 2;
+  const commands = lengths.map((length) => words.slice(at, at += length));
+  const tenant = login === undefined ? DEFAULT_CLIENT_TENANT : core.tenants!.withLogin(login);
+  return { ...rest, commands, options: { ...options, tenant } };
 }
 
 /** Answers the call of another shard. */
 export async function answerBatch(core: NodeCore, words: Argv): Promise<Reply> {
-  const { lengths, ...rest } = fromJson<Omit<Batch, "commands"> & { lengths: number[] }>(words[1]);
-  let at = 2;
-  const commands = lengths.map((length) => words.slice(at, at += length));
-  const { login, user } = rest.options;
+  const batch = decodeBatch(core, words);
+  const { tenant, user } = batch.options;
   const { access } = core.connections!;
-  if (rest.users !== undefined && rest.users !== core.shards!.usersDigest) return REMOVED;
+  if (batch.users !== undefined && batch.users !== core.shards!.usersDigest) return REMOVED;
   // The tenant or user may be newer than what this node has applied.
-  const isKnown = login ? access.tenantOf(login) : user === undefined || access.user(user);
+  const isKnown = tenant.isValid && (user === undefined || access.user(user));
   const error = isKnown ? undefined : await core.tenants!.catchUp();
   if (error !== undefined) return error;
-  const { replies, ...facts } = await runBatch(core, { ...rest, commands });
+  const { replies, ...facts } = await runBatch(core, batch);
   if (memoryBytes(replies) > HTTP_BODY_BYTES_MAX) return TOO_LONG;
   return [toJson(facts), replies.map(tagged)];
 }

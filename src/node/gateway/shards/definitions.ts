@@ -19,7 +19,7 @@ export function sharedPart(
 ): Argv | undefined {
   if (unwrap(argv).name !== "config|set") return argv;
   // The settings of a tenant reach all shards by themselves.
-  if (request.options.login !== undefined) return undefined;
+  if (!request.options.tenant.traits.administersNode) return undefined;
   const shared = argv.slice(0, 2);
   for (let at = 2; at + 1 < argv.length; at += 2) {
     const changes = config.check([[argv[at], argv[at + 1]]]);
@@ -47,7 +47,7 @@ export async function define(
   const result = reply instanceof TransactionReply ? reply.replies[0] : reply;
   if (result === null || result instanceof NilArray || result instanceof ErrorReply) return reply;
   // Without the user, as the change may have revoked its permission.
-  const options = { db: request.options.db, login: request.options.login };
+  const options = { db: request.options.db, tenant: request.options.tenant };
   const answers = await Promise.all(others().map((id) => request.send(id, [shared], { options })));
   const error = firstError(answers.map(({ replies }) => replies[0]));
   if (error === undefined) return reply;

@@ -4,6 +4,7 @@ import { TAKING_OVER } from "../../../commands/sharding/rules.ts";
 import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
 import { isTransient } from "../../../server/shards/calls.ts";
 import { type ShardId, slotsOf } from "../../../storage/metadata/shard_state.ts";
+import { DEFAULT_CLIENT_TENANT } from "../../../server/clients/client_tenant.ts";
 import type { Answer, Argv } from "./batch.ts";
 import {
   firstError,
@@ -75,7 +76,7 @@ export async function unavailable(
   request: ShardedRequest,
   shards: readonly ShardId[],
 ): Promise<ErrorReply | undefined> {
-  const options = { consistency: "linearizable" } as const;
+  const options = { tenant: DEFAULT_CLIENT_TENANT, consistency: "linearizable" } as const;
   const answers = await Promise.all(
     shards.map((id) => request.send(id, [["DBSIZE"]], { options })),
   );

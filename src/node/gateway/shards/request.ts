@@ -22,7 +22,9 @@ import {
   decodeAnswer,
   encodeBatch,
   runBatch,
+  type SenderOptions,
 } from "./batch.ts";
+import { DEFAULT_CLIENT_TENANT } from "../../../server/clients/client_tenant.ts";
 import { senderRefusal } from "../users.ts";
 
 const PAUSE_MS_MAX = 20;
@@ -42,19 +44,19 @@ export class ShardedRequest {
   readonly #timeoutMs: number;
   /** The shards that have not answered, with the error for further commands. */
   readonly #failed = new Map<ShardId, ErrorReply>();
-  #options: ExecuteOptions;
+  #options: SenderOptions;
   #heldBytes = 0;
 
   constructor(core: NodeCore, options: ExecuteOptions, timeoutMs: number) {
     this.#core = core;
-    this.#options = options;
+    this.#options = { ...options, tenant: options.tenant ?? DEFAULT_CLIENT_TENANT };
     this.#timeoutMs = timeoutMs;
     this.table = core.shards!.table;
     this.runs = this.table.state.runs;
   }
 
   /** With the sender's user from the moment that it has restrictions. */
-  get options(): ExecuteOptions {
+  get options(): SenderOptions {
     const user = this.#options.user === undefined ? this.#options.userNow?.() : undefined;
     return user === undefined ? this.#options : this.#options = { ...this.#options, user };
   }

@@ -5,8 +5,9 @@ import { settingOf, slowLogLength } from "../../commands/tenant_admin/parameters
 import { limitError, RATE_EXCEEDED, TENANT_REMOVED } from "../../commands/tenants/limits.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import type { TenantId } from "../../storage/databases.ts";
-import type { AccessControl } from "../clients/access_control.ts";
-import type { TenantObserver } from "../clients/answers.ts";
+import type { Credential, TenantDefinition } from "../../storage/metadata/tenants.ts";
+import { type TenantTraits, traitsOf } from "../../storage/tenant_traits.ts";
+import type { ClientTenant } from "../clients/client_tenant.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import type { Session } from "../clients/session.ts";
 import type { LoopOptions } from "../options.ts";
@@ -15,49 +16,72 @@ import { permissionRefusal } from "./permissions.ts";
 import type { TenantShare } from "./share.ts";
 import { tenantView, type TenantViewOptions } from "./view.ts";
 
-/** How a tenant treats the requests of its clients. */
-export interface TenantRules extends TenantObserver {
-  /** Returns a request as it may run, true if it was rejected, or false if it must wait. */
-  permitted(request: ClientRequest): ClientRequest | boolean;
-  /** A permitted request has passed all other checks, and has begun. */
-  admitted(request: ClientRequest): void;
-  /** What the local commands of a session see of `node`. */
-  viewOf(session: Session, node: NodeView): NodeView;
+/** How a client has entered a named tenant. Shards send this to each other. */
+export interface TenantLogin {
+  readonly tenant: TenantId;
+  readonly name: Bytes;
+  /** Absent for an administrator, after TENANT USE. */
+  readonly credential?: Credential;
 }
 
-/** The default tenant has users in place of limits. It sees the whole node, and its statistics. */
-export function defaultTenantRules(access: Pick<AccessControl, "checked">): TenantRules {
-  return {
-    permitted: (request) => access.checked(request),
-    admitted() {},
-    ran() {},
-    rejected() {},
-    viewOf: (_session, node) => node,
-  };
-}
-
-export interface NamedTenantRulesOptions
+export interface NamedTenantOptions
   extends TenantViewOptions, Pick<LoopOptions, "metadata" | "clock" | "deadlines" | "limits"> {
   /** Undefined for a removed tenant. */
   readonly activityOf: (id: TenantId) => TenantActivity | undefined;
-  /** Requests another turn of the loop. */
-  readonly schedule: () => void;
+  /** The shares with commands in progress, or with waiting sessions. */
+  readonly busy: Set<TenantShare>;
 }
 
-/** Each other tenant has permissions, limits, a share of the loop, and its own statistics. */
-export class NamedTenantRules implements TenantRules {
-  readonly #options: NamedTenantRulesOptions;
-  /** The shares with commands in progress, or with waiting sessions. */
-  readonly #busy = new Set<TenantShare>();
+/** A named tenant has permissions, limits, a share of the loop, and its own statistics. */
+export class NamedTenant implements ClientTenant {
+  readonly id: TenantId;
+  readonly name: Bytes;
+  readonly traits: TenantTraits;
+  readonly credential: Credential | undefined;
+  readonly #options: NamedTenantOptions;
   readonly #now = (): number => this.#options.clock.monotonicMs();
 
-  constructor(options: NamedTenantRulesOptions) {
+  constructor({ tenant, name, credential }: TenantLogin, options: NamedTenantOptions) {
+    this.id = tenant;
+    this.name = name;
+    this.traits = traitsOf(tenant);
+    this.credential = credential;
     this.#options = options;
   }
 
-  viewOf(session: Session, node: NodeView): NodeView {
-    const activity = this.#options.activityOf(session.tenant)!;
+  /** Undefined if the tenant was removed or replaced, or the password revoked. */
+  get #definition(): TenantDefinition | undefined {
+    const { tenants } = this.#options.metadata;
+    const found = this.credential
+      ? tenants.withHash(this.credential.hash)
+      : tenants.find(this.name);
+    return found?.id === this.id ? found : undefined;
+  }
+
+  get isValid(): boolean {
+    return this.#definition !== undefined;
+  }
+
+  get replacedAt(): number {
+    return this.#definition?.replacedAt ?? 0;
+  }
+
+  viewOf(node: NodeView): NodeView {
+    const activity = this.#options.activityOf(this.id)!;
     return activity.view ??= tenantView(this.#options, node, activity);
+  }
+
+  openStream(): (() => void) | ErrorReply {
+    const activity = this.#options.activityOf(this.id);
+    if (activity === undefined) return TENANT_REMOVED;
+    const refusal = activity.admitConnection();
+    if (refusal !== undefined) return refusal;
+    activity.streams++;
+    return () => activity.streams--;
+  }
+
+  refusal(command: RunnableCommand, argv: readonly Bytes[]): ErrorReply | undefined {
+    return permissionRefusal(this, command, argv);
   }
 
   permitted(request: ClientRequest): ClientRequest | boolean {
@@ -67,13 +91,12 @@ export class NamedTenantRules implements TenantRules {
   }
 
   #refusal({ session, command, argv }: ClientRequest): ErrorReply | undefined {
-    const { connections: { access }, deadlines } = this.#options;
-    const login = session.login!;
-    const tenant = access.tenantOf(login);
+    const { deadlines } = this.#options;
+    const tenant = this.#definition;
     if (tenant === undefined) return TENANT_REMOVED;
-    const refusal = permissionRefusal(login, command, argv);
+    const refusal = this.refusal(command, argv);
     // A client whose MULTI or SELECT is refused would run its next commands in the wrong way.
-    if (refusal !== undefined || !isRated(session, command)) return refusal;
+    if (refusal !== undefined || !isRated(this, command)) return refusal;
     // A transaction is refused at its first command or not at all. Later commands pay for it.
     if (session.transaction?.commands.length) return undefined;
     const { rate } = this.#options.activityOf(tenant.id)!;
@@ -85,29 +108,19 @@ export class NamedTenantRules implements TenantRules {
   #holdsBack(request: ClientRequest): boolean {
     if (this.#options.connections.deliveries.holdsBack(request)) return true;
     const { session, command: { path, name } } = request;
-    const { share } = this.#options.activityOf(session.tenant)!;
+    const { share } = this.#options.activityOf(this.id)!;
     const isLocal = name !== "exec" && (path === "local" || session.transaction !== undefined);
-    this.#busy.add(share);
+    this.#options.busy.add(share);
     return share.holdsBack(session, isLocal, this.#options.deadlines.nowMs);
   }
 
   admitted({ session, command, argv, bytes }: ClientRequest): void {
-    const activity = this.#options.activityOf(session.tenant);
+    const activity = this.#options.activityOf(this.id);
     if (activity === undefined) return;
     const isIndexed = command.path === "write" && argv.length > 2 &&
       this.#options.metadata.search.of(session.db).some((index) => index.covers(argv[1]));
     activity.share.admitted(session, bytes, isIndexed);
-    if (isRated(session, command)) activity.rate.count();
-  }
-
-  /** A turn of the loop ends: each tenant gets its next share. */
-  endTurn(): void {
-    if (this.#busy.size === 0) return;
-    const { deadlines, schedule } = this.#options;
-    for (const share of [...this.#busy]) {
-      if (share.endTurn(deadlines.nowMs)) schedule();
-      if (share.isIdle) this.#busy.delete(share);
-    }
+    if (isRated(this, command)) activity.rate.count();
   }
 
   ran(
@@ -117,7 +130,7 @@ export class NamedTenantRules implements TenantRules {
     durationMs: number,
     reply: Reply,
   ): void {
-    const activity = this.#options.activityOf(session.tenant);
+    const activity = this.#options.activityOf(this.id);
     if (activity === undefined) return;
     const { tenant, share, statistics, slowLog } = activity;
     activity.commands++;
@@ -134,7 +147,7 @@ export class NamedTenantRules implements TenantRules {
   }
 
   rejected(session: Session, command: RunnableCommand | undefined, reply: ErrorReply): void {
-    const activity = this.#options.activityOf(session.tenant);
+    const activity = this.#options.activityOf(this.id);
     if (activity === undefined) return;
     activity.rejected++;
     activity.statistics.rejected(command, reply);
@@ -151,6 +164,6 @@ export class NamedTenantRules implements TenantRules {
 const UNRATED = /^(auth|hello|select|multi|discard|watch|unwatch|reset|quit)$/;
 
 /** Whether `max-rate` applies. It never does to an administrator. */
-function isRated({ login }: Session, { path, name }: RunnableCommand): boolean {
-  return login?.credential !== undefined && (path !== "local" || !UNRATED.test(name));
+function isRated({ credential }: ClientTenant, { path, name }: RunnableCommand): boolean {
+  return credential !== undefined && (path !== "local" || !UNRATED.test(name));
 }

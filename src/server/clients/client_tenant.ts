@@ -1,0 +1,55 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { RunnableCommand } from "../../commands/command.ts";
+import type { NodeView } from "../../commands/local_context.ts";
+import type { ErrorReply } from "../../resp/reply.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
+import type { Credential } from "../../storage/metadata/tenants.ts";
+import { type TenantTraits, traitsOf } from "../../storage/tenant_traits.ts";
+import type { AccessControl } from "./access_control.ts";
+import type { CommandObserver } from "./answers.ts";
+import type { ClientRequest } from "./request.ts";
+import type { Session } from "./session.ts";
+
+/** The tenant of a session or an HTTP request, as the client has entered it. */
+export interface ClientTenant extends Pick<CommandObserver, "ran"> {
+  readonly id: TenantId;
+  /** Empty for the default tenant. */
+  readonly name: Bytes;
+  readonly traits: TenantTraits;
+  /** The tenant's own password by which the client came; absent for a user of the cluster. */
+  readonly credential?: Credential;
+  /** False once the tenant is removed or replaced, or the password revoked. */
+  readonly isValid: boolean;
+  /** The log index at which the tenant was last replaced; 0 if it never was. */
+  readonly replacedAt: number;
+  /** The error if the client may not run a command, whichever ACL user it is. */
+  refusal(command: RunnableCommand, argv: readonly Bytes[]): ErrorReply | undefined;
+  /** Returns a request as it may run, true if it was rejected, or false if it must wait. */
+  permitted(request: ClientRequest, users: Pick<AccessControl, "checked">): ClientRequest | boolean;
+  /** A permitted request has passed all other checks, and has begun. */
+  admitted(request: ClientRequest): void;
+  rejected(session: Session, command: RunnableCommand | undefined, reply: ErrorReply): void;
+  /** What local commands see of `node`. */
+  viewOf(node: NodeView): NodeView;
+  /** Counts an event stream among the tenant's connections, until the result is called. */
+  openStream(): (() => void) | ErrorReply;
+}
+
+/**
+ * The default tenant, in which every client begins. It has users in place of limits. It sees the
+ * whole node, and the node's statistics are its own.
+ */
+export const DEFAULT_CLIENT_TENANT: ClientTenant = {
+  id: DEFAULT_TENANT,
+  name: "",
+  traits: traitsOf(DEFAULT_TENANT),
+  isValid: true,
+  replacedAt: 0,
+  refusal: () => undefined,
+  permitted: (request, users) => users.checked(request),
+  admitted() {},
+  ran() {},
+  rejected() {},
+  viewOf: (node) => node,
+  openStream: () => () => {},
+};

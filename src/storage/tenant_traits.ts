@@ -1,0 +1,59 @@
+import { DATABASE_COUNT, TENANT_SHARE } from "../constants.ts";
+import { databaseId, DEFAULT_TENANT, type TenantId, tenantOf } from "./databases.ts";
+
+/** What no command changes about a tenant. Only the default tenant's differ from the others'. */
+export interface TenantTraits {
+  /** How many databases it has in a cluster whose parameter `databases` has this value. */
+  databaseCount(configured: number): number;
+  /** Its part of the space for function libraries, and of that for idempotency keys. */
+  readonly spaceShare: number;
+  /**
+   * Whether its use of the node is counted by itself: the small steps of its commands, its writes,
+   * lookups, deliveries and event streams.
+   */
+  readonly isMetered: boolean;
+  /** Whether its writes are sent to replicas that speak Redis's protocol. */
+  readonly reachesReplicas: boolean;
+  /** Whether its clients are ACL users. Otherwise its own passwords decide what they may do. */
+  readonly hasUsers: boolean;
+  /** Whether its clients may see and change the node, the cluster and the other tenants. */
+  readonly administersNode: boolean;
+}
+
+const OF_DEFAULT: TenantTraits = {
+  databaseCount: (configured) => configured,
+  spaceShare: Infinity,
+  isMetered: false,
+  reachesReplicas: true,
+  hasUsers: true,
+  administersNode: true,
+};
+
+const OF_NAMED: TenantTraits = {
+  databaseCount: () => DATABASE_COUNT,
+  spaceShare: TENANT_SHARE,
+  isMetered: true,
+  reachesReplicas: false,
+  hasUsers: false,
+  administersNode: false,
+};
+
+/** The traits of a tenant, also of a removed one. */
+export function traitsOf(tenant: TenantId): TenantTraits {
+  return tenant === DEFAULT_TENANT ? OF_DEFAULT : OF_NAMED;
+}
+
+/** The traits of the tenant that a database belongs to. */
+export function traitsIn(db: number): TenantTraits {
+  return traitsOf(tenantOf(db));
+}
+
+/**
+ * The database with this number of the tenant that `db` belongs to; undefined if there is none.
+ * `configured`: the cluster's parameter `databases`.
+ */
+export function siblingOf(db: number, number: number, configured: number): number | undefined {
+  const tenant = tenantOf(db);
+  const count = traitsOf(tenant).databaseCount(configured);
+  return number >= 0 && number < count ? databaseId(tenant, number) : undefined;
+}
