@@ -12,6 +12,8 @@ export interface BatchCommand {
   readonly db: number;
   /** Empty for a command given up before it was sent: it keeps its number and does nothing. */
   readonly argv: readonly Bytes[];
+  /** Its `commandBytes`, if it was measured as a request. */
+  readonly bytes?: number;
 }
 
 /**
@@ -89,7 +91,8 @@ export function segmentBytes(segment: EntrySegment): number {
   const { commands } = segment;
   let bytes = SEGMENT_HEADER_BYTES;
   for (let at = 0; at < commands.length; at++) {
-    bytes += commandBytes(commands[at].argv) + (commands[at].db < WIDE_DATABASE ? 0 : 4);
+    const command = commands[at];
+    bytes += (command.bytes ?? commandBytes(command.argv)) + (command.db < WIDE_DATABASE ? 0 : 4);
   }
   return bytes;
 }
