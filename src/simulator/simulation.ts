@@ -309,7 +309,8 @@ class Simulation {
     const limitMs = this.#scheduler.nowMs - 2 * this.#rules.requestTimeoutMs - STALLED_MS;
     for (const { isLive, oldest, node } of this.#world.unanswered) {
       if (!isLive || oldest === undefined || oldest.sinceMs > limitMs) continue;
-      const { text, sinceMs } = oldest;
+      const { argv, sinceMs } = oldest;
+      const text = argv.join(" ");
       // Some commands are blocked until they are served. A large one has its time for each piece.
       if (/^BLPOP .* 9\d+$/.test(text) || text.length > LARGE_BYTES) continue;
       const { isBlocked = false, longestStopMs = 0 } = node.process ?? {};

@@ -24,7 +24,7 @@ export interface OpenSession {
   readonly db: number;
   readonly blocked: object | undefined;
   /** The request to answer next, and since when it is. */
-  readonly oldest: { readonly text: string; readonly sinceMs: number } | undefined;
+  readonly oldest: { readonly argv: readonly string[]; readonly sinceMs: number } | undefined;
   /** The name of the blocked command, if there is one. */
   readonly waitsAs: string | undefined;
 }

@@ -142,7 +142,8 @@ export class SimClient {
   /** Describes what the client waits for. */
   get standing(): string {
     const { id, node, oldest } = this.#session ?? {};
-    return `client ${id} at ${node?.name} waits for ${this.waiting}: ${oldest?.text} first`;
+    const first = oldest?.argv.join(" ");
+    return `client ${id} at ${node?.name} waits for ${this.waiting}: ${first} first`;
   }
 
   /** The node on which the client is blocked; undefined if it is not. */
@@ -271,9 +272,9 @@ class SimSession extends Session {
     return this.isLive && !this.process.isBlocked && this.node.server !== undefined;
   }
 
-  get oldest(): { readonly text: string; readonly sinceMs: number } | undefined {
+  get oldest(): { readonly argv: readonly string[]; readonly sinceMs: number } | undefined {
     const argv = this.operations[0]?.argv;
-    return argv && { text: argv.join(" "), sinceMs: this.#oldestMs };
+    return argv && { argv, sinceMs: this.#oldestMs };
   }
 
   get waitsAs(): string | undefined {

@@ -108,16 +108,15 @@ export function unread(
 ): string | undefined {
   const { logTimeMs } = ops.applied;
   for (const { isLive, blocked, oldest, db } of sessions) {
-    if (!isLive || blocked === undefined) continue;
-    const words = oldest?.text.split(" ") ?? [];
-    if (words[0] !== "XREAD") continue;
+    const words = oldest?.argv ?? [];
+    if (!isLive || blocked === undefined || words[0] !== "XREAD") continue;
     const key = words[words.length - 2] as Bytes;
     const record = ops.findWithoutUse(db, key);
     const isThere = record !== undefined && record.expireAtMs > logTimeMs;
     const last = isThere ? ops.collection(db, key, "stream")?.last : undefined;
     const before = seen.get(blocked);
     if (before !== undefined && last !== undefined && compareIds(last, before) > 0) {
-      return `${oldest?.text} in ${db}, since ${before.ms}-${before.seq}`;
+      return `${words.join(" ")} in ${db}, since ${before.ms}-${before.seq}`;
     }
   }
   return undefined;
