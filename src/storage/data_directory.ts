@@ -15,6 +15,7 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
+import { STATE_VERSION_NEWEST } from "../state_versions.ts";
 import { SYSTEM_DISK } from "./disk.ts";
 import { errnoOf } from "./files.ts";
 import { readLogWitness } from "./log/witness.ts";
@@ -22,8 +23,13 @@ import { isOfKnownRelease, MEMBERSHIP } from "./repair_records.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "./sqlite/types.ts";
 import { checkFormatVersion, damageOf, StorageFormatError } from "./errors.ts";
 
-/** Increases when older releases cannot read the directory any more. */
-export const DIRECTORY_FORMAT_VERSION = 1;
+/**
+ * An earlier release would apply the log by the rules that it knows, so it must refuse the
+ * directory. The format therefore increases with the version of the state machine.
+ */
+const FORMAT = STATE_VERSION_NEWEST;
+/** The format of the releases up to 0.3.0. */
+const FORMAT_FIRST = 1;
 /** The file that marks a directory as Balsa's, with its format version in a line of text. */
 const MARKER = "format";
 const LOCK = "lock.db";
@@ -107,6 +113,12 @@ export function openDataDirectory(
     accessSync(real, constants.R_OK | constants.W_OK | constants.X_OK);
     prepare(real, path, isOnlyRead);
     const lock = takeLock(driver, real, path);
+    try {
+      if (!isOnlyRead && markedVersion(real) !== FORMAT) writeMarker(real);
+    } catch (error) {
+      lock.close();
+      throw error;
+    }
     held.add(real);
     removeLeftovers(real);
     closeToOthers(real);
@@ -142,9 +154,10 @@ function create(path: string): void {
   }
 }
 
-/** Whether the format file of a directory is as this release writes it. */
+/** Whether the format file of a directory is as this release or an earlier one writes it. */
 export function hasValidMarker(path: string): boolean {
-  return markedVersion(path) === DIRECTORY_FORMAT_VERSION;
+  const version = markedVersion(path) ?? 0;
+  return version >= FORMAT_FIRST && version <= FORMAT;
 }
 
 /** Whether a directory is Balsa's, even if its format file is lost or damaged. */
@@ -156,7 +169,7 @@ export function isDataDirectory(path: string): boolean {
 function prepare(real: string, path: string, isOnlyRead: boolean): void {
   const names = readdirSync(real);
   if (isDataDirectory(real)) {
-    if (!hasValidMarker(real)) repairMarker(real, path, isOnlyRead);
+    checkMarker(real, path);
     if (names.includes(RESTORING)) {
       throw foreign(
         "a restore or an import into it was cut off: delete the directory and begin again",
@@ -195,12 +208,12 @@ function isAlone(real: string): boolean {
     : membership.others.length === 0;
 }
 
-/** Throws unless the checksums of other files prove that the format file is merely damaged. */
-function repairMarker(real: string, path: string, isOnlyRead: boolean): void {
-  if (isOfKnownRelease(SYSTEM_DISK, real)) return isOnlyRead ? undefined : writeMarker(real);
+/** Throws for an invalid format file, unless the checksums of other files prove it damaged. */
+function checkMarker(real: string, path: string): void {
+  if (hasValidMarker(real) || isOfKnownRelease(SYSTEM_DISK, real)) return;
   const version = markedVersion(real);
   if (version === undefined) throw foreign(`its file "${MARKER}" is not Balsa's`);
-  checkFormatVersion(path, version, DIRECTORY_FORMAT_VERSION);
+  checkFormatVersion(path, version, FORMAT);
 }
 
 function markedVersion(directory: string): number | undefined {
@@ -213,7 +226,7 @@ function writeMarker(real: string): void {
   const temporary = join(real, `${MARKER}.${process.pid}.tmp`);
   const fd = openSync(temporary, "w", 0o600);
   try {
-    writeSync(fd, `balsa data directory, format ${DIRECTORY_FORMAT_VERSION}\n`);
+    writeSync(fd, `balsa data directory, format ${FORMAT}\n`);
     SYSTEM_DISK.sync(fd);
   } finally {
     closeSync(fd);

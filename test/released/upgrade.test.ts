@@ -11,10 +11,13 @@ import {
 } from "../system/cluster/cluster.ts";
 import { balsa } from "../system/damage/support.ts";
 import {
+  anyPort,
   balsaCommand,
   bunPath,
   cleanupAll,
   DEFAULT_RUNTIME,
+  freePort,
+  launch,
   runToEnd,
   scratchDirectory,
   sleep,
@@ -285,4 +288,18 @@ testWithRelease("snapshots go from the release to this one, and never back", asy
   await run("backup", backup, "-p", `${upgraded.port}`);
   await expectRestored([backup], await viewOf(oldLeader.port));
   await cluster.stop();
+}, TIMEOUT_MS);
+
+testWithRelease("0.3.0 refuses its directory once this release has opened it", async () => {
+  const data = join(scratchDirectory(), "data");
+  const serve = [bunPath(), join(checkOut("dcc3877"), "cli/main.ts"), "serve", "--data", data];
+  serve.push("--port", await anyPort(), "--http-port", "0", "--peer-port", `${await freePort()}`);
+  const release = launch(serve, data, {});
+  await release.waitFor(/ready to accept connections/);
+  await release.server.stop();
+  await (await startBalsa({ data, http: false })).stop();
+  const again = launch(serve, data, {});
+  await again.waitFor(/ready to accept connections|use the newer program/);
+  expect(again.output()).toContain(`has format version ${STATE_VERSION_NEWEST}`);
+  expect((await again.server.exited).code).toBe(1);
 }, TIMEOUT_MS);

@@ -14,7 +14,8 @@ import {
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { openDataDirectory } from "../../src/storage/data_directory.ts";
+import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
+import { hasValidMarker, openDataDirectory } from "../../src/storage/data_directory.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { StorageFormatError } from "../../src/storage/errors.ts";
 import { temporaryDirectory } from "./log/fixture.ts";
@@ -32,6 +33,8 @@ beforeEach(() => {
 });
 
 afterEach(() => temporary.remove());
+
+const marker = (version: number) => `balsa data directory, format ${version}\n`;
 
 function refusal(at = path): string {
   try {
@@ -57,7 +60,7 @@ test("openDataDirectory creates a directory for its owner only, and opens it aga
     directory.close();
     directory.close();
   }
-  expect(readFileSync(join(nested, "format"), "utf8")).toBe("balsa data directory, format 1\n");
+  expect(readFileSync(join(nested, "format"), "utf8")).toBe(marker(STATE_VERSION_NEWEST));
 });
 
 test("an empty directory, a new mount and a half written marker are taken", () => {
@@ -153,10 +156,24 @@ describe("what is not a data directory is refused and left as it is", () => {
 
   test("a newer format", () => {
     mkdirSync(path);
-    writeFileSync(join(path, "format"), "balsa data directory, format 2\n");
-    expect(refusal()).toContain("has format version 2, and this program reads up to 1");
+    const [known, newer] = [STATE_VERSION_NEWEST, STATE_VERSION_NEWEST + 1];
+    writeFileSync(join(path, "format"), marker(newer));
+    expect(refusal()).toContain(`format version ${newer}, and this program reads up to ${known}`);
     expect(readdirSync(path)).toEqual(["format"]);
   });
+});
+
+test("a directory of an earlier release is marked for it to refuse, unless it is only read", () => {
+  const file = join(path, "format");
+  const running = openDataDirectory(driver, path);
+  writeFileSync(file, marker(1));
+  expect(refusal()).toContain("another");
+  running.close();
+  openDataDirectory(driver, path, { isOnlyRead: true }).close();
+  expect(hasValidMarker(path)).toBe(true);
+  expect(readFileSync(file, "utf8")).toBe(marker(1));
+  openDataDirectory(driver, path).close();
+  expect(readFileSync(file, "utf8")).toBe(marker(STATE_VERSION_NEWEST));
 });
 
 test("a damaged lock.db is replaced, as it holds no data", () => {
