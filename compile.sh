@@ -17,13 +17,14 @@ bun_targets=(
 
 usage() {
   cat <<TEXT
-Usage: ./compile.sh [--with deno|bun] [--target TARGET | --all]
+Usage: ./compile.sh [--with deno|bun] [--target TARGET | --all | --for-tests]
 
 Makes dist/balsa (dist/balsa.exe for Windows) and dist/SHA256SUMS.
 
   --with deno|bun   the runtime that goes into it (deno)
   --target TARGET   another platform than this one
   --all             each platform, as dist/balsa-TARGET
+  --for-tests       dist/test-balsa instead, which tests can make crash; not for production
   -h, --help        this text
 
 Targets of deno:
@@ -45,6 +46,7 @@ fail() {
 with=deno
 target=
 all=
+for_tests=
 while [ $# -gt 0 ]; do
   case "$1" in
     --with=* | --target=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
@@ -54,6 +56,7 @@ while [ $# -gt 0 ]; do
       shift 2
       ;;
     --all) all=yes && shift ;;
+    --for-tests) for_tests=$1 && shift ;;
     -h | --help) usage && exit 0 ;;
     *) fail "unknown argument $1 (--help lists them)" 2 ;;
   esac
@@ -65,6 +68,7 @@ case "$with" in
   *) fail "--with must be deno or bun, not $with" 2 ;;
 esac
 [ -z "$all" ] || [ -z "$target" ] || fail "--all and --target exclude each other" 2
+[ -z "$for_tests" ] || [ -z "$all$target" ] || fail "--for-tests is for this platform only" 2
 if [ -n "$target" ]; then
   printf '%s\n' "${targets[@]}" | grep -qxF -- "$target" ||
     fail "$with has no target $target; it has: ${targets[*]}" 2
@@ -133,8 +137,11 @@ fi
 bun=node_modules/.bin/bun
 [ -x "$bun" ] || bun=$(command -v bun) || fail "no bun in node_modules/.bin or PATH: run npm install"
 "$bun" --version >/dev/null 2>&1 || node node_modules/bun/install.js
-"$bun" deploy/package/build.ts "$bundle/package"
-if [ -z "$all" ]; then
+"$bun" deploy/package/build.ts "$bundle/package" $for_tests
+if [ -n "$for_tests" ]; then
+  make_executable test-balsa ""
+  exit
+elif [ -z "$all" ]; then
   make_executable balsa "$target"
 else
   for each in "${targets[@]}"; do make_executable "balsa-$each" "$each"; done

@@ -38,7 +38,8 @@ const environment = {
   NO_COLOR: "1",
   BALSA_TEST_ALL: "1",
   BALSA_RUNTIME: process.env.BALSA_RUNTIME ?? "binary",
-  BALSA_BINARY: process.env.BALSA_BINARY ?? makeExecutable(),
+  BALSA_BINARY: process.env.BALSA_BINARY ?? makeExecutable("balsa"),
+  BALSA_TEST_BINARY: process.env.BALSA_TEST_BINARY ?? makeExecutable("test-balsa", "--for-tests"),
 };
 const total: Counts = { pass: 0, skip: 0, fail: 0 };
 const durations = new Map<string, number>();
@@ -68,10 +69,10 @@ function selectFiles(): string[] {
 }
 
 /** Most servers run as an executable, which starts in a third of the time. */
-function makeExecutable(): string {
-  const { status, stderr } = spawnSync("./compile.sh", ["--with", "bun"], { cwd: ROOT });
+function makeExecutable(name: string, ...flags: readonly string[]): string {
+  const { status, stderr } = spawnSync("./compile.sh", ["--with", "bun", ...flags], { cwd: ROOT });
   if (status !== 0) throw new Error(`compile.sh: ${stderr}`);
-  return join(ROOT, "dist/balsa");
+  return join(ROOT, "dist", name);
 }
 
 /** Runs one file, adds its counts to the total, and prints what failed or was skipped. */
@@ -95,7 +96,9 @@ async function run(file: string): Promise<void> {
   total.fail += counts.fail;
   durations.set(file, ms);
   const signal = child.signalCode === null ? "" : `, ended by ${child.signalCode}`;
-  console.log(`${counts.fail === 0 ? "ok    " : "FAILED"} ${file} (${seconds(ms)}${signal})`);
+  const cpuMs = Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1000;
+  const times = `${seconds(ms)}, processor ${seconds(cpuMs)}`;
+  console.log(`${counts.fail === 0 ? "ok    " : "FAILED"} ${file} (${times}${signal})`);
   for (const line of linesToShow(output, counts)) console.log(line);
 }
 

@@ -1,6 +1,6 @@
 // Makes dist/package/, what the npm package runs: JavaScript for Node.js, Deno and Bun with the
 // libraries that it uses in it, and the types of `import … from "balsa"`.
-// Usage: bun deploy/package/build.ts [DIRECTORY]
+// Usage: bun deploy/package/build.ts [DIRECTORY [--for-tests]]
 import { chmodSync, cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import process from "node:process";
@@ -9,6 +9,8 @@ import { buildConsole } from "../../console/build.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url).href);
 const OUT = resolve(process.argv[2] ?? join(ROOT, "dist/package"));
+/** Keeps the switches of src/base/test_switch.ts. */
+const IS_FOR_TESTS = process.argv[3] === "--for-tests";
 /** Loaded at run time, and only where the runtime's own SQLite is too old. */
 const EXTERNAL = "better-sqlite3";
 
@@ -36,7 +38,7 @@ async function bundle(): Promise<readonly string[]> {
     minify: { whitespace: true, syntax: true },
     naming: { entry: "[name].[ext]", chunk: "[name]-[hash].[ext]" },
     external: [EXTERNAL, "bun:*"],
-    define: { BALSA_IS_BUILT: "true" },
+    define: IS_FOR_TESTS ? {} : { BALSA_IS_BUILT: "true" },
     metafile: true,
     plugins: [{
       name: "json as text",

@@ -208,7 +208,7 @@ export class World {
         "--request-timeout",
         `${REQUEST_TIMEOUT_MS}ms`,
       ],
-      // The executable has no test switches, and would be replaced by the source.
+      // The executable has no test switches, and would be replaced.
       env: {
         ...!this.#options.runtimes.includes("binary") &&
           { BALSA_TEST_LOG_BYTES: String(LOG_BYTES) },

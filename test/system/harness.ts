@@ -270,7 +270,10 @@ export interface Launched {
   waitFor(pattern: RegExp): Promise<void>;
 }
 
-/** The executable has no test switches, so a process that needs one runs from the source. */
+/**
+ * The executable has no test switches. A process that needs one runs as BALSA_TEST_BINARY, which
+ * `./compile.sh --for-tests` makes, or else from the source.
+ */
 export function withSwitches(
   words: readonly string[],
   env: Readonly<Record<string, string | undefined>>,
@@ -279,7 +282,8 @@ export function withSwitches(
     return words;
   }
   const [binary] = balsaCommand("binary") ?? [];
-  return words.flatMap((word) => word === binary ? balsaCommand("bun")! : [word]);
+  const instead = process.env.BALSA_TEST_BINARY ?? balsaCommand("bun")!;
+  return words.flatMap((word) => word === binary ? instead : word);
 }
 
 /** Starts a child process, which ends with this process. */

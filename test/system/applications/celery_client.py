@@ -18,7 +18,7 @@ while time.time() < finish:
     time.sleep(0.02)
 sent = len(results)
 finish = time.time() + 60
-while results and time.time() < finish:
+while len(results) > int(os.environ["LOST_MAX"]) and time.time() < finish:
     for number in list(results):
         try:
             if results[number].ready() and results[number].result == number + 1:

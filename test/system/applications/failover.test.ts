@@ -27,14 +27,23 @@ interface Outcome {
   readonly missing: readonly number[];
 }
 
-/** Runs a client, and perhaps a worker beside it, while the master is killed. */
+/**
+ * Runs a client, and perhaps a worker beside it, while the master is killed. The client waits until
+ * at most `lostMax` of its jobs are not done, or for a minute.
+ */
 async function throughKill(
   client: readonly string[],
   worker?: readonly string[],
+  lostMax = 0,
 ): Promise<Outcome> {
   const start = process.env.BALSA_TEST_STORE === "redis" ? startRedisStore : startBalsaStore;
   const store: SentinelStore = await start();
-  const env = { PORTS: store.ports.join(" "), SECONDS: `${SECONDS}`, PYTHONPATH: FOLDER };
+  const env = {
+    PORTS: store.ports.join(" "),
+    SECONDS: `${SECONDS}`,
+    LOST_MAX: `${lostMax}`,
+    PYTHONPATH: FOLDER,
+  };
   const run = (words: readonly string[]): Launched => launch(words, "", env);
   const working = worker && run(worker);
   const asking = run(client);
@@ -60,7 +69,8 @@ function works(program: string, ...args: readonly string[]): boolean {
 testWhere(works("sidekiq", "--version"), "Sidekiq")("Sidekiq does its jobs", async () => {
   const app = join(FOLDER, "sidekiq_jobs.rb");
   const worker = ["sidekiq", "-r", app, "-c", `${FETCHERS}`];
-  const { sent, missing } = await throughKill(["ruby", join(FOLDER, "sidekiq_client.rb")], worker);
+  const client = ["ruby", join(FOLDER, "sidekiq_client.rb")];
+  const { sent, missing } = await throughKill(client, worker, FETCHERS);
   expect(sent).toBeGreaterThan(10);
   // Sidekiq takes jobs by BRPOP. Each fetcher loses the job whose reply the kill cuts off.
   expect(missing.length).toBeLessThanOrEqual(FETCHERS);
@@ -70,7 +80,8 @@ testWhere(works(PYTHON, "-c", "import celery, redis"), "Celery")(
   "Celery does its tasks",
   async () => {
     const worker = [PYTHON, "-m", "celery", "-A", "celery_tasks", "worker", "-c", "2"];
-    const { sent, missing } = await throughKill([PYTHON, join(FOLDER, "celery_client.py")], worker);
+    const client = [PYTHON, join(FOLDER, "celery_client.py")];
+    const { sent, missing } = await throughKill(client, worker, 1);
     expect(sent).toBeGreaterThan(10);
     // The worker has one BRPOP, whose reply the kill may cut off.
     expect(missing.length).toBeLessThanOrEqual(1);

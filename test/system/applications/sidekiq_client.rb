@@ -20,7 +20,7 @@ end
 done = []
 120.times do
   done = Sidekiq.redis { |connection| connection.smembers("jobs:done") }.map(&:to_i)
-  break if (sent - done).empty?
+  break if (sent - done).size <= ENV.fetch("LOST_MAX").to_i
   sleep 0.5
 end
 puts JSON.generate(sent: sent.size, repeated: repeated, missing: sent - done)

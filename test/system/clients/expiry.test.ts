@@ -8,8 +8,7 @@ afterAll(cleanupAll);
 
 /** The number of keys that expire together. BALSA_EXPIRE_KEYS=1000000 tests a million. */
 const EXPIRING = Number(process.env.BALSA_EXPIRE_KEYS ?? "20000");
-/** The longest time for a PING while the keys are deleted, in milliseconds. */
-const PING_MAX_MS = 5000;
+const KEYS_PER_ENTRY_MAX = 256;
 
 /** Counts the rows of the tables in state.db from another program. */
 async function rowsOnDisk(server: Server): Promise<number> {
@@ -111,7 +110,7 @@ test("expiries survive kill -9, and what fell due meanwhile is gone", async () =
 });
 
 testWith("sqlite3")(
-  `${EXPIRING} expired keys leave the disk while PING is answered`,
+  `${EXPIRING} expired keys leave the disk, a bounded number in each log entry`,
   async () => {
     const server = await startBalsa({ http: false });
     const client = await RespClient.open(server.port);
@@ -125,24 +124,19 @@ testWith("sqlite3")(
       ));
     }
     await client.command("SET", "stays", "1");
+    const applied = async () =>
+      Number(/raft_applied:(\d+)/.exec(String(await client.command("INFO", "raft")))![1]);
+    const first = await applied();
+    const expiring = Number(await client.command("DBSIZE")) - 1;
     // On a slow machine the keys expire before they are flushed.
     const isStored = async () => Date.now() >= dueMs || await rowsOnDisk(server) > EXPIRING / 2;
     await until(isStored, "the rows on disk");
     await sleep(Math.max(0, dueMs - Date.now()));
-    let worstMs = 0;
-    const gone = async (): Promise<boolean> => {
-      for (let i = 0; i < 20; i++) {
-        const sent = performance.now();
-        await client.command("PING");
-        worstMs = Math.max(worstMs, performance.now() - sent);
-        await sleep(5);
-      }
-      return await client.command("DBSIZE") === 1;
-    };
+    const gone = async () => await client.command("DBSIZE") === 1;
     await until(gone, "every expired key to be deleted", 300_000);
     await until(async () => await rowsOnDisk(server) === 1, "the rows to leave the disk", 60_000);
-    console.log(`expiry: ${EXPIRING} keys deleted, worst PING ${worstMs.toFixed(1)} ms`);
-    expect(worstMs).toBeLessThan(PING_MAX_MS);
+    // Other clients are served between entries.
+    expect(await applied() - first).toBeGreaterThanOrEqual(expiring / KEYS_PER_ENTRY_MAX);
     expect(await client.command("GET", "stays")).toBe("1");
     client.close();
     await server.stop();
