@@ -11,8 +11,10 @@ import { damageOf } from "../../src/storage/errors.ts";
 import { checkpoint } from "../../src/storage/flush/checkpoint.ts";
 import { forkOf } from "../../src/storage/log/history.ts";
 import { NO_EXPIRY } from "../../src/storage/redis_operations.ts";
+import { publish, temporaryPath } from "../../src/storage/snapshots/snapshot.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { temporaryDirectory } from "./log/fixture.ts";
+import { hashFile } from "./snapshots/hash_file.ts";
 
 const driver = await loadSqlite();
 const root = temporaryDirectory();
@@ -252,4 +254,24 @@ test("histories show where two logs part, also after a compaction and within a t
   c.log.reset({ index: 7, term: 2, configuration });
   expect(forkOf(a.log.history(9), c.log.history(7))).toBeUndefined();
   await Promise.all([a.close(), b.close(), c.close()]);
+});
+
+test("a start installs the snapshot at which the log begins, also beside a newer one", async () => {
+  const [leader, follower] = [create(), create()];
+  const { snapshotsPath, path } = follower.directory;
+  const [wanted] = ["a", "b"].map((value) => {
+    write(leader, value);
+    runCheckpoint(leader);
+    const file = temporaryPath(snapshotsPath);
+    cpSync(leader.directory.statePath, file);
+    const info = { index: leader.log.lastIndex, term: 1, configuration: "00", ...hashFile(file) };
+    return publish(snapshotsPath, file, info, SYSTEM_DISK);
+  });
+  follower.log.reset({ index: wanted.index, term: 1, configuration });
+  await Promise.all([leader.close(), follower.close()]);
+  let started!: NodeStorage;
+  expect(() => started = open(path)).not.toThrow();
+  expect([started.ops.applied.index, started.ops.getBinary(0, "key0")])
+    .toEqual([wanted.index, "a".repeat(100)]);
+  await started.close();
 });

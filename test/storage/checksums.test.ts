@@ -102,3 +102,10 @@ test("rows of 0.2.0 are read at once, and get their checksums in the background"
   expect(() => new StateTables(sql).find(0, "key7")).toThrow(/wrong checksum/);
   sql.close();
 });
+
+test("a row with another checksum is refused when its key is read", () => {
+  const { sql } = filled("changed.db", 10);
+  sql.exec("UPDATE keys SET checksum = checksum + 1 WHERE key = 'key7'");
+  expect(() => new StateTables(sql).find(0, "key7")).toThrow(/wrong checksum/);
+  sql.close();
+});

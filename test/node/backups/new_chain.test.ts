@@ -18,3 +18,13 @@ test("a chain does not begin with a snapshot that the log no longer follows", as
   expect(cluster.leader.status).toMatchObject({ index: 16, failures: 0 });
   expect(await latestIndex(keyedObjects(site.store, [1]))).toBe(16);
 });
+
+test("a leader notices by itself that the location has lost its objects", async () => {
+  const site = new Site(new Prng(1));
+  const cluster = site.addCluster();
+  cluster.write(5);
+  await site.wait(3000);
+  site.store.objects.clear();
+  await site.wait(30_000);
+  expect(await latestIndex(keyedObjects(site.store, [1]))).toBe(6);
+});

@@ -12,6 +12,7 @@ import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import type { SqlDatabase } from "../../../src/storage/sqlite/types.ts";
 import { SqliteError } from "../../../src/storage/sqlite/types.ts";
+import { FakeFlushCheckpointer } from "../flush/fake_writer.ts";
 import { ModelRedisOperations } from "../model/redis_operations.ts";
 import { redisOperationsSuite } from "../redis_operations_suite.ts";
 
@@ -69,6 +70,19 @@ function make(
     ops.setApplied({ ...ops.applied, index: ops.applied.index + 1 });
   };
   return { clock, sql, ops, applied };
+}
+
+/** A connection whose commits find no space. */
+function fullWhile(isFull: () => boolean, sql: SqlDatabase): SqlDatabase {
+  return {
+    path: sql.path,
+    prepare: (text) => sql.prepare(text),
+    close: () => sql.close(),
+    exec: (text) => {
+      if (isFull() && text === "COMMIT") throw new SqliteError("disk is full", "SQLITE_FULL");
+      sql.exec(text);
+    },
+  };
 }
 
 test("usage.bytes: nothing after a flush, whatever was written, and then what comes", () => {
@@ -297,15 +311,7 @@ test("a lock of another program: the flush is tried again, the disk is not full"
 
 test("a full disk: the flush is tried again, nothing is lost", () => {
   let full = false;
-  const { clock, ops, applied } = make(1e6, (sql) => ({
-    path: sql.path,
-    prepare: (text) => sql.prepare(text),
-    close: () => sql.close(),
-    exec: (text) => {
-      if (full && text === "COMMIT") throw new SqliteError("disk is full", "SQLITE_FULL");
-      sql.exec(text);
-    },
-  }));
+  const { clock, ops, applied } = make(1e6, (sql) => fullWhile(() => full, sql));
   ops.set(0, "a", "1", NO_EXPIRY);
   applied();
   ops.flushAll();
@@ -323,6 +329,7 @@ test("a full disk: the flush is tried again, nothing is lost", () => {
   expect(ops.flushStep(10)).toBe(false);
   // Includes the changes made in the meantime.
   expect([ops.diskFull, ops.durable.index, ops.nextExpiryMs()]).toEqual([false, 3, 500]);
+  ops.reload();
   expect([...ops.keys(0)].map((key) => ops.getBinary(0, key))).toEqual(["2", "3"]);
   ops.set(0, "a", "4", NO_EXPIRY);
   applied();
@@ -518,4 +525,81 @@ test("a value that replaces another in the same record has none of its elements"
     hash.set("field", "new", NO_EXPIRY);
     expect([name, hash.size, hash.get("field")?.value]).toEqual([name, 1, "new"]);
   }
+});
+
+test("a key is due at an earlier expiry that it gets before a flush", () => {
+  const { ops, applied } = make(1e6);
+  ops.set(0, "other", "v", 700);
+  ops.set(0, "k", "v", 900);
+  applied();
+  ops.setExpiry(0, "k", 500);
+  applied();
+  expect([ops.nextExpiryMs(), ops.expired(600, 10)]).toMatchObject([500, [{ key: "k" }]]);
+  void ops.close();
+});
+
+test("a stored key is still due when its value has changed", () => {
+  const { ops, applied } = make(1e6);
+  ops.edit(0, "k", "set").add("a");
+  ops.setExpiry(0, "k", 500);
+  applied();
+  ops.reload();
+  ops.edit(0, "k", "set").add("b");
+  applied();
+  expect(ops.expired(600, 10)).toMatchObject([{ key: "k" }]);
+  void ops.close();
+});
+
+test("stored keys are due behind one that was deleted since", () => {
+  const { ops, applied } = make(1e6);
+  for (const [i, key] of ["a", "b", "c"].entries()) ops.set(0, key, "v", 500 + i);
+  applied();
+  ops.reload();
+  ops.del(0, "b");
+  applied();
+  expect(ops.expired(600, 10).map(({ key }) => key)).toEqual(["a", "c"]);
+  void ops.close();
+});
+
+test("keys that are written while a flush stores FLUSHDB are not purged with the old ones", () => {
+  const { clock, ops, applied } = make(1e9);
+  const fill = (prefix: string) => {
+    for (let i = 0; i < 5000; i++) ops.set(0, `${prefix}${i}`, "v", NO_EXPIRY);
+    applied();
+  };
+  fill("old");
+  ops.flushAll();
+  ops.deleteAll(0);
+  fill("between");
+  ops.flushWaitMs();
+  Object.assign(clock, { nowMs: 5000, stepMs: 1 });
+  expect(ops.flushStep(0)).toBe(true);
+  ops.deleteAll(0);
+  fill("new");
+  ops.flushAll();
+  while (ops.flushStep(1000));
+  ops.reload();
+  expect([...ops.keys(0)].filter((key) => key.startsWith("new"))).toHaveLength(5000);
+  void ops.close();
+});
+
+test("a flush whose commit fails on the other thread is not durable, and is repeated", () => {
+  let [isFull, nowMs] = [true, 0];
+  const sql = driver.open(newPath(), { synchronous: "normal" });
+  const other = driver.open(sql.path, { synchronous: "normal" });
+  const checkpointer = new FakeFlushCheckpointer(sql, fullWhile(() => isFull, other), () => true);
+  const ops = new SqlRedisOperations(sql, { cacheBytes: 1e6, checkpointer, now: () => nowMs });
+  const flush = () => {
+    ops.flushWaitMs();
+    nowMs += 10_000;
+    while (ops.flushStep(10));
+  };
+  ops.set(0, "k", "v", NO_EXPIRY);
+  ops.setApplied({ ...ops.applied, index: 1 });
+  flush();
+  expect([ops.diskFull, ops.durable.index]).toEqual([true, 0]);
+  isFull = false;
+  flush();
+  expect([ops.diskFull, ops.durable.index]).toEqual([false, 1]);
+  void ops.close();
 });

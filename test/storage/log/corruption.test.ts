@@ -33,12 +33,14 @@ function edit(change: (database: SqlDatabase) => void): void {
 }
 
 function openError(): Error {
+  let refusal: unknown;
   try {
     openRaftLog(driver, path).close();
   } catch (error) {
-    return error as Error;
+    refusal = error;
   }
-  throw new Error("the log opened");
+  expect(refusal).toBeInstanceOf(Error);
+  return refusal as Error;
 }
 
 describe("a damaged row at the end is refused when the log is opened", () => {

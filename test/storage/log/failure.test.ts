@@ -53,7 +53,7 @@ function openFaulty(
       close: () => database.close(),
     };
   };
-  return { log: openRaftLog({ ...driver, open }, path, { databaseBytes }), faulty };
+  return { log: openRaftLog({ ...driver, open }, path, { databaseBytes, cacheBytes: 0 }), faulty };
 }
 
 const OPERATIONS: Record<string, (log: RaftLog) => void> = {
@@ -85,6 +85,7 @@ for (const [name, operate] of Object.entries(OPERATIONS)) {
         break;
       } catch (error) {
         expect((error as SqliteError).code).toBe("SQLITE_FULL");
+        expect(() => snapshotOf(log)).not.toThrow();
         expect(snapshotOf(log)).toEqual(before);
         failed++;
       }

@@ -101,6 +101,17 @@ test("truncated entries of sealed databases do not come back", () => {
   log.close();
 });
 
+test("a compaction keeps the database of the next entry", () => {
+  const log = open();
+  fill(log, 11);
+  for (let index = 1; index < 11; index++) {
+    log.compact(snapshotAt(index, 1));
+    expect(() => stored(log)).not.toThrow();
+  }
+  expect(stored(log)).toEqual([plain(entry(11, 1, LARGE))]);
+  log.close();
+});
+
 test("a log that is not compacted has a limited number of databases", () => {
   const log = open({ databaseBytes: 100_000 });
   fill(log, DATABASES_MAX + 20);

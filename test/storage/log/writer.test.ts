@@ -197,6 +197,14 @@ describe("a writer that fails", () => {
     log.close();
   });
 
+  test("a lack of space leaves the commit index, as other entries may take the place", () => {
+    expect(log.append(entriesOf(4, 4), { ...TERM_1, commit: 4 }, () => {})).toBe(false);
+    writer.failure = new SqliteError("database or disk is full", "SQLITE_FULL");
+    log.poll();
+    expect([log.lastIndex, log.hardState.commit]).toEqual([3, 0]);
+    log.close();
+  });
+
   test("for good ends the use of the log", () => {
     log.append(entriesOf(4, 4), undefined, () => {});
     writer.failure = new Error("the worker died");

@@ -154,18 +154,39 @@ test("after a crash all stands as of the durable index", () => {
   expect(closed.changes(0)).toHaveLength(2);
 });
 
-test("a flush that fails is written again, whole", () => {
-  let fails = false;
-  const failing = (sql: SqlDatabase): SqlDatabase => ({
+/** Wraps a connection, so that its commits find no space. */
+function failingWhile(fails: () => boolean) {
+  return (sql: SqlDatabase): SqlDatabase => ({
     path: sql.path,
     close: () => sql.close(),
     prepare: (text) => sql.prepare(text),
     exec: (text) => {
-      if (fails && text === "COMMIT") throw new SqliteError("full", "SQLITE_FULL");
+      if (fails() && text === "COMMIT") throw new SqliteError("full", "SQLITE_FULL");
       sql.exec(text);
     },
   });
-  const state = new State(newPath(), 4000, failing);
+}
+
+test("stored changes are not trimmed by a flush that fails", () => {
+  let fails = false;
+  const state = new State(newPath(), 4000, failingWhile(() => fails));
+  const { changes } = state.metadata;
+  for (let i = 1; i <= 300; i++) state.set(`k${i}`);
+  state.ops.flushAll();
+  const { trimmedIndex } = changes;
+  for (let i = 1; i <= 10; i++) state.set(`later${i}`);
+  fails = true;
+  expect(() => state.ops.flushAll()).toThrow("full");
+  expect(changes.trimmedIndex).toBe(trimmedIndex);
+  fails = false;
+  state.ops.flushAll();
+  expect(changes.trimmedIndex).toBeGreaterThan(trimmedIndex);
+  state.ops.close();
+});
+
+test("a flush that fails is written again, whole", () => {
+  let fails = false;
+  const state = new State(newPath(), 4000, failingWhile(() => fails));
   const { changes, idempotency } = state.metadata;
   for (let i = 1; i <= 100; i++) state.set(`k${i}`);
   state.entry("set", () => idempotency.add("k", "f", 5000, '""'));
