@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { patchesIn, problemOf, ROOT } from "./scratch_copy.ts";
 import { MUTANTS_FOLDER, readSeeds, readTests } from "./stored_seeds.ts";
 
-test("each stored seed and each named test belongs to a patch", () => {
+test("each patch has either a stored seed or a named test", () => {
   const names = [...readSeeds().keys(), ...readTests().keys()].sort();
-  expect(patchesIn(MUTANTS_FOLDER, names).map(([name]) => name).sort()).toEqual(names);
+  expect(patchesIn(MUTANTS_FOLDER, []).map(([name]) => name).sort()).toEqual(names);
 });
 
 test.each([MUTANTS_FOLDER, "test/fuzz/mutants"])(

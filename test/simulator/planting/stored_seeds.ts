@@ -26,7 +26,7 @@ export function shardsFor(name: string): number | undefined {
   return name.startsWith("shard_") ? 3 : undefined;
 }
 
-/** The tests that find the bugs which the simulator does not reach: a file and a part of a title. */
+/** The tests for the bugs that the simulator finds rarely or never: a file and a part of a title. */
 export function readTests(): Map<string, readonly [file: string, title: string]> {
   return new Map(Object.entries(JSON.parse(readFileSync(TESTS_PATH, "utf8"))));
 }

@@ -33,7 +33,8 @@ test("a node lets in one that joined at an index where its own entry is not comm
   joined.clusterId = identity!.clusterId;
   await joined.peers.listen();
   joined.peers.setMembers(new Map([[identity!.nodeId, node.address]]));
-  await until(() => joined.connects > 0 || joined.log.includes(NOT_A_MEMBER), "an answer");
+  const refusal = `node=${joined.id} reason="${NOT_A_MEMBER}"`;
+  await until(() => joined.connects > 0 || node.output.includes(refusal), "an answer");
   expect(joined.connects).toBeGreaterThan(0);
   await node.kill9();
 });
