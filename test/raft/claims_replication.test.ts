@@ -221,6 +221,18 @@ describe("a leader", () => {
     expect(node.status.commit).toBe(2);
   });
 
+  test("does not count itself for its first entry before that is durable (10.2.1)", () => {
+    const node = new InHand();
+    node.wait(2000);
+    node.drain();
+    node.step({ type: "vote_response", from: 2, term: 1, preVote: false, granted: true });
+    const ready = node.raft.ready()!;
+    node.matches(2, 1);
+    expect(node.status).toMatchObject({ role: "leader", commit: 0 });
+    node.persist(ready);
+    expect(node.status.commit).toBe(1);
+  });
+
   test("may commit by others alone, but applies only what is durable here", () => {
     const node = new InHand();
     node.lead();

@@ -16,7 +16,7 @@ import type { Server } from "../../src/server/server.ts";
 import type { RaftLog } from "../../src/storage/log/raft_log.ts";
 import { UnwrittenData } from "../../src/storage/flush/unwritten_data.ts";
 import { makeMetadata } from "../../src/server/metadata.ts";
-import { NOTHING_APPLIED } from "../../src/storage/redis_operations.ts";
+import { NO_EXPIRY, NOTHING_APPLIED } from "../../src/storage/redis_operations.ts";
 import { FakeCluster } from "../commands/fake_views.ts";
 import { ModelRedisOperations } from "../storage/model/redis_operations.ts";
 import { MEMBERS } from "./fake_cluster.ts";
@@ -114,14 +114,19 @@ beforeEach(() => {
           server.monotonicMs() + timeoutMs,
           timeoutMs > 0 ? mode : "none",
         ),
+      tracking: loop.connections.tracking,
       shutdown: () => new Promise(() => {}),
     } as Partial<NodeView> as NodeView),
   });
   server = loop.server;
+  session = connect(1, (text) => written += text);
+});
+
+function connect(id: number, write: (text: string) => void): RespSession {
   const socket = {
     writableLength: 0,
     write: (text: string) => {
-      written += text;
+      write(text);
       return true;
     },
     pause: () => {},
@@ -129,14 +134,15 @@ beforeEach(() => {
     end: () => {},
     destroy: () => isDestroyed = true,
   } as unknown as Socket;
-  session = new RespSession(
+  const client = new RespSession(
     server,
     socket,
-    OPTIONS,
+    { ...OPTIONS, id },
     { limits: new Limits(new ConfigStore({})), scheduler: new OutputScheduler() },
   );
-  server.sessions.set(1, session);
-});
+  server.sessions.set(id, client);
+  return client;
+}
 
 /** Runs all timed work once. */
 function runTasks(): void {
@@ -271,4 +277,74 @@ test("a snapshot that has what was given up before lets nothing overtake a wait"
   ];
   loop.group.snapshotInstalled(1);
   expect(session.localRunning).toBe(true);
+});
+
+test("a write that finds nothing to do is not answered without a read point", () => {
+  const { ops } = loop.group;
+  ops.setApplied({ ...NOTHING_APPLIED, version: STATE_VERSION_NEWEST });
+  // The leader may have deleted the key since.
+  ops.set(0, "lock", "mine", NO_EXPIRY);
+  session.receive(Buffer.from("SETNX lock yours\r\n"));
+  run();
+  expect([written, session.pendingReads]).toEqual(["", 1]);
+});
+
+/** Connects a RESP3 client that needs no leader to read. `heard` takes what it has received. */
+function staleClient(id: number): { send(...lines: string[]): void; heard(): string } {
+  let received = "";
+  const client = connect(id, (text) => received += text);
+  const send = (...lines: string[]) => {
+    client.receive(Buffer.from(lines.map((line) => `${line}\r\n`).join("")));
+    run();
+  };
+  send("CLIENT CONSISTENCY STALE");
+  client.protocol = 3;
+  received = "";
+  return {
+    send,
+    heard() {
+      const text = received;
+      received = "";
+      return text;
+    },
+  };
+}
+
+/** Changes the key "k", as an entry of the log does. */
+function changeKey(): void {
+  const { ops } = loop.group;
+  ops.set(0, "k", "changed", NO_EXPIRY);
+  ops.setApplied({ ...ops.applied, index: ops.applied.index + 1 });
+  loop.connections.tracking.touched("set", 0, "k");
+  run();
+}
+
+const INVALIDATION = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n";
+
+test("every client that tracks a key is notified of its change", () => {
+  const clients = [2, 3].map(staleClient);
+  for (const client of clients) {
+    client.send("CLIENT TRACKING ON", "GET k");
+    expect(client.heard()).toBe("+OK\r\n_\r\n");
+  }
+  changeKey();
+  expect(clients.map((client) => client.heard())).toEqual([INVALIDATION, INVALIDATION]);
+});
+
+test("a key that is read in a transaction is tracked", () => {
+  const client = staleClient(2);
+  client.send("CLIENT TRACKING ON", "MULTI", "GET k", "EXEC");
+  expect(client.heard()).toEndWith("*1\r\n_\r\n");
+  changeKey();
+  expect(client.heard()).toBe(INVALIDATION);
+});
+
+test("a key is watched only until EXEC or DISCARD", () => {
+  const client = staleClient(2);
+  for (const ending of ["EXEC", "DISCARD"]) {
+    client.send("WATCH k", "MULTI", "GET k", ending);
+    changeKey();
+    client.send("MULTI", "GET k", "EXEC");
+    expect(client.heard()).toEndWith("*1\r\n$7\r\nchanged\r\n");
+  }
 });

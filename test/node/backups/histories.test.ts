@@ -161,6 +161,22 @@ test("snapshots that are kept without their log can be restored", async () => {
   );
 });
 
+test("pruning keeps the log from the first snapshot of the kept period on", async () => {
+  const site = new Site(new Prng(1));
+  const cluster = site.addCluster();
+  const moments: { timeMs: number; index: number }[] = [];
+  while (site.scheduler.nowMs < 2 * KEEP_MS) {
+    cluster.write();
+    moments.push({ timeMs: site.clock.wallMs(), index: cluster.log.length });
+    await site.wait(5000);
+  }
+  const [{ ranges }] = (await listBackups(objectsOf(site))).backups;
+  const oldest = moments.findLast(({ timeMs }) => timeMs <= site.clock.wallMs() - KEEP_MS)!;
+  expect(ranges).toHaveLength(1);
+  expect(ranges[0].from.index).toBeWithin(moments[1].index, oldest.index + 1);
+  expect(ranges[0].to.index).toBe(cluster.log.length);
+});
+
 test("the age of a backup survives a change of leader and a restart in an outage", async () => {
   const site = new Site(new Prng(1));
   const cluster = site.addCluster();

@@ -137,6 +137,18 @@ test("a client that the leader dropped asks to wait again, in its former positio
   expect(session.replies).toEqual([]);
 });
 
+test("a timeout that comes while a dropped client asks to wait again still ends its wait", () => {
+  drop();
+  void session.blocked!.end("timeout");
+  wait(2, ["BLPOP", "k", "0"]);
+  blocking.rewaited(1, 2);
+  // The first cancellation names the dropped command, and finds nothing.
+  expect(enqueued.map(([, sequence]) => sequence)).toEqual(["1", "2"]);
+  blocking.cancelled(1, false);
+  blocking.cancelled(2, true);
+  expect(session.replies).toEqual([NIL_ARRAY]);
+});
+
 test("one that was dropped and asks to wait on does so after a snapshot", () => {
   drop();
   blocking.snapshotInstalled();

@@ -194,6 +194,13 @@ test("a vote waits for the append in progress", () => {
   ]);
 });
 
+test("a vote in a term that is already stored is stored too", () => {
+  hand(2, [], { term: 2, votedFor: 0, commit: 0 });
+  hand(2, [], { term: 2, votedFor: 3, commit: 0 });
+  expect(stored).toEqual({ term: 2, votedFor: 3, commit: 0 });
+  expect(events.slice(-3)).toEqual(["append  term 2", "persisted 2", "send 2"]);
+});
+
 test("of the votes that wait for one write, the latest is stored", () => {
   hand(1, entriesOf(1, 1));
   hand(2, [], { term: 2, votedFor: 2, commit: 0 });

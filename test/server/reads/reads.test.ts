@@ -67,7 +67,9 @@ beforeEach(() => {
     giveUp: ({ session }, reply) => session.deliver(reply),
     readWaiting: () => null,
     toLog: (pending) => {
-      if (pending.command !== triedWrite) throw new Error("no read here goes to the log");
+      if (pending.command !== triedWrite && pending.session.pendingLog === 0) {
+        throw new Error("a read here goes to the log only after another command");
+      }
       logged.push(pending);
     },
     schedule: () => {},
@@ -179,6 +181,11 @@ test("data are as old as the question that the leader has answered, once they ar
   session.consistency = "stale";
   clock.nowMs += 1e9;
   expect(reads.isReadableNow(session)).toBe(true);
+});
+
+test("a follower has no lease, so its lease reads wait for a read point", () => {
+  session.consistency = "lease";
+  expect(reads.isReadableNow(session)).toBe(false);
 });
 
 test("a read of data that are too old waits for the leader, then fails", () => {
@@ -335,6 +342,15 @@ test("a write that was tried is carried out although its session is closed", () 
   reads.start();
   session.closed = true;
   reads.pointReceived(ids()[0], 10);
+  expect(logged).toEqual([pending]);
+});
+
+test("a read does not overtake an earlier command of its session that went to the log", () => {
+  const pending = ask("a");
+  // As a tried write does that turns out to change something.
+  session.loggedBegins(true);
+  reads.pointReceived(ids()[0], 10);
+  expect(session.replies).toEqual([]);
   expect(logged).toEqual([pending]);
 });
 

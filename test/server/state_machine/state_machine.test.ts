@@ -125,6 +125,13 @@ test("a new run of a node begins at one again; its earlier runs count no more", 
   expect(count()).toBe("3");
 });
 
+test("the first commands of an earlier run are not applied again after those of a later run", () => {
+  applyToBoth(1, segment(1, [INCR]));
+  applyToBoth(2, segment(1, [INCR], 2));
+  applyToBoth(3, segment(1, [INCR]));
+  expect(count()).toBe("2");
+});
+
 test("each pass of expiry is timed", () => {
   applyToBoth(1, segment(1, [["SET", "a", "1", "PXAT", "10"], ["SET", "b", "1", "PXAT", "20"]]));
   applyToBoth(9, segment(3, [INCR]));

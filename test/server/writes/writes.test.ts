@@ -366,3 +366,25 @@ test("on a slow disk, few commands wait for the entry before them, and many do n
   for (let i = 0; i < 200; i++) write(`k${i}`);
   expect(proposed.length).toBe(3);
 });
+
+test("another node's commands that the log refuses are proposed again, in order", () => {
+  leadership = { isLeader: true, term: 5, leader: 1 };
+  const { propose } = raft;
+  raft.propose = () => ({ ok: false, reason: "transferring" });
+  writes.receive(4, 5, foreign(1, "x"));
+  writes.send();
+  raft.propose = propose;
+  writes.receive(4, 5, foreign(2, "y"));
+  writes.send();
+  expect(proposedKeys()).toEqual(["x", "y"]);
+});
+
+test("a new leader dates no entry before it knows log time", () => {
+  leadership = { isLeader: true, term: 6, leader: 1 };
+  write("a");
+  expect(proposedKeys()).toEqual([]);
+  // No entry of an earlier term, with a later time, can follow now.
+  ops.setApplied({ ...ops.applied, term: 6 });
+  writes.send();
+  expect(proposedKeys()).toEqual(["a"]);
+});

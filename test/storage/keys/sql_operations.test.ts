@@ -561,6 +561,57 @@ test("stored keys are due behind one that was deleted since", () => {
   void ops.close();
 });
 
+test("a key that is deleted after its flush does not come back", () => {
+  const { ops, applied } = make(1e6);
+  for (const key of ["deleted", "kept"]) ops.set(0, key, "v", NO_EXPIRY);
+  applied();
+  ops.flushAll();
+  ops.del(0, "deleted");
+  applied();
+  ops.reload();
+  expect([...ops.keys(0)]).toEqual(["kept"]);
+  void ops.close();
+});
+
+test("a key that is deleted during its flush does not come back", () => {
+  const { clock, ops, applied } = make(1e9);
+  for (let i = 0; i < 5000; i++) ops.set(0, `k${i}`, "v", NO_EXPIRY);
+  applied();
+  ops.flushWaitMs();
+  Object.assign(clock, { nowMs: 5000, stepMs: 1 });
+  expect(ops.flushStep(0)).toBe(true);
+  // The flush has written the first key, but not the last.
+  const deleted = ["k0", "k4999"];
+  for (const key of deleted) ops.del(0, key);
+  applied();
+  ops.reload();
+  expect([...ops.keys(0)].filter((key) => deleted.includes(key))).toEqual([]);
+  void ops.close();
+});
+
+test("the keys and their applied index are committed together", () => {
+  let onCommit = () => {};
+  const { sql, ops, applied } = make(1e6, (sql) => ({
+    path: sql.path,
+    prepare: (text) => sql.prepare(text),
+    close: () => sql.close(),
+    exec: (text) => {
+      sql.exec(text);
+      if (text === "COMMIT") onCommit();
+    },
+  }));
+  // What a start finds after a crash that follows the commit.
+  const committed: unknown[] = [];
+  onCommit = () => committed.push(sql.prepare("SELECT log_index, value FROM applied, redis").get());
+  for (const value of ["first", "second"]) {
+    ops.set(0, "k", value, NO_EXPIRY);
+    applied();
+    ops.flushAll();
+  }
+  expect(committed).toEqual([{ log_index: 1, value: "first" }, { log_index: 2, value: "second" }]);
+  void ops.close();
+});
+
 test("keys that are written while a flush stores FLUSHDB are not purged with the old ones", () => {
   const { clock, ops, applied } = make(1e9);
   const fill = (prefix: string) => {

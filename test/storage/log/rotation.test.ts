@@ -88,6 +88,33 @@ test("the state of the node moves to the next database", () => {
   log.close();
 });
 
+test("a compaction of the whole log returns the space of its last row too", () => {
+  const log = open();
+  fill(log, 1);
+  log.compact(snapshotAt(1, 1));
+  while (log.reclaim(true));
+  expect(bytesIn(directory.path)).toBeLessThan(LARGE);
+  log.close();
+});
+
+test("entries that replace cached ones are read in their place", () => {
+  const log = open({ cacheBytes: 1e6 });
+  fill(log, 3, 20);
+  expect(() => log.append([entry(2, 2)], { term: 2, votedFor: 0, commit: 0 })).not.toThrow();
+  expect(stored(log)).toEqual([entry(1, 1), entry(2, 2)].map(plain));
+  log.close();
+});
+
+test("a truncation removes all later rows, not only the first", () => {
+  let log = open();
+  fill(log, 4, 20);
+  log.append([entry(2, 2)], { term: 2, votedFor: 0, commit: 0 });
+  log.close();
+  log = open();
+  expect(stored(log)).toEqual([entry(1, 1), entry(2, 2)].map(plain));
+  log.close();
+});
+
 test("truncated entries of sealed databases do not come back", () => {
   let log = open();
   fill(log, 11);
