@@ -91,6 +91,8 @@ export interface StorageOutside {
   openDirectory(driver: SqliteDriver, path: string): DataDirectory;
   checkpointer(state: SqlDatabase, driver: SqliteDriver, disk: Disk): Checkpointer;
   logWriter(driver: SqliteDriver): LogWriter;
+  /** The salt for the checksums of a new log; by default a random one. */
+  readonly logSalt?: number;
   stateFile(options: StateFileOptions): StateFile;
   scanState(task: ScanTask): Promise<ScanResult>;
   writeRdb(task: RdbTask): Promise<RdbFile>;
@@ -172,6 +174,7 @@ function open(
       databaseBytes: logBytesMax / LOG_DATABASES,
       writer: options.logWriter,
       makeWriter: outside.logWriter,
+      salt: outside.logSalt,
       reserve,
       witness: logWitnessFile(disk, directory.path),
       isChecked: true,

@@ -1,4 +1,4 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { runSeeds } from "../../src/simulator/many.ts";
 import { simulate } from "../../src/simulator/simulation.ts";
@@ -22,6 +22,15 @@ test("the same seed gives the same trace, byte for byte", async () => {
     expect(second.hash).toBe(first.hash);
     expect(first.trace.lines.length).toBeGreaterThan(50);
   }
+}, SLOW_MS);
+
+// Even the salt of a log changes the size of its rows, and with it the moment at which it is full.
+test("a run draws nothing from the system's randomness", async () => {
+  const spies = [spyOn(crypto, "getRandomValues"), spyOn(Math, "random")];
+  await simulate({ seed: 3, ticks: 800, real });
+  const calls = spies.map(({ mock }) => mock.calls.length);
+  for (const spy of spies) spy.mockRestore();
+  expect(calls).toEqual([0, 0]);
 }, SLOW_MS);
 
 test("fixed seeds hold", async () => {

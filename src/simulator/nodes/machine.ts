@@ -1,6 +1,7 @@
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { crc32 } from "node:zlib";
 import { type Clock, sleep } from "../../base/clock.ts";
 import { LogMeta } from "../../storage/log/meta.ts";
 import { databasePath } from "../../storage/log/rotation.ts";
@@ -110,6 +111,7 @@ export class MemoryMachine implements Machine, DiskFaults {
     const outside: StorageOutside = {
       clock: busyClock(process, () => this.random()),
       entropy: this.#options.entropy,
+      logSalt: crc32(this.#options.host),
       disk: this.disk,
       openDirectory: () => ({
         path,
@@ -268,6 +270,7 @@ export class RealMachine implements Machine {
     const outside: StorageOutside = {
       clock: busyClock(process, random),
       entropy: this.#options.entropy,
+      logSalt: crc32(this.#options.host),
       disk: SYSTEM_DISK_NOW,
       openDirectory: (driver, at) => {
         const directory = openDataDirectory(driver, at);

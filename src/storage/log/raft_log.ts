@@ -55,6 +55,8 @@ export interface RaftLogOptions {
   readonly reserve?: DiskReserve;
   /** Takes the end of the log after each commit. */
   readonly witness?: WitnessFile<LogWitness>;
+  /** The salt for the checksums if the log is new; by default a random one. */
+  readonly salt?: number;
   /** Opens an existing log only to check and read it. End it with `abandon`. */
   readonly isReadOnly?: boolean;
   /** Skips the checks of the files, which another opening has just made. */
@@ -113,6 +115,7 @@ export class RaftLog implements LogStore {
       databaseBytes,
       access: options.isReadOnly ? "readOnly" : isShareable ? "shareable" : "exclusive",
       isChecked: options.isChecked === true,
+      salt: options.salt,
     });
     this.#witness = options.witness;
     this.#hasUnsynced = this.#witness?.read()?.hasUnsynced === true;

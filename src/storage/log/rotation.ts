@@ -38,6 +38,8 @@ export interface RotationOptions {
   readonly access: "exclusive" | "shareable" | "readOnly";
   /** Whether the files have just passed the checks of another opening. */
   readonly isChecked: boolean;
+  /** For the checksums of a new log; undefined: a random one. */
+  readonly salt: number | undefined;
 }
 
 /** The path of a log's database: log.db for number 0, then log-1.db, log-2.db and so on. */
@@ -75,7 +77,9 @@ export class LogRotation {
     }
     try {
       const isNew = disk.size(path) === undefined;
-      const [salt] = access === "readOnly" ? [] : crypto.getRandomValues(new Uint32Array(1));
+      const salt = access === "readOnly"
+        ? undefined
+        : options.salt ?? crypto.getRandomValues(new Uint32Array(1))[0];
       this.active = this.#open(0, salt);
       this.#databases.push(this.active);
       if (isNew) disk.syncDirectory(dirname(path));
