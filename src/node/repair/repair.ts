@@ -55,7 +55,7 @@ export interface RepairOptions {
   readonly driver: SqliteDriver;
   readonly outside:
     & Pick<Outside, "clock" | "entropy" | "net" | "names">
-    & Pick<StorageOutside, "disk" | "openDirectory">;
+    & Pick<StorageOutside, "disk" | "logSalt" | "openDirectory">;
   readonly logger: Logger;
   readonly signal?: AbortSignal;
 }
@@ -210,12 +210,12 @@ class Repair {
 
   /** Term, vote and the entries after the snapshot stay, so the node keeps all its promises. */
   async #replaceState(): Promise<string | undefined> {
-    const { outside: { disk, clock }, directory, driver, logger } = this.#context;
+    const { outside: { disk, clock, logSalt }, directory, driver, logger } = this.#context;
     this.#markPending();
     Inspection.run(driver, disk, directory, checkLog);
     const reserve = new DiskReserve(disk, directory.path);
     const witness = logWitnessFile(disk, directory.path);
-    const opening = { disk, reserve, witness, isChecked: true };
+    const opening = { disk, reserve, witness, salt: logSalt, isChecked: true };
     const log = this.#log = openRaftLog(driver, directory.logPath, opening);
     const store = new SnapshotStore(directory.snapshotsPath, disk);
     store.forget();
