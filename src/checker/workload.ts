@@ -97,11 +97,6 @@ export class Workload {
     return this.#slots.some((slot) => slot.key === key);
   }
 
-  /** Uses new keys from now on. */
-  renewAll(): void {
-    for (const slot of this.#slots) this.#renew(slot);
-  }
-
   #add(model: ModelName, isGroup: boolean): void {
     const slot = { model, isGroup, key: "", commands: 0 };
     this.#renew(slot);

@@ -91,7 +91,7 @@ export interface ClientView {
 
 /**
  * How fresh the data of a read must be, strongest level first. A stale read may limit the age of
- * the data: see read_level.ts.
+ * the data: see levels.ts.
  */
 export type Consistency = "linearizable" | "lease" | `stale ${number}ms` | "stale";
 

@@ -69,7 +69,7 @@ export class Server {
   }
 
   /** A read replica answers from its own data, unless a client chooses another level. */
-  get readLevel(): Consistency | undefined {
+  get defaultConsistency(): Consistency | undefined {
     const { raft: { configuration }, identity } = this.#group;
     return isReplica(configuration, identity.nodeId) ? "stale" : undefined;
   }

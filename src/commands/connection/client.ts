@@ -7,7 +7,7 @@ import { localContainer } from "../define_local.ts";
 import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import { parseConsistency, parseDurability } from "../read_level.ts";
+import { parseConsistency, parseDurability } from "../levels.ts";
 import { trackingSubcommands } from "./tracking.ts";
 import { parseClientFilter } from "./client_filter.ts";
 import type { ClientView } from "../client_view.ts";

@@ -1,5 +1,5 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
-import { parseConsistency, parseDurability } from "../../commands/read_level.ts";
+import { parseConsistency, parseDurability } from "../../commands/levels.ts";
 import type { Consistency, Durability } from "../../commands/client_view.ts";
 import {
   IDEMPOTENCY_KEY_BYTES_MAX,
@@ -42,20 +42,20 @@ export class ParsedHeaders {
   /** The header Balsa-Database. */
   readonly database: Bytes | null;
   readonly clusterId: string;
-  readonly readLevel: Consistency | undefined;
+  readonly defaultConsistency: Consistency | undefined;
 
   constructor(
     headers: HttpRequest["headers"],
     foreign: HttpProblem | undefined,
     clusterId: string,
-    readLevel: Consistency | undefined,
+    defaultConsistency: Consistency | undefined,
   ) {
     this.authorization = headers.get("authorization");
     this.foreign = foreign;
-    this.requestOptions = optionsOf(headers, clusterId, readLevel);
+    this.requestOptions = optionsOf(headers, clusterId, defaultConsistency);
     this.database = headers.get("balsa-database");
     this.clusterId = clusterId;
-    this.readLevel = readLevel;
+    this.defaultConsistency = defaultConsistency;
   }
 }
 
@@ -70,7 +70,7 @@ export function optionsOf(
 ): RequestOptions | HttpProblem {
   const format = replyFormat(headers);
   if (format instanceof HttpProblem) return format;
-  const consistency = readLevel(headers) ?? byDefault;
+  const consistency = consistencyOf(headers) ?? byDefault;
   if (consistency instanceof HttpProblem) return consistency;
   const minIndex = minIndexOf(headers, consistency, clusterId);
   if (minIndex instanceof HttpProblem) return minIndex;
@@ -114,7 +114,7 @@ function replyFormat(headers: HttpRequest["headers"]): ReplyFormat | HttpProblem
 }
 
 /** Parses the header Balsa-Consistency. */
-function readLevel(headers: HttpRequest["headers"]): Consistency | HttpProblem | undefined {
+function consistencyOf(headers: HttpRequest["headers"]): Consistency | HttpProblem | undefined {
   const header = headers.get("balsa-consistency");
   if (header === null) return undefined;
   return parseConsistency(header) ?? new HttpProblem(

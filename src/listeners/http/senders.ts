@@ -33,7 +33,7 @@ export interface Sender {
 export interface SendersOptions {
   readonly executor: Pick<
     HttpExecutor,
-    "state" | "readLevel" | "users" | "tenants" | "databaseCount"
+    "state" | "defaultConsistency" | "users" | "tenants" | "databaseCount"
   >;
   readonly authorizer: Authorizer;
   readonly cors: CorsPolicy;
@@ -122,11 +122,11 @@ export class Senders {
 
   /** Returns what the headers report. A client's next request mostly has the same headers. */
   #parsed(headers: HttpRequest["headers"], clusterId: string): ParsedHeaders {
-    const readLevel = this.#executor.readLevel();
+    const defaultConsistency = this.#executor.defaultConsistency();
     const known = headers.derived;
     if (
       known instanceof ParsedHeaders && known.clusterId === clusterId &&
-      known.readLevel === readLevel
+      known.defaultConsistency === defaultConsistency
     ) {
       return known;
     }
@@ -135,7 +135,7 @@ export class Senders {
       : this.#hostNames.allows(headers.get("host"))
       ? undefined
       : FOREIGN_HOST;
-    return headers.derived = new ParsedHeaders(headers, foreign, clusterId, readLevel);
+    return headers.derived = new ParsedHeaders(headers, foreign, clusterId, defaultConsistency);
   }
 }
 

@@ -74,7 +74,7 @@ export interface HttpExecutor {
   execute(commands: readonly (readonly Bytes[])[], options?: ExecuteOptions): Promise<Outcome>;
   state(): NodeState;
   /** The consistency of reads whose request asks for none, if this node has one of its own. */
-  readLevel(): Consistency | undefined;
+  defaultConsistency(): Consistency | undefined;
   /** Waits until this node has applied a log entry. Resolves to false if that takes too long. */
   reached(index: number): Promise<boolean>;
   /** Whether this node can serve requests now, or the reason why not. */

@@ -121,7 +121,7 @@ function accept(
     isSecure: options.tls !== undefined,
     passwordRequired: () => server.access.passwordRequired,
     restriction: () => server.access.restrictionOf("default"),
-    readLevel: server.readLevel,
+    defaultConsistency: server.defaultConsistency,
     levels: server.levels,
   }, options);
   sessions.add(session);

@@ -42,7 +42,7 @@ export function makeHttpExecutor(
       const { isSharded } = ops.shards;
       return { index: ops.applied.index, node: nodeId, role: ROLES[role], clusterId, isSharded };
     },
-    readLevel: () => core.server?.readLevel,
+    defaultConsistency: () => core.server?.defaultConsistency,
     reached: (index) => core.group?.whenApplied(index) ?? Promise.resolve(false),
     readiness: () => readiness(core),
     cluster: () => core.clusterView?.status(),
@@ -90,7 +90,7 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
       remoteAddress: "",
       localAddress: "",
       passwordRequired: NEVER,
-      readLevel: options?.consistency,
+      defaultConsistency: options?.consistency,
       durability: options?.durability,
       levels: server.levels,
       tenant: options?.tenant,

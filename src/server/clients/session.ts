@@ -95,7 +95,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   /** The levels that the client has chosen. */
   #consistency: Consistency | undefined;
   #durability: Durability | undefined;
-  readonly #readLevel: Consistency | undefined;
+  readonly #defaultConsistency: Consistency | undefined;
   readonly #levels: DefaultLevels | undefined;
   readonly #passwordRequired: () => boolean;
   readonly #restriction: (() => User | undefined) | undefined;
@@ -108,7 +108,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.remoteAddress = options.remoteAddress;
     this.localAddress = options.localAddress;
     this.isSecure = options.isSecure === true;
-    this.#consistency = this.#readLevel = options.readLevel;
+    this.#consistency = this.#defaultConsistency = options.defaultConsistency;
     this.#durability = options.durability;
     this.#levels = options.levels;
     this.#passwordRequired = options.passwordRequired;
@@ -209,7 +209,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.noTouch = false;
     this.isReadOnly = false;
     this.replyMode = "on";
-    this.#consistency = this.#readLevel;
+    this.#consistency = this.#defaultConsistency;
     this.#durability = undefined;
   }
 }
@@ -224,7 +224,7 @@ export interface SessionOptions {
   readonly isSecure?: boolean;
   readonly passwordRequired: () => boolean;
   /** The levels until the client sets others. They override `levels`. */
-  readonly readLevel?: Consistency;
+  readonly defaultConsistency?: Consistency;
   readonly durability?: Durability;
   /** Without it, reads are linearizable, and writes wait for disks. */
   readonly levels?: DefaultLevels;

@@ -31,7 +31,6 @@ export const METRIC_NAMES = [
   "loopLateMs",
   "freeBytes",
 ] as const;
-export type MetricName = typeof METRIC_NAMES[number];
 
 /** Counters that only grow, until they are reset. */
 export type Counters = Readonly<

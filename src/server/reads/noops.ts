@@ -8,7 +8,7 @@ import type { SourceTable } from "../../storage/metadata/source.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
 import type { Look } from "../clients/session.ts";
-import { isStale } from "../../commands/read_level.ts";
+import { isStale } from "../../commands/levels.ts";
 import type { ClientRequest } from "../clients/request.ts";
 
 /** Longer requests are not tried, as they would be processed twice. */

@@ -3,7 +3,7 @@ import type { DataCommand } from "../../commands/command.ts";
 import { DataContext, type Notifier, ReplyTooLong } from "../../commands/data_context.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
 import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
-import { ageMaxMs, isStale } from "../../commands/read_level.ts";
+import { ageMaxMs, isStale } from "../../commands/levels.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";

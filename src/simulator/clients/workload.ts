@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
-import { ageMaxMs } from "../../commands/read_level.ts";
+import { ageMaxMs } from "../../commands/levels.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { Session } from "../../server/clients/session.ts";
 import type { WatchedKey } from "../../server/clients/watches.ts";

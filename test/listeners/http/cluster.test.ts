@@ -122,7 +122,7 @@ test("BatchSession reads at the level it is given", () => {
   };
   const server = {} as Server;
   expect(new BatchSession(server, [], options).consistency).toBe("linearizable");
-  expect(new BatchSession(server, [], { ...options, readLevel: "stale" }).consistency)
+  expect(new BatchSession(server, [], { ...options, defaultConsistency: "stale" }).consistency)
     .toBe("stale");
 });
 

@@ -40,7 +40,7 @@ export function fakeExecutor(ready: { reason: string }): HttpExecutor {
         position: { index: 9, position: commands.length },
       });
     },
-    readLevel: () => "linearizable",
+    defaultConsistency: () => "linearizable",
     state: () => HERE,
     reached: (index) => Promise.resolve(index <= 100),
     readiness: () => Promise.resolve({ ready: ready.reason === "", reason: ready.reason }),

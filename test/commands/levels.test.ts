@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { ageMaxMs, isStale, parseConsistency } from "../../src/commands/read_level.ts";
+import { ageMaxMs, isStale, parseConsistency } from "../../src/commands/levels.ts";
 
 test("a consistency level may limit the age of stale data", () => {
   const levels = ["linearizable", "Lease", " STALE ", "stale 500ms", "stale  1.5s", "stale 2h"];
