@@ -387,10 +387,11 @@ export async function until(
   probe: () => boolean | Promise<boolean>,
   what: string,
   timeoutMs = 120_000,
+  intervalMs = 20,
 ): Promise<void> {
   const end = Date.now() + timeoutMs;
   while (!(await probe())) {
     if (Date.now() > end) throw new Error(`Waited ${timeoutMs} ms in vain for: ${what}`);
-    await sleep(20);
+    await sleep(intervalMs);
   }
 }

@@ -11,6 +11,7 @@ import {
   freePort,
   launch,
   type Launched,
+  ROOT,
   type Runtime,
   scratchDirectory,
   sleep,
@@ -20,6 +21,11 @@ import { type Decoded, RespClient, RespError } from "../resp_client.ts";
 import { hostPort } from "../../../src/runtime/listen_error.ts";
 import { storedTrees } from "../../../src/simulator/stored_trees.ts";
 import type { TestClock } from "../test_clock.ts";
+
+/** The interval for asking all nodes during a start or an election, which takes a while. */
+export const SLOW_POLL_MS = 80;
+/** Halves the time that Node.js takes to start from the source. */
+const NODE_COMPILE_CACHE = join(ROOT, "node_modules/.cache/node");
 
 export interface ClusterOptions {
   readonly nodes?: number;
@@ -111,7 +117,7 @@ export class ClusterNode {
     const words = [...wrapper, ...command, "serve", "--data", this.data, "--host", this.host];
     words.push("--port", String(this.port), "--http-port", "0");
     words.push("--peer-port", String(this.peerPort), ...this.args);
-    this.#running = launch(words, this.data, { ...env, ...more });
+    this.#running = launch(words, this.data, { NODE_COMPILE_CACHE, ...env, ...more });
     const running = this.#running;
     running.server.exited.then((exit) => {
       this.lastExit = exit;
@@ -252,6 +258,7 @@ export class TestCluster {
       },
       "a leader",
       timeoutMs,
+      SLOW_POLL_MS,
     );
     return found!;
   }
@@ -316,9 +323,10 @@ export class TestCluster {
     probe: () => Promise<boolean>,
     what: string | (() => string),
     timeoutMs: number,
+    intervalMs?: number,
   ): Promise<void> {
     try {
-      await until(probe, "", timeoutMs);
+      await until(probe, "", timeoutMs, intervalMs);
     } catch {
       const text = typeof what === "string" ? what : what();
       throw new Error(`Waited ${timeoutMs} ms in vain for ${text}\n${this.output.slice(-8000)}`);

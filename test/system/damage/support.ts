@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CheckedTable } from "../../../src/storage/checksums/checked_table.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
-import type { ClusterNode, TestCluster } from "../cluster/cluster.ts";
+import { type ClusterNode, SLOW_POLL_MS, type TestCluster } from "../cluster/cluster.ts";
 import { balsaCommand, DEFAULT_RUNTIME, runToEnd, until } from "../harness.ts";
 
 export function balsa(...args: (string | number)[]) {
@@ -51,6 +51,7 @@ export async function whole(cluster: TestCluster): Promise<void> {
     },
     "a whole cluster",
     60_000,
+    SLOW_POLL_MS,
   ).catch((cause) => {
     throw new Error(nodes.map(({ output }) => output.slice(-3000)).join("\n---\n"), { cause });
   });
