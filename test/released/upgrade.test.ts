@@ -31,6 +31,7 @@ import { everyForm, ON_EVERY_FORM, readsOf } from "./workload.ts";
 afterAll(cleanupAll);
 
 const TIMEOUT_MS = 300_000;
+const SLOW_PAUSE_MS = 100;
 const SMALL_LOG = { BALSA_TEST_LOG_BYTES: String(256 * 1024) };
 
 /** Starts three nodes of the release, with values of every form. */
@@ -156,6 +157,8 @@ class Load {
   away: ClusterNode | undefined;
   readonly #generator = new Generator(1, ON_EVERY_FORM, 0);
   #isOver = false;
+  /** Long, except while the test waits for writes. */
+  #pauseMs = SLOW_PAUSE_MS;
   #turn: Promise<void> = Promise.resolve();
   readonly #done: Promise<void>;
 
@@ -175,7 +178,9 @@ class Load {
 
   async more(): Promise<void> {
     const { written } = this.counts;
+    this.#pauseMs = 2;
     await Promise.race([this.#done, until(() => this.counts.written > written + 150, "writes")]);
+    this.#pauseMs = SLOW_PAUSE_MS;
   }
 
   stop(): Promise<void> {
@@ -209,7 +214,7 @@ class Load {
     }
     this.counts[replies.at(-1) === null ? "aborted" : "committed"]++;
     this.counts.written += 5;
-    await sleep(2);
+    await sleep(this.#pauseMs);
   }
 }
 
@@ -255,11 +260,12 @@ async function leaveBehind(cluster: TestCluster, node: ClusterNode): Promise<voi
   await node.stop();
   const leader = await cluster.leader();
   const last = Number((await leader.info())!.raft_last_index);
-  await until(async () => {
+  const isPurged = async () => {
     orThrow(await leader.command("SET", "filler", "x".repeat(200_000)));
     orThrow(await leader.command("SPOP", "integers:2"));
     return Number((await leader.info())!.raft_snapshot_index) > last + 1;
-  }, "the log to be purged");
+  };
+  await until(isPurged, "the log to be purged", undefined, SLOW_PAUSE_MS);
 }
 
 testWithRelease("snapshots go from the release to this one, and never back", async () => {

@@ -25,7 +25,7 @@ import type { TestClock } from "../test_clock.ts";
 /** The interval for asking all nodes during a start or an election, which takes a while. */
 export const SLOW_POLL_MS = 80;
 /** Halves the time that Node.js takes to start from the source. */
-const NODE_COMPILE_CACHE = join(ROOT, "node_modules/.cache/node");
+const NODE_COMPILE_CACHE = process.env.NODE_COMPILE_CACHE ?? join(ROOT, "node_modules/.cache/node");
 
 export interface ClusterOptions {
   readonly nodes?: number;

@@ -1,7 +1,8 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { STATE_VERSION_NEWEST } from "../../../src/state_versions.ts";
 import { type Decoded, RespError } from "../resp_client.ts";
-import { cleanupAll, ROOT, runToEnd, sleep, until } from "../harness.ts";
+import { cleanupAll, sleep, until } from "../harness.ts";
+import { balsa } from "../damage/support.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
 
 const LONG = 300_000;
@@ -28,6 +29,13 @@ afterAll(async () => {
 async function expectReplicas(count: number): Promise<void> {
   const expected = { raft_voters: "3", raft_learners: "0", raft_replicas: String(count) };
   expect(await (await cluster.leader()).info()).toMatchObject(expected);
+}
+
+async function setKeys(value: string): Promise<void> {
+  const client = await cluster.nodes[0].client();
+  for (let i = 0; i < 100; i += 10) {
+    await client.pipeline(Array.from({ length: 10 }, (_, j) => ["SET", `k${i + j}`, value]));
+  }
 }
 
 test("replicas have all data, and neither vote nor count", async () => {
@@ -113,7 +121,7 @@ test("a replica is fed by another one, and by the leader when that is lost", asy
     await node.ready();
     await until(() => node.output.includes("fed by another node"), "a feeder");
   }
-  for (let i = 0; i < 100; i++) await cluster.nodes[0].command("SET", `k${i}`, "x".repeat(1000));
+  await setKeys("x".repeat(1000));
   await cluster.converged();
   await first.kill9();
   await until(() => fed[0].output.includes("fed by the leader"), "the leader's entries");
@@ -129,7 +137,7 @@ test(
   async () => {
     const [first] = replicas;
     const write = async (value: string) => {
-      for (let i = 0; i < 100; i++) await cluster.nodes[0].command("SET", `k${i}`, value);
+      await setKeys(value);
       await cluster.converged();
       // Without the log from its beginning, a node needs a snapshot.
       for (const node of cluster.nodes) if (node.isRunning) await node.command("RAFT.SNAPSHOT");
@@ -146,9 +154,8 @@ test(
     expect(sent()).toEqual(before);
     const id = (await fed.info())?.raft_node_id;
     const { port } = await cluster.leader();
-    const words = [process.execPath, `${ROOT}/cli/main.ts`, "status", "-p", `${port}`];
     const row = new RegExp(`^ *${id} .* replica +up +fed +\\d+ +0 `, "m");
-    await until(async () => row.test((await runToEnd(words)).output), "its row in the status");
+    await until(async () => row.test((await balsa("status", "-p", port)).output), "its row");
 
     // It was away for long, and its feeder is lost: the leader serves it.
     await fed.kill9();
@@ -167,10 +174,8 @@ test(
 test("status, CLUSTER NODES, SENTINEL and INFO show a replica, and remove ends it", async () => {
   const [replica] = replicas;
   const [{ port }] = cluster.nodes;
-  const balsa = (...words: string[]) =>
-    runToEnd([process.execPath, `${ROOT}/cli/main.ts`, ...words, "-p", `${port}`]);
   const id = (await replica.info())?.raft_node_id ?? "";
-  const { output } = await balsa("status");
+  const { output } = await balsa("status", "-p", port);
   expect(output).toMatch(new RegExp(`${id} +${replica.address} +replica +up`));
   await until(async () => {
     const nodes = String(await cluster.nodes[0].command("CLUSTER", "NODES"));
@@ -185,7 +190,7 @@ test("status, CLUSTER NODES, SENTINEL and INFO show a replica, and remove ends i
   expect(leaderInfo?.connected_slaves).toBe("2");
   expect(leaderInfo?.[`slave${cluster.nodes.length - 2}`]).toContain("state=online");
 
-  expect((await balsa("remove", replica.address)).code).toBe(0);
+  expect((await balsa("remove", replica.address, "-p", port)).code).toBe(0);
   await expectReplicas(cluster.nodes.length - 4);
 }, LONG);
 

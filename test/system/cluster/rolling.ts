@@ -5,12 +5,15 @@ import type { ClusterNode, TestCluster } from "./cluster.ts";
 
 /** A pause after each write, so that the nodes get the processors. */
 const PAUSE_MS = 5;
+/** The pause while a node starts, during which the others see no change. */
+const START_PAUSE_MS = 200;
 
 /** Writes to one node at a time, except to the one that is `away`. Keeps the errors. */
 export class Load {
   readonly failures: string[] = [];
   written = 0;
   away: ClusterNode | undefined;
+  pauseMs = PAUSE_MS;
   #isOver = false;
   readonly clients: number;
   readonly #done: Promise<unknown>;
@@ -35,7 +38,7 @@ export class Load {
         const reply = await client.command("INCR", `writer:${writer}`);
         if (typeof reply === "number") this.written++;
         else this.failures.push(JSON.stringify(reply));
-        await sleep(PAUSE_MS);
+        await sleep(this.pauseMs);
       }
       client.close();
     }
@@ -56,7 +59,11 @@ export async function restartEach(
     // Let its clients finish their current commands.
     await sleep(200);
     expect(await node.stop()).toBe(0);
+    const from = node.output.length;
     node.start(settings(i));
+    load.pauseMs = START_PAUSE_MS;
+    await until(() => !node.isRunning || node.output.includes("peers on", from), "a start");
+    load.pauseMs = PAUSE_MS;
     await node.ready();
     await until(
       async () => (await Promise.all(nodes.map(seesAll))).every(Boolean),

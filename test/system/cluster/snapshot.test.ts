@@ -34,13 +34,13 @@ class Load {
     for (let i = 0; !this.#isStopped; i++) {
       const [key, value] = [`load:${i % 200}`, `${i}`];
       if (await this.#node.command("SET", key, value) === "OK") this.acknowledged.set(key, value);
-      await sleep(2);
+      await sleep(20);
     }
   }
 }
 
 /** Writes enough data through a node that the logs of all nodes are purged. */
-async function fill(node: ClusterNode, megabytes = 6): Promise<void> {
+async function fill(node: ClusterNode, megabytes = 3): Promise<void> {
   const client = await node.client();
   const before = Number((await node.info())?.raft_applied);
   for (let i = 0; i < megabytes * 125; i += DEPTH) {
@@ -181,7 +181,8 @@ test("commands on their way when a snapshot covers them are answered as unknown"
   const sends = Array.from({ length: 400 }, () => client.command("INCR", "counter"));
   await sleep(5);
   follower.signal("SIGSTOP");
-  await fill(leader);
+  // More than the buffers of its connection hold.
+  await fill(leader, 6);
   follower.signal("SIGCONT");
   const replies = await Promise.all(sends);
   const unknown = replies.filter((reply) => isError(reply, "UNKNOWN"));
