@@ -86,6 +86,35 @@ function safeInteger(line: string): number | bigint {
   return Number.isSafeInteger(value) ? value : BigInt(line);
 }
 
+/** How far the text of a reply has been scanned. */
+interface Scan {
+  /** The end of the last complete value or header of an aggregate. */
+  readonly end: number;
+  /** The number of values that the reply still lacks. */
+  readonly missing: number;
+  /** The minimum number of bytes from `end` with which the scan can continue. */
+  readonly needed: number;
+}
+
+const VALUES_PER_ITEM: Readonly<Record<string, number>> = { "*": 1, "~": 1, ">": 1, "%": 2 };
+
+/** Skips values. It can resume within an aggregate, so that a long reply is scanned only once. */
+function scan(text: string, end: number, missing: number): Scan {
+  for (; missing > 0; missing--) {
+    const values = VALUES_PER_ITEM[text[end]];
+    const lineEnd = values === undefined ? -1 : text.indexOf("\r\n", end);
+    if (lineEnd >= 0) {
+      missing += values * Math.max(0, Number(text.slice(end + 1, lineEnd)));
+      end = lineEnd + 2;
+      continue;
+    }
+    const parsed = parseReply(text, end);
+    if (typeof parsed === "number") return { end, missing, needed: parsed - end };
+    end = parsed.end;
+  }
+  return { end, missing, needed: 0 };
+}
+
 interface Waiter {
   resolve(raw: string): void;
   reject(error: Error): void;
@@ -100,6 +129,9 @@ export class RespClient {
   #chunksLength = 0;
   #buffer = "";
   #at = 0;
+  /** The scanned beginning of an incomplete reply, which precedes `#at`. */
+  #scanned = "";
+  #missing = 1;
   #needed = 0;
   #closed = false;
 
@@ -129,7 +161,7 @@ export class RespClient {
 
   /** Received bytes that were not read as a reply. */
   get unread(): string {
-    return this.#flat().slice(this.#at);
+    return this.#scanned + this.#flat().slice(this.#at);
   }
 
   /** Sends bytes. Resolves when the kernel has accepted them. */
@@ -213,14 +245,13 @@ export class RespClient {
       const held = this.#buffer.length - this.#at + this.#chunksLength;
       if (held < Math.max(1, this.#needed)) break;
       const text = this.#flat();
-      const parsed = parseReply(text, this.#at);
-      if (typeof parsed === "number") {
-        this.#needed = parsed - this.#at;
-        break;
-      }
-      this.#needed = 0;
-      const raw = text.slice(this.#at, parsed.end);
-      this.#at = parsed.end;
+      const { end, missing, needed } = scan(text, this.#at, this.#missing);
+      const raw = this.#scanned + text.slice(this.#at, end);
+      this.#at = end;
+      this.#needed = needed;
+      this.#missing = missing > 0 ? missing : 1;
+      this.#scanned = missing > 0 ? raw : "";
+      if (missing > 0) break;
       this.#waiters.shift()?.resolve(raw);
     }
     if (this.#closed) {
