@@ -30,7 +30,8 @@ export function useBrowser(): OpenPage {
   const errors: string[] = [];
   beforeAll(async () => {
     await buildConsole();
-    const executablePath = Bun.which("chromium") ?? undefined;
+    // The headless shell is Chromium without tabs and toolbars, which cost a second for each page.
+    const executablePath = Bun.which("chromium-headless-shell") ?? Bun.which("chromium")!;
     browser = await chromium.launch({ executablePath, args: QUIET, timeout: 60_000 });
   }, 90_000);
   afterEach(async () => {
