@@ -33,7 +33,7 @@ const limitOf = async (client: RespClient) =>
 /** Keys of 60 to 100 MB each: no node of 256 MB can hold one several times. */
 async function fill(client: RespClient): Promise<void> {
   const send = async (commands: readonly (readonly string[])[]) => {
-    const replies = await Promise.all(commands.map((argv) => client.command(...argv)));
+    const replies = await client.pipeline(commands);
     expect(replies.filter((reply) => reply instanceof RespError)).toEqual([]);
   };
   for (let j = 0; j < 60; j++) {

@@ -108,11 +108,11 @@ export class Image {
     this.#running.push(running);
     await running.waitFor(/Ready to accept connections/);
     const processes = descendantsOf(running.server.pid);
-    const pid = processes.at(-1)!;
-    const enter = ["nsenter", `--target=${processes[0]}`, "--net", "--pid", "--mount"];
+    const { pid, user } = processes.at(-1)!;
+    const enter = ["nsenter", `--target=${processes[0].pid}`, "--net", "--pid", "--mount"];
     const addresses = outputOf([...enter, "ss", "-Hltn"]).matchAll(/(\S+):(\d+) /g);
     return {
-      user: Number(outputOf(["ps", "-o", "uid=", `${pid}`])),
+      user,
       exposedPorts: [...addresses].filter(([, host]) => host !== "127.0.0.1")
         .map(([, , port]) => Number(port)).sort((a, b) => a - b),
       output: running.output(),
@@ -132,7 +132,12 @@ export class Image {
 }
 
 /** A process's oldest child, that one's oldest child, and so on. */
-function descendantsOf(pid: number): number[] {
-  const child = Number(spawnSync("pgrep", ["-o", "-P", `${pid}`], { encoding: "utf8" }).stdout);
-  return child === 0 ? [] : [child, ...descendantsOf(child)];
+function descendantsOf(ancestor: number): { pid: number; user: number }[] {
+  const all = outputOf(["ps", "-e", "--sort=start_time", "-o", "pid=,ppid=,uid="]).split("\n")
+    .map((line) => line.trim().split(/ +/).map(Number));
+  const below = (parent: number): { pid: number; user: number }[] => {
+    const [pid, , user] = all.find(([, ppid]) => ppid === parent) ?? [];
+    return pid === undefined ? [] : [{ pid, user }, ...below(pid)];
+  };
+  return below(ancestor);
 }

@@ -142,7 +142,7 @@ for (const { runtime, isMissing, title } of TURNS) {
         await resp.command("MSET", ...pairs.flat());
       }
       resp.close();
-      await until(async () => (await fetchStatus("/changes?since=0")) === 410, "0 to be gone");
+      await untilGone(0);
       let oldest = 0;
       let reader = read("?since=0");
       // More changes may be trimmed between the response and the next request.
@@ -169,6 +169,15 @@ for (const { runtime, isMissing, title } of TURNS) {
       await until(() => reader.status !== 0, "an answer");
       reader.close();
       return reader.status;
+    }
+
+    /** Asks rarely: until the changes are gone, the node begins to send them for each request. */
+    function untilGone(since: number): Promise<void> {
+      return until(async () => {
+        const isGone = await fetchStatus(`/changes?since=${since}`) === 410;
+        if (!isGone) await sleep(500);
+        return isGone;
+      }, `status 410 for the changes since ${since}`);
     }
 
     test("who stops reading is dropped with an event that says why, and harms nobody", async () => {
@@ -203,7 +212,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       resp.close();
       // There are 33 MB of events for each reader, and old ones are trimmed gradually. When the
       // first half is gone, no reader can continue with only the data in the system's buffers.
-      await until(async () => await fetchStatus(`/changes?since=${half}`) === 410, "the bound");
+      await untilGone(half);
       const grown = residentBytes(server.pid) - before;
       curl.kill("SIGCONT");
       await once(curl, "exit");
