@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { closeSync, ftruncateSync, mkdirSync, openSync, rmSync } from "node:fs";
+import { closeSync, ftruncateSync, mkdirSync, openSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { scratchDirectory } from "../system/harness.ts";
 
@@ -114,6 +114,10 @@ class MountedDisk implements Disk {
   restorePower(): void {
     if (this.#image === undefined) return;
     run("umount", this.#mount);
+    // A mount namespace that any process has made meanwhile keeps the file system that was shut
+    // down, and a mount of the same file would get that again.
+    run("cp", "--sparse=always", this.#image, `${this.#image}.new`);
+    renameSync(`${this.#image}.new`, this.#image);
     run("mount", "-o", "loop", this.#image, this.#mount);
   }
 
