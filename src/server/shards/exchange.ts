@@ -36,6 +36,8 @@ export interface ExchangeListener {
 /** This leader's contact with another shard. */
 interface Contact {
   report?: ShardReport;
+  /** Whether the reports have agreed on the owners of slots since the shard last began to answer. */
+  hasAgreed?: boolean;
   heardMs: number;
   /** When its report was last not older than the hints. */
   newestMs: number;
@@ -118,10 +120,12 @@ export class ReportExchange {
     const holders = [own, ...reports].map(({ id, claims, released }) => {
       return { id, slots: slotsOf(claims, id), released };
     });
-    const problems = [
-      ...ownershipProblems(holders, reports.length === this.#contacts.size),
-      ...reports.flatMap((report) => shardsDiffer(own, report)),
-    ];
+    const ofSlots = ownershipProblems(holders, reports.length === this.#contacts.size);
+    for (const contact of this.#contacts.values()) {
+      if (!reports.includes(contact.report!)) contact.hasAgreed = false;
+      else if (ofSlots.length === 0) contact.hasAgreed = true;
+    }
+    const problems = [...ofSlots, ...reports.flatMap((report) => shardsDiffer(own, report))];
     this.#findings = new Map(problems.map((problem) => {
       const { sinceMs = nowMs } = this.#findings.get(problem.message) ?? {};
       return [problem.message, { problem, sinceMs }];
@@ -207,21 +211,23 @@ export class ReportExchange {
 
   /**
    * The problems between this shard and the others. Only a leader compares them. As reports are not
-   * of one moment, a difference must last.
+   * of one moment, a difference must last. Until then, a shard that has just answered is unchecked.
    */
   problems(): Problem[] {
     const { ops: { shards: { state } }, clock, leadingTerm } = this.#options;
     const nowMs = clock.monotonicMs();
+    const lasting = [...this.#findings.values()].filter(({ problem, sinceMs }) =>
+      problem.code === "shard_backup_missing" || nowMs - sinceMs >= PATIENCE_MS
+    ).map(({ problem }) => problem);
+    const isDisputed = lasting.some(({ code }) => code.startsWith("slots_"));
     const unknown = state.roster.shards.flatMap(({ id }) => {
       if (state.nodes[id]?.isDown) return [shardDown(state, id)];
       if (id === state.self || leadingTerm() === 0) return [];
-      const isChecked = leadingTerm() === this.#term && this.#contacts.get(id)?.report;
+      const contact = leadingTerm() === this.#term ? this.#contacts.get(id) : undefined;
+      const isChecked = contact?.report !== undefined && (contact.hasAgreed || isDisputed);
       return isChecked ? [] : [shardUnchecked(id)];
     });
-    const lasting = [...this.#findings.values()].filter(({ problem, sinceMs }) =>
-      problem.code === "shard_backup_missing" || nowMs - sinceMs >= PATIENCE_MS
-    );
-    return [...unknown, ...lasting.map(({ problem }) => problem)];
+    return [...unknown, ...lasting];
   }
 }
 
