@@ -2,15 +2,20 @@ import { UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
 import { expect, test } from "bun:test";
 import type { DataCommand, LocalCommand } from "../../../src/commands/command.ts";
 import type { DataContext } from "../../../src/commands/data_context.ts";
+import { resolve } from "../../../src/commands/table.ts";
+import { Moved } from "../../../src/commands/sharding/rules.ts";
 import { OK } from "../../../src/resp/reply.ts";
 import { Touches } from "../../../src/server/clients/touches.ts";
 import { Transactions, type TransactionsOptions } from "../../../src/server/transactions.ts";
 import { areUnchanged } from "../../../src/server/clients/watches.ts";
 import { ChangeRecorder } from "../../../src/storage/metadata/change_recorder.ts";
+import type { Roster } from "../../../src/storage/metadata/shard_state.ts";
+import { storedRunners } from "../../commands/typed_runner.ts";
 import { FakeSession } from "../fakes.ts";
 import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 import { requestOf } from "../../../src/server/clients/request.ts";
 
+const openRunner = storedRunners();
 const ops = { shards: { isSharded: false }, work: new WorkMeter() } as DataContext["ops"];
 
 test("a stale WATCH of a key whose time has come by the clock alone watches it", () => {
@@ -83,4 +88,24 @@ test("an EXEC that was given up and comes late does not let the next command go 
     submitted.pop()!.run({ db: 0, isLocal: true, ops } as DataContext, ["EXEC"]);
     expect(session).toMatchObject({ localRunning: true, onGiveUp });
   }
+});
+
+test("a reading EXEC that a new shard has overtaken is redirected as a whole", () => {
+  const { context } = openRunner().runner;
+  let submitted!: DataCommand;
+  const transactions = new Transactions({
+    touches: new Touches(new ChangeRecorder()),
+    submit: (_session: FakeSession, command: DataCommand) => Boolean(submitted = command),
+    monitor: () => {},
+    answers: { ran: () => {}, monotonicMs: () => 0, unread: new UnreadReplies() },
+  } as unknown as TransactionsOptions);
+  const session = new FakeSession();
+  session.beginTransaction();
+  const argv = ["GET", "k"];
+  const command = resolve(argv) as DataCommand;
+  session.transaction!.push({ command, argv, db: 0 }, 1, { databaseCount: 16 });
+  transactions.take(requestOf(session, resolve(["EXEC"]) as LocalCommand, ["EXEC"]));
+  const roster = { id: "r", version: 2, shards: [{ id: "a" }, { id: "b" }] } as unknown as Roster;
+  context.ops.shards.update({ self: "a", roster, runs: [[0, 16383, "b", 1]] });
+  expect(submitted.run(context, ["EXEC"])).toBeInstanceOf(Moved);
 });
