@@ -2,7 +2,8 @@ import { UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
 import { expect, test } from "bun:test";
 import type { DataCommand, LocalCommand } from "../../../src/commands/command.ts";
 import type { DataContext } from "../../../src/commands/data_context.ts";
-import { resolve } from "../../../src/commands/table.ts";
+import { loadCatalog } from "../../../src/commands/acl/catalog.ts";
+import { commands, resolve } from "../../../src/commands/table.ts";
 import { Moved } from "../../../src/commands/sharding/rules.ts";
 import { OK } from "../../../src/resp/reply.ts";
 import { Touches } from "../../../src/server/clients/touches.ts";
@@ -90,7 +91,8 @@ test("an EXEC that was given up and comes late does not let the next command go 
   }
 });
 
-test("a reading EXEC that a new shard has overtaken is redirected as a whole", () => {
+test("a reading EXEC that a new shard has overtaken is redirected as a whole", async () => {
+  await loadCatalog(commands);
   const { context } = openRunner().runner;
   let submitted!: DataCommand;
   const transactions = new Transactions({
