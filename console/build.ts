@@ -1,8 +1,9 @@
 // Makes dist/console.json: the files that a node serves at /console, packed.
 // Usage: bun console/build.ts
 import { createHash } from "node:crypto";
-import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { gzipSync } from "node:zlib";
 
@@ -40,7 +41,10 @@ export async function buildConsole(): Promise<{ bytes: number; inputs: readonly 
     return [path, { type, etag, gzip: packed.toString("base64") }];
   });
   mkdirSync(OUT, { recursive: true });
-  writeFileSync(join(OUT, "console.json"), JSON.stringify(Object.fromEntries(files)));
+  // Another build, or a node that runs from the source, may read the file meanwhile.
+  const partial = join(OUT, `.console.${process.pid}`);
+  writeFileSync(partial, JSON.stringify(Object.fromEntries(files)));
+  renameSync(partial, join(OUT, "console.json"));
   return { bytes, inputs: Object.keys(result.metafile?.inputs ?? {}) };
 }
 

@@ -31,7 +31,9 @@ export function makeGroup(limitMb: number): MemoryGroup | undefined {
       name.includes("swap") ? 0 : limitMb * MIB
     } > ${path}/${name}`
   );
-  const script = [...set, `echo $$ > ${path}/cgroup.procs`, 'exec "$@"'].join("; ");
+  // Compiled code takes memory too, so Bun compiles as early as it does for users.
+  const asUsual = "unset BUN_JSC_startupJITDeferralScale";
+  const script = [...set, `echo $$ > ${path}/cgroup.procs`, asUsual, 'exec "$@"'].join("; ");
   return { path, wrapper: ["sh", "-c", script, "sh"] };
 }
 

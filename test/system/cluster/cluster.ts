@@ -11,7 +11,6 @@ import {
   freePort,
   launch,
   type Launched,
-  ROOT,
   type Runtime,
   scratchDirectory,
   sleep,
@@ -24,8 +23,6 @@ import type { TestClock } from "../test_clock.ts";
 
 /** The interval for asking all nodes during a start or an election, which takes a while. */
 export const SLOW_POLL_MS = 80;
-/** Halves the time that Node.js takes to start from the source. */
-const NODE_COMPILE_CACHE = process.env.NODE_COMPILE_CACHE ?? join(ROOT, "node_modules/.cache/node");
 
 export interface ClusterOptions {
   readonly nodes?: number;
@@ -117,7 +114,7 @@ export class ClusterNode {
     const words = [...wrapper, ...command, "serve", "--data", this.data, "--host", this.host];
     words.push("--port", String(this.port), "--http-port", "0");
     words.push("--peer-port", String(this.peerPort), ...this.args);
-    this.#running = launch(words, this.data, { NODE_COMPILE_CACHE, ...env, ...more });
+    this.#running = launch(words, this.data, { ...env, ...more });
     const running = this.#running;
     running.server.exited.then((exit) => {
       this.lastExit = exit;
