@@ -22,6 +22,8 @@ async function write(port: number, writer: number, isStopped: () => boolean): Pr
       ["SPOP", `set ${writer}`],
       ["SADD", `set ${writer}`, String(count), String(count + 1)],
     ]);
+    // Unpaced, Redis gets far ahead of three nodes that share its processors.
+    await sleep(2);
   }
   client.close();
   return count;
