@@ -28,6 +28,14 @@ async function afterRestart(change: (metadata: Metadata) => void): Promise<Metad
   return after;
 }
 
+test("each part of the metadata that writes a table is in the catalog of tables", () => {
+  const metadata = makeMetadata();
+  const listed = sideTablesOf(metadata);
+  const unlisted = Object.entries(metadata)
+    .filter(([, part]) => "writeSome" in part && !listed.includes(part));
+  expect(unlisted.map(([name]) => name)).toEqual([]);
+});
+
 test("function libraries survive a restart", async () => {
   const { libraries } = await afterRestart(({ libraries }) => libraries.set(1, "code"));
   expect(libraries.rows.map(([, data]) => data)).toEqual(["code"]);
