@@ -16,6 +16,7 @@ import { wasRemoved } from "./serve/removal.ts";
 import { dataDirectoryIn, importDirectoryIn } from "./serve/volume.ts";
 import { UsageError } from "./usage_error.ts";
 import * as kinds from "./value_kinds.ts";
+import { messageOf } from "../src/base/errors.ts";
 
 const FLAGS = {
   data: SERVE_FLAGS.data,
@@ -99,7 +100,7 @@ async function examine(place: readonly string[], pid: number | undefined): Promi
     await Promise.race([probe(listeners), late]);
     return { state: "serving" };
   } catch (error) {
-    return { state: "silent", reason: (error as Error).message };
+    return { state: "silent", reason: messageOf(error) };
   }
 }
 

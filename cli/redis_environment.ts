@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
 import { UsageError } from "./usage_error.ts";
+import { messageOf } from "../src/base/errors.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -19,7 +20,7 @@ export function redisPassword(
       const password = readFileSync(path, "utf8").replace(/[\r\n]+$/, "");
       return { password, variable: `${variable}_FILE` };
     } catch (error) {
-      throw new UsageError(`${variable}_FILE: ${(error as Error).message}`);
+      throw new UsageError(`${variable}_FILE: ${messageOf(error)}`);
     }
   }
   return undefined;

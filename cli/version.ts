@@ -11,7 +11,7 @@ export function version(args: readonly string[]): number {
   return 0;
 }
 
-/** "balsa 0.3.0 (commands of Redis 8.8.0; bun 1.4.5)" */
+/** "balsa VERSION (commands of Redis VERSION; RUNTIME VERSION)" */
 export function versionText(): string {
   return `balsa ${BALSA_VERSION} (commands of Redis ${REDIS_VERSION}; ` +
     `${RUNTIME_NAME} ${RUNTIME_VERSION})`;

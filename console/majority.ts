@@ -36,7 +36,7 @@ export function afterAddition(members: readonly Member[]): string {
 function change(before: Quorum, { voters, majority, up }: Quorum): string {
   const spare = up - majority;
   const outcome = spare < 0
-    ? "that is no majority, and the change is refused"
+    ? "that is not a majority, and the change is refused"
     : spare === 0
     ? "the cluster stops if one more fails"
     : `the cluster survives the failure of ${spare} more`;

@@ -77,7 +77,7 @@ async function check(name: string, run: () => void | Promise<void>): Promise<voi
     console.log(`ok      ${name}`);
   } catch (error) {
     failed++;
-    console.log(`FAILED  ${name}: ${error instanceof Error ? error.message : error}`);
+    console.log(`FAILED  ${name}: ${messageOf(error)}`);
   }
 }
 
@@ -192,6 +192,7 @@ function imports(script: readonly string[], cwd: string, fakesTimers = false): v
     file,
     `import { startBalsa } from "balsa";
 import { connect } from "node:net";
+import { messageOf } from "../src/base/errors.ts";
 ${fakesTimers ? fake : ""}
 const balsa = await startBalsa();
 const socket = connect(balsa.port, balsa.host);

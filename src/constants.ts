@@ -9,6 +9,9 @@ export const REDIS_VERSION = "8.8.0";
 export const REDIS_VERSION_BEFORE = "7.2.0";
 export const BALSA_VERSION = "0.4.0";
 
+/** The ACL user of a connection that has not named one. */
+export const DEFAULT_USER_NAME = "default";
+
 /** The databases of a tenant. `databases` can give the default tenant more, up to the second. */
 export const DATABASE_COUNT = 16;
 export const DATABASES_MAX = 16_384;

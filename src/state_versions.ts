@@ -16,7 +16,7 @@
 
 /** The version of release 0.1.0. */
 export const STATE_VERSION_FIRST: number = 1;
-/** The newest version that this release knows. All changes of one release share a version. */
+/** The newest version that this release knows. Since 0.3.0, each release adds one version. */
 export const STATE_VERSION_NEWEST: number = 8;
 
 /** Each change of behaviour, with the version that introduced it. */
@@ -64,7 +64,7 @@ export const SINCE = {
   /** An XREADGROUP that finds nothing still notes its consumer. */
   idleConsumersSeen: 2,
 
-  // Versions 3 and 4 changed only how state.db stores the data.
+  // Versions 3 and 4 changed only how state.db stores the data. This entry is a lower bound.
 
   /** ACL rules may name only the commands of the log's version; before, those of this one. */
   versionedAclCommands: 4,

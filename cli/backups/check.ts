@@ -13,6 +13,7 @@ import { CHECK_FLAGS } from "./flags.ts";
 import { sizeText, timeText } from "./format.ts";
 import { type Choice, restoreSource, sourceOf } from "./source.ts";
 import { withSqlite } from "../with_sqlite.ts";
+import { messageOf } from "../../src/base/errors.ts";
 
 /** `balsa backup-check FROM`. Returns the exit code: 1 if it cannot be restored. */
 export async function checkBackup(args: readonly string[]): Promise<number> {
@@ -79,7 +80,7 @@ async function checkLocation(
     } catch (error) {
       progress.clear();
       if (found.length <= 1 || (error as Error).name === "SqliteTooOldError") throw error;
-      console.error(`balsa: ${name} cannot be restored: ${(error as Error).message}`);
+      console.error(`balsa: ${name} cannot be restored: ${messageOf(error)}`);
       isSound = false;
     }
   }

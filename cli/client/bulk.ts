@@ -6,6 +6,7 @@ import { UsageError } from "../usage_error.ts";
 import type { CliSession } from "./session.ts";
 import { asUtf8 } from "../../src/base/decode_text.ts";
 import type { RespClient } from "./resp_client.ts";
+import { messageOf } from "../../src/base/errors.ts";
 
 /** Writes all keys that match a pattern, one per line, in the order of SCAN. */
 export function scanKeys(session: CliSession, pattern: Bytes, count: number): Promise<boolean> {
@@ -42,7 +43,7 @@ export function evalCommand(path: string, words: readonly Bytes[]): Bytes[] {
   try {
     script = fromUint8Array(asUtf8(readFileSync(path)));
   } catch (error) {
-    throw new UsageError(`--eval: cannot read ${path}: ${(error as Error).message}`);
+    throw new UsageError(`--eval: cannot read ${path}: ${messageOf(error)}`);
   }
   const comma = words.indexOf(",");
   const keys = comma < 0 ? words : words.slice(0, comma);

@@ -13,6 +13,7 @@ import { joinSources, ofFiles, openSource, type Source } from "./source.ts";
 import { refuseStaleLog, StaleLogError } from "./stale_log.ts";
 import { keyCount, Tally } from "../data/tally.ts";
 import { Selection, transfer } from "./transfer.ts";
+import { messageOf } from "../../src/base/errors.ts";
 
 type ImportSettings = Settings<typeof IMPORT_FLAGS>;
 type Driver = ImportSettings["sqlite-driver"];
@@ -118,7 +119,7 @@ export class Import {
       return this.#report(failure);
     } catch (error) {
       if ((error as Error).name !== "ConnectionError") throw error;
-      console.error(`balsa: ${(error as Error).message}`);
+      console.error(`balsa: ${messageOf(error)}`);
       return 1;
     }
   }

@@ -11,6 +11,7 @@ import { RdbFileError, RdbFileReader } from "../../src/commands/rdb/file_reader.
 import { splitInline } from "../../src/resp/inline.ts";
 import { UsageError } from "../usage_error.ts";
 import { peek, refuseOthers, unpacked } from "./packed.ts";
+import { messageOf } from "../../src/base/errors.ts";
 
 const CHUNK_BYTES = 2 ** 20;
 const START_BYTES = 1024;
@@ -240,6 +241,6 @@ function statsOf(path: string): Stats {
   try {
     return statSync(path);
   } catch (error) {
-    throw new UsageError(`cannot read ${path}: ${(error as Error).message}`);
+    throw new UsageError(`cannot read ${path}: ${messageOf(error)}`);
   }
 }

@@ -6,6 +6,7 @@ import type { BackupConfig, BackupLocation } from "../../src/server/config.ts";
 import type { Settings } from "../flags.ts";
 import type { SERVE_FLAGS } from "../serve/flags.ts";
 import { UsageError } from "../usage_error.ts";
+import { messageOf } from "../../src/base/errors.ts";
 
 type ServeSettings = Settings<typeof SERVE_FLAGS>;
 
@@ -58,7 +59,7 @@ function readKeys(path: string): Uint8Array[] {
     if (bytes.length === KEY_BYTES) return [bytes];
     text = Buffer.from(asUtf8(bytes)).toString("latin1");
   } catch (error) {
-    throw new UsageError(`--backup-key-file: cannot read ${path}: ${(error as Error).message}`);
+    throw new UsageError(`--backup-key-file: cannot read ${path}: ${messageOf(error)}`);
   }
   const noKey = (where: string) =>
     new UsageError(

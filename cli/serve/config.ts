@@ -134,7 +134,7 @@ function tlsConfig(settings: Settings<typeof SERVE_FLAGS>): TlsConfig | undefine
   }
   if (peers !== "off" && caFile === "") {
     throw new UsageError(
-      `--tls-peers ${peers} needs --tls-ca-cert-file: the authority that signs the certificates ` +
+      `--tls-peers ${peers} needs --tls-ca-cert-file: the CA that signs the certificates ` +
         "of all nodes",
     );
   }
@@ -201,7 +201,7 @@ function clusterSecrets(settings: Settings<typeof SERVE_FLAGS>): readonly string
 function feedFrom(settings: Settings<typeof SERVE_FLAGS>): string {
   const address = settings["feed-from"];
   if (address === undefined) return "";
-  if (!settings.replica) throw new UsageError("--feed-from is for replicas: add --replica");
+  if (!settings.replica) throw new UsageError("--feed-from is for read replicas: add --replica");
   if (parseAddress(address) !== undefined) return address;
   throw new UsageError(`--feed-from: ${JSON.stringify(address)} is not a HOST:PORT`);
 }
@@ -217,7 +217,7 @@ function refuseWrongCluster(config: ServeConfig): void {
     throw new UsageError("--future-shard and --replicaof: a shard cannot follow another server");
   }
   if (config.replica && config.preferLeader) {
-    throw new UsageError("--replica and --prefer-leader: a replica never leads");
+    throw new UsageError("--replica and --prefer-leader: a read replica never leads");
   }
   if (config.replica && (join.length === 0 || bootstrapExpect > 0)) {
     throw new UsageError(

@@ -25,6 +25,7 @@ import { REDIS_VERSION } from "../../src/constants.ts";
 import { allowsEmptyPassword, redisPassword } from "../redis_environment.ts";
 import { versionText } from "../version.ts";
 import { UsageError } from "../usage_error.ts";
+import { messageOf } from "../../src/base/errors.ts";
 
 const HELP_WIDTH = 92;
 
@@ -155,7 +156,7 @@ async function awsWarnings(): Promise<readonly string[]> {
   try {
     return unsupportedAwsSettings(process.env);
   } catch (error) {
-    throw new UsageError((error as Error).message);
+    throw new UsageError(messageOf(error));
   }
 }
 
@@ -181,9 +182,10 @@ export function serveHelp(): string {
     "These are accepted, but have no effect. A warning at startup gives the reason:",
     ...wrapped(ACCEPTED_PARAMETERS.map(({ name }) => `--${name}`)),
     "",
-    "Each flag is also an environment variable (--http-port: BALSA_HTTP_PORT) and a key in the",
-    '--config file (JSON: {"http-port": 8080}, or a redis.conf). Flags override the environment,',
-    "which overrides the file. A FILE as the first argument overrides the environment.",
+    "Each flag but --user is also an environment variable (--http-port: BALSA_HTTP_PORT). Any flag",
+    'can be a key in the --config file (JSON: {"http-port": 8080}, or a redis.conf). Flags override',
+    "the environment, which overrides the file. A FILE as the first argument overrides the",
+    "environment.",
   ].join("\n");
 }
 
@@ -216,7 +218,7 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
   ]);
   const logger = createLogger({ level: config.logLevel, format: config.logFormat });
   for (const line of warnings) logger.warn(line);
-  if (passwordVariable) logger.info(`the password is that of ${passwordVariable}`);
+  if (passwordVariable) logger.info(`using the password from ${passwordVariable}`);
   const supervisor = new Supervisor(config, logger);
   const crash = (error: unknown) => {
     if (supervisor.takes(error)) return;

@@ -22,6 +22,7 @@ import type { AclFile, UsersConfig } from "../../src/server/config.ts";
 import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 import { UsageError } from "../usage_error.ts";
 import { replaceFile } from "./rewrite_file.ts";
+import { messageOf } from "../../src/base/errors.ts";
 
 export interface UserSettings {
   /** A name and its rules on each line. */
@@ -81,7 +82,7 @@ function aclFile(path: string, channels: Bytes): AclFile {
       try {
         text = Buffer.from(asUtf8(readFileSync(path))).toString("latin1");
       } catch (error) {
-        throw new UsageError(`cannot read the ACL file: ${(error as Error).message}`);
+        throw new UsageError(`cannot read the ACL file: ${messageOf(error)}`);
       }
       return parseUsers(text, channels, path);
     },

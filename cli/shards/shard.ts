@@ -75,7 +75,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   list: { help: ["Shows the shards with their slots, data and running moves."], run: list },
   sync: {
     help: [
-      "Gives all shards the users, functions and eviction settings of the connected one.",
+      "Gives all shards the users, functions and cluster settings of the connected one.",
       "It fails if they still differ in flags for backups or TLS, which need a restart.",
     ],
     run: sync,

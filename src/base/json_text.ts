@@ -18,7 +18,7 @@ const OTHER_QUOTE = /^[\u2018-\u201f\u00ab\u00bb'`]/;
 /**
  * Parses JSON as people write it: comments (`//`, `#`, `/*`) and a comma after the last item are
  * allowed. Throws JsonTextError, which quotes no words of the text, as they may be secret.
- * Libraries for JSONC know no `#` comments, and their errors name no remedy.
+ * JSONC libraries do not support `#` comments, and their errors suggest no fix.
  */
 export function parseJsonText(text: string): unknown {
   return new JsonTextReader(text, true).read();

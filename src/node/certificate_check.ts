@@ -87,7 +87,7 @@ function* defectsOfOne(
     yield { kind: "usage", text };
   }
   if (!isOwn && !certificate.ca && !isSelfIssued(certificate)) {
-    yield { kind: "usage", text: `${name} is not that of an authority (CA:TRUE)` };
+    yield { kind: "usage", text: `${name} is not a CA certificate (CA:TRUE)` };
   }
   const bits = certificate.publicKey.asymmetricKeyDetails?.modulusLength ?? Infinity;
   if (bits < RSA_BITS_MIN) {
@@ -137,8 +137,8 @@ function chainProblem(
     ? undefined
     : chainOf(former, nowMs);
   if (isForPeers || before?.isTrusted) {
-    return `the chain ends at the issuer ${issuer}, which is no root in --tls-ca-cert-file: ` +
-      "append the intermediate certificates to the certificate, or add the authority";
+    return `the chain ends at the issuer ${issuer}, which is not a root in --tls-ca-cert-file: ` +
+      "append the intermediate certificates to the certificate, or add the CA";
   }
   const isIncomplete = (path.length === 1 && attached > 0) ||
     before?.path.some((each) => !isSelfIssued(each) && hasIssued(each, last));

@@ -14,6 +14,7 @@ import type { RaftGroup } from "../server/group.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import { writeFileDurably } from "../storage/files.ts";
 import type { User } from "../storage/metadata/users.ts";
+import { messageOf } from "../base/errors.ts";
 
 /** In the data directory: the declarations that this node last wrote to the log. */
 const RECORD_FILE = "declared_users.json";
@@ -96,7 +97,7 @@ export class DeclaredUsers {
     try {
       users = file.read();
     } catch (error) {
-      return errQuoting(`${utf8Encode((error as Error).message)}. No user was changed`);
+      return errQuoting(`${utf8Encode(messageOf(error))}. No user was changed`);
     }
     const { names } = this.#options.storage.metadata.users;
     const changes = new Map([...names, ...users.keys()].map((name) => [name, users.get(name)]));
@@ -111,7 +112,7 @@ export class DeclaredUsers {
     try {
       file.write(new Map(users));
     } catch (error) {
-      return errQuoting(`Cannot save the ACL file: ${utf8Encode((error as Error).message)}`);
+      return errQuoting(`Cannot save the ACL file: ${utf8Encode(messageOf(error))}`);
     }
     // A default user with only the node's password is not in the state.
     this.#writeRecord(new Map(users.filter(([name]) => metadata.users.find(name))));

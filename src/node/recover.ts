@@ -59,7 +59,7 @@ export class Recovery {
    */
   static async open(path: string, driverName: SqliteDriverName | "auto"): Promise<Recovery> {
     if (!existsSync(join(path, "log.db"))) {
-      throw new StorageFormatError(`${path} is no data directory of a node`);
+      throw new StorageFormatError(`${path} is not a node's data directory`);
     }
     const driver = await loadSqlite(driverName === "auto" ? undefined : driverName);
     const storage = openNodeStorage(driver, { path, cacheBytes: CACHE_BYTES });

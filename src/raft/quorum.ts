@@ -60,3 +60,9 @@ export function isSoleVoter(configuration: Configuration, id: NodeId): boolean {
     (configuration.votersOutgoing.length === 0 ||
       (configuration.votersOutgoing.length === 1 && configuration.votersOutgoing[0] === id));
 }
+
+/** Whether these nodes are a majority of the voters; in a joint configuration, of both halves. */
+export function isMajority(configuration: Configuration, ids: readonly NodeId[]): boolean {
+  const votes = new Map(ids.map((id) => [id, true]));
+  return configuration.voters.length > 0 && voteResult(configuration, votes) === "won";
+}

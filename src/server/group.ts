@@ -352,7 +352,7 @@ export class RaftGroup {
   /** The last step before a stop: blocks until the log has all entries that this node has received. */
   syncLog(): void {
     this.driver.syncAll();
-    this.memory.rest();
+    this.memory.markSynced();
   }
 
   /** Some data was written to state.db: commands that were held back may continue. */

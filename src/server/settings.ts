@@ -6,7 +6,7 @@ import type { ConfigChange, ConfigStore } from "../commands/config/store.ts";
 import { type IneffectiveSetting, noEffectWarning } from "../commands/config/types.ts";
 import { errQuoting } from "../commands/help.ts";
 import { tooEarly } from "../commands/since.ts";
-import { DATABASE_COUNT } from "../constants.ts";
+import { DATABASE_COUNT, DEFAULT_USER_NAME } from "../constants.ts";
 import {
   err,
   ErrorReply,
@@ -26,7 +26,6 @@ import { encodeTransaction, EXEC_STEP } from "./writes/transaction_entry.ts";
 type Group = Pick<RaftGroup, "runStep" | "versions">;
 
 const NO_FILE = err("The server is running without a config file");
-const DEFAULT = "default";
 /** The hash of a password in place of the password, as in the rules of ACL SETUSER. */
 const HASHED = /^#[0-9a-f]{64}$/;
 
@@ -105,12 +104,12 @@ export class Settings {
       logger.warn("settings made by CONFIG SET override those given at this start", fields);
     }
     const atStart = config.text(PASSWORD);
-    const user = storage.metadata.users.find(DEFAULT);
+    const user = storage.metadata.users.find(DEFAULT_USER_NAME);
     if (atStart === "" || user === undefined || this.#options.declaresDefaultUser) return;
     if (user.passwords.includes(hashPassword(atStart))) return;
     logger.warn(
-      "--password does not count: CONFIG SET requirepass or ACL SETUSER has changed that of the " +
-        "default user",
+      "--password is ignored: CONFIG SET requirepass or ACL SETUSER has changed the default " +
+        "user's password",
     );
   }
 
@@ -142,7 +141,7 @@ export class Settings {
   /** The version of a parameter, which changes with its value. Does not accept aliases. */
   versionOf(name: Bytes): number {
     const { config, storage: { metadata: { users, settings } } } = this.#options;
-    if (name === PASSWORD) return userVersion(users.find(DEFAULT));
+    if (name === PASSWORD) return userVersion(users.find(DEFAULT_USER_NAME));
     return settingVersion(config.isOfNode(name) ? this.#own.values.get(name) : settings.find(name));
   }
 
@@ -158,7 +157,7 @@ export class Settings {
     if (group.versions.current < SINCE.metadataWatch) return tooEarly(SINCE.metadataWatch);
     const isPassword = parameter.name === PASSWORD;
     const watched = isPassword
-      ? { db: USERS, key: DEFAULT }
+      ? { db: USERS, key: DEFAULT_USER_NAME }
       : { db: SETTINGS, key: parameter.name };
     const write = { db: 0, argv: [SETTINGS_NAME, ...loggedWords(changes[0])] };
     const words = encodeTransaction("write", [{ ...watched, version }], [write]);
@@ -258,7 +257,7 @@ export class Settings {
   }
 
   #passwordOf(atStart: Bytes): Bytes {
-    const user = this.#options.storage.metadata.users.find(DEFAULT);
+    const user = this.#options.storage.metadata.users.find(DEFAULT_USER_NAME);
     if (user === undefined) return atStart;
     if (user.noPass || user.passwords.length === 0) return "";
     const known = [this.#password, atStart].find((word) =>

@@ -8,6 +8,7 @@ import {
 } from "../storage/streams/layout.ts";
 import { type StoredEntry, storedTrees } from "./stored_trees.ts";
 import { type SqlDatabase, SqliteError, type SqlStatement } from "../storage/sqlite/types.ts";
+import { messageOf } from "../base/errors.ts";
 
 /** Errors that a state.db may have, and a query for each that finds its rows. */
 const WRONG: readonly (readonly [what: string, query: string])[] = [
@@ -59,7 +60,7 @@ export function disorder(state: SqlDatabase): string | undefined {
       : `a group or consumer that is gone has entries in ${owner}`;
   } catch (error) {
     if (error instanceof SqliteError) throw error;
-    return (error as Error).message;
+    return messageOf(error);
   }
 }
 

@@ -50,10 +50,10 @@ const IDENTITY = {
 };
 const IdentitySchema = v.object(IDENTITY);
 /** The newest version of the state machine that a side knows: see `encodeIntroduction`. */
-interface Knowing {
+interface NewestVersion {
   readonly knows: number;
 }
-export type PeerIdentity = Readonly<v.InferOutput<typeof IdentitySchema>> & Knowing;
+export type PeerIdentity = Readonly<v.InferOutput<typeof IdentitySchema>> & NewestVersion;
 
 // Names that a later release adds are skipped.
 const HelloSchema = v.object({
@@ -73,9 +73,9 @@ const WelcomeSchema = v.object({
 });
 const RefusalSchema = v.strictObject({ reason: v.pipe(v.string(), v.maxLength(500)) });
 
-export type Hello = v.InferOutput<typeof HelloSchema> & Knowing;
+export type Hello = v.InferOutput<typeof HelloSchema> & NewestVersion;
 export type Challenge = v.InferOutput<typeof ChallengeSchema>;
-export type Welcome = v.InferOutput<typeof WelcomeSchema> & Knowing;
+export type Welcome = v.InferOutput<typeof WelcomeSchema> & NewestVersion;
 
 /** A peer breaks the rules of the handshake, or fails it. The message is for the log. */
 export class HandshakeError extends Error {
@@ -119,8 +119,10 @@ export const NONCE_BYTES = 16;
 
 /**
  * The proof that one side knows the secret, without revealing it: an HMAC-SHA256 in hex over both
- * nonces, the side's role and all that the dialer claims. With TLS it also covers the certificate
- * that each side believes the acceptor to have shown, which rules out a man in the middle.
+ * nonces, the side's role, and the dialer's identity and log position. It does not cover `knows`,
+ * `history` and `mayHaveForgotten`, as earlier releases compute it without them. With TLS it also
+ * covers the certificate that each side believes the acceptor to have shown, which rules out a man
+ * in the middle.
  */
 export function makeProof(
   secret: string,

@@ -71,7 +71,7 @@ export const IN_NO_CLUSTER = "this node is in no cluster yet";
  * The other side gives its reason for ending TLS in an alert, but not every runtime passes it on.
  */
 const TLS_ENDED = "it ended the connection during TLS: it may not trust this node's certificate, " +
-  "which must be signed by its authority and allow clientAuth";
+  "which must be signed by its CA and allow clientAuth";
 
 interface Member {
   readonly id: number;

@@ -9,6 +9,7 @@ import { type ClusterNode, equalStates } from "../system/cluster/cluster.ts";
 import { type Runtime, sleep } from "../system/harness.ts";
 import { type Fault, type FaultName, FAULTS } from "./faults.ts";
 import { PATIENCE_MS, World } from "./world.ts";
+import { messageOf } from "../../src/base/errors.ts";
 
 export interface ChaosOptions {
   readonly nodes: number;
@@ -62,7 +63,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   } catch (error) {
     const path = join(mkdtempSync(join(tmpdir(), "balsa-chaos-")), "output.txt");
     writeFileSync(path, world.output);
-    const text = error instanceof Error ? error.message : String(error);
+    const text = messageOf(error);
     throw new Error(`seed ${options.seed}: ${text}\nthe nodes' output: ${path}`);
   } finally {
     await world.close();

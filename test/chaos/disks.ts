@@ -2,6 +2,7 @@ import { spawnSync } from "node:child_process";
 import { closeSync, ftruncateSync, mkdirSync, openSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { scratchDirectory } from "../system/harness.ts";
+import { messageOf } from "../../src/base/errors.ts";
 
 const DISK_MIB = 192;
 /** FS_IOC_SHUTDOWN of linux/fs.h, and its flag "do not flush": unsynced data are lost. */
@@ -43,14 +44,14 @@ export class Disks {
       this.#make = () => new MountedDisk("ext4");
       return;
     } catch (error) {
-      log(`power loss: skipped, there can be no disk that is cut off here (${text(error)})`);
+      log(`power loss: skipped, there can be no disk that is cut off here (${messageOf(error)})`);
     }
     try {
       this.#made.push(new MountedDisk("tmpfs"));
       this.name = "tmpfs";
       this.#make = () => new MountedDisk("tmpfs");
     } catch (error) {
-      log(`full disk: skipped, a small file system cannot be mounted here (${text(error)})`);
+      log(`full disk: skipped, a small file system cannot be mounted here (${messageOf(error)})`);
       this.name = "plain directories";
       this.#make = () => new PlainDisk();
     }
@@ -143,8 +144,4 @@ function run(...words: string[]): void {
   const { status, stderr, error } = spawnSync(words[0], words.slice(1), { encoding: "utf8" });
   if (status === 0 && error === undefined) return;
   throw new Error(`${words[0]}: ${error?.message ?? stderr.trim()}`);
-}
-
-function text(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

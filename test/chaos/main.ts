@@ -4,6 +4,7 @@ import { formatTable } from "../../cli/format_table.ts";
 import { balsaCommand, cleanupAll, ROOT, type Runtime } from "../system/harness.ts";
 import { type ChaosResult, type FaultRow, runChaos } from "./chaos.ts";
 import { type FaultName, FAULTS, KINDS } from "./faults.ts";
+import { messageOf } from "../../src/base/errors.ts";
 
 const HELP = `bun run chaos [FLAGS]
 
@@ -142,7 +143,7 @@ let code = 0;
 try {
   await main();
 } catch (error) {
-  console.error(error instanceof Error ? error.message : error);
+  console.error(messageOf(error));
   code = 1;
 }
 cleanupAll();

@@ -1,5 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { ProxyNetwork } from "./proxy_network.ts";
+import { messageOf } from "../../src/base/errors.ts";
 
 /** Where a node's process runs, and how other nodes reach it. */
 export interface Place {
@@ -59,7 +60,7 @@ class NamespaceNetwork implements Network {
       this.#add(0);
       return undefined;
     } catch (error) {
-      return error instanceof Error ? error.message : String(error);
+      return messageOf(error);
     }
   }
 

@@ -28,7 +28,7 @@ describe("balsa recover", () => {
       expect(existsSync(join(directory, "missing"))).toBe(false);
       const empty = await runBalsa([...flags, directory]);
       expect(empty).toMatchObject({ code: 1, stdout: "" });
-      expect(empty.stderr).toContain("is no data directory of a node");
+      expect(empty.stderr).toContain("is not a node's data directory");
     }));
 
   test(

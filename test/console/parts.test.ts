@@ -180,7 +180,7 @@ test("changes of members are explained by the majority", () => {
   expect(afterRemoval(members, 3)).toBe(
     "The majority changes from 2 of 3 voters to 2 of 2. With 2 of them up, the cluster stops if one more fails.",
   );
-  expect(afterRemoval(members, 1)).toContain("With 1 of them up, that is no majority");
+  expect(afterRemoval(members, 1)).toContain("With 1 of them up, that is not a majority");
   expect(afterRemoval(members, 4)).toBe("It does not vote, so the majority stays 2 of 3.");
   expect(afterAddition(members.slice(0, 2))).toContain(
     "2 of 3. With 3 of them up, the cluster survives the failure of 1 more",

@@ -264,7 +264,7 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     await other.kill9();
     await page.getByRole("cell", { name: "down" }).waitFor();
     await press(page, "Remove", leader.address);
-    await page.getByText("to 2 of 2. With 1 of them up, that is no majority").waitFor();
+    await page.getByText("to 2 of 2. With 1 of them up, that is not a majority").waitFor();
     await answer(page, "Cancel");
     await rate.getByText("no data").waitFor();
 

@@ -139,7 +139,7 @@ test("a second run, after one that was cut short, does it again", async () => {
 
 test("a directory that is not a member's is refused, and none is made", async () => {
   const missing = join(directory, "missing");
-  await expect(Recovery.open(missing, "auto")).rejects.toThrow("is no data directory of a node");
+  await expect(Recovery.open(missing, "auto")).rejects.toThrow("is not a node's data directory");
   expect(existsSync(missing)).toBe(false);
   await open().close();
   await expect(Recovery.open(directory, "auto")).rejects.toThrow("never in a cluster");

@@ -1,6 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { USERS_MAX } from "../../constants.ts";
+import { DEFAULT_USER_NAME, USERS_MAX } from "../../constants.ts";
 import { err, OK, type Reply } from "../../resp/reply.ts";
 import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
 import type { User } from "../../storage/metadata/users.ts";
@@ -22,8 +22,6 @@ import type { DataContext } from "../data_context.ts";
 import { writeCommand } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { NodeView } from "../local_context.ts";
-
-const DEFAULT = "default";
 
 /** ACL SETUSER and ACL DELUSER. They go through the log, so every node has the same users. */
 export function aclChangeCommands(
@@ -52,7 +50,7 @@ export function aclChangeCommands(
 function prepared(argv: readonly Bytes[], node: NodeView): readonly Bytes[] {
   const { nodePassword, newUserChannels } = node.acl;
   const [hash = ""] = defaultUser(nodePassword).passwords;
-  const base = argv[2] === DEFAULT ? hash : newUserChannels;
+  const base = argv[2] === DEFAULT_USER_NAME ? hash : newUserChannels;
   const rules = withChannelDefault(argv.slice(3).map(hashedRule), newUserChannels);
   return [...argv.slice(0, 3), base, ...rules];
 }
@@ -89,7 +87,7 @@ function change(
   assert(users !== undefined, "it runs where the state is changed");
   const name = argv[2];
   if (hasSpaces(name)) return err("Usernames can't contain spaces or null characters");
-  const isDefault = name === DEFAULT;
+  const isDefault = name === DEFAULT_USER_NAME;
   const known = users.find(name);
   if (known === undefined && users.size >= USERS_MAX) return err("there are too many users");
   const knows = vocabularyAt(table, context.version);
@@ -122,6 +120,6 @@ function defaultWith(hash: Bytes): User {
 function deleteUsers({ users }: DataContext, argv: readonly Bytes[]): Reply {
   assert(users !== undefined, "it runs where the state is changed");
   const names = argv.slice(2);
-  if (names.includes(DEFAULT)) return err("The 'default' user cannot be removed");
+  if (names.includes(DEFAULT_USER_NAME)) return err("The 'default' user cannot be removed");
   return names.filter((name) => users.delete(name)).length;
 }

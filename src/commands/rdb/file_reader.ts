@@ -231,7 +231,9 @@ export class RdbFileReader {
   #readHeader(reader: Reader): undefined {
     const header = reader.take(HEADER_BYTES);
     const match = /^(?:REDIS(\d{4})|VALKEY(\d{3}))$/.exec(header);
-    if (match === null) throw new RdbFileError("this is no RDB file: it does not begin with REDIS");
+    if (match === null) {
+      throw new RdbFileError("this is not an RDB file: it does not begin with REDIS");
+    }
     const version = Number(match[1] ?? match[2]);
     if (version === 0 || !isKnownVersion(version)) {
       throw new RdbFileError(`the file has version ${version} of the format, which is not known`);

@@ -92,7 +92,7 @@ export function elementSkipper(reader: Reader, type: number): () => void {
 }
 
 function unknownType(type: number): BadDump {
-  return new BadDump(`${type} is no known type of a value`);
+  return new BadDump(`${type} is not a known value type`);
 }
 
 /** Two strings, and the bytes after them. */

@@ -1,6 +1,5 @@
 import { Hono } from "hono";
 import * as v from "valibot";
-import type { Bytes } from "../../base/bytes.ts";
 import { MODULE_TYPES } from "../../commands/module_types.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
 import { ErrorReply, type MapReply, type Reply } from "../../resp/reply.ts";
@@ -32,6 +31,7 @@ import type {
 } from "./api_types.ts";
 import { type Configuration, configure } from "./configure.ts";
 import { edit, type EditOptions } from "./edit.ts";
+import { DEFAULT_USER_NAME } from "../../constants.ts";
 
 const BytesSchema = v.pipe(v.string(), v.check((text) => !/[\u0100-\uffff]/.test(text)));
 const ArgvSchema = v.pipe(v.array(BytesSchema), v.minLength(1));
@@ -238,11 +238,11 @@ class ConsoleApi {
     if (access === "read") return { kind: "readonly_token", user: "" };
     const token = bearerToken(authorization ?? "");
     if (token !== "" && users.ofToken(token) !== "none") {
-      return { kind: "user", user: parseRestToken(token)?.user ?? DEFAULT_USER };
+      return { kind: "user", user: parseRestToken(token)?.user ?? DEFAULT_USER_NAME };
     }
     return authorizer.anonymous() === "none"
       ? { kind: "token", user: "" }
-      : { kind: "anonymous", user: DEFAULT_USER };
+      : { kind: "anonymous", user: DEFAULT_USER_NAME };
   }
 
   /** Returns each member's ID and its reply, or nil if it gave none. */
@@ -273,6 +273,5 @@ class ConsoleApi {
 
 /** The commands whose permission the read of a version needs. */
 const READS_OF_KIND = { key: ["TYPE"], user: ["ACL", "GETUSER"], setting: ["CONFIG", "GET"] };
-const DEFAULT_USER: Bytes = "default";
 const MALFORMED = new HttpProblem(400, "ERR malformed request: reload the console");
 const NO_CONSOLE = new HttpProblem(404, "ERR this node has no console: see --console");

@@ -103,7 +103,7 @@ export class ChangeStream implements EventSource {
     return seen === Infinity ? `: heartbeat\nid: ${index}\n\n` : ": heartbeat\n\n";
   }
 
-  farewell(): string {
+  dropAsTooSlow(): string {
     this.isOver = this.isDropped = true;
     return dropped("too slow: nothing was read for a while");
   }

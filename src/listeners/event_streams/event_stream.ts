@@ -15,7 +15,7 @@ export interface EventSource {
   /** Returns the text to send after a period without events. */
   heartbeat(): string;
   /** Returns the last event for a client that did not read for too long. */
-  farewell(): string;
+  dropAsTooSlow(): string;
   /** The stream has ended, on either side. */
   close(): void;
 }
@@ -80,7 +80,7 @@ export class EventStream implements BodyStream {
       return;
     }
     this.#stalledBeats = this.#isBehind ? this.#stalledBeats + 1 : 0;
-    if (this.#stalledBeats >= stalls) this.end(this.#source.farewell());
+    if (this.#stalledBeats >= stalls) this.end(this.#source.dropAsTooSlow());
   }
 
   /** Ends the stream with the available events and a last text. */

@@ -25,7 +25,7 @@ export class LineStream implements EventSource {
     if (this.isOver) return;
     if (this.#text.length + data.length > WAITING_CHARS_MAX && this.#text !== "") {
       // Text that was already passed to the connection is still sent.
-      this.#text = this.farewell();
+      this.#text = this.dropAsTooSlow();
     } else {
       this.#text += `data: ${data}\n\n`;
     }
@@ -34,7 +34,7 @@ export class LineStream implements EventSource {
 
   /** Ends the stream with this event. */
   drop(event: string): void {
-    this.farewell();
+    this.dropAsTooSlow();
     this.#text += event;
     this.#wake();
   }
@@ -49,7 +49,7 @@ export class LineStream implements EventSource {
     return ": heartbeat\n\n";
   }
 
-  farewell(): string {
+  dropAsTooSlow(): string {
     this.isDropped = true;
     this.close();
     return TOO_SLOW;

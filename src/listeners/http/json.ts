@@ -4,6 +4,7 @@ import { type Bytes, isAscii, sliceBytes, utf8Encode } from "../../base/bytes.ts
 import { decodeText } from "../../base/decode_text.ts";
 import { closingQuote, jsonProblem } from "../../base/json_text.ts";
 import { HttpProblem } from "./types.ts";
+import { messageOf } from "../../base/errors.ts";
 
 /** Parses a command from a body such as `["SET","key",1]`. */
 export function parseCommand(body: Buffer): Bytes[] | HttpProblem {
@@ -33,7 +34,7 @@ function parseBody<Parsed>(
     return quick(JSON.parse(text)) ?? slow(JSON.parse(text, keepNumberText as Reviver));
   } catch (error) {
     const isLocated = error instanceof SyntaxError && text.length <= LOCATED_LENGTH_MAX;
-    return refuse(isLocated ? jsonProblem(text) : (error as Error).message);
+    return refuse(isLocated ? jsonProblem(text) : messageOf(error));
   }
 }
 

@@ -56,7 +56,7 @@ export function decodeCopyHeader(
       throw new BackupError("it was made by a newer release");
     }
     const hint = /^(REDIS|VALKEY)\d/.test(head) ? ", but an RDB file: balsa import reads it" : "";
-    throw new BackupError(`it is no backup of Balsa${hint}`);
+    throw new BackupError(`it is not a Balsa backup${hint}`);
   }
   const end = text.indexOf("\n", MAGIC.length);
   if (end < 0) {

@@ -4,6 +4,7 @@ import { readTextFile } from "../../runtime/text_file.ts";
 import { assertMetadataAllowed, instanceRole, needsMetadata } from "./aws_instance.ts";
 import { awsProfile, type Environment } from "./aws_profile.ts";
 import { errorReason } from "./xml.ts";
+import { messageOf } from "../../base/errors.ts";
 
 /** What signs requests to S3. */
 export interface S3Credentials {
@@ -173,7 +174,7 @@ function readToken(source: string, path: string): string {
   try {
     return readTextFile(path).trim();
   } catch (error) {
-    throw failure(source, `cannot read ${path}: ${(error as Error).message}`);
+    throw failure(source, `cannot read ${path}: ${messageOf(error)}`);
   }
 }
 
@@ -185,7 +186,7 @@ async function request(source: string, url: string, init: RequestInit): Promise<
     response = await fetch(url, { ...init, redirect: "manual", signal });
     answer = await response.text();
   } catch (error) {
-    throw failure(source, (error as Error).message);
+    throw failure(source, messageOf(error));
   }
   if (!response.ok) throw failure(source, errorReason(response.status, answer));
   return answer;

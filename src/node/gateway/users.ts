@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { allDatabases, databasesOf } from "../../commands/acl/databases.ts";
 import { resolve } from "../../commands/table.ts";
 import { isTenantPassword } from "../../commands/tenants/passwords.ts";
-import { DATABASE_COUNT } from "../../constants.ts";
+import { DATABASE_COUNT, DEFAULT_USER_NAME } from "../../constants.ts";
 import {
   type Access,
   equalInConstantTime,
@@ -15,7 +15,6 @@ import type { User } from "../../storage/metadata/users.ts";
 import type { AccessControl } from "../../server/clients/access_control.ts";
 import type { NodeCore } from "../core.ts";
 
-const DEFAULT = "default";
 const TENANT_DATABASES = allDatabases(DATABASE_COUNT);
 /** No rule names this database, so only `alldbs` allows it. */
 const UNNAMED_DATABASE = -1;
@@ -44,7 +43,7 @@ export function makeHttpUsers(
   return {
     anonymous() {
       const isRequired = access()?.passwordRequired ?? nodePassword !== "";
-      return isRequired ? "none" : accessOf(DEFAULT);
+      return isRequired ? "none" : accessOf(DEFAULT_USER_NAME);
     },
     ofToken(token) {
       const control = access();
@@ -59,9 +58,9 @@ export function makeHttpUsers(
       if (control === undefined) return "none";
       const user = core.connections?.restTokens.userOf(token);
       if (user !== undefined) return accessOf(user);
-      const isPassword = control.hasUsers && !control.user(DEFAULT)!.noPass &&
-        control.checkPassword(DEFAULT, token);
-      return isPassword ? accessOf(DEFAULT) : "none";
+      const isPassword = control.hasUsers && !control.user(DEFAULT_USER_NAME)!.noPass &&
+        control.checkPassword(DEFAULT_USER_NAME, token);
+      return isPassword ? accessOf(DEFAULT_USER_NAME) : "none";
     },
     refusal: (sender, argv, db) => senderRefusal(access(), sender, argv, db),
     readableDatabases({ user }) {

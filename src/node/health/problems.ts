@@ -340,7 +340,7 @@ function snapshotRemedy(facts: HealthFacts, blocked: MemberView): string {
     (others.length * 2 > voters.length
       ? "If its old data take the space: stop the node, empty its data directory, and start it " +
         "at the same address with --join. It then replaces itself as a new member."
-      : "Keep its data directory: the other voters are no majority without it.");
+      : "Keep its data directory: the other voters do not form a majority without it.");
 }
 
 function* backups(facts: HealthFacts): Problems {

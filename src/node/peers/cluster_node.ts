@@ -569,7 +569,7 @@ export class ClusterNode {
     return { ok: true, members };
   }
 
-  /** Whether this node is no member any more. It may never get the entry that says so. */
+  /** Whether this node is not a member any more. It may never get the entry that says so. */
   get isRemoved(): boolean {
     if (this.#isOutside || !this.#isRefusedAsRemoved) return this.#isOutside;
     // A node without a vote starts no election, and so keeps its last leader.

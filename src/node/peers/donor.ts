@@ -4,6 +4,7 @@ import type { NodeId, RaftCore } from "../../raft/types.ts";
 import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
 import type { Peers } from "../../transport/peers.ts";
 import { SnapshotSender } from "../snapshot_transfer/sender.ts";
+import { messageOf } from "../../base/errors.ts";
 
 /** How long a leader waits for a majority to answer its heartbeats. */
 const CONFIRM_MS = 2000;
@@ -53,7 +54,9 @@ export class Donor {
     for (; clock.monotonicMs() < askedMs + CONFIRM_MS; await sleep(clock, CONFIRM_POLL_MS)) {
       const { role, configuration, confirmedMs } = raft.status();
       if (role !== "leader") return { ok: false, error: "it does not lead" };
-      if (!(id in configuration.addresses)) return { ok: false, error: `node ${id} is no member` };
+      if (!(id in configuration.addresses)) {
+        return { ok: false, error: `node ${id} is no member` };
+      }
       if (confirmedMs > askedMs) return { ok: true, id };
     }
     return { ok: false, error: "no majority answers it" };
@@ -80,7 +83,7 @@ export class Donor {
       // A request that is still on its way must not start another transfer.
       this.#transfers.set(nodeId, { error: "it has just sent a snapshot" });
     } catch (error) {
-      this.#transfers.set(nodeId, { error: (error as Error).message });
+      this.#transfers.set(nodeId, { error: messageOf(error) });
     } finally {
       reader?.close();
     }

@@ -1,6 +1,6 @@
 import * as v from "valibot";
 import type { NodeId } from "../../raft/types.ts";
-import { majorityDigest } from "../../server/cluster/digest_check.ts";
+import { isMajority } from "../../raft/quorum.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { PeerMessages } from "../../server/peer_link.ts";
@@ -73,9 +73,8 @@ export class Forks {
       return undefined;
     }
     this.#forks.set(node, index);
-    const conflicting = new Map([...this.#forks.keys()].map((id) => [id, 0]));
     const configuration = this.#group?.raft.configuration;
-    if (configuration !== undefined && majorityDigest(conflicting, configuration) !== undefined) {
+    if (configuration !== undefined && isMajority(configuration, [...this.#forks.keys()])) {
       this.#fatal(new ForkError({ from: index, to: this.#storage.log.lastIndex }));
     }
     return `the two nodes have committed different entries from index ${index} on: ` +

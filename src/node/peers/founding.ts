@@ -229,7 +229,7 @@ export class Founding {
     if (plan === this.#plan()) return true;
     this.#repeated.log(
       "warn",
-      "a node expects another founding: give each the same --join and the same --bootstrap-expect",
+      "nodes disagree on how to bootstrap: give each the same --join and --bootstrap-expect",
       { node },
     );
     return false;
@@ -347,7 +347,7 @@ export class Founding {
         if (storage.log.identity === undefined) {
           throw new Error(`Cannot read ${path}: it is damaged`, { cause: error });
         }
-        this.#options.logger.warn("a damaged file is replaced", { path });
+        this.#options.logger.warn("replacing a damaged file", { path });
       }
     }
     this.#record = { bootId: randomHex(entropy, 16), roster: null };

@@ -57,7 +57,7 @@ export class PeerMemory {
       (remote.term === known.term && remote.lastIndex < known.match);
     if (!isBehind) return undefined;
     const { term, lastIndex } = remote;
-    return `node ${nodeId} stands at entry ${lastIndex} of term ${term}, but was at ` +
+    return `node ${nodeId} is at entry ${lastIndex} of term ${term}, but was at ` +
       `${known.match} of term ${known.term}: its data directory is an old copy; ` +
       REMEDY;
   }

@@ -98,7 +98,7 @@ export function answerRequests(
 ): FrameHandler {
   return {
     frame: ({ type, payload }: Frame) => {
-      if (type !== FRAME.request) return connection.close("it sends what is no request");
+      if (type !== FRAME.request) return connection.close("it sent an invalid request");
       answer(parse(payload)).then((value) => {
         connection.send(FRAME.response, Buffer.from(JSON.stringify(value)));
       }, (error) => {

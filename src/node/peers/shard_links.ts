@@ -70,7 +70,7 @@ export class PeerShardLinks implements ShardLinks {
     const frame = ({ type, payload }: Frame): void => {
       if (type !== FRAME.request) return;
       const [id, ...words] = wordsOf(payload);
-      if (words.length === 0) return connection.close("it sends what is no request");
+      if (words.length === 0) return connection.close("it sent an invalid request");
       this.#answer!(words).then((reply) => {
         const fits = reply.length + REQUEST_BYTES <= payloadBytesMax;
         const sent = fits

@@ -190,7 +190,7 @@ export class KeyRestorer implements KeyRestores {
   async #giveUpLater(id: string): Promise<void> {
     await sleep(SYSTEM_CLOCK, UNDECIDED_MS);
     if (this.#state.id !== id || this.#state.phase !== "found") return;
-    this.#end("cancelled", "nobody decided what to do with them");
+    this.#end("cancelled", "the restore was not confirmed in time");
   }
 
   /** Records that keys are being written, in case this node crashes meanwhile. */
@@ -213,7 +213,8 @@ export class KeyRestorer implements KeyRestores {
     for (const name of readdirSync(data).filter((each) => each.startsWith(DIRECTORY))) {
       try {
         const noted: RestoreState = JSON.parse(readFileSync(join(data, name, WRITING), "utf8"));
-        const error = "the node stopped meanwhile: some of the keys are back. Restore them again";
+        const error =
+          "the node stopped meanwhile: only some keys were restored. Restore them again";
         state = { ...noted, phase: "failed", written: undefined, error };
       } catch {
         // It was not writing yet.

@@ -118,7 +118,7 @@ export class SnapshotIntake {
       if (chunk === undefined) return connection.close("a damaged chunk");
       return await this.#received(connection, this.#receiver, chunk.offset, chunk.data);
     }
-    connection.close("it does not keep to the protocol");
+    connection.close("it violated the protocol");
   }
 
   async #offered(connection: PeerConnection, info: SnapshotInfo): Promise<void> {

@@ -94,7 +94,7 @@ export class SnapshotSender {
 
   #receive({ type, payload }: Frame, done: () => void, fail: (error: Error) => void): void {
     const state = type === FRAME.snapshotState ? parseState(payload) : undefined;
-    if (state === undefined) return fail(new Error("the peer does not keep to the protocol"));
+    if (state === undefined) return fail(new Error("the peer violated the protocol"));
     if (state.error !== "") return fail(new PeerRefusal(state.error));
     if (state.isDone) return done();
     if (this.#sent > 0 && state.offset <= this.#acknowledged) {

@@ -419,7 +419,7 @@ export class Snapshots implements SnapshotService {
       const isWanted = transfer.isFed
         ? this.#transfers.get(peer) === transfer
         : this.#isAwaitedBy(peer);
-      if (this.#isInstalling || !isWanted) throw new Error("this node is no longer to send it");
+      if (this.#isInstalling || !isWanted) throw new Error("this node is no longer its sender");
       const { index, bytes } = info;
       transfer.index = index;
       this.#repeated.log("info", "sending a snapshot", { node: peer, index, bytes });

@@ -32,7 +32,7 @@ export interface DirectoryReport {
 /** Locks the data directory of a stopped node. Throws StorageFormatError if there is none. */
 export function openStoppedNode(driver: SqliteDriver, path: string): DataDirectory {
   if (!isDataDirectory(path)) {
-    throw new StorageFormatError(`${path} is no data directory of a node`);
+    throw new StorageFormatError(`${path} is not a node's data directory`);
   }
   return openDataDirectory(driver, path, { isOnlyRead: true });
 }

@@ -79,7 +79,7 @@ export class Waiters implements TouchListener {
     return this.size === 0;
   }
 
-  get isOfState(): boolean {
+  get isReplicated(): boolean {
     return this.#table !== undefined;
   }
 

@@ -34,6 +34,7 @@ import {
 import { DEFAULT_CLIENT_TENANT } from "./client_tenant.ts";
 import type { Pending, Session } from "./session.ts";
 import { type ClientRequest, requestOf } from "./request.ts";
+import { DEFAULT_USER_NAME } from "../../constants.ts";
 
 export interface AccessControlOptions {
   readonly users: UsersTable;
@@ -47,7 +48,6 @@ export interface AccessControlOptions {
   readonly keysRevoked: (session: Session) => void;
 }
 
-const DEFAULT = "default";
 /** Equal refusals within this time share one entry of the ACL log … */
 const GROUPED_MS = 60_000;
 /** … if it is among this many latest entries. */
@@ -101,7 +101,11 @@ export class AccessControl {
 
   /** The users' names, in the order of their bytes. */
   get names(): readonly Bytes[] {
-    const names = new Set([...this.#options.users.names, ...this.#anticipated.keys(), DEFAULT]);
+    const names = new Set([
+      ...this.#options.users.names,
+      ...this.#anticipated.keys(),
+      DEFAULT_USER_NAME,
+    ]);
     return [...names].filter((name) => this.user(name) !== undefined).sort();
   }
 
@@ -114,7 +118,7 @@ export class AccessControl {
     const user = this.#anticipated.has(name)
       ? this.#anticipated.get(name)
       : this.#options.users.find(name);
-    return user ?? (name === DEFAULT ? this.#defaultUser() : undefined);
+    return user ?? (name === DEFAULT_USER_NAME ? this.#defaultUser() : undefined);
   }
 
   #defaultUser(): User {
@@ -128,13 +132,13 @@ export class AccessControl {
   /** Whether a connection must authenticate before anything else. */
   get passwordRequired(): boolean {
     if (!this.hasUsers) return this.nodePassword !== "";
-    const { isOn, noPass } = this.user(DEFAULT)!;
+    const { isOn, noPass } = this.user(DEFAULT_USER_NAME)!;
     return !isOn || !noPass;
   }
 
   /** The rules that restrict a user; undefined if it may do everything. */
   restrictionOf(name: Bytes): User | undefined {
-    if (!this.hasUsers && name === DEFAULT) return undefined;
+    if (!this.hasUsers && name === DEFAULT_USER_NAME) return undefined;
     const user = this.user(name) ?? NOTHING;
     return isUnrestricted(user) ? undefined : user;
   }
@@ -153,7 +157,7 @@ export class AccessControl {
   /** AUTH and HELLO AUTH. `word`: the command name as the client wrote it. */
   authenticate(session: Session, name: Bytes, password: Bytes, word: Bytes): boolean {
     // A default user without password accepts any, but a tenant's client has only mistyped its own.
-    const isMistyped = session.tenant.credential !== undefined && name === DEFAULT &&
+    const isMistyped = session.tenant.credential !== undefined && name === DEFAULT_USER_NAME &&
       !this.passwordRequired;
     if (isMistyped || !this.checkPassword(name, password)) {
       this.note(session, { reason: "auth", object: word, username: name });

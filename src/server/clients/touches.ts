@@ -8,7 +8,7 @@ export interface TouchListener {
   /**
    * Whether the listener is part of the state: it is notified of all changes, even repeated ones.
    */
-  readonly isOfState?: boolean;
+  readonly isReplicated?: boolean;
   touched(kind: TouchKind, db: number, key: Bytes): void;
 }
 
@@ -39,7 +39,7 @@ export class Touches {
   /** A listener has become idle, or is no longer idle. */
   update(): void {
     const active = this.#listeners.filter((each) =>
-      !each.isIdle && (!this.#isSilent || each.isOfState === true)
+      !each.isIdle && (!this.#isSilent || each.isReplicated === true)
     );
     this.#recorder.listener = active.length === 0 ? undefined : (kind, db, key) => {
       for (const each of active) each.touched(kind, db, key);

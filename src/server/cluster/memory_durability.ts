@@ -5,7 +5,7 @@ import type { LogStore } from "../../storage/log/types.ts";
 import type { AppliedState, RedisOperations } from "../../storage/redis_operations.ts";
 import type { Metadata } from "../metadata.ts";
 import type { PeerRun } from "../peer_link.ts";
-import { majorityDigest } from "./digest_check.ts";
+import { isMajority } from "../../raft/quorum.ts";
 import type { Leadership } from "./leadership.ts";
 import { recordOf } from "./lost_writes.ts";
 import type { RaftDriver } from "./raft_driver.ts";
@@ -132,9 +132,8 @@ export class MemoryDurability {
     this.#caughtUpAt = Infinity;
     if (!isLeader || !this.mayHaveForgotten) return;
     const { id, configuration, lastIndex } = this.#options.raft.status();
-    const forgetful = new Map([id, ...this.#forgetful].map((each) => [each, 0]));
-    if (majorityDigest(forgetful, configuration) === undefined) this.#caughtUpAt = 0;
-    else this.#unreportedAt = lastIndex;
+    if (isMajority(configuration, [id, ...this.#forgetful])) this.#unreportedAt = lastIndex;
+    else this.#caughtUpAt = 0;
   }
 
   /** On a new leader: records that writes may have been lost. Returns false if it must try again. */
@@ -153,11 +152,11 @@ export class MemoryDurability {
   tick(nowMs: number): void {
     if (this.#isUsed) this.#usedMs = nowMs;
     this.#isUsed = false;
-    if (nowMs - this.#usedMs >= IDLE_MS) this.rest();
+    if (nowMs - this.#usedMs >= IDLE_MS) this.markSynced();
   }
 
   /** Records that a crash or a stop would lose nothing now, if that is so. */
-  rest(): void {
+  markSynced(): void {
     const { log, raft, driver } = this.#options;
     if (!log.hasUnsynced || this.mayHaveForgotten || driver().hasUnwritten) return;
     raft.countsUnsynced = false;

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
 import { type DataCommand, inOneShape, type RunnableCommand } from "../../commands/command.ts";
-import { parseHead } from "../../commands/scripting/source.ts";
+import { parseHead, type ScriptHead } from "../../commands/scripting/source.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import { WRITES } from "../../commands/scripting/eval.ts";
 import { resolve } from "../../commands/table.ts";
@@ -110,42 +110,34 @@ export function isScriptWithoutFlags(
 }
 
 /** Whether a request runs a script or function that promises not to write. */
-export function promisesToRead(
-  scripting: ScriptSurroundings,
-  { session, command: { name }, argv: request }: Call,
-): boolean {
-  const argv = withoutUser(request);
-  if (name === "fcall") {
-    return scripting.librariesOf(session.tenantId).find(argv[1])?.[1].flags.includes(
-      "no-writes",
-    ) === true;
-  }
-  if (name !== "evalsha" && name !== "eval") return false;
-  const text = name === "eval"
-    ? argv[1]
-    : scripting.table.find(session.tenantId, argv[1].toLowerCase()) ?? "";
-  const head = parseHead(text);
-  return !(head instanceof ErrorReply) && head.isReadOnly;
+export function promisesToRead(scripting: ScriptSurroundings, call: Call): boolean {
+  return flagsOf(scripting, call)?.isReadOnly === true;
 }
 
 /**
  * Whether a request runs a script or function with flags, but without those that let it run when
  * there is no space (allow-oom, no-writes).
  */
-export function needsSpace(
+export function needsSpace(scripting: ScriptSurroundings, call: Call): boolean {
+  const flags = flagsOf(scripting, call);
+  return flags !== undefined && !flags.isReadOnly && !flags.allowsFull;
+}
+
+/** The flags of a request's function, or of its script if that has a shebang. */
+function flagsOf(
   scripting: ScriptSurroundings,
   { session, command: { name }, argv: request }: Call,
-): boolean {
+): Pick<ScriptHead, "isReadOnly" | "allowsFull"> | undefined {
   const argv = withoutUser(request);
   if (name === "fcall") {
     const flags = scripting.librariesOf(session.tenantId).find(argv[1])?.[1].flags;
-    return flags !== undefined && !flags.includes("no-writes") && !flags.includes("allow-oom");
+    if (flags === undefined) return undefined;
+    return { isReadOnly: flags.includes("no-writes"), allowsFull: flags.includes("allow-oom") };
   }
-  if (name !== "evalsha" && name !== "eval") return false;
+  if (name !== "evalsha" && name !== "eval") return undefined;
   const text = name === "eval"
     ? argv[1]
     : scripting.table.find(session.tenantId, argv[1].toLowerCase()) ?? "";
   const head = parseHead(text);
-  if (head instanceof ErrorReply || !head.hasShebang) return false;
-  return !head.isReadOnly && !head.allowsFull;
+  return head instanceof ErrorReply || !head.hasShebang ? undefined : head;
 }

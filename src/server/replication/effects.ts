@@ -47,7 +47,7 @@ interface Touched {
  * while there are no replicas.
  */
 export class Effects implements EffectsView, TouchListener {
-  readonly isOfState = true;
+  readonly isReplicated = true;
   readonly #table: StreamTable;
   readonly #backlog: Backlog;
   readonly #listener: EffectsListener;
@@ -60,7 +60,7 @@ export class Effects implements EffectsView, TouchListener {
   #failure: Error | undefined;
   #trimmed: StreamId[] = [];
   #touched = new Map<string, Touched>();
-  /** The commands of the running command of the log. */
+  /** What the running logged command has added to the stream. */
   #commands: Bytes[] = [];
   #text: Bytes = "";
   /** The database that is selected in the stream; -1: none that all replicas know of. */
@@ -186,7 +186,7 @@ export class Effects implements EffectsView, TouchListener {
   /** The entry is applied. */
   endEntry(index: number): void {
     const text = this.#text;
-    // Entries without commands have no beginning.
+    // `beginEntry` is not called for entries without commands.
     this.#text = "";
     if (!this.#isOn) return;
     if (this.#failure !== undefined) {

@@ -170,8 +170,8 @@ export class Replicas {
     this.#all.set(session, replica);
     const { logger } = this.#options;
     this.#begin(replica, position).catch((error) => {
-      const problem = String(error?.message ?? error);
-      logger.warn("a replica gets no data", { problem });
+      const problem = messageOf(error);
+      logger.warn("a full sync to a Redis replica failed", { problem });
       if (!session.closed) this.problem = utf8Encode(`a full sync failed: ${problem}`);
       session.close(true);
     });
@@ -269,7 +269,7 @@ export class Replicas {
     replica.run = run;
     replica.sent = offset;
     const { remoteAddress } = replica.session;
-    this.#options.logger.info("a replica follows", { address: remoteAddress });
+    this.#options.logger.info("a Redis replica connected", { address: remoteAddress });
   }
 
   /** Sends empty lines while the replica waits for an answer. */

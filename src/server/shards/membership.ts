@@ -107,7 +107,7 @@ export class ShardMembership {
       : await this.invite(report, address, roster);
     if (reply instanceof ErrorReply) return;
     await calls.call(id, step("adopt", this.#exchange.rosterCopy()));
-    logger.warn("a shard with data from before it was added is added again", { shard: id });
+    logger.warn("adding a shard again whose data predate its addition", { shard: id });
   }
 
   /** Tells a shard where the others are, and those where it is. */

@@ -80,7 +80,7 @@ export class MoveAttempt {
       const message = error.message.replace(/^ERR /, "");
       const isFinal = error.isFinal || attempts >= ATTEMPTS_MAX;
       if (await run(step("abort", { attempt, message, isFinal })) !== OK) return;
-      logger.warn(`a slot migration ${isFinal ? "has failed" : "starts again"}`, {
+      logger.warn(`a slot move ${isFinal ? "has failed" : "starts again"}`, {
         name,
         reason: utf8Decode(message),
       });

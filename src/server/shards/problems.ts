@@ -190,8 +190,8 @@ export function writesDiscarded({ self, lostWrites }: ShardState): Problem[] {
     severity: "critical",
     message: `this shard started from older data, and served ${slotsText(slots)} of other ` +
       `shards until ${new Date(untilMs).toISOString()}, so writes that it took there are lost`,
-    remedy: `if it has a backup, balsa restore FROM --shard ${shortShardId(self)} --at TIME with ` +
-      "a time just before has them. balsa shard fix clears this problem",
+    remedy: `to recover them from a backup, run balsa restore FROM --shard ${shortShardId(self)} ` +
+      "--at TIME with a time just before. balsa shard fix clears this problem",
   }];
 }
 

@@ -25,7 +25,7 @@ export class Outbox {
   #headSequence = 1;
   /** Index of the first item that was not sent to the present leader. */
   #unsent = 0;
-  /** Encoded size of all held commands. */
+  /** The encoded size of the held commands, in total and for each tenant. */
   readonly byTenant: TenantBytes = new TenantBytes();
   /** The number of held pieces of large commands. */
   pieces = 0;
@@ -135,9 +135,8 @@ export class Outbox {
   }
 
   #shrink(): void {
-    if (this.#head < 1024 || this.#head * 2 < this.#items.length) {
-      if (this.#head < this.#items.length) return;
-    }
+    const isMostlyFree = this.#head >= 1024 && this.#head * 2 >= this.#items.length;
+    if (!isMostlyFree && this.#head < this.#items.length) return;
     this.#items = this.#items.slice(this.#head);
     this.#unsent -= this.#head;
     this.#head = 0;

@@ -62,7 +62,7 @@ class ShardSimulation {
   /** The groups that are shards, or were. */
   readonly #joined: ShardMachine[][] = [];
   readonly #clients: ShardClient[];
-  #isRough = false;
+  #hasFaults = false;
 
   constructor(world: ShardWorld, shards: number, nodes: number | undefined) {
     this.#world = world;
@@ -101,7 +101,7 @@ class ShardSimulation {
     for (const machine of world.groups.flat()) machine.start();
     this.#joined.push(world.groups[0]);
     await this.#within("shards are added", () => this.#grow());
-    this.#isRough = true;
+    this.#hasFaults = true;
     const faultMs = world.pick([400, 1500, 6000]);
     world.onStep = (machine) => world.random.next() < 100 / faultMs && this.#fault(machine);
     const loops = [
@@ -110,7 +110,7 @@ class ShardSimulation {
       this.#repeat(2 * faultMs, () => this.#fault(world.pick(world.groups.flat()))),
     ];
     await world.sleep(ticks);
-    this.#isRough = false;
+    this.#hasFaults = false;
     world.network.heal();
     Object.assign(world.network.rules, { spikeShare: 0, loseShare: 0, breakShare: 0 });
     await this.#within("every request is answered", () => Promise.all(loops));
@@ -140,7 +140,7 @@ class ShardSimulation {
   }
 
   async #repeat(pauseMsMax: number, work: () => unknown): Promise<void> {
-    for (; this.#isRough; await this.#world.sleep(1 + this.#world.random.below(pauseMsMax))) {
+    for (; this.#hasFaults; await this.#world.sleep(1 + this.#world.random.below(pauseMsMax))) {
       await work();
     }
   }
@@ -274,7 +274,7 @@ class ShardSimulation {
   }
 
   #fault(machine: ShardMachine): void {
-    if (!this.#isRough) return;
+    if (!this.#hasFaults) return;
     const world = this.#world;
     const { scheduler, network, random } = world;
     const kind = world.pick([

@@ -106,7 +106,7 @@ export class StateFlusher {
 
   /** Whether `addChecksums` is due. The rows grow, so it waits while free space is low. */
   get lacksChecksums(): boolean {
-    return this.#backfill !== undefined && !this.#tables.isThrifty;
+    return this.#backfill !== undefined && !this.#tables.isDiskLow;
   }
 
   /** Whether rows of deleted databases or collections are still to be deleted. */
@@ -236,7 +236,7 @@ export class StateFlusher {
    * files' unused space is to be given back now, as no other work is due.
    */
   economize(isShort: boolean): boolean {
-    this.#tables.isThrifty = isShort;
+    this.#tables.isDiskLow = isShort;
     if (!isShort || this.#frozen !== undefined || this.hasGarbage) return false;
     this.isSparse = this.#tables.isSparse;
     return !this.isSparse;

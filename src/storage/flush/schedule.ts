@@ -6,8 +6,8 @@ const SHARED_REPLAY_MS_MAX = 400;
 const ENTRY_READ_MS = 0.02;
 
 /** The pause and the age that start a flush on a nearly full disk, where deletions must free space soon. */
-const THRIFTY_IDLE_MS = 50;
-const THRIFTY_AGE_MS = 4000;
+const DISK_LOW_IDLE_MS = 50;
+const DISK_LOW_AGE_MS = 4000;
 /** The limit for the age of changes while a large command arrives in pieces. */
 const UNFINISHED_AGE_MS = 16_000;
 
@@ -42,7 +42,7 @@ export interface PendingChanges {
   /** A command has arrived in part. Its pieces need no rows if the rest comes first. */
   readonly isUnfinished: boolean;
   /** Whether the disk has little free space. */
-  readonly isThrifty: boolean;
+  readonly isDiskLow: boolean;
 }
 
 /** The limits that start a flush. */
@@ -93,12 +93,12 @@ export class FlushSchedule {
   /** Milliseconds until the next flush must start. Call this only if there are changes. */
   waitMs(pending: PendingChanges, appliedIndex: number): number {
     const { cacheBytes, flushIdleMs, flushAgeMs, flushKeys, now } = this.#options;
-    const { dirtyBytes, dirtyCount, addedBytes, feedBytes, isUnfinished, isThrifty } = pending;
+    const { dirtyBytes, dirtyCount, addedBytes, feedBytes, isUnfinished, isDiskLow } = pending;
     if (this.isUrgent) return 0;
     if (dirtyBytes >= cacheBytes * DIRTY_SHARE || dirtyCount >= flushKeys) return 0;
     const writtenBytes = Math.min(addedBytes, dirtyBytes);
     const isMuch = writtenBytes >= Math.min(cacheBytes * WRITTEN_SHARE, WRITTEN_BYTES_MAX);
-    if (isMuch && (isThrifty || writtenBytes >= dirtyBytes * NEW_SHARE_MIN)) return 0;
+    if (isMuch && (isDiskLow || writtenBytes >= dirtyBytes * NEW_SHARE_MIN)) return 0;
     if (feedBytes > Math.min(cacheBytes * WRITTEN_SHARE, FEED_BYTES_MAX)) return 0;
     const nowMs = now();
     this.#firstChangeMs ??= nowMs;
@@ -111,8 +111,8 @@ export class FlushSchedule {
       return 0;
     }
     const dueMs = Math.min(
-      this.#lastChangeMs + (isThrifty ? THRIFTY_IDLE_MS : flushIdleMs),
-      this.#firstChangeMs + (isThrifty ? THRIFTY_AGE_MS : flushAgeMs),
+      this.#lastChangeMs + (isDiskLow ? DISK_LOW_IDLE_MS : flushIdleMs),
+      this.#firstChangeMs + (isDiskLow ? DISK_LOW_AGE_MS : flushAgeMs),
     );
     return Math.max(0, dueMs - nowMs);
   }

@@ -90,7 +90,7 @@ export class StateTables {
   readonly samples: SampledRows;
   readonly byName: RowsByName;
   /** Whether the disk has little free space, so that the file shrinks even for few free pages. */
-  isThrifty = false;
+  isDiskLow = false;
   readonly #keys: CheckedTable;
   readonly #databases: CheckedTable;
   readonly #applied: CheckedTable;
@@ -328,7 +328,7 @@ export class StateTables {
   /** Whether more than one of `share` pages is free. */
   #hasFree(share: number): boolean {
     const free = Number(this.#freePages.get()?.freelist_count);
-    const isEnough = this.isThrifty
+    const isEnough = this.isDiskLow
       ? free >= FREE_PAGES_MIN_THRIFTY
       : free >= FREE_PAGES_MIN && free > Number(this.#pageCount.get()?.page_count) / share;
     // A file that another program has rebuilt may be unable to shrink.

@@ -58,7 +58,7 @@ export class OpenState implements KeyspaceContext {
   applied: AppliedState;
   willChange: KeyspaceContext["willChange"];
   /** Whether anything changed since the last `setApplied`. */
-  isBetween = false;
+  isMidEntry = false;
   /** Whether anything changed or was applied since the last freeze. */
   isChanged = false;
   readonly #options: OpenStateOptions;
@@ -95,7 +95,7 @@ export class OpenState implements KeyspaceContext {
   }
 
   changed(kind: TouchKind, { db }: Keyspace, key: Bytes): void {
-    this.isBetween = this.isChanged = true;
+    this.isMidEntry = this.isChanged = true;
     this.work.step();
     if (isInternal(db)) return;
     const { shards } = this;
@@ -114,7 +114,7 @@ export class OpenState implements KeyspaceContext {
   /** Notes that an entry is applied. */
   setApplied(state: Readonly<AppliedState>): void {
     this.labels.endEntry();
-    this.isBetween = false;
+    this.isMidEntry = false;
     this.isChanged = true;
     this.applied = { ...state };
     this.keyspaces.endEntry();
@@ -136,13 +136,13 @@ export class OpenState implements KeyspaceContext {
       addedBytes,
       feedBytes,
       isUnfinished,
-      isThrifty: this.tables.isThrifty,
+      isDiskLow: this.tables.isDiskLow,
     };
   }
 
   /** Hands all changes up to the last applied entry to the flusher. */
   freeze(): void {
-    assert(!this.isBetween, "a state is flushed as of an applied entry");
+    assert(!this.isMidEntry, "a state is flushed as of an applied entry");
     for (const table of this.#options.sideTables) table.freeze();
     this.flusher.start({
       applied: this.applied,

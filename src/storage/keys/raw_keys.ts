@@ -150,7 +150,7 @@ export class RawKeys {
 
   #toChange(db: number): Keyspace {
     const state = this.#state();
-    state.isBetween = state.isChanged = true;
+    state.isMidEntry = state.isChanged = true;
     state.cache.trim();
     return state.keyspaces.get(db);
   }

@@ -619,8 +619,8 @@ export class SqlRedisOperations implements RedisOperations {
 
   /** The time until a flush must start, in milliseconds. */
   #dueWaitMs(): number {
-    const { isChanged, isBetween, applied } = this.#state;
-    if (isBetween) return Infinity;
+    const { isChanged, isMidEntry, applied } = this.#state;
+    if (isMidEntry) return Infinity;
     if (this.flusher.hasFailed) return 0;
     if (!isChanged) return Infinity;
     if (this.#holds.size > 0) return CHECKPOINT_WAIT_MS;

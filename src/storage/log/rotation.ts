@@ -22,7 +22,7 @@ const SHRINK_BYTES_MIN = 2 * 1024 * 1024;
 const SHRINK_BYTES_MIN_FULL = 64 * 1024;
 /** The errors of a process that cannot open another file. */
 const CANNOT_OPEN: ReadonlySet<unknown> = new Set(["SQLITE_CANTOPEN", "EMFILE", "ENFILE"]);
-/** The fractions of its multiples are far from each other. */
+/** Its multiples, modulo 1, are spread evenly. */
 const GOLDEN_RATIO = 0.618;
 
 export interface RotationOptions {
@@ -165,9 +165,9 @@ export class LogRotation {
 
   /**
    * Deletes some rows up to `index`, which are compacted, and gives their space back to the file
-   * system. Returns false when none is left. `isShort`: the disk is nearly full.
+   * system. Returns false when none is left. `isDiskLow`: the disk is nearly full.
    */
-  reclaim(index: number, isShort: boolean): boolean {
+  reclaim(index: number, isDiskLow: boolean): boolean {
     const { commits } = this.#options;
     // Unused databases come first, as they free the most space with the fewest writes.
     const unused = this.#databases.filter((each) => this.#isUnused(each));
@@ -177,7 +177,7 @@ export class LogRotation {
         commits.run(() => this.#purge(database, last));
         return true;
       }
-      unlessFull(() => commits.guard(() => this.#shrink(database, isShort)));
+      unlessFull(() => commits.guard(() => this.#shrink(database, isDiskLow)));
     }
     return false;
   }
@@ -294,10 +294,10 @@ export class LogRotation {
   }
 
   /** Removes the free pages of a database if they are half of it, and truncates its -wal file. */
-  #shrink(database: LogDatabase, isShort: boolean): void {
+  #shrink(database: LogDatabase, isDiskLow: boolean): void {
     const { commits, disk, reserve } = this.#options;
     const { path, fileBytes, usedBytes } = database;
-    const isPressing = isShort || reserve?.isSpent === true;
+    const isPressing = isDiskLow || reserve?.isSpent === true;
     const bytesMin = isPressing ? SHRINK_BYTES_MIN_FULL : SHRINK_BYTES_MIN;
     const isSparse = fileBytes - usedBytes >= Math.max(bytesMin, usedBytes);
     const hasLongWal = (disk.size(`${path}-wal`) ?? 0) > usedBytes + bytesMin;

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import type { Bytes } from "../../base/bytes.ts";
 import { CheckedTable } from "../checksums/checked_table.ts";
-import { DEFAULT_TENANT, scopedName, type TenantId } from "../databases.ts";
+import { scopedName, type TenantId } from "../databases.ts";
 import { traitsOf } from "../tenant_traits.ts";
 import { ExpiryHeap, type ExpiryItem } from "./expiry_heap.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
@@ -96,7 +96,7 @@ export class IdempotencyTable implements SideTable {
   }
 
   /** The reply stored for `key` that is still valid at `timeMs`. */
-  find(key: Bytes, timeMs: number, tenant: TenantId = DEFAULT_TENANT): Remembered | undefined {
+  find(key: Bytes, timeMs: number, tenant: TenantId): Remembered | undefined {
     const row = this.#rows.get(scopedName(tenant, key));
     return row === undefined || row.dueAtMs <= timeMs ? undefined : row;
   }
@@ -107,7 +107,7 @@ export class IdempotencyTable implements SideTable {
     fingerprint: Bytes,
     dueAtMs: number,
     reply: Bytes,
-    tenant: TenantId = DEFAULT_TENANT,
+    tenant: TenantId,
   ): void {
     const old = this.#rows.get(scopedName(tenant, key));
     if (old !== undefined) this.#remove(old);

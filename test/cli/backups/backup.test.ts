@@ -112,7 +112,7 @@ describe("balsa backup and restore", () => {
     const whole = readFileSync(file);
     const flipped = Buffer.from(whole);
     flipped[whole.length - 5000] ^= 1;
-    const rdbHint = "it is no backup of Balsa, but an RDB file: balsa import reads it";
+    const rdbHint = "it is not a Balsa backup, but an RDB file: balsa import reads it";
     const cases: [string, Buffer, string][] = [
       ["flipped", flipped, "it is damaged: its hash is wrong"],
       ["short", whole.subarray(0, -10), "it is not complete: 10 bytes are missing"],

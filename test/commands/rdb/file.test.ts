@@ -123,9 +123,9 @@ describe("an RDB file", () => {
   });
 
   const REFUSED: readonly (readonly [string, Bytes, string])[] = [
-    ["other bytes", "hello, world", "this is no RDB file: it does not begin with REDIS"],
+    ["other bytes", "hello, world", "this is not an RDB file: it does not begin with REDIS"],
     ["a newer version", raw("", "REDIS0099"), "the file has version 99 of the format"],
-    ["an unknown type", raw("\x63\x01a\x01b"), "damaged at byte 9: 99 is no known type of a value"],
+    ["an unknown type", raw("\x63\x01a\x01b"), "damaged at byte 9: 99 is not a known value type"],
     ["an endless value", raw("\x00\x01a\x81\x00\x00\xff\x00\x00\x00\x00\x00"), "more than 500 MiB"],
     ["what follows it", raw("") + "*1\r\n", "more follows the end of the data at byte 18"],
   ];

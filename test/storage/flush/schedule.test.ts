@@ -12,7 +12,7 @@ const FEW: PendingChanges = {
   addedBytes: 10,
   feedBytes: 0,
   isUnfinished: false,
-  isThrifty: false,
+  isDiskLow: false,
 };
 
 function make(now: () => number = () => 0): FlushSchedule {
@@ -28,7 +28,7 @@ test("ten writes a second are flushed after 30 s", () => {
 
 test("a pause of 2 s starts a flush, and one of 50 ms on a nearly full disk", () => {
   expect(make().waitMs(FEW, 1)).toBe(2000);
-  expect(make().waitMs({ ...FEW, isThrifty: true }, 1)).toBe(50);
+  expect(make().waitMs({ ...FEW, isDiskLow: true }, 1)).toBe(50);
 });
 
 test.each([[1, 4000], [200_000, 0]])("%d entries that took %d ms start a flush", (entries, ms) => {

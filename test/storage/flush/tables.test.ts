@@ -67,7 +67,7 @@ test.each(["INCREMENTAL", "NONE"])("shrinking ends in a file with auto_vacuum = 
   sql.exec(`PRAGMA auto_vacuum = ${mode}`);
   sql.exec("VACUUM");
   sql.exec("CREATE TABLE filler AS SELECT zeroblob(4000000); DROP TABLE filler");
-  tables.isThrifty = true;
+  tables.isDiskLow = true;
   expect(tables.isSparse).toBe(mode === "INCREMENTAL");
   expect(Array.from({ length: 100 }, () => tables.shrink()).at(-1)).toBe(true);
   sql.close();

@@ -133,24 +133,24 @@ test("the oldest changes go when there are too many, and are known to be gone", 
 test("after a crash all stands as of the durable index", () => {
   const state = new State();
   const { idempotency } = state.metadata;
-  state.entry("set", () => idempotency.add("kept", "f", 5000, '"reply ÿ"'));
-  state.entry("set", () => idempotency.add("gone", "f", 4000, '""'));
+  state.entry("set", () => idempotency.add("kept", "f", 5000, '"reply ÿ"', 0));
+  state.entry("set", () => idempotency.add("gone", "f", 4000, '""', 0));
   state.set("a");
   state.ops.flushAll();
   state.entry("set", () => idempotency.expire(4000, 10));
-  state.entry("set", () => idempotency.add("lost", "f", 9000, '""'));
+  state.entry("set", () => idempotency.add("lost", "f", 9000, '""', 0));
   state.set("b");
   const image = new State(crashImage(state.path, newPath()));
   expect(image.ops.applied.index).toBe(3);
   expect(image.changes(0)).toEqual(["3 set 0:a by set"]);
   const found = image.metadata.idempotency;
-  expect([found.find("kept", 0)?.reply, found.size, found.nextExpiryMs()])
+  expect([found.find("kept", 0, 0)?.reply, found.size, found.nextExpiryMs()])
     .toEqual(['"reply ÿ"', 2, 4000]);
   state.ops.flushAll();
   state.ops.close();
   const closed = new State(state.path);
-  expect(closed.metadata.idempotency.find("gone", 0)).toBeUndefined();
-  expect(closed.metadata.idempotency.find("lost", 0)?.fingerprint).toBe("f");
+  expect(closed.metadata.idempotency.find("gone", 0, 0)).toBeUndefined();
+  expect(closed.metadata.idempotency.find("lost", 0, 0)?.fingerprint).toBe("f");
   expect(closed.changes(0)).toHaveLength(2);
 });
 
@@ -189,7 +189,7 @@ test("a flush that fails is written again, whole", () => {
   const state = new State(newPath(), 4000, failingWhile(() => fails));
   const { changes, idempotency } = state.metadata;
   for (let i = 1; i <= 100; i++) state.set(`k${i}`);
-  state.entry("set", () => idempotency.add("k", "f", 5000, '""'));
+  state.entry("set", () => idempotency.add("k", "f", 5000, '""', 0));
   const all = state.changes(0);
   fails = true;
   expect(() => state.ops.flushAll()).toThrow("full");
@@ -203,16 +203,16 @@ test("a flush that fails is written again, whole", () => {
     .toEqual(all.slice(changes.trimmedIndex));
   expect(state.changes(100)).toEqual(["102 set 0:later by set"]);
   state.ops.close();
-  expect(new State(state.path).metadata.idempotency.find("k", 0)?.fingerprint).toBe("f");
+  expect(new State(state.path).metadata.idempotency.find("k", 0, 0)?.fingerprint).toBe("f");
 });
 
 test("another state.db replaces all that was there", async () => {
   const [leader, follower] = [new State(), new State()];
   for (let i = 1; i <= 30; i++) leader.set(`k${i}`);
-  leader.entry("set", () => leader.metadata.idempotency.add("k", "f", 5000, '""'));
+  leader.entry("set", () => leader.metadata.idempotency.add("k", "f", 5000, '""', 0));
   leader.ops.flushAll();
   follower.set("k1");
-  follower.entry("set", () => follower.metadata.idempotency.add("stale", "f", 5000, '""'));
+  follower.entry("set", () => follower.metadata.idempotency.add("stale", "f", 5000, '""', 0));
   await follower.ops.replace(() => {
     const path = crashImage(leader.path, newPath());
     const sql = driver.open(path, { synchronous: "normal" });
@@ -220,8 +220,8 @@ test("another state.db replaces all that was there", async () => {
   });
   expect(follower.changes(20)).toEqual(leader.changes(20));
   const { idempotency } = follower.metadata;
-  expect([idempotency.size, idempotency.find("k", 0)?.fingerprint]).toEqual([1, "f"]);
-  follower.entry("set", () => idempotency.add("next", "f", 6000, '""'));
+  expect([idempotency.size, idempotency.find("k", 0, 0)?.fingerprint]).toEqual([1, "f"]);
+  follower.entry("set", () => idempotency.add("next", "f", 6000, '""', 0));
   follower.ops.flushAll();
 });
 
@@ -233,10 +233,10 @@ test("IdempotencyTable agrees with a plain map on random calls", () => {
     const key = `k${prng.below(200)}`;
     const known = model.get(key);
     const isKnown = known !== undefined && known.expireAtMs > timeMs;
-    expect(table.find(key, timeMs)?.reply).toBe(isKnown ? known.reply : undefined);
+    expect(table.find(key, timeMs, 0)?.reply).toBe(isKnown ? known.reply : undefined);
     if (!isKnown) {
       const row = { expireAtMs: timeMs + 1 + prng.below(300), reply: String(timeMs) };
-      table.add(key, "f", row.expireAtMs, row.reply);
+      table.add(key, "f", row.expireAtMs, row.reply, 0);
       model.set(key, row);
     }
     table.expire(timeMs, 1 + prng.below(3));
@@ -249,7 +249,7 @@ test("IdempotencyTable takes no more than its bytes", () => {
   const table = new IdempotencyTable(1000);
   let count = 0;
   const isFull = () => table.isFull;
-  while (!isFull()) table.add(`k${count++}`, "f", count, '""');
+  while (!isFull()) table.add(`k${count++}`, "f", count, '""', 0);
   expect(count).toBe(5);
   table.expire(2, 10);
   expect(isFull()).toBe(false);
@@ -273,7 +273,7 @@ test("however many replies are remembered between two flushes, all are there aft
   const { idempotency } = state.metadata;
   const keys = Array.from({ length: 300 }, (_, i) => `k${i}`);
   state.entry("set", () => {
-    for (const key of keys) idempotency.add(key, "f", 5000, '""');
+    for (const key of keys) idempotency.add(key, "f", 5000, '""', 0);
   });
   state.ops.flushAll();
   expect(new State(state.path).metadata.idempotency.size).toBe(300);

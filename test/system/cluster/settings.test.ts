@@ -125,7 +125,7 @@ describe("what CONFIG SET says", () => {
       .toEqual(["requirepass", "second"]);
     await server.stop();
     server = await startBalsa({ ...flags, data });
-    expect(server.output()).toContain("--password does not count");
+    expect(server.output()).toContain("--password is ignored");
     expect(errorText(await run(server.port, "AUTH first"))).toStartWith("WRONGPASS");
     // Only the hash is stored. CONFIG SET accepts it as a password.
     const [, hash] = await run(server.port, "CONFIG GET requirepass", "second") as string[];

@@ -27,7 +27,8 @@ interface Flags {
   readonly dotAll: boolean;
 }
 
-const STEPS_MAX = 2000;
+/** The most steps that a compiled pattern has. */
+export const PATTERN_STEPS_MAX = 2000;
 const GROUPS_MAX = 100;
 /** The most characters times steps for one text. */
 const WORK_MAX = 2 ** 28;
@@ -125,7 +126,7 @@ export class Pattern {
   }
 
   #add(step: Step): number {
-    if (this.#steps.length >= STEPS_MAX) throw new BadPattern();
+    if (this.#steps.length >= PATTERN_STEPS_MAX) throw new BadPattern();
     return this.#steps.push(step) - 1;
   }
 
@@ -285,7 +286,7 @@ export class Pattern {
   #repeated(part: Part): Part {
     const [least, most] = this.#bounds();
     if (least === 1 && most === 1) return part;
-    if (++this.#repetitions > STEPS_MAX) throw new BadPattern();
+    if (++this.#repetitions > PATTERN_STEPS_MAX) throw new BadPattern();
     this.#take("?");
     return this.#repeated((next) => {
       let to = next;
@@ -301,7 +302,7 @@ export class Pattern {
       }
       for (let i = 0; i < least; i++) {
         // Also bounds parts without steps.
-        if (++this.#copies > STEPS_MAX) throw new BadPattern();
+        if (++this.#copies > PATTERN_STEPS_MAX) throw new BadPattern();
         to = part(to);
       }
       return to;
@@ -319,7 +320,9 @@ export class Pattern {
     this.#at += match[0].length;
     const least = Number(match[1]);
     const most = match[2] === undefined ? least : match[3] === "" ? Infinity : Number(match[3]);
-    if (most < least || least > STEPS_MAX || (most !== Infinity && most > STEPS_MAX)) {
+    if (
+      most < least || least > PATTERN_STEPS_MAX || (most !== Infinity && most > PATTERN_STEPS_MAX)
+    ) {
       throw new BadPattern();
     }
     return [least, most];

@@ -1,12 +1,10 @@
 import { type Bytes, utf8Decode } from "../../../base/bytes.ts";
-import { Pattern } from "../../json/paths/pattern.ts";
+import { Pattern, PATTERN_STEPS_MAX } from "../../json/paths/pattern.ts";
 import { SearchError, shown } from "../arguments.ts";
 import type { TaskContext } from "../task.ts";
 
 const PATTERN_BYTES_MAX = 1024;
 const PATTERNS_MAX = 32;
-/** The most states that a Pattern has. */
-const STATES_MAX = 2000;
 /** The limit for the work on one key, in steps of at most about 1 µs. */
 const STEPS_MAX = 250_000;
 const KNOWN_TERMS_MAX = 4096;
@@ -14,7 +12,7 @@ const KNOWN_BYTES_MAX = 64;
 
 /**
  * The regular expressions of one command. They do not backtrack, so their cost is known before a
- * match. It counts for the slice, and is limited between two checks of the time.
+ * match. It counts towards the time slice, and is limited between two checks of the clock.
  */
 export class Regexes {
   /** The context for the task that uses them. */
@@ -70,7 +68,7 @@ export class Regexes {
 function statesOf(source: Bytes): number {
   let states = source.length + (source.match(/\+/g)?.length ?? 0);
   for (const [, count] of source.matchAll(/(\d+),?\}|[)+*?}]\+/g)) states *= 1 + Number(count ?? 1);
-  return Math.min(states, STATES_MAX);
+  return Math.min(states, PATTERN_STEPS_MAX);
 }
 
 /** The letters and digits with which each match begins, in lower case. */
