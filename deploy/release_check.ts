@@ -21,6 +21,7 @@ import { delimiter, dirname, join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { messageOf } from "../src/base/errors.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url).href);
 const SCRATCH = mkdtempSync(join(tmpdir(), "balsa-release-"));
@@ -192,7 +193,6 @@ function imports(script: readonly string[], cwd: string, fakesTimers = false): v
     file,
     `import { startBalsa } from "balsa";
 import { connect } from "node:net";
-import { messageOf } from "../src/base/errors.ts";
 ${fakesTimers ? fake : ""}
 const balsa = await startBalsa();
 const socket = connect(balsa.port, balsa.host);

@@ -152,7 +152,7 @@ test.each([
     "99 is no",
   ],
   ["a key of a module", fullSync(0, MODULE_KEY), "key 'k' of the module type"],
-  ["no file", `+FULLRESYNC ${ID} 0\r\n:1\r\n`, "not an RDB file"],
+  ["no file", `+FULLRESYNC ${ID} 0\r\n:1\r\n`, "no RDB file"],
   ["a stream that is not RESP", `${fullSync(0, EMPTY)}*1\r\n:1\r\n`, "stream cannot be read"],
 ])("%s stops the following at the first attempt", async (_, text, reason) => {
   const asked = await source((socket) => send(socket, text));
