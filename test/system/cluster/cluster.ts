@@ -200,7 +200,7 @@ export class TestCluster {
     this.#env = env;
   }
 
-  /** Starts the nodes of a new cluster and waits for its first leader. */
+  /** Starts the nodes of a new cluster and waits until its first leader has raised the version. */
   static async start(options: ClusterOptions = {}): Promise<TestCluster> {
     const count = options.nodes ?? 3;
     const ports: number[] = [];
@@ -224,7 +224,12 @@ export class TestCluster {
       node.program = options.program;
       node.start();
     }
-    await cluster.leader();
+    // Until the leader has heard from all members, commands behave as in the first release.
+    const isRaised = async () => {
+      const info = await (await cluster.findLeader())?.info();
+      return info !== undefined && info.raft_state_version !== "1";
+    };
+    await cluster.#until(isRaised, "a leader and its state machine version", 60_000, SLOW_POLL_MS);
     return cluster;
   }
 
