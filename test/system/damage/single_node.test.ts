@@ -72,6 +72,10 @@ test("damaged rows are reported, passed on nowhere, and listed by salvage", asyn
 
 test("damage in the last commit of the log stops the start, and salvage names the entry", async () => {
   const node = await start();
+  // A snapshot may leave a flush due, which would put the last write into state.db too.
+  await node.stop();
+  node.start();
+  await node.ready();
   await node.command("SET", "a", "before");
   await node.command("SET", "b", "the last write");
   await node.kill9();
