@@ -6,7 +6,6 @@
 //   --update-timings   records the duration of each file in test/timings.json
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { cpus } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
@@ -18,9 +17,6 @@ const QUICK = join(ROOT, "test/quick.toml");
 const TIMINGS = join(ROOT, "test/timings.json");
 /** Many tests wait for timers, so more files run at a time than CI has processors. */
 const CONCURRENCY = 3;
-/** One more file starts if the processors were idle for this share of the last sample. */
-const IDLE_SHARE_MIN = 0.1;
-const IDLE_SAMPLE_MS = 500;
 /** A file that runs this long hangs where no test's timeout applies. It is killed, and fails. */
 const HANG_TIMEOUT_MS = 15 * 60_000;
 /** Faster files are not recorded in test/timings.json. */
@@ -48,7 +44,9 @@ const environment = {
 const total: Counts = { pass: 0, skip: 0, fail: 0 };
 const durations = new Map<string, number>();
 
-await Promise.all([...Array.from({ length: CONCURRENCY }, runSlowest), fillIdleTime()]);
+await Promise.all(Array.from({ length: CONCURRENCY }, async () => {
+  for (let file = queue.shift(); file !== undefined; file = queue.shift()) await run(file);
+}));
 console.log("\nslowest files");
 for (const [file, ms] of slowestFirst(durations).slice(0, SLOWEST_SHOWN)) {
   console.log(`${seconds(ms).padStart(7)}  ${file}`);
@@ -68,21 +66,6 @@ function selectFiles(): string[] {
     .filter((file) => positionals.length === 0 || positionals.some((part) => file.includes(part)))
     .sort()
     .sort((a, b) => (recorded.get(b) ?? 0) - (recorded.get(a) ?? 0));
-}
-
-async function runSlowest(): Promise<void> {
-  for (let file = queue.shift(); file !== undefined; file = queue.shift()) await run(file);
-}
-
-/** Runs the quickest files while the others wait. They end soon when those need a processor again. */
-async function fillIdleTime(): Promise<void> {
-  const idleMs = () => cpus().reduce((sum, { times }) => sum + times.idle, 0) / cpus().length;
-  while (queue.length > 0) {
-    const beforeMs = idleMs();
-    await Bun.sleep(IDLE_SAMPLE_MS);
-    const file = idleMs() - beforeMs >= IDLE_SHARE_MIN * IDLE_SAMPLE_MS ? queue.pop() : undefined;
-    if (file !== undefined) await run(file);
-  }
 }
 
 /** Most servers run as an executable, which starts in a third of the time. */
