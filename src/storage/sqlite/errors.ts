@@ -1,5 +1,5 @@
 import { messageOf } from "../../base/errors.ts";
-import { hasSpaceBeside } from "./free_space.ts";
+import { hadSpaceFor } from "./free_space.ts";
 import { SqliteError } from "./types.ts";
 import { damageOf } from "../errors.ts";
 
@@ -77,16 +77,16 @@ const DAMAGE_CODES: ReadonlySet<unknown> = new Set([
 /**
  * Converts an error of any driver to a SqliteError with SQLite's primary code. bun:sqlite and
  * better-sqlite3 give the extended name, node:sqlite the number. A write that failed because of a
- * quota becomes SQLITE_FULL: `hasSpace` distinguishes it from other I/O errors.
+ * quota becomes SQLITE_FULL: `hadSpace` distinguishes it from other I/O errors.
  */
 export function toSqliteError(
   error: unknown,
   path: string,
-  hasSpace = hasSpaceBeside,
+  hadSpace = hadSpaceFor,
 ): SqliteError {
   if (error instanceof SqliteError) return error;
   const message = messageOf(error);
-  const isFull = mayNeedSpace(error, message) && !hasSpace(path);
+  const isFull = mayNeedSpace(error, message) && !hadSpace(path);
   const code = isFull ? "SQLITE_FULL" : codeOf(error, message);
   return new SqliteError(`${path}: ${message}`, code, { cause: error });
 }

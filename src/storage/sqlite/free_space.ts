@@ -1,14 +1,28 @@
 import { closeSync, openSync, rmSync, writeSync } from "node:fs";
+import { dirname } from "node:path";
 import process from "node:process";
 import { isDiskFull } from "../files.ts";
 
 const PROBE_BYTES = 64 * 1024;
 
+/** The directories in which this thread's last probe found no space. */
+const fullDirectories = new Set<string>();
+
 /**
- * Whether a file next to `path` can be written. SQLite reports a full disk, but treats a used-up
- * quota (EDQUOT) as an I/O error.
+ * Whether there was space for a write to `path` that has just failed. SQLite reports a full disk,
+ * but treats a used-up quota (EDQUOT) as an I/O error.
+ *
+ * The quota may be freed between the write and the probe, so the first probe that finds space again
+ * does not count. If the disk is broken, the next write fails too.
  */
-export function hasSpaceBeside(path: string): boolean {
+export function hadSpaceFor(path: string): boolean {
+  const directory = dirname(path);
+  if (canWriteBeside(path)) return !fullDirectories.delete(directory);
+  fullDirectories.add(directory);
+  return false;
+}
+
+function canWriteBeside(path: string): boolean {
   const probe = `${path}.${process.pid}.probe`;
   try {
     const fd = openSync(probe, "w", 0o600);

@@ -1,21 +1,31 @@
 import { afterAll, expect } from "bun:test";
-import { type ChildProcess, spawn } from "node:child_process";
 import { testWhere } from "../../machine.ts";
-import { cleanupAll, hasProgram, launch, startBalsa, until } from "../harness.ts";
+import { cleanupAll, hasProgram, launch, type Server, startBalsa, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 import { SPACE_MS } from "./small_disk.ts";
 
 afterAll(cleanupAll);
 
-/** Makes all file writes of a process fail with a quota error, until the tracer ends. */
-async function useUpQuota(pid: number): Promise<ChildProcess> {
-  const words = ["-f", "-p", String(pid), "-e", "trace=pwrite64", "-e"];
-  const tracer = spawn("strace", [...words, "inject=pwrite64:error=EDQUOT", "-o", "/dev/null"]);
-  let said = "";
-  tracer.stderr.on("data", (text) => said += text);
-  await until(() => said !== "" || tracer.exitCode !== null, "strace to begin");
-  expect(said).toMatch(/attached/);
-  return tracer;
+/**
+ * Makes file writes of a process fail, as `fault` says in strace's syntax, until the returned
+ * function is called. Without `paths`, the writes to all files fail.
+ */
+async function failWrites(pid: number, fault: string, paths: readonly string[] = []) {
+  const words = ["-f", "-p", String(pid), "-e", "trace=pwrite64", "-e", `inject=pwrite64:${fault}`];
+  const only = paths.flatMap((path) => ["-P", path]);
+  const tracer = launch(["strace", ...words, ...only, "-o", "/dev/null"], "", {});
+  await tracer.waitFor(/attached/);
+  return () => tracer.server.stop();
+}
+
+/** The same for the log, and for the file by which the node then probes for free space. */
+function failLogWrites({ pid, data }: Server, fault: string) {
+  return failWrites(pid, fault, [`${data}/log.db-wal`, `${data}/log.db.${pid}.probe`]);
+}
+
+function untilWritable(client: RespClient) {
+  const isWritable = async () => await client.command("SET", "after", "1") === "OK";
+  return until(isWritable, "a write once there is room", SPACE_MS);
 }
 
 /** Whether strace may attach to a process that it did not start. */
@@ -29,13 +39,15 @@ async function canAttach(): Promise<boolean> {
   return isAttached;
 }
 
-testWhere(await canAttach(), "strace, with the permission to attach")(
+const testWithStrace = testWhere(await canAttach(), "strace, with the permission to attach");
+
+testWithStrace(
   "a quota that is used up is a full disk: reads are served, and writes with room",
   async () => {
     const server = await startBalsa({ args: ["--request-timeout", "1s"] });
     const client = await RespClient.open(server.port);
     expect(await client.command("SET", "before", "1")).toBe("OK");
-    const tracer = await useUpQuota(server.pid);
+    const freeQuota = await failWrites(server.pid, "error=EDQUOT");
     const refused = await client.command("SET", "without", "1");
     expect(refused instanceof RespError && refused.text).toMatch(/^(UNKNOWN|MISCONF)/);
     const again = await client.command("SET", "without", "2");
@@ -43,11 +55,37 @@ testWhere(await canAttach(), "strace, with the permission to attach")(
     expect(await client.command("GET", "before")).toBe("1");
     const isReported = () => /disk full: (log|state)\.db cannot be written/.test(server.output());
     await until(isReported, "a line in the log");
-    tracer.kill("SIGTERM");
-    const isWritable = async () => await client.command("SET", "after", "1") === "OK";
-    await until(isWritable, "a write once there is room", SPACE_MS);
+    await freeQuota();
+    await untilWritable(client);
     client.close();
     expect((await server.stop()).code).toBe(0);
   },
   180_000,
 );
+
+testWithStrace(
+  "a quota that is freed right after a failed write does not stop the node",
+  async () => {
+    const server = await startBalsa();
+    const client = await RespClient.open(server.port);
+    // The log's write fails, then the probe, then the log's write again. The next probe succeeds.
+    await failLogWrites(server, "error=EDQUOT:when=1..3");
+    await untilWritable(client);
+    expect(await client.command("GET", "after")).toBe("1");
+    client.close();
+    expect((await server.stop()).code).toBe(0);
+  },
+  180_000,
+);
+
+testWithStrace("an I/O error after a used-up quota stops the node", async () => {
+  const server = await startBalsa();
+  const client = await RespClient.open(server.port);
+  const freeQuota = await failLogWrites(server, "error=EDQUOT:when=1..2");
+  await untilWritable(client);
+  await freeQuota();
+  await failLogWrites(server, "error=EIO");
+  await expect(untilWritable(client)).rejects.toThrow("The connection was closed");
+  expect((await server.exited).code).toBe(1);
+  expect(server.output()).toMatch(/log\.db: disk I\/O error/);
+}, 180_000);
