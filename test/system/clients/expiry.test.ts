@@ -52,13 +52,13 @@ test("a field of a hash dies on time, unasked, and through a restart; the key wi
   expect(await client.command("HPEXPIRE", "h", "300", "FIELDS", "2", "short", "none"))
     .toEqual([1, -2]);
   await client.command("HPEXPIRE", "gone", "300", "FIELDS", "1", "f");
-  await client.command("HPEXPIRE", "h", "2500", "FIELDS", "1", "later");
   await until(
     async () => await client.command("DBSIZE") === 1,
     "the key to go with its last field",
   );
   await until(async () => await client.command("HLEN", "h") === 2, "the field to go unasked");
   expect(await client.command("HGET", "h", "short")).toBeNull();
+  await client.command("HPEXPIRE", "h", "2500", "FIELDS", "1", "later");
   client.close();
   await server.kill9();
   const again = await startBalsa({ http: false, data: server.data });

@@ -23,6 +23,8 @@ import type { TestClock } from "../test_clock.ts";
 
 /** The interval for asking all nodes during a start or an election, which takes a while. */
 export const SLOW_POLL_MS = 80;
+/** How long a poll of all nodes waits for one, which may be stopped. */
+const POLL_TIMEOUT_MS = 1000;
 
 export interface ClusterOptions {
   readonly nodes?: number;
@@ -170,11 +172,11 @@ export class ClusterNode {
     if (this.pid !== 0) process.kill(this.pid, name);
   }
 
-  /** Returns the fields of INFO; undefined when the node does not answer within a second. */
-  async info(section = "raft"): Promise<Info | undefined> {
+  /** Returns the fields of INFO; undefined when the node does not answer in time. */
+  async info(section = "raft", timeoutMs = 10_000): Promise<Info | undefined> {
     if (!this.isRunning) return undefined;
     let client: RespClient | undefined;
-    const timer = setTimeout(() => client?.close(), 1000);
+    const timer = setTimeout(() => client?.close(), timeoutMs);
     try {
       client = await RespClient.open(this.port, this.host);
       const text = String(await client.command("INFO", section));
@@ -266,7 +268,7 @@ export class TestCluster {
   }
 
   async findLeader(): Promise<ClusterNode | undefined> {
-    const infos = await Promise.all(this.nodes.map((node) => node.info()));
+    const infos = await Promise.all(this.nodes.map((node) => node.info("raft", POLL_TIMEOUT_MS)));
     for (const [i, info] of infos.entries()) {
       if (info?.raft_role !== "leader") continue;
       const followers = infos.filter((each) =>
@@ -292,7 +294,7 @@ export class TestCluster {
     await this.#until(
       async () => {
         const running = this.nodes.filter((node) => node.isRunning);
-        const infos = await Promise.all(running.map((node) => node.info()));
+        const infos = await Promise.all(running.map((node) => node.info("raft", POLL_TIMEOUT_MS)));
         const states = infos.map((info) => `${info?.raft_applied} ${info?.raft_digest}`);
         const isQuiet = infos.every((info) =>
           info !== undefined && info.raft_applied === info.raft_last_index

@@ -10,15 +10,17 @@ afterEach(cleanupAll);
 
 const MEMORY = ["--durability", "memory"];
 /** With such a disk, a kill right after a reply comes before the end of the fsync. */
-const slow = await slowDisk(40);
+const slow = () => slowDisk(40);
 
 async function start(args = MEMORY) {
-  const cluster = await TestCluster.start({ args, env: slow });
+  const cluster = await TestCluster.start({ args, env: await slow() });
+  const path = async () => (await (await cluster.leader()).info())?.raft_write_path;
+  const expected = args === MEMORY ? "memory" : "disk";
+  await until(async () => await path() === expected, "the path of writes");
+  const isHealthy = async () => (await problemsAt(await cluster.leader())).length === 0;
+  await until(isHealthy, "a healthy cluster");
   const leader = await cluster.leader();
-  const path = args === MEMORY ? "memory" : "disk";
-  await until(async () => (await leader.info())?.raft_write_path === path, "the path of writes");
-  await until(async () => (await problemsAt(leader)).length === 0, "a healthy cluster");
-  return { cluster, leader, followers: await cluster.followers() };
+  return { cluster, leader, followers: cluster.nodes.filter((node) => node !== leader) };
 }
 
 /** Increments `n`. Returns its value, and whether the reply came before a majority had synced it. */
@@ -154,7 +156,7 @@ test("the level of a connection overrides that of its tenant, and that one the c
 });
 
 test("a single node takes the level of a request, and feeds only synced changes", async () => {
-  const server = await startBalsa({ env: slow });
+  const server = await startBalsa({ env: await slow() });
   const post = (path: string, level: string) =>
     ask(server.httpPort, path, { headers: { "balsa-durability": level } });
   expect((await post("/incr/n", "tape")).status).toBe(400);

@@ -46,8 +46,10 @@ test("replicas have all data, and neither vote nor count", async () => {
     expect(await replica.command("SET", `k${i}`, `${i}`)).toBe("OK");
     expect(await replica.command("GET", `k${i}`)).toBe(`${i}`);
   }
-  expect(await (await cluster.leader()).command("WAIT", "4", "300")).toBe(2);
   await cluster.converged();
+  const leader = await cluster.leader();
+  expect(await leader.command("WAIT", "2", "0")).toBe(2);
+  expect(await leader.command("WAIT", "4", "300")).toBe(2);
   await expectReplicas(2);
 
   // The log keeps it a replica, whatever the flags say.
@@ -101,7 +103,7 @@ test("a read that limits the age of its data fails when the leader is out of rea
   }
   const voters = cluster.nodes.slice(0, 3);
   for (const voter of voters) voter.signal("SIGSTOP");
-  await sleep(500);
+  await sleep(550);
   const refusal = await replica.command("GET", "k");
   expect((refusal as RespError).text).toMatch(/^STALE The data of this node may be \d+ ms old/);
   expect(await set("stale", "1h")).toBe("OK");

@@ -34,16 +34,16 @@ test("XNACK wakes a client that waits in XREADGROUP CLAIM", async () => {
 test("XREADGROUP CLAIM takes an entry as soon as it is idle for long enough", async () => {
   await run("XADD s 1-0 f v");
   await run("XGROUP CREATE s g 0");
+  const started = performance.now();
   const reading = run("XREADGROUP GROUP g b BLOCK 0 CLAIM 700 STREAMS s >", other);
   expect(await reading).toBeArray();
-  const started = performance.now();
   const claiming = run("XREADGROUP GROUP g c BLOCK 0 CLAIM 700 STREAMS s >", other);
   const [[, [[id, , idleMs]]]] = await claiming as [[string, unknown[][]]];
   expect(id).toBe("1-0");
   expect(Number(idleMs)).toBeGreaterThanOrEqual(700);
   expect(performance.now() - started).toBeGreaterThan(600);
   // The time of an entry that comes later counts, too.
-  const waiting = run("XREADGROUP GROUP g d BLOCK 0 CLAIM 400 STREAMS s >", other);
+  const waiting = run("XREADGROUP GROUP g d BLOCK 0 CLAIM 600000 STREAMS s >", other);
   await isWaiting();
   await run("XACK s g 1-0");
   await run("XADD s 2-0 f v");

@@ -77,6 +77,8 @@ test("a damaged state is repaired from the only other node that runs", async () 
 
 test("verify outvotes a leader that has lost a write", async () => {
   const { cluster, leader } = await start();
+  // The repaired node would ask for a verification, whose result replaces that of this one.
+  await leader.command("CONFIG", "SET", "verify-interval", "0");
   await leader.command("DEBUG", "RELOAD");
   await makeStale(leader.data, "counter", "999");
   const id = await idOf(leader);

@@ -59,13 +59,16 @@ test(
     await checkAll(client);
     expect(await client.command("PING")).toBe("PONG");
     expect((await fetch(`http://127.0.0.1:${server.httpPort}/health`)).status).toBe(200);
-    // The node may have freed some space in the meantime.
-    const rest = takeAll(disk);
-    const ready = async () => await fetch(`http://127.0.0.1:${server.httpPort}/ready`);
-    await until(async () => (await ready()).status === 503, "a node that is not ready");
-    expect(await (await ready()).json()).toEqual({ error: "not ready: disk full" });
-    rmSync(filler);
-    rmSync(rest);
+    // The node may still be freeing space.
+    const fillers = [filler];
+    let ready = new Response();
+    await until(async () => {
+      fillers.push(takeAll(disk));
+      ready = await fetch(`http://127.0.0.1:${server.httpPort}/ready`);
+      return ready.status === 503;
+    }, "a node that is not ready");
+    expect(await ready.json()).toEqual({ error: "not ready: disk full" });
+    for (const path of fillers) rmSync(path);
     await until(
       async () => await client.command("SET", "after", "room") === "OK",
       "a write to succeed once there is room",

@@ -1,6 +1,6 @@
 import { afterAll, expect, test } from "bun:test";
 import { TestCluster } from "../cluster/cluster.ts";
-import { cleanupAll, sleep, startRedis } from "../harness.ts";
+import { cleanupAll, sleep, startRedis, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 import { caughtUp, contentsOf, infoOf } from "./contents.ts";
 
@@ -38,10 +38,12 @@ test("a redis-server goes on at another node when its own is killed", async () =
   const writers = ["a", "b"].map((name) => write(ports, name, () => isStopped));
   const leader = await cluster.leader();
   const redis = await startRedis(["--replicaof", `127.0.0.1 ${leader.port}`]);
-  await sleep(3000);
-  expect((await infoOf(redis.port)).master_link_status).toBe("up");
+  await until(async () => (await infoOf(redis.port)).master_link_status === "up", "the full sync");
+  await sleep(1000);
   await leader.kill9();
   const next = await cluster.leader();
+  // After a read, it has applied all that the former leader has sent to Redis.
+  expect(await next.command("DBSIZE")).toBeNumber();
   const replica = await RespClient.open(redis.port);
   expect(await replica.command("REPLICAOF", "127.0.0.1", String(next.port))).toBe("OK");
   await sleep(3000);

@@ -1,6 +1,6 @@
 import { afterAll, expect, test } from "bun:test";
 import { TestCluster } from "../cluster/cluster.ts";
-import { cleanupAll, sleep, startRedis } from "../harness.ts";
+import { cleanupAll, sleep, startRedis, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { AT_ONCE, caughtUp, contentsOf, infoOf } from "./contents.ts";
 
@@ -38,6 +38,7 @@ test("an application moves under load, with the leader killed amid it", async ()
   const writers = [1, 2, 3].map((writer) => write(redis.port, writer, () => isStopped));
   const first = await cluster.leader();
   expect(await first.command("REPLICAOF", "127.0.0.1", String(redis.port))).toBe("OK");
+  await until(async () => (await infoOf(first.port)).master_link_status === "up", "the full sync");
   for (let round = 0; round < 3; round++) {
     await sleep(1500);
     const leader = await cluster.leader();

@@ -121,7 +121,7 @@ test("keys are invisible while they arrive, and a cancelled move leaves none", a
   ) {
     expect(await on(1, `${line}`)).toEqual(reply);
   }
-  const cancelling = on(0, "CLUSTER CANCELSLOTMIGRATIONS");
+  const cancelling = (await all.node(0).client()).command("CLUSTER", "CANCELSLOTMIGRATIONS");
   all.node(0).signal("SIGCONT");
   expect(await cancelling).toBe("OK");
   expect(await all.moveEnded(0)).toMatchObject({
