@@ -53,14 +53,17 @@ export function isSmallMachine(): boolean {
   return Math.min(process.constrainedMemory() || Infinity, totalmem()) < 900 * 1024 * 1024;
 }
 
+/** The environment variables with which a server runs on Bun. */
+export function bunServerVariables(): Variables {
+  // Despite its name, the size of the young generation. By default it grows with the cache.
+  const young = String(YOUNG_BYTES[isSmallMachine() ? "small" : "large"]);
+  return { ...BUN_SERVER, BUN_JSC_gcMaxHeapSize: young };
+}
+
 function variablesFor(isServer: boolean): Variables {
   // A pending signal of Bun's profiler would end the new process.
   const isProfiled = process.execArgv.some((flag) => flag.startsWith("--cpu-prof"));
-  if (RUNTIME_NAME === "bun") {
-    // Despite its name, the size of the young generation. By default it grows with the cache.
-    const young = String(YOUNG_BYTES[isSmallMachine() ? "small" : "large"]);
-    return isServer && !isProfiled ? { ...BUN_SERVER, BUN_JSC_gcMaxHeapSize: young } : {};
-  }
+  if (RUNTIME_NAME === "bun") return isServer && !isProfiled ? bunServerVariables() : {};
   const isLimited = (process.constrainedMemory() || Infinity) < totalmem();
   return RUNTIME_NAME === "deno" && isLimited ? DENO_LIMITED : {};
 }

@@ -1,4 +1,5 @@
 import { existsSync, mkdirSync, readFileSync } from "node:fs";
+import { CLUSTER_TUNING, PROCESS_TUNING } from "../system/tuning.ts";
 
 const MIB = 1024 * 1024;
 
@@ -31,8 +32,8 @@ export function makeGroup(limitMb: number): MemoryGroup | undefined {
       name.includes("swap") ? 0 : limitMb * MIB
     } > ${path}/${name}`
   );
-  // Compiled code takes memory too, so Bun compiles as early as it does for users.
-  const asUsual = "unset BUN_JSC_startupJITDeferralScale";
+  // The tuning changes how much memory a server takes.
+  const asUsual = `unset ${Object.keys({ ...PROCESS_TUNING, ...CLUSTER_TUNING }).join(" ")}`;
   const script = [...set, `echo $$ > ${path}/cgroup.procs`, asUsual, 'exec "$@"'].join("; ");
   return { path, wrapper: ["sh", "-c", script, "sh"] };
 }

@@ -6,6 +6,7 @@ import { arch, platform, tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { referenceProgram } from "../reference.ts";
+import { PROCESS_TUNING } from "./tuning.ts";
 
 /** The root directory of the repository. */
 export const ROOT = resolve(dirname(fileURLToPath(import.meta.url)), "../..");
@@ -54,15 +55,6 @@ export const DEFAULT_RUNTIME = asRuntime(process.env.BALSA_RUNTIME ?? "bun");
 
 const START_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 30_000;
-
-/**
- * Most processes of a test end before compiled code pays off. Bun uses a fifth less processor time
- * if it compiles later, and Node.js starts twice as fast with a cache. Benchmarks get neither.
- */
-const SHORT_LIVED = process.env.NODE_ENV !== "test" ? {} : {
-  BUN_JSC_startupJITDeferralScale: "30",
-  NODE_COMPILE_CACHE: join(ROOT, "node_modules/.cache/node"),
-};
 
 const children = new Set<ChildProcess>();
 const scratch = new Set<string>();
@@ -303,7 +295,7 @@ export function launch(
   input?: string,
 ): Launched {
   // A node without credentials for S3 would ask the metadata service of the machine.
-  const all = { ...SHORT_LIVED, ...process.env, AWS_EC2_METADATA_DISABLED: "true", ...env };
+  const all = { ...PROCESS_TUNING, ...process.env, AWS_EC2_METADATA_DISABLED: "true", ...env };
   const [program, ...args] = withSwitches(words, all);
   const child = spawn(program, args, {
     cwd: ROOT,

@@ -20,6 +20,7 @@ import { type Decoded, RespClient, RespError } from "../resp_client.ts";
 import { hostPort } from "../../../src/runtime/listen_error.ts";
 import { storedTrees } from "../../../src/simulator/stored_trees.ts";
 import type { TestClock } from "../test_clock.ts";
+import { CLUSTER_TUNING } from "../tuning.ts";
 
 /** The interval for asking all nodes during a start or an election, which takes a while. */
 export const SLOW_POLL_MS = 80;
@@ -116,7 +117,7 @@ export class ClusterNode {
     const words = [...wrapper, ...command, "serve", "--data", this.data, "--host", this.host];
     words.push("--port", String(this.port), "--http-port", "0");
     words.push("--peer-port", String(this.peerPort), ...this.args);
-    this.#running = launch(words, this.data, { ...env, ...more });
+    this.#running = launch(words, this.data, { ...CLUSTER_TUNING, ...env, ...more });
     const running = this.#running;
     running.server.exited.then((exit) => {
       this.lastExit = exit;

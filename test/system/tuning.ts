@@ -1,0 +1,24 @@
+// Environment variables that save processor time in the servers of tests. Benchmarks get none.
+import { fileURLToPath } from "node:url";
+import { bunServerVariables } from "../../src/runtime/start_settings.ts";
+
+const IS_TEST = process.env.NODE_ENV === "test";
+
+/**
+ * Most processes of a test end before compiled code pays off. Bun uses a fifth less processor time
+ * if it compiles later, and Node.js starts twice as fast with a cache.
+ */
+export const PROCESS_TUNING: Readonly<Record<string, string>> = !IS_TEST ? {} : {
+  BUN_JSC_startupJITDeferralScale: "30",
+  NODE_COMPILE_CACHE: fileURLToPath(import.meta.resolve("../../node_modules/.cache/node")),
+};
+
+/**
+ * For the nodes of clusters, whose memory no test measures: huge pages and no idle collections save
+ * a tenth. With the server's own variables set, it need not replace its process at the start.
+ */
+export const CLUSTER_TUNING: Readonly<Record<string, string>> = !IS_TEST ? {} : {
+  MIMALLOC_ALLOW_THP: "1",
+  BUN_GC_TIMER_DISABLE: "1",
+  ...bunServerVariables(),
+};
