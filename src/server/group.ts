@@ -550,8 +550,8 @@ export class RaftGroup {
   }
 
   /** The leader's answer to this node's request for a read point. */
-  receiveReadPoint(id: number, index: number): void {
-    this.#scheduler.guard(() => this.reads.pointReceived(id, index));
+  receiveReadPoint(id: number, index: number, term: number): void {
+    this.#scheduler.guard(() => this.reads.pointReceived(id, index, term));
     this.#scheduler.schedule();
   }
 

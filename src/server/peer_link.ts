@@ -8,8 +8,8 @@ export interface PeerLink {
   forward(leader: NodeId, term: number, segment: Bytes, inMemory: boolean): boolean;
   /** Asks the leader for a read point; false if it is out of reach. */
   requestReadPoint(leader: NodeId, id: number): boolean;
-  /** Answers a request for a read point; `index` -1: this node no longer leads. */
-  answerReadPoint(to: NodeId, id: number, index: number): void;
+  /** Answers a request for a read point as the leader of `term`; `index` -1: it no longer leads. */
+  answerReadPoint(to: NodeId, id: number, index: number, term?: number): void;
   /** Sends the digest of this node's state at an applied index, for comparison. */
   announceDigest(to: NodeId, index: number, digest: number): void;
   /** Reports the space on this node's disk: see DiskSpace. */

@@ -14,7 +14,10 @@ export const FRAME = {
   forward: 7,
   /** `id f64`: asks the leader for a read point. */
   readRequest: 8,
-  /** `id f64, index f64`: the read point; index -1 if the sender is not the leader. */
+  /**
+   * `id f64, index f64, term f64`: the read point; index -1 if the sender is not the leader.
+   * Releases before 0.4.0 send no term, and ignore it.
+   */
   readPoint: 9,
   /** JSON: a request to another node, and its response. */
   request: 10,

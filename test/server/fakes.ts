@@ -67,7 +67,7 @@ export class FakeClock implements Clock {
 export class FakeLink implements PeerLink {
   isUp = true;
   readonly readRequests: { readonly leader: number; readonly id: number }[] = [];
-  readonly readAnswers: (readonly [to: number, id: number, index: number])[] = [];
+  readonly readAnswers: (readonly [to: number, id: number, index: number, term: number])[] = [];
   readonly forwarded: {
     readonly leader: number;
     readonly term: number;
@@ -86,8 +86,8 @@ export class FakeLink implements PeerLink {
     return this.isUp;
   }
 
-  answerReadPoint(to: number, id: number, index: number): void {
-    this.readAnswers.push([to, id, index]);
+  answerReadPoint(to: number, id: number, index: number, term = 0): void {
+    this.readAnswers.push([to, id, index, term]);
   }
 
   announceDigest(): void {}

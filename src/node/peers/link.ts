@@ -56,7 +56,8 @@ export class ClusterLink implements PeerLink {
       group.receiveReadRequest(from, payload.readDoubleBE(0));
     });
     router.onFrame(FRAME.readPoint, (_from, payload) => {
-      group.receiveReadPoint(payload.readDoubleBE(0), payload.readDoubleBE(NUMBER_BYTES));
+      const term = payload.length > 2 * NUMBER_BYTES ? payload.readDoubleBE(2 * NUMBER_BYTES) : 0;
+      group.receiveReadPoint(payload.readDoubleBE(0), payload.readDoubleBE(NUMBER_BYTES), term);
     });
     router.onFrame(FRAME.digest, (from, payload) => {
       group.receiveDigest(from, payload.readDoubleBE(0), payload.readDoubleBE(NUMBER_BYTES));
@@ -94,8 +95,8 @@ export class ClusterLink implements PeerLink {
     return this.#peers?.send(leader, FRAME.readRequest, numbers(id)) ?? false;
   }
 
-  answerReadPoint(to: NodeId, id: number, index: number): void {
-    this.#peers?.send(to, FRAME.readPoint, numbers(id, index));
+  answerReadPoint(to: NodeId, id: number, index: number, term = 0): void {
+    this.#peers?.send(to, FRAME.readPoint, numbers(id, index, term));
   }
 
   announceDigest(to: NodeId, index: number, digest: number): void {

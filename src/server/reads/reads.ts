@@ -80,6 +80,25 @@ interface Round {
   readonly askedMs: number;
 }
 
+/** Another node's request for a read point, and the term in which this node led when it came. */
+interface ForeignRound {
+  readonly from: NodeId;
+  readonly id: number;
+  readonly term: number;
+}
+
+/** A round whose read point is known. */
+interface ConfirmedRound {
+  reads: Pending[];
+  readonly index: number;
+  /**
+   * The least term of the entry at `index`. After the crash of a majority, this node may have
+   * applied another entry there, of an earlier term, which was committed in memory and is lost.
+   */
+  readonly term: number;
+  readonly askedMs: number;
+}
+
 /**
  * Linearizable reads. All reads of a loop turn share a read point (Raft thesis, section 6.4), from
  * this node's core or from the leader, and run once this node has applied that far.
@@ -98,9 +117,9 @@ export class Reads {
   #gathered: Pending[] = [];
   readonly #rounds = new Map<number, Round>();
   /** Other nodes' requests to this leader, by the id of the round on this node. */
-  readonly #foreign = new Map<number, { readonly from: NodeId; readonly id: number }>();
+  readonly #foreign = new Map<number, ForeignRound>();
   /** Rounds whose read point is known, oldest first. */
-  #confirmed: { reads: Pending[]; readonly index: number; readonly askedMs: number }[] = [];
+  #confirmed: ConfirmedRound[] = [];
   readonly #age = new DataAge();
   #nextId: number;
 
@@ -199,7 +218,7 @@ export class Reads {
     const foreign = this.#foreign.get(id);
     if (foreign === undefined) return this.pointReceived(id, index);
     this.#foreign.delete(id);
-    this.#options.link.answerReadPoint(foreign.from, foreign.id, index);
+    this.#options.link.answerReadPoint(foreign.from, foreign.id, index, foreign.term);
   }
 
   /** This node's core can no longer confirm a read point. */
@@ -211,7 +230,7 @@ export class Reads {
   }
 
   /** A read point from the leader, or from this node's core; `index` -1: ask again. */
-  pointReceived(id: number, index: number): void {
+  pointReceived(id: number, index: number, term = 0): void {
     const asked = this.#rounds.get(id);
     if (asked === undefined) return;
     if (index < 0) return this.#askAgain(id);
@@ -221,7 +240,7 @@ export class Reads {
       this.#rounds.delete(earlier);
       if (earlier === id) break;
     }
-    this.#confirmed.push({ reads, index, askedMs: asked.askedMs });
+    this.#confirmed.push({ reads, index, term, askedMs: asked.askedMs });
     if (this.#gathered.length > 0) this.#options.schedule();
     this.runConfirmed();
   }
@@ -232,7 +251,7 @@ export class Reads {
     if (!leadership().isLeader) return link.answerReadPoint(from, id, -1);
     const own = this.#nextId++;
     if (raft.readIndex(own) !== undefined) return link.answerReadPoint(from, id, -1);
-    this.#foreign.set(own, { from, id });
+    this.#foreign.set(own, { from, id, term: leadership().term });
     // The round may leave that follower out, which needs the commit index to serve its reads.
     raft.holdsCommitNotice = false;
     schedule();
@@ -255,8 +274,9 @@ export class Reads {
 
   /** Runs the reads that waited for entries to be applied. Call it after applying. */
   runConfirmed(): void {
-    const { index } = this.#options.ops.applied;
+    const { index, term } = this.#options.ops.applied;
     while (this.#confirmed.length > 0 && this.#confirmed[0].index <= index) {
+      if (this.#confirmed[0].term > term) return;
       const { reads, askedMs } = this.#confirmed.shift()!;
       this.#age.reached(askedMs);
       this.#run(reads);

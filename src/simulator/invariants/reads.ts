@@ -73,9 +73,9 @@ export class ReadInvariants {
       receive(from, id);
     };
     const answer = link.answerReadPoint.bind(link);
-    link.answerReadPoint = (to, id, index) => {
+    link.answerReadPoint = (to, id, index, term) => {
       this.#judgeAnswer(`${to} ${id}`, index);
-      answer(to, id, index);
+      answer(to, id, index, term);
     };
     const step = raft.step.bind(raft);
     raft.step = (message) => {

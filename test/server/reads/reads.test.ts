@@ -110,6 +110,19 @@ test("reads wait for their point and for the entries up to it", () => {
   expect(session.pendingReads).toBe(0);
 });
 
+test("entries that a majority has forgotten do not count towards a later leader's point", () => {
+  Object.assign(applied, { index: 15, term: 1 });
+  session.consistency = "stale 500ms";
+  ask("a");
+  reads.pointReceived(ids()[0], 12, 2);
+  expect(session.replies).toEqual([]);
+  expect(reads.isReadableNow(Object.assign(new FakeSession(), { consistency: "stale 500ms" })))
+    .toBe(false);
+  applied.term = 2;
+  reads.runConfirmed();
+  expect(session.replies).toEqual(["a"]);
+});
+
 test("a node without disk space answers the reads that it can, and refuses the others", () => {
   for (const [name, index] of [["a", 10], ["b", 12], ["c", 10]] as const) {
     ask(name);
@@ -304,12 +317,12 @@ test("the leader answers other nodes' requests with its core's point", () => {
   reads.requested(4, 78);
   reads.confirmed(asked[0], 15);
   reads.failed(asked[1]);
-  expect(link.readAnswers).toEqual([[3, 77, 15], [4, 78, -1]]);
+  expect(link.readAnswers).toEqual([[3, 77, 15, 1], [4, 78, -1, 0]]);
   refuses = true;
   reads.requested(3, 79);
   leadership = { isLeader: false, term: 2, leader: 2 };
   reads.requested(3, 80);
-  expect(link.readAnswers.slice(2)).toEqual([[3, 79, -1], [3, 80, -1]]);
+  expect(link.readAnswers.slice(2)).toEqual([[3, 79, -1, 0], [3, 80, -1, 0]]);
 });
 
 test("a closed session's reads are dropped", () => {
