@@ -5,21 +5,28 @@ import { isDiskFull } from "../files.ts";
 
 const PROBE_BYTES = 64 * 1024;
 
-/** The directories in which this thread's last probe found no space. */
-const fullDirectories = new Set<string>();
+/** Failed writes are retried within this time. */
+const RETRY_MS_MAX = 3000;
+
+/** The time of this thread's last probe in each directory, if it found no space. */
+const fullAtMs = new Map<string, number>();
 
 /**
  * Whether there was space for a write to `path` that has just failed. SQLite reports a full disk,
  * but treats a used-up quota (EDQUOT) as an I/O error.
  *
- * The quota may be freed between the write and the probe, so the first probe that finds space again
- * does not count. If the disk is broken, the next write fails too.
+ * The quota may be freed between the write and the probe, so a probe that finds space right after
+ * one that found none does not count. If the disk is broken, the next write fails too.
  */
 export function hadSpaceFor(path: string): boolean {
   const directory = dirname(path);
-  if (canWriteBeside(path)) return !fullDirectories.delete(directory);
-  fullDirectories.add(directory);
-  return false;
+  if (!canWriteBeside(path)) {
+    fullAtMs.set(directory, performance.now());
+    return false;
+  }
+  const wasFull = performance.now() - (fullAtMs.get(directory) ?? -Infinity) < RETRY_MS_MAX;
+  fullAtMs.delete(directory);
+  return !wasFull;
 }
 
 function canWriteBeside(path: string): boolean {
