@@ -183,8 +183,10 @@ export class Cluster implements ClusterView {
     const { group } = this.#options;
     const { isLeader, leader } = group.leadership;
     const known = holdersHere(group, index);
-    const address = group.raft.status().configuration.addresses[leader];
-    if (isLeader || address === undefined) return known;
+    const { configuration, durableCommit } = group.raft.status();
+    const address = configuration.addresses[leader];
+    // A later leader may have another entry in the place of one that is committed only in memory.
+    if (isLeader || address === undefined || index > durableCommit) return known;
     try {
       const answer = await this.#options.ask(leader, address, { kind: "holders", id: index });
       return answer.ok ? Math.max(known, answer.id) : known;

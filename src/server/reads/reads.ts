@@ -91,10 +91,7 @@ interface ForeignRound {
 interface ConfirmedRound {
   reads: Pending[];
   readonly index: number;
-  /**
-   * The least term of the entry at `index`. After the crash of a majority, this node may have
-   * applied another entry there, of an earlier term, which was committed in memory and is lost.
-   */
+  /** The term of the entry at `index`; 0 from this node's core or a leader that does not send it. */
   readonly term: number;
   readonly askedMs: number;
 }
@@ -275,8 +272,7 @@ export class Reads {
   /** Runs the reads that waited for entries to be applied. Call it after applying. */
   runConfirmed(): void {
     const { index, term } = this.#options.ops.applied;
-    while (this.#confirmed.length > 0 && this.#confirmed[0].index <= index) {
-      if (this.#confirmed[0].term > term) return;
+    while (this.#confirmed.length > 0 && isReached(this.#confirmed[0], index, term)) {
       const { reads, askedMs } = this.#confirmed.shift()!;
       this.#age.reached(askedMs);
       this.#run(reads);
@@ -467,6 +463,16 @@ export class Reads {
     for (const session of paused ?? []) this.#resumeLater(session);
     this.#options.undo().renew();
   }
+}
+
+/**
+ * Whether a node whose last applied entry has this index and term may serve a round. The terms
+ * decide first: after a majority has forgotten entries of `memory` durability, a later term reuses
+ * their indexes.
+ */
+function isReached(round: ConfirmedRound, index: number, term: number): boolean {
+  if (round.term !== 0 && round.term !== term) return term > round.term;
+  return index >= round.index;
 }
 
 /**

@@ -200,3 +200,13 @@ test("a leader that is deposed amid a removal asks its successor what became of 
   expect(answer).toEqual({ ok: true, id: 3 });
   expect(asked).toEqual([2]);
 });
+
+test("a follower asks for the holders of an entry only once a majority cannot forget it", async () => {
+  const group = {
+    leadership: { isLeader: false, term: 2, leader: 2 },
+    raft: { status: () => ({ ...STATUS, durableCommit: 9 }) },
+    ops: { applied: { index: 10, configuration: "" } },
+  };
+  const cluster = clusterWith(group, { ask: () => Promise.resolve({ ok: true, id: 2 }) });
+  expect([await cluster.holders(9), await cluster.holders(10)]).toEqual([2, 0]);
+});

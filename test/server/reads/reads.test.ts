@@ -123,6 +123,17 @@ test("entries that a majority has forgotten do not count towards a later leader'
   expect(session.replies).toEqual(["a"]);
 });
 
+test("a point that a majority has forgotten does not hold up the reads after it", () => {
+  applied.term = 1;
+  ask("a");
+  reads.pointReceived(ids()[0], 15, 1);
+  ask("b");
+  reads.pointReceived(ids()[1], 12, 2);
+  Object.assign(applied, { index: 12, term: 2 });
+  reads.runConfirmed();
+  expect(session.replies).toEqual(["a", "b"]);
+});
+
 test("a node without disk space answers the reads that it can, and refuses the others", () => {
   for (const [name, index] of [["a", 10], ["b", 12], ["c", 10]] as const) {
     ask(name);
