@@ -25,7 +25,7 @@ function failLogWrites({ pid, data }: Server, fault: string) {
 
 function untilWritable(client: RespClient) {
   const isWritable = async () => await client.command("SET", "after", "1") === "OK";
-  return until(isWritable, "a write once there is room", SPACE_MS);
+  return until(isWritable, "a write once there is free space", SPACE_MS);
 }
 
 /** Whether strace may attach to a process that it did not start. */
