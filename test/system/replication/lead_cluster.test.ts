@@ -39,7 +39,8 @@ test("a redis-server goes on at another node when its own is killed", async () =
   const leader = await cluster.leader();
   const redis = await startRedis(["--replicaof", `127.0.0.1 ${leader.port}`]);
   await until(async () => (await infoOf(redis.port)).master_link_status === "up", "the full sync");
-  await sleep(1000);
+  await sleep(3000);
+  expect((await infoOf(redis.port)).master_link_status).toBe("up");
   await leader.kill9();
   const next = await cluster.leader();
   // After a read, it has applied all that the former leader has sent to Redis.
