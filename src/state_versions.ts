@@ -17,7 +17,7 @@
 /** The version of release 0.1.0. */
 export const STATE_VERSION_FIRST: number = 1;
 /** The newest version that this release knows. Since 0.3.0, each release adds one version. */
-export const STATE_VERSION_NEWEST: number = 8;
+export const STATE_VERSION_NEWEST: number = 9;
 
 /** Each change of behaviour, with the version that introduced it. */
 export const SINCE = {
@@ -186,4 +186,9 @@ export const SINCE = {
   memoryDurability: 8,
   /** The reworded reply to a command that threw, which is part of the digest. */
   serverBugReply: 8,
+
+  // Version 9, in release 0.5.0.
+
+  /** Popped elements are held until their client's node releases them; `pop-delivery`. */
+  heldPops: 9,
 } as const;
