@@ -1,5 +1,10 @@
 import { Hono } from "hono";
-import { HTTP_BODY_TIMEOUT_MS, HTTP_HEARTBEAT_MS, HTTP_STREAMS_MAX } from "../constants.ts";
+import {
+  HTTP_BODY_TIMEOUT_MS,
+  HTTP_HEARTBEAT_MS,
+  HTTP_STREAMS_MAX,
+  OUTPUT_LIMIT_BYTES,
+} from "../constants.ts";
 import { consoleApiRoutes, type ConsoleServices } from "./console/api.ts";
 import type { ConsoleFiles } from "./console/files.ts";
 import { restoreRoutes } from "./console/restore_routes.ts";
@@ -76,6 +81,8 @@ export interface HttpOptions {
   readonly bodyTimeoutMs?: number;
   /** The most event streams at the same time. */
   readonly streamsMax?: number;
+  /** The hard limit of `client-output-buffer-limit` for subscribers; 0 or absent: none. */
+  readonly subscriberBytesMax?: () => number;
   /** The time without events after which a stream gets a heartbeat. */
   readonly heartbeatMs?: number;
   /**
@@ -152,7 +159,8 @@ export class HttpApp {
     this.#mount(backupRoutes(parts));
     this.#mount(restoreRoutes({ ...parts, restores: options.restores }));
     this.#mount(tenantRoutes(parts));
-    this.#mount(eventRoutes(parts));
+    const waitingCharsMax = () => options.subscriberBytesMax?.() || OUTPUT_LIMIT_BYTES;
+    this.#mount(eventRoutes({ ...parts, waitingCharsMax }));
     this.#mount(consoleApiRoutes({ ...parts, services: options.console }));
     this.#mount(jsonCommandRoutes(this.#requests));
     this.#mount(pathCommandRoutes(this.#requests));

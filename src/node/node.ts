@@ -306,6 +306,7 @@ export class Node implements RunningServer {
       }),
       execute: this.#router.execute,
       connections: this.#descriptors.forHttp(),
+      limits: this.#limits,
     }, httpPorts);
   }
 

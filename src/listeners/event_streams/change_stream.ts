@@ -1,7 +1,7 @@
 import { type Bytes, toBuffer, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import type { Change, EntryChanges } from "../../server/monitoring/change_feed.ts";
 import { databaseNumber } from "../../server/tenants/ids.ts";
-import type { EventSource } from "./event_stream.ts";
+import { type EventSource, lastEvent, PIECE_CHARS } from "./event_stream.ts";
 import { type ChangeSource, HttpProblem, notWithShards } from "../http/types.ts";
 
 /** The position of a reader: it has received all changes before the log entry `index`, and … */
@@ -22,9 +22,6 @@ export const NO_FEED: HttpProblem = notWithShards(
   "The change feed",
   "subscribe to the keyspace notifications of each shard",
 );
-
-/** SSE text is returned in pieces of about this size. */
-const PIECE_CHARS = 128 * 1024;
 
 /**
  * Parses an event ID or the parameter `since`. `INDEX` means after this entry, `INDEX-N` after its
@@ -108,6 +105,10 @@ export class ChangeStream implements EventSource {
     return dropped("too slow: nothing was read for a while");
   }
 
+  ending(reason: string): string {
+    return this.next() + lastEvent("end", reason);
+  }
+
   close(): void {
     this.#onClose();
   }
@@ -160,5 +161,5 @@ function changeJson({ index, timeMs }: EntryChanges, change: Change): string {
 }
 
 function dropped(reason: string, members: Readonly<Record<string, number>> = {}): string {
-  return `event: dropped\ndata: ${JSON.stringify({ error: reason, ...members })}\n\n`;
+  return lastEvent("dropped", JSON.stringify({ error: reason, ...members }));
 }

@@ -1,9 +1,12 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import type { PushReply } from "../../resp/reply.ts";
 import type { PubSub } from "../../server/clients/pubsub.ts";
-import { LineStream } from "./line_stream.ts";
+import { LineStream, type LineStreamOptions } from "./line_stream.ts";
 
-const MISSED = "event: dropped\ndata: messages of another node may have been lost\n\n";
+const MISSED = "messages of another node may have been lost";
+
+/** The line of each message, which all its subscribers share. */
+const LINES = new WeakMap<PushReply, string>();
 
 /**
  * Streams the messages of channels or patterns, each in one line as `@upstash/redis` expects it:
@@ -13,9 +16,13 @@ export function channelStream(
   pubsub: PubSub,
   space: "channel" | "pattern",
   names: readonly Bytes[],
-  wake: () => void,
+  options: LineStreamOptions,
 ): LineStream {
-  return new LineStream(wake, (stream) => {
+  // `@upstash/redis` ignores the types of events and the end of a stream. It calls the listeners
+  // that the first word of the data names.
+  const errorEvent = (reason: string) =>
+    `event: error\ndata: error,${line(names[0])},${reason}\n\n`;
+  return new LineStream(options, (stream) => {
     const subscription = pubsub.open({
       receive: (message) => stream.sendLine(messageLine(message)),
       missed: () => stream.drop(MISSED),
@@ -31,14 +38,17 @@ export function channelStream(
     if (announced === undefined) confirm();
     else announced.then(confirm);
     return () => subscription.close();
-  });
+  }, errorEvent);
 }
 
-function messageLine({ items }: PushReply): string {
-  const [word, ...names] = items as readonly Bytes[];
+function messageLine(message: PushReply): string {
+  const known = LINES.get(message);
+  if (known !== undefined) return known;
+  const [word, ...names] = message.items as readonly Bytes[];
   const payload = names.pop() as Bytes;
-  const text = payloadText(payload, word === "pmessage");
-  return [word, ...names.map(line), text].join(",");
+  const text = [word, ...names.map(line), payloadText(payload, word === "pmessage")].join(",");
+  LINES.set(message, text);
+  return text;
 }
 
 /** Formats a name for use within a line. */

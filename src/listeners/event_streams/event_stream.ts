@@ -1,6 +1,14 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
 
+/** Sources return their text in pieces of about this size. */
+export const PIECE_CHARS = 128 * 1024;
+
+/** The event with which a stream ends. After "dropped", its client has missed events. */
+export function lastEvent(type: "end" | "dropped", data: string): string {
+  return `event: ${type}\ndata: ${data}\n\n`;
+}
+
 /** The source of an event stream. All text is in the format of server-sent events, in UTF-8. */
 export interface EventSource {
   /**
@@ -16,6 +24,8 @@ export interface EventSource {
   heartbeat(): string;
   /** Returns the last event for a client that did not read for too long. */
   dropAsTooSlow(): string;
+  /** Returns the available events, and the last one, for a stream that the server ends. */
+  ending(reason: string): string;
   /** The stream has ended, on either side. */
   close(): void;
 }
@@ -83,9 +93,9 @@ export class EventStream implements BodyStream {
     if (this.#stalledBeats >= stalls) this.end(this.#source.dropAsTooSlow());
   }
 
-  /** Ends the stream with the available events and a last text. */
-  finish(words: string): void {
-    if (!this.#isClosed) this.end(this.#source.next() + words);
+  /** Ends the stream with the available events and one that gives the reason. */
+  finish(reason: string): void {
+    if (!this.#isClosed) this.end(this.#source.ending(reason));
   }
 
   /** Ends the stream with a last text. */

@@ -1,48 +1,58 @@
-import type { EventSource } from "./event_stream.ts";
+import { type EventSource, lastEvent, PIECE_CHARS } from "./event_stream.ts";
 
-/** The most buffered characters for a slow client. Above it the client is dropped. */
-const WAITING_CHARS_MAX = 1024 * 1024;
+const TOO_SLOW = "too slow: unread events were dropped";
 
-/** The last event for a client that was too slow, as missed events are not stored. */
-const TOO_SLOW = "event: dropped\ndata: too slow: unread events were dropped\n\n";
+export interface LineStreamOptions {
+  readonly wake: () => void;
+  /** The most characters that may wait for the client. Above it the client is dropped. */
+  readonly waitingCharsMax: () => number;
+}
 
 /** A stream of one-line events. The events are not stored, so a slow client is dropped. */
 export class LineStream implements EventSource {
   isOver = false;
   isDropped = false;
-  readonly #wake: () => void;
+  readonly #options: LineStreamOptions;
+  readonly #errorEvent: (reason: string) => string;
   #onClose: () => void = () => {};
-  #text = "";
+  /** The waiting events are those from `#first` on. Streams of one channel share their strings. */
+  #events: string[] = [];
+  #first = 0;
+  #waitingChars = 0;
 
-  /** `open` starts the source of the lines and returns a function that stops it. */
-  constructor(wake: () => void, open: (stream: LineStream) => () => void) {
-    this.#wake = wake;
+  /**
+   * `open` starts the source of the lines and returns a function that stops it. `errorEvent`
+   * returns text that precedes the last event.
+   */
+  constructor(
+    options: LineStreamOptions,
+    open: (stream: LineStream) => () => void,
+    errorEvent: (reason: string) => string = () => "",
+  ) {
+    this.#options = options;
+    this.#errorEvent = errorEvent;
     this.#onClose = open(this);
     if (this.isOver) this.#onClose();
   }
 
   sendLine(data: string): void {
     if (this.isOver) return;
-    if (this.#text.length + data.length > WAITING_CHARS_MAX && this.#text !== "") {
-      // Text that was already passed to the connection is still sent.
-      this.#text = this.dropAsTooSlow();
-    } else {
-      this.#text += `data: ${data}\n\n`;
-    }
-    this.#wake();
+    const { waitingCharsMax, wake } = this.#options;
+    const isTooSlow = this.#waitingChars > 0 &&
+      this.#waitingChars + data.length > waitingCharsMax();
+    // Text that was already passed to the connection is still sent.
+    this.#add(isTooSlow ? this.dropAsTooSlow() : `data: ${data}\n\n`);
+    wake();
   }
 
-  /** Ends the stream with this event. */
-  drop(event: string): void {
-    this.dropAsTooSlow();
-    this.#text += event;
-    this.#wake();
+  /** Ends the stream after the waiting events, as it has missed some. */
+  drop(reason: string): void {
+    this.#add(this.#dropped(reason));
+    this.#options.wake();
   }
 
   next(): string {
-    const text = this.#text;
-    this.#text = "";
-    return text;
+    return this.#take(this.isOver ? Infinity : PIECE_CHARS);
   }
 
   heartbeat(): string {
@@ -50,13 +60,42 @@ export class LineStream implements EventSource {
   }
 
   dropAsTooSlow(): string {
-    this.isDropped = true;
-    this.close();
-    return TOO_SLOW;
+    this.#events = [];
+    this.#first = this.#waitingChars = 0;
+    return this.#dropped(TOO_SLOW);
+  }
+
+  ending(reason: string): string {
+    return this.#take(Infinity) + this.#errorEvent(reason) + lastEvent("end", reason);
   }
 
   close(): void {
     this.isOver = true;
     this.#onClose();
+  }
+
+  #dropped(reason: string): string {
+    this.isDropped = true;
+    this.close();
+    return this.#errorEvent(reason) + lastEvent("dropped", reason);
+  }
+
+  #add(event: string): void {
+    this.#events.push(event);
+    this.#waitingChars += event.length;
+  }
+
+  /** Removes the oldest events, until they have at least this many characters. */
+  #take(chars: number): string {
+    let text = "";
+    while (text.length < chars && this.#first < this.#events.length) {
+      text += this.#events[this.#first++];
+    }
+    this.#waitingChars -= text.length;
+    if (this.#first * 2 >= this.#events.length) {
+      this.#events = this.#events.slice(this.#first);
+      this.#first = 0;
+    }
+    return text;
   }
 }

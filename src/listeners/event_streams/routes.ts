@@ -23,6 +23,8 @@ export interface EventRoutesOptions {
   readonly senders: Senders;
   readonly responses: HttpResponses;
   readonly streams: EventStreams;
+  /** The most output that may wait for a subscriber or monitor. */
+  readonly waitingCharsMax: () => number;
 }
 
 const SUBSCRIPTION = "/subscribe/:channels";
@@ -69,7 +71,7 @@ function changes(c: HttpContext, options: EventRoutesOptions): Response {
 }
 
 function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
-  const { executor, senders } = options;
+  const { executor, senders, waitingCharsMax } = options;
   const { access, accessNow } = c.get("sender");
   const argv = orRefuse(pathArguments(c.get("target").path));
   orRefuse(senders.refusal(access, argv));
@@ -80,10 +82,13 @@ function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
   const name = argv[0].toLowerCase();
   if (name === "monitor") {
     if (isReader(access)) throw new Refused(noPermission(name));
-    return stream(c, options, (wake) => monitorStream(monitors, tenant, wake), isAllowed);
+    const make = (wake: () => void) => monitorStream(monitors, tenant, { wake, waitingCharsMax });
+    return stream(c, options, make, isAllowed);
   }
   const space = name === "subscribe" ? "channel" : "pattern";
-  return stream(c, options, (wake) => channelStream(pubsub, space, argv.slice(1), wake), isAllowed);
+  const make = (wake: () => void) =>
+    channelStream(pubsub, space, argv.slice(1), { wake, waitingCharsMax });
+  return stream(c, options, make, isAllowed);
 }
 
 function stream(

@@ -86,9 +86,7 @@ export class EventStreams {
   refuse(reason: string | undefined): void {
     this.#refusal = reason;
     if (reason === undefined) return;
-    for (const stream of [...this.#streams.keys()]) {
-      stream.finish(`event: end\ndata: ${reason}\n\n`);
-    }
+    for (const stream of [...this.#streams.keys()]) stream.finish(reason);
   }
 
   /** Ends the streams that their clients may no longer receive. */
@@ -118,8 +116,7 @@ export class EventStreams {
   }
 }
 
-/** `@upstash/redis` ignores this event, as its data does not have the format of a message. */
-const ENDING = "event: end\ndata: the server is stopping\n\n";
-const RULES_CHANGED = "event: end\ndata: the rules of this user have changed\n\n";
+const ENDING = "the server is stopping";
+const RULES_CHANGED = "the rules of this user have changed";
 const STOPPING = new HttpProblem(503, "SHUTDOWN The server is stopping");
 const TOO_MANY = new HttpProblem(503, "BUSY Too many event streams are open, try again later");

@@ -16,6 +16,7 @@ import type { OutputScheduler } from "../../listeners/output_scheduler.ts";
 import type { History } from "../../server/monitoring/history.ts";
 import { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 import type { ServeConfig } from "../../server/config.ts";
+import type { Limits } from "../../server/limits.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { BackupOverview } from "../backups/overview.ts";
 import { EarlierValuesReader } from "../restores/earlier_values.ts";
@@ -43,6 +44,7 @@ export interface HttpGatewayOptions {
   readonly peers: ConsoleServices["peers"];
   readonly configuration: ConsoleServices["configuration"];
   readonly connections: ConnectionLimits;
+  readonly limits: Pick<Limits, "listenerOutput">;
 }
 
 /** A port for HTTP, or for HTTPS with a certificate. */
@@ -105,6 +107,7 @@ export class HttpGateway {
       corsOrigin: corsOrigin === "" ? undefined : corsOrigin,
       hostNames: [host, advertise.replace(/:\d+$/, ""), hostname(), ...httpHostNames],
       bodyBytesMax: Math.min(HTTP_BODY_BYTES_MAX, options.config.commandMemoryBytes ?? Infinity),
+      subscriberBytesMax: () => options.limits.listenerOutput.hardBytes,
       scheduler: options.scheduler,
       restores,
       console: config.hasConsole

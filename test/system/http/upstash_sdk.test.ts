@@ -201,7 +201,43 @@ for (const { runtime, isMissing, title } of TURNS) {
       await until(async () => await redis.publish("chat", "x") === 0, "the end of both");
     });
 
+    test("a subscriber that reads gets all of a burst", async () => {
+      const subscriber = redis.subscribe<string>("burst");
+      const events: unknown[] = [];
+      subscriber.on("subscribe", (count) => events.push(count));
+      subscriber.on("message", ({ message }) => events.push(message));
+      subscriber.on("error", (error) => events.push(error));
+      await until(() => events.length === 1, "the subscription");
+      const sent = Array.from({ length: 1000 }, (_, i) => `${i}:`.padEnd(4000, "x"));
+      const pipeline = redis.pipeline();
+      for (const message of sent) pipeline.publish("burst", message);
+      expect(await pipeline.exec()).toEqual(sent.map(() => 1));
+      await until(() => events.length > sent.length, "the messages");
+      expect(events).toEqual([1, ...sent]);
+      await subscriber.unsubscribe();
+    });
+
+    test("a subscriber that is dropped gets an error", async () => {
+      const limit = ["CONFIG", "SET", "client-output-buffer-limit", "pubsub 1mb 0 0"];
+      expect(await redis.exec(limit as [string])).toBe("OK");
+      const subscribers = [redis.subscribe("over"), redis.psubscribe("ov*")];
+      const errors: unknown[] = [];
+      for (const each of subscribers) each.on("error", (error) => errors.push(error));
+      await until(async () => await redis.publish("over", "x") === 2, "the subscriptions");
+      await redis.eval(
+        "for i = 1, 100 do redis.call('PUBLISH', 'over', string.rep('x', 50000)) end",
+        [],
+        [],
+      );
+      await until(() => errors.length === 2, "the errors");
+      const message = "too slow: unread events were dropped";
+      expect(errors).toContainEqual({ channel: "over", message });
+      expect(errors).toContainEqual({ channel: "ov*", message });
+    });
+
     test("who does not read messages is dropped, the others have them all", async () => {
+      const limit = ["CONFIG", "SET", "client-output-buffer-limit", "pubsub 1mb 0 0"];
+      expect(await redis.exec(limit as [string])).toBe("OK");
       const reader = (path: string) =>
         new SseReader(server.httpPort, path, { Authorization: `Bearer ${TOKEN}` });
       const stopped = reader("/subscribe/flood");
