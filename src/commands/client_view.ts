@@ -13,6 +13,8 @@ export interface ClientView {
   readonly isSecure: boolean;
   /** Whether the client is connected to --sentinel-port. */
   readonly isSentinel?: boolean;
+  /** The role of this node that INFO, ROLE or HELLO last reported to the client. */
+  reportedRole?: "master" | "slave";
   /** Whether the current request only serves to detect the server's mode. */
   readonly isProbingMode?: boolean;
   /** The type that CLIENT LIST TYPE and CLIENT KILL TYPE filter by. "slave": a replica. */

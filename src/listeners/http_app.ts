@@ -9,6 +9,8 @@ import { consoleApiRoutes, type ConsoleServices } from "./console/api.ts";
 import type { ConsoleFiles } from "./console/files.ts";
 import { restoreRoutes } from "./console/restore_routes.ts";
 import type { KeyRestores } from "./console/restore_types.ts";
+import type { Separation } from "../server/admission/separation.ts";
+import { asksForStale } from "./http/request_options.ts";
 import { eventRoutes, streamRouteOf } from "./event_streams/routes.ts";
 import { EventStreams } from "./event_streams/streams.ts";
 import { splitTarget, withoutTrailingSlash } from "./http/arguments.ts";
@@ -116,6 +118,7 @@ export class HttpApp {
   readonly #methods = new Map<string, string>();
   /** Set during a stop. Called when no request is left. */
   #onQuiet: (() => void) | undefined;
+  #isIsolated = false;
 
   constructor(executor: HttpExecutor, options: HttpOptions) {
     const { hono, counts } = this;
@@ -199,10 +202,15 @@ export class HttpApp {
     this.#streams.endRevoked();
   }
 
-  /** Ends all event streams and refuses new ones; without a reason, accepts them again. */
-  refuseStreams(reason: string | undefined): void {
-    this.#streams.refuse(reason);
+  /** Ends the event streams of a node that is isolated or removed, and refuses new ones. */
+  separated(separation: Separation | undefined): void {
+    this.#isIsolated = separation === "isolated";
+    this.#streams.separated(separation);
   }
+
+  /** Whether a connection closes after this request, so that its client tries another node. */
+  readonly dismisses = ({ headers }: HttpRequest): boolean =>
+    this.#isIsolated && !asksForStale(headers);
 
   /** Adds routes, and answers other methods for their paths with 405. */
   #mount(routes: Hono<HttpEnv>): void {

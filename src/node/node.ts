@@ -47,7 +47,8 @@ import type { TlsConfig } from "../server/config.ts";
 import { NodeCore } from "./core.ts";
 import { DeclaredUsers } from "./declared_users.ts";
 import { SYSTEM, systemFor } from "./outside.ts";
-import { watchRemoval } from "./removal.ts";
+import { watchSeparation } from "./separation.ts";
+import { watchRole } from "./role_changes.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
 const STOP_GRACE_MS = 5000;
@@ -406,7 +407,10 @@ export class Node implements RunningServer {
     let isStarted = false;
     deadlines.add((nowMs) => {
       const { leader } = group.leadership;
-      const isAnnounced = services.run("Sentinel events", () => this.#sentinel?.follow(leader));
+      const isAnnounced = services.run(
+        "Sentinel events",
+        () => this.#sentinel?.follow(leader, nowMs),
+      );
       isStarted ||= hasStarted(group.readiness());
       if (isStarted) this.#settleReady.resolve();
       return isStarted && isAnnounced !== false ? Infinity : nowMs + PROMPT_CHECK_MS;
@@ -471,12 +475,14 @@ export class Node implements RunningServer {
   #view(loop: Loop): NodeView {
     const { group, connections, server: { admission, metrics } } = loop;
     connections.access.listeners.add(() => this.#http?.usersChanged());
-    watchRemoval({
+    watchSeparation({
       loop,
       deadlines: this.#core.deadlines,
       isNodeRemoved: () => this.#core.cluster.isRemoved,
-      refuseStreams: (reason) => this.#http?.refuseStreams(reason),
+      logger: this.#logger,
+      onChange: (separation) => this.#http?.separated(separation),
     });
+    if (this.#config.sentinelPort !== undefined) watchRole(loop, this.#core.deadlines);
     const cluster = this.#core.cluster.view(group);
     const name = utf8Encode(this.#config.sentinelName);
     const sentinel = this.#sentinel = new SentinelNames(name, connections.channels, cluster);

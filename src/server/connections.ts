@@ -228,15 +228,6 @@ export class Connections {
     this.channels.entriesSkipped();
   }
 
-  /** Closes the connections that wait for messages or data, which a removed node never gets. */
-  closeListeners(): void {
-    for (const session of [...this.sessions.values()]) {
-      const listens = session.type !== "normal" || session.monitor !== undefined ||
-        session.tracking !== undefined || session.blocked !== undefined;
-      if (listens) session.close(true);
-    }
-  }
-
   /** MONITOR: reports all commands to a session until it is released. */
   monitor(session: Session): void {
     if (session.monitor !== undefined) return;

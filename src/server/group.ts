@@ -58,6 +58,9 @@ import type { DurabilityStatus } from "../commands/server/cluster_view.ts";
 import { DEFAULT_TENANT } from "../storage/databases.ts";
 import type { ClientRequest } from "./clients/request.ts";
 
+/** How long a request waits at an isolated node, whose leader may be about to return. */
+const ISOLATED_TIMEOUT_MS = 1000;
+
 export interface RaftGroupOptions extends GroupOptions {
   readonly identity: Identity;
   readonly scheduler: TurnScheduler;
@@ -102,6 +105,8 @@ export class RaftGroup {
   readonly runStep: GroupClients["runStep"];
   /** DEBUG SET-ACTIVE-EXPIRE: whether the leader deletes expired keys that no client reads. */
   expiresActively = true;
+  /** Set while no leader has reached this node for some seconds. Requests then time out sooner. */
+  isIsolated = false;
   readonly #drops: WaiterDrops;
   readonly #databaseCount: DatabaseCount;
   readonly #lateKeys: LateKeys;
@@ -170,6 +175,7 @@ export class RaftGroup {
       giveUp: (pending, reply) => {
         if (!pending.isAbandoned) pending.session.onGiveUp?.();
         clients.reply(pending, reply, 0);
+        if (!pending.isAbandoned) clients.failed(pending.session);
       },
     });
 
@@ -377,8 +383,11 @@ export class RaftGroup {
     if (writes.isIdle && reads.isIdle && this.#appliedWaiters.isEmpty && !versions.isAwaited) {
       return Infinity;
     }
-    writes.abandonOverdue(overdueMs);
-    reads.abandonOverdue(overdueMs);
+    const earlyMs = this.isIsolated
+      ? Math.max(0, this.#options.requestTimeoutMs - ISOLATED_TIMEOUT_MS)
+      : 0;
+    writes.abandonOverdue(overdueMs + earlyMs);
+    reads.abandonOverdue(overdueMs + earlyMs);
     // Without disk space, the entries that reads wait for would not come in time.
     const isStuck = this.disk.isLogFull || this.#options.snapshots?.missingSpace !== undefined;
     if (isStuck) this.reads.refuseUnapplied(nowMs);

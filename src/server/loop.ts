@@ -95,6 +95,7 @@ export class Loop {
 
   #groupClients(runStep: RunStep): GroupClients {
     const { answers, blocking, notifications } = this.connections;
+    const failed = (session: Session) => this.server.admission.separationGate.failed(session);
     return {
       blocking,
       notifications,
@@ -107,7 +108,9 @@ export class Loop {
       giveUp: (pending, reply) => {
         pending.session.onGiveUp?.();
         answers.complete(pending, reply, 0);
+        failed(pending.session);
       },
+      failed,
       toLog: (pending) => this.server.toLog(pending),
       expired: (durationMs) => answers.expired(durationMs),
       countSourceBytes: (bytes) => answers.metrics.sourceBytesIn += bytes,

@@ -38,12 +38,13 @@ export function makeNetwork(log: (text: string) => void, useProxies: boolean): N
 }
 
 /** A network namespace for each node, joined by a bridge. */
-class NamespaceNetwork implements Network {
+export class NamespaceNetwork implements Network {
   readonly name = "network namespaces";
   readonly #id: string;
   readonly #subnet: string;
   readonly #nodes = new Set<number>();
-  #cuts: (readonly [from: number, to: number])[] = [];
+  /** The arguments of `ip` that end the cuts. */
+  readonly #repairs: (readonly string[])[] = [];
 
   constructor(id: string, subnet: string) {
     this.#id = id;
@@ -80,14 +81,25 @@ class NamespaceNetwork implements Network {
     // Nobody has this link address: packets are lost on the way, and no one is told.
     const lost = ["lladdr", "02:00:00:00:00:01", "dev", "eth0", "nud", "permanent"];
     ip("-n", this.#space(from), "neigh", "replace", this.#host(to), ...lost);
-    this.#cuts.push([from, to]);
+    this.#repairs.push(["-n", this.#space(from), "neigh", "del", this.#host(to), "dev", "eth0"]);
+  }
+
+  /** From now on, packets between node `n` and the clients are lost in both directions. */
+  cutFromClients(n: number): void {
+    const sides = [[[], this.#host(n), this.#id], [
+      ["-n", this.#space(n)],
+      `${this.#subnet}.1`,
+      "eth0",
+    ]] as const;
+    for (const [space, host, device] of sides) {
+      const lost = ["lladdr", "02:00:00:00:00:01", "dev", device, "nud", "permanent"];
+      ip(...space, "neigh", "replace", host, ...lost);
+      this.#repairs.push([...space, "neigh", "del", host, "dev", device]);
+    }
   }
 
   heal(): void {
-    for (const [from, to] of this.#cuts) {
-      ip("-n", this.#space(from), "neigh", "del", this.#host(to), "dev", "eth0");
-    }
-    this.#cuts = [];
+    for (const words of this.#repairs.splice(0)) ip(...words);
   }
 
   close(): void {

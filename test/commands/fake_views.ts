@@ -141,6 +141,8 @@ export class FakeCluster implements ClusterView {
   status(): ClusterStatus {
     return this.current;
   }
+  isIsolated = false;
+
   leaderFound(): undefined {
     return undefined;
   }

@@ -100,6 +100,7 @@ function hello(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<R
 
 function greeting({ client, node }: LocalContext): Reply {
   const mode = node.shards.table.isSharded ? "cluster" : "standalone";
+  if (!client.isSentinel) client.reportedRole = node.role.role;
   const zone = node.configGet("availability-zone")[0][1];
   return new MapReply([
     ["server", "redis"],
@@ -107,7 +108,7 @@ function greeting({ client, node }: LocalContext): Reply {
     ["proto", client.protocol],
     ["id", client.id],
     ["mode", client.isSentinel ? "sentinel" : mode],
-    ["role", client.isSentinel || node.role.role === "master" ? "master" : "replica"],
+    ["role", client.reportedRole === "slave" ? "replica" : "master"],
     ["modules", MODULE_LIST],
     ...(zone === "" ? [] : [["availability_zone", zone] as const]),
   ]);

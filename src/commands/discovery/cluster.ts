@@ -38,12 +38,16 @@ function parameter({ node }: LocalContext, name: Bytes): Bytes | undefined {
   return node.configGet(name)[0]?.[1];
 }
 
+function healthOf({ isConnected, isLoading }: Endpoint["member"]): "online" | "loading" | "fail" {
+  return !isConnected ? "fail" : isLoading ? "loading" : "online";
+}
+
 /** CLUSTER SLOTS: each range with the nodes of its shard. The leader is the master. */
 function slots(context: LocalContext): Reply {
   const type = parameter(context, "cluster-preferred-endpoint-type");
   return listShards(context).flatMap(({ slots, endpoints }) => {
     if (endpoints[0].port === 0) return [];
-    const listed = endpoints.filter(({ member }, i) => i === 0 || member.isConnected);
+    const listed = endpoints.filter(({ member }, i) => i === 0 || healthOf(member) === "online");
     const nodes = listed.map((endpoint) => {
       const host = preferredHost(type, endpoint);
       const others = ([["ip", endpoint.host], ["hostname", hostnameOf(endpoint)]] as const)
@@ -67,8 +71,8 @@ function shards(context: LocalContext): Reply {
       ...(hostnameOf(endpoint) === "" ? [] : [["hostname", hostnameOf(endpoint)] as const]),
       ["role", i === 0 ? "master" : "replica"],
       // Only a leader knows each member's. Clients take 0 for a replica that is still loading.
-      ["replication-offset", endpoint.member.match ?? applied],
-      ["health", endpoint.member.isConnected ? "online" : "fail"],
+      ["replication-offset", endpoint.member.isLoading ? 0 : endpoint.member.match || applied],
+      ["health", healthOf(endpoint.member)],
     ]);
   return listShards(context).map(({ slots, endpoints, applied }) =>
     new MapReply([

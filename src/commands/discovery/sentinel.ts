@@ -7,6 +7,7 @@ import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { failureReply } from "../server/cluster_failure.ts";
 import { type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
+import { replicasAmong } from "./sentinel_port.ts";
 
 const NO_SUCH_MASTER = err("No such master with that name");
 const NO_GOOD_REPLICA = new ErrorReply("NOGOODSLAVE No suitable replica to promote");
@@ -25,13 +26,20 @@ function withLeader(run: LocalRun): LocalRun {
   };
 }
 
+/** The members, with the leader first. An isolated node does not know who leads now. */
+function instances(context: LocalContext): readonly Endpoint[] {
+  const endpoints = endpointsFor(context, "sentinel");
+  if (!context.node.cluster.isIsolated) return endpoints;
+  return endpoints.map((each) => ({ ...each, member: { ...each.member, isLeader: false } }));
+}
+
 /** Runs the command if argv[2] is a name of this cluster, or else returns Sentinel's error. */
 function forMaster(
   run: (context: LocalContext, endpoints: readonly Endpoint[]) => ReturnType<LocalRun>,
 ) {
   return (context: LocalContext, argv: readonly Bytes[]): ReturnType<LocalRun> => {
     if (!context.node.sentinel.isMaster(context.client, argv[2])) return NO_SUCH_MASTER;
-    return run(context, endpointsFor(context, "sentinel"));
+    return run(context, instances(context));
   };
 }
 
@@ -39,14 +47,14 @@ function forMaster(
  * SENTINEL GET-MASTER-ADDR-BY-NAME master: the leader's address for clients; nil without a leader.
  */
 function masterAddress(context: LocalContext, argv: readonly Bytes[]): Reply {
-  const [leader] = endpointsFor(context, "sentinel");
+  const [leader] = instances(context);
   const isKnown = leader?.member.isLeader === true &&
     context.node.sentinel.isMaster(context.client, argv[2]);
   return isKnown ? [leader.host, String(leader.port)] : null;
 }
 
 function masterReply(name: Bytes, context: LocalContext): Reply {
-  const endpoints = endpointsFor(context, "sentinel");
+  const endpoints = instances(context);
   const [leader] = endpoints;
   const isThere = leader?.member.isLeader === true;
   return new MapReply([
@@ -58,7 +66,7 @@ function masterReply(name: Bytes, context: LocalContext): Reply {
     ...LINK,
     ["role-reported", "master"],
     ["config-epoch", String(context.node.cluster.status().term)],
-    ["num-slaves", String(endpoints.length - (isThere ? 1 : 0))],
+    ["num-slaves", String(replicasAmong(endpoints, context.client).length)],
     ["num-other-sentinels", String(otherSentinels(context, endpoints).length)],
     ["quorum", String(majorityOf(endpoints))],
     ["failover-timeout", "180000"],
@@ -114,11 +122,9 @@ function sentinelReply(endpoint: Endpoint): Reply {
   ]);
 }
 
-const replicas = forMaster((_context, endpoints) => {
+const replicas = forMaster(({ client }, endpoints) => {
   const leader = endpoints.find(({ member }) => member.isLeader);
-  return endpoints.filter((endpoint) => endpoint !== leader).map((endpoint) =>
-    replicaReply(endpoint, leader)
-  );
+  return replicasAmong(endpoints, client).map((endpoint) => replicaReply(endpoint, leader));
 });
 
 /** The other nodes as Sentinels. A client of --sentinel-port is given their ports of that kind. */

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import type { ClientView } from "../client_view.ts";
 import type { Endpoint } from "./endpoints.ts";
 
 const COMMANDS: ReadonlySet<string> = new Set([
@@ -12,13 +13,27 @@ export function isSentinelCommand(name: Bytes): boolean {
   return name.length <= NAME_LENGTH_MAX && COMMANDS.has(name.toLowerCase());
 }
 
+/**
+ * The members that a Sentinel lists as replicas. Clients of --sentinel-port connect to all of them,
+ * and fail with several masters, so they are not given the voters of --always-master.
+ */
+export function replicasAmong(
+  endpoints: readonly Endpoint[],
+  { isSentinel }: Pick<ClientView, "isSentinel">,
+): readonly Endpoint[] {
+  return endpoints.filter(({ member: { isLeader, isLoading, role, announcement } }) =>
+    !isLeader && !isLoading && !(isSentinel && announcement?.isAlwaysMaster && role !== "replica")
+  );
+}
+
 /** The section Sentinel of INFO, for these master names. */
 export function sentinelSection(names: readonly Bytes[], endpoints: readonly Endpoint[]): Bytes {
   const leader = endpoints.find(({ member }) => member.isLeader);
   const sentinels = endpoints.filter(({ member }) => member.announcement?.sentinelPort);
+  const replicas = replicasAmong(endpoints, { isSentinel: true });
   const state = `status=${leader === undefined ? "odown" : "ok"},` +
     `address=${leader?.host ?? ""}:${leader?.port ?? 0},` +
-    `slaves=${endpoints.length - (leader === undefined ? 0 : 1)},sentinels=${sentinels.length}`;
+    `slaves=${replicas.length},sentinels=${sentinels.length}`;
   return [
     "# Sentinel",
     `sentinel_masters:${names.length}`,

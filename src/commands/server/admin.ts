@@ -45,6 +45,7 @@ function shutdown({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promi
 function role({ client, node }: LocalContext): Reply {
   if (client.isSentinel) return ["sentinel", node.sentinel.names(client)];
   const view = node.role;
+  client.reportedRole = view.role;
   if (view.role === "slave") {
     return ["slave", view.leaderHost, view.leaderPort, view.state, view.offset];
   }

@@ -31,6 +31,8 @@ export interface MemberView {
   readonly isLeader: boolean;
   /** Whether this node is connected to the member; true for the node itself. */
   readonly isConnected: boolean;
+  /** Present while a member that has joined is connected, and has no data yet. */
+  readonly isLoading?: true;
   /** Whether that connection speaks TLS. */
   readonly isSecure?: boolean;
   /** The last log index that the member is known to have; only on the leader. */
@@ -197,9 +199,11 @@ export interface CopiesView {
 /** The cluster, as seen by one of its nodes. */
 export interface ClusterView {
   status(): ClusterStatus;
+  /** Whether no leader has reached this node for some seconds. Its status may then be outdated. */
+  readonly isIsolated: boolean;
   /**
-   * Undefined if this node is connected to a leader. Otherwise it resolves when that is so, or
-   * after a moment.
+   * Undefined if this node is connected to a leader, or isolated. Otherwise it resolves when it is
+   * connected to one, or after a moment.
    */
   leaderFound(): Promise<void> | undefined;
   /**

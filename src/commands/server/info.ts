@@ -11,7 +11,9 @@ export function info(context: LocalContext, argv: readonly Bytes[]): Reply {
     ? ["default"]
     : [...new Set(argv.slice(1).map((name) => name.toLowerCase()))];
   const { client, node } = context;
-  const text = client.isSentinel ? sentinelInfo(context, sections) : node.info(sections);
+  if (client.isSentinel) return new VerbatimReply("txt", sentinelInfo(context, sections));
+  const text = node.info(sections);
+  if (text.includes("# Replication\r\n")) client.reportedRole = node.role.role;
   return new VerbatimReply("txt", text);
 }
 

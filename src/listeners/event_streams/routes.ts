@@ -6,6 +6,7 @@ import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http
 import { EVENT_STREAM_TYPE } from "../http/fetch_adapter.ts";
 import { noPermission } from "../http/permissions.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
+import { asksForStale } from "../http/request_options.ts";
 import type { HttpResponses } from "../http/response.ts";
 import { type Senders, UNAUTHORIZED } from "../http/senders.ts";
 import { type HttpExecutor, NOT_STARTED } from "../http/types.ts";
@@ -111,5 +112,7 @@ function open(
   isAllowed: () => boolean,
 ): BodyStream {
   if (!isAllowed()) throw new Refused(UNAUTHORIZED);
-  return orRefuse(streams.open(make, isAllowed, senderTenant(c.get("sender").access)));
+  const tenant = senderTenant(c.get("sender").access);
+  const hasChosenStale = asksForStale(c.get("incoming").headers);
+  return orRefuse(streams.open(make, { tenant, isAllowed, hasChosenStale }));
 }

@@ -1,4 +1,5 @@
 import { ErrorReply } from "../../resp/reply.ts";
+import { type Separation, SEPARATION_TEXTS } from "../../server/admission/separation.ts";
 import type { ClientTenant } from "../../server/clients/client_tenant.ts";
 import type { TenantId } from "../../server/tenants/ids.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
@@ -11,6 +12,15 @@ export interface EventStreamsOptions {
   readonly heartbeatMs: number;
 }
 
+/** The client of a stream. */
+export interface StreamClient {
+  /** The stream counts towards the `maxclients` of this tenant. */
+  readonly tenant: ClientTenant;
+  /** Whether the client may still receive the events. */
+  readonly isAllowed: () => boolean;
+  readonly hasChosenStale: boolean;
+}
+
 /** The number of checks per heartbeat interval. */
 const BEATS = 4;
 /** A client that reads nothing for this many heartbeats, although there are events, is dropped. */
@@ -19,12 +29,11 @@ const STALLED_HEARTBEATS = 2;
 /** The event streams of a listener. Their number is limited, and one timer serves all. */
 export class EventStreams {
   readonly #options: EventStreamsOptions;
-  /** The streams with the checks of their permissions. */
-  readonly #streams = new Map<EventStream, () => boolean>();
+  readonly #streams = new Map<EventStream, StreamClient>();
   readonly #byTenant = new Map<TenantId, number>();
   #timer: ReturnType<typeof setInterval> | undefined;
   #isClosed = false;
-  #refusal: string | undefined;
+  #separation: Separation | undefined;
   readonly #counts: HttpCounts;
 
   constructor(options: EventStreamsOptions, counts: HttpCounts) {
@@ -34,17 +43,16 @@ export class EventStreams {
 
   /**
    * Opens a stream for the source that `make` returns, or returns the error. The source calls
-   * `wake` when it has new events. `isAllowed`: whether the client may still receive them.
-   * The stream counts towards the `maxclients` of its tenant.
+   * `wake` when it has new events.
    */
   open(
     make: (wake: () => void) => EventSource,
-    isAllowed: () => boolean,
-    tenant: ClientTenant,
+    client: StreamClient,
   ): BodyStream | HttpProblem {
+    const { tenant } = client;
     const uncount = tenant.openStream();
     if (uncount instanceof ErrorReply) return new HttpProblem(429, uncount.text);
-    const problem = this.#problem(tenant);
+    const problem = this.#problem(client);
     if (problem !== undefined) {
       uncount();
       return problem;
@@ -61,7 +69,7 @@ export class EventStreams {
         uncount();
       },
     });
-    this.#streams.set(stream, isAllowed);
+    this.#streams.set(stream, client);
     this.#countFor(tenant.id, 1);
     this.#counts.streams++;
     this.#timer ??= setInterval(() => this.#beat(), this.#options.heartbeatMs / BEATS);
@@ -69,9 +77,11 @@ export class EventStreams {
   }
 
   /** Why no stream may be opened. A metered tenant gets at most half of what the others leave. */
-  #problem({ id, traits }: ClientTenant): HttpProblem | undefined {
+  #problem(client: StreamClient): HttpProblem | undefined {
     if (this.#isClosed) return STOPPING;
-    if (this.#refusal !== undefined) return new HttpProblem(503, `CLUSTERDOWN ${this.#refusal}`);
+    const refusal = this.#refusal(client);
+    if (refusal !== undefined) return new HttpProblem(503, `CLUSTERDOWN ${refusal}`);
+    const { id, traits } = client.tenant;
     const own = traits.isMetered ? this.#byTenant.get(id) ?? 0 : 0;
     return this.#streams.size + own >= this.#options.streamsMax ? TOO_MANY : undefined;
   }
@@ -82,16 +92,23 @@ export class EventStreams {
     for (const stream of [...this.#streams.keys()]) stream.finish(ENDING);
   }
 
-  /** As `close`, with this reason, until it is called without one. */
-  refuse(reason: string | undefined): void {
-    this.#refusal = reason;
-    if (reason === undefined) return;
-    for (const stream of [...this.#streams.keys()]) stream.finish(reason);
+  /** Ends the streams that would get no more events, and refuses such streams from now on. */
+  separated(separation: Separation | undefined): void {
+    this.#separation = separation;
+    for (const [stream, client] of [...this.#streams]) {
+      const refusal = this.#refusal(client);
+      if (refusal !== undefined) stream.finish(refusal);
+    }
+  }
+
+  #refusal({ hasChosenStale }: StreamClient): string | undefined {
+    if (this.#separation === "isolated" && hasChosenStale) return undefined;
+    return this.#separation && SEPARATION_TEXTS[this.#separation];
   }
 
   /** Ends the streams that their clients may no longer receive. */
   endRevoked(): void {
-    for (const [stream, isAllowed] of [...this.#streams]) {
+    for (const [stream, { isAllowed }] of [...this.#streams]) {
       if (!isAllowed()) stream.finish(RULES_CHANGED);
     }
   }

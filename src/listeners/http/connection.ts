@@ -21,6 +21,8 @@ export interface HttpSurroundings {
   readonly scheduler: OutputScheduler;
   /** Whether the server is stopping. Then each connection closes after its current response. */
   readonly isStopping: () => boolean;
+  /** Whether the connection closes after the response to this request. */
+  readonly dismisses?: (request: HttpRequest) => boolean;
 }
 
 /** What a connection waits for. Only "answer" has no time limit. */
@@ -160,7 +162,7 @@ export class HttpConnection {
     // HTTP/1.0 has no chunked encoding, so the end of the connection marks the end of the body.
     const isUnframed = isOld && typeof response.body === "object";
     const staysOpen = keepsAlive && !isUnframed && !this.#surroundings.isStopping() &&
-      this.#reader.skipBody();
+      !this.#surroundings.dismisses?.(request) && this.#reader.skipBody();
     this.#isLast = !staysOpen;
     this.looks = 0;
     const form = { isHead: method === "HEAD", isOld, staysOpen };

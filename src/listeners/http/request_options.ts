@@ -1,5 +1,5 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
-import { parseConsistency, parseDurability } from "../../commands/levels.ts";
+import { isStale, parseConsistency, parseDurability } from "../../commands/levels.ts";
 import type { Consistency, Durability } from "../../commands/client_view.ts";
 import {
   IDEMPOTENCY_KEY_BYTES_MAX,
@@ -111,6 +111,12 @@ function replyFormat(headers: HttpRequest["headers"]): ReplyFormat | HttpProblem
     return new HttpProblem(400, `ERR unsupported Upstash-Response-Format: ${shape}`);
   }
   return encoding === null ? "resp2" : ENCODED_RESP2;
+}
+
+/** Whether a request has chosen stale reads. The default of a read replica does not count. */
+export function asksForStale(headers: HttpRequest["headers"]): boolean {
+  const level = consistencyOf(headers);
+  return typeof level === "string" && isStale(level);
 }
 
 /** Parses the header Balsa-Consistency. */

@@ -27,6 +27,7 @@ export interface HttpServerOptions {
   /** 0: any free port. */
   readonly port: number;
   readonly answer: HttpHandler;
+  readonly dismisses?: HttpSurroundings["dismisses"];
   /** The scheduler for long output, shared with the RESP listener. */
   readonly scheduler?: OutputScheduler;
   readonly timeouts?: Partial<HttpTimeouts>;
@@ -69,6 +70,7 @@ export class HttpServer {
       date: () => this.#dateHeader(),
       scheduler: options.scheduler ?? new OutputScheduler(),
       isStopping: () => this.#isStopping,
+      dismisses: options.dismisses,
     };
     this.#checkMs = minOf(Object.values(this.#timeouts).map((ms) => ms / 4), CHECK_MS_MAX);
     this.#connections = new OpenConnections(this.#checkMs, (each) => this.#checkTimeouts(each));

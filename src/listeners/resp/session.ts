@@ -207,6 +207,11 @@ export class RespSession extends Session {
     }
   }
 
+  override dismiss(): void {
+    // A blocked command may never get a reply.
+    this.close(this.blocked !== undefined);
+  }
+
   /** Runs requests until one must wait or no complete one is left. */
   #work(): void {
     this.#decoder.authenticated = this.authenticated;
@@ -237,7 +242,8 @@ export class RespSession extends Session {
 
   /** Closes the server's side when everything is answered and no more requests will follow. */
   #endIfDone(): void {
-    if (this.closed || !this.idle || this.#held !== undefined) return;
+    // A request that has not begun does not run after `close`.
+    if (this.closed || !this.idle || (this.#held !== undefined && !this.#closing)) return;
     if (this.inputEnded && this.#exhausted && this.#protocolError === undefined) {
       this.#closing = true;
     }

@@ -13,6 +13,7 @@ import { HttpApp } from "../../listeners/http_app.ts";
 import type { HttpExecutor } from "../../listeners/http/types.ts";
 import { HttpServer } from "../../listeners/http/server.ts";
 import type { OutputScheduler } from "../../listeners/output_scheduler.ts";
+import type { Separation } from "../../server/admission/separation.ts";
 import type { History } from "../../server/monitoring/history.ts";
 import { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 import type { ServeConfig } from "../../server/config.ts";
@@ -123,7 +124,15 @@ export class HttpGateway {
     const servers: HttpServer[] = [];
     for (const { port, tls } of ports) {
       servers.push(
-        await HttpServer.listen({ host, port, tls, scheduler, connections, answer: app.answer }),
+        await HttpServer.listen({
+          host,
+          port,
+          tls,
+          scheduler,
+          connections,
+          answer: app.answer,
+          dismisses: app.dismisses,
+        }),
       );
     }
     return new HttpGateway(servers, app, [restores, earlierValues]);
@@ -134,8 +143,8 @@ export class HttpGateway {
     this.#app.usersChanged();
   }
 
-  refuseStreams(reason: string | undefined): void {
-    this.#app.refuseStreams(reason);
+  separated(separation: Separation | undefined): void {
+    this.#app.separated(separation);
   }
 
   /** The ports in use, in the order in which they were asked for. */

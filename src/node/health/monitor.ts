@@ -7,6 +7,7 @@ import { memberIds } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { hostPort } from "../../runtime/listen_error.ts";
 import type { ReplicaLimit } from "../../server/admission/replica_limit.ts";
+import { isLoading } from "../../server/cluster/membership_requests.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { PeerMessages } from "../../server/peer_link.ts";
 import { DEFAULT_TENANT } from "../../storage/databases.ts";
@@ -36,6 +37,7 @@ export interface HealthMonitorOptions {
     | "dataLimits"
     | "digestDiffers"
     | "disk"
+    | "identity"
     | "leadership"
     | "lostWrites"
     | "memoryBudget"
@@ -110,7 +112,16 @@ export class HealthMonitor {
   complete(bare: ClusterStatus): ClusterStatus {
     const members = bare.members.map((member) => {
       const facts = member.id === bare.nodeId ? this.#about() : this.#reports.get(member.id)?.facts;
-      return { ...member, release: facts?.release, consolePorts: facts?.consolePorts };
+      const applied = member.id === bare.nodeId
+        ? bare.applied
+        : this.#reports.get(member.id)?.facts.applied ?? member.match ?? 0;
+      const lacksData = member.isConnected && !member.isLeader && isLoading(member.id, applied);
+      return {
+        ...member,
+        ...lacksData && { isLoading: true as const },
+        release: facts?.release,
+        consolePorts: facts?.consolePorts,
+      };
     });
     const status = { ...bare, members };
     const leader = status.members.find(({ isLeader }) => isLeader);
@@ -127,7 +138,8 @@ export class HealthMonitor {
   #checkData(): void {
     const { group: { dataLimits, source }, deadlines } = this.#options;
     const exceeded = dataLimits.of(DEFAULT_TENANT).map((limit) => dataLimits.refusesWrites(limit));
-    const problems = `${exceeded} ${source.table.isFollowing && source.table.state.link}`;
+    const link = source.table.isFollowing && source.table.state.link;
+    const problems = `${exceeded} ${link} ${this.#isLoading}`;
     if (problems !== this.#dataProblems) deadlines.runSoon(this.#reporting);
     this.#dataProblems = problems;
   }
@@ -150,12 +162,18 @@ export class HealthMonitor {
     const summary = JSON.stringify([
       summaryOf(facts),
       connected,
+      this.#isLoading,
       verdict && [term, problems.map(({ code, node }) => [code, node])],
     ]);
     if (!isDue && summary === this.#sent.summary) return;
     this.#sent = { summary, atMs: nowMs };
     const report: HealthReport = { facts, verdict };
     this.#options.peers.broadcast(["health", utf8Encode(JSON.stringify(report))]);
+  }
+
+  get #isLoading(): boolean {
+    const { identity, ops } = this.#options.group;
+    return isLoading(identity.nodeId, ops.applied.index);
   }
 
   #checkDisk(): void {

@@ -15,7 +15,7 @@ import { DiskLimit } from "./disk_limit.ts";
 import { ReplicaLimit } from "./replica_limit.ts";
 import { WriteThrottle } from "./throttle.ts";
 import { Pacing } from "./pacing.ts";
-import { RemovalGate } from "./removal.ts";
+import { SeparationGate } from "./separation.ts";
 import type { Connections } from "../connections.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import { type Gate, Gates } from "./gates.ts";
@@ -50,7 +50,7 @@ export class Admission {
   readonly gates: Gates;
   /** CLIENT PAUSE. Clients resume at the end of the turn, after the reply to CLIENT UNPAUSE. */
   readonly pause: ClientPause;
-  readonly removalGate: RemovalGate = new RemovalGate();
+  readonly separationGate: SeparationGate = new SeparationGate();
   readonly replicaLimit: ReplicaLimit;
   readonly share: FairShare;
   readonly pacing: Pacing;
@@ -75,7 +75,7 @@ export class Admission {
       options.shardGate, // MOVED, CROSSSLOT
       versionGate(versions, answers), // not all nodes know the command
       subscriberGate(connections), // RESP2 subscriber mode
-      this.removalGate, // it would wait for ever
+      this.separationGate, // it would wait for ever
       this.replicaLimit, // min-replicas-to-write
       group.source, // the cluster is a replica
       this.pause, // CLIENT PAUSE
@@ -105,7 +105,11 @@ export class Admission {
 
     const refusal = this.gates.refusal(request) ?? this.#diskLimit.refusal(request);
     if (refusal === "undecided") return false;
-    if (refusal !== undefined) return answers.reject(session, request.command, refusal);
+    if (refusal !== undefined) {
+      if (!answers.reject(session, request.command, refusal)) return false;
+      if (refusal.text.startsWith("CLUSTERDOWN ")) this.separationGate.failed(session);
+      return true;
+    }
 
     const mustWait = this.gates.holdsBack(request) ||
       this.throttle.holdsBack(request) || // state.db lags behind its writes

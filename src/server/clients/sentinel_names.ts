@@ -13,6 +13,11 @@ const NAME_DEFAULT = "mymaster";
 /** Clients rarely use more than one; messages go out under each. */
 const NAMES_MAX = 16;
 const SWITCHED = "+switch-master";
+/**
+ * Subscribers learn of a new leader this much later than the clients that were waiting for its
+ * address. ioredis never reconnects if it gets the message while it asks for the address.
+ */
+const SWITCH_DELAY_MS = 250;
 
 /**
  * The names under which clients ask a Sentinel for this cluster, and the messages about a new
@@ -27,6 +32,8 @@ export class SentinelNames implements SentinelView {
   readonly #cluster: ClusterView;
   /** The cluster when the latest leader was first seen. */
   #status: ClusterStatus | undefined;
+  /** A later leader, and when subscribers learn of it. */
+  #next: { readonly leader: number; readonly dueMs: number } | undefined;
 
   constructor(only: Bytes, channels: Channels, cluster: ClusterView) {
     this.#only = only;
@@ -62,8 +69,13 @@ export class SentinelNames implements SentinelView {
   }
 
   /** Notifies subscribers of a new leader (0: none). Returns false if it must be called again. */
-  follow(leader: number): boolean {
-    if (leader === 0 || leader === this.lastLeader) return true;
+  follow(leader: number, nowMs: number): boolean {
+    if (leader === 0 || leader === this.lastLeader) {
+      this.#next = undefined;
+      return true;
+    }
+    if (this.#next?.leader !== leader) this.#next = { leader, dueMs: nowMs + SWITCH_DELAY_MS };
+    if (this.#status !== undefined && nowMs < this.#next.dueMs) return false;
     const status = this.#cluster.status();
     // Its port is reported a moment after its connection.
     if (masterOf(status, {}) === undefined) return false;

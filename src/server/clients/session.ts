@@ -8,6 +8,7 @@ import {
 import type { TrackingState } from "../../commands/connection/tracking_view.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { Fieldsets } from "../../commands/hashes/import.ts";
+import { isStale } from "../../commands/levels.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { databaseId, databaseNumber, type TenantId, tenantOf } from "../../storage/databases.ts";
@@ -53,6 +54,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   noTouch = false;
   isReadOnly = false;
   acceptsRedirects = false;
+  reportedRole: ClientView["reportedRole"];
   readonly traffic = new ClientTraffic();
   /** See DataContext. */
   readonly deepestFirst: boolean = false;
@@ -108,7 +110,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.remoteAddress = options.remoteAddress;
     this.localAddress = options.localAddress;
     this.isSecure = options.isSecure === true;
-    this.#consistency = this.#defaultConsistency = options.defaultConsistency;
+    this.#defaultConsistency = options.defaultConsistency;
     this.#durability = options.durability;
     this.#levels = options.levels;
     this.#passwordRequired = options.passwordRequired;
@@ -134,6 +136,11 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   /** The loop turn ends: sends the delivered replies. */
   abstract flush(): void;
   abstract close(now?: boolean): void;
+  /**
+   * Makes the client connect again, perhaps to another node: closes its connection after the
+   * replies in progress. A session without a connection goes on.
+   */
+  dismiss(): void {}
 
   /** The owner of the selected database. A session without a client has not entered it. */
   get tenantId(): TenantId {
@@ -141,11 +148,17 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   }
 
   get consistency(): Consistency {
-    return this.#consistency ?? this.#levels?.consistencyOf(this.tenantId) ?? "linearizable";
+    return this.#consistency ?? this.#defaultConsistency ??
+      this.#levels?.consistencyOf(this.tenantId) ?? "linearizable";
   }
 
   set consistency(level: Consistency) {
     this.#consistency = level;
+  }
+
+  /** Whether the client has asked for stale reads. The default of a read replica does not count. */
+  get hasChosenStale(): boolean {
+    return this.#consistency !== undefined && isStale(this.#consistency);
   }
 
   get durability(): Durability {
@@ -209,7 +222,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.noTouch = false;
     this.isReadOnly = false;
     this.replyMode = "on";
-    this.#consistency = this.#defaultConsistency;
+    this.#consistency = undefined;
     this.#durability = undefined;
   }
 }

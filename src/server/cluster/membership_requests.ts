@@ -33,6 +33,7 @@ export interface ClusterOptions {
     | "clientPorts"
     | "disk"
     | "durability"
+    | "isIsolated"
     | "leadership"
     | "lostWrites"
     | "monotonicMs"
@@ -82,6 +83,11 @@ const UNDERWAY_MAX_MS = 2000;
 const ANSWER_WAIT_MS = 2000;
 /** The initial members of a cluster have ids below this. Later ids are this plus a log index. */
 export const JOINED_ID_BASE = 1000;
+
+/** Whether a member at this log index has not reached its own admission, and so has no data yet. */
+export function isLoading(id: NodeId, index: number): boolean {
+  return index < id - JOINED_ID_BASE;
+}
 
 /** Reports the cluster's membership as this node knows it, and carries out membership changes. */
 export class Cluster implements ClusterView {
@@ -142,8 +148,12 @@ export class Cluster implements ClusterView {
     });
   }
 
+  get isIsolated(): boolean {
+    return this.#options.group.isIsolated;
+  }
+
   leaderFound(): Promise<void> | undefined {
-    return this.#isLeaderThere ? undefined : this.#waitForLeader();
+    return this.#isLeaderThere || this.isIsolated ? undefined : this.#waitForLeader();
   }
 
   get #isLeaderThere(): boolean {

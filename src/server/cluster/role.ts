@@ -3,6 +3,7 @@ import type { RoleView } from "../../commands/local_context.ts";
 import { isReplica } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { RaftGroup } from "../group.ts";
+import { isLoading } from "./membership_requests.ts";
 
 /** A member that has been silent this long is not listed as a replica. */
 const SILENT_SECONDS_MAX = 2;
@@ -53,8 +54,9 @@ export function roleOf(
     const silentSeconds = (heardMs: number) =>
       Math.max(0, Math.floor((group.monotonicMs() - heardMs) / 1000));
     // A client may send WAIT for as many replicas as are listed.
-    const following = peers.filter(({ state, heardMs, isFed }) =>
-      (state === "replicate" || isFed) && silentSeconds(heardMs) < SILENT_SECONDS_MAX
+    const following = peers.filter(({ id, match, state, heardMs, isFed }) =>
+      (state === "replicate" || isFed) && !isLoading(id, match) &&
+      silentSeconds(heardMs) < SILENT_SECONDS_MAX
     );
     const nodes = following.map(({ id, match, heardMs }) => ({
       ...addressOf(id),

@@ -49,20 +49,17 @@ export function ownReport(options: ShardOptions): ShardReport {
     nodes: {
       term,
       applied,
-      members: members.map(
-        ({ id, address, role, isLeader, isConnected, clientPort, clientTlsPort, announcement }) => {
-          return {
-            id,
-            address: id === nodeId ? options.peerAddress : address,
-            role,
-            isLeader,
-            isConnected,
-            clientPort,
-            clientTlsPort,
-            announcement,
-          };
-        },
-      ),
+      members: members.map((member) => ({
+        id: member.id,
+        address: member.id === nodeId ? options.peerAddress : member.address,
+        role: member.role,
+        isLeader: member.isLeader,
+        isConnected: member.isConnected,
+        isLoading: member.isLoading,
+        clientPort: member.clientPort,
+        clientTlsPort: member.clientTlsPort,
+        announcement: member.announcement,
+      })),
     },
     claims: runs.filter(([, , owner]) => owner === self),
     attempts: openAttempts(state),

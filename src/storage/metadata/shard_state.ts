@@ -25,6 +25,7 @@ export interface ShardNode {
   readonly role: "voter" | "learner" | "replica";
   readonly isLeader: boolean;
   readonly isConnected: boolean;
+  readonly isLoading?: true;
   readonly clientPort?: number;
   readonly clientTlsPort?: number;
   readonly announcement?: object;

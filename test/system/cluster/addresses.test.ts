@@ -184,6 +184,17 @@ describe("three nodes behind port mappings, with --always-master", () => {
     expect(await listed()).toEqual(sentinelPorts.slice(1).sort());
   });
 
+  test("a Sentinel port lists no replica that calls itself a master", async () => {
+    const client = await RespClient.open(sentinelPorts[0]);
+    const ask = ["SENTINEL", "REPLICAS", "mymaster"];
+    const listed = async () => await cluster.nodes[0].command(...ask) as Decoded[];
+    await until(async () => (await listed()).length === 2, "both at the other port");
+    expect(await client.command(...ask)).toEqual([]);
+    expect(String(await client.command("SENTINEL", "MASTERS"))).toContain("num-slaves,0,");
+    expect(await client.command("INFO", "sentinel")).toContain("slaves=0,");
+    client.close();
+  });
+
   test("Sentinel and Cluster clients follow a failover", async () => {
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();

@@ -56,6 +56,8 @@ export interface ClusterNodeOptions {
   readonly runtime: Runtime;
   readonly args: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
+  /** The password for `command` and `info`, if the node has one. */
+  readonly password?: string;
   /** The command prefix for the process. */
   readonly wrapper?: readonly string[];
 }
@@ -135,13 +137,28 @@ export class ClusterNode {
   /** Returns the connection for `command`, and opens a new one if it was closed. */
   async client(): Promise<RespClient> {
     if (this.#client === undefined || this.#client.closed) {
-      this.#client = await RespClient.open(this.port, this.host);
+      this.#client = await this.#authenticated(await RespClient.open(this.port, this.host));
     }
     return this.#client;
   }
 
+  async #authenticated(client: RespClient): Promise<RespClient> {
+    const { password } = this.#options;
+    if (password !== undefined) await client.command("AUTH", password);
+    return client;
+  }
+
   async command(...argv: string[]): Promise<Decoded> {
-    return await (await this.client()).command(...argv);
+    const client = await this.client();
+    const reply = await client.command(...argv);
+    // An isolated node closes the connection after these errors.
+    if (
+      reply instanceof RespError && /^(CLUSTERDOWN (No leader|This node)|UNKNOWN )/.test(reply.text)
+    ) {
+      client.close();
+      this.#client = undefined;
+    }
+    return reply;
   }
 
   async kill9(): Promise<void> {
@@ -180,6 +197,7 @@ export class ClusterNode {
     const timer = setTimeout(() => client?.close(), timeoutMs);
     try {
       client = await RespClient.open(this.port, this.host);
+      await this.#authenticated(client);
       const text = String(await client.command("INFO", section));
       const pairs = [...text.matchAll(/^([^#:\r\n]+):([^\r\n]*)/gm)];
       return Object.fromEntries(pairs.map(([, name, value]) => [name, value]));

@@ -1,0 +1,49 @@
+import { ErrorReply } from "../../resp/reply.ts";
+import { withoutUser } from "../entries/run_as.ts";
+import type { ClientRequest } from "../clients/request.ts";
+import type { Session } from "../clients/session.ts";
+import type { Gate } from "./gates.ts";
+
+/** Why a node gets nothing from its cluster. An isolated node has not heard from a leader. */
+export type Separation = "node_removed" | "shard_removed" | "isolated";
+
+export const SEPARATION_TEXTS: Readonly<Record<Separation, string>> = {
+  node_removed: "This node was removed from its cluster: connect to another node",
+  shard_removed: "This shard was removed from its cluster: connect to another node",
+  isolated: "This node cannot reach a majority: connect to another node",
+};
+
+const LISTENING = /^([ps]?subscribe|p?sync)$/;
+
+/** Refuses what would wait for ever, and messages that could reach nobody. */
+export class SeparationGate implements Gate {
+  separation: Separation | undefined;
+
+  get isActive(): boolean {
+    return this.separation !== undefined;
+  }
+
+  refusal({ session, command, argv }: ClientRequest): ErrorReply | undefined {
+    const separation = this.separation!;
+    if (separation === "isolated" && session.hasChosenStale) return undefined;
+    const { name } = command;
+    const isRefused = command.path === "local"
+      ? LISTENING.test(name) || (name === "monitor" && separation !== "isolated") ||
+        (name.endsWith("publish") && separation !== "shard_removed")
+      : command.waiting?.mayWait(withoutUser(argv));
+    return isRefused ? new ErrorReply(`CLUSTERDOWN ${SEPARATION_TEXTS[separation]}`) : undefined;
+  }
+
+  /** A request has failed. An isolated node closes the connection after the reply. */
+  failed(session: Session): void {
+    if (this.separation === "isolated" && !session.hasChosenStale) session.dismiss();
+  }
+
+  /** Whether the session waits for messages or data that it cannot get here. */
+  strands(session: Session): boolean {
+    const waits = session.type !== "normal" || session.tracking !== undefined ||
+      session.blocked !== undefined;
+    if (this.separation === "isolated") return waits && !session.hasChosenStale;
+    return this.isActive && (waits || session.monitor !== undefined);
+  }
+}
