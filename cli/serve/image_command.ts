@@ -11,9 +11,16 @@ import { PARAMETER_FLAGS } from "./parameter_flags.ts";
 import { redisArguments } from "./redis_arguments.ts";
 
 const FLAGS = withAliases({ ...SERVE_FLAGS, ...PARAMETER_FLAGS });
+const OWN_PARAMETERS: readonly string[] = [
+  "command-memory-limit",
+  "db",
+  "durability",
+  "consistency",
+  "pop-delivery",
+];
 const REDIS_NAMES: ReadonlySet<string> = new Set(
   ["user", ...CONFIG_PARAMETERS.flatMap(({ name, alias }) => [name, alias ?? name])]
-    .filter((name) => !["command-memory-limit", "db", "durability", "consistency"].includes(name)),
+    .filter((name) => !OWN_PARAMETERS.includes(name)),
 );
 
 /**

@@ -34,4 +34,5 @@ export const LIMIT_FLAGS: FlagTable = {
   "max-work": limit("MS", "work of a command, script or transaction", DEFAULT_LIMITS["max-work"]),
   durability: limit("LEVEL", "disk, memory, or default to follow the cluster", "default"),
   consistency: limit("LEVEL", "linearizable, lease, or default to follow the cluster", "default"),
+  "pop-delivery": limit("MODE", "at-most-once, at-least-once, or default", "default"),
 };

@@ -7,6 +7,7 @@ import type { DataContext } from "./data_context.ts";
 import type { Rewrite } from "./rewrite.ts";
 import type { FoundKey } from "./found_key.ts";
 import type { LocalContext, NodeView } from "./local_context.ts";
+import type { PutBack } from "./put_back.ts";
 
 /** The positions of the keys in the argument list, as COMMAND INFO gives them. */
 export interface KeyPositions {
@@ -93,6 +94,8 @@ export interface DataCommand extends CommandBase {
   readonly changesFunctions?: boolean;
   /** How the command blocks, for BLPOP and the like. */
   readonly waiting?: WaitingPart;
+  /** For a pop: how to restore what it has taken, if its client does not get the reply. */
+  readonly putBack?: PutBack;
   /** The version of the state machine that introduced the whole command: see since.ts. */
   readonly since?: number;
   /** The version of the state machine that a request needs; 1 when absent. */
@@ -168,6 +171,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     ignoresEarlierCommands: from.ignoresEarlierCommands,
     noAuth: from.noAuth,
     waiting: from.waiting,
+    putBack: from.putBack,
     needsVersion: from.needsVersion,
     onlyReads: from.onlyReads,
     noopReply: from.noopReply,

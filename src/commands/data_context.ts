@@ -38,6 +38,7 @@ import { TENANT_REMOVED } from "./tenants/limits.ts";
 import { TenantWork } from "./tenants/work.ts";
 import type { LoggedCounts } from "./pubsub/logged_counts.ts";
 import { runMetered } from "./tenants/metered.ts";
+import type { HeldView } from "./put_back.ts";
 
 /** The class of a keyspace event, as notify-keyspace-events selects them. */
 export type EventClass =
@@ -89,6 +90,8 @@ export class DataContext {
   readonly stream: StreamTable | undefined;
   /** The search indexes. Set in writes only. */
   readonly search: SearchCatalog | undefined;
+  /** The popped elements that await their delivery. Set in writes only. */
+  readonly held: HeldView | undefined;
   readonly tenants: TenantsTable;
   /** The work of tenants' reads since `beginEntry`. */
   readonly #readWork = new TenantWork();
@@ -197,6 +200,7 @@ export class DataContext {
       readonly source?: SourceTable;
       readonly stream?: StreamTable;
       readonly search?: SearchCatalog;
+      readonly held?: HeldView;
       readonly tenants?: TenantsTable;
       readonly readPrng?: Prng;
     } = {},
@@ -211,6 +215,7 @@ export class DataContext {
     this.source = metadata.source;
     this.stream = metadata.stream;
     this.search = metadata.search;
+    this.held = metadata.held;
     this.tenants = metadata.tenants ?? new TenantsTable();
   }
 

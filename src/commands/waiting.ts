@@ -23,7 +23,6 @@ export interface BlockingOptions extends DataTraits {
   /** The request's timeout. Default: the last argument, in seconds. */
   readonly timeoutMs?: (argv: readonly Bytes[]) => number;
   readonly retryMs?: WaitingPart["retryMs"];
-  readonly putBack?: WaitingPart["putBack"];
 }
 
 /** Defines a command that blocks until it can be served. See README.md. */
@@ -40,7 +39,6 @@ export function blockingCommand(
     mayWait = () => true,
     timeoutMs = (argv) => timeoutAt(argv, argv.length - 1),
     retryMs,
-    putBack,
     ...traits
   } = options;
   const replicated = { name, ...traits };
@@ -60,7 +58,6 @@ export function blockingCommand(
       mayWait,
       timeoutMs,
       retryMs,
-      putBack,
     },
   };
 }

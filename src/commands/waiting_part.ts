@@ -46,12 +46,4 @@ export interface WaitingPart {
   timeoutMs(argv: readonly Bytes[]): number;
   /** The delay until the passing of time can serve the request; undefined: never. */
   retryMs?(context: DataContext, argv: readonly Bytes[]): number | undefined;
-  /**
-   * Returns the command that restores what was popped for a client that does not get the reply.
-   * Absent if the command removes nothing from the data, as BLMOVE.
-   */
-  putBack?(argv: readonly Bytes[], reply: Popped): readonly Bytes[];
 }
-
-/** The reply of a blocking pop. */
-export type Popped = readonly [key: Bytes, popped: Reply, score?: Reply];

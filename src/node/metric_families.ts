@@ -25,7 +25,7 @@ export interface MetricSources {
   readonly server: Pick<Server, "metrics" | "sessions">;
   readonly group: Pick<
     RaftGroup,
-    "dataLimits" | "disk" | "durability" | "keyMetrics" | "ops" | "snapshotIndex" | "time"
+    "dataLimits" | "disk" | "durability" | "held" | "keyMetrics" | "ops" | "snapshotIndex" | "time"
   >;
   readonly storage: NodeStorage;
   readonly cluster: ClusterStatus;
@@ -319,6 +319,22 @@ const OF_STORAGE: readonly MetricFamily[] = [
     "evicted_keys_total",
     "Keys evicted, as maxmemory-policy says.",
     ({ group }) => group.keyMetrics.evictedKeys,
+  ),
+  gauge(
+    "held_elements",
+    "Popped elements that await their delivery, on all nodes.",
+    ({ group }) => group.held.elements,
+  ),
+  gauge("held_elements_bytes", "Size of the held elements.", ({ group }) => group.held.bytes),
+  counter(
+    "put_back_elements_total",
+    "Held elements that returned to their key, as they may not have been delivered.",
+    ({ group }) => group.keyMetrics.putBackElements,
+  ),
+  counter(
+    "discarded_elements_total",
+    "Held elements that could not return, as their key had expired or was replaced.",
+    ({ group }) => group.keyMetrics.discardedElements,
   ),
   gauge(
     "data_bytes",

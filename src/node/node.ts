@@ -401,6 +401,7 @@ export class Node implements RunningServer {
     const { deadlines, services } = this.#core;
     deadlines.add((nowMs) => {
       this.#heavy.forgetIfFlushed();
+      this.#settings.reportNotInForce(nowMs);
       services.run(HISTORY, () => this.#recordHistory(server, group, nowMs));
       return Infinity;
     });

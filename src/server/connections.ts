@@ -9,13 +9,13 @@ import { AccessControl } from "./clients/access_control.ts";
 import { Answers, type AnswersOptions } from "./clients/answers.ts";
 import { Channels } from "./clients/channels.ts";
 import { ClientMemory } from "./clients/client_memory.ts";
-import type { RunStep, Submit } from "./clients/inner_session.ts";
+import { InnerSession, type RunStep, type Submit } from "./clients/inner_session.ts";
 import { KeyspaceEvents } from "./clients/keyspace_events.ts";
 import { ClientNotifications } from "./clients/notifications.ts";
 import { type Subscription } from "./clients/pubsub.ts";
 import { RestTokens } from "./clients/rest_tokens.ts";
 import { Outlets } from "./clients/script_outlets.ts";
-import type { Pending, Session } from "./clients/session.ts";
+import { makePending, type Pending, type Session } from "./clients/session.ts";
 import type { Touches } from "./clients/touches.ts";
 import { Tracking } from "./clients/tracking.ts";
 import type { LoopOptions } from "./options.ts";
@@ -31,6 +31,11 @@ import { Deliveries } from "./clients/deliveries.ts";
 import { PublishFlow } from "./clients/publish_flow.ts";
 import { PeerClients } from "./clients/peer_clients.ts";
 import { WaitQueue } from "./clients/wait_queue.ts";
+import type { Bytes } from "../base/bytes.ts";
+import type { Durability } from "../commands/client_view.ts";
+import { WAITING } from "./blocked_clients/waiting_commands.ts";
+import { requestOf } from "./clients/request.ts";
+import { OwnPops } from "./pops/own_pops.ts";
 
 export interface ConnectionsOptions extends
   Pick<
@@ -86,6 +91,7 @@ export class Connections {
   readonly restTokens: RestTokens;
   readonly transactions: Transactions;
   readonly blocking: Blocking;
+  readonly pops: OwnPops;
   readonly tracking: Tracking;
   readonly channels: Channels;
   readonly deliveries: Deliveries;
@@ -159,7 +165,14 @@ export class Connections {
       monitor: (...command) => this.monitors.feed(...command),
       noting: (...read) => this.tracking.noting(...read),
     });
+    this.pops = new OwnPops({
+      clock,
+      identity,
+      held: options.metadata.held,
+      send: (argv, durability) => this.#sendStep(options, argv, durability),
+    });
     this.blocking = new Blocking({
+      pops: this.pops,
       answers,
       clock,
       touches,
@@ -211,18 +224,22 @@ export class Connections {
     }, BACKGROUND_CHECK_MS);
   }
 
-  /** Whether no command is in progress, except blocked ones and SHUTDOWN, which waits for this. */
+  /**
+   * Whether no command is in progress, except blocked ones and SHUTDOWN, which waits for this,
+   * and no popped element awaits its delivery.
+   */
   get isIdle(): boolean {
     for (const session of this.sessions.values()) {
       const isStopper = session.localRunning && session.lastCommand === "shutdown";
       if (!session.idle && !isStopper && session.blocked === undefined) return false;
     }
-    return true;
+    return this.pops.isEmpty;
   }
 
   /** A snapshot has replaced the state, so any key may have changed. */
   snapshotInstalled(): void {
     this.blocking.snapshotInstalled();
+    this.pops.snapshotInstalled();
     this.transactions.watchers.allTouched();
     this.tracking.flushed();
     this.channels.entriesSkipped();
@@ -254,6 +271,24 @@ export class Connections {
       missed: () => session.close(),
     }, (total) => session.type = total > 0 ? "pubsub" : "normal");
     return session.subscription;
+  }
+
+  /** Sends a command that ends holds to the log, also while the node is stopping or overloaded. */
+  async #sendStep(
+    { enqueue, clock, requestTimeoutMs }: ConnectionsOptions,
+    argv: readonly Bytes[],
+    durability: Durability,
+  ): Promise<Reply> {
+    const startMs = clock.monotonicMs();
+    const times = { startMs, deadlineMs: startMs + requestTimeoutMs };
+    const submit: Submit = (session, command, argv) => {
+      session.loggedBegins(false);
+      enqueue(makePending(requestOf(session, command, argv), command, times));
+      return true;
+    };
+    const session = new InnerSession(submit, 0, startMs);
+    session.durability = durability;
+    return (await session.run([[WAITING, argv]]))[0];
   }
 
   #feedMonitors(isUsed: boolean): void {

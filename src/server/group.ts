@@ -55,8 +55,11 @@ import { MemoryDurability } from "./cluster/memory_durability.ts";
 import { DefaultLevels } from "./clients/levels.ts";
 import { RollbackError } from "../storage/errors.ts";
 import type { DurabilityStatus } from "../commands/server/cluster_view.ts";
-import { DEFAULT_TENANT } from "../storage/databases.ts";
+import { DEFAULT_TENANT, type TenantId } from "../storage/databases.ts";
 import type { ClientRequest } from "./clients/request.ts";
+import type { PopDelivery } from "../commands/config/pop_delivery.ts";
+import type { HeldPops } from "./pops/held_pops.ts";
+import { LeaderPopDelivery, popDeliveryOf } from "./pops/mode.ts";
 
 /** How long a request waits at an isolated node, whose leader may be about to return. */
 const ISOLATED_TIMEOUT_MS = 1000;
@@ -97,6 +100,9 @@ export class RaftGroup {
   onTermApplied: () => void = () => {};
   /** The blocked commands of all nodes. */
   readonly waiters: Waiters;
+  /** The popped elements of all nodes that await their delivery. */
+  readonly held: HeldPops;
+  readonly drops: WaiterDrops;
   /** The Redis server that the cluster follows. */
   readonly source: SourceLink;
   /** The Redis servers that follow this node. */
@@ -107,8 +113,8 @@ export class RaftGroup {
   expiresActively = true;
   /** Set while no leader has reached this node for some seconds. Requests then time out sooner. */
   isIsolated = false;
-  readonly #drops: WaiterDrops;
   readonly #databaseCount: DatabaseCount;
+  readonly #popDelivery: LeaderPopDelivery;
   readonly #lateKeys: LateKeys;
   readonly #evictor: Evictor;
   readonly #options: RaftGroupOptions;
@@ -189,8 +195,14 @@ export class RaftGroup {
     });
     this.#databaseCount = new DatabaseCount({ ...proposing, settings: metadata.settings });
     this.#lateKeys = new LateKeys(proposing);
-    this.#drops = new WaiterDrops(proposing, waiters);
-    this.dataLimits = new DataLimits(ops, options.config, metadata.tenants);
+    this.#popDelivery = new LeaderPopDelivery({
+      ...proposing,
+      settings: metadata.settings,
+      isBehind: () => ops.applied.term < this.#leadership.term,
+    });
+    this.drops = new WaiterDrops(proposing, waiters, metadata.held);
+    this.held = metadata.held;
+    this.dataLimits = new DataLimits(ops, options.config, metadata);
     this.useReports = new UseReports(common);
     this.#evictor = new Evictor({
       ...proposing,
@@ -261,6 +273,7 @@ export class RaftGroup {
     deadlines.add((nowMs) => this.#checkRequests(nowMs), PROMPT_CHECK_MS);
     deadlines.add((nowMs) => this.#checkData(nowMs), PROMPT_CHECK_MS);
     deadlines.add((nowMs) => this.#exchangeReports(nowMs), BACKGROUND_CHECK_MS);
+    deadlines.add((nowMs) => this.drops.check(nowMs), BACKGROUND_CHECK_MS);
     this.#raftTask = deadlines.add(() => {
       this.#tickRaft(clock.monotonicMs());
       this.driver.advance();
@@ -330,6 +343,11 @@ export class RaftGroup {
 
   get keyMetrics(): KeyMetrics {
     return keyMetricsOf(this.#machine, this.reads);
+  }
+
+  /** The `pop-delivery` in force for a tenant. */
+  popDelivery(tenant: TenantId): PopDelivery {
+    return popDeliveryOf(this.#options.metadata, tenant, this.ops.applied.version);
   }
 
   /** Sets the receiver of the keyspace events of commands; undefined: none. */
@@ -447,8 +465,9 @@ export class RaftGroup {
   /** Proposes the leader's own commands. Returns false while clients' commands must wait. */
   #proposeOwn(): boolean {
     if (!this.memory.propose()) return false;
-    if (!this.#drops.propose() || !this.versions.propose()) return false;
+    if (!this.drops.propose() || !this.versions.propose()) return false;
     if (!this.memoryBudget.propose() || !this.#databaseCount.propose()) return false;
+    if (!this.#popDelivery.propose()) return false;
     this.#lateKeys.propose();
     this.#evictor.propose();
     return true;
@@ -490,10 +509,11 @@ export class RaftGroup {
     this.writes.leaderChanged();
     this.reads.leaderChanged();
     this.memory.roleChanged(isLeader);
-    this.#drops.roleChanged(isLeader);
+    this.drops.roleChanged(isLeader);
     this.versions.roleChanged(isLeader);
     this.memoryBudget.roleChanged(isLeader);
     this.#databaseCount.roleChanged(isLeader);
+    this.#popDelivery.roleChanged(isLeader);
     this.source.roleChanged(isLeader);
     this.replicas.roleChanged(isLeader);
     this.#lateKeys.roleChanged(isLeader);
@@ -572,7 +592,7 @@ export class RaftGroup {
     this.disk.connected(peer);
     this.#digests.connected(nodeId);
     this.useReports.connected(peer);
-    this.#drops.connected(nodeId, incarnation);
+    this.drops.connected(nodeId, incarnation);
     this.#scheduler.schedule();
     if (peer.nodeId !== this.#leadership.leader) return;
     this.writes.outbox.resend();
@@ -617,7 +637,7 @@ export class RaftGroup {
   }
 
   peerDisconnected(id: NodeId): void {
-    this.#drops.disconnected(id, this.#leadership.isLeader);
+    this.drops.disconnected(id, this.#leadership.isLeader);
     this.versions.disconnected(id);
     this.disk.disconnected(id);
     this.useReports.disconnected(id);

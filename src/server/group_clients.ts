@@ -9,7 +9,7 @@ import type { LocalReplies } from "./state_machine/state_machine.ts";
 export interface GroupClients extends
   Pick<
     LocalReplies,
-    "notifications" | "ownMessages" | "reply" | "expired" | "applied" | "tenantWorked"
+    "pops" | "notifications" | "ownMessages" | "reply" | "expired" | "applied" | "tenantWorked"
   >,
   Pick<ReadsOptions, "unread" | "complete" | "giveUp" | "toLog" | "countForTenant"> {
   readonly blocking: LocalBlocking & Pick<Blocking, "waitsInSnapshot">;

@@ -94,10 +94,11 @@ export class Loop {
   }
 
   #groupClients(runStep: RunStep): GroupClients {
-    const { answers, blocking, notifications } = this.connections;
+    const { answers, blocking, pops, notifications } = this.connections;
     const failed = (session: Session) => this.server.admission.separationGate.failed(session);
     return {
       blocking,
+      pops,
       notifications,
       runStep,
       ownMessages: answers.ownMessages,

@@ -14,6 +14,7 @@ import { TenantsTable } from "../storage/metadata/tenants.ts";
 import { UsersTable } from "../storage/metadata/users.ts";
 import { WaitersTable } from "../storage/metadata/waiters.ts";
 import type { SideTableName } from "../storage/table_catalog.ts";
+import { HeldPops } from "./pops/held_pops.ts";
 
 /** An idle node deletes a remembered reply this long after its expiry, as that is not urgent. */
 const FORGET_DELAY_MS = 10_000;
@@ -23,6 +24,7 @@ export interface Metadata {
   readonly idempotency: IdempotencyTable;
   readonly changes: ChangesTable;
   readonly waiters: WaitersTable;
+  readonly held: HeldPops;
   readonly scripts: ScriptsTable;
   readonly libraries: RowsTable;
   readonly scripting: ScriptSurroundings;
@@ -44,6 +46,7 @@ export function makeMetadata(changesBytes = Infinity): Metadata {
     idempotency: new IdempotencyTable(IDEMPOTENCY_BYTES_MAX),
     changes: new ChangesTable(changesBytes),
     waiters: new WaitersTable(),
+    held: new HeldPops(),
     scripts,
     libraries,
     scripting: new ScriptSurroundings(scripts, libraries),
@@ -63,6 +66,7 @@ export function sideTablesOf(metadata: Metadata): SideTable[] {
     idempotency: metadata.idempotency,
     changes: metadata.changes,
     waiter: metadata.waiters,
+    held: metadata.held.table,
     script: metadata.scripts,
     library: metadata.libraries,
     piece: metadata.pieces,

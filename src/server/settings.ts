@@ -22,6 +22,8 @@ import type { RaftGroup } from "./group.ts";
 import type { NodeStorage } from "./node_storage.ts";
 import { OwnSettings } from "./own_settings.ts";
 import { encodeTransaction, EXEC_STEP } from "./writes/transaction_entry.ts";
+import { POP_DELIVERY } from "../commands/config/pop_delivery.ts";
+import { whyNotInForce } from "./pops/mode.ts";
 
 type Group = Pick<RaftGroup, "runStep" | "versions">;
 
@@ -29,10 +31,13 @@ const NO_FILE = err("The server is running without a config file");
 /** The hash of a password in place of the password, as in the rules of ACL SETUSER. */
 const HASHED = /^#[0-9a-f]{64}$/;
 
+/** A cluster that starts needs less time to bring its settings into the log. */
+const NOT_IN_FORCE_MS = 5000;
+
 export interface SettingsOptions {
   /** The configuration, with the values from the start. */
   readonly config: ConfigStore;
-  readonly storage: Pick<NodeStorage, "metadata" | "directory" | "disk">;
+  readonly storage: Pick<NodeStorage, "ops" | "metadata" | "directory" | "disk">;
   readonly logger: Logger;
   /** The settings of this start that have no effect. They are logged already. */
   readonly withoutEffect?: readonly IneffectiveSetting[];
@@ -57,6 +62,7 @@ export class Settings {
   #written: ReadonlyMap<string, Bytes>;
   /** The latest password that this node has got from CONFIG SET. */
   #password: Bytes = "";
+  #warnAtMs: number | undefined;
 
   constructor(options: SettingsOptions) {
     this.#options = options;
@@ -86,7 +92,24 @@ export class Settings {
     return [
       ...withoutEffect.filter(({ name }) => !changeable.has(name)),
       ...config.withoutEffect(),
+      ...this.#notInForce,
     ];
+  }
+
+  get #notInForce(): readonly IneffectiveSetting[] {
+    const { config, storage: { ops, metadata } } = this.#options;
+    const reason = whyNotInForce(config, metadata.settings, ops.applied.version);
+    return reason === undefined ? [] : [{ name: POP_DELIVERY, reason }];
+  }
+
+  /** Logs once that a setting waits for other nodes. Call it about once a second. */
+  reportNotInForce(nowMs: number): void {
+    const [setting] = this.#notInForce;
+    if (setting === undefined) this.#warnAtMs = undefined;
+    else if (nowMs >= (this.#warnAtMs ??= nowMs + NOT_IN_FORCE_MS)) {
+      this.#warnAtMs = Infinity;
+      this.#options.logger.warn(noEffectWarning(setting));
+    }
   }
 
   /** Logs the values from the start that commands have overridden. */

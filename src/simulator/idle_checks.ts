@@ -48,6 +48,7 @@ export function unfinished(node: SimNode): string | undefined {
   if (node.group === undefined || storage === undefined) return "it does not run";
   const { ops, log, snapshots, disk } = storage;
   const { applied, durable, memory } = ops;
+  if (!storage.metadata.held.isEmpty) return "popped elements are still held";
   if (durable.index !== applied.index) return `${durable.index} of ${applied.index} is written`;
   if (memory.dirtyBytes !== 0) return `${memory.dirtyBytes} bytes wait to be written`;
   if (ops.unwritten.isMuch) return "it takes no more changes";

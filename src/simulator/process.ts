@@ -38,6 +38,8 @@ const TIMER_JITTER_MS = 0.5;
 /** One run of a node's process. Everything that happens in it goes through `enter`. */
 export class Process {
   isAlive = true;
+  /** When it last handled an event, by true time. */
+  lastActiveMs = 0;
   readonly host: string;
   readonly sockets = new Set<SimSocket>();
   /** The time that the present work has taken so far. */
@@ -137,6 +139,7 @@ export class Process {
   }
 
   #run(run: () => void): void {
+    this.lastActiveMs = this.#options.scheduler.nowMs;
     this.#options.entered(this);
     try {
       run();

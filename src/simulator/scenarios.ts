@@ -278,7 +278,10 @@ export class Scenarios {
       later(random.next() * 60, () => this.#wait(random.next() < 0.5 ? any() : lost, "wait"));
     }
     later(80 + random.next() * 100, () => {
-      if (random.next() < 0.4) return crash(lost, false);
+      if (random.next() < 0.4) return crash(lost, random.next() < 0.5);
+      if (random.next() < 0.3) {
+        return lost.process?.block(world.scheduler.nowMs + random.next() * 3000);
+      }
       // When the node is back, its requests come late: by then, a timeout may have passed.
       const slowMs = random.next() < 0.4 ? random.next() * 400 : 0;
       for (const { name } of nodes) {

@@ -42,6 +42,8 @@ const TENANTS_EVERY = 4;
 const CALM_SHARE = 0.15;
 /** The share of connections with `memory` durability, by the remainder of the seed. */
 const MEMORY_SHARES = [0, 1, 0, 0.8, 0, 0, 0.5];
+/** Four of this many seeds start with `--pop-delivery at-least-once`. */
+const AT_LEAST_ONCE_EVERY = 11;
 const AFTER_LOSS_MS = 2000;
 /** The last fault, by the remainder of the seed. It resolves to true if writes may be lost. */
 const ENDINGS = [turnMajorityBack, turnLogBack, crashMajority, undefined, undefined];
@@ -121,6 +123,9 @@ class Simulation {
     this.#world = new World(this.#scheduler, network, this.#oracle, trace);
     const checks = new Prng(random.nextUint32());
     this.#world.memoryShare = MEMORY_SHARES[seed % MEMORY_SHARES.length];
+    this.#world.popDelivery = seed % AT_LEAST_ONCE_EVERY < 4 ? "at-least-once" : "at-most-once";
+    this.#oracle.reference.pops.lastActiveMs = (run) =>
+      this.#world.runs.get(run)?.lastActiveMs ?? Infinity;
     this.#world.areClocksFair = this.#areClocksFair;
     this.#world.time.distanceMs = this.#rules.regionMs;
     this.#world.time.drift = this.#areClocksFair ? 0.045 : DRIFT_MAX;
@@ -558,6 +563,8 @@ class Simulation {
       counts: {
         ...this.#workload.counts,
         ...this.#oracle.counts,
+        popsHeld: this.#oracle.reference.pops.counts.held,
+        popsPutBack: this.#oracle.reference.pops.counts.putBack,
         commits: this.#oracle.commit,
         frames: this.#world.network.frames,
       },

@@ -14,6 +14,7 @@ import type { SimNode } from "./nodes/node.ts";
 import type { Trace } from "./trace.ts";
 import type { Oracle } from "./oracle/oracle.ts";
 import { TimeInvariants } from "./invariants/time.ts";
+import type { Process } from "./process.ts";
 
 const CLUSTER_ID = "5".repeat(32);
 
@@ -54,6 +55,10 @@ export class World {
   electionTimeoutMs = 0;
   /** The share of the connections with `memory` durability. */
   memoryShare = 0;
+  /** The `--pop-delivery` of all nodes. */
+  popDelivery = "at-most-once";
+  /** The processes that clients have connected to, by `runOf`. */
+  readonly runs: Map<string, Process> = new Map();
   /** Whether all clocks run evenly enough for leases to hold. */
   areClocksFair = true;
   /** The newest version of the state machine that each node, by its id, has ever known. */

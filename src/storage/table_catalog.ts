@@ -85,6 +85,13 @@ const DECLARATIONS = {
     compared: ["data"],
     salvagedAs: "blocked commands",
   },
+  held: {
+    columns: "position data tenant",
+    isSideTable: true,
+    isLarge: false,
+    compared: ["data"],
+    salvagedAs: "popped elements that await their delivery",
+  },
   piece: {
     columns: "node start total data",
     isSideTable: true,

@@ -20,7 +20,13 @@ import { StateMachine } from "../../src/server/state_machine/state_machine.ts";
 import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 import { databaseId } from "../../src/storage/databases.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
-import { FakeSession, NO_NOTIFICATIONS, NOBODY_WAITS, pendingOf } from "../server/fakes.ts";
+import {
+  FakeSession,
+  NO_NOTIFICATIONS,
+  NOBODY_POPS,
+  NOBODY_WAITS,
+  pendingOf,
+} from "../server/fakes.ts";
 import { INDEX, KINDS } from "./work_kinds.ts";
 
 const UNIT_NS = 100;
@@ -38,6 +44,7 @@ const machine = new StateMachine(ops, metadata, new Waiters(() => {}, metadata.w
   node: 1,
   incarnation: 1,
   blocking: NOBODY_WAITS,
+  pops: NOBODY_POPS,
   notifications: { ...NO_NOTIFICATIONS },
   settle: () => request[0][0] === "\0" ? undefined : pendingOf(new FakeSession(), request),
   reply: (_pending, reply) => outcome.reply = reply,

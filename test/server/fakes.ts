@@ -162,6 +162,8 @@ export function pendingOf(
 }
 
 /** A node without blocked clients. */
+export const NOBODY_POPS = { node: 0, incarnation: 0, replies() {}, ended() {} };
+
 export const NOBODY_WAITS: LocalBlocking = {
   node: 1,
   incarnation: 1,

@@ -8,6 +8,7 @@ import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { since } from "../since.ts";
 import { LOST_WRITES } from "../../storage/metadata/lost_writes.ts";
+import { withPopDelivery } from "./pop_delivery.ts";
 
 /** Names the log command with the settings of CONFIG SET for all nodes. No client can send it. */
 export const SETTINGS_NAME = "\0settings";
@@ -16,8 +17,7 @@ export const SETTINGS_NAME = "\0settings";
  */
 export const PASSWORD = "requirepass";
 
-/** `SETTINGS_NAME parameter value …`, with values as CONFIG GET shows them. */
-export const CHANGE_SETTINGS: DataCommand = since(SINCE.replicatedSettings, {
+const ANY_CHANGE: DataCommand = since(SINCE.replicatedSettings, {
   name: "config|set",
   arity: -3,
   path: "write",
@@ -25,6 +25,9 @@ export const CHANGE_SETTINGS: DataCommand = since(SINCE.replicatedSettings, {
   isStep: true,
   run: change,
 });
+
+/** `SETTINGS_NAME parameter value …`, with values as CONFIG GET shows them. */
+export const CHANGE_SETTINGS: DataCommand = withPopDelivery(ANY_CHANGE);
 
 function change(context: DataContext, argv: readonly Bytes[]): Reply {
   const { settings } = context;

@@ -18,6 +18,7 @@ import { ALL_KEYS, FIRST_KEY, readCommand, TWO_KEYS, writeCommand } from "../def
 import { optionName, parseInt32 } from "../parse.ts";
 import { verbatim } from "../rewrite.ts";
 import { legacyFirstLivingKey } from "./legacy.ts";
+import { tenantOf } from "../../storage/databases.ts";
 
 const SAME_OBJECT = err("source and destination objects are the same");
 const NO_TYPE = new Status("none");
@@ -166,6 +167,7 @@ function dbsize(context: DataContext, _argv: readonly Bytes[]): Reply {
 function flushdb(context: DataContext, argv: readonly Bytes[]): Reply {
   if (!isFlushSyntax(argv)) return SYNTAX_ERROR;
   context.ops.deleteAll(context.db);
+  context.held?.flush((db) => db === context.db);
   context.onFlush();
   return OK;
 }
@@ -176,6 +178,7 @@ function flushall(context: DataContext, argv: readonly Bytes[]): Reply {
   for (let number = 0, db; (db = context.database(number)) !== undefined; number++) {
     context.ops.deleteAll(db);
   }
+  context.held?.flush((db) => tenantOf(db) === context.tenantId);
   context.onFlush();
   return OK;
 }
@@ -194,7 +197,9 @@ function swapdb(context: DataContext, argv: readonly Bytes[]): Reply {
   if (second instanceof ErrorReply) return err("invalid second DB index");
   const [dbA, dbB] = [context.database(first), context.database(second)];
   if (dbA === undefined || dbB === undefined) return DB_OUT_OF_RANGE;
-  if (dbA !== dbB) context.ops.swap(dbA, dbB);
+  if (dbA === dbB) return OK;
+  context.ops.swap(dbA, dbB);
+  context.held?.swap(dbA, dbB);
   return OK;
 }
 

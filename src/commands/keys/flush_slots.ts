@@ -31,6 +31,7 @@ function sflush(context: DataContext, argv: readonly Bytes[]): Reply {
     if (context.version < SINCE.chargedForWhatItHolds) remove();
     else context.ops.work.memory.freeing(remove);
   }
+  context.held?.flush((db, key) => db === context.db && isMeant[keySlot(key)] === 1);
   return rangesOf(isMeant);
 }
 

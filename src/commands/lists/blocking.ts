@@ -2,13 +2,14 @@ import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
 import type { ListEnd } from "../../storage/collections/types.ts";
 import { blockingCommand, parseTimeout, popFromFirst, timeoutAt } from "../waiting.ts";
-import { type Popped, type TryServe, Waiting } from "../waiting_part.ts";
+import { type TryServe, Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { KEYS_BEFORE_TIMEOUT, TWO_KEYS } from "../define.ts";
 import { notifyPop, popMany } from "./elements.ts";
 import { moveElement, parseEnd, parseMultiPop } from "./move.ts";
 import { rewriteMultiPop, textsOf } from "../rewrite.ts";
+import { putBackKeyed, putBackMultiPop } from "../put_back.ts";
 
 /** BLPOP|BRPOP key [key ...] timeout */
 function pop(end: ListEnd): TryServe {
@@ -71,11 +72,6 @@ function move(
   return moved === null ? new Waiting([argv[1]], timeoutMs) : moved;
 }
 
-function putBackMany(argv: readonly Bytes[], [key, elements]: Popped): readonly Bytes[] {
-  const push = argv[3 + Number(argv[2])].toLowerCase() === "left" ? "LPUSH" : "RPUSH";
-  return [push, key, ...(elements as readonly Bytes[]).toReversed()];
-}
-
 /** The commands that block until a list has an element. */
 export const listBlockingCommands: readonly Command[] = [
   blockingCommand("blpop", -3, pop("head"), {
@@ -83,7 +79,7 @@ export const listBlockingCommands: readonly Command[] = [
     type: "list",
     nil: NIL_ARRAY,
     rewrite: (_, reply) => [["LPOP", textsOf(reply)[0]]],
-    putBack: (_, [key, element]) => ["LPUSH", key, element as Bytes],
+    putBack: putBackKeyed("LPUSH"),
     noHttp: true,
   }),
   blockingCommand("brpop", -3, pop("tail"), {
@@ -91,7 +87,7 @@ export const listBlockingCommands: readonly Command[] = [
     type: "list",
     nil: NIL_ARRAY,
     rewrite: (_, reply) => [["RPOP", textsOf(reply)[0]]],
-    putBack: (_, [key, element]) => ["RPUSH", key, element as Bytes],
+    putBack: putBackKeyed("RPUSH"),
     noHttp: true,
   }),
   blockingCommand("blmove", 6, blmove, {
@@ -116,7 +112,7 @@ export const listBlockingCommands: readonly Command[] = [
     nil: NIL_ARRAY,
     timeoutMs: (argv) => timeoutAt(argv, 1),
     rewrite: rewriteMultiPop(2),
-    putBack: putBackMany,
+    putBack: putBackMultiPop(2),
     noHttp: true,
   }),
 ];

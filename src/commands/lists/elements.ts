@@ -26,6 +26,7 @@ import {
 } from "../define.ts";
 import { optionName, parseOffset, parsePositive } from "../parse.ts";
 import { verbatim } from "../rewrite.ts";
+import { putBackElements } from "../put_back.ts";
 
 const INDEX_OUT_OF_RANGE = err("index out of range");
 /** LRANGE reads more elements than this one by one, as they may exceed the memory. */
@@ -276,11 +277,13 @@ export const listCommands: readonly Command[] = [
   }),
   writeCommand("lpop", -2, pop("head"), {
     keys: FIRST_KEY,
+    putBack: putBackElements("LPUSH"),
     rewrite: verbatim,
     noopReply: ifNothingToPop(null, NIL_ARRAY),
   }),
   writeCommand("rpop", -2, pop("tail"), {
     keys: FIRST_KEY,
+    putBack: putBackElements("RPUSH"),
     rewrite: verbatim,
     noopReply: ifNothingToPop(null, NIL_ARRAY),
   }),

@@ -7,6 +7,7 @@ import { ifMissing, TWO_KEYS, writeCommand } from "../define.ts";
 import { notifyPop, notifyPush, popMany } from "./elements.ts";
 import { optionName, parseAtLeast } from "../parse.ts";
 import { rewriteMultiPop, verbatim } from "../rewrite.ts";
+import { putBackMultiPop } from "../put_back.ts";
 
 const NUMKEYS_NOT_POSITIVE = err("numkeys should be greater than 0");
 const COUNT_NOT_POSITIVE = err("count should be greater than 0");
@@ -138,5 +139,6 @@ export const listMoveCommands: readonly Command[] = [
     changesOnlyKeys: true,
     rewrite: rewriteMultiPop(1),
     noopReply: lmpopNoop,
+    putBack: putBackMultiPop(1),
   }),
 ];

@@ -1,12 +1,13 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { type DoubleReply, ErrorReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
+import { ErrorReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
 import { blockingCommand, parseTimeout, popFromFirst, timeoutAt } from "../waiting.ts";
-import { type Popped, type TryServe, Waiting } from "../waiting_part.ts";
+import { type TryServe, Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { KEYS_BEFORE_TIMEOUT } from "../define.ts";
 import { parsePopRequest, popMembers, type ZsetEnd } from "./pop.ts";
 import { type Commands, rewriteMultiPop, textsOf } from "../rewrite.ts";
+import { putBackKeyedMembers } from "../put_back.ts";
 
 /** BZPOPMIN|BZPOPMAX key [key ...] timeout */
 function bzpop(end: ZsetEnd): TryServe {
@@ -38,15 +39,6 @@ function rewriteAsZrem(_argv: readonly Bytes[], reply: Reply): Commands {
   return [["ZREM", ...textsOf(reply).slice(0, 2)]];
 }
 
-function putBackOne(_argv: readonly Bytes[], [key, member, score]: Popped): readonly Bytes[] {
-  return ["ZADD", key, "NX", (score as DoubleReply).text, member as Bytes];
-}
-
-function putBackMany(_argv: readonly Bytes[], [key, popped]: Popped): readonly Bytes[] {
-  const pairs = popped as unknown as readonly (readonly [member: Bytes, score: DoubleReply])[];
-  return ["ZADD", key, "NX", ...pairs.flatMap(([member, { text }]) => [text, member])];
-}
-
 /** The commands that block until a sorted set has a member. */
 export const zsetBlockingCommands: readonly Command[] = [
   blockingCommand("bzpopmin", -3, bzpop("min"), {
@@ -54,7 +46,7 @@ export const zsetBlockingCommands: readonly Command[] = [
     type: "zset",
     nil: NIL_ARRAY,
     rewrite: rewriteAsZrem,
-    putBack: putBackOne,
+    putBack: putBackKeyedMembers,
     noHttp: true,
   }),
   blockingCommand("bzpopmax", -3, bzpop("max"), {
@@ -62,7 +54,7 @@ export const zsetBlockingCommands: readonly Command[] = [
     type: "zset",
     nil: NIL_ARRAY,
     rewrite: rewriteAsZrem,
-    putBack: putBackOne,
+    putBack: putBackKeyedMembers,
     noHttp: true,
   }),
   blockingCommand("bzmpop", -5, bzmpop, {
@@ -71,7 +63,7 @@ export const zsetBlockingCommands: readonly Command[] = [
     nil: NIL_ARRAY,
     timeoutMs: (argv) => timeoutAt(argv, 1),
     rewrite: rewriteMultiPop(2),
-    putBack: putBackMany,
+    putBack: putBackKeyedMembers,
     noHttp: true,
   }),
 ];

@@ -15,6 +15,7 @@ import { doubleReply } from "../numbers/double.ts";
 import { optionName, parseAtLeast, parsePositive } from "../parse.ts";
 import { notifyRemoved } from "./store.ts";
 import { rewriteMultiPop, verbatim } from "../rewrite.ts";
+import { putBackKeyedMembers, putBackMembers } from "../put_back.ts";
 
 const NO_KEYS = err("numkeys should be greater than 0");
 const NO_COUNT = err("count should be greater than 0");
@@ -116,11 +117,13 @@ const nothingToPop = ifNothingToPop([], new PairsReply([]));
 export const zsetPopCommands: readonly Command[] = [
   writeCommand("zpopmin", -2, zpop("min"), {
     keys: FIRST_KEY,
+    putBack: putBackMembers,
     rewrite: verbatim,
     noopReply: nothingToPop,
   }),
   writeCommand("zpopmax", -2, zpop("max"), {
     keys: FIRST_KEY,
+    putBack: putBackMembers,
     rewrite: verbatim,
     noopReply: nothingToPop,
   }),
@@ -128,5 +131,6 @@ export const zsetPopCommands: readonly Command[] = [
     changesOnlyKeys: true,
     rewrite: rewriteMultiPop(1),
     noopReply: zmpopNoop,
+    putBack: putBackKeyedMembers,
   }),
 ];

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { TENANTS_MAX } from "../../constants.ts";
 import { err, type ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
-import { TENANT_IDS_MAX, type TenantId } from "../../storage/databases.ts";
+import { TENANT_IDS_MAX, type TenantId, tenantOf } from "../../storage/databases.ts";
 import type { TenantDefinition } from "../../storage/metadata/tenants.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -10,6 +10,7 @@ import { errQuoting, quoted } from "../help.ts";
 import { since } from "../since.ts";
 import { DEFAULT_LIMITS } from "../tenants/limits.ts";
 import { resetsLevel } from "./parameters.ts";
+import { withPopDelivery } from "../config/pop_delivery.ts";
 
 /** Names the log command that changes a tenant. No client can send it. */
 export const TENANT_NAME = "\0tenant";
@@ -23,8 +24,7 @@ type Step = (context: DataContext, tenant: TenantDefinition, words: readonly Byt
 /** The steps that change an existing tenant. */
 const STEPS: Readonly<Record<string, Step>> = { set, rotate, revoke, remove, replace };
 
-/** `TENANT_NAME step tenant word …`. `tenant` is a name, or `#` and an id. */
-export const CHANGE_TENANT: DataCommand = since(SINCE.tenants, {
+const ANY_CHANGE: DataCommand = since(SINCE.tenants, {
   name: "tenant",
   arity: -3,
   path: "write",
@@ -37,6 +37,9 @@ export const CHANGE_TENANT: DataCommand = since(SINCE.tenants, {
     return tenant === undefined ? noSuchTenant(name) : STEPS[step](context, tenant, words);
   },
 });
+
+/** `TENANT_NAME step tenant word …`. `tenant` is a name, or `#` and an id. */
+export const CHANGE_TENANT: DataCommand = withPopDelivery(ANY_CHANGE);
 
 export function noSuchTenant(name: Bytes): ErrorReply {
   return errQuoting(`No such tenant '${quoted(name, 128)}': balsa tenant list shows all`);
@@ -117,8 +120,9 @@ function replace(context: DataContext, tenant: TenantDefinition, [name]: readonl
 }
 
 /** Deletes all that a removed tenant has stored. */
-export function deleteData({ ops, scripting, idempotency }: DataContext, id: TenantId): void {
+export function deleteData({ ops, scripting, idempotency, held }: DataContext, id: TenantId): void {
   ops.deleteTenant(id);
+  held?.flush((db) => tenantOf(db) === id);
   scripting!.deleteTenant(id);
   idempotency!.clear(id);
 }

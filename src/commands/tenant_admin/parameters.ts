@@ -24,7 +24,7 @@ const SETTINGS = [
   "slowlog-max-len",
 ] as const;
 /** A tenant without a value of its own has that of the cluster. */
-const LEVELS: readonly string[] = ["durability", "consistency"];
+const LEVELS: readonly string[] = ["durability", "consistency", "pop-delivery"];
 const OF_CLUSTER = "default";
 const VALUE_BYTES_MAX = 256;
 const SLOW_LOG_MAX = 128;

@@ -23,27 +23,29 @@ export class HttpCommands {
   /** Runs one command. */
   one(
     argv: readonly Bytes[],
-    { requestOptions, access, accessNow }: Sender,
+    sender: Sender,
   ): HttpResponse | Promise<HttpResponse> {
+    const { requestOptions, access } = sender;
     const refused = refusal(argv, access);
     if (refused !== undefined) return this.#responses.reply(refused, requestOptions.format);
     const command = withIdempotency(argv, requestOptions, "");
-    return this.#executor.execute([command], how(requestOptions, access, accessNow)).then((
+    return this.#executor.execute([command], how(sender)).then((
       { replies, position },
     ) => this.#responses.reply(replies[0], requestOptions.format, position));
   }
 
   /** Runs one command for a route that makes its own response. */
-  async run(argv: readonly Bytes[], { requestOptions, access, accessNow }: Sender): Promise<Reply> {
-    return refusal(argv, access) ??
-      (await this.#executor.execute([argv], how(requestOptions, access, accessNow))).replies[0];
+  async run(argv: readonly Bytes[], sender: Sender): Promise<Reply> {
+    return refusal(argv, sender.access) ??
+      (await this.#executor.execute([argv], how(sender))).replies[0];
   }
 
   /** Runs several commands in order. A refused command gets an error in its place. */
   pipeline(
     commands: readonly (readonly Bytes[])[],
-    { requestOptions, access, accessNow }: Sender,
+    sender: Sender,
   ): Promise<HttpResponse> {
+    const { requestOptions, access } = sender;
     const refused = new Map<number, ErrorReply>();
     const allowed: (readonly Bytes[])[] = [];
     for (let at = 0; at < commands.length; at++) {
@@ -53,7 +55,7 @@ export class HttpCommands {
         allowed.push(withIdempotency(commands[at], requestOptions, `\0${at}`));
       } else refused.set(at, refusedNow);
     }
-    return this.#executor.execute(allowed, how(requestOptions, access, accessNow)).then(
+    return this.#executor.execute(allowed, how(sender)).then(
       ({ replies, position }) => {
         let next = 0;
         const all = refused.size === 0
@@ -70,9 +72,12 @@ export class HttpCommands {
    */
   async transaction(
     commands: readonly (readonly Bytes[])[],
-    { requestOptions, access, accessNow }: Sender,
-    format: ReplyFormat = requestOptions.format === "resp2" ? "json" : requestOptions.format,
+    sender: Sender,
+    format: ReplyFormat = sender.requestOptions.format === "resp2"
+      ? "json"
+      : sender.requestOptions.format,
   ): Promise<HttpResponse> {
+    const { requestOptions, access } = sender;
     for (const argv of commands) {
       const refused = refusal(argv, access);
       if (refused !== undefined) return this.#responses.reply(refused, format);
@@ -82,7 +87,7 @@ export class HttpCommands {
     const batch = [["MULTI"], ...queue, ["EXEC"]];
     const { replies, position } = await this.#executor.execute(
       batch,
-      how(requestOptions, access, accessNow),
+      how(sender),
     );
     const executed = replies[replies.length - 1];
     if (executed instanceof TransactionReply) {
@@ -99,13 +104,19 @@ function refusal(argv: readonly Bytes[], access: Access): ErrorReply | undefined
 
 /** Returns the options for running the commands of a request. */
 function how(
-  { consistency, durability, db }: RequestOptions,
-  access: Access,
-  accessNow: () => Access,
+  { requestOptions: { consistency, durability, db }, access, accessNow, popReceiver }: Sender,
 ): ExecuteOptions {
   const tenant = senderTenant(access);
   const user = userOf(access);
-  return { consistency, durability, db, tenant, user, userNow: () => userOf(accessNow()) };
+  return {
+    consistency,
+    durability,
+    db,
+    tenant,
+    user,
+    userNow: () => userOf(accessNow()),
+    popReceiver,
+  };
 }
 
 function userOf(access: Access): Bytes | undefined {

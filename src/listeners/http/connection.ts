@@ -9,6 +9,10 @@ import type { OutputScheduler } from "../output_scheduler.ts";
 import { HttpOutput } from "./output.ts";
 import { errorJson } from "./reply.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
+import { SYSTEM_CLOCK } from "../../base/clock.ts";
+import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
+import { wasReset } from "../../sockets/node.ts";
+import type { ConnectedRequest } from "./types.ts";
 
 /** Answers a request. It neither throws nor rejects. */
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
@@ -49,6 +53,8 @@ export class HttpConnection {
   #isClosing = false;
   /** … and whether the client has received everything up to that end. */
   #isClosed = false;
+  /** Undefined until the first pop whose elements are held. */
+  #pops: UnconfirmedPops | undefined;
 
   constructor(socket: StreamSocket, surroundings: HttpSurroundings) {
     this.#socket = socket;
@@ -69,6 +75,7 @@ export class HttpConnection {
 
   /** Handles bytes from the socket. */
   receive(chunk: Buffer): void {
+    this.#pops?.heard();
     // Drop what arrives after the server has closed its side. Unread data would reset the
     // connection, and the client could lose the response.
     if (this.#isClosing) return;
@@ -81,6 +88,7 @@ export class HttpConnection {
   /** The client has closed its side. Its requests are still answered, but streams end. */
   endReceived(): void {
     this.#inputEnded = true;
+    this.#pops?.ended();
     this.#reader.end();
     if (this.#output.isEndless) this.#socket.destroy();
     else this.#work();
@@ -100,7 +108,8 @@ export class HttpConnection {
 
   /** The socket is closed. */
   gone(): void {
-    this.#isClosing = true;
+    this.#isClosing = this.#inputEnded = true;
+    this.#pops?.closed();
     this.#reader.end();
     this.#output.cancel();
   }
@@ -124,6 +133,7 @@ export class HttpConnection {
       if (request === undefined) break;
       this.#request = request;
       this.looks = 0;
+      request.popReceiver = this.#popReceiver;
       const answer = this.#surroundings.answer(request);
       if (answer instanceof Promise) answer.then(this.#onSettled);
       else this.#answer(request, answer);
@@ -134,7 +144,7 @@ export class HttpConnection {
   }
 
   /** Returns the next request. An invalid one is refused and ends the connection. */
-  #next(): IncomingRequest | undefined {
+  #next(): (IncomingRequest & ConnectedRequest) | undefined {
     try {
       return this.#reader.next();
     } catch (error) {
@@ -166,10 +176,23 @@ export class HttpConnection {
     this.#isLast = !staysOpen;
     this.looks = 0;
     const form = { isHead: method === "HEAD", isOld, staysOpen };
+    if (form.isHead || response.status !== 200) this.#pops?.replyLost();
     this.#output.send(response, this.#surroundings.date(), form, this.#onSent);
   }
 
+  readonly #popReceiver = (): PopReceiver => {
+    return this.#pops ??= new UnconfirmedPops({
+      clock: SYSTEM_CLOCK,
+      hasEnded: () => this.#inputEnded,
+      wasReset: () => wasReset(this.#socket),
+      onEmpty: () => {
+        if (this.#isClosing) this.#socket.end();
+      },
+    });
+  };
+
   #sent(): void {
+    this.#pops?.sent();
     this.#request = undefined;
     this.looks = 0;
     if (this.#isLast || this.#surroundings.isStopping()) this.#end();
@@ -181,7 +204,7 @@ export class HttpConnection {
     if (this.#isClosing) return;
     this.#isClosing = true;
     this.#readOn();
-    this.#socket.end();
+    if (this.#pops?.isEmpty !== false) this.#socket.end();
   }
 
   /** Stops reading from a client while many of its received bytes wait. */

@@ -19,7 +19,7 @@ import {
   type RequestOptions,
   withoutPosition,
 } from "./request_options.ts";
-import { type HttpExecutor, HttpProblem, type Refusal } from "./types.ts";
+import { type ConnectedRequest, type HttpExecutor, HttpProblem, type Refusal } from "./types.ts";
 
 /** The sender of a request, and the response format that it asks for. */
 export interface Sender {
@@ -28,6 +28,7 @@ export interface Sender {
   readonly access: Access;
   /** The permissions at the time of the call, for whatever happens later. */
   readonly accessNow: () => Access;
+  readonly popReceiver?: ConnectedRequest["popReceiver"];
 }
 
 export interface SendersOptions {
@@ -56,7 +57,7 @@ export class Senders {
   }
 
   /** Checks the credentials, the origin and the headers of a request. */
-  identify({ headers }: HttpRequest, query: Bytes): Sender | Refusal {
+  identify({ headers, popReceiver }: ConnectedRequest, query: Bytes): Sender | Refusal {
     const { clusterId, isSharded } = this.#executor.state();
     const parsed = this.#parsed(headers, clusterId);
     let accessNow = () => this.#authorizer.accessOf(parsed.authorization, queryToken(query));
@@ -80,7 +81,7 @@ export class Senders {
     if (typeof number !== "number") return number;
     const db = databaseId(tenant.id, number);
     if (db !== requestOptions.db) requestOptions = { ...requestOptions, db };
-    return this.#selectRefusal(access, db) ?? { requestOptions, access, accessNow };
+    return this.#selectRefusal(access, db) ?? { requestOptions, access, accessNow, popReceiver };
   }
 
   /** As `identify`, but also accepts a tenant's token that another node has just issued. */

@@ -13,6 +13,13 @@ import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 import type { ClientTenant } from "../../server/clients/client_tenant.ts";
 import type { TenantId } from "../../server/tenants/ids.ts";
 import type { TenantReport } from "./tenant_types.ts";
+import type { PopReceiver } from "../../server/clients/unconfirmed_pops.ts";
+import type { HttpRequest } from "./protocol/request_body.ts";
+
+/** A request, with its connection's part in the delivery of popped elements if it has one. */
+export interface ConnectedRequest extends HttpRequest {
+  popReceiver?: () => PopReceiver;
+}
 
 /** How the commands of a request are run. */
 export interface ExecuteOptions {
@@ -36,6 +43,8 @@ export interface ExecuteOptions {
   readonly readsVersions?: boolean;
   /** Whether the caller sends commands with a `Moved` reply to their shard. */
   readonly takesRedirects?: boolean;
+  /** Follows the replies with held elements to the client. */
+  readonly popReceiver?: () => PopReceiver;
 }
 
 /** A position in the log. */

@@ -24,6 +24,9 @@ import type { OutputScheduler } from "../output_scheduler.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { ModeProbe } from "./mode_probe.ts";
 import { TurnOutput } from "./turn_output.ts";
+import { SYSTEM_CLOCK } from "../../base/clock.ts";
+import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
+import { wasReset } from "../../sockets/node.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
@@ -70,6 +73,10 @@ export class RespSession extends Session {
   #stalledSinceMs = 0;
   /** The decoder has no complete request. */
   #exhausted = true;
+  /** Undefined until the first pop whose elements are held. */
+  #pops: UnconfirmedPops | undefined;
+  /** The socket is destroyed as soon as those are settled. */
+  #isAborting = false;
 
   constructor(
     server: Server,
@@ -103,6 +110,7 @@ export class RespSession extends Session {
 
   /** Handles bytes from the socket. Their memory is given back if all of them are decoded. */
   receive(chunk: Buffer): void {
+    this.#pops?.heard();
     if (this.#isEnded) return this.#discard(chunk.length);
     if (this.#closing || this.#protocolError !== undefined) return;
     this.#decoder.bulkBytesMax = this.#limits.bulkBytesMax;
@@ -122,6 +130,7 @@ export class RespSession extends Session {
   /** The client has closed its side. Requests that it sent before are still answered. */
   endReceived(): void {
     this.inputEnded = true;
+    this.#pops?.ended();
     // A blocked client can't be served any more.
     if (this.blocked !== undefined) return this.close(true);
     this.#work();
@@ -136,6 +145,7 @@ export class RespSession extends Session {
 
   /** Continues after the client has read some of its output. */
   #proceed(): void {
+    this.#noteSent();
     if (this.closed || this.outputBlocked) return;
     this.#server.resumeReads(this);
     this.#work();
@@ -146,6 +156,7 @@ export class RespSession extends Session {
   gone(): void {
     this.closed = true;
     this.#closing = true;
+    this.#pops?.closed();
     this.release();
     this.#turn.clear();
     this.#queue.clear();
@@ -168,6 +179,7 @@ export class RespSession extends Session {
     if (refusal === NO_SPACE_NOW && onNoSpace === "wait") return false;
     if (refusal !== undefined) {
       metrics.countRejected(undefined, refusal);
+      this.#pops?.replyLost();
       return this.deliver(refusal);
     }
     this.#send();
@@ -191,7 +203,21 @@ export class RespSession extends Session {
 
   override flush(): void {
     this.#send();
+    this.#noteSent();
     this.#endIfDone();
+  }
+
+  override popReceiver(): PopReceiver {
+    return this.#pops ??= new UnconfirmedPops({
+      clock: SYSTEM_CLOCK,
+      hasEnded: () => this.inputEnded || this.#isCutOff,
+      wasReset: () => wasReset(this.#socket),
+      onEmpty: () => this.#isAborting ? this.#socket.destroy() : this.#endIfDone(),
+    });
+  }
+
+  #noteSent(): void {
+    if (this.#pops !== undefined && this.outputBufferBytes === 0) this.#pops.sent();
   }
 
   override resume(): void {
@@ -200,11 +226,10 @@ export class RespSession extends Session {
 
   override close(now = false): void {
     this.#closing = true;
-    if (now) {
-      this.#socket.destroy();
-    } else {
-      this.#server.answers.touch(this);
-    }
+    if (!now) return this.#server.answers.touch(this);
+    this.#isAborting = this.inputEnded && this.#pops?.isEmpty === false;
+    if (this.#isAborting) this.release();
+    else this.#socket.destroy();
   }
 
   override dismiss(): void {
@@ -249,7 +274,7 @@ export class RespSession extends Session {
     }
     if (!this.#closing) return;
     this.#send();
-    if (this.#queue.bytes > 0) return;
+    if (this.#queue.bytes > 0 || this.#pops?.isEmpty === false) return;
     this.#socket.end();
     this.#isEnded = true;
     // For the rest of the server the client is gone, even if it keeps its side open.
@@ -352,6 +377,7 @@ export class RespSession extends Session {
   #cutOff(): void {
     if (!this.#isCutOff) this.#server.metrics.largeOutputs++;
     this.#isCutOff = true;
+    this.#pops?.closed();
     this.#turn.clear();
     this.#queue.clear();
     this.close(true);

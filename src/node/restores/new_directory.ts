@@ -16,6 +16,7 @@ import { BackupError } from "../backups/copy_file.ts";
 import { metaOf } from "../snapshot_transfer/snapshots.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { lostWritesNames } from "../../storage/metadata/lost_writes.ts";
+import { putBack } from "../../server/pops/put_back.ts";
 
 const CACHE_BYTES = 64 * 1024 * 1024;
 /** More than any cluster commits. */
@@ -90,6 +91,18 @@ export class NewDirectory {
     context.beginEntry(ops.applied);
     change(context);
     ops.setApplied(ops.applied);
+  }
+
+  /** Returns the popped elements that awaited their delivery to their keys. */
+  putBackHeld(): void {
+    const { held } = this.storage.metadata;
+    if (held.isEmpty) return;
+    this.edit((context) => {
+      for (const hold of held.where(() => true).toReversed()) {
+        held.remove(hold);
+        putBack(context, hold);
+      }
+    });
   }
 
   /** Closes the storage. */

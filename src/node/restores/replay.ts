@@ -128,6 +128,7 @@ const NOBODY: LocalReplies = {
     dropped() {},
     rewaited() {},
   },
+  pops: { node: 0, incarnation: 0, replies() {}, ended() {} },
   notifications: {
     current: undefined,
     isHolding: false,

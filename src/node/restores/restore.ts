@@ -89,6 +89,7 @@ async function restorePlan(plan: Plan, options: RestoreOptions): Promise<Restore
     await endLog(storage);
     const { index, logTimeMs, wall } = storage.ops.applied;
     reached = { index, timeMs: wholeMs(logTimeMs + wall.offsetMs), shard: made.shard };
+    made.putBackHeld();
     await look?.(made);
   }, cacheBytes);
   return { ...reached!, from: archive.chain.cluster, chain: archive.chain.number, clusterId };

@@ -69,6 +69,7 @@ export async function restoreFile(options: RestoreFileOptions): Promise<Restored
     const clusterId = await NewDirectory.make(path, driver, async (made) => {
       await installCopy(made.storage, info, pieces());
       shard = made.shard;
+      made.putBackHeld();
       await look?.(made);
     });
     return { info, clusterId, shard };

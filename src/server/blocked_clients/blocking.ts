@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { resolve } from "../../commands/table.ts";
-import { type Popped, Waiting } from "../../commands/waiting_part.ts";
+import { Waiting } from "../../commands/waiting_part.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { ErrorReply, NIL_ARRAY, type Reply, unknownOutcome } from "../../resp/reply.ts";
@@ -12,7 +12,7 @@ import { isUndecided } from "../reads/reads.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import type { Touches } from "../clients/touches.ts";
 import { withoutUser, withUser } from "../entries/run_as.ts";
-import { type Attempt, type Waiter, Waiters } from "./waiters.ts";
+import { type Attempt, commandOf, type Waiter, Waiters } from "./waiters.ts";
 import {
   CANCEL_NAME,
   type LocalBlocking,
@@ -21,6 +21,8 @@ import {
   REWAIT_NAME,
 } from "./waiting_commands.ts";
 import { withArguments } from "../clients/request.ts";
+import type { PopDelivery } from "../../commands/config/pop_delivery.ts";
+import type { OwnPops } from "../pops/own_pops.ts";
 
 /** Why a client is no longer blocked. */
 export type Ending = "timeout" | "error" | "gone";
@@ -39,6 +41,7 @@ export interface BlockingOptions {
   readonly identity: Identity;
   /** The blocked commands of all nodes. */
   readonly waiters: () => Waiters;
+  readonly pops: Pick<OwnPops, "replies" | "release">;
   readonly requestTimeoutMs: number;
   /** Returns the error for a command that its user may no longer run. */
   readonly revoked: (pending: Pending) => ErrorReply | undefined;
@@ -60,8 +63,8 @@ class BlockedClient {
   readonly endings: { readonly kind: Ending; readonly settle: (found: boolean) => void }[] = [];
   /** The client was answered, or has gone. */
   isOver = false;
-  /** The connection has ended. */
-  isGone = false;
+  /** The command was served, and its reply waits for the release of the elements. */
+  isReleasing = false;
   /** The leader dropped the command, which now asks to be blocked again. */
   isDropped = false;
 
@@ -118,7 +121,6 @@ export class Blocking implements LocalBlocking {
     this.#inLog.set(sequence, client);
     if (pending.isAbandoned || pending.session.closed) {
       client.isOver = true;
-      client.isGone = pending.session.closed && pending.argv.length > 0;
       this.#cancel(client, "gone");
       return;
     }
@@ -127,34 +129,51 @@ export class Blocking implements LocalBlocking {
     if (waiting.retryMs !== undefined) this.#planRetry(client, waiting.retryMs);
   }
 
-  /** A write of `memory` durability may serve a client whose own writes wait for disks. */
-  served(sequence: number, reply: Reply): void {
-    if (this.#inLog.get(sequence)?.pending.inMemory !== false) this.#serve(sequence, reply);
-    else this.#options.whenDurable(() => this.#serve(sequence, reply));
+  served(waiter: Waiter, reply: Reply, heldAs?: PopDelivery): void {
+    if (heldAs === "at-most-once") return this.#releaseFirst(waiter, reply);
+    const serve = () => this.#serve(waiter, reply, heldAs !== undefined);
+    // A write of `memory` durability may serve a client whose own writes wait for disks.
+    if (this.#inLog.get(waiter.sequence)?.pending.inMemory !== false) serve();
+    else this.#options.whenDurable(serve);
   }
 
-  #serve(sequence: number, reply: Reply): void {
+  /** If the elements were put back before their release, the client waits on. */
+  #releaseFirst(waiter: Waiter, reply: Reply): void {
+    const { sequence } = waiter;
     const client = this.#inLog.get(sequence);
-    if (client === undefined) return;
+    if (client === undefined || client.isOver) return this.#serve(waiter, reply, true);
+    client.isReleasing = true;
+    this.#options.pops.release(sequence, client.pending, (isReleased) => {
+      client.isReleasing = false;
+      if (isReleased === undefined) this.#leaveLog(sequence, OUTCOME_UNKNOWN);
+      else if (isReleased) this.served(waiter, reply);
+      else this.dropped(waiter);
+    });
+  }
+
+  /** Gives the reply, or puts back what was popped for a client that does not get it. */
+  #serve(waiter: Waiter, reply: Reply, isHeld: boolean): void {
+    const { pops, revoked } = this.#options;
+    const { sequence, argv, db } = waiter;
+    const client = this.#inLog.get(sequence);
+    const isThere = client !== undefined && !client.isOver;
     // Before version 5 the log does not know the user, and serves the command in any case.
-    const refusal = client.isOver ? undefined : this.#options.revoked(client.pending);
-    if (client.isGone || refusal !== undefined) this.#putBack(client, reply);
+    const refusal = isThere ? revoked(client.pending) : undefined;
+    const isGiven = isThere && refusal === undefined;
+    if (isHeld) pops.replies(sequence, isGiven ? client.pending : undefined);
+    else if (!isGiven && client !== undefined) {
+      const words = commandOf(waiter).putBack?.(argv, reply);
+      if (words !== undefined) this.#send(client, words, db);
+    }
     const isWithheld = refusal !== undefined && !(reply instanceof ErrorReply);
     const answer = isWithheld ? unknownOutcome(`The reply is withheld: ${refusal.text}`) : refusal;
     this.#leaveLog(sequence, answer ?? reply);
   }
 
-  /** Puts back what was popped for a client that does not get it. */
-  #putBack(client: BlockedClient, reply: Reply): void {
-    const { command, argv, db } = client.pending;
-    if (!Array.isArray(reply)) return;
-    const words = command.waiting?.putBack?.(withoutUser(argv), reply as unknown as Popped);
-    if (words !== undefined) this.#send(client, words, db);
-  }
-
   cancelled(sequence: number, found: boolean): void {
     const client = this.#inLog.get(sequence);
-    const ending = client?.endings.shift();
+    // The outcome of the release decides.
+    const ending = client?.isReleasing ? undefined : client?.endings.shift();
     if (client === undefined || ending === undefined) return;
     if (found) this.#leaveLog(sequence, ending.kind === "error" ? UNBLOCKED : NIL_ARRAY);
     ending.settle(found);
@@ -202,8 +221,9 @@ export class Blocking implements LocalBlocking {
 
   /** The state is now a snapshot's. If a command is not blocked there, its outcome is unknown. */
   snapshotInstalled(): void {
-    for (const [sequence, { isDropped }] of [...this.#inLog]) {
-      if (!isDropped && !this.#isWaiting(sequence)) this.#leaveLog(sequence, OUTCOME_UNKNOWN);
+    for (const [sequence, { isDropped, isReleasing }] of [...this.#inLog]) {
+      if (isDropped || isReleasing || this.#isWaiting(sequence)) continue;
+      this.#leaveLog(sequence, OUTCOME_UNKNOWN);
     }
     this.#readers.allTouched();
   }
@@ -336,7 +356,7 @@ export class Blocking implements LocalBlocking {
     session.blocked = {
       end: (kind) => {
         // A client that is gone gets no reply.
-        if (kind === "gone") client.isOver = client.isGone = true;
+        if (kind === "gone") client.isOver = true;
         return new Promise((settle) => {
           if (this.#inLog.has(client.id) && this.#inLog.get(client.id) === client) {
             this.#cancel(client, kind, settle);

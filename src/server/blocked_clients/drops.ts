@@ -1,31 +1,50 @@
 import { memberIds } from "../../raft/membership.ts";
-import type { NodeId, RaftCore } from "../../raft/types.ts";
+import type { NodeId, PeerStatus, RaftCore } from "../../raft/types.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import { dropWords, OTHER_NODES } from "./waiting_commands.ts";
 import type { Waiters } from "./waiters.ts";
 import type { Writes } from "../writes/writes.ts";
+import type { HeldPops } from "../pops/held_pops.ts";
 
 export interface WaiterDropsOptions {
   readonly raft: RaftCore;
   readonly writes: Writes;
   readonly identity: Identity;
+  /** Requests a turn of the loop, in which `propose` is called. */
+  readonly schedule: () => void;
 }
 
+/** A node is silent after this long without a message, or after an election timeout if longer. */
+const SILENT_MS = 1000;
+/** A second check confirms the silence, as the leader's own loop may have been stalled. */
+const CHECK_MS = 100;
+
 /**
- * Drops the blocked commands of nodes that are gone, as the leader: data must not be served to a
- * client that is gone. The leader drops a node's commands when its connection ends. When its term
- * begins, it also drops the commands of all nodes that are not members, that it is not connected
- * to, or that were restarted. If such a node is still running, it blocks its clients again, in
- * their former positions.
+ * Drops the blocked commands of nodes that are gone, and puts back the elements that they hold, as
+ * the leader. It drops a node when its connection ends, and when it is silent. When its term
+ * begins, it also drops all nodes that are not members, that it is not connected to, or that were
+ * restarted. If such a node is still running, it blocks its clients again, in their old positions.
  */
 export class WaiterDrops {
   readonly #options: WaiterDropsOptions;
   readonly #waiters: Waiters;
   /** Connected nodes, and the incarnation of each. */
   readonly #connected = new Map<NodeId, number>();
+  readonly #held: Pick<HeldPops, "isEmpty" | "owners">;
   #due = new Map<NodeId, number>();
+  /** The runs that were gone at the last check: by node, the run before which all are. */
+  #suspects = new Map<NodeId, number>();
+  #checkMs = -Infinity;
+  /** The last entry of the log when a drop was proposed. */
+  #proposedIndex = 0;
+  #isLeader = false;
 
-  constructor(options: WaiterDropsOptions, waiters: Waiters) {
+  constructor(
+    options: WaiterDropsOptions,
+    waiters: Waiters,
+    held: Pick<HeldPops, "isEmpty" | "owners">,
+  ) {
+    this.#held = held;
     this.#options = options;
     this.#waiters = waiters;
   }
@@ -44,6 +63,9 @@ export class WaiterDrops {
   /** This node's role has changed. */
   roleChanged(isLeader: boolean): void {
     this.#due = new Map();
+    this.#suspects = new Map();
+    this.#proposedIndex = 0;
+    this.#isLeader = isLeader;
     if (!isLeader || !this.#mayHaveWaiters) return;
     const { raft, identity } = this.#options;
     const members = new Set(memberIds(raft.status().configuration));
@@ -55,17 +77,60 @@ export class WaiterDrops {
     this.#due.set(OTHER_NODES, Infinity);
   }
 
+  /** On the leader: drops a node that is running, so that it holds nothing any more. */
+  drop(node: NodeId): void {
+    this.#due.set(node, Infinity);
+    this.#options.schedule();
+  }
+
+  /** Looks for blocked commands and held elements whose node is gone. Returns the next deadline. */
+  check(nowMs: number): number {
+    const { raft, schedule } = this.#options;
+    const isNeeded = this.#isLeader && (this.#waiters.size > 0 || !this.#held.isEmpty);
+    if (!isNeeded) {
+      this.#suspects.clear();
+      return Infinity;
+    }
+    if (nowMs < this.#checkMs) return this.#checkMs;
+    const { peers, applied } = raft.status();
+    if (applied < this.#proposedIndex) return nowMs + CHECK_MS;
+    const before = this.#suspects;
+    this.#suspects = new Map();
+    let dueMs = Infinity;
+    for (const { node, incarnation } of [...this.#waiters.owners, ...this.#held.owners]) {
+      const peer = peers.find(({ id }) => id === node);
+      const living = this.#livingRun(node, peer, nowMs);
+      if (incarnation < living) this.#suspects.set(node, living);
+      else if (peer !== undefined) dueMs = Math.min(dueMs, peer.heardMs + SILENT_MS);
+    }
+    for (const [node, living] of this.#suspects) {
+      if (before.get(node) === living) this.#due.set(node, living);
+    }
+    if (this.#due.size > 0) schedule();
+    this.#checkMs = nowMs + CHECK_MS;
+    return this.#suspects.size > 0 ? this.#checkMs : Math.max(this.#checkMs, dueMs);
+  }
+
+  /** The run of a node that can answer clients; Infinity: none. */
+  #livingRun(node: NodeId, peer: PeerStatus | undefined, nowMs: number): number {
+    const { nodeId, incarnation } = this.#options.identity;
+    if (node === nodeId) return incarnation;
+    const isSilent = peer === undefined || (!peer.active && nowMs - peer.heardMs >= SILENT_MS);
+    return isSilent ? Infinity : this.#connected.get(node) ?? Infinity;
+  }
+
   /** Proposes the drops that are due. Returns false if it must try again before anything else. */
   propose(): boolean {
     if (this.#due.size === 0) return true;
     if (!this.#options.writes.proposeOwn(dropWords(this.#due))) return false;
     this.#due = new Map();
+    this.#proposedIndex = this.#options.raft.status().lastIndex;
     return true;
   }
 
-  /** Whether a command is blocked, or may be in an entry that is not applied yet. */
+  /** Whether a command is blocked or an element held, or may be in an entry that is not applied yet. */
   get #mayHaveWaiters(): boolean {
     const { applied, lastIndex } = this.#options.raft.status();
-    return this.#waiters.size > 0 || applied < lastIndex;
+    return this.#waiters.size > 0 || !this.#held.isEmpty || applied < lastIndex;
   }
 }

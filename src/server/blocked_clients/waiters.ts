@@ -11,7 +11,7 @@ import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { WaitersTable } from "../../storage/metadata/waiters.ts";
-import { decodeArguments, encodeArguments } from "../entries/batch.ts";
+import { decodeArguments, encodeArguments, type Run, runId } from "../entries/batch.ts";
 import { splitUser, withUser } from "../entries/run_as.ts";
 import type { TouchListener } from "../clients/touches.ts";
 
@@ -51,7 +51,8 @@ export class Waiters implements TouchListener {
   /** The last position given. */
   #last = 0;
   #byPosition = new Map<number, Waiter>();
-  #byOrigin = new Map<string, Waiter>();
+  /** By `runId`, and then by sequence. */
+  #byRun = new Map<string, Map<number, Waiter>>();
   /** Each list is in the order of positions. */
   #byKey = new Map<KeyId, Waiter[]>();
   /**
@@ -95,12 +96,17 @@ export class Waiters implements TouchListener {
     return { all: this.#byKey.size, orNone };
   }
 
+  /** The runs of nodes that have blocked commands. */
+  get owners(): Run[] {
+    return [...this.#byRun.values()].map((waiters) => waiters.values().next().value!);
+  }
+
   all(): Iterable<Waiter> {
     return this.#byPosition.values();
   }
 
   find(node: number, incarnation: number, sequence: number): Waiter | undefined {
-    return this.#byOrigin.get(originOf({ node, incarnation, sequence }));
+    return this.#byRun.get(runId({ node, incarnation }))?.get(sequence);
   }
 
   /** Returns a position after all positions ever given. */
@@ -119,7 +125,9 @@ export class Waiters implements TouchListener {
   remove(waiter: Waiter): void {
     this.#byPosition.delete(waiter.position);
     if (waitingOf(waiter).type === "stream") this.#streams--;
-    this.#byOrigin.delete(originOf(waiter));
+    const ofRun = this.#byRun.get(runId(waiter));
+    ofRun?.delete(waiter.sequence);
+    if (ofRun?.size === 0) this.#byRun.delete(runId(waiter));
     for (const key of waiter.keys) {
       const id = idOf(waiter.db, key);
       const queue = this.#byKey.get(id) ?? [];
@@ -185,7 +193,8 @@ export class Waiters implements TouchListener {
     assert(!this.#byPosition.has(waiter.position), "each waiter has a position of its own");
     this.#byPosition.set(waiter.position, waiter);
     if (waitingOf(waiter).type === "stream") this.#streams++;
-    this.#byOrigin.set(originOf(waiter), waiter);
+    const run = runId(waiter);
+    this.#byRun.set(run, (this.#byRun.get(run) ?? new Map()).set(waiter.sequence, waiter));
     for (const key of waiter.keys) {
       const id = idOf(waiter.db, key);
       const queue = this.#byKey.get(id);
@@ -196,7 +205,7 @@ export class Waiters implements TouchListener {
 
   #load(table: WaitersTable): void {
     this.#byPosition = new Map();
-    this.#byOrigin = new Map();
+    this.#byRun = new Map();
     this.#byKey = new Map();
     this.#ready = new Map();
     this.#streams = 0;
@@ -209,11 +218,16 @@ export class Waiters implements TouchListener {
   }
 }
 
-/** How a command of the list blocks. */
-export function waitingOf({ argv }: Waiter): NonNullable<DataCommand["waiting"]> {
+/** The command that waits. */
+export function commandOf({ argv }: Waiter): DataCommand {
   const command = resolve(argv);
   assert(!(command instanceof ErrorReply) && command.path !== "local", "a command on data waits");
-  const { waiting } = command;
+  return command;
+}
+
+/** How a command of the list blocks. */
+export function waitingOf(waiter: Waiter): NonNullable<DataCommand["waiting"]> {
+  const { waiting } = commandOf(waiter);
   assert(waiting !== undefined, "a command that waits can");
   return waiting;
 }
@@ -269,12 +283,6 @@ function indexOf(queue: readonly Waiter[], position: number): number {
 
 function idOf(db: number, key: Bytes): KeyId {
   return `${db}:${key}`;
-}
-
-function originOf(
-  { node, incarnation, sequence }: Pick<Waiter, "node" | "incarnation" | "sequence">,
-): string {
-  return `${node}:${incarnation}:${sequence}`;
 }
 
 function encodeWaiter({ node, incarnation, sequence, db, user, argv, keys }: Waiter): Bytes {

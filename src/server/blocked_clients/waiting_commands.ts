@@ -4,17 +4,19 @@ import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { READ_ONLY } from "../../commands/replica.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { BatchCommand } from "../entries/batch.ts";
+import type { BatchCommand, Origin, Run } from "../entries/batch.ts";
 import type { Pending } from "../clients/session.ts";
 import { splitUser } from "../entries/run_as.ts";
-import { type Attempt, refusalOf, type Waiter, type Waiters, waitingOf } from "./waiters.ts";
-
-/** Identifies a command in the log. */
-export interface Origin {
-  readonly node: number;
-  readonly incarnation: number;
-  readonly sequence: number;
-}
+import {
+  type Attempt,
+  commandOf,
+  refusalOf,
+  type Waiter,
+  type Waiters,
+  waitingOf,
+} from "./waiters.ts";
+import type { PopDelivery } from "../../commands/config/pop_delivery.ts";
+import { type PopCommands, PUT_BACK_NAME, RELEASE_NAME } from "../pops/pop_commands.ts";
 
 /** Ends blocked commands when the cluster begins to follow another server. */
 export const NO_MASTER_ANY_MORE: ErrorReply = new ErrorReply(
@@ -28,7 +30,10 @@ export const CANCEL_NAME = "\0cancel";
 export const RETRY_NAME = "\0retry";
 /** `REWAIT_NAME, position, sequence, key count, key …, argument …`: blocks a dropped one again. */
 export const REWAIT_NAME = "\0rewait";
-/** `DROP_NAME, (node, incarnation) …`: drops the commands of each node's runs before that one. */
+/**
+ * `DROP_NAME, (node, incarnation) …`: drops the commands of each node's runs before that one, and
+ * puts back what these runs hold.
+ */
 export const DROP_NAME = "\0drop";
 /** Stands in DROP_NAME for all nodes that are not named. */
 export const OTHER_NODES = 0;
@@ -37,8 +42,8 @@ export const OTHER_NODES = 0;
 export interface LocalWaiters {
   readonly node: number;
   readonly incarnation: number;
-  /** The command was served, with this reply. */
-  served(sequence: number, reply: Reply): void;
+  /** The command was served, with this reply. `heldAs`: the mode, if its elements are held. */
+  served(waiter: Waiter, reply: Reply, heldAs?: PopDelivery): void;
   /** The command was cancelled. `found`: it was still blocked. */
   cancelled(sequence: number, found: boolean): void;
   /** The command was still blocked. `afterMs`: when time may serve it; undefined: never. */
@@ -67,10 +72,12 @@ export class WaitingCommands {
   readonly #waiters: Waiters;
   readonly #context: DataContext;
   readonly #local: LocalWaiters;
+  readonly #pops: PopCommands;
   /** While set, this node's clients are not notified, as they were notified before. */
   isSilent = false;
 
-  constructor(waiters: Waiters, context: DataContext, local: LocalWaiters) {
+  constructor(waiters: Waiters, context: DataContext, local: LocalWaiters, pops: PopCommands) {
+    this.#pops = pops;
     this.#waiters = waiters;
     this.#context = context;
     this.#local = local;
@@ -81,6 +88,7 @@ export class WaitingCommands {
     if (argv[0] === CANCEL_NAME) return this.#cancel(origin, argv);
     if (argv[0] === DROP_NAME) return this.#drop(argv);
     if (argv[0] === RETRY_NAME) return this.#retry(origin, argv);
+    if (argv[0] === RELEASE_NAME || argv[0] === PUT_BACK_NAME) return this.#pops.run(origin, argv);
     if (this.#context.isReplica && argv[0] !== REWAIT_NAME) return READ_ONLY;
     if (argv[0] === REWAIT_NAME) return this.#rewait(origin, db, argv);
     const request = splitUser(argv);
@@ -95,13 +103,14 @@ export class WaitingCommands {
   }
 
   /**
-   * Serves the commands whose keys have changed. `attempt` runs each try to serve one, and
-   * `replied` is called with each reply.
+   * Serves the commands whose keys a command of `cause` has changed. `attempt` runs each try to
+   * serve one, and `replied` is called with each reply.
    */
-  serve(attempt: Attempt, replied: (reply: Reply) => void): void {
+  serve(cause: Run | undefined, attempt: Attempt, replied: (reply: Reply) => void): void {
     this.#waiters.serve(this.#context, attempt, (waiter, reply) => {
       replied(reply);
-      if (this.#isLocal(waiter)) this.#local.served(waiter.sequence, reply);
+      const heldAs = this.#pops.served(commandOf(waiter), waiter, reply, cause);
+      if (this.#isLocal(waiter)) this.#local.served(waiter, reply, heldAs);
     });
   }
 
@@ -116,7 +125,7 @@ export class WaitingCommands {
       if (refusal === undefined) continue;
       this.#waiters.remove(waiter);
       replied(refusal);
-      if (this.#isLocal(waiter)) this.#local.served(waiter.sequence, refusal);
+      if (this.#isLocal(waiter)) this.#local.served(waiter, refusal);
     }
   }
 
@@ -147,10 +156,10 @@ export class WaitingCommands {
     const before = new Map<number, number>();
     for (let at = 1; at < argv.length; at += 2) before.set(Number(argv[at]), Number(argv[at + 1]));
     const others = before.get(OTHER_NODES) ?? 0;
-    const dropped = [...this.#waiters.all()].filter(({ node, incarnation }) =>
-      incarnation < (before.get(node) ?? others)
-    );
+    const isDropped = ({ node, incarnation }: Run) => incarnation < (before.get(node) ?? others);
+    const dropped = [...this.#waiters.all()].filter(isDropped);
     for (const waiter of dropped) this.#waiters.remove(waiter);
+    this.#pops.drop(isDropped);
     for (const waiter of dropped) if (this.#isLocal(waiter)) this.#local.dropped(waiter);
     return dropped.length;
   }
@@ -172,23 +181,31 @@ export class WaitingCommands {
     return keys.length;
   }
 
-  #isLocal({ node, incarnation }: Pick<Origin, "node" | "incarnation">): boolean {
+  #isLocal({ node, incarnation }: Run): boolean {
     const { node: own, incarnation: run } = this.#local;
     return !this.isSilent && node === own && incarnation === run;
   }
 }
 
-/** The names above in the state machine. WaitingCommands runs them. */
-const WAITING: DataCommand = {
+/** The names above, and those that end holds, in the state machine. WaitingCommands runs them. */
+export const WAITING: DataCommand = {
   name: "waiting",
   arity: -2,
   path: "write",
   refusedOnReplica: false,
+  isStep: true,
   run: () => null,
   waiting: { tryServe: () => null, type: "list", mayWait: () => false, timeoutMs: () => 0 },
 };
 
-const NAMES: readonly Bytes[] = [CANCEL_NAME, DROP_NAME, REWAIT_NAME, RETRY_NAME];
+const NAMES: readonly Bytes[] = [
+  CANCEL_NAME,
+  DROP_NAME,
+  REWAIT_NAME,
+  RETRY_NAME,
+  RELEASE_NAME,
+  PUT_BACK_NAME,
+];
 
 /** The command of such a name; undefined for any other name. */
 export function resolveWaiting(name: Bytes): DataCommand | undefined {

@@ -22,6 +22,7 @@ import type { OnNoSpace } from "./unread_replies.ts";
 import type { Watches } from "./watches.ts";
 import type { DefaultLevels } from "./levels.ts";
 import type { ClientRequest } from "./request.ts";
+import type { PopReceiver } from "./unconfirmed_pops.ts";
 
 const NO_FIELDSETS: Fieldsets = new Map();
 
@@ -131,6 +132,10 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   abstract deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean | void;
   /** Sends raw bytes to a replica. Only RESP connections support this. */
   sendBytes(_bytes: Bytes): void {}
+  /** Follows the replies with held elements to the client; undefined without a connection. */
+  popReceiver(): PopReceiver | undefined {
+    return undefined;
+  }
   /** No command is in progress any more: a refused one may be tried again. */
   abstract resume(): void;
   /** The loop turn ends: sends the delivered replies. */

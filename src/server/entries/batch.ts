@@ -16,6 +16,22 @@ export interface BatchCommand {
   readonly bytes?: number;
 }
 
+/** One run of a node's process. */
+export interface Run {
+  readonly node: number;
+  readonly incarnation: number;
+}
+
+/** A run as the key of a map. */
+export function runId({ node, incarnation }: Run): string {
+  return `${node}:${incarnation}`;
+}
+
+/** Identifies a command in the log. */
+export interface Origin extends Run {
+  readonly sequence: number;
+}
+
 /**
  * Commands that came through one node, in their order. (node, incarnation, sequence) identifies a
  * command permanently: one that is sent twice, to two leaders, is applied once.

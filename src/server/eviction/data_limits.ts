@@ -9,6 +9,7 @@ import { DEFAULT_TENANT, type TenantId, tenantOf } from "../../storage/databases
 import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { type EvictionPolicy, parsePolicy } from "./policy.ts";
+import type { HeldPops } from "../pops/held_pops.ts";
 
 /**
  * The memory of an empty redis-server. It is counted here too, so that a limit holds as many keys
@@ -40,6 +41,11 @@ interface TenantRules {
   readonly policy: EvictionPolicy | undefined;
 }
 
+interface Tables {
+  readonly tenants: TenantsTable;
+  readonly held: Pick<HeldPops, "isEmpty" | "bytesIn" | "bytesOf">;
+}
+
 /** The limits on the size of data, and the eviction policies, of tenants and single databases. */
 export class DataLimits {
   /** The default tenant's `maxmemory`; 0: no limit. */
@@ -53,13 +59,15 @@ export class DataLimits {
   samples = 5;
   readonly emptyBytes = EMPTY_BYTES;
   readonly #ops: RedisOperations;
+  readonly #held: Tables["held"];
   readonly #rules = new Map<TenantId, TenantRules>();
   /** The policies of the parameter `db`. */
   readonly #policies = new Map<number, EvictionPolicy | undefined>();
   #peak = { bytes: 0, atMs: 0 };
 
   /** Follows `config` and `tenants` from now on. */
-  constructor(ops: RedisOperations, config: ConfigStore, tenants: TenantsTable) {
+  constructor(ops: RedisOperations, config: ConfigStore, { tenants, held }: Tables) {
+    this.#held = held;
     this.#ops = ops;
     ops.usage.use.isCountedIn = (db) => this.policyOf(db)?.by === "lfu";
     this.#takeConfig(config);
@@ -163,11 +171,13 @@ export class DataLimits {
     return data + Math.max(EMPTY_BYTES, Math.floor(serverBytes));
   }
 
-  /** The size of the data, as limits count it. */
+  /** The size of the data, as limits count it: with the popped elements that are held. */
   dataBytes(scope: Scope = DEFAULT_SCOPE): number {
     let bytes = 0;
     for (const db of this.databasesOf(scope)) bytes += this.#ops.usage.bytes(db);
-    return bytes;
+    const held = this.#held;
+    if (held.isEmpty) return bytes;
+    return bytes + (scope.db === undefined ? held.bytesOf(scope.tenant) : held.bytesIn(scope.db));
   }
 
   /**

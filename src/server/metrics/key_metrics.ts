@@ -7,6 +7,9 @@ export interface KeyMetrics {
   readonly expiredAtWrite: number;
   /** Keys that were deleted by eviction. */
   readonly evictedKeys: number;
+  /** Popped elements that were not delivered: those put back, and those without a place for that. */
+  readonly putBackElements: number;
+  readonly discardedElements: number;
   /** Keys that reads looked up, and found or did not find. */
   readonly hits: number;
   readonly misses: number;
@@ -24,6 +27,7 @@ interface AppliedCounts
   extends
     LookupCounts,
     Pick<KeyMetrics, "expiredKeys" | "expiredFields" | "expiredAtWrite" | "evictedKeys"> {
+  readonly popCounts: { readonly putBack: number; readonly discarded: number };
   readonly undo: { readonly failures: number };
 }
 
@@ -33,7 +37,18 @@ export function keyMetricsOf(machine: AppliedCounts, reads: LookupCounts): KeyMe
   const hits = lookups.hits + reads.lookups.hits;
   const misses = lookups.misses + reads.lookups.misses;
   const { failures: defects } = machine.undo;
-  return { expiredKeys, expiredFields, expiredAtWrite, evictedKeys, hits, misses, defects };
+  const { putBack: putBackElements, discarded: discardedElements } = machine.popCounts;
+  return {
+    expiredKeys,
+    expiredFields,
+    expiredAtWrite,
+    evictedKeys,
+    putBackElements,
+    discardedElements,
+    hits,
+    misses,
+    defects,
+  };
 }
 
 /** The metrics since `before`, which CONFIG RESETSTAT has kept. */
@@ -44,6 +59,8 @@ export function metricsSince(before: KeyMetrics | undefined, now: KeyMetrics): K
     expiredFields: now.expiredFields - before.expiredFields,
     expiredAtWrite: now.expiredAtWrite - before.expiredAtWrite,
     evictedKeys: now.evictedKeys - before.evictedKeys,
+    putBackElements: now.putBackElements - before.putBackElements,
+    discardedElements: now.discardedElements - before.discardedElements,
     hits: now.hits - before.hits,
     misses: now.misses - before.misses,
     defects: now.defects,

@@ -168,6 +168,7 @@ function loaded(context: DataContext, source: SourceTable, words: readonly Bytes
     if (ops.size(db) + ops.size(stagingOf(db)) > 0) ops.swap(db, stagingOf(db));
   }
   dropLoaded(context);
+  context.held?.flush(() => true);
   context.onFlush();
   context.stream?.restart();
   source.update({

@@ -1,6 +1,6 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { sleep } from "../../base/clock.ts";
-import { countSlots } from "../../base/slots.ts";
+import { countSlots, hasSlot, keySlot } from "../../base/slots.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { TimeShift } from "../../storage/keys/time_shift.ts";
 import type { Move } from "../../storage/metadata/shard_state.ts";
@@ -18,6 +18,9 @@ const ATTEMPTS_MAX = 10;
 const UNREACHABLE_MS = 15_000;
 /** An attempt ends if requests have waited this long for it. */
 const PAUSE_MS_MAX = 1500;
+/** How long the paused slots wait for the delivery of popped elements. */
+const DELIVERY_MS_MAX = 750;
+const DELIVERY_CHECK_MS = 10;
 /** After this many chunks of changes, the slots are paused although more changes are left. */
 const CATCH_UP_CHUNKS_MAX = 400;
 /** Writers are slowed down only while chunks leave at least this often. */
@@ -129,11 +132,26 @@ export class MoveAttempt {
     await this.#log(step("pause", attempt));
     this.#pausedUntilMs = this.#options.clock.monotonicMs() + PAUSE_MS_MAX;
     for (;;) {
+      await this.#awaitDeliveries();
       const readAt = this.#options.ops.applied.index;
       await this.#send(copy);
       if (!copy.isDrained) continue;
       const reply = await this.#log(step("release", { attempt, readAt, counts: copy.counts }));
       if (reply !== CHANGED_SINCE) return;
+    }
+  }
+
+  /** Waits until no element of the slots is held. Those whose delivery is slow are put back. */
+  async #awaitDeliveries(): Promise<void> {
+    const { clock, group: { held, drops } } = this.#options;
+    let untilMs = clock.monotonicMs() + DELIVERY_MS_MAX;
+    for (;; await sleep(clock, DELIVERY_CHECK_MS)) {
+      const holds = held.where(({ words }) => hasSlot(this.move.slots, keySlot(words[1])));
+      if (holds.length === 0) return;
+      this.#check();
+      if (clock.monotonicMs() < untilMs) continue;
+      for (const { node } of holds) drops.drop(node);
+      untilMs = Infinity;
     }
   }
 

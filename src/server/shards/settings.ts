@@ -12,6 +12,7 @@ const PARAMETERS = [
   "notify-keyspace-events",
   "durability",
   "consistency",
+  "pop-delivery",
 ];
 
 /** The flags of a node that concern shards. */

@@ -1,5 +1,5 @@
 import { maxOf } from "../../base/arrays.ts";
-import { overlap } from "../../base/slots.ts";
+import { hasSlot, keySlot, overlap } from "../../base/slots.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import type { MoveRequest } from "../../commands/shards_view.ts";
 import { err, type ErrorReply, OK, type Reply } from "../../resp/reply.ts";
@@ -128,7 +128,9 @@ export const SOURCE_STEPS = {
   ): Reply {
     const move = findAttempt(context, attempt, "paused");
     if (move === undefined) return ATTEMPT_ENDED;
-    if (move.changedAt > readAt) return CHANGED_SINCE;
+    // Held elements may return to their keys.
+    const isHeld = context.held?.some((_db, key) => hasSlot(move.slots, keySlot(key)));
+    if (move.changedAt > readAt || isHeld) return CHANGED_SINCE;
     const { shards } = context.ops;
     const { source, slots } = move;
     const left = {

@@ -18,7 +18,14 @@ import { traitsIn } from "../../storage/tenant_traits.ts";
 import type { OriginState, RedisOperations } from "../../storage/redis_operations.ts";
 import { takeOffset } from "../../storage/wall_offsets.ts";
 import type { Metadata } from "../metadata.ts";
-import { type Batch, type BatchCommand, decodeBatch, type Segment } from "../entries/batch.ts";
+import {
+  type Batch,
+  type BatchCommand,
+  decodeBatch,
+  type Origin,
+  type Run,
+  type Segment,
+} from "../entries/batch.ts";
 import { prefetchKeys } from "../entries/key_prefetch.ts";
 import { CallTimer } from "../metrics/call_timer.ts";
 import { digestReply } from "../cluster/digest.ts";
@@ -46,19 +53,20 @@ import type { Attempt, Waiters } from "../blocked_clients/waiters.ts";
 import {
   type LocalBlocking,
   NO_MASTER_ANY_MORE,
-  type Origin,
   resolveWaiting,
   REWAIT_NAME,
   WaitingCommands,
 } from "../blocked_clients/waiting_commands.ts";
 import type { OwnMessages } from "../clients/own_messages.ts";
 import { onlyFrees } from "../../commands/tenants/metered.ts";
+import { type LocalPops, PopCommands, type PopCounts } from "../pops/pop_commands.ts";
 
 /** Receives the replies to commands that came through this node. */
 export interface LocalReplies {
   readonly node: number;
   readonly incarnation: number;
   readonly blocking: LocalBlocking;
+  readonly pops: LocalPops;
   readonly notifications: Notifications;
   readonly ownMessages?: OwnMessages;
   /** Makes the stream for replicas that speak Redis's protocol. */
@@ -97,6 +105,7 @@ export class StateMachine implements Applying {
   readonly #timer: CallTimer;
   readonly #waiters: Waiters;
   readonly #waiting: WaitingCommands;
+  readonly #pops: PopCommands;
   readonly #metadata: Metadata;
   readonly #pieces: Pieces;
   #shardState: RedisOperations["shards"]["state"] | undefined;
@@ -143,7 +152,8 @@ export class StateMachine implements Applying {
     };
     this.#timer = new CallTimer(() => local.monotonicMs());
     this.#waiters = waiters;
-    this.#waiting = new WaitingCommands(waiters, this.#context, local.blocking);
+    this.#pops = new PopCommands(metadata, this.#context, local.pops, undo.logger);
+    this.#waiting = new WaitingCommands(waiters, this.#context, local.blocking, this.#pops);
     this.undo = new Undo(ops, undo, this);
     this.#limit = new WorkLimit(ops.work);
   }
@@ -165,6 +175,10 @@ export class StateMachine implements Applying {
 
   set evictedKeys(count: number) {
     this.#context.evictedKeys = count;
+  }
+
+  get popCounts(): Readonly<PopCounts> {
+    return this.#pops.counts;
   }
 
   /** Log time of the entry applied last, to the microsecond. */
@@ -263,7 +277,7 @@ export class StateMachine implements Applying {
 
   set isSilent(isSilent: boolean) {
     if (isSilent === this.isSilent) return;
-    this.#waiting.isSilent = isSilent;
+    this.#waiting.isSilent = this.#pops.isSilent = isSilent;
     const { expiredKeys, expiredFields, expiredAtWrite, evictedKeys } = this;
     if (isSilent) {
       this.#countsBefore = { expiredKeys, expiredFields, expiredAtWrite, evictedKeys };
@@ -353,6 +367,7 @@ export class StateMachine implements Applying {
     if (logged === undefined || logged.argv.length === 0) return;
     if (traitsIn(logged.db).isMetered) failure = this.#failureInTenant(logged, failure);
     failure ??= shardRefusal(this.#ops.shards, logged.argv);
+    if (!this.#metadata.held.isEmpty) failure ??= this.#pops.refusal(logged);
     const client = failure === undefined && !this.#mustRunWithoutClient ? pending : undefined;
     const command = client?.command ?? resolveLogged(logged.argv);
     // A read is logged only for its order, so it runs only where its client waits.
@@ -411,19 +426,19 @@ export class StateMachine implements Applying {
     const reply = failure ??
       (command.waiting === undefined
         ? this.#runOrRefuse(command, logged.argv)
-        : this.#runWaiting(command, logged, {
-          node: segment.node,
-          incarnation: segment.incarnation,
-          sequence,
-        }, client));
+        : this.#runWaiting(command, logged, originOf(segment, sequence), client));
     this.#ends();
+    if (command.putBack !== undefined && reply !== undefined) {
+      const request = { db: logged.db, argv: withoutUser(logged.argv) };
+      this.#pops.popped(command, request, originOf(segment, sequence), reply, client);
+    }
     if (isWrite && reply !== undefined) this.#digestReply(reply);
     this.#endCommand(command, logged.argv, session);
     if (client !== undefined) {
       if (reply !== undefined) local.reply(client, reply, this.#timer.lap());
       local.ownMessages?.end();
     }
-    if (recorder.listener !== undefined) this.#serveWoken();
+    if (recorder.listener !== undefined) this.#serveWoken(segment);
     // Reset even if there is no listener any more, so that no later command gets this session.
     if (client !== undefined) local.notifications.current = undefined;
   }
@@ -507,14 +522,15 @@ export class StateMachine implements Applying {
     return reply;
   }
 
-  /** Serves the blocked commands that wait for what the last command has changed. */
-  #serveWoken(): void {
+  /** Serves the blocked commands that wait for what the last command has changed, one of `cause`. */
+  #serveWoken(cause?: Run): void {
     const context = this.#context;
     context.effects?.endCommand(context);
     this.#local.notifications.current = undefined;
     if (this.#waiters.hasReady) {
       context.beginCommand(0);
       this.#waiting.serve(
+        cause,
         (tryServe) => this.#attempt(tryServe),
         (reply) => this.#digestReply(reply),
       );
@@ -574,4 +590,8 @@ export class StateMachine implements Applying {
     const inner = isWrapped ? withoutUser(argv)[3].toLowerCase() : name;
     this.#metadata.changes.recorder.endCommand(inner);
   }
+}
+
+function originOf({ node, incarnation }: Segment, sequence: number): Origin {
+  return { node, incarnation, sequence };
 }

@@ -156,9 +156,9 @@ export class Tenants implements TenantsView {
 
   async change(words: readonly Bytes[]): Promise<Reply> {
     const { shards, group: { versions, runStep } } = this.#options;
-    if (shards.table.isSharded) return shards.changeTenant(words);
     const argv = [TENANT_NAME, ...words];
-    return await versions.refusalInTime(CHANGE_TENANT, argv) ?? runStep(CHANGE_TENANT, argv);
+    return await versions.refusalInTime(CHANGE_TENANT, argv) ??
+      (shards.table.isSharded ? shards.changeTenant(words) : runStep(CHANGE_TENANT, argv));
   }
 
   // --- what the log has run --------------------------------------------------------------------

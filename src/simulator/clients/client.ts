@@ -15,12 +15,15 @@ import {
 import { Session } from "../../server/clients/session.ts";
 import { tenantOf } from "../../storage/databases.ts";
 import type { Change } from "../../storage/metadata/changes.ts";
-import { COMMANDS_MAX, endOf, type Position } from "../oracle/reference.ts";
+import { COMMANDS_MAX, endOf, poppedBy, type Position } from "../oracle/reference.ts";
 import { waitName } from "../oracle/reference_waiters.ts";
 import type { Operation, Workload } from "./workload.ts";
 import type { Process } from "../process.ts";
 import type { SimNode } from "../nodes/node.ts";
 import type { World } from "../world.ts";
+import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
+import { isFree } from "../oracle/free_databases.ts";
+import { runOf } from "../oracle/reference_pops.ts";
 
 export interface ClientRules {
   readonly thinkMsMax: number;
@@ -164,7 +167,7 @@ export class SimClient {
     const { depthMax } = this.#rules;
     let session = this.#session;
     if (session !== undefined && (!session.isLive || this.#random.next() < 0.01)) {
-      session.abandon();
+      session.abandon(session.id % 2 * (session.id % 20) * 50);
       this.#session = session = undefined;
     }
     if (session === undefined) this.#rest = [];
@@ -181,6 +184,12 @@ export class SimClient {
       if (at > 0 && this.#random.next() < 0.7) this.#rest = operations.splice(at);
     }
     session.process.enter(() => session.send(operations));
+    // Some clients leave without waiting for an element.
+    const isPop = /^B?[LR]POP$/.test(operations[0].argv[0]);
+    if (isPop && this.#random.next() < 0.1) {
+      const lateMs = this.#random.next() * 1000;
+      session.process.enter(() => session.abandon(lateMs));
+    }
   }
 
   #connect(): SimSession | undefined {
@@ -246,6 +255,11 @@ class SimSession extends Session {
   #oldestMs = 0;
   /** A stale read may not be older than this position in the log. */
   #staleFloor = 0;
+  /** The client has closed the connection, whether or not its node knows. */
+  #isGone = false;
+  #pops: UnconfirmedPops | undefined;
+  /** The run of its node, as `runOf` names it. */
+  readonly #run: string;
 
   constructor(world: World, workload: Workload, node: SimNode, process: Process) {
     super({
@@ -259,12 +273,15 @@ class SimSession extends Session {
     this.#workload = workload;
     this.node = node;
     this.process = process;
+    const { nodeId, incarnation } = node.group!.identity;
+    this.#run = runOf({ node: nodeId, incarnation });
+    world.runs.set(this.#run, process);
     // The multiples of the golden ratio are spread evenly, and need no random number.
     if (this.id * GOLDEN_RATIO % 1 < world.memoryShare) this.durability = "memory";
   }
 
   get isLive(): boolean {
-    return this.process.isAlive && !this.closed;
+    return this.process.isAlive && !this.closed && !this.#isGone;
   }
 
   /** Whether the node serves the client. A node closes its connections before its storage. */
@@ -283,6 +300,7 @@ class SimSession extends Session {
   }
 
   send(operations: readonly Operation[]): void {
+    this.#pops?.heard();
     this.#world.unanswered.add(this);
     if (this.operations.length === 0) this.#oldestMs = this.#world.scheduler.nowMs;
     for (const operation of operations) {
@@ -294,11 +312,30 @@ class SimSession extends Session {
     this.#pump();
   }
 
-  /** The connection is gone: the outcome of the sent requests is unknown. */
-  abandon(): void {
-    if (this.closed) return;
-    this.closed = true;
-    this.process.enter(() => this.release());
+  /**
+   * The client closes the connection: the outcome of the sent requests is unknown. The node learns
+   * that after `lateMs`, and its replies until then are lost.
+   */
+  abandon(lateMs = 0): void {
+    if (this.closed || this.#isGone) return;
+    this.#isGone = true;
+    const notice = () =>
+      this.process.enter(() => {
+        this.closed = true;
+        this.#pops?.closed();
+        this.release();
+      });
+    if (lateMs === 0) notice();
+    else this.#world.scheduler.after(lateMs, notice);
+  }
+
+  override popReceiver(): PopReceiver {
+    return this.#pops ??= new UnconfirmedPops({
+      clock: this.process.clock,
+      hasEnded: () => false,
+      wasReset: () => this.#isGone,
+      onEmpty() {},
+    });
   }
 
   /** The client caches what it reads, and is notified when that changes. */
@@ -365,7 +402,11 @@ class SimSession extends Session {
       this.#world.oracle.violate("a reply for a request", `${replyText(reply)} answers nothing`);
       return;
     }
-    if (this.closed) return;
+    if (this.closed || this.#isGone) return;
+    const { pops } = this.#world.oracle.reference;
+    const isFollowed = !operation.isPart && !isFree(operation.db);
+    const element = isFollowed ? poppedBy(operation.argv, replyText(reply)) : undefined;
+    if (element !== undefined) pops.received(element, this.#run);
     if (operation.argv[0] === "WATCH") {
       // The WATCH may still take place, and it is unknown what it would watch.
       if (reply instanceof ErrorReply) return this.close();
@@ -402,6 +443,7 @@ class SimSession extends Session {
       if (isExec && text.startsWith("[") && !isBlind) {
         this.#workload.mustBeUnchanged(operation, held);
       }
+      if (element !== undefined) pops.checkReceived(element, this.#run);
       if (operation.argv[0] === "WAIT") this.#workload.holds(this.node.id, operation.takenAt, text);
       this.#world.note(`client ${this.id} gets ${text.slice(0, 60)}`);
       const at = this.#workload.answered(operation, text, this.#staleFloor);
@@ -437,10 +479,13 @@ class SimSession extends Session {
     this.#pump();
   }
 
-  flush(): void {}
+  flush(): void {
+    this.#pops?.sent();
+  }
 
   close(): void {
     this.closed = true;
+    this.#pops?.closed();
     this.onClose();
   }
 

@@ -227,6 +227,7 @@ export class Workload {
 
   invoked(operation: Operation, nowMs: number): void {
     operation.floor = this.#known;
+    this.#oracle.reference.pops.sent(operation.token, nowMs);
     const ageMs = ageMaxMs(operation.consistency);
     if (ageMs !== undefined) {
       const before = this.#before.findLast(({ atMs }) => atMs <= nowMs - ageMs * SLOWEST);
@@ -364,7 +365,9 @@ export class Workload {
     const name = argv[0] === "BLPOP" ? waitName(argv) : tokenOf(argv, reply);
     // A command that counts or takes an element is identified by its reply, any other by its token.
     const named = argv[0] === "EXEC" || name === token ? token : name;
-    const outcome = named === undefined ? undefined : this.#oracle.reference.outcomes.get(named);
+    const outcome = named === undefined
+      ? undefined
+      : this.#oracle.reference.outcomeOf(named, reply, floor);
     if (outcome === undefined && NOTHING_DONE.test(reply)) {
       const keys = noopKeys(argv);
       if (keys !== undefined) return this.#checkNoop(operation, keys, reply);

@@ -366,6 +366,7 @@ export class SimNode {
     const { rules, bootstrapExpect, replica, world } = this.#options;
     return {
       ...simConfig(this.name, this.peerPort, rules),
+      parameters: { "pop-delivery": world.popDelivery },
       join: this.join,
       bootstrapExpect,
       replica,

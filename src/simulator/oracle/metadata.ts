@@ -28,7 +28,12 @@ export class MetadataOracle {
     const [entry] = metadata.changes.read(index - 1);
     if (entry?.index !== index) return this.#compareChanges(id, { index, changes: [] });
     this.#compareChanges(id, entry);
-    const foreign = foreignChange(entry.changes, this.#reference.senders.get(index) ?? new Set());
+    const { senders, putBacks } = this.#reference;
+    const foreign = foreignChange(
+      entry.changes,
+      senders.get(index) ?? new Set(),
+      putBacks.has(index),
+    );
     if (foreign !== undefined && metadata.tenants.size > 0) {
       const detail = `node ${id} at ${index}: ${JSON.stringify(foreign)}`;
       this.#violate("a command changes only its own tenant", detail);
@@ -118,6 +123,7 @@ function textOf({ metadata, ops }: NodeStorage): string {
     scripts: scripts.rows.map(([, data, tenant]) => [data, tenant, scripts.usage(tenant)]),
     libraries: libraries.rows.map(([, data, tenant]) => `${tenant} ${data}`).sort(),
     waiters: waiters.rows.map(([, data]) => data),
+    held: metadata.held.table.rows.map(([, data]) => data),
     remembered: idempotency.size,
     pieces: [...pieces.nodes].sort((a, b) => a - b),
   });

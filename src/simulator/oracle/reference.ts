@@ -9,7 +9,15 @@ import { isFree } from "./free_databases.ts";
 import { change, elementsOf } from "./reference_collections.ts";
 import { changeKey, type ReferenceKeys } from "./reference_keys.ts";
 import { calledBy, DEFECT_KEY } from "../workload/commands.ts";
-import { type Origin, ReferenceWaiters, type Waiter, waitName } from "./reference_waiters.ts";
+import {
+  isDroppedBy,
+  type Origin,
+  ReferenceWaiters,
+  type Waiter,
+  waitName,
+} from "./reference_waiters.ts";
+import { type Held, ReferencePops } from "./reference_pops.ts";
+import { SINCE } from "../../state_versions.ts";
 
 /** The position of a command in the log: the entry's index, plus its number there as a fraction. */
 export type Position = number;
@@ -61,6 +69,11 @@ export class Reference {
   readonly once = new Map<Bytes, Outcome[]>();
   /** Index -> the tenants that have commands in its entry. */
   readonly senders = new Map<number, Set<TenantId>>();
+  /** The indexes of the entries that may put back elements of any tenant. */
+  readonly putBacks = new Set<number>();
+  readonly pops: ReferencePops;
+  /** The outcomes of pops that were undone although their client may get the reply. */
+  readonly #undone = new Map<string, Outcome[]>();
   readonly #versions = new Map<string, Version[]>();
   readonly #expiring = new Map<string, number>();
   readonly #taken = new Set<number>();
@@ -78,6 +91,8 @@ export class Reference {
   readonly #never = new Set<string>();
   readonly #violate: (invariant: string, detail: string) => void;
   #at: Position = 0;
+  /** The command that is being applied. */
+  #cause = { node: 0, incarnation: 0, sequence: 0, isRewait: false };
   #logTimeMs = 0;
   /** Whether the state machine is at version 2. */
   #isSecond = false;
@@ -85,6 +100,7 @@ export class Reference {
 
   constructor(violate: (invariant: string, detail: string) => void) {
     this.#violate = violate;
+    this.pops = new ReferencePops(violate);
     const logTimeMs = () => this.#logTimeMs;
     this.#keys = {
       get logTimeMs() {
@@ -159,6 +175,12 @@ export class Reference {
     }
   }
 
+  /** The outcome of a command that was sent after `floor`. An element may be popped several times. */
+  outcomeOf(token: string, reply: string, floor: Position): Outcome | undefined {
+    return this.#undone.get(token)?.find((each) => each.at > floor && each.reply === reply) ??
+      this.outcomes.get(token);
+  }
+
   /** The blocked commands. */
   get waiting(): readonly Waiter[] {
     return this.#waiters.all;
@@ -217,12 +239,21 @@ export class Reference {
   #run(origin: Origin, db: number, words: readonly Bytes[]): void {
     const index = Math.floor(this.#at);
     this.senders.set(index, (this.senders.get(index) ?? new Set()).add(tenantOf(db)));
+    if (words[0] === "\0drop" || words[0] === "\0putback") this.putBacks.add(index);
     if (isFree(db)) return;
     // The command throws, and is undone.
     if (words.includes(DEFECT_KEY)) return;
     // A command that may block is logged with its user.
     const argv = calledBy(words[0] === "\0as" ? words.slice(2) : words);
+    this.#cause = { ...origin, isRewait: argv[0] === "\0rewait" };
+    this.pops.follow(argv);
+    if (argv[0] === "\0release" || argv[0] === "\0putback") {
+      return this.#putBack(this.pops.end(origin, argv));
+    }
     if (this.#waiters.run(origin, db, argv)) {
+      if (argv[0] === "\0drop") {
+        this.#putBack(this.pops.drop((held) => isDroppedBy(argv.slice(1), held)));
+      }
       if (argv[0] !== "\0rewait") return;
       for (const key of argv.slice(4, 4 + Number(argv[3]))) this.#serve(db, key);
       return;
@@ -230,9 +261,58 @@ export class Reference {
     if (argv[0].toLowerCase() === "blpop") return this.#popOrWait(origin, db, argv);
     if (argv[0] === "\0exec") return this.#runAll(db, argv);
     if (argv[0].toLowerCase() === "idempotent") return this.#runOnce(db, argv);
-    const reply = this.#reply(db, argv);
+    const isPop = argv[0] === "LPOP" || argv[0] === "RPOP";
+    const reply = isPop ? this.#take(origin, db, argv) : this.#reply(db, argv);
     if (reply !== undefined && !this.#isPutBack(argv)) this.#note(argv, reply);
     this.#serve(db, argv[1]);
+  }
+
+  /** Runs `LPOP|RPOP key` for a client. `name`: that of the command, if it may block. */
+  #take(origin: Origin, db: number, argv: readonly Bytes[], name?: string): string {
+    const expireAtMs = this.#expiring.get(`${db}/${argv[1]}`);
+    const reply = this.#reply(db, argv)!;
+    if (reply[0] !== "$") return reply;
+    const { node, incarnation, sequence } = origin;
+    const cause = this.#cause;
+    this.pops.popped({
+      node,
+      incarnation,
+      sequence,
+      db,
+      key: argv[1],
+      element: reply.slice(1),
+      push: argv[0] === "LPOP" ? "LPUSH" : "RPUSH",
+      expireAtMs,
+      name,
+      wasBlocked: "position" in origin && !cause.isRewait,
+    }, cause);
+    return reply;
+  }
+
+  /** Returns held elements to their lists, unless those have expired or have another type. */
+  #putBack(undone: readonly Held[]): void {
+    const returned = undone.filter((held) => {
+      const { db, key, element, push, expireAtMs = NO_EXPIRY } = held;
+      this.#forgetPop(held);
+      const [list, before] = [`${db}/${key}`, this.#get(`${db}/${key}`)];
+      if (before === undefined ? expireAtMs <= this.#logTimeMs : before[0] !== "l") return false;
+      this.#reply(db, [push, key, element]);
+      if (before === undefined) this.#put(list, this.#get(list), expireAtMs);
+      return true;
+    });
+    for (const { db, key } of returned) this.#serve(db, key);
+  }
+
+  /** The element may be popped again. With `at-most-once`, the command has not happened. */
+  #forgetPop({ element, name, isAtLeastOnce }: Held): void {
+    const token = `pop ${element}`;
+    const outcome = this.outcomes.get(token);
+    this.outcomes.delete(token);
+    this.#blockedPops.delete(element);
+    if (!isAtLeastOnce) this.outcomes.delete(name!);
+    else if (outcome !== undefined) {
+      this.#undone.set(token, [...this.#undone.get(token) ?? [], outcome]);
+    }
   }
 
   /**
@@ -309,7 +389,7 @@ export class Reference {
   #popOrWait(origin: Origin, db: number, argv: readonly Bytes[]): void {
     const keys = argv.slice(1, -1);
     const key = keys.find((each) => elementsOf(this.#get(`${db}/${each}`)).length > 0);
-    if (key !== undefined) this.#pop(db, key, waitName(argv));
+    if (key !== undefined) this.#pop(origin, db, key, waitName(argv));
     else this.#waiters.add(origin, db, argv);
   }
 
@@ -317,14 +397,17 @@ export class Reference {
   #serve(db: number, key: Bytes): void {
     const list = `${db}/${key}`;
     while (this.#get(list)?.startsWith("l")) {
-      const name = this.#waiters.take(list);
-      if (name === undefined) return;
-      this.#pop(db, key, name);
+      const waiter = this.#waiters.take(list);
+      if (waiter === undefined) return;
+      const first = this.pops.version < SINCE.wakeOnAllKeys
+        ? list
+        : waiter.keys.find((each) => this.#get(each)?.startsWith("l"))!;
+      this.#pop(waiter, db, first.slice(first.indexOf("/") + 1), waiter.name);
     }
   }
 
-  #pop(db: number, key: Bytes, name: string): void {
-    const reply = `[$${key},${this.#reply(db, ["LPOP", key])}]`;
+  #pop(origin: Origin, db: number, key: Bytes, name: string): void {
+    const reply = `[$${key},${this.#take(origin, db, ["LPOP", key], name)}]`;
     this.#note(["BLPOP", key], reply);
     const popped = POPPED.exec(reply);
     if (popped !== null) this.#blockedPops.add(popped[1]);
@@ -365,6 +448,7 @@ export class Reference {
       return changed.reply;
     }
     if (name === "flushdb") {
+      for (const held of this.pops.drop((held) => held.db === db)) this.#forgetPop(held);
       for (const each of this.stateAfter(Math.floor(this.#at)).keys()) {
         if (each.startsWith(`${db}/`)) this.#put(each, undefined);
       }
@@ -424,6 +508,13 @@ export function versionAt(versions: readonly Version[], at: Position): Version |
     else high = middle;
   }
   return versions[low - 1];
+}
+
+/** The element in the reply to a pop of a list; undefined for other commands and replies. */
+export function poppedBy(argv: readonly Bytes[], reply: string): Bytes | undefined {
+  return POPS.has(argv[0].toLowerCase())
+    ? /^(?:\[\$[^,]*,)?\$(.*?)\]?$/.exec(reply)?.[1]
+    : undefined;
 }
 
 /** Commands that count: each value can be the reply to only one command. */

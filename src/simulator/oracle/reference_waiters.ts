@@ -31,10 +31,10 @@ export class ReferenceWaiters {
     this.#positions.set(nameInLog(origin), this.#last);
   }
 
-  /** Removes the first command that waits for a key; its name, or undefined if there is none. */
-  take(key: Bytes): string | undefined {
+  /** Removes the first command that waits for a key; undefined if there is none. */
+  take(key: Bytes): Waiter | undefined {
     const at = this.#waiters.findIndex((waiter) => waiter.keys.includes(key));
-    return at < 0 ? undefined : this.#waiters.splice(at, 1)[0].name;
+    return at < 0 ? undefined : this.#waiters.splice(at, 1)[0];
   }
 
   /** Runs a command about blocked commands. Returns false if it is another command. */
@@ -45,11 +45,7 @@ export class ReferenceWaiters {
         each.node !== node || each.incarnation !== incarnation || each.sequence !== Number(words[0])
       );
     } else if (name === "\0drop") {
-      const runs = new Map<string, string>();
-      for (let i = 0; i < words.length; i += 2) runs.set(words[i], words[i + 1]);
-      // "0" stands for all other nodes.
-      const before = (node: number) => Number(runs.get(String(node)) ?? runs.get("0") ?? 0);
-      this.#keep((each) => each.incarnation >= before(each.node));
+      this.#keep((each) => !isDroppedBy(words, each));
     } else if (name === "\0rewait") {
       const before = nameInLog({ node, incarnation, sequence: Number(words[1]) });
       const position = this.#positions.get(before) ?? Infinity;
@@ -73,6 +69,14 @@ export class ReferenceWaiters {
   #keep(isKept: (waiter: Waiter) => boolean): void {
     this.#waiters = this.#waiters.filter(isKept);
   }
+}
+
+/** Whether the arguments of a drop name the run of a command. */
+export function isDroppedBy(words: readonly Bytes[], { node, incarnation }: Origin): boolean {
+  const runs = new Map<string, string>();
+  for (let i = 0; i < words.length; i += 2) runs.set(words[i], words[i + 1]);
+  // "0" stands for all other nodes.
+  return incarnation < Number(runs.get(String(node)) ?? runs.get("0") ?? 0);
 }
 
 function nameInLog({ node, incarnation, sequence }: Origin): string {

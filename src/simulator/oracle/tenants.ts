@@ -4,22 +4,28 @@ import type { Change } from "../../storage/metadata/changes.ts";
 
 /** The causes of changes that no client of the tenant sends: expiry, eviction and TENANT. */
 const FROM_OUTSIDE: readonly string[] = ["", "evict", "tenant"];
+/** The changes of a put-back, and of the blocked commands that it serves. */
+const OF_PUT_BACK: readonly string[] = ["lpush", "rpush", "zadd", "waiting"];
 
 /** A change in a tenant that has no command in the entry. */
 export function foreignChange(
   changes: readonly Change[],
   senders: ReadonlySet<TenantId>,
+  mayPutBack: boolean,
 ): Change | undefined {
   return changes.find(({ command, db }) =>
-    !FROM_OUTSIDE.includes(command) && !senders.has(tenantOf(db))
+    !FROM_OUTSIDE.includes(command) && !senders.has(tenantOf(db)) &&
+    !(mayPutBack && OF_PUT_BACK.includes(command))
   );
 }
 
-/** A tenant that was removed and still has keys, scripts or functions. */
+/** A tenant that was removed and still has keys, scripts, functions or held elements. */
 export function removedOwner({ metadata, ops }: NodeStorage): TenantId | undefined {
   const { scripts, libraries, tenants } = metadata;
   return [
     ...ops.databases().filter((db) => ops.size(db) > 0).map(tenantOf),
-    ...[...scripts.rows, ...libraries.rows].map(([, , tenant]) => tenant),
+    ...[...scripts.rows, ...libraries.rows, ...metadata.held.table.rows].map(([, , tenant]) =>
+      tenant
+    ),
   ].find((id) => id !== DEFAULT_TENANT && tenants.withId(id) === undefined);
 }

@@ -44,8 +44,16 @@ export function readWords(random: Prng): readonly Bytes[] {
   return random.next() < 0.5 ? ["MGET", key, other] : ["MGET", key, other, "v0", "v1", "r0"];
 }
 
-/** A request with one value for all nodes and one for its own. */
+/** A request with one value for all nodes and one for its own, or another mode of pops. */
 export function settingWords(random: Prng): readonly Bytes[] {
+  if (random.next() < 0.15) {
+    return [
+      "CONFIG",
+      "SET",
+      "pop-delivery",
+      random.next() < 0.5 ? "at-least-once" : "at-most-once",
+    ];
+  }
   const parameter = ["timeout", "slowlog-max-len", "requirepass"][random.below(3)];
   return ["CONFIG", "SET", "maxclients", "9", parameter, String(random.below(9))];
 }

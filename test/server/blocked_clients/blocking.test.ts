@@ -17,6 +17,8 @@ let session: FakeSession;
 let waiters: Waiters;
 let enqueued: (readonly string[])[];
 let blocking: Blocking;
+let pops: string[];
+let onRelease: (isReleased: boolean | undefined) => void;
 let revoked: ErrorReply | undefined;
 
 beforeEach(prepare);
@@ -26,8 +28,16 @@ function prepare(): void {
   waiters = new Waiters(() => {});
   enqueued = [];
   revoked = undefined;
+  pops = [];
   blocking = new Blocking({
     revoked: () => revoked,
+    pops: {
+      replies: (sequence, client) => pops.push(`${client ? "reply" : "put back"} ${sequence}`),
+      release(sequence, _client, then) {
+        pops.push(`release ${sequence}`);
+        onRelease = then;
+      },
+    },
     answers: {
       complete: ({ session }: Pending, reply) => session.deliver(reply),
     } as Partial<Answers> as Answers,
@@ -45,6 +55,13 @@ function prepare(): void {
 function wait(sequence: number, argv: readonly string[]): void {
   const position = waiters.nextPosition();
   waiters.add({ position, node: 1, incarnation: 1, sequence, db: 0, argv, keys: ["k"] });
+}
+
+/** The log serves a blocked command. */
+function serve(sequence: number, reply: Reply, heldAs?: "at-most-once" | "at-least-once"): void {
+  const waiter = waiters.find(1, 1, sequence)!;
+  waiters.remove(waiter);
+  blocking.served(waiter, reply, heldAs);
 }
 
 /** A client sends a command that may block, and the log has it. */
@@ -103,7 +120,7 @@ test("what was popped for a client that had gone is put back", () => {
       wait(1, argv);
       blocking.waits(1, begin(argv), new Waiting(["k"], 0));
       if (isGone) void session.blocked!.end("gone");
-      blocking.served(1, reply);
+      serve(1, reply);
       const cancelled = enqueued.splice(0, isGone ? 1 : 0);
       expect(cancelled.map(([, sequence]) => sequence)).toEqual(isGone ? ["1"] : []);
       expect(enqueued).toEqual(isGone && expected !== undefined ? [expected] : []);
@@ -155,7 +172,7 @@ test("one that was dropped and asks to wait on does so after a snapshot", () => 
   expect(session.replies).toEqual([]);
   wait(2, ["BLPOP", "k", "0"]);
   blocking.rewaited(1, 2);
-  blocking.served(2, ["k", "v"]);
+  serve(2, ["k", "v"]);
   expect(session.replies).toEqual([["k", "v"]]);
   expect(enqueued).toEqual([]);
 });
@@ -165,7 +182,7 @@ test("one that was dropped and waits on within a snapshot does so", () => {
   wait(2, ["BLPOP", "k", "0"]);
   blocking.snapshotInstalled();
   expect(blocking.waitsInSnapshot(2, pending)).toBe(true);
-  blocking.served(2, ["k", "v"]);
+  serve(2, ["k", "v"]);
   expect(session.replies).toEqual([["k", "v"]]);
 });
 
@@ -182,7 +199,7 @@ test("what follows a large command that waits is held back no longer than that w
   session.loggedTakes(1, true);
   wait(1, argv);
   blocking.waits(1, pending, new Waiting(["k"], 0));
-  blocking.served(1, ["k", "v"]);
+  serve(1, ["k", "v"]);
   expect(session.replies).toEqual([["k", "v"]]);
   expect(session.idle).toBe(true);
   expect(session.largeInProgress).toBe(false);
@@ -236,7 +253,8 @@ test("a command that time may serve is looked at by the log, also after it was d
   await soon();
   expect(enqueued[2]).toEqual(["\0retry", "5"]);
   blocking.retried(5, 0);
-  blocking.served(5, "entries");
+  wait(5, ["BLPOP", "k", "0"]);
+  serve(5, "entries");
   await soon();
   expect(enqueued).toHaveLength(3);
   expect(session.replies).toEqual(["entries"]);
@@ -247,6 +265,50 @@ test("a command that was served after its user lost the permission is not just r
   const argv = ["BLMOVE", "k", "other", "LEFT", "LEFT", "0"];
   wait(1, argv);
   blocking.waits(1, begin(argv), new Waiting([], 0));
-  blocking.served(1, "element");
+  serve(1, "element");
   expect(session.replies).toMatchObject([{ text: expect.stringMatching(/^UNKNOWN .*NOPERM/) }]);
+});
+
+/** A client is blocked, and is then served with an element that is held. */
+function serveHeld(heldAs: "at-most-once" | "at-least-once", before = () => {}): void {
+  const argv = ["BLPOP", "k", "0"];
+  wait(1, argv);
+  blocking.waits(1, begin(argv), new Waiting(["k"], 0));
+  before();
+  serve(1, ["k", "v"], heldAs);
+}
+
+test("at-most-once replies after the release, also when a snapshot came between", () => {
+  serveHeld("at-most-once");
+  blocking.snapshotInstalled();
+  expect([pops, session.replies]).toEqual([["release 1"], []]);
+  onRelease(true);
+  expect(session.replies).toEqual([["k", "v"]]);
+});
+
+test("a client whose element was put back before the release waits on, in its position", () => {
+  serveHeld("at-most-once");
+  onRelease(false);
+  expect(session.replies).toEqual([]);
+  expect(enqueued).toEqual([[REWAIT_NAME, "1", "1", "1", "k", "BLPOP", "k", "0"]]);
+});
+
+test("a timeout during the release counts only if the element was put back", () => {
+  for (const [isReleased, reply] of [[true, ["k", "v"]], [false, NIL_ARRAY]] as const) {
+    prepare();
+    serveHeld("at-most-once", () => void session.blocked!.end("timeout"));
+    blocking.cancelled(1, false);
+    onRelease(isReleased);
+    expect(session.replies).toEqual([reply]);
+    expect(enqueued.map(([name]) => name)).not.toContain(REWAIT_NAME);
+  }
+});
+
+test("a held element of a client that has gone is put back, and not pushed again", () => {
+  for (const heldAs of ["at-most-once", "at-least-once"] as const) {
+    prepare();
+    serveHeld(heldAs, () => void session.blocked!.end("gone"));
+    expect([pops, session.replies]).toEqual([["put back 1"], []]);
+    expect(enqueued).toEqual([["\0cancel", "1"]]);
+  }
 });

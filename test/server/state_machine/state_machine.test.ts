@@ -20,7 +20,14 @@ import { StateMachine } from "../../../src/server/state_machine/state_machine.ts
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { configurationOf } from "../../raft/cluster.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
-import { FakeSession, NO_NOTIFICATIONS, NOBODY_WAITS, pendingOf, SILENT } from "../fakes.ts";
+import {
+  FakeSession,
+  NO_NOTIFICATIONS,
+  NOBODY_POPS,
+  NOBODY_WAITS,
+  pendingOf,
+  SILENT,
+} from "../fakes.ts";
 
 await loadCatalog(commands);
 
@@ -42,6 +49,7 @@ class TestMachine {
       new Waiters(() => {}, this.metadata.waiters),
       {
         blocking: NOBODY_WAITS,
+        pops: NOBODY_POPS,
         notifications: NO_NOTIFICATIONS,
         node,
         incarnation: 1,

@@ -16,7 +16,7 @@ import { StateMachine } from "../../../src/server/state_machine/state_machine.ts
 import type { WorkLimits } from "../../../src/storage/keys/options.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { dump } from "../../storage/redis_operations_fuzz.ts";
-import { FakeSession, NO_NOTIFICATIONS, NOBODY_WAITS, pendingOf } from "../fakes.ts";
+import { FakeSession, NO_NOTIFICATIONS, NOBODY_POPS, NOBODY_WAITS, pendingOf } from "../fakes.ts";
 
 const driver = await loadSqlite();
 await loadCatalog(commands);
@@ -64,6 +64,7 @@ export class ApplyingNode {
         node: this.node,
         incarnation: 1,
         blocking: NOBODY_WAITS,
+        pops: NOBODY_POPS,
         notifications: { ...NO_NOTIFICATIONS },
         settle: (sequence) => {
           const pending = this.#waiting.get(sequence);

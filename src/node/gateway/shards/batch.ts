@@ -18,6 +18,7 @@ import type { TenantLogin } from "../../../server/tenants/named_tenant.ts";
 import type { SlotRun } from "../../../storage/metadata/shard_state.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
+import { BatchPops, type RelayedPops } from "./relayed_pops.ts";
 
 export type Argv = readonly Bytes[];
 
@@ -44,6 +45,8 @@ export interface Batch {
 interface BatchHead extends Omit<Batch, "commands" | "options"> {
   readonly options: Omit<ExecuteOptions, "tenant"> & { readonly login?: TenantLogin };
   readonly lengths: readonly number[];
+  /** Whether the sender reports the delivery of popped elements. */
+  readonly settlesPops?: boolean;
 }
 
 /** A shard's answer to a batch. Commands with a `Moved` reply have not run. */
@@ -55,6 +58,8 @@ export interface Answer {
   readonly isSteady: boolean;
   /** The size of the database there. */
   readonly keys: number;
+  /** From another shard that holds popped elements: see SETTLE_CALL. */
+  readonly ticket?: Bytes;
 }
 
 /** A page of SCAN with a cursor that the nodes of every release can read. */
@@ -88,21 +93,30 @@ export function encodeBatch({ commands, options: { tenant, ...options }, ...rest
     ? { tenant: tenant.id, name: tenant.name, credential: tenant.credential }
     : undefined;
   const lengths = commands.map(({ length }) => length);
-  const head: BatchHead = { options: { ...options, login }, ...rest, lengths };
+  const settlesPops = options.popReceiver !== undefined;
+  const head: BatchHead = { options: { ...options, login }, ...rest, lengths, settlesPops };
   return [BATCH_CALL, toJson(head)].concat(commands.flat());
 }
 
-function decodeBatch(core: NodeCore, words: Argv): Batch {
-  const { lengths, options: { login, ...options }, ...rest } = fromJson<BatchHead>(words[1]);
+function decodeBatch(core: NodeCore, words: Argv, pops: BatchPops): Batch {
+  const { lengths, settlesPops, options: { login, ...options }, ...rest } = fromJson<BatchHead>(
+    words[1],
+  );
   let at = 2;
   const commands = lengths.map((length) => words.slice(at, at += length));
   const tenant = login === undefined ? DEFAULT_CLIENT_TENANT : core.tenants!.withLogin(login);
-  return { ...rest, commands, options: { ...options, tenant } };
+  const popReceiver = settlesPops ? () => pops : undefined;
+  return { ...rest, commands, options: { ...options, tenant, popReceiver } };
 }
 
 /** Answers the call of another shard. */
-export async function answerBatch(core: NodeCore, words: Argv): Promise<Reply> {
-  const batch = decodeBatch(core, words);
+export async function answerBatch(
+  core: NodeCore,
+  words: Argv,
+  relayed: RelayedPops,
+): Promise<Reply> {
+  const pops = new BatchPops();
+  const batch = decodeBatch(core, words, pops);
   const { tenant, user } = batch.options;
   const { access } = core.connections!;
   if (batch.users !== undefined && batch.users !== core.shards!.usersDigest) return REMOVED;
@@ -111,8 +125,11 @@ export async function answerBatch(core: NodeCore, words: Argv): Promise<Reply> {
   const error = isKnown ? undefined : await core.tenants!.catchUp();
   if (error !== undefined) return error;
   const { replies, ...facts } = await runBatch(core, batch);
-  if (memoryBytes(replies) > HTTP_BODY_BYTES_MAX) return TOO_LONG;
-  return [toJson(facts), replies.map(tagged)];
+  if (memoryBytes(replies) > HTTP_BODY_BYTES_MAX) {
+    pops.replyLost();
+    return TOO_LONG;
+  }
+  return [toJson({ ...facts, ticket: relayed.keep(pops) }), replies.map(tagged)];
 }
 
 /** Parses the result of `answerBatch`. */

@@ -26,6 +26,7 @@ import {
 } from "./batch.ts";
 import { DEFAULT_CLIENT_TENANT } from "../../../server/clients/client_tenant.ts";
 import { senderRefusal } from "../users.ts";
+import { SETTLE_CALL } from "./relayed_pops.ts";
 
 const PAUSE_MS_MAX = 20;
 /** A shard's own timeout comes first, as its error says more. */
@@ -94,6 +95,12 @@ export class ShardedRequest {
       ? await runBatch(this.#core, batch)
       : await this.#call(shard, batch);
     this.runs = withClaims(this.runs, answer.runs);
+    const { ticket } = answer;
+    if (ticket !== undefined) {
+      this.#options.popReceiver!().add((isDelivered) =>
+        void this.#core.shards?.calls.call(shard, [SETTLE_CALL, ticket, isDelivered ? "1" : "0"])
+      );
+    }
     return answer;
   }
 

@@ -15,6 +15,7 @@ import { flush, gather, joinOf } from "./gathered.ts";
 import { inOneSlot, inSeveralSlots, type KeyedCommand, runKeyed, runTransaction } from "./keyed.ts";
 import { ShardedRequest, unwrap } from "./request.ts";
 import { scan, withOwnCursor } from "./scan.ts";
+import { RelayedPops, SETTLE_CALL } from "./relayed_pops.ts";
 
 const NOT_IN_TRANSACTION = new ErrorReply(
   "CROSSSLOT A command for all shards cannot be part of a transaction: send it by itself",
@@ -40,7 +41,10 @@ export class ShardRouter {
 
   /** Answers other shards, once the node runs. It needs no HTTP port for that. */
   serve(): void {
-    this.#core.shards!.calls.on(BATCH_CALL, (words) => answerBatch(this.#core, words));
+    const { calls } = this.#core.shards!;
+    const relayed = new RelayedPops();
+    calls.on(BATCH_CALL, (words) => answerBatch(this.#core, words, relayed));
+    calls.on(SETTLE_CALL, (words) => relayed.answer(words));
   }
 
   readonly execute: HttpExecutor["execute"] = (commands, options) => {

@@ -1,0 +1,52 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { SYSTEM_CLOCK, type Timer } from "../../../base/clock.ts";
+import { OK, type Reply } from "../../../resp/reply.ts";
+import type { PopReceiver, SettlePop } from "../../../server/clients/unconfirmed_pops.ts";
+
+/** `SETTLE_CALL, ticket, 1|0`: whether the replies of a batch have reached the HTTP client. */
+export const SETTLE_CALL = "http-pops";
+
+/** Without that call, the node that has the client is taken for lost after this long. */
+const SETTLE_MS = 5000;
+
+/** The held pops of one batch from another shard. */
+export class BatchPops implements PopReceiver {
+  readonly pops: SettlePop[] = [];
+
+  add(settle: SettlePop): void {
+    this.pops.push(settle);
+  }
+
+  replyLost(): void {
+    for (const settle of this.pops.splice(0)) settle(false);
+  }
+}
+
+/** The held pops whose replies other shards relay to their HTTP clients. */
+export class RelayedPops {
+  readonly #batches = new Map<Bytes, { readonly batch: BatchPops; readonly timer: Timer }>();
+
+  /** Returns the ticket for SETTLE_CALL; undefined if the batch holds nothing. */
+  keep(batch: BatchPops): Bytes | undefined {
+    if (batch.pops.length === 0) return undefined;
+    // The call may reach another node, or a later run of this one.
+    const ticket = crypto.randomUUID();
+    const timer = SYSTEM_CLOCK.after(SETTLE_MS, () => this.#settle(ticket, false));
+    this.#batches.set(ticket, { batch, timer });
+    return ticket;
+  }
+
+  /** Answers SETTLE_CALL. */
+  answer([, ticket, isDelivered]: readonly Bytes[]): Reply {
+    this.#settle(ticket, isDelivered === "1");
+    return OK;
+  }
+
+  #settle(ticket: Bytes, isDelivered: boolean): void {
+    const kept = this.#batches.get(ticket);
+    if (kept === undefined) return;
+    this.#batches.delete(ticket);
+    kept.timer.cancel();
+    for (const settle of kept.batch.pops) settle(isDelivered);
+  }
+}

@@ -1,0 +1,160 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { Logger } from "../../base/log.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import type { PopDelivery } from "../../commands/config/pop_delivery.ts";
+import type { DataContext } from "../../commands/data_context.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
+import { tenantOf } from "../../storage/databases.ts";
+import type { Pending } from "../clients/session.ts";
+import type { BatchCommand, Origin, Run } from "../entries/batch.ts";
+import type { Metadata } from "../metadata.ts";
+import { elementsOf, type HeldPops, type Hold } from "./held_pops.ts";
+import { popDeliveryOf } from "./mode.ts";
+import { putBack } from "./put_back.ts";
+import { findCommand } from "../../commands/table.ts";
+import { withoutUser } from "../entries/run_as.ts";
+
+// No client can send these names. The sequences are those of pops of the same run of a node.
+/** `RELEASE_NAME, sequence …`: the elements of these pops are their clients' from now on. */
+export const RELEASE_NAME = "\0release";
+/** `PUT_BACK_NAME, sequence …`: returns the elements of these pops to their keys. */
+export const PUT_BACK_NAME = "\0putback";
+
+const TOO_MUCH_HELD = new ErrorReply(
+  "OOM Too many popped elements await their delivery: retry, or raise 'command-memory-limit'",
+);
+
+/** Receives what happens to the pops of this node's clients. */
+export interface LocalPops extends Run {
+  /** The reply to this command comes next, and its elements are held until it is delivered. */
+  replies(sequence: number, client: Pending | undefined): void;
+  /** A release or put-back of this pop is applied. `wasHeld`: nothing had ended the hold before. */
+  ended(sequence: number, wasHeld: boolean): void;
+}
+
+/** The numbers of elements since this node started. */
+export interface PopCounts {
+  putBack: number;
+  /** Those that had no place to return to. */
+  discarded: number;
+}
+
+/** The state machine's part in pops: holds their elements, and releases them or puts them back. */
+export class PopCommands {
+  readonly counts: PopCounts = { putBack: 0, discarded: 0 };
+  /** While set, nothing is reported, as it was reported before. */
+  isSilent = false;
+  readonly #metadata: Metadata;
+  readonly #held: HeldPops;
+  readonly #context: DataContext;
+  readonly #local: LocalPops;
+  readonly #logger: Logger;
+
+  constructor(metadata: Metadata, context: DataContext, local: LocalPops, logger: Logger) {
+    this.#metadata = metadata;
+    this.#held = metadata.held;
+    this.#context = context;
+    this.#local = local;
+    this.#logger = logger;
+  }
+
+  /**
+   * The error for a pop while too much is held. A tenant may hold as much as is still
+   * free, so it cannot use up the limit for others.
+   */
+  refusal({ db, argv }: BatchCommand): ErrorReply | undefined {
+    const freeBytes = this.#context.memoryBytes - this.#held.bytes;
+    if (this.#held.bytes < freeBytes || this.#modeIn(db) === "at-most-once") return undefined;
+    const command = findCommand(withoutUser(argv)[0]);
+    if (command?.path !== "write" || command.putBack === undefined) return undefined;
+    return this.#held.bytesOf(tenantOf(db)) < freeBytes ? undefined : TOO_MUCH_HELD;
+  }
+
+  /** A client's pop has run, and was not blocked. `client`: its request, if it waits on this node. */
+  popped(
+    command: DataCommand,
+    { db, argv }: BatchCommand,
+    origin: Origin,
+    reply: Reply,
+    client: Pending | undefined,
+  ): void {
+    if (this.#modeIn(db) === "at-most-once") return;
+    const isHeld = this.#hold(origin, db, command.putBack!(argv, reply));
+    if (isHeld && this.#isLocal(origin)) this.#local.replies(origin.sequence, client);
+  }
+
+  /**
+   * A blocked pop was served because of a command of `cause`. Returns the mode in which its elements
+   * are held; undefined if they are not. A node that has sent the cause was not silent before it.
+   */
+  served(
+    command: DataCommand,
+    blocked: Origin & BatchCommand,
+    reply: Reply,
+    cause: Run | undefined,
+  ): PopDelivery | undefined {
+    if (command.putBack === undefined || this.#context.version < SINCE.heldPops) return undefined;
+    const { node, incarnation, db, argv } = blocked;
+    const mode = this.#modeIn(db);
+    const isPresent = node === cause?.node && incarnation === cause.incarnation;
+    if (mode === "at-most-once" && isPresent) return undefined;
+    return this.#hold(blocked, db, command.putBack(argv, reply)) ? mode : undefined;
+  }
+
+  /** Runs RELEASE_NAME or PUT_BACK_NAME. Returns the number of pops that were held. */
+  run(origin: Origin, argv: readonly Bytes[]): Reply {
+    const sequences = argv.slice(1).map(Number);
+    const holds = this.#held.of(origin, sequences);
+    if (argv[0] === PUT_BACK_NAME) this.#putBack(holds);
+    else for (const hold of holds) this.#held.remove(hold);
+    if (this.#isLocal(origin)) {
+      const found = new Set(holds.map(({ sequence }) => sequence));
+      for (const sequence of sequences) this.#local.ended(sequence, found.has(sequence));
+    }
+    return holds.length;
+  }
+
+  /** Puts back all that some runs of nodes hold. */
+  drop(isDropped: (run: Run) => boolean): void {
+    this.#putBack(this.#held.where(isDropped));
+  }
+
+  #hold(
+    { node, incarnation, sequence }: Origin,
+    db: number,
+    words: readonly Bytes[] | undefined,
+  ): boolean {
+    if (words === undefined) return false;
+    // The key that a pop looks up last is the one that it takes from.
+    const expireAtMs = this.#context.seenExpireAtMs;
+    this.#held.add({ node, incarnation, sequence, db, expireAtMs, words });
+    return true;
+  }
+
+  /** The latest pop first, so that the elements have their former order. */
+  #putBack(holds: readonly Hold[]): void {
+    let [returned, discarded] = [0, 0];
+    for (const hold of holds.toReversed()) {
+      this.#held.remove(hold);
+      if (putBack(this.#context, hold)) returned += elementsOf(hold);
+      else discarded += elementsOf(hold);
+      this.#metadata.changes.recorder.endCommand(hold.words[0].toLowerCase());
+    }
+    if (this.isSilent) return;
+    this.counts.putBack += returned;
+    this.counts.discarded += discarded;
+    if (discarded === 0) return;
+    this.#logger.warn("discarded undelivered elements whose key has expired or was replaced", {
+      elements: discarded,
+    });
+  }
+
+  #modeIn(db: number): PopDelivery {
+    return popDeliveryOf(this.#metadata, tenantOf(db), this.#context.version);
+  }
+
+  #isLocal({ node, incarnation }: Run): boolean {
+    return !this.isSilent && node === this.#local.node && incarnation === this.#local.incarnation;
+  }
+}

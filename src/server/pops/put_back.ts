@@ -1,0 +1,34 @@
+import { keySlot } from "../../base/slots.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import type { DataContext } from "../../commands/data_context.ts";
+import { runNoted } from "../../commands/effects_view.ts";
+import { resolve } from "../../commands/table.ts";
+import { ErrorReply } from "../../resp/reply.ts";
+import { NO_EXPIRY } from "../../storage/redis_operations.ts";
+import { dueMs } from "../../storage/wall_offsets.ts";
+import type { Hold } from "./held_pops.ts";
+
+/**
+ * Returns the elements of a hold to their key. If the key is gone, it is created with the expiry
+ * that it had. Returns false if they have no place any more: the key has expired or has another
+ * type, its slot is another shard's, or the cluster follows another server.
+ */
+export function putBack(context: DataContext, { db, words, expireAtMs }: Hold): boolean {
+  const key = words[1];
+  if (context.isReplica || !context.ops.shards.owns(keySlot(key))) return false;
+  context.db = db;
+  const expires = expireAtMs !== NO_EXPIRY && context.findSilently(key) === undefined;
+  if (expires && context.isPast(expireAtMs)) return false;
+  if (!run(context, words)) return false;
+  if (!expires) return true;
+  const leftMs = Math.ceil(dueMs(context.wall, expireAtMs) - context.nowMs);
+  return run(context, ["PEXPIRE", key, String(leftMs)]);
+}
+
+/** The elements were within the memory limit when they were popped. */
+function run(context: DataContext, argv: readonly Bytes[]): boolean {
+  const command = resolve(argv) as DataCommand;
+  const reply = context.ops.work.memory.freeing(() => runNoted(context, command, argv));
+  return !(reply instanceof ErrorReply);
+}

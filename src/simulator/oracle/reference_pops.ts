@@ -1,0 +1,134 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
+import type { Origin } from "./reference_waiters.ts";
+
+/** An element that a pop has taken from a list. */
+export interface Pop extends Origin {
+  readonly db: number;
+  readonly key: Bytes;
+  readonly element: Bytes;
+  readonly push: "LPUSH" | "RPUSH";
+  readonly expireAtMs: number | undefined;
+  /** The name of a command that may block. */
+  readonly name: string | undefined;
+  /** Whether the command was blocked before the element came. */
+  readonly wasBlocked: boolean;
+}
+
+/** A pop that may be undone. */
+export interface Held extends Pop {
+  readonly isAtLeastOnce: boolean;
+}
+
+/**
+ * The pops whose elements are held, in a second implementation. It also follows each element to the
+ * client that receives it.
+ */
+export class ReferencePops {
+  readonly counts = { held: 0, putBack: 0 };
+  /** When a run of a node last did anything, by true time. */
+  lastActiveMs: (run: string) => number = () => Infinity;
+  version = 1;
+  #held: Held[] = [];
+  readonly #settings = new Map<Bytes, Bytes>();
+  /** By element: when its push was sent, and the runs whose clients have received it. */
+  readonly #sentMs = new Map<Bytes, number>();
+  readonly #receivers = new Map<Bytes, string[]>();
+  /** By element: how often it was put back although a client may have had it. */
+  readonly #repeats = new Map<Bytes, number>();
+  readonly #violate: (invariant: string, detail: string) => void;
+
+  constructor(violate: (invariant: string, detail: string) => void) {
+    this.#violate = violate;
+  }
+
+  get held(): readonly Held[] {
+    return this.#held;
+  }
+
+  /** Notes the commands that decide what is held. */
+  follow([name, ...words]: readonly Bytes[]): void {
+    if (name === "\0raise") this.version = Math.max(this.version, Number(words[0]));
+    if (name !== "\0settings") return;
+    for (let at = 0; at < words.length; at += 2) this.#settings.set(words[at], words[at + 1]);
+  }
+
+  /** A client's pop has run. `cause`: the command in whose step it did. */
+  popped(pop: Pop, cause: Origin): void {
+    if (this.version < SINCE.heldPops) return;
+    const mode = this.#settings.get("pop-delivery") ?? this.#settings.get("\0pop-delivery");
+    const isAtLeastOnce = mode === "at-least-once";
+    if (!isAtLeastOnce && runOf(pop) === runOf(cause)) return this.#taken(pop);
+    this.#held.push({ ...pop, isAtLeastOnce });
+    this.counts.held++;
+  }
+
+  /** Runs a command that ends holds. Returns the pops to undo, latest first. */
+  end(origin: Origin, [name, ...words]: readonly Bytes[]): Held[] {
+    const ended = this.#remove((held) =>
+      runOf(held) === runOf(origin) && words.includes(String(held.sequence))
+    );
+    if (name === "\0putback") return this.#undone(ended);
+    for (const held of ended) {
+      this.#taken(held);
+      if (!held.isAtLeastOnce || this.#receivers.get(held.element)?.includes(runOf(held))) continue;
+      const what = `${held.element} is released by ${runOf(held)}, and no client there has it`;
+      this.#violate("at-least-once loses no element", what);
+    }
+    return [];
+  }
+
+  /** Ends the holds of dropped nodes or a flushed database. Returns them, latest first. */
+  drop(isDropped: (held: Held) => boolean): Held[] {
+    return this.#undone(this.#remove(isDropped));
+  }
+
+  /** A client sends a request that may push this element. */
+  sent(element: Bytes, nowMs: number): void {
+    if (!this.#sentMs.has(element)) this.#sentMs.set(element, nowMs);
+  }
+
+  /** A client of a run has the reply to its pop. */
+  received(element: Bytes, run: string): void {
+    this.#receivers.set(element, [...this.#receivers.get(element) ?? [], run]);
+  }
+
+  /** Checks such a reply, once the log is known up to its entry. */
+  checkReceived(element: Bytes, run: string): void {
+    const { length } = this.#receivers.get(element)!;
+    if (length > 1 + (this.#repeats.get(element) ?? 0)) {
+      this.#violate("at-most-once delivers no element twice", `${element}: ${length} times`);
+    }
+    const isEarly = (held: Held) =>
+      held.element === element && runOf(held) === run && !held.isAtLeastOnce;
+    if (!this.#held.some(isEarly) || this.#repeats.has(element)) return;
+    this.#violate("at-most-once replies after the release", `${run} still holds ${element}`);
+  }
+
+  /** The pop can no longer be undone. */
+  #taken(pop: Pop): void {
+    const sentMs = this.#sentMs.get(pop.element) ?? -Infinity;
+    if (!pop.wasBlocked || this.lastActiveMs(runOf(pop)) >= sentMs) return;
+    const what = `${pop.element} goes to ${runOf(pop)}, which is silent since before ${sentMs}`;
+    this.#violate("no element is lost to a silent node", what);
+  }
+
+  #undone(ended: Held[]): Held[] {
+    for (const { element, isAtLeastOnce } of ended) {
+      this.counts.putBack++;
+      if (isAtLeastOnce) this.#repeats.set(element, (this.#repeats.get(element) ?? 0) + 1);
+    }
+    return ended.reverse();
+  }
+
+  #remove(isMeant: (held: Held) => boolean): Held[] {
+    const removed = this.#held.filter(isMeant);
+    this.#held = this.#held.filter((held) => !isMeant(held));
+    return removed;
+  }
+}
+
+/** Names one run of a node's process. */
+export function runOf({ node, incarnation }: Omit<Origin, "sequence">): string {
+  return `${node}/${incarnation}`;
+}

@@ -1,0 +1,119 @@
+import { afterAll, afterEach, expect, test } from "bun:test";
+import { keySlot } from "../../../src/base/slots.ts";
+import { cleanupAll, freePort, until } from "../harness.ts";
+import { RespClient } from "../resp_client.ts";
+import { TestShards } from "../shards/sharded.ts";
+import { type ClusterNode, orThrow, TestCluster } from "./cluster.ts";
+import { ask, AT_LEAST_ONCE, field, hold, untilField } from "./pops.ts";
+
+let running: { kill(): Promise<void> } | undefined;
+afterEach(() => running?.kill());
+afterAll(cleanupAll);
+
+/** Runs a command until the cluster has a leader that answers it. Only for what may be repeated. */
+async function served(node: ClusterNode, ...argv: string[]): Promise<unknown> {
+  let reply: unknown;
+  await until(
+    async () => !Object.hasOwn(Object(reply = await node.command(...argv)), "text"),
+    argv[0],
+  );
+  return reply;
+}
+
+test("by default, jobs that are pushed while their workers' node is frozen are kept", async () => {
+  const cluster = running = await TestCluster.start();
+  const jobs = Array.from({ length: 5 }, (_, at) => `job${at}`);
+  for (const role of ["leader", "follower"]) {
+    const frozen = role === "leader" ? await cluster.leader() : (await cluster.followers())[0];
+    const other = cluster.nodes.find((node) => node !== frozen)!;
+    const popped = [];
+    for (const _ of jobs) {
+      const worker = await RespClient.open(frozen.port);
+      popped.push(worker.command("BRPOP", role, "0"));
+      await untilField(frozen.port, "blocked_clients", popped.length);
+    }
+    frozen.signal("SIGSTOP");
+    await served(other, "SET", "barrier", "1");
+    orThrow(await other.command("LPUSH", role, ...jobs));
+    await until(async () => await other.command("LLEN", role) === jobs.length, "the jobs");
+    // The workers wait on, in their order, and get each job once.
+    frozen.signal("SIGCONT");
+    expect(await Promise.all(popped)).toEqual(jobs.map((job) => [role, job]));
+    expect(await other.command("LLEN", role)).toBe(0);
+    await cluster.converged();
+  }
+});
+
+test.each(["disk", "memory"])(
+  "at-least-once survives each fault with %s durability",
+  async (level) => {
+    const cluster = running = await TestCluster.start({
+      args: [...AT_LEAST_ONCE, "--durability", level],
+    });
+    const faults: Record<string, (node: ClusterNode, other: ClusterNode) => Promise<unknown>> = {
+      "a killed leader": (node) => node.kill9(),
+      "a frozen follower": (node) => Promise.resolve(node.signal("SIGSTOP")),
+      "a restart of all": async (node) => {
+        orThrow(await node.command("RAFT.SNAPSHOT"));
+        await cluster.kill();
+        for (const each of cluster.nodes) each.start();
+        await cluster.leader();
+      },
+      "a removed follower": async (node, other) => {
+        orThrow(await other.command("RAFT.NODE", "REMOVE", (await node.info())!.raft_node_id));
+      },
+    };
+    for (const [name, fault] of Object.entries(faults)) {
+      await cluster.converged();
+      const node = name.endsWith("leader")
+        ? await cluster.leader()
+        : (await cluster.followers())[0];
+      const other = cluster.nodes.find((each) => each !== node)!;
+      orThrow(await node.command("RPUSH", name, "a", "b", "c"));
+      await hold(node.port, ["LPOP", name], ["LPOP", name]);
+      await fault(node, other);
+      await until(async () => await served(other, "LLEN", name) === 3, name);
+      expect(await other.command("LRANGE", name, "0", "-1")).toEqual(["a", "b", "c"]);
+      expect(await field(other.port, "held_elements")).toBe(0);
+      if (name.includes("removed")) break;
+      if (node.isRunning) node.signal("SIGCONT");
+      else node.start();
+    }
+  },
+);
+
+test("a node whose --pop-delivery is not the leader's says so", async () => {
+  const cluster = running = await TestCluster.start({ nodes: 1 });
+  const added = await cluster.add(["--replica", ...AT_LEAST_ONCE]);
+  await added.ready();
+  const info = await added.info("everything");
+  expect(info).toMatchObject({ pop_delivery: "at-most-once" });
+  expect(info!.no_effect_pop_delivery).toContain("the leader has at-most-once");
+  orThrow(await added.command("CONFIG", "SET", "pop-delivery", "at-least-once"));
+  expect(await added.info("everything")).not.toHaveProperty("no_effect_pop_delivery");
+});
+
+test("held elements move with their slot, and return from another shard's HTTP client", async () => {
+  const shards = running = await TestShards.start(2, { args: AT_LEAST_ONCE });
+  const key = shards.keyOn(0);
+  const [queue, slot] = [`{${key}}q`, keySlot(key)];
+  const [source, target] = [shards.node(0), shards.node(1)];
+  orThrow(await source.command("RPUSH", queue, ..."abcd"));
+  await hold(source.port, ["LPOP", queue]);
+  await shards.move(0, 1, slot);
+  await shards.settled();
+  expect(await target.command("LRANGE", queue, "0", "-1")).toEqual([..."abcd"]);
+
+  const httpPort = await freePort();
+  await source.kill9();
+  source.args = [...source.args, "--http-port", String(httpPort)];
+  source.start();
+  await source.ready();
+  const url = `http://127.0.0.1:${httpPort}/lpop/${encodeURIComponent(queue)}`;
+  expect(await (await fetch(url)).json()).toEqual({ result: "a" });
+  await untilField(target.port, "held_elements", 0);
+  // The response to HEAD has no body.
+  await fetch(url, { method: "HEAD" });
+  await untilField(target.port, "put_back_elements", 1);
+  expect(await ask(target.port, "LRANGE", queue, "0", "-1")).toEqual([..."bcd"]);
+});

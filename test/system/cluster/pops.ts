@@ -1,0 +1,52 @@
+import { expect } from "bun:test";
+import { connect } from "node:net";
+import { until } from "../harness.ts";
+import { type Decoded, encodeCommand, RespClient } from "../resp_client.ts";
+
+export const AT_LEAST_ONCE = ["--pop-delivery", "at-least-once"];
+
+/** Runs a command on a connection of its own. */
+export async function ask(port: number, ...argv: string[]): Promise<Decoded> {
+  const client = await RespClient.open(port);
+  try {
+    return await client.command(...argv);
+  } finally {
+    client.close();
+  }
+}
+
+/** A numeric field of INFO. */
+export async function field(port: number, name: string): Promise<number> {
+  const match = new RegExp(`^${name}:(\\d+)`, "m").exec(String(await ask(port, "INFO")));
+  expect(match).not.toBeNull();
+  return Number(match![1]);
+}
+
+export function untilField(port: number, name: string, value: number): Promise<void> {
+  return until(async () => await field(port, name) === value, `${name}:${value}`);
+}
+
+/** Larger than the buffers of a connection: its reply stays unsent while the client reads nothing. */
+export const LARGE = "x".repeat(12 << 20);
+
+/** Sends pops, and never reads. The result resets the connection. */
+export async function popUnread(port: number, ...pops: string[][]): Promise<() => void> {
+  const socket = connect({ port, host: "127.0.0.1" }).on("error", () => {}).pause();
+  await new Promise((resolve) => socket.once("connect", resolve));
+  socket.pause();
+  socket.write(pops.map(encodeCommand).join(""), "latin1");
+  return () => socket.resetAndDestroy();
+}
+
+/**
+ * Runs pops whose elements stay held until the result is called, or the node fails. Their replies
+ * wait behind a large one, which the client does not read.
+ */
+export async function hold(port: number, ...pops: string[][]): Promise<() => void> {
+  const slot = /\{.*\}/.exec(pops[0].join())?.[0] ?? "";
+  await ask(port, "SET", `${slot}large`, LARGE);
+  const before = await field(port, "held_elements");
+  const reset = await popUnread(port, ["GETDEL", `${slot}large`], ...pops);
+  await until(async () => await field(port, "held_elements") > before, "held elements");
+  return reset;
+}
