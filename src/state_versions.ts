@@ -191,4 +191,8 @@ export const SINCE = {
 
   /** Popped elements are held until their client's node releases them; `pop-delivery`. */
   heldPops: 9,
+  /** WAITAOF in a script no longer claims that the node has synced the script's writes. */
+  unsyncedScripts: 9,
+  /** The stream for Redis replicas records that none is connected. */
+  idleStream: 9,
 } as const;

@@ -5,6 +5,9 @@ import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import type { RespClient } from "../client/resp_client.ts";
 import { redirectOf } from "../client/shards/topology.ts";
 
+/** Each waits a second for a leader. */
+const STALE_ATTEMPTS = 5;
+
 /** The node refuses, or its copy is damaged. */
 export class CopyError extends Error {
   override name = "CopyError";
@@ -15,10 +18,15 @@ export class CopyError extends Error {
  * responds, in which case the latest writes may be missing.
  */
 export async function awaitWrites(client: RespClient): Promise<string | undefined> {
-  let read = await client.call("EXISTS", "");
-  // Each shard answers a read without a key.
-  if (redirectOf(read) !== undefined) read = await client.call("DBSIZE");
-  return read instanceof ErrorReply ? utf8Decode(read.text) : undefined;
+  // A node without a majority would close the connection after a linearizable read.
+  await client.call("CLIENT", "CONSISTENCY", "stale", "1ms");
+  for (let left = STALE_ATTEMPTS;; left--) {
+    let read = await client.call("EXISTS", "");
+    // Each shard answers a read without a key.
+    if (redirectOf(read) !== undefined) read = await client.call("DBSIZE");
+    if (!(read instanceof ErrorReply)) return undefined;
+    if (left === 1 || !read.text.startsWith("STALE ")) return utf8Decode(read.text);
+  }
 }
 
 /**

@@ -37,6 +37,11 @@ interface CommandBase {
   /** Whether it counts as a write where writes are paused or rejected. Default: by `path`. */
   readonly countsAsWrite?: boolean;
   /**
+   * Whether a request waits for disks at any level of durability, or asks for that. So does a
+   * transaction or a wrapper that contains it.
+   */
+  readonly needsDisks?: (argv: readonly Bytes[]) => boolean;
+  /**
    * Whether it is rejected while the cluster follows another server. Default: by `path`. False for
    * writes that change no keys, or whose inner commands are checked one by one.
    */
@@ -180,6 +185,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     prepare: from.prepare,
     onData: from.onData,
     denyOom: from.denyOom,
+    needsDisks: from.needsDisks,
     countsAsWrite: from.countsAsWrite,
     refusedOnReplica: from.refusedOnReplica,
     inMulti: from.inMulti,

@@ -330,6 +330,7 @@ export class NodeCore {
     const signs = new SignsOfLife({ raft, link, clock, onSent });
     ops.work.listener = () => {
       signs.give();
+      this.group?.working();
       this.#options.onWork?.();
     };
     return new Loop({

@@ -391,10 +391,22 @@ export class Node implements RunningServer {
     await sleep(clock, 5);
     for (const listener of this.#respListeners) listener.closeAll(true);
     await this.#core.backup?.finish();
-    if (!this.#hasFailed) group?.syncLog();
+    const unsynced = this.#hasFailed || group === undefined ? 0 : this.#syncLog(group);
     this.#core.stop();
     this.isUnused = this.joins.length > 0 && isUnused(this.#storage);
     await this.#storage.close();
+    if (unsynced === 0) return;
+    throw new Error(
+      `The disk is full: the acknowledged writes of ${unsynced} log entries are not stored on this ` +
+        "node, and are lost unless another voter has them. Free some space before the next start",
+    );
+  }
+
+  /** Returns the number of acknowledged entries that even the reserve has no space for. */
+  #syncLog(group: RaftGroup): number {
+    if (group.syncLog() === 0) return 0;
+    this.#storage.reserve.giveForStop();
+    return group.syncLog();
   }
 
   #addTasks(server: Server, group: RaftGroup): void {

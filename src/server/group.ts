@@ -98,6 +98,8 @@ export class RaftGroup {
   readonly lostWrites: LostWritesRecords;
   /** Called after the first entry of a term is applied. */
   onTermApplied: () => void = () => {};
+  /** The `isMemoryPath` that a leader has reported; undefined if its release reports none. */
+  reportedPath: (leader: NodeId) => boolean | undefined = () => undefined;
   /** The blocked commands of all nodes. */
   readonly waiters: Waiters;
   /** The popped elements of all nodes that await their delivery. */
@@ -219,7 +221,7 @@ export class RaftGroup {
       databaseCount: () => metadata.settings.databaseCount,
       mustWait: () => unwritten().isMuch && disk.takesData,
     });
-    this.replicas = new Replicas({ ...proposing, logTimeMs: () => ops.applied.logTimeMs });
+    this.replicas = new Replicas({ ...proposing, logTimeMs: () => this.time.nowMs() });
     const effects = new Effects(metadata.stream, this.replicas.backlog, {
       idleChanged: () => touches.update(),
       failed: (error) => this.replicas.failed(error),
@@ -304,11 +306,19 @@ export class RaftGroup {
     return this.memory.durableIndex;
   }
 
+  /** Whether the leader would now commit a `memory` write without disks, as far as this node knows. */
+  get isMemoryPath(): boolean {
+    const { role, leader, isMemoryPath, peers, configuration } = this.raft.status();
+    if (role !== "leader") return leader !== 0 && (this.reportedPath(leader) ?? isMemoryPath);
+    return isMemoryPath && this.memory.isAllowed &&
+      peers.every(({ id, active }) => active || !configuration.voters.includes(id));
+  }
+
   get durability(): DurabilityStatus {
     const level = this.levels.durabilityOf(DEFAULT_TENANT);
     const { isAvailable, isAllowed } = this.memory;
     const isInMemory = (level === "memory" || this.raft.countsUnsynced) && isAvailable &&
-      isAllowed && this.raft.status().isMemoryPath;
+      isAllowed && this.isMemoryPath;
     const unsyncedMs = Math.round(this.driver.unsyncedMs);
     return { level, path: isInMemory ? "memory" : "disk", unsyncedMs };
   }
@@ -373,10 +383,28 @@ export class RaftGroup {
     this.#stopping = true;
   }
 
-  /** The last step before a stop: blocks until the log has all entries that this node has received. */
-  syncLog(): void {
-    this.driver.syncAll();
+  /**
+   * The last step before a stop: blocks until the log has all entries that this node has received.
+   * Returns the number of entries that were acknowledged from memory, and found no free space.
+   */
+  syncLog(): number {
+    const { log } = this.#options;
+    this.driver.syncAll(log.hasUnsynced);
     this.memory.markSynced();
+    const { commit, persistedIndex } = this.raft.status();
+    return log.hasUnsynced ? Math.max(0, commit - persistedIndex) : 0;
+  }
+
+  /** Call it repeatedly during a long command: acknowledged writes must not wait for its end. */
+  working(): void {
+    if (!this.#options.log.hasUnsynced || !this.driver.hasUnwritten) return;
+    this.#scheduler.guard(() => this.driver.keepWriting(this.monotonicMs()));
+  }
+
+  /** Writes the data as of `durableIndex` to state.db, for a node whose later entries stay unsynced. */
+  flushDurable(): void {
+    if (this.ops.durable.index >= this.durableIndex) return;
+    this.#scheduler.guard(() => this.#machine.undo.applyAgain());
   }
 
   /** Some data was written to state.db: commands that were held back may continue. */

@@ -208,6 +208,7 @@ export class ServerNodeView implements NodeView {
   }
 
   sleepBlocking(milliseconds: number): void {
+    this.#options.group.driver.syncAll();
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, milliseconds);
   }
 

@@ -196,6 +196,7 @@ export class Transactions {
       arity: 1,
       path,
       refusedOnReplica: false,
+      needsDisks: () => queue.some(({ command, argv }) => command.needsDisks?.(argv)),
       run: (context) =>
         (isUnrouted ? queueRefusal(context.ops.shards, queue) : undefined) ?? run.run(context),
     });

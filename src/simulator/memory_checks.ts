@@ -85,7 +85,7 @@ export class MemoryInvariants {
     const bounded = {
       "state.db": ops.durable.index,
       "a node without a vote": isVoter(status.configuration, id) ? 0 : ops.applied.index,
-      "the stream of Redis replicas": metadata.stream.state.isOn ? ops.applied.index : 0,
+      "the stream of Redis replicas": metadata.stream.isFollowed ? ops.applied.index : 0,
     };
     for (const [what, index] of Object.entries(bounded)) {
       oracle.outlives(`${what} on node ${id}`, index);

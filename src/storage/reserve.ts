@@ -108,6 +108,13 @@ export class DiskReserve {
     return true;
   }
 
+  /** Frees all but what the next start needs, for acknowledged entries at a stop. */
+  giveForStop(): void {
+    this.isSpent = true;
+    this.#left.append = this.#left.flush = 0;
+    this.#cut();
+  }
+
   /** Fills another part. Returns false when none is missing or the disk has no space for it. */
   restore(): boolean {
     if (this.#parts === PARTS) return false;

@@ -27,17 +27,18 @@ import type { NodeView } from "../local_context.ts";
 export function aclChangeCommands(
   table: () => ReadonlyMap<string, Command>,
 ): readonly (readonly [name: string, command: DataCommand])[] {
+  const traits = { refusedOnReplica: false, noScript: true, needsDisks: () => true };
   const setUser = writeCommand(
     "acl|setuser",
     -3,
     (context, argv) => change(table(), context, argv),
-    { refusedOnReplica: false, noScript: true },
+    traits,
   );
   return [
     ["setuser", { ...setUser, prepare: prepared, needsVersion }],
     [
       "deluser",
-      writeCommand("acl|deluser", -3, deleteUsers, { refusedOnReplica: false, noScript: true }),
+      writeCommand("acl|deluser", -3, deleteUsers, traits),
     ],
   ];
 }

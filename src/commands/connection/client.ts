@@ -245,7 +245,9 @@ export const clientCommand = localContainer("client", [
   ["no-evict", 3, noEvict],
   ["no-touch", 3, noTouch],
   ["consistency", -2, consistency],
-  ["durability", -2, durability],
+  ["durability", -2, durability, {
+    needsDisks: (argv) => parseDurability(argv[2] ?? "") === "disk",
+  }],
   ["reply", 3, reply, { noHttp: true }],
   ["pause", -3, pause],
   ["unpause", 2, unpause],

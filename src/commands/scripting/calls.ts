@@ -62,10 +62,11 @@ const LOCAL_CALLS: ReadonlyMap<Bytes, LocalCall> = new Map<Bytes, LocalCall>([
     const parsed = parseWait(argv);
     return parsed instanceof ErrorReply ? parsed : 0;
   }],
-  // A write is on this node's disk before the script runs.
-  ["waitaof", (_calls, argv) => {
+  // Nor is whether this node has synced it.
+  ["waitaof", (calls, argv) => {
     const parsed = parseWaitAof(argv);
-    return parsed instanceof ErrorReply ? parsed : [1, 0];
+    if (parsed instanceof ErrorReply) return parsed;
+    return [calls.version < SINCE.unsyncedScripts ? 1 : 0, 0];
   }],
   ["select", (calls, argv) => calls.select(argv[1])],
   ["publish", (calls, argv) => calls.publish("channel", argv)],

@@ -92,7 +92,7 @@ export const serverCommands: readonly Command[] = [
   localCommand("lolwut", -1, lolwut),
   localCommand("shutdown", -1, shutdown, { inMulti: "refused", noHttp: true }),
   localCommand("wait", 3, wait),
-  localCommand("waitaof", 4, waitAof),
+  localCommand("waitaof", 4, waitAof, { needsDisks: () => true }),
   localCommand("role", 1, role),
   localCommand("monitor", 1, monitor, { noHttp: true }),
   localCommand("lastsave", 1, lastSave),

@@ -32,6 +32,11 @@ const NAME = "idempotent";
 export function idempotentCommand(resolve: Resolve): Command {
   return writeCommand(NAME, -4, (context, argv) => run(resolve, context, argv), {
     noScript: true,
+    needsDisks: (argv) => {
+      const command = resolve(argv.slice(3));
+      if (command instanceof ErrorReply || command.name === NAME) return false;
+      return command.needsDisks?.(argv.slice(3)) === true;
+    },
     needsVersion: (argv) => {
       const command = resolve(argv.slice(3));
       if (command instanceof ErrorReply || command.path !== "write") return STATE_VERSION_FIRST;

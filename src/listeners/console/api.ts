@@ -165,12 +165,13 @@ class ConsoleApi {
   }
 
   /** The sender's database, and how commands are checked and run in it. */
-  scopeOf({ access, requestOptions: { db } }: Sender): EditOptions {
+  scopeOf({ access, requestOptions: { db, durability } }: Sender): EditOptions {
     const tenant = senderTenant(access);
     return {
       db,
       refusal: (argv) => this.#refusal(access, argv, db),
-      execute: (commands, how) => this.#options.executor.execute(commands, { ...how, tenant }),
+      execute: (commands, how) =>
+        this.#options.executor.execute(commands, { ...how, tenant, durability }),
     };
   }
 

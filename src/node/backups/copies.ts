@@ -20,7 +20,7 @@ const IDLE_MS = 60_000;
 export interface CopiesOptions {
   readonly storage: NodeStorage;
   readonly logger: Logger;
-  /** Makes a snapshot with all that is applied by now, and opens it. */
+  /** Makes a snapshot with all that is applied by now and synced, and opens it. */
   readonly fresh: () => Promise<SnapshotReader>;
   readonly clock: Clock;
 }

@@ -38,6 +38,7 @@ export interface HealthMonitorOptions {
     | "digestDiffers"
     | "disk"
     | "identity"
+    | "isMemoryPath"
     | "leadership"
     | "lostWrites"
     | "memoryBudget"
@@ -45,6 +46,7 @@ export interface HealthMonitorOptions {
     | "ops"
     | "raft"
     | "replicas"
+    | "reportedPath"
     | "source"
     | "wallMs"
   >;
@@ -93,6 +95,10 @@ export class HealthMonitor {
     options.peers.on("health", (from, [, json = ""]) => {
       options.services.run(SERVICE, () => this.#receive(from, json));
     });
+    options.group.reportedPath = (leader) => {
+      const report = this.#recent(leader);
+      return report === undefined ? false : report.facts.isMemoryPath;
+    };
     const { deadlines, services } = options;
     this.#reporting = deadlines.add((nowMs) => {
       services.run(SERVICE, () => this.#check(nowMs));
@@ -238,6 +244,7 @@ export class HealthMonitor {
       ...this.#about(),
       backupPlace: backup()?.place,
       commandMemoryBytes: group.memoryBudget.ownBytes,
+      isMemoryPath: group.leadership.isLeader && group.isMemoryPath,
       stoppedServices: [
         ...services.stopped,
         ...problem === "" ? [] : [{ name: "Redis replicas", error: utf8Decode(problem) }],

@@ -42,6 +42,8 @@ const NodeFactsSchema = v.object({
   backupPlace: v.optional(v.string()),
   /** The memory that the node can give a command, in bytes. */
   commandMemoryBytes: v.optional(v.pipe(number, v.minValue(1))),
+  /** On the leader: whether it would commit a `memory` write without disks. */
+  isMemoryPath: v.optional(v.boolean()),
   /** The version of Balsa. */
   release: v.optional(v.string()),
   consolePorts: v.optional(v.object({ httpPort: optionalNumber, httpsPort: optionalNumber })),

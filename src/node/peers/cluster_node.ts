@@ -157,7 +157,7 @@ export class ClusterNode {
     this.#copies = new Copies({
       storage,
       logger,
-      fresh: () => this.snapshots.fresh(),
+      fresh: () => this.snapshots.synced(),
       clock: outside.clock,
     });
     this.router = new PeerRouter(() => this.#peers, this.#repeated);

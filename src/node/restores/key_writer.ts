@@ -131,7 +131,8 @@ export class KeyWriter {
 
   /** Each key with a version has a transaction of its own. The other keys share a pipeline. */
   async #restore(values: readonly Value[], db: number, user: Bytes | undefined): Promise<Reply[]> {
-    const { execute } = this.#options;
+    const execute: HttpExecutor["execute"] = (commands, how) =>
+      this.#options.execute(commands, { ...how, durability: "disk" });
     const plain = values.filter(({ version }) => version === undefined);
     const pipeline = execute(plain.map(({ command }) => command), { db, user });
     let next = 0;

@@ -23,8 +23,13 @@ import { SnapshotIntake } from "./intake.ts";
 import { PeerRefusal, SnapshotSender } from "./sender.ts";
 import { SnapshotSource } from "./source.ts";
 
+/** How long a backup waits for the fsyncs of entries that were committed in memory. */
+const SYNC_WAIT_MS = 3000;
+
 type Group = Pick<
   RaftGroup,
+  | "durableIndex"
+  | "flushDurable"
   | "disk"
   | "driver"
   | "leadership"
@@ -211,10 +216,29 @@ export class Snapshots implements SnapshotService {
     return await this.#source.open((info) => info.index >= index);
   }
 
-  /** Waits until state.db has all entries that are applied now. Returns the last one's index. */
-  async #flush(): Promise<number> {
-    const { storage: { ops }, clock } = this.#options;
+  /** As `fresh`, without the entries that were committed in memory if no majority syncs them. */
+  async synced(): Promise<SnapshotReader> {
+    const { storage: { ops }, clock, logger } = this.#options;
+    const group = this.#group!;
     const { index } = ops.applied;
+    const deadlineMs = clock.monotonicMs() + SYNC_WAIT_MS;
+    while (group.durableIndex < index && clock.monotonicMs() < deadlineMs) await sleep(clock, 10);
+    this.#checkAvailable();
+    const last = Math.min(index, group.durableIndex);
+    if (last < index) {
+      logger.warn("a backup leaves out entries that no majority has synced", {
+        from: last + 1,
+        to: index,
+      });
+      group.flushDurable();
+    }
+    await this.#flush(last);
+    return await this.#source.open((info) => info.index >= last);
+  }
+
+  /** Waits until state.db has an entry, by default the last applied one. Returns its index. */
+  async #flush(index: number = this.#options.storage.ops.applied.index): Promise<number> {
+    const { storage: { ops }, clock } = this.#options;
     const deadlineMs = clock.monotonicMs() + FLUSH_WAIT_MS;
     for (this.#checkAvailable(); ops.durable.index < index; this.#checkAvailable()) {
       if (clock.monotonicMs() >= deadlineMs) {

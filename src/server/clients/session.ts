@@ -263,7 +263,7 @@ export interface Pending extends ClientRequest<DataCommand> {
   readonly restriction: User | undefined;
   /** Only for a piece of a large command in the outbox: the command that it belongs to. */
   readonly piece: PieceOf | undefined;
-  /** Whether it has `memory` durability. Changes of users always wait for disks. */
+  /** Whether it has `memory` durability: its client has, and it does not need disks. */
   readonly inMemory: boolean;
   /** CLIENT REPLY OFF or SKIP was on when the command was sent. */
   readonly silent: boolean;
@@ -302,7 +302,7 @@ export function makePending(
     bytes,
     restriction: session.restriction,
     piece: undefined,
-    inMemory: session.durability === "memory" && !command.name.startsWith("acl"),
+    inMemory: session.durability === "memory" && command.needsDisks?.(argv) !== true,
     silent,
     startMs,
     deadlineMs,

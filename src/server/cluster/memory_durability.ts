@@ -69,7 +69,7 @@ export class MemoryDurability {
   /** Redis replicas and moves of slots get what is applied, so that must be durable. */
   get isAllowed(): boolean {
     const { ops, metadata, driver } = this.#options;
-    return !driver().diskFull && !metadata.stream.state.isOn && !ops.shards.isMoving;
+    return !driver().diskFull && !metadata.stream.isFollowed && !ops.shards.isMoving;
   }
 
   /** Calls `run` once the entry `index` is durable: at once, or at the end of a later turn. */

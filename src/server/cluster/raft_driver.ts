@@ -91,6 +91,7 @@ export class RaftDriver {
   #isAwaited = false;
   #tickMs = 0;
   #isFull = false;
+  #mayFillDisk = false;
   #retryAtMs = 0;
   #durableTerm: number;
   #durableVote: number;
@@ -135,15 +136,29 @@ export class RaftDriver {
     return oldest === undefined ? 0 : this.#clock.monotonicMs() - oldest.sinceMs;
   }
 
-  /** Blocks until all that the core has handed out is durable, or the disk is full. */
-  syncAll(): void {
-    while (this.#unwritten.length > 0 && !this.#isFull) {
+  /**
+   * Blocks until all that the core has handed out is durable, or the disk is full. `isLast`: no
+   * flush has to follow, so the entries may take all free space.
+   */
+  syncAll(isLast = false): void {
+    this.#mayFillDisk = isLast;
+    for (let isRetry = isLast; this.#unwritten.length > 0; isRetry = false) {
+      if (this.#isFull && !isRetry) break;
       this.#writeAtMs = -Infinity;
       this.#isAwaited = true;
-      this.#write();
+      this.#write(isRetry);
       this.#log.settle();
       this.poll();
     }
+    this.#mayFillDisk = false;
+  }
+
+  /** Begins the write that is due, in the middle of a long command. `nowMs`: as for `tick`. */
+  keepWriting(nowMs: number): void {
+    this.poll();
+    if (nowMs < this.#writeAtMs) return;
+    this.#writeAtMs = -Infinity;
+    this.#write();
   }
 
   /** Runs the timers; `nowMs` on a monotonic clock. Call `advance` after it. See `Lag.running`. */
@@ -296,7 +311,7 @@ export class RaftDriver {
     // An entry that fills the disk would leave no space to flush, and so to purge the log.
     let bytes = 0;
     for (let i = 0; i < entries.length; i++) bytes += entries[i].data.length;
-    if (bytes > SMALL_ENTRY_BYTES && !this.#localDisk.takes(bytes)) {
+    if (bytes > SMALL_ENTRY_BYTES && !this.#mayFillDisk && !this.#localDisk.takes(bytes)) {
       this.#foundFull();
       return false;
     }

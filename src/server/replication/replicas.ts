@@ -15,8 +15,11 @@ import type { Session } from "../clients/session.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
 import { Backlog } from "./backlog.ts";
 import { STREAM, STREAM_NAME } from "./stream_command.ts";
+import { SINCE } from "../../state_versions.ts";
 
 const NEWLINE_MS = 1000;
+/** A node with a replica has failed if its ping is this late. */
+const PING_DELAY_MS = 5000;
 const CHECK_MS = 2;
 const PIECE_BYTES = 256 * 1024;
 
@@ -67,6 +70,8 @@ export class Replicas {
   readonly #ports = new WeakMap<Session, number>();
   /** The kinds of servers, as far as REPLCONF has shown them. */
   readonly #targets = new WeakMap<Session, RdbTarget>();
+  /** Clients that want the file of a full sync, and no stream. */
+  readonly #downloads = new WeakSet<Session>();
   #isLeader = false;
   #reportedAtMs = 0;
   #isReporting = false;
@@ -78,7 +83,8 @@ export class Replicas {
       for (const replica of this.#all.values()) {
         if (replica.run === 0) continue;
         // A snapshot has replaced the data, or a full sync: it must ask for what it lacks.
-        if (run !== replica.run || offset !== replica.sent) replica.session.close(true);
+        const isCut = run !== replica.run || offset !== replica.sent;
+        if (isCut || !options.metadata.stream.isFollowed) replica.session.close(true);
         else replica.session.sendBytes(text);
         replica.sent = offset + text.length;
       }
@@ -120,6 +126,7 @@ export class Replicas {
       // redis-cli --rdb names no port, and its file may go to any server.
       const isServer = name === "version" || this.#ports.has(session);
       if (target !== undefined && isServer) this.#targets.set(session, target);
+      if (name === "rdb-only" && value === 1) this.#downloads.add(session);
       if (name === "ack" && replica !== undefined) replica.offset = value;
     }
   }
@@ -200,11 +207,14 @@ export class Replicas {
     const pingMs = 1000 * (config.number("repl-ping-replica-period") || 10);
     if (nowMs - this.#reportedAtMs < pingMs) return;
     const unusedMs = 1000 * config.number("repl-backlog-ttl") || Infinity;
-    const isUnused = this.#isLeader && logTimeMs() - stream.state.usedAtMs > unusedMs;
-    if (this.#all.size === 0 && !isUnused) return;
+    const sinceMs = this.#isLeader ? logTimeMs() - stream.state.usedAtMs : 0;
+    const isIdle = sinceMs > pingMs + PING_DELAY_MS && stream.isFollowed &&
+      this.#options.versions.current >= SINCE.idleStream;
+    if (this.#all.size === 0 && sinceMs <= unusedMs && !isIdle) return;
     this.#reportedAtMs = nowMs;
     this.#isReporting = true;
-    void this.#step(this.#all.size > 0 ? "ping" : "off").catch((error) => this.failed(error))
+    const step = this.#all.size > 0 ? "ping" : sinceMs > unusedMs ? "off" : "idle";
+    void this.#step(step).catch((error) => this.failed(error))
       .finally(() => this.#isReporting = false);
   }
 
@@ -217,8 +227,13 @@ export class Replicas {
     }
     const { backlog } = this;
     const { stream } = this.#options.metadata;
+    if (position === undefined && this.#downloads.has(session)) return this.#sendOnlyFile(session);
+    if (position !== undefined && position[0] === this.id && !stream.isFollowed) {
+      const reply = await this.#step("resume");
+      if (reply instanceof ErrorReply) return session.sendBytes(`-${reply.text}\r\n`);
+    }
     const { run, offset } = stream.state;
-    if (position !== undefined && position[0] === this.id) {
+    if (position !== undefined && position[0] === this.id && stream.isFollowed) {
       const missing = backlog.since(run, position[1] - 1, offset);
       if (missing !== undefined) {
         this.syncs.partial++;
@@ -235,6 +250,20 @@ export class Replicas {
       await this.#sendAll(replica, stream.state.run, position !== undefined);
     } finally {
       release();
+    }
+  }
+
+  /** For `redis-cli --rdb`. */
+  async #sendOnlyFile(session: Session): Promise<void> {
+    const { rdb } = this.#options;
+    this.syncs.full++;
+    const file = await this.#meanwhile(session, rdb.write(DEFAULT_TARGET));
+    try {
+      session.sendBytes(`$${file.bytes}\r\n`);
+      await this.#sendFile(session, rdb.disk, file);
+      session.close();
+    } finally {
+      rdb.disk.removeInBackground(file.path);
     }
   }
 
@@ -255,7 +284,7 @@ export class Replicas {
       session.sendBytes(`$${file.bytes}\r\n`);
       await this.#sendFile(session, rdb.disk, file);
       const missing = backlog.since(run, offset, this.offset);
-      if (missing === undefined) throw new Error("it was too slow");
+      if (missing === undefined || !stream.isFollowed) throw new Error("it was too slow");
       this.#goOnline(replica, missing);
     } finally {
       rdb.disk.removeInBackground(file.path);
@@ -301,7 +330,7 @@ export class Replicas {
     }
   }
 
-  async #step(name: "begin" | "made" | "ping" | "off"): Promise<Reply> {
+  async #step(name: "begin" | "made" | "ping" | "idle" | "resume" | "off"): Promise<Reply> {
     const { versions, runStep } = this.#options;
     const argv = [STREAM_NAME, name];
     return await versions.refusalInTime(STREAM, argv) ?? await runStep(STREAM, argv);

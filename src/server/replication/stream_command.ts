@@ -9,6 +9,7 @@ import { SINCE } from "../../state_versions.ts";
  * - `made`: the file of a full sync is made.
  * - `ping`: replicas are there.
  * - `publish channel message`, `spublish channel message`: a client has sent a message.
+ * - `idle`: no replica has been there for some time. `resume`: one continues.
  * - `off`: the stream ends.
  */
 export const STREAM_NAME = "\0stream";
@@ -23,7 +24,10 @@ export const STREAM: DataCommand = since(SINCE.redisReplication, {
     const { stream, effects, logTimeMs: usedAtMs } = context;
     assert(stream !== undefined, "it runs where the state is changed");
     const { run, isOn, syncs } = stream.state;
+    if (step === "begin" || step === "resume") stream.update({ isIdle: undefined });
     if (step === "off") stream.update({ isOn: false });
+    else if (step === "idle") stream.update({ isIdle: true });
+    else if (step === "resume") stream.update({ usedAtMs });
     else if (step === "begin" && !isOn) {
       stream.update({ run: run + 1, isOn: true, offset: 0, db: -1, syncs: 1, usedAtMs });
     } else if (step === "begin") stream.update({ syncs: syncs + 1, usedAtMs });

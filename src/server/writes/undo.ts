@@ -173,6 +173,11 @@ export class Undo {
   renew(): void {
     if (!this.#isSuspect || this.#isReplaying) return;
     this.#isSuspect = false;
+    this.applyAgain();
+  }
+
+  /** Applies the log again from state.db on. On the way, state.db gets all durable entries. */
+  applyAgain(): void {
     this.#goBack(this.#ops.applied.index);
     this.#applying.isSilent = false;
   }

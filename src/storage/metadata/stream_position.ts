@@ -17,6 +17,8 @@ export interface StreamPosition {
   readonly syncs: number;
   /** When a replica was last there, in log time. */
   readonly usedAtMs: number;
+  /** Set while no replica is connected to any node, so that the stream may have unsynced writes. */
+  readonly isIdle?: true;
 }
 
 /** The name among the settings. No parameter has it. */
@@ -43,6 +45,12 @@ export class StreamTable {
       this.#state = text === undefined ? NONE : JSON.parse(text);
     }
     return this.#state;
+  }
+
+  /** Whether a replica may be connected. It gets what is applied, so that must be durable. */
+  get isFollowed(): boolean {
+    const { isOn, isIdle } = this.state;
+    return isOn && isIdle === undefined;
   }
 
   update(changes: Partial<StreamPosition>): void {

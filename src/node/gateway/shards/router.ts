@@ -16,6 +16,7 @@ import { inOneSlot, inSeveralSlots, type KeyedCommand, runKeyed, runTransaction 
 import { ShardedRequest, unwrap } from "./request.ts";
 import { scan, withOwnCursor } from "./scan.ts";
 import { RelayedPops, SETTLE_CALL } from "./relayed_pops.ts";
+import { resolve } from "../../../commands/table.ts";
 
 const NOT_IN_TRANSACTION = new ErrorReply(
   "CROSSSLOT A command for all shards cannot be part of a transaction: send it by itself",
@@ -62,7 +63,9 @@ export class ShardRouter {
   }
 
   async #route(commands: readonly Argv[], options: ExecuteOptions): Promise<Outcome> {
-    const request = new ShardedRequest(this.#core, options, this.#timeoutMs);
+    // A command that asks for disks runs on one shard, and speaks for the writes on all.
+    const durability = commands.some(needsDisks) ? "disk" : options.durability;
+    const request = new ShardedRequest(this.#core, { ...options, durability }, this.#timeoutMs);
     try {
       const replies = commands[0]?.[0] === "MULTI"
         ? await this.#transaction(request, commands)
@@ -157,6 +160,11 @@ export class ShardRouter {
       ? request.runHere(commands)
       : runTransaction(request, commands, route);
   }
+}
+
+function needsDisks(argv: Argv): boolean {
+  const command = resolve(argv);
+  return !(command instanceof ErrorReply) && command.needsDisks?.(argv) === true;
 }
 
 function readsVersion(request: ShardedRequest, argv: Argv): boolean {
