@@ -57,6 +57,8 @@ export class Channels {
   readonly #clock: Clock;
   readonly #deliveries: Deliveries;
   readonly #nodes = new Map<NodeId, RemoteCounts>();
+  /** The nodes whose subscriptions may not have come yet, and the request whose answer follows them. */
+  readonly #unknown = new Map<NodeId, string>();
   readonly #announcements = new Map<string, Announcement>();
   #lastId = 0;
 
@@ -78,6 +80,7 @@ export class Channels {
       if (words[1] !== "") peers.send(from, ["known", words[1]]);
     });
     peers.on("known", (from, [, id]) => {
+      if (this.#unknown.get(from) === id) this.#unknown.delete(from);
       this.#known(id, from);
       this.#sent.get(from)?.confirmed(id);
     });
@@ -158,13 +161,17 @@ export class Channels {
         }
       }
     }
+    this.#unknown.set(node, this.#askToConfirm(node));
+  }
+
+  /** Returns the id of the request. */
+  #askToConfirm(node: NodeId): string {
+    this.#peers.send(node, ["counts", String(++this.#lastId)]);
+    return String(this.#lastId);
   }
 
   #reportMissed(node: NodeId): void {
-    const ask = () => {
-      this.#peers.send(node, ["counts", String(++this.#lastId)]);
-      return String(this.#lastId);
-    };
+    const ask = () => this.#askToConfirm(node);
     const before = this.#sent.get(node);
     before?.disconnected();
     this.#sent.set(node, new SentMessages({ clock: this.#clock, flow: this.flow, ask }));
@@ -175,6 +182,7 @@ export class Channels {
   disconnected(node: NodeId): void {
     this.#sent.get(node)?.disconnected();
     this.#nodes.delete(node);
+    this.#unknown.delete(node);
     for (const id of this.#announcements.keys()) this.#known(id, node);
   }
 
@@ -203,7 +211,7 @@ export class Channels {
     for (const [node, sent] of this.#sent) {
       const counts = this.#nodes.get(node);
       const there = counts === undefined ? undefined : receiversOf(counts, tenant, space, channel);
-      if (there === 0) continue;
+      if (there === 0 && !this.#unknown.has(node)) continue;
       const words = ["publish", spaceWord(tenant, space), channel, payload];
       if (there !== undefined && this.#peers.send(node, words)) {
         receivers += there;
