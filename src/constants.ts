@@ -98,6 +98,7 @@ export const RAFT_DEFAULTS = {
   uncommittedBytesMax: UNCOMMITTED_BYTES_MAX,
   unsyncedMsMax: 1000,
   unsyncedBytesMax: 8 * 1024 * 1024,
+  recoveryWaitMs: 10_000,
   preVote: true,
   checkQuorum: true,
   quorumTimeouts: 3,

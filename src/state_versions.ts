@@ -195,4 +195,6 @@ export const SINCE = {
   unsyncedScripts: 9,
   /** The stream for Redis replicas records that none is connected. */
   idleStream: 9,
+  /** Votes say whether the voter may have forgotten entries, and a loss starts a new timeline. */
+  timelines: 9,
 } as const;

@@ -253,7 +253,10 @@ export class HttpApp {
     const sender = this.#senders.identify(request, target.query);
     if (isRefusal(sender)) return undefined;
     const { minIndex } = sender.requestOptions;
-    if (minIndex > 0 && minIndex > this.#executor.state().index) return undefined;
+    if (minIndex > 0) {
+      const index = this.#executor.timelines.indexOf(minIndex) ?? Infinity;
+      if (index > this.#executor.state().index) return undefined;
+    }
     const response = isJson
       ? this.#requests.inJson(request, path, sender)
       : this.#requests.inPath(request, target, sender);

@@ -319,6 +319,7 @@ export class NodeCore {
       log,
       applied: ops.applied.index,
       ...RAFT_DEFAULTS,
+      mayHaveForgotten: log.hasUnsynced,
       noopData: numbers(log.identity.runs[0] ?? 0),
       random: () => randomFraction(entropy),
       ...this.#options.raft,

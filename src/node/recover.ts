@@ -2,8 +2,10 @@ import { randomBytes } from "node:crypto";
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../base/assert.ts";
+import { SYSTEM_CLOCK } from "../base/clock.ts";
 import { encodeConfiguration, memberIds } from "../raft/membership.ts";
 import type { Configuration, NodeId } from "../raft/types.ts";
+import { recoveryData } from "../server/cluster/lost_writes.ts";
 import { type NodeStorage, openNodeStorage } from "../server/node_storage.ts";
 import { MEMBERSHIP } from "../storage/repair_records.ts";
 import { loadSqlite } from "../storage/sqlite/load.ts";
@@ -90,11 +92,11 @@ export class Recovery {
     const index = log.lastIndex + 1;
     const term = log.hardState.term + 1;
     const data = encodeConfiguration(this.#alone(nodeId));
-    log.append([{ index, term, kind: "configuration", data }], {
-      term,
-      votedFor: nodeId,
-      commit: index,
-    });
+    log.append([
+      { index, term, kind: "configuration", data },
+      // Clients may know later entries, which only the other nodes had.
+      { index: index + 1, term, kind: "noop", data: recoveryData(SYSTEM_CLOCK.wallMs()) },
+    ], { term, votedFor: nodeId, commit: index + 1 });
     return clusterId;
   }
 

@@ -1,6 +1,7 @@
 import { becomeFollower } from "./follower.ts";
 import { becomeLeader } from "./leader.ts";
 import { isSoleVoter, isVoter, voteResult } from "./quorum.ts";
+import { judgeMajority } from "./recovery.ts";
 import type { RaftState } from "./state.ts";
 import type { NodeId, VoteResponse } from "./types.ts";
 
@@ -41,10 +42,14 @@ function eachOtherVoter(state: RaftState, visit: (id: NodeId) => void): void {
 /** Starts with a pre-vote when the options say so (thesis, 9.6). The term stays the same then. */
 export function startElection(state: RaftState): void {
   if (!state.options.preVote) return startVote(state, false);
+  // The wait for other voters counts only while a majority answers.
+  if (state.role === "pre_candidate" && voteResult(state.configuration, state.votes) !== "won") {
+    state.waitingSinceMs = undefined;
+  }
   state.role = "pre_candidate";
   state.leader = 0;
   state.votes.clear();
-  state.votes.set(state.id, true);
+  countVote(state, state.id, true, state.recovery !== undefined);
   state.resetTimer();
   state.isTransfer = false;
   if (!electionDecided(state)) requestVotes(state);
@@ -84,20 +89,33 @@ function requestVotes(state: RaftState): void {
   });
 }
 
+function countVote(state: RaftState, id: NodeId, isGranted: boolean, isForgetful: boolean): void {
+  state.votes.set(id, isGranted);
+  if (isForgetful) state.forgetfulVoters.add(id);
+  else state.forgetfulVoters.delete(id);
+}
+
 /** Acts on the votes received so far. Returns whether they ended the vote or pre-vote. */
 function electionDecided(state: RaftState): boolean {
   const result = voteResult(state.configuration, state.votes);
   if (result === "pending") return false;
-  if (result === "lost") becomeFollower(state, state.term, 0);
-  else if (state.role === "pre_candidate") startVote(state, false);
-  else becomeLeader(state);
+  if (result === "lost") {
+    becomeFollower(state, state.term, 0);
+    return true;
+  }
+  const log = judgeMajority(state);
+  if (log === "pending") return false;
+  if (state.role === "pre_candidate") startVote(state, false);
+  else becomeLeader(state, log === "best");
   return true;
 }
 
 export function stepVoteResponse(state: RaftState, message: VoteResponse): void {
   if (message.preVote !== (state.role === "pre_candidate")) return;
   if (state.votes.has(message.from)) return;
-  state.votes.set(message.from, message.granted);
+  // That voter has a later log, and can be reached: it is the one to elect (V5).
+  if (message.preVote && !message.granted) state.waitingSinceMs = undefined;
+  countVote(state, message.from, message.granted, message.mayHaveForgotten === true);
   electionDecided(state);
 }
 
@@ -106,6 +124,6 @@ export function ownVotePersisted(state: RaftState): void {
   const { log } = state;
   if (state.role !== "candidate" || state.votes.has(state.id)) return;
   if (log.durableTerm !== state.term || log.durableVote !== state.id) return;
-  state.votes.set(state.id, true);
+  countVote(state, state.id, true, state.recovery !== undefined);
   electionDecided(state);
 }

@@ -1,4 +1,5 @@
 import { decodeConfiguration } from "./membership.ts";
+import { hasLossMark, newRecovery } from "./recovery.ts";
 import type { RaftState } from "./state.ts";
 import type {
   AppendRequest,
@@ -144,6 +145,8 @@ function takeEntries(
   }
   state.mustSync ||= !mayDelay;
   if (first <= log.lastIndex) {
+    // The entries may have been committed in memory, and the mark is not committed yet (R4).
+    if (hasLossMark(entries[from])) state.recovery = newRecovery(state.options.random);
     log.truncateFrom(first);
     state.configurationsTruncated(first);
     state.takeBackAcknowledgements(first);
@@ -251,6 +254,7 @@ export function respondVote(state: RaftState, request: VoteRequest, granted: boo
     term: granted ? request.term : state.term,
     preVote: request.preVote,
     granted,
+    ...state.recovery && { mayHaveForgotten: true },
   });
 }
 

@@ -18,14 +18,16 @@ import type {
   Refusal,
 } from "./types.ts";
 import { advanceMemoryCommit, isMemoryPath } from "./memory_commit.ts";
+import { withLossMark } from "./recovery.ts";
 
 const NO_DATA = new Uint8Array(0);
 
 /**
  * Becomes the leader. It appends a no-op of its own term, so that all earlier entries can commit
- * (sections 5.4.2 and 8).
+ * (sections 5.4.2 and 8). With `mayLackEntries`, that no-op has the loss mark.
  */
-export function becomeLeader(state: RaftState): void {
+export function becomeLeader(state: RaftState, mayLackEntries: boolean): void {
+  state.waitingSinceMs = undefined;
   state.role = "leader";
   state.leader = state.id;
   state.votes.clear();
@@ -36,7 +38,8 @@ export function becomeLeader(state: RaftState): void {
   leading.self.match = log.persisted;
   leading.beginRound(state.nowMs);
   state.leading = leading;
-  const { data } = state.appendOwn("noop", state.options.noopData ?? NO_DATA, undefined);
+  const run = state.options.noopData ?? NO_DATA;
+  const { data } = state.appendOwn("noop", mayLackEntries ? withLossMark(run) : run, undefined);
   leading.uncommittedBytes = data.length;
   roundsAnswered(state, leading);
 }
@@ -153,6 +156,7 @@ export function advanceCommit(state: RaftState, leading: Leadership): void {
     leading.uncommittedBytes -= entry.data.length;
   }
   log.commitTo(index);
+  state.recovery = undefined;
   state.forgetConfigurations();
   stepDownWhenRemoved(state, leading);
 }

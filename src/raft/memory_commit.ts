@@ -1,11 +1,12 @@
+import { assert } from "../base/assert.ts";
 import type { Leadership } from "./leadership.ts";
 import { isJoint } from "./membership.ts";
 import type { Progress } from "./progress.ts";
 import type { RaftState } from "./state.ts";
 import type { AppendRequest } from "./types.ts";
 
-// Entries of `memory` durability are also committed once every voter has received them. If a
-// minority then forgets one, each election still includes a voter that refuses a log without it.
+// Entries of `memory` durability are also committed once every voter has received them, so any
+// voter that has not crashed since refuses a log without them. See docs/protocol.md, C2 and C3.
 
 function isChanging({ configuration, configurationIndex, log }: RaftState): boolean {
   return configurationIndex > log.commit || isJoint(configuration);
@@ -38,6 +39,12 @@ export function advanceMemoryCommit(state: RaftState, leading: Leadership): void
   if (waiting.length === 0 || log.applied < log.commit || !state.countsUnsynced) return;
   const received = receivedByAll(state, leading);
   while (waiting[0] === log.visible + 1 && waiting[0] <= received) {
+    assert(
+      log.commit >= leading.termStartIndex,
+      "I4: the term's no-op is committed on disks first",
+    );
+    assert(log.term(waiting[0]) === state.term, "I4: a leader commits its own entries in memory");
+    assert(state.recovery === undefined, "I5: a leader that commits in memory remembers");
     log.memoryCommit = waiting.shift() as number;
   }
 }

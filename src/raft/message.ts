@@ -1,5 +1,12 @@
 import { decodeConfiguration, encodeConfiguration } from "./membership.ts";
-import type { AppendRequest, Entry, EntryKind, Message, SnapshotMeta } from "./types.ts";
+import type {
+  AppendRequest,
+  Entry,
+  EntryKind,
+  Message,
+  SnapshotMeta,
+  VoteResponse,
+} from "./types.ts";
 import { ByteReader, ByteWriter, DecodeError } from "./wire.ts";
 
 /** A type's position in this list is its byte on the wire, so add new types only at the end. */
@@ -16,6 +23,10 @@ const MESSAGE_TYPES = [
   "receipt",
   // An append with the part `memory`.
   "memory_append",
+  "recovery",
+  "recovery_response",
+  // A vote response with `mayHaveForgotten`.
+  "forgetful_vote_response",
 ] as const;
 
 const ENTRY_KINDS: readonly EntryKind[] = ["normal", "noop", "configuration"];
@@ -35,13 +46,18 @@ interface Header {
 /** Encodes a message for the peer transport. The `local` of entries is not sent. */
 export function encodeMessage(message: Message): Uint8Array {
   const writer = new ByteWriter(expectedBytes(message));
-  const hasMemory = message.type === "append" && message.memory !== undefined;
-  writer.byte(MESSAGE_TYPES.indexOf(hasMemory ? "memory_append" : message.type));
+  writer.byte(MESSAGE_TYPES.indexOf(wireType(message)));
   writer.uint(message.from);
   writer.uint(message.to);
   writer.uint(message.term);
   encodeBody(writer, message);
   return writer.finish();
+}
+
+function wireType(message: Message): typeof MESSAGE_TYPES[number] {
+  if (message.type === "append" && message.memory !== undefined) return "memory_append";
+  const isForgetful = message.type === "vote_response" && message.mayHaveForgotten;
+  return isForgetful ? "forgetful_vote_response" : message.type;
 }
 
 function expectedBytes(message: Message): number {
@@ -91,6 +107,13 @@ function encodeBody(writer: ByteWriter, message: Message): void {
       return;
     case "install_snapshot_response":
       writer.uint(message.index);
+      return;
+    case "recovery":
+      writer.uint(message.nonce);
+      return;
+    case "recovery_response":
+      writer.uint(message.nonce);
+      writer.uint(message.lastIndex);
       return;
     case "timeout_now":
   }
@@ -174,6 +197,15 @@ function decodeBody(
       };
     case "vote_response":
       return { type, from, to, term, preVote: reader.boolean(), granted: reader.boolean() };
+    case "forgetful_vote_response":
+      return {
+        ...decodeBody(reader, "vote_response", header) as VoteResponse,
+        mayHaveForgotten: true,
+      };
+    case "recovery":
+      return { type, from, to, term, nonce: reader.uint() };
+    case "recovery_response":
+      return { type, from, to, term, nonce: reader.uint(), lastIndex: reader.uint() };
     case "heartbeat":
       return { type, from, to, term, commit: reader.uint(), round: reader.uint() };
     case "heartbeat_response":

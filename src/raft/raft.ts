@@ -37,6 +37,7 @@ import {
 } from "./leader.ts";
 import { isReplica } from "./membership.ts";
 import { ReadyMaker } from "./ready.ts";
+import { continueRecovery, stepRecovery, stepRecoveryResponse } from "./recovery.ts";
 import { RaftState } from "./state.ts";
 import { signsOfLife } from "./signs_of_life.ts";
 import { hasLease, statusOf } from "./status.ts";
@@ -219,11 +220,15 @@ export class Raft implements RaftCore {
         }
         return;
       case "append":
-        if (this.#acceptLeader(message.from)) stepAppend(state, message);
-        return;
+        if (!this.#acceptLeader(message.from)) return;
+        stepAppend(state, message);
+        return continueRecovery(state);
       case "heartbeat":
-        if (this.#acceptLeader(message.from)) stepHeartbeat(state, message);
-        return;
+        if (!this.#acceptLeader(message.from)) return;
+        stepHeartbeat(state, message);
+        return continueRecovery(state);
+      case "recovery_response":
+        return stepRecoveryResponse(state, message);
       case "install_snapshot":
         if (this.#acceptLeader(message.from)) stepInstallSnapshot(state, message);
         return;
@@ -235,6 +240,7 @@ export class Raft implements RaftCore {
     if (leading === undefined) return;
     if (message.type === "append_response") stepAppendResponse(state, leading, message);
     else if (message.type === "receipt") stepReceipt(state, leading, message);
+    else if (message.type === "recovery") stepRecovery(state, leading, message);
     else if (message.type === "heartbeat_response") stepHeartbeatResponse(state, leading, message);
     else stepInstallSnapshotResponse(state, leading, message);
   }
@@ -358,6 +364,10 @@ export class Raft implements RaftCore {
   get uncommitted(): number {
     const { log } = this.#state;
     return log.lastIndex - log.visible;
+  }
+
+  get mayHaveForgotten(): boolean {
+    return this.#state.recovery !== undefined;
   }
 
   get durableIndex(): number {

@@ -2,6 +2,7 @@ import { assert } from "../base/assert.ts";
 import type { Leadership } from "./leadership.ts";
 import { RaftLog } from "./log.ts";
 import { decodeConfiguration } from "./membership.ts";
+import { newRecovery, type Recovery } from "./recovery.ts";
 import type {
   Configuration,
   Entry,
@@ -74,6 +75,12 @@ export class RaftState {
 
   /** The votes or pre-votes of the current election. */
   readonly votes = new Map<NodeId, boolean>();
+  /** Those among the senders that may have forgotten entries. */
+  readonly forgetfulVoters = new Set<NodeId>();
+  /** Since when a majority of such voters has waited for the others. */
+  waitingSinceMs: number | undefined;
+  /** Set while this node may have forgotten entries. */
+  recovery: Recovery | undefined;
   votesAskedMs = 0;
   /** Whether the old leader asked this node to start the election (leadership transfer). */
   isTransfer = false;
@@ -113,6 +120,7 @@ export class RaftState {
     this.log = new RaftLog(options);
     this.term = Math.max(options.hardState.term, this.log.lastTerm);
     this.votedFor = this.term === options.hardState.term ? options.hardState.votedFor : 0;
+    if (options.mayHaveForgotten) this.recovery = newRecovery(options.random);
     this.restartHold = options.checkQuorum && this.term > 0;
     this.configurations = [{
       index: options.log.firstIndex - 1,
@@ -231,6 +239,7 @@ export class RaftState {
   leaderHeard(from: NodeId): void {
     this.leader = from;
     this.heard = true;
+    this.waitingSinceMs = undefined;
     this.timerStartMs = this.nowMs;
     this.#holdMs = this.options.electionTimeoutMs;
     this.#lostTimeoutMs = Infinity;

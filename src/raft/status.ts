@@ -48,5 +48,6 @@ export function statusOf(state: RaftState): RaftStatus {
     round: leading?.rounds.last ?? 0,
     confirmedMs: leading?.rounds.sentMs(leading.roundConfirmed) ?? -Infinity,
     transferTarget: leading === undefined ? 0 : leading.transferTarget,
+    awaitsVoters: state.waitingSinceMs !== undefined,
   };
 }

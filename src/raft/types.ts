@@ -8,7 +8,7 @@ export type NodeId = number;
 
 /**
  * - `normal`: an opaque batch of commands.
- * - `noop`: the entry that a new leader appends first. It has no effect.
+ * - `noop`: the entry that a new leader appends first. It may have the loss mark (recovery.ts).
  * - `configuration`: an encoded Configuration, in effect as soon as it is in the log.
  */
 export type EntryKind = "normal" | "noop" | "configuration";
@@ -167,7 +167,9 @@ export type Message =
   | HeartbeatResponse
   | InstallSnapshot
   | InstallSnapshotResponse
-  | TimeoutNow;
+  | TimeoutNow
+  | RecoveryRequest
+  | RecoveryResponse;
 
 interface MessageBase {
   readonly from: NodeId;
@@ -224,6 +226,22 @@ export interface VoteResponse extends MessageBase {
   readonly type: "vote_response";
   readonly preVote: boolean;
   readonly granted: boolean;
+  /** Set if the voter may lack entries that it had received before a crash. */
+  readonly mayHaveForgotten?: true;
+}
+
+/** A node that may have forgotten entries asks its leader how far the log goes. */
+export interface RecoveryRequest extends MessageBase {
+  readonly type: "recovery";
+  /** Drawn after the crash. The answer returns it, and so cannot be from before. */
+  readonly nonce: number;
+}
+
+export interface RecoveryResponse extends MessageBase {
+  readonly type: "recovery_response";
+  readonly nonce: number;
+  /** The leader's last entry, which is of its own term. */
+  readonly lastIndex: number;
 }
 
 export interface HeartbeatRequest extends MessageBase {
@@ -302,6 +320,10 @@ export interface RaftOptions {
   /** With older or more unsynced entries than this, a node counts only synced ones. No default limit. */
   readonly unsyncedMsMax?: number;
   readonly unsyncedBytesMax?: number;
+  /** Whether the last run may have crashed with entries that counted before they were synced. */
+  readonly mayHaveForgotten?: boolean;
+  /** How long a majority that may have forgotten entries waits for the other voters; 0 unless given. */
+  readonly recoveryWaitMs?: number;
   readonly preVote: boolean;
   readonly checkQuorum: boolean;
   /** After how many election timeouts without a quorum a leader steps down; 1 unless given. */
@@ -362,6 +384,8 @@ export interface RaftStatus {
   /** When the leader was last heard from, on the clock of `tick`; -Infinity: never. */
   readonly contactMs: number;
   readonly transferTarget: NodeId;
+  /** Whether this node has a majority of votes, but waits for a voter that remembers. */
+  readonly awaitsVoters: boolean;
 }
 
 /** The interface of the Raft core. `Raft` in raft.ts implements it. */
@@ -381,6 +405,11 @@ export interface RaftCore {
   propose(data: Uint8Array, local?: unknown, inMemory?: boolean): Proposed;
   /** Whether entries that this node has not synced may count towards a commit; false by default. */
   countsUnsynced: boolean;
+  /**
+   * Whether this node may lack entries that were committed in memory. While it is set, the next run
+   * must start with the option of this name.
+   */
+  readonly mayHaveForgotten: boolean;
   /** The last entry that is committed by the disks of a majority, and durable on this node. */
   readonly durableIndex: number;
   /** As `LogReader.entries`, with the entries that are not durable yet. */

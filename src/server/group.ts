@@ -168,6 +168,7 @@ export class RaftGroup {
     const memory = this.memory = new MemoryDurability({
       ...common,
       driver: () => this.driver,
+      lostWrites: this.lostWrites,
       proposeOwn: (argv, version) => this.writes.proposeOwn(argv, version),
       onDurable: () => options.deadlines.noteActivity(),
     });
@@ -256,7 +257,7 @@ export class RaftGroup {
         ops.readTogether(() => this.#apply(entries));
         return this.#slices.isOver ? ops.applied.index : undefined;
       },
-      send: (messages) => link.send(messages),
+      send: (messages) => link.send(memory.asKnown(messages)),
       readable: (id, index) => reads.confirmed(id, index),
       unreadable: (id) => reads.failed(id),
       roleChanged: (change) => this.#roleChanged(change),
@@ -294,11 +295,15 @@ export class RaftGroup {
     return this.#machine.position;
   }
 
-  /** Resolves to whether this node applies an entry before a request's time is up. */
-  whenApplied(index: number): Promise<boolean> {
-    if (index <= this.ops.applied.index) return Promise.resolve(true);
+  /** Resolves to whether this node reaches a client's position before a request's time is up. */
+  whenReached(position: number): Promise<boolean> {
+    if (position <= this.#appliedPosition) return Promise.resolve(true);
     this.#deadlines.noteActivity();
-    return this.#appliedWaiters.wait(index, this.monotonicMs() + this.#options.requestTimeoutMs);
+    return this.#appliedWaiters.wait(position, this.monotonicMs() + this.#options.requestTimeoutMs);
+  }
+
+  get #appliedPosition(): number {
+    return this.#options.metadata.settings.timelines.positionOf(this.ops.applied.index);
   }
 
   /** The last applied entry that is on this node's disk, and on those of a majority. */
@@ -492,8 +497,8 @@ export class RaftGroup {
 
   /** Proposes the leader's own commands. Returns false while clients' commands must wait. */
   #proposeOwn(): boolean {
-    if (!this.memory.propose()) return false;
     if (!this.drops.propose() || !this.versions.propose()) return false;
+    if (!this.memory.propose()) return false;
     if (!this.memoryBudget.propose() || !this.#databaseCount.propose()) return false;
     if (!this.#popDelivery.propose()) return false;
     this.#lateKeys.propose();
@@ -512,16 +517,23 @@ export class RaftGroup {
       this.#machine.apply(entry);
       this.#digests.applied(this.ops.applied);
       if (entry.kind === "normal") this.writes.entryApplied();
-      else if (entry.kind === "noop") this.onTermApplied();
+      else if (entry.kind === "noop") this.#noopApplied(entry);
       if (entry.index === this.#afterEntry?.index) this.#afterEntry.run();
       if (this.#slices.endsAfter(entry.index)) break;
     }
     this.memory.applied(before, entries[this.ops.applied.index - entries[0].index]);
     this.#options.clients.entriesApplied(bytes);
     if (this.time.applied(this.#leadership, this.#machine.exactTimeMs)) this.#scheduler.schedule();
-    this.#appliedWaiters.applied(this.ops.applied.index);
+    this.#appliedWaiters.applied(this.#appliedPosition);
     this.reads.runConfirmed();
     this.#checkDataLimits();
+  }
+
+  #noopApplied(entry: Entry): void {
+    this.memory.noopApplied(entry);
+    this.onTermApplied();
+    // Commands may have waited for it, to be forwarded.
+    this.#scheduler.schedule();
   }
 
   /** The size of the data may have changed: evicts keys if it exceeds a limit. */
@@ -536,7 +548,6 @@ export class RaftGroup {
     this.#role = role;
     this.writes.leaderChanged();
     this.reads.leaderChanged();
-    this.memory.roleChanged(isLeader);
     this.drops.roleChanged(isLeader);
     this.versions.roleChanged(isLeader);
     this.memoryBudget.roleChanged(isLeader);
@@ -564,8 +575,7 @@ export class RaftGroup {
       if (type === "vote" || type === "vote_response" || type === "timeout_now") {
         this.raft.tick(this.monotonicMs());
       }
-      if (message.type === "append") this.memory.receiving(message);
-      this.raft.step(message);
+      this.memory.step(message);
     } catch (error) {
       this.#options.fatal(error);
     }
@@ -580,7 +590,7 @@ export class RaftGroup {
       this.writes.snapshotInstalled();
       this.#machine.snapshotInstalled();
       this.driver.snapshotInstalled(index);
-      this.#appliedWaiters.applied(index);
+      this.#appliedWaiters.applied(this.#appliedPosition);
       this.reads.runConfirmed();
     });
     this.#deadlines.review();

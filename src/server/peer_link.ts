@@ -25,7 +25,7 @@ export interface PeerRun {
   readonly incarnation: number;
   /** The newest version of the state machine that it knows. */
   readonly knows: number;
-  /** Whether it has crashed with unsynced entries, and has not caught up since. */
+  /** Whether it had crashed with unsynced entries when it connected, and not caught up since. */
   readonly mayHaveForgotten?: boolean;
 }
 

@@ -235,6 +235,10 @@ export interface RedisOperations {
   // --- the state machine ---------------------------------------------------------------------
   /** The state of the last `setApplied`. */
   readonly applied: Readonly<AppliedState>;
+  /**
+   * Leaves out at least `count` versions, and all up to `upTo`. Returns how many it has left out.
+   */
+  skipVersions(count: number, upTo: number): number;
   /** Records the applied state. It becomes durable together with all earlier changes. */
   setApplied(state: Readonly<AppliedState>): void;
   /**

@@ -45,7 +45,7 @@ const IDENTITY = {
   address,
   /** Absent before 0.4.0. */
   history: v.optional(HistorySchema),
-  /** Whether it has crashed with unsynced entries, and has not caught up since. */
+  /** Whether it may have forgotten entries. Votes to and from 0.4.0 cannot say so. */
   mayHaveForgotten: v.optional(v.boolean()),
 };
 const IdentitySchema = v.object(IDENTITY);

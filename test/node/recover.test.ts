@@ -77,7 +77,7 @@ test("the node is a new cluster's only member, and all of its log is committed",
   const { log } = storage;
   expect(log.identity).toMatchObject({ clusterId, nodeId: 2 });
   expect(log.identity!.incarnation).toBeGreaterThan(4);
-  expect(log.hardState).toEqual({ term: 6, votedFor: 2, commit: 4 });
+  expect(log.hardState).toEqual({ term: 6, votedFor: 2, commit: 5 });
   const entries = log.entries(1, 5, 1e6)!;
   expect(entries.map(({ term }) => term)).toEqual([2, 2, 2, 6]);
   expect(decodeConfiguration(entries[3].data)).toEqual({
@@ -114,7 +114,7 @@ test("it then leads without anybody else, from the first tick, and hands out eve
     }
   }
   expect(raft.status()).toMatchObject({ role: "leader", configuration: { voters: [2] } });
-  expect(committed).toEqual([1, 2, 3, 4, 5]);
+  expect(committed).toEqual([1, 2, 3, 4, 5, 6]);
   await storage.close();
 });
 

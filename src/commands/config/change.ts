@@ -7,8 +7,8 @@ import { defaultUser } from "../acl/user.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { since } from "../since.ts";
-import { LOST_WRITES } from "../../storage/metadata/lost_writes.ts";
 import { withPopDelivery } from "./pop_delivery.ts";
+import { LOST_WRITES, type LostWrites, lostWritesIn } from "../../storage/metadata/lost_writes.ts";
 
 /** Names the log command with the settings of CONFIG SET for all nodes. No client can send it. */
 export const SETTINGS_NAME = "\0settings";
@@ -36,6 +36,7 @@ function change(context: DataContext, argv: readonly Bytes[]): Reply {
     if (argv[i] === DATABASES_IN_EFFECT && Number(argv[i + 1]) < settings.databaseCount) continue;
     if (argv[i] === PASSWORD) setPassword(context, argv[i + 1]);
     else if (isCleared(context, argv[i], argv[i + 1])) settings.delete(argv[i]);
+    else if (argv[i].startsWith(LOST_WRITES)) recordLoss(context, argv[i], argv[i + 1]);
     else settings.set(argv[i], argv[i + 1]);
   }
   return OK;
@@ -43,6 +44,24 @@ function change(context: DataContext, argv: readonly Bytes[]): Reply {
 
 function isCleared({ version }: DataContext, name: Bytes, value: Bytes): boolean {
   return value === "" && name.startsWith(LOST_WRITES) && version >= SINCE.lostWrites;
+}
+
+/** Stores the record of a loss, and starts a timeline unless the leader's no-op has done that. */
+function recordLoss(
+  { ops, settings, version, wallMs }: DataContext,
+  name: Bytes,
+  json: Bytes,
+): void {
+  assert(settings !== undefined, "it runs where the state is changed");
+  const known = lostWritesIn(settings);
+  settings.set(name, json);
+  if (version < SINCE.timelines) return;
+  const { from, to, folder } = JSON.parse(json) as LostWrites;
+  // Several nodes may report the same loss.
+  const isKnown = known.some((lost) => lost.from === from && !lost.folder === !folder);
+  if (isKnown || from > ops.applied.index + 1) return;
+  if (folder !== undefined) settings.timelines.start(ops, from, wallMs);
+  else if (to === undefined) settings.timelines.start(ops, from);
 }
 
 /** Replaces all passwords of the default user by this one, as Redis does. Its rules stay. */

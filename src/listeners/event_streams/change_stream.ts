@@ -4,8 +4,9 @@ import { databaseNumber } from "../../server/tenants/ids.ts";
 import { type EventSource, lastEvent, PIECE_CHARS } from "./event_stream.ts";
 import { type ChangeSource, HttpProblem, notWithShards } from "../http/types.ts";
 
-/** The position of a reader: it has received all changes before the log entry `index`, and … */
+/** The position of a reader: it has received all changes before the entry `index`, and … */
 export interface ChangeCursor {
+  /** As clients see it: a position of the timelines. */
   readonly index: number;
   /** … the first `seen` changes of that entry; Infinity: all of them. */
   readonly seen: number;
@@ -36,14 +37,25 @@ export function parseCursor(text: string): ChangeCursor | undefined {
   };
 }
 
-/** Returns the error if changes after the cursor have been trimmed; undefined if all exist. */
-export function goneProblem(trimmedIndex: number, cursor: ChangeCursor): HttpProblem | undefined {
-  if (cursor.index > trimmedIndex) return undefined;
-  if (cursor.index === trimmedIndex && cursor.seen === Infinity) return undefined;
-  const oldest = trimmedIndex + 1;
-  return new HttpProblem(410, `ERR the changes before index ${oldest} are gone`, {
-    members: { oldest },
-  });
+/**
+ * Returns the error if the cursor's entry is lost, or changes after it have been trimmed; undefined
+ * if all exist. Those up to the entry `replacedAt` count as trimmed.
+ */
+export function goneProblem(
+  changes: ChangeSource,
+  cursor: ChangeCursor,
+  replacedAt = 0,
+): HttpProblem | undefined {
+  const trimmedIndex = Math.max(changes.trimmedIndex, replacedAt);
+  const index = changes.timelines.indexOf(cursor.index);
+  if (index !== undefined && index >= trimmedIndex + Number(cursor.seen !== Infinity)) {
+    return undefined;
+  }
+  const oldest = changes.timelines.positionOf(trimmedIndex + 1);
+  const text = index === undefined
+    ? `ERR index ${cursor.index} was lost in a crash or a restore: read the data again`
+    : `ERR the changes before index ${oldest} are gone`;
+  return new HttpProblem(410, text, { members: { oldest } });
 }
 
 /** Streams the changes after a cursor, then new ones, as far as they pass a filter. */
@@ -78,13 +90,14 @@ export class ChangeStream implements EventSource {
       return `${text}id: 0\n${dropped(NO_FEED.text.slice("ERR ".length))}`;
     }
     while (text.length < PIECE_CHARS) {
-      const gone = goneProblem(this.#changes.trimmedIndex, this.#cursor);
+      const index = this.#changes.timelines.indexOf(this.#cursor.index);
+      const gone = goneProblem(this.#changes, this.#cursor);
       if (gone !== undefined) {
         this.isOver = this.isDropped = true;
-        return text + dropped(`too slow: ${gone.text.slice("ERR ".length)}`, gone.members);
+        const cause = index === undefined ? "" : "too slow: ";
+        return text + dropped(cause + gone.text.slice("ERR ".length), gone.members);
       }
-      const { index, seen } = this.#cursor;
-      const entries = this.#changes.read(seen === Infinity ? index : index - 1);
+      const entries = this.#changes.read(this.#cursor.seen === Infinity ? index! : index! - 1);
       if (entries.length === 0) return text;
       for (const entry of entries) {
         text += this.#eventsOf(entry);
@@ -114,10 +127,11 @@ export class ChangeStream implements EventSource {
   }
 
   #eventsOf(entry: EntryChanges): string {
-    const { index, changes } = entry;
+    const { changes } = entry;
+    const index = this.#changes.timelines.positionOf(entry.index);
     const from = index === this.#cursor.index ? this.#cursor.seen : 0;
     this.#cursor = { index, seen: Infinity };
-    const events = formatted(entry);
+    const events = formatted(entry, index);
     let text = "";
     for (let at = from; at < changes.length; at++) {
       if (concerns(changes[at], this.#filter)) text += events[at];
@@ -127,18 +141,18 @@ export class ChangeStream implements EventSource {
 }
 
 /** The formatted events by entry. Up-to-date readers all need the same entries. */
-const FORMATTED = new WeakMap<EntryChanges, readonly string[]>();
+const FORMATTED = new WeakMap<EntryChanges, { index: number; events: readonly string[] }>();
 
-function formatted(entry: EntryChanges): readonly string[] {
-  let events = FORMATTED.get(entry);
-  if (events === undefined) {
-    const { index, changes } = entry;
-    events = changes.map((change, at) => {
-      const id = at === changes.length - 1 ? `${index}` : `${index}-${at}`;
-      return `id: ${id}\ndata: ${changeJson(entry, change)}\n\n`;
-    });
-    FORMATTED.set(entry, events);
-  }
+/** The events of an entry at the position `index`, which changes if a loss is reported late. */
+function formatted(entry: EntryChanges, index: number): readonly string[] {
+  const known = FORMATTED.get(entry);
+  if (known?.index === index) return known.events;
+  const { timeMs, changes } = entry;
+  const events = changes.map((change, at) => {
+    const id = at === changes.length - 1 ? `${index}` : `${index}-${at}`;
+    return `id: ${id}\ndata: ${changeJson(index, timeMs, change)}\n\n`;
+  });
+  FORMATTED.set(entry, { index, events });
   return events;
 }
 
@@ -149,7 +163,7 @@ function concerns({ db, kind, key }: Change, { prefix, sees }: ChangeFilter): bo
 }
 
 /** `{"index":7,"time":1769860800000,"db":0,"kind":"set","command":"incr","key":"visits"}` */
-function changeJson({ index, timeMs }: EntryChanges, change: Change): string {
+function changeJson(index: number, timeMs: number, change: Change): string {
   const { kind, command, key } = change;
   const db = databaseNumber(change.db);
   const head = { index, time: timeMs, db, kind, ...(command === "" ? {} : { command }) };

@@ -27,13 +27,14 @@ export function changesSource(
   const given = parameters(query);
   if (given instanceof HttpProblem) return given;
   const from = headers.get("last-event-id") ?? given.get("since");
+  const newest = changes.timelines.positionOf(Math.min(appliedIndex, changes.durableIndex()));
   const cursor = from === undefined || from === ""
-    ? { index: Math.min(appliedIndex, changes.durableIndex()), seen: Infinity }
+    ? { index: newest, seen: Infinity }
     : parseCursor(from);
   if (cursor === undefined) {
     return new HttpProblem(400, "ERR since, or Last-Event-ID, must be an index or a former id");
   }
-  const gone = goneProblem(Math.max(changes.trimmedIndex, replacedAt), cursor);
+  const gone = goneProblem(changes, cursor, replacedAt);
   if (gone !== undefined) return gone;
   const prefix = given.get("prefix") ?? "";
   return (wake) => new ChangeStream(changes, cursor, { prefix, sees }, changes.follow(wake));

@@ -56,13 +56,16 @@ export function nodeHeaders(responses: HttpResponses): Middleware {
 /** Refuses unknown senders, and waits for the log index that the request asks for. */
 export function authenticate(
   senders: Senders,
-  executor: Pick<HttpExecutor, "reached">,
+  executor: Pick<HttpExecutor, "reached" | "timelines">,
 ): Middleware {
   return async (c, next) => {
     let sender = orRefuse(await senders.identifyLatest(c.get("incoming"), c.get("target").query));
     const { minIndex } = sender.requestOptions;
     if (minIndex > 0) {
       if (!await executor.reached(minIndex)) throw new Refused(notReached(minIndex));
+      // An SDK sends its sync token with every request, and could not recover from a refusal.
+      const required = Number(c.req.header("balsa-min-index") ?? 0);
+      if (executor.timelines.indexOf(required) === undefined) throw new Refused(lost(required));
       sender = orRefuse(senders.renew(sender));
     }
     c.set("sender", sender);
@@ -81,6 +84,11 @@ export const refuseTenants: Middleware = async (c, next) => {
 export function errors(responses: HttpResponses): ErrorHandler<HttpEnv> {
   return (error, c) =>
     send(c, responses.refusal(error instanceof Refused ? error.refusal : INTERNAL_ERROR));
+}
+
+function lost(index: number): HttpProblem {
+  const remedy = "repeat the writes, or use the Balsa-Index of this response";
+  return new HttpProblem(410, `ERR index ${index} was lost in a crash or a restore: ${remedy}`);
 }
 
 function notReached(index: number): HttpProblem {

@@ -30,14 +30,14 @@ function replyLines(
 
 /** Creates the responses that hold replies of commands, refusals or streams. */
 export class HttpResponses {
-  readonly #executor: Pick<HttpExecutor, "state" | "unread">;
+  readonly #executor: Pick<HttpExecutor, "state" | "timelines" | "unread">;
   readonly #counts: HttpCounts;
   readonly #scheduler: OutputScheduler;
   /** The last lines for JSON: they stay the same until the next write. */
   #last = { lines: "", index: -1, position: 0, node: 0, role: "", clusterId: "" };
 
   constructor(
-    executor: Pick<HttpExecutor, "state" | "unread">,
+    executor: Pick<HttpExecutor, "state" | "timelines" | "unread">,
     counts: HttpCounts,
     scheduler: OutputScheduler,
   ) {
@@ -50,7 +50,8 @@ export class HttpResponses {
   #lines(position?: Position, contentType = JSON_TYPE): Bytes {
     const state = this.#executor.state();
     const { node, role, clusterId } = state;
-    const { index, position: at } = position ?? { index: state.index, position: 0 };
+    const index = this.#executor.timelines.positionOf(position?.index ?? state.index);
+    const at = position?.position ?? 0;
     const last = this.#last;
     const isSame = index === last.index && at === last.position && contentType === JSON_TYPE &&
       node === last.node && role === last.role && clusterId === last.clusterId;

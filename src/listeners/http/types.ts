@@ -9,7 +9,7 @@ import type { PubSub } from "../../server/clients/pubsub.ts";
 import type { UnreadReplies } from "../../server/clients/unread_replies.ts";
 import type { WatchedKey } from "../../server/clients/watches.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
-import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
+import type { ChangeFeed, Positions } from "../../server/monitoring/change_feed.ts";
 import type { ClientTenant } from "../../server/clients/client_tenant.ts";
 import type { TenantId } from "../../server/tenants/ids.ts";
 import type { TenantReport } from "./tenant_types.ts";
@@ -84,8 +84,9 @@ export interface HttpExecutor {
   state(): NodeState;
   /** The consistency of reads whose request asks for none, if this node has one of its own. */
   defaultConsistency(): Consistency | undefined;
-  /** Waits until this node has applied a log entry. Resolves to false if that takes too long. */
-  reached(index: number): Promise<boolean>;
+  readonly timelines: Positions;
+  /** Waits until this node has passed a client's position. Resolves to false if that takes too long. */
+  reached(position: number): Promise<boolean>;
   /** Whether this node can serve requests now, or the reason why not. */
   readiness(): Promise<Readiness>;
   /** The state of the cluster as this node knows it; undefined while it is in no cluster. */
@@ -125,7 +126,7 @@ export interface HttpTenants {
 /** The changes of the latest log entries. */
 export type ChangeSource = Pick<
   ChangeFeed,
-  "durableIndex" | "isSharded" | "trimmedIndex" | "read" | "follow"
+  "durableIndex" | "isSharded" | "trimmedIndex" | "timelines" | "read" | "follow"
 >;
 
 export type HttpStatus = 400 | 401 | 403 | 404 | 405 | 408 | 409 | 410 | 413 | 429 | 500 | 503;

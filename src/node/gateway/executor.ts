@@ -43,7 +43,8 @@ export function makeHttpExecutor(
       return { index: ops.applied.index, node: nodeId, role: ROLES[role], clusterId, isSharded };
     },
     defaultConsistency: () => core.server?.defaultConsistency,
-    reached: (index) => core.group?.whenApplied(index) ?? Promise.resolve(false),
+    timelines: changes.timelines,
+    reached: (position) => core.group?.whenReached(position) ?? Promise.resolve(false),
     readiness: () => readiness(core),
     cluster: () => core.clusterView?.status(),
     shards: () => core.shards?.status(),

@@ -82,7 +82,7 @@ export class HttpGateway {
     const { host, password, token, readonlyToken, corsOrigin, httpHostNames, advertise } = config;
     const feed = new ChangeFeed(
       storage.metadata.changes,
-      storage.metadata.settings.shards,
+      storage.metadata.settings,
       () => core.group?.durableIndex ?? 0,
     );
     const tenantMetrics = new TenantMetrics();

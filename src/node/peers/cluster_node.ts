@@ -439,7 +439,7 @@ export class ClusterNode {
     const isKnown = this.#storage.ops.applied.version >= SINCE.rowChecksums;
     const past = isKnown && {
       history: this.#forks.history,
-      mayHaveForgotten: this.#group?.memory.mayHaveForgotten ?? this.#storage.log.hasUnsynced,
+      mayHaveForgotten: this.#group?.raft.mayHaveForgotten ?? this.#storage.log.hasUnsynced,
     };
     return { ...identity, term: hardState.term, lastIndex, ...past, ...here };
   }

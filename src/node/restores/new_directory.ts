@@ -143,13 +143,16 @@ export class NewDirectory {
 
   /**
    * Continues the log after every index that the former cluster, or another one from the same data,
-   * can have reached. Readers of their change feeds are then refused, instead of missing changes.
+   * can have reached, in a new timeline. Readers of their change feeds are then refused, instead
+   * of missing changes.
    */
   async #skipIndexes(): Promise<void> {
     const { ops, metadata } = this.storage;
     const { index, logTimeMs, wall } = ops.applied;
     if (logTimeMs === 0) return;
-    const ageMs = Math.max(0, SYSTEM_CLOCK.wallMs() - logTimeMs - wall.offsetMs);
+    const nowMs = SYSTEM_CLOCK.wallMs();
+    metadata.settings.timelines.start(ops, index + 1, nowMs + CLOCK_ERROR_MS);
+    const ageMs = Math.max(0, nowMs - logTimeMs - wall.offsetMs);
     const skipped = Math.ceil((ageMs + CLOCK_ERROR_MS) * ENTRIES_PER_MS_MAX);
     ops.setApplied({ ...ops.applied, index: index + skipped });
     ops.flushAll();

@@ -1,10 +1,15 @@
-import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { Buffer } from "node:buffer";
+import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
 import type { DataCommand } from "../../commands/command.ts";
+import { hasLossMark } from "../../raft/recovery.ts";
+import type { Entry } from "../../raft/types.ts";
+import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import {
   LOST_WRITES,
   type LostWrites,
+  lostWritesIn,
   lostWritesNames,
 } from "../../storage/metadata/lost_writes.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
@@ -23,9 +28,7 @@ export class LostWritesRecords {
   }
 
   get all(): readonly LostWrites[] {
-    return lostWritesNames(this.#settings).map((name) => this.#settings.find(name))
-      // Before version 8, a cleared record stays, without a value.
-      .flatMap((text) => text ? JSON.parse(utf8Decode(text)) as LostWrites : []);
+    return lostWritesIn(this.#settings);
   }
 
   /** Records a loss, once however often it is called. Resolves to the error if it fails. */
@@ -43,6 +46,28 @@ export class LostWritesRecords {
     const reply = await this.#runStep(CHANGE_SETTINGS, [SETTINGS_NAME, ...pairs]);
     return reply instanceof ErrorReply ? reply : undefined;
   }
+}
+
+/** The first byte of the no-op with which one node goes on without its cluster. */
+const RECOVERY_MARK = 0xfe;
+
+/** The data of that no-op. */
+export function recoveryData(wallMs: number): Uint8Array {
+  const data = Buffer.alloc(9, RECOVERY_MARK);
+  data.writeDoubleBE(wallMs, 1);
+  return data;
+}
+
+/** Applies a no-op. Returns whether it has started a timeline. */
+export function applyNoop(entry: Entry, ops: RedisOperations, settings: SettingsTable): boolean {
+  const { index, data } = entry;
+  if (hasLossMark(entry)) {
+    settings.set(...recordOf({ node: 0, from: index }));
+    settings.timelines.start(ops, index);
+  } else if (data[0] === RECOVERY_MARK) {
+    settings.timelines.start(ops, index, Buffer.from(data).readDoubleBE(1));
+  } else return false;
+  return true;
 }
 
 /** The name and value of a record. Of possible losses, only the last one is kept. */

@@ -1,13 +1,13 @@
 import { SETTINGS_NAME } from "../../commands/config/change.ts";
-import type { AppendRequest, Entry, NodeId, RaftCore } from "../../raft/types.ts";
+import { hasLossMark } from "../../raft/recovery.ts";
+import type { Entry, Message, NodeId, RaftCore } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { LogStore } from "../../storage/log/types.ts";
 import type { AppliedState, RedisOperations } from "../../storage/redis_operations.ts";
 import type { Metadata } from "../metadata.ts";
 import type { PeerRun } from "../peer_link.ts";
-import { isMajority } from "../../raft/quorum.ts";
 import type { Leadership } from "./leadership.ts";
-import { recordOf } from "./lost_writes.ts";
+import { type LostWritesRecords, recordOf } from "./lost_writes.ts";
 import type { RaftDriver } from "./raft_driver.ts";
 
 /** After this long without a `memory` write, a crash of this node no longer counts as a loss. */
@@ -19,7 +19,10 @@ export interface MemoryDurabilityOptions {
   readonly ops: Pick<RedisOperations, "applied" | "shards">;
   readonly metadata: Pick<Metadata, "stream">;
   readonly leadership: () => Leadership;
-  readonly driver: () => Pick<RaftDriver, "diskFull" | "hasUnwritten">;
+  readonly driver: () => Pick<RaftDriver, "diskFull">;
+  readonly lostWrites: Pick<LostWritesRecords, "all">;
+  /** The newest version that this node knows; by default, its release's. */
+  readonly stateVersion?: number;
   readonly proposeOwn: (argv: readonly string[], version: number) => boolean;
   /** Called when applied entries have become durable. */
   readonly onDurable: () => void;
@@ -30,24 +33,20 @@ export interface MemoryDurabilityOptions {
  * ones are durable, and whether a crash may have lost some. It is idle until the first such write.
  */
 export class MemoryDurability {
-  /** Whether this node has crashed with unsynced entries, and has not caught up with a leader since. */
-  mayHaveForgotten: boolean;
   readonly #options: MemoryDurabilityOptions;
   /** Applied states, oldest first: the last durable one, and the later ones. Empty if all are. */
   readonly #states: Readonly<AppliedState>[] = [];
   #waiting: { readonly index: number; readonly run: () => void }[] = [];
-  /** The connected nodes that had `mayHaveForgotten` when they connected. */
-  readonly #forgetful = new Set<NodeId>();
-  /** With this entry, the node has all that its leader had committed. */
-  #caughtUpAt = Infinity;
-  /** On a new leader: the index before which entries may be lost, until that is in the log. */
+  /** The nodes whose last connection was with a release before 0.5.0. */
+  readonly #earlierPeers = new Map<NodeId, PeerRun>();
+  /** The index before which entries may be lost, until that is recorded; see `noopApplied`. */
   #unreportedAt: number | undefined;
+  #reportedTerm = 0;
   #isUsed = false;
   #usedMs = -Infinity;
 
   constructor(options: MemoryDurabilityOptions) {
     this.#options = options;
-    this.mayHaveForgotten = options.log.hasUnsynced;
   }
 
   /** The last applied entry that is on this node's disk, and on those of a majority. */
@@ -85,18 +84,38 @@ export class MemoryDurability {
     this.#review();
   }
 
-  /** Call it before an append of the leader is handled. */
-  receiving(append: AppendRequest): void {
-    if (append.memory !== undefined) this.use();
-    if (!this.mayHaveForgotten || append.term < this.#options.leadership().term) return;
-    this.#caughtUpAt = Math.max(append.commit, append.memory?.commit ?? 0);
+  /** Hands a message of another node to the core. */
+  step(message: Message): void {
+    const { raft, log } = this.#options;
+    if (message.type === "append" && message.memory !== undefined) this.use();
+    const isForgetful = message.type === "vote_response" &&
+      this.#earlierPeers.get(message.from)?.mayHaveForgotten;
+    raft.step(isForgetful ? { ...message, mayHaveForgotten: true } : message);
+    if (raft.mayHaveForgotten) log.setHasUnsynced(true);
+  }
+
+  /** The messages as their receivers know them: 0.4.0 learns of a crash from the handshake. */
+  asKnown(messages: readonly Message[]): readonly Message[] {
+    if (this.#earlierPeers.size === 0) return messages;
+    return messages.flatMap((message) => {
+      if (!this.#earlierPeers.has(message.to)) return message;
+      if (message.type === "vote_response") return { ...message, mayHaveForgotten: undefined };
+      return message.type === "recovery" || message.type === "recovery_response" ? [] : message;
+    });
+  }
+
+  /** Before version 9, a no-op cannot record a loss. The next leader to propose does that. */
+  noopApplied(entry: Entry): void {
+    const { version } = this.#options.ops.applied;
+    if (version < SINCE.timelines && hasLossMark(entry)) this.#unreportedAt = entry.index;
   }
 
   /** Entries were applied after the state `before`, and `last` is the last of them. */
   applied(before: Readonly<AppliedState>, last: Entry): void {
-    const { raft, ops, leadership } = this.#options;
-    if (this.mayHaveForgotten && last.kind === "normal" && last.term === leadership().term) {
-      this.mayHaveForgotten = last.index < this.#caughtUpAt;
+    const { raft, ops, lostWrites } = this.#options;
+    const from = this.#unreportedAt;
+    if (from !== undefined && lostWrites.all.some((lost) => !lost.to && lost.from >= from)) {
+      this.#unreportedAt = undefined;
     }
     if (last.index > raft.durableIndex) {
       if (this.#states.length === 0) this.#states.push(before);
@@ -121,30 +140,21 @@ export class MemoryDurability {
     for (const { run } of due) run();
   }
 
-  connected({ nodeId, mayHaveForgotten }: PeerRun): void {
-    if (mayHaveForgotten) this.#forgetful.add(nodeId);
-    else this.#forgetful.delete(nodeId);
+  connected(peer: PeerRun): void {
+    const knows = Math.min(peer.knows, this.#options.stateVersion ?? Infinity);
+    if (knows < SINCE.timelines) this.#earlierPeers.set(peer.nodeId, peer);
+    else this.#earlierPeers.delete(peer.nodeId);
   }
 
-  /** A leader lacks committed entries only if all voters that have elected it had forgotten them. */
-  roleChanged(isLeader: boolean): void {
-    this.#unreportedAt = undefined;
-    this.#caughtUpAt = Infinity;
-    if (!isLeader || !this.mayHaveForgotten) return;
-    const { id, configuration, lastIndex } = this.#options.raft.status();
-    if (isMajority(configuration, [id, ...this.#forgetful])) this.#unreportedAt = lastIndex;
-    else this.#caughtUpAt = 0;
-  }
-
-  /** On a new leader: records that writes may have been lost. Returns false if it must try again. */
+  /** On the leader: records the loss that `noopApplied` saw. Returns false if it must try again. */
   propose(): boolean {
     const from = this.#unreportedAt;
     if (from === undefined) return true;
-    const { raft, proposeOwn } = this.#options;
-    const record = recordOf({ node: raft.status().id, from });
+    const { leadership, proposeOwn } = this.#options;
+    if (this.#reportedTerm === leadership().term) return true;
+    const record = recordOf({ node: 0, from });
     if (!proposeOwn([SETTINGS_NAME, ...record], SINCE.lostWrites)) return false;
-    this.#unreportedAt = undefined;
-    this.#caughtUpAt = raft.status().lastIndex;
+    this.#reportedTerm = leadership().term;
     return true;
   }
 
@@ -157,8 +167,10 @@ export class MemoryDurability {
 
   /** Records that a crash or a stop would lose nothing now, if that is so. */
   markSynced(): void {
-    const { log, raft, driver } = this.#options;
-    if (!log.hasUnsynced || this.mayHaveForgotten || driver().hasUnwritten) return;
+    const { log, raft } = this.#options;
+    if (!log.hasUnsynced || raft.mayHaveForgotten) return;
+    const { persistedIndex, lastIndex } = raft.status();
+    if (persistedIndex < lastIndex) return;
     raft.countsUnsynced = false;
     log.setHasUnsynced(false);
   }

@@ -16,6 +16,7 @@ interface Sources {
 }
 
 const NO_SPACE = "disk full";
+const AWAITS_VOTERS = "no leader: waiting for a voter that may have the last memory writes";
 
 /** Whether a node can serve at least reads, and commands that make space on a full disk. */
 export function hasStarted({ ready, reason }: Readiness): boolean {
@@ -29,8 +30,8 @@ export function readinessOf(group: Sources, isStopping: boolean): Readiness {
 
 function obstacle(group: Sources, isStopping: boolean): string {
   if (isStopping) return "stopping";
-  if (group.leadership.leader === 0) return "no leader";
-  const { applied, commit } = group.raft.status();
+  const { applied, commit, awaitsVoters } = group.raft.status();
+  if (group.leadership.leader === 0) return awaitsVoters ? AWAITS_VOTERS : "no leader";
   if (applied < commit || applied === 0) return "applying the log";
   return group.disk.isFull || !group.disk.takesData ? NO_SPACE : "";
 }

@@ -1,7 +1,12 @@
 import type { Change, ChangesTable, EntryChanges } from "../../storage/metadata/changes.ts";
+import type { SettingsTable } from "../../storage/metadata/settings.ts";
 import type { ShardTable } from "../../storage/metadata/shards.ts";
+import type { Timelines } from "../../storage/metadata/timelines.ts";
 
 export type { Change, EntryChanges };
+
+/** Converts between the indexes of the log and the positions that clients see. */
+export type Positions = Pick<Timelines, "positionOf" | "indexOf">;
 
 /** How long changes gather before readers are woken: many entries cost them one wake-up. */
 const GATHER_MS = 5;
@@ -9,15 +14,17 @@ const GATHER_MS = 5;
 /** The changes that this node has applied. It wakes any number of readers when new ones come. */
 export class ChangeFeed {
   readonly durableIndex: () => number;
+  readonly timelines: Timelines;
   readonly #changes: ChangesTable;
   readonly #shards: ShardTable;
   readonly #readers = new Set<() => void>();
   #timer: ReturnType<typeof setTimeout> | undefined;
 
   /** Readers get no changes after `durableIndex`, which a crash of a majority could still lose. */
-  constructor(changes: ChangesTable, shards: ShardTable, durableIndex: () => number) {
+  constructor(changes: ChangesTable, settings: SettingsTable, durableIndex: () => number) {
     this.durableIndex = durableIndex;
-    this.#shards = shards;
+    this.timelines = settings.timelines;
+    this.#shards = settings.shards;
     this.#changes = changes;
     changes.onEntry = () => this.#wakeSoon();
   }
@@ -27,9 +34,10 @@ export class ChangeFeed {
     return this.#shards.isSharded;
   }
 
-  /** Changes of entries up to this one are gone, or lack those of other shards. */
+  /** Changes of entries up to this one are gone, or lack their positions or other shards. */
   get trimmedIndex(): number {
-    return Math.max(this.#changes.trimmedIndex, this.#shards.state.aloneSince);
+    const { aloneSince } = this.#shards.state;
+    return Math.max(this.#changes.trimmedIndex, aloneSince, this.timelines.firstIndex - 1);
   }
 
   /** The changes of the next entries after an index, oldest first; empty if there are none. */

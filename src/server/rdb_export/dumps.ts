@@ -33,11 +33,11 @@ export class Dumps implements DumpsView {
   #beganMs: number | undefined;
 
   constructor(options: DumpsOptions) {
-    const { storage: { directory, disk, ops }, name, place, clock } = options;
+    const { storage: { directory, disk }, name, place, clock } = options;
     this.#options = options;
     this.#path = join(place?.directory ?? directory.path, name);
     this.savedAtMs = disk.modifiedMs(this.#path) ?? clock.wallMs();
-    this.#savedChanges = ops.changeCount;
+    this.#savedChanges = this.#changeCount;
   }
 
   /** The progress of the RDB files that this node is writing, also for exports and replicas. */
@@ -57,12 +57,17 @@ export class Dumps implements DumpsView {
 
   /** The number of changes since the last file. */
   get changes(): number {
-    return Math.max(0, this.#options.storage.ops.changeCount - this.#savedChanges);
+    return Math.max(0, this.#changeCount - this.#savedChanges);
+  }
+
+  get #changeCount(): number {
+    const { ops, metadata } = this.#options.storage;
+    return ops.changeCount - metadata.settings.timelines.skippedVersions;
   }
 
   async save(): Promise<string | undefined> {
-    const { storage: { directory, disk, ops, rdb }, place, clock, logger } = this.#options;
-    const changes = ops.changeCount;
+    const { storage: { directory, disk, rdb }, place, clock, logger } = this.#options;
+    const changes = this.#changeCount;
     this.#beganMs = clock.monotonicMs();
     try {
       const file = await rdb.write(true);

@@ -4,7 +4,7 @@ interface Waiter {
   readonly resolve: (isReached: boolean) => void;
 }
 
-/** Requests that wait until this node has applied an entry. */
+/** Requests that wait until this node has applied an entry. Indexes are clients' positions. */
 export class AppliedWaiters {
   #waiters: Waiter[] = [];
 

@@ -29,6 +29,7 @@ import {
 import { prefetchKeys } from "../entries/key_prefetch.ts";
 import { CallTimer } from "../metrics/call_timer.ts";
 import { digestReply } from "../cluster/digest.ts";
+import { applyNoop } from "../cluster/lost_writes.ts";
 import { NOT_DONE } from "../errors.ts";
 import { shardRefusal } from "../shards/request_route.ts";
 import { SHARD_NAME } from "../shards/shard_command.ts";
@@ -247,6 +248,10 @@ export class StateMachine implements Applying {
       this.#begin(batch, logTimeMs);
       for (const segment of batch.segments) origins = this.#applySegment(segment, origins);
       digest = this.#digest;
+    }
+    const mayStartTimeline = entry.kind === "noop" && applied.version >= SINCE.timelines;
+    if (mayStartTimeline && applyNoop(entry, this.#ops, this.#metadata.settings)) {
+      digest = crc32(entry.data, digest);
     }
     // Recent entries stay in memory for peers, but their decoded batch is not needed any more.
     (entry as { local?: unknown }).local = undefined;

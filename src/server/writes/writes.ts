@@ -174,7 +174,9 @@ export class Writes {
     this.large.feed(!this.#options.raft.hasOtherVoters);
     const { isLeader, leader, term } = this.#options.leadership();
     if (isLeader) return this.#propose();
-    const { identity, link } = this.#options;
+    const { identity, link, ops } = this.#options;
+    // This node's clients may have seen entries that the leader lacks (docs/protocol.md, T2).
+    if (ops.applied.term !== term) return;
     while (leader !== 0 && this.outbox.hasUnsent) {
       const batch = this.outbox.takeUnsent();
       const { nodeId, incarnation } = identity;

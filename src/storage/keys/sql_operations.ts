@@ -437,7 +437,14 @@ export class SqlRedisOperations implements RedisOperations {
     if (bytes !== Infinity && this.unwritten.reserveBytes < -bytes) this.reload();
   }
 
-  /** The number of changes of keys so far. */
+  skipVersions(count: number, upTo: number): number {
+    const { ledger } = this.#state;
+    const skipped = Math.max(count, upTo - ledger.version);
+    ledger.version += skipped;
+    return skipped;
+  }
+
+  /** The number of changes of keys so far, and of skipped versions. */
   get changeCount(): number {
     return this.#state.ledger.version;
   }

@@ -1,9 +1,9 @@
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import type { SettingsTable } from "./settings.ts";
 
 /** Acknowledged writes that the cluster has lost. The record stays until an operator clears it. */
 export interface LostWrites {
-  /** The node that has noticed it. */
+  /** The node that has noticed it; 0 if an election has. */
   readonly node: number;
   /** The lost entries. Without `to`, entries from `from` on may have been lost. */
   readonly from: number;
@@ -14,6 +14,12 @@ export interface LostWrites {
 
 /** The names of the records among the settings begin with this. No parameter does. */
 export const LOST_WRITES = "\0lost ";
+
+export function lostWritesIn(settings: SettingsTable): LostWrites[] {
+  return lostWritesNames(settings).map((name) => settings.find(name))
+    // Before version 8, a cleared record stays, without a value.
+    .flatMap((text) => text ? JSON.parse(utf8Decode(text)) as LostWrites : []);
+}
 
 export function lostWritesNames(settings: SettingsTable): Bytes[] {
   return [...settings.names].filter((name) => name.startsWith(LOST_WRITES));

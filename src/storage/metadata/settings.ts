@@ -3,6 +3,7 @@ import { DATABASE_COUNT } from "../../constants.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import { NamedTable } from "./named_table.ts";
 import { ShardTable } from "./shards.ts";
+import { Timelines } from "./timelines.ts";
 
 /** The setting with the number of the default tenant's databases. It never decreases. */
 export const DATABASES_IN_EFFECT = "\0databases";
@@ -10,6 +11,7 @@ export const DATABASES_IN_EFFECT = "\0databases";
 /** The parameters that CONFIG SET has set for all nodes. They are part of the state. */
 export class SettingsTable extends NamedTable<Bytes> {
   readonly shards: ShardTable = new ShardTable(this);
+  readonly timelines: Timelines = new Timelines(this);
 
   constructor() {
     super("setting");
@@ -18,6 +20,7 @@ export class SettingsTable extends NamedTable<Bytes> {
   override load(sql: SqlDatabase): void {
     super.load(sql);
     this.shards.load();
+    this.timelines.load();
   }
 
   get databaseCount(): number {

@@ -42,6 +42,7 @@ export function fakeExecutor(ready: { reason: string }): HttpExecutor {
     },
     defaultConsistency: () => "linearizable",
     state: () => HERE,
+    timelines: { positionOf: (index) => index, indexOf: (position) => position },
     reached: (index) => Promise.resolve(index <= 100),
     readiness: () => Promise.resolve({ ready: ready.reason === "", reason: ready.reason }),
     cluster: () => undefined,

@@ -152,6 +152,10 @@ test("a follower sends to the leader; all that is not applied goes to the next o
   leadership = { isLeader: false, term: 6, leader: 3 };
   writes.leaderChanged();
   writes.send();
+  // The new leader may lack entries that this node has applied, until it has applied one of its.
+  expect(sent()).toHaveLength(2);
+  ops.setApplied({ ...ops.applied, term: 6 });
+  writes.send();
   expect(sent()).toEqual(["2/5: 1 a", "2/5: 2 b", "3/6: 2 b"]);
 });
 
@@ -183,6 +187,7 @@ test("a command that was sent ends as unknown, and is not sent again", () => {
   write("b");
   writes.abandonOverdue(2000);
   expect(session.replies).toEqual([OUTCOME_UNKNOWN]);
+  ops.setApplied({ ...ops.applied, term: 6 });
   leadership = { isLeader: false, term: 6, leader: 3 };
   writes.leaderChanged();
   writes.send();

@@ -326,6 +326,12 @@ export class ModelRedisOperations implements RedisOperations {
     return this.#applied;
   }
 
+  skipVersions(count: number, upTo: number): number {
+    const skipped = Math.max(count, upTo - this.#version);
+    this.#version += skipped;
+    return skipped;
+  }
+
   setApplied(state: Readonly<AppliedState>): void {
     this.#applied = { ...state };
     for (const { left } of this.#databases) left.clear();

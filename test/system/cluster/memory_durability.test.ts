@@ -106,22 +106,6 @@ test("after the crash of all, the cluster returns with its disk writes, and warn
   await until(async () => (await problemsAt(leader)).length === 0, "a healthy cluster");
 });
 
-test("a survivor gives up the writes that a majority has forgotten, and names them", async () => {
-  const { cluster, leader, followers } = await start();
-  const client = await RespClient.open(leader.port);
-  const n = await killAmidWrites(client, followers);
-  leader.signal("SIGSTOP");
-  for (const node of followers) node.start();
-  const kept = await counted(followers[0]);
-  leader.signal("SIGCONT");
-  await whole(cluster);
-  expect(await counted(leader)).toBe(kept);
-  // On a busy machine, the followers may have synced all before the kill.
-  const expected = kept < n ? "writes_lost" : "writes_possibly_lost";
-  await until(async () => (await problemsAt(leader)).includes(expected), "the report");
-  expect(await balsa("verify", "-p", leader.port)).toMatchObject({ code: 0 });
-});
-
 test("the level of a connection overrides that of its tenant, and that one the cluster's", async () => {
   const { cluster, leader, followers: [follower] } = await start([]);
   const client = await RespClient.open(leader.port);
@@ -140,7 +124,7 @@ test("the level of a connection overrides that of its tenant, and that one the c
   const tenant = await RespClient.open(leader.port);
   await tenant.command("AUTH", added[added.indexOf("password") + 1]);
   expect(await levels(tenant)).toEqual(["disk", "lease"]);
-  expect((await balsa("tenant", "list", "-p", leader.port)).output).toMatch(/ disk +default$/m);
+  expect((await balsa("tenant", "list", "-p", leader.port)).output).toMatch(/ disk +default /);
   await balsa("tenant", "set", "bank", "--durability", "default", "-p", leader.port);
   expect(await levels(tenant)).toEqual(["memory", "lease"]);
   await client.command("TENANT", "SET", "bank", "durability", "disk");

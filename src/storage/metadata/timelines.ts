@@ -1,0 +1,94 @@
+import { assert } from "../../base/assert.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { RedisOperations } from "../redis_operations.ts";
+import type { NamedTable } from "./named_table.ts";
+
+const NAME = "\0timelines";
+/** Positions of earlier timelines count as too old. */
+const TIMELINES_MAX = 64;
+
+/** More entries than fit into the bytes that may be unsynced, and more changes than they make. */
+const POSITION_GAP = 1e6;
+const VERSION_GAP = 1e9;
+/** More entries than any cluster commits in a millisecond, and more changes than it makes. */
+const POSITIONS_PER_MS = 100;
+const VERSIONS_PER_MS = 1000;
+/** A later clock is wrong. Positions stay within 15 digits, and versions below 2^53. */
+const WALL_MS_MAX = Date.UTC(2200, 0);
+
+/** The index of a timeline's first entry, and the position of that entry. */
+type Start = readonly [index: number, position: number];
+
+interface Stored {
+  readonly starts: readonly Start[];
+  readonly skippedVersions: number;
+}
+
+const FIRST: Stored = { starts: [[0, 0]], skippedVersions: 0 };
+
+/**
+ * Converts between the indexes of the log and the positions that clients see. They are equal until
+ * entries are lost. New entries then reuse the indexes, but not the positions, and keys do not get
+ * the lost versions again. See docs/protocol.md, T1.
+ */
+export class Timelines {
+  readonly #settings: NamedTable<Bytes>;
+  #stored = FIRST;
+
+  constructor(settings: NamedTable<Bytes>) {
+    this.#settings = settings;
+  }
+
+  /** The settings are those of another state.db. */
+  load(): void {
+    const json = this.#settings.find(NAME);
+    this.#stored = json === undefined ? FIRST : JSON.parse(json);
+  }
+
+  /** Earlier entries have no known position. */
+  get firstIndex(): number {
+    return this.#stored.starts[0][0];
+  }
+
+  /** How many versions no change has got. */
+  get skippedVersions(): number {
+    return this.#stored.skippedVersions;
+  }
+
+  positionOf(index: number): number {
+    const { starts } = this.#stored;
+    let at = starts.length - 1;
+    while (at >= 0 && starts[at][0] > index) at--;
+    return at < 0 ? 0 : starts[at][1] + index - starts[at][0];
+  }
+
+  /**
+   * The index of the entry at a position, applied or not. Undefined if that entry is lost, and 0 if
+   * it is before `firstIndex`. The position just before a timeline stands for the entry before it.
+   */
+  indexOf(position: number): number | undefined {
+    const { starts } = this.#stored;
+    const at = starts.findLastIndex(([, first]) => first - 1 <= position);
+    if (at < 0) return 0;
+    const index = starts[at][0] + position - starts[at][1];
+    return index < (starts[at + 1]?.[0] ?? Infinity) ? index : undefined;
+  }
+
+  /**
+   * Gives new positions to the entries from `index` on, and new versions to later changes. Pass
+   * the time of day if any number of entries may be lost, and not only unsynced ones.
+   */
+  start(ops: Pick<RedisOperations, "applied" | "skipVersions">, index: number, wallMs = 0): void {
+    assert(index > 0 && index <= ops.applied.index + 1, "a timeline starts within the log");
+    const ms = Math.floor(Math.min(wallMs, WALL_MS_MAX));
+    const last = this.positionOf(ops.applied.index);
+    const position = Math.max(last + POSITION_GAP, ms * POSITIONS_PER_MS);
+    const kept = this.#stored.starts.filter(([first]) => first < index);
+    this.#stored = {
+      starts: [...kept, [index, position] as const].slice(-TIMELINES_MAX),
+      skippedVersions: this.skippedVersions + ops.skipVersions(VERSION_GAP, ms * VERSIONS_PER_MS),
+    };
+    this.#settings.set(NAME, JSON.stringify(this.#stored));
+    assert(this.indexOf(last + 1) === undefined, "I8: the next position is never given");
+  }
+}
