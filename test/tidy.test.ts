@@ -93,6 +93,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "commands",
     "transport",
     "server",
+    "listeners",
     "node",
   ],
   cli: [

@@ -5,39 +5,55 @@ import { copyFiles, restoreFiles } from "./nodes/file_copies.ts";
 import { MemoryMachine } from "./nodes/machine.ts";
 import type { SimNode } from "./nodes/node.ts";
 
-type Options = Pick<AcceptanceOptions, "world" | "workload" | "random" | "within">;
+export type LossOptions = Pick<AcceptanceOptions, "world" | "workload" | "random" | "within"> & {
+  /** Starts clients, and returns the function that stops them. */
+  readonly addClients: () => () => void;
+};
 
 const LIMIT_MS = 120_000;
 const WRITES_MAX = 12;
 /** After this long, all nodes have stored that the writes before it are committed. */
 const SETTLE_MS = 1000;
+/** How long clients go on before a loss, and after the survivors have returned. */
+const CLIENTS_MS = 500;
+const STALL_MS = 400;
 
 /**
  * Once writes may have been lost, a cluster without faults must return by itself, with one history
  * on all nodes. If that lacks an applied entry, the cluster must say so.
  */
-export async function recoverFromLoss(options: Options): Promise<void> {
+export async function recoverFromLoss(options: LossOptions): Promise<void> {
   const { world, within } = options;
   const { oracle } = world;
-  const missing = () => oracle.histories.missingFrom(leaderOf(options)!.group!.ops.applied);
+  const missing = () => oracle.timelines.missingFrom(leaderOf(options)!.timeline);
   const isReported = () => leaderOf(options)!.group!.lostWrites.all.length > 0;
   if (!await write(options) || !await within(LIMIT_MS, () => isEqual(options))) {
     return oracle.violateAfterLoss("liveness: a cluster returns after a loss", standing(options));
   }
   const { applied, durable } = missing();
-  if (oracle.histories.areDisksIntact && durable.length > 0) {
+  if (oracle.timelines.areDisksIntact && durable.length > 0) {
     return oracle.violateAfterLoss("a disk write is never lost", `entries ${durable}`);
   }
   if (applied.length === 0) return world.count("nothing lost after all");
-  if (await within(LIMIT_MS, () => isEqual(options) && isReported())) world.count("loss reported");
-  else oracle.violateAfterLoss("health is not ok while a write is missing", `entries ${applied}`);
+  if (!await within(LIMIT_MS, () => isEqual(options) && isReported())) {
+    return oracle.violateAfterLoss(
+      "health is not ok while a write is missing",
+      `entries ${applied}`,
+    );
+  }
+  world.count("loss reported");
+  for (const node of world.nodes) {
+    if (node.group !== undefined) world.checkState(node, "after a loss");
+    world.positions.visitAfterLosses(node);
+  }
+  await within(SETTLE_MS, () => false);
 }
 
 /**
  * A majority starts from older copies of its directories, and goes on without the others. Returns
  * false if the cluster is not suited for that.
  */
-export async function turnMajorityBack(options: Options): Promise<boolean> {
+export async function turnMajorityBack(options: LossOptions): Promise<boolean> {
   const { world, random, within } = options;
   const nodes = votersOf(options);
   if (nodes.length === 0) return false;
@@ -52,40 +68,59 @@ export async function turnMajorityBack(options: Options): Promise<boolean> {
   await within(SETTLE_MS, () => false);
   if (world.oracle.hasLost || !isEqual(options)) return false;
   world.oracle.hasLost = true;
-  world.oracle.histories.areDisksIntact = false;
+  world.oracle.timelines.areDisksIntact = false;
   world.count("a majority went back");
   for (const [at, node] of back.entries()) {
     node.crash(false, "its directory goes back");
     restoreFiles(node.machine as MemoryMachine, copies[at]);
   }
+  const stopClients = options.addClients();
   separate(options, back, others);
   for (let left = 1 + random.below(2 * WRITES_MAX); left > 0; left--) await write(options, back);
   world.network.heal();
+  await within(CLIENTS_MS, () => false);
+  stopClients();
   return true;
 }
 
 /**
  * All voters, or all but the leader, crash right after a write of `memory` durability, and go on
- * without the others. Returns whether a majority has forgotten it.
+ * without the others.
  */
-export async function crashMajority(options: Options): Promise<boolean> {
-  const { world, random } = options;
-  const survivor = random.next() < 0.5 ? leaderOf(options) : undefined;
+export async function crashMajority(options: LossOptions): Promise<boolean> {
+  const { world, random, within } = options;
+  const survivor = random.next() < 0.7 ? leaderOf(options) : undefined;
   const victims = votersOf(options).filter((node) => node !== survivor);
+  if (victims.length === 0) return false;
   world.memoryShare = 1;
-  // The first such write also waits for the marks in the witnesses.
-  for (let left = 2; left > 0; left--) await write(options, [leaderOf(options) ?? world.nodes[0]]);
-  world.memoryShare = 0;
-  for (const node of victims) node.crash(true, "with a majority");
-  if (!world.oracle.hasLost) return false;
+  const stopClients = options.addClients();
+  await within(CLIENTS_MS, () => false);
+  for (const { machine } of victims) machine.rules.stallMs = STALL_MS;
+  // A write that needs disks may be ahead, and the first one waits for the marks in the witnesses.
+  const isUnsynced = ({ group }: SimNode) => group && group.durableIndex < group.ops.applied.index;
+  for (let left = WRITES_MAX; left > 0 && !world.nodes.some(isUnsynced); left--) {
+    await write(options, [leaderOf(options) ?? world.nodes[0]]);
+  }
+  await within(STALL_MS * random.next() / 4, () => false);
+  world.memoryShare = 0.5;
+  for (const node of victims) {
+    node.crash(true, "with a majority");
+    node.machine.rules.stallMs = 0;
+  }
+  world.count("a majority crashed");
   separate(options, victims, world.nodes.filter((node) => !victims.includes(node)));
   await write(options, victims);
+  await within(CLIENTS_MS, () => false);
+  for (const node of world.nodes) world.positions.visitAfterLosses(node);
   world.network.heal();
+  await within(CLIENTS_MS, () => false);
+  stopClients();
+  world.memoryShare = 0;
   return true;
 }
 
 /** The log of one voter goes back, and its other files stay. It must not run with that log. */
-export async function turnLogBack(options: Options): Promise<void> {
+export async function turnLogBack(options: LossOptions): Promise<void> {
   const { world, within } = options;
   const [node] = votersOf(options);
   if (node === undefined) return;
@@ -105,13 +140,17 @@ export async function turnLogBack(options: Options): Promise<void> {
 }
 
 /** The voters, if there are three or more, and all run on simulated disks; otherwise none. */
-function votersOf({ world }: Options): SimNode[] {
+function votersOf({ world }: LossOptions): SimNode[] {
   const { voters } = world.oracle.configuration!;
   const nodes = world.nodes.filter(({ id, isUp }) => isUp && voters.includes(id));
   return nodes.length < Math.max(3, voters.length) || nodes[0].machine.isReal ? [] : nodes;
 }
 
-function separate({ world }: Options, some: readonly SimNode[], others: readonly SimNode[]): void {
+function separate(
+  { world }: LossOptions,
+  some: readonly SimNode[],
+  others: readonly SimNode[],
+): void {
   for (const a of some) {
     for (const b of others) {
       world.network.cut(a.name, b.name);
@@ -122,7 +161,7 @@ function separate({ world }: Options, some: readonly SimNode[], others: readonly
 
 /** Writes through one of the nodes until that succeeds. */
 async function write(
-  { world, workload, random, within }: Options,
+  { world, workload, random, within }: LossOptions,
   nodes: readonly SimNode[] = world.nodes,
 ): Promise<boolean> {
   const endMs = world.scheduler.nowMs + LIMIT_MS;
@@ -134,14 +173,14 @@ async function write(
   return false;
 }
 
-function leaderOf({ world }: Options): SimNode | undefined {
+function leaderOf({ world }: LossOptions): SimNode | undefined {
   const term = ({ group }: SimNode): number => group!.leadership.term;
   return world.nodes.filter(({ group }) => group?.leadership.isLeader)
     .sort((a, b) => term(b) - term(a))[0];
 }
 
 /** Whether all members that exist run, and have applied the leader's whole log. */
-function isEqual(options: Options): boolean {
+function isEqual(options: LossOptions): boolean {
   const leader = leaderOf(options)?.group;
   if (leader === undefined) return false;
   const { configuration, lastIndex, term } = leader.raft.status();
@@ -152,7 +191,7 @@ function isEqual(options: Options): boolean {
   );
 }
 
-function standing({ world }: Options): string {
+function standing({ world }: LossOptions): string {
   return world.nodes.map(({ name, id, group }) => {
     const { role = "stopped", term, applied, lastIndex } = group?.raft.status() ?? {};
     return `${name}/${id}: ${role} ${term}, ${applied} of ${lastIndex}`;

@@ -1,3 +1,4 @@
+import { hasLossMark } from "../raft/recovery.ts";
 import { isVoter } from "../raft/quorum.ts";
 import type { Message, NodeId, PersistToken } from "../raft/types.ts";
 import type { RaftGroup } from "../server/group.ts";
@@ -10,6 +11,7 @@ export interface MemoryInvariantsOptions {
   readonly storage: NodeStorage;
   readonly oracle: Oracle;
   readonly unsyncedMsMax: number;
+  readonly recoveryWaitMs: number;
 }
 
 /**
@@ -21,6 +23,9 @@ export class MemoryInvariants {
   /** The writes in progress, oldest first. */
   #writes: { readonly token: PersistToken; readonly sinceMs: number }[] = [];
   #nowMs = 0;
+  /** When the node last knew a leader, or had its first tick; and the last term that it has led. */
+  #ledMs: number | undefined;
+  #ledTerm = 0;
   /** The last entry that the node has received while its disk kept up. */
   #receivedInTime = 0;
 
@@ -41,11 +46,16 @@ export class MemoryInvariants {
     raft.step = (message) => {
       step(message);
       this.#stepped(message);
+      this.#judgeElection();
     };
-    raft.tick = (nowMs) => tick(this.#nowMs = nowMs);
+    raft.tick = (nowMs) => {
+      this.#ledMs ??= nowMs;
+      tick(this.#nowMs = nowMs);
+    };
     raft.persisted = (token) => {
       this.#writes = this.#writes.filter((each) => each.token.sequence > token.sequence);
       persisted(token);
+      this.#judgeElection();
     };
     raft.ready = () => {
       this.#judgeState();
@@ -71,6 +81,18 @@ export class MemoryInvariants {
     );
   }
 
+  #judgeElection(): void {
+    const { group: { raft }, oracle, recoveryWaitMs } = this.#options;
+    const status = raft.status();
+    if (status.role === "leader" && status.term !== this.#ledTerm) {
+      this.#ledTerm = status.term;
+      const hasWaited = this.#nowMs - (this.#ledMs ?? this.#nowMs) >= recoveryWaitMs;
+      const [noop] = raft.entries(status.lastIndex, Infinity, 0)!;
+      if (hasLossMark(noop)) oracle.electedWithLossMark(status, hasWaited);
+    }
+    if (status.leader !== 0) this.#ledMs = Math.max(status.contactMs, this.#ledMs ?? -Infinity);
+  }
+
   #judgeReceipt(message: Message): void {
     if (message.type !== "receipt" || message.index <= this.#receivedInTime) return;
     const { id, oracle } = this.#options;
@@ -81,7 +103,6 @@ export class MemoryInvariants {
     const { id, group, storage: { ops, metadata }, oracle } = this.#options;
     const status = group.raft.status();
     oracle.check(status);
-    oracle.histories.durable(group.memory.durableState);
     const bounded = {
       "state.db": ops.durable.index,
       "a node without a vote": isVoter(status.configuration, id) ? 0 : ops.applied.index,

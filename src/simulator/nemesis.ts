@@ -119,6 +119,7 @@ export class Nemesis {
     const hasMemory = options.world.memoryShare > 0;
     const sparesMajority = hasMemory && random.next() >= MAJORITY_SHARE;
     if (hasMemory) this.#plan("forgotten by a minority", options.electionTimeoutMs * 6);
+    if (hasMemory) this.#plan("forgotten one after the other", INTERVAL_MS_MAX / 2);
     if (hasMemory && !sparesMajority) this.#plan("forgotten by a majority", INTERVAL_MS_MAX / 3);
     for (const kind of kinds) {
       if (kind.startsWith("forgotten") || (sparesMajority && kind === "power loss of all")) {
@@ -232,6 +233,7 @@ export class Nemesis {
     "tracked": () => this.#scenarios.tracked(),
     "lagging": () => this.#scenarios.lagging(this.#leader() ?? this.#any()),
     "forgotten by a minority": () => this.#scenarios.forgotten(false),
+    "forgotten one after the other": () => this.#scenarios.successiveCrashes(),
     "forgotten by a majority": () => this.#scenarios.forgotten(true),
     "damage": () => this.#damage(this.#victim()),
     "verify": () => this.#request({ kind: "verify" }),

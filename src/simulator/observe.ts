@@ -6,10 +6,12 @@ import type { MemoryMeter } from "../storage/meters/memory_meter.ts";
 import type { NodeCore } from "../node/core.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
-import { waitForReplicas } from "../server/blocked_clients/replica_wait.ts";
+import { waitForDisks, waitForReplicas } from "../server/blocked_clients/replica_wait.ts";
 import { ConfigStore } from "../commands/config/store.ts";
 import { Settings } from "../server/settings.ts";
+import type { NamedTable } from "../storage/metadata/named_table.ts";
 import type { AppendOutcome } from "../storage/log/types.ts";
+import { DEFAULT_TENANT } from "../storage/databases.ts";
 import type { Session } from "../server/clients/session.ts";
 import { DurableInvariants } from "./invariants/durable.ts";
 import { watchFiles } from "./file_checks.ts";
@@ -39,9 +41,10 @@ export function watch(
   { group, connections, tenants }: Loop,
   { cluster }: NodeCore,
   storage: NodeStorage,
-  oracle: Oracle,
+  config: ConfigStore,
   world: World,
 ): NodeView {
+  const { oracle } = world;
   watchLog(id, storage, oracle);
   const { raft } = group;
   const node = world.nodes.find((each) => each.storage === storage)!;
@@ -50,14 +53,22 @@ export function watch(
   const { clock } = node.process!;
   before(raft, "step", ({ from }) => node.heardMs.set(from, world.scheduler.nowMs));
   const waiting = { group, cluster: cluster.view(group), clock };
-  const settings = new Settings({ config: new ConfigStore(), storage, logger: NO_LOG });
-  const { unsyncedMsMax = Infinity } = node.rules.raft;
-  new MemoryInvariants({ id, group, storage, oracle, unsyncedMsMax });
+  // Of the parameters that clients set, only the default levels take effect.
+  const shown = new ConfigStore();
+  const settings = new Settings({ config: shown, storage, logger: NO_LOG });
+  for (const name of ["durability", "consistency"]) {
+    shown.follow(name, (value) => config.adopt(name, value));
+  }
+  const { unsyncedMsMax = Infinity, recoveryWaitMs = 0 } = node.rules.raft;
+  new MemoryInvariants({ id, group, storage, oracle, unsyncedMsMax, recoveryWaitMs });
+  watchTimeline(node, group, oracle);
   watchRaft(group, cluster.link, world);
   const core = {
     id,
     raft,
-    violate: (invariant: string, detail: string) => oracle.violate(invariant, detail),
+    violate: (invariant: string, detail: string) => {
+      if (!oracle.hasLost) oracle.violate(invariant, detail);
+    },
   };
   new ReadInvariants({
     ...core,
@@ -103,6 +114,12 @@ export function watch(
     configSet: (pairs) => settings.set(group, pairs),
     waitForReplicas: (client, wanted, timeoutMs) =>
       waitForReplicas(waiting, client as Session, wanted, timeoutMs),
+    waitForDisks: (client, wanted) => waitForDisks(waiting, client as Session, wanted),
+    shards: { publish() {} } as Partial<NodeView["shards"]>,
+    pubsub: {
+      subscription: (client) => connections.subscriptionOf(client as Session),
+      publish: (...message) => connections.channels.of(DEFAULT_TENANT).publish(...message),
+    } as Partial<NodeView["pubsub"]>,
   } as NodeView;
 }
 
@@ -124,6 +141,20 @@ function watchRaft({ raft }: RaftGroup, link: PeerLink, world: World): void {
     check();
     world.oracle.sending(messages);
     if (world.trace.isFull) { for (const message of messages) world.noteMessage(message); }
+  });
+}
+
+/** After a loss, the timelines grow with what nodes apply. */
+function watchTimeline(node: SimNode, { raft, ops }: RaftGroup, oracle: Oracle): void {
+  around(raft, "ready", (ready) => {
+    const made = ready();
+    if (!oracle.hasLost) return made;
+    const entries = made?.committed ?? [];
+    const timeline = oracle.timelines.follow(ops.applied, entries);
+    if (entries.length > 0) node.applying = timeline;
+    const durable = Math.min(raft.status().durableCommit, ops.applied.index + entries.length);
+    if (timeline.has(ops.applied)) timeline.durable = Math.max(timeline.durable, durable);
+    return made;
   });
 }
 
@@ -212,13 +243,26 @@ function watchState(
   const { ops } = storage;
   const counted = watchMemory(ops.work.memory);
   let newest = 0;
+  let changedAccess = "";
+  for (const name of ["users", "tenants"] as const) {
+    const table: Pick<NamedTable<never>, "set" | "delete"> = storage.metadata[name];
+    const note = () => void (changedAccess = `a change of ${name} on node ${id}`);
+    before(table, "set", note);
+    before(table, "delete", note);
+  }
   around(ops, "setApplied", (setApplied, state) => {
     const last = ops.applied;
     setApplied(state);
-    if (!oracle.histories.applied(last, state)) {
-      oracle.violateAfterLoss("nodes never differ", `node ${id} at ${state.index}`);
+    const timeline = node.applying?.has(last) ? node.applying : oracle.timelines.of(state);
+    world.positions.applied(node, timeline);
+    if (changedAccess) oracle.on(timeline, () => oracle.outlives(changedAccess, state.index));
+    changedAccess = "";
+    if (oracle.hasLost) {
+      return oracle.on(timeline, () => {
+        oracle.applied(id, state.index, state.digest);
+        checkChanges(state.index);
+      });
     }
-    if (oracle.hasLost) return;
     if (state.index === last.index + 1 && state.logTimeMs < last.logTimeMs) {
       const detail = `entry ${state.index}: ${state.logTimeMs} after ${last.logTimeMs}`;
       oracle.violate("log time never goes back", detail);
@@ -235,6 +279,9 @@ function watchState(
     oracle.free.applied(id, state.index, storage);
     const [entry] = storage.metadata.changes.read(state.index - 1);
     if (entry?.index === state.index) world.changed(node, entry.index, entry.changes);
+    if (entry?.index === state.index && entry.changes.some(({ command }) => command === "evict")) {
+      world.count("keys evicted");
+    }
     const sessions = [...world.unanswered].filter((each) => each.node === node);
     // After a command that was undone, older entries are applied once more: clients have continued.
     const isNew = state.index > newest;
@@ -246,9 +293,14 @@ function watchState(
         `node ${id} at ${state.index}: ${waiting}`,
       );
     }
+    checkChanges(state.index);
+  });
+  function checkChanges(index: number): void {
     const key = wrongChange(oracle.reference, storage);
     if (key === undefined) return;
-    const what = `node ${id}: ${key} is not as entry ${state.index} leaves it`;
-    oracle.violate("a key is as the log says", what);
-  });
+    oracle.violate(
+      "a key is as the log says",
+      `node ${id}: ${key} is not as entry ${index} leaves it`,
+    );
+  }
 }

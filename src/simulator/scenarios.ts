@@ -3,6 +3,7 @@ import type { Session } from "../server/clients/session.ts";
 import { SimClient } from "./clients/client.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { TargetedKind, Workload } from "./clients/workload.ts";
+import { RECOVERY_TIMEOUTS } from "./invariants/node_rules.ts";
 import type { World } from "./world.ts";
 
 export interface ScenariosOptions {
@@ -114,6 +115,33 @@ export class Scenarios {
   }
 
   /**
+   * The leader crashes right after a write, and another voter when the first is back. All disks are
+   * slow, so only the remaining voters have the write, and only in memory.
+   */
+  successiveCrashes(): boolean {
+    const { world, workload, random, later, crash, electionTimeoutMs } = this.#options;
+    const leader = this.#leader();
+    const { voters = [] } = world.oracle.configuration ?? {};
+    const others = world.nodes.filter((node) => node !== leader && voters.includes(node.id));
+    if (leader === undefined || others.length < 2) return false;
+    const victims = [leader, ...others.slice(0, others.length >> 1)];
+    const strike = () => {
+      const victim = victims.shift()!;
+      crash(victim, true);
+      victim.machine.rules.stallMs = 0;
+      victim.start();
+      if (victims.length > 0) later(random.next() * electionTimeoutMs, strike);
+    };
+    const stall = (ms: number) => {
+      for (const { machine } of [leader, ...others]) machine.rules.stallMs = ms;
+    };
+    stall(4 * electionTimeoutMs);
+    later(4 * electionTimeoutMs, () => stall(0));
+    SimClient.once(world, workload, leader, workload.probe(), () => later(0, strike));
+    return true;
+  }
+
+  /**
    * Nodes crash right after a write was acknowledged, which they have not synced. The others of
    * them are cut off, or have slow disks, so that those without the write may elect a leader.
    */
@@ -137,7 +165,9 @@ export class Scenarios {
       for (const away of byMajority ? nodes.filter((node) => !victims.includes(node)) : [leader]) {
         for (const other of world.nodes) this.#cut(away, other);
       }
-      later(6 * electionTimeoutMs, () => world.network.heal());
+      // Some survivors return while the majority still waits for them.
+      const timeouts = byMajority ? RECOVERY_TIMEOUTS * (0.5 + 4 * random.next()) : 6;
+      later(timeouts * electionTimeoutMs, () => world.network.heal());
     };
     SimClient.once(
       world,

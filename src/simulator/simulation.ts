@@ -25,7 +25,13 @@ import { Oracle } from "./oracle/oracle.ts";
 import { Workload } from "./clients/workload.ts";
 import { verifyUntilSound } from "./verification.ts";
 import { World } from "./world.ts";
-import { crashMajority, recoverFromLoss, turnLogBack, turnMajorityBack } from "./losses.ts";
+import {
+  crashMajority,
+  type LossOptions,
+  recoverFromLoss,
+  turnLogBack,
+  turnMajorityBack,
+} from "./losses.ts";
 
 export type { SimulationOptions, SimulationResult };
 
@@ -44,7 +50,12 @@ const CALM_SHARE = 0.15;
 const MEMORY_SHARES = [0, 1, 0, 0.8, 0, 0, 0.5];
 /** Four of this many seeds start with `--pop-delivery at-least-once`. */
 const AT_LEAST_ONCE_EVERY = 11;
-const AFTER_LOSS_MS = 2000;
+const AFTER_LOSS_MS = 3000;
+/** Every other seed has publishers. Clients return with a position in a share of the steps. */
+const PUBLISHING_EVERY = 2;
+const VISITS_SHARE = 0.2;
+const OBSERVE_MS_MAX = 30;
+const CLIENTS_AT_LOSS = 6;
 /** The last fault, by the remainder of the seed. It resolves to true if writes may be lost. */
 const ENDINGS = [turnMajorityBack, turnLogBack, crashMajority, undefined, undefined];
 /** Time for a node to stop. */
@@ -158,7 +169,7 @@ class Simulation {
     return this.#oracle.violation === undefined && !this.#oracle.hasLost;
   }
 
-  /** A majority has forgotten an entry. Crashes and partitions go on for a while. */
+  /** A leader lacks entries that may be committed. Crashes and partitions go on for a while. */
   async #recoverFromLoss(): Promise<void> {
     this.#expectsLoss = true;
     this.#world.count("a majority forgot");
@@ -166,15 +177,24 @@ class Simulation {
     this.#nemesis?.heal();
     for (const client of this.#clients) client.stop();
     this.#world.memoryShare = 0;
-    await recoverFromLoss(this.#acceptanceOptions());
+    await recoverFromLoss(this.#lossOptions());
   }
 
   async #endWithLoss(): Promise<void> {
     this.#expectsLoss = true;
     this.#world.memoryShare = 0;
-    const options = this.#acceptanceOptions();
+    const options = this.#lossOptions();
     const ending = ENDINGS[this.#options.seed % ENDINGS.length];
     if (await ending?.(options)) await recoverFromLoss(options);
+  }
+
+  #lossOptions(): LossOptions {
+    const addClients = () => {
+      const first = this.#clients.length;
+      for (let left = CLIENTS_AT_LOSS; left > 0; left--) this.#addClient([0]);
+      return () => this.#clients.slice(first).forEach((client) => client.stop());
+    };
+    return { ...this.#acceptanceOptions(), addClients };
   }
 
   close(): void {
@@ -211,6 +231,7 @@ class Simulation {
     // Amid dense faults, few clusters would get as far as their first tenant.
     if (this.#hasTenants) this.#scheduler.after(this.#options.ticks * CALM_SHARE, beginFaults);
     else beginFaults();
+    this.#observe(new Prng(random.nextUint32()));
     const clients = 2 + random.below(5);
     for (let i = 0; i < clients; i++) this.#addClient([i % 4 === 3 ? 1 : 0]);
     if (this.#hasTenants) {
@@ -220,6 +241,15 @@ class Simulation {
     if (random.next() >= FREE_SHARE) return;
     // While one client is blocked, the others continue.
     for (let left = 1 + random.below(3); left > 0; left--) this.#addClient(FREE_DBS, FREE_DEPTH);
+  }
+
+  /** Clients publish, and return with positions, for as long as there are faults. */
+  #observe(random: Prng): void {
+    const { nodes, positions, subscribers } = this.#world;
+    if (this.#scheduler.nowMs >= this.#options.ticks) return;
+    if (this.#options.seed % PUBLISHING_EVERY === 0) subscribers.step(random);
+    if (random.next() < VISITS_SHARE) positions.visit(nodes[random.below(nodes.length)], random);
+    this.#scheduler.after(1 + random.below(OBSERVE_MS_MAX), () => this.#observe(random));
   }
 
   /** Adds, changes and removes tenants through the leader, for as long as there are faults. */
@@ -339,6 +369,10 @@ class Simulation {
       return this.#stuck("all nodes converge", this.#standing());
     }
     const options = this.#acceptanceOptions();
+    const missing = () => this.#world.subscribers.missing((node) => this.#isMember(node));
+    if (missing() !== undefined && !await options.within(CONVERGE_MS, () => !missing())) {
+      return this.#oracle.violate("no message is lost silently", missing() ?? "");
+    }
     if (!await verifyUntilSound(options)) return;
     await this.#serveAll();
     if (this.#isStrict) await new Acceptance(options).run();

@@ -13,6 +13,8 @@ import type { SimNetwork } from "./nodes/net.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { Trace } from "./trace.ts";
 import type { Oracle } from "./oracle/oracle.ts";
+import { PositionClients } from "./clients/positions.ts";
+import { Subscribers } from "./clients/subscribers.ts";
 import { TimeInvariants } from "./invariants/time.ts";
 import type { Process } from "./process.ts";
 
@@ -67,6 +69,8 @@ export class World {
   /** Connections with unanswered requests. */
   readonly unanswered = new Set<OpenSession>();
   readonly trackers = new Set<Tracker>();
+  readonly positions: PositionClients = new PositionClients(this);
+  readonly subscribers: Subscribers = new Subscribers(this);
   onCrash: (node: SimNode) => void = () => {};
   /** Whether an operator would still remove a member: the request was made a while ago. */
   mayRemove: (id: number) => boolean = () => true;
@@ -114,6 +118,7 @@ export class World {
     if (request.kind === "transfer" && !this.oracle.hasLed(id)) {
       this.oracle.violate("the reported leader is a leader", `node ${id}`);
     }
+    if (this.oracle.hasLost) return;
     this.answered(() => {
       const isMember = "id" in request && this.oracle.configuration?.addresses[request.id];
       if (request.kind !== "remove" || isMember === undefined) return;
@@ -149,7 +154,8 @@ export class World {
 
   /** A reply, which is checked once everything that came with it is known. */
   answered(check: () => void): void {
-    this.#answers.push(check);
+    const { timeline } = this.oracle;
+    this.#answers.push(() => this.oracle.on(timeline, check));
   }
 
   crashed(node: SimNode): void {
@@ -200,12 +206,16 @@ export class World {
   /** Compares the data of a node with what the log says they are. */
   checkState(node: SimNode, when: string): void {
     const { storage } = node;
-    if (
-      storage === undefined || node.hasLostWrite || this.oracle.hasLost || !this.isStateChecked()
-    ) return;
+    if (storage === undefined || node.hasLostWrite || !this.isStateChecked()) return;
+    if (!this.oracle.hasLost) {
+      this.oracle.metadata.found(node.id, storage);
+      this.oracle.free.found(node.id, storage);
+    }
+    this.oracle.on(node.timeline, () => this.#checkKeys(node, storage, when));
+  }
+
+  #checkKeys(node: SimNode, storage: NodeStorage, when: string): void {
     const { ops } = storage;
-    this.oracle.metadata.found(node.id, storage);
-    this.oracle.free.found(node.id, storage);
     const state = node.machine instanceof MemoryMachine ? node.machine.state : undefined;
     const isSound = state !== undefined && !ops.flusher.isActive && !node.isDamaged;
     const wrong = isSound ? disorder(state) : undefined;

@@ -1,5 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { resolve } from "../../commands/table.ts";
 import {
   DoubleReply,
   ErrorReply,
@@ -34,6 +36,9 @@ export interface ClientRules {
   /** Whether each connection belongs to one of the tenants that its node knows. */
   readonly isOfTenants: boolean;
 }
+
+/** Where `memory` durability is in use, this share of the connections chooses no levels. */
+const DEFAULTS_SHARE = 0.3;
 
 /** A client: one connection at a time, requests in sequence, or a few at once. */
 export class SimClient {
@@ -199,8 +204,13 @@ export class SimClient {
     const { consistencies, dbs, isOfTenants } = this.#rules;
     const tenants = [...node.storage!.metadata.tenants.all];
     if (isOfTenants && tenants.length === 0) return undefined;
-    const session = new SimSession(this.#world, this.#workload, node, node.process);
-    session.consistency = consistencies[this.#random.below(consistencies.length)];
+    const hasDefaults = this.#world.memoryShare > 0 && this.#random.next() < DEFAULTS_SHARE;
+    const session = new SimSession(this.#world, this.#workload, node, node.process, hasDefaults);
+    if (hasDefaults) this.#world.count("connections with default levels");
+    // The default may be `lease`.
+    if (!hasDefaults || !this.#world.areClocksFair) {
+      session.consistency = consistencies[this.#random.below(consistencies.length)];
+    }
     session.db = dbs.length === 1 ? dbs[0] : dbs[this.#random.below(dbs.length)];
     if (isOfTenants) {
       const { id, name, credentials } = tenants[this.#random.below(tenants.length)];
@@ -260,9 +270,18 @@ class SimSession extends Session {
   #pops: UnconfirmedPops | undefined;
   /** The run of its node, as `runOf` names it. */
   readonly #run: string;
+  readonly #nodeId: number;
+  readonly #chosen: Session["durability"] | undefined;
 
-  constructor(world: World, workload: Workload, node: SimNode, process: Process) {
+  constructor(
+    world: World,
+    workload: Workload,
+    node: SimNode,
+    process: Process,
+    hasDefaults = false,
+  ) {
     super({
+      levels: hasDefaults ? node.server!.levels : undefined,
       id: world.nextSession(),
       nowMs: process.clock.wallMs(),
       remoteAddress: "client",
@@ -272,12 +291,22 @@ class SimSession extends Session {
     this.#world = world;
     this.#workload = workload;
     this.node = node;
+    this.#nodeId = node.id;
     this.process = process;
     const { nodeId, incarnation } = node.group!.identity;
     this.#run = runOf({ node: nodeId, incarnation });
     world.runs.set(this.#run, process);
     // The multiples of the golden ratio are spread evenly, and need no random number.
-    if (this.id * GOLDEN_RATIO % 1 < world.memoryShare) this.durability = "memory";
+    const isInMemory = this.id * GOLDEN_RATIO % 1 < world.memoryShare;
+    if (!hasDefaults) this.durability = this.#chosen = isInMemory ? "memory" : "disk";
+  }
+
+  /** Whether the connection, or else its tenant, or else the cluster has `disk` durability. */
+  get #needsDisks(): boolean {
+    const { tenants, settings } = this.node.storage!.metadata;
+    const level = this.#chosen ?? tenants.withId(this.tenantId)?.settings.durability ??
+      settings.find("durability");
+    return level !== "memory";
   }
 
   get isLive(): boolean {
@@ -394,6 +423,10 @@ class SimSession extends Session {
   }
 
   deliver(reply: Reply): void {
+    this.#world.oracle.on(this.node.timeline, () => this.#deliver(reply));
+  }
+
+  #deliver(reply: Reply): void {
     if (reply instanceof PushReply) return this.#forget(reply.items[1]);
     const operation = this.operations.shift();
     this.#oldestMs = this.#world.scheduler.nowMs;
@@ -406,7 +439,10 @@ class SimSession extends Session {
     const { pops } = this.#world.oracle.reference;
     const isFollowed = !operation.isPart && !isFree(operation.db);
     const element = isFollowed ? poppedBy(operation.argv, replyText(reply)) : undefined;
-    if (element !== undefined) pops.received(element, this.#run);
+    if (element !== undefined) {
+      pops.received(element, this.#run, this.node.group?.position.index ?? 0);
+    }
+    this.#workload.translate(operation);
     if (operation.argv[0] === "WATCH") {
       // The WATCH may still take place, and it is unknown what it would watch.
       if (reply instanceof ErrorReply) return this.close();
@@ -425,13 +461,20 @@ class SimSession extends Session {
       }
     }
     const isExec = operation.argv[0] === "EXEC";
+    const { position, ops } = this.node.group ?? {};
+    const appliedAt = position !== undefined && position.index > ops!.applied.index
+      ? position.index
+      : 0;
+    const isLogged = appliedAt > 0 &&
+      (resolve(operation.argv) as DataCommand).path === "write" && !operation.isPart &&
+      !(reply instanceof ErrorReply);
     const held = this.#held;
     if (isExec || operation.argv[0] === "UNWATCH" || operation.argv[0] === "DISCARD") {
       this.#held = new Map();
     }
     this.#world.answered(() => {
       const text = replyText(reply);
-      if (this.#world.oracle.hasLost) return this.onReply(text);
+      if (this.#world.oracle.hasLost) this.#world.count("replies checked after a loss");
       if (
         text.startsWith("-MISCONF") && !this.#world.nodes.some(({ machine }) => machine.wasFull)
       ) {
@@ -445,10 +488,20 @@ class SimSession extends Session {
       }
       if (element !== undefined) pops.checkReceived(element, this.#run);
       if (operation.argv[0] === "WAIT") this.#workload.holds(this.node.id, operation.takenAt, text);
+      if (operation.argv[0] === "WAITAOF") {
+        this.#workload.holdsOnDisks(this.#nodeId, operation.takenAt, text);
+        if (text.startsWith("[:1")) this.#world.count("WAITAOF confirmed");
+      }
       this.#world.note(`client ${this.id} gets ${text.slice(0, 60)}`);
       const at = this.#workload.answered(operation, text, this.#staleFloor);
       this.#staleFloor = Math.max(this.#staleFloor, at);
-      if (this.durability === "disk") this.#workload.mustBeDurable(operation, at);
+      if (operation.asksForDisks && text.startsWith("[") && !text.includes("-")) {
+        this.#world.count("transactions that need disks");
+        this.#workload.mustBeDurable(operation, Math.max(operation.takenAt + 1, appliedAt));
+      }
+      if (operation.needsDisks) {
+        this.#workload.mustBeDurable(operation, Math.max(at, isLogged ? appliedAt : 0));
+      }
       this.onReply(text);
     });
   }
@@ -494,6 +547,7 @@ class SimSession extends Session {
     if (server === undefined || group === undefined || !this.isLive) return;
     for (let next; (next = this.#untaken[0]) !== undefined;) {
       next.takenAt = group.ops.applied.index;
+      next.needsDisks = this.#needsDisks;
       if (!server.execute(this, next.argv as Bytes[])) return;
       this.#untaken.shift();
     }

@@ -19,6 +19,7 @@ import { noopKeys, noopReply, NOTHING_DONE } from "../oracle/reference_noops.ts"
 import { waitName } from "../oracle/reference_waiters.ts";
 import { DRIFT_MAX } from "../process.ts";
 import type { Oracle } from "../oracle/oracle.ts";
+import type { Timeline } from "../oracle/timelines.ts";
 import {
   briefWords,
   chanceSequence,
@@ -35,6 +36,7 @@ import {
   writeWords,
 } from "../workload/commands.ts";
 import { drawFocus, freeTransaction, freeWords } from "../workload/free_databases.ts";
+import { diskRequests } from "../workload/keys.ts";
 import { administrationWords, sweepingWords } from "../workload/tenants.ts";
 
 /** One request of a client. */
@@ -49,10 +51,25 @@ export interface Operation {
   takenAt: number;
   /** The index that the data must have at least, by the consistency level of the read. */
   indexMin?: number;
+  /** What was known when it was sent, or at the age that its level allows. */
+  known?: Known;
+  /** Whether its connection had `disk` durability when its node took it. */
+  needsDisks?: boolean;
+  /** Whether it writes, and needs disks at any level. */
+  readonly asksForDisks?: boolean;
   /** Whether it is a part of a transaction, whose EXEC reports the outcome. */
   readonly isPart?: boolean;
   /** The keys that a transaction reads before it writes, if it does. */
   readonly reads?: readonly Bytes[];
+}
+
+/** How far the clients and the cluster were, each in its timeline. */
+interface Known {
+  readonly atMs: number;
+  readonly position: Position;
+  readonly positionOn: Timeline;
+  readonly commit: number;
+  readonly commitOn: Timeline;
 }
 
 /** `fill` writes to the database that `empty` empties. */
@@ -82,18 +99,21 @@ export class Workload {
   readonly #valueBytesMax: number;
   readonly #focus: string;
   #next = 1;
+  /** "db/key version" -> the position and value that a client has watched. */
+  readonly #watched = new Map<string, string>();
   /** Requests with idempotency keys, to be repeated. */
   readonly #sentOnce: (Operation | undefined)[] = [];
   /** The last position whose effect a client has seen. */
   #known: Position = 0;
-  /** How far the cluster and its clients were when requests were sent, oldest first. */
-  readonly #before: { readonly atMs: number; readonly known: Position; readonly commit: number }[] =
-    [];
+  #knownOn: Timeline;
+  /** What was known when requests were sent, oldest first. */
+  readonly #before: Known[] = [];
 
   constructor(oracle: Oracle, random: Prng, valueBytesMax: number) {
     this.#oracle = oracle;
     this.#random = random;
     this.#valueBytesMax = valueBytesMax;
+    this.#knownOn = oracle.timeline;
     this.#focus = drawFocus(random);
   }
 
@@ -104,6 +124,13 @@ export class Workload {
       const number = databaseNumber(db);
       const of = (argv: readonly Bytes[]) => this.#operation(argv, db, "", consistency);
       if (db !== number && random.next() < 0.04) return [of(sweepingWords(random))];
+      if (db === number && random.next() < 0.03) {
+        const requests = diskRequests(random, `d${this.#next++}`).map(of);
+        const last = requests.at(-1)!;
+        return requests.map((each) =>
+          each === last ? { ...each, asksForDisks: true } : { ...each, isPart: true }
+        );
+      }
       if (random.next() < 0.06) {
         return freeTransaction(random, number, this.#focus).map(of)
           .map((each) => ({ ...each, isPart: each.argv[0] !== "EXEC" }));
@@ -111,7 +138,7 @@ export class Workload {
       return [of(freeWords(random, number, this.#focus))];
     }
     const chance = random.next();
-    if (chance < 0.44) return [this.#operation(readWords(random), db, "", consistency)];
+    if (chance < 0.42) return [this.#operation(readWords(random), db, "", consistency)];
     if (chance < 0.45) {
       const words = random.next() < 0.4 ? settingWords(random) : replicaWords(random);
       return [this.#operation(words, db, "", consistency)];
@@ -226,16 +253,41 @@ export class Workload {
   }
 
   invoked(operation: Operation, nowMs: number): void {
-    operation.floor = this.#known;
     this.#oracle.reference.pops.sent(operation.token, nowMs);
+    const commitOn = this.#oracle.timelines.latest;
+    const [position, positionOn, commit] = [this.#known, this.#knownOn, commitOn.entries.length];
+    const known = { atMs: nowMs, position, positionOn, commit, commitOn };
     const ageMs = ageMaxMs(operation.consistency);
-    if (ageMs !== undefined) {
-      const before = this.#before.findLast(({ atMs }) => atMs <= nowMs - ageMs * SLOWEST);
-      operation.floor = before?.known ?? 0;
-      operation.indexMin = before?.commit;
-    } else if (operation.consistency === "linearizable") operation.indexMin = this.#oracle.commit;
-    this.#before.push({ atMs: nowMs, known: this.#known, commit: this.#oracle.commit });
+    operation.known = ageMs === undefined
+      ? known
+      : this.#before.findLast(({ atMs }) => atMs <= nowMs - ageMs * SLOWEST);
+    this.#before.push(known);
     this.counts.operations++;
+  }
+
+  /** A request is answered: sets its bounds in the timeline of its node. */
+  translate(operation: Operation): void {
+    const { known, consistency } = operation;
+    operation.floor = known === undefined ? 0 : this.#here(known.position, known.positionOn);
+    const hasMinimum = known !== undefined && consistency !== "stale" && consistency !== "lease";
+    operation.indexMin = hasMinimum ? Math.floor(this.#here(known.commit, known.commitOn)) : 0;
+  }
+
+  /** A position of another timeline counts as far as both agree. A later one is out of reach. */
+  #here(at: Position, on: Timeline): Position {
+    const { timeline, timelines } = this.#oracle;
+    const shared = endOf(timeline.sharedWith(on));
+    return at > shared && timelines.isLater(on, timeline) ? Infinity : Math.min(at, shared);
+  }
+
+  /** A client has seen the effect of a position. */
+  #saw(at: Position): void {
+    const { timeline, timelines } = this.#oracle;
+    const shared = endOf(timeline.sharedWith(this.#knownOn));
+    if (timelines.isLater(timeline, this.#knownOn)) {
+      this.#known = Math.max(Math.min(this.#known, shared), at);
+      this.#knownOn = timeline;
+    } else this.#known = Math.max(this.#known, Math.min(at, shared));
   }
 
   /** A node that has applied `index` answers a read. */
@@ -249,11 +301,25 @@ export class Workload {
   watches({ floor, consistency }: Operation, { db, key, version }: WatchedKey, at: Position): void {
     const { reference } = this.#oracle;
     reference.watches(db, key, version, at);
+    this.#nameVersion(
+      `${db}/${key} ${version}`,
+      version,
+      versionAt(reference.versions(db, key), at),
+    );
     if (consistency === "stale") return;
     const missed = reference.versions(db, key).find((each) => each.at > at && each.at <= floor);
     if (missed === undefined) return;
     const what = `${key} is watched as of ${at}; it changed at ${missed.at}, before ${floor}`;
     this.#oracle.violate(`linearizable (${consistency})`, what);
+  }
+
+  /** No timeline gives a key a version that it had in another one, for another value. */
+  #nameVersion(name: string, version: number, found: Version | undefined): void {
+    if (version === 0 || found === undefined || !this.#oracle.timelines.areNumbersUnique) return;
+    const text = `${found.at} ${found.value}`;
+    const known = this.#watched.get(name) ?? text;
+    this.#watched.set(name, known);
+    if (known !== text) this.#oracle.violate("a version names one value", `${name}, after a loss`);
   }
 
   /** An EXEC did nothing: one of the watched keys must have changed. */
@@ -292,9 +358,22 @@ export class Workload {
   holds(node: NodeId, index: number, reply: string): void {
     const count = Number(reply.slice(1));
     const holders = this.#oracle.holders(index, node);
-    if (index === 0 || count <= holders) return;
+    if (index === 0 || count <= holders || !this.#oracle.timelines.areDisksIntact) return;
     const what = `node ${node} says ${count} others hold ${index}, which ${holders} do`;
     this.#oracle.violate("WAIT counts those that hold it", what);
+  }
+
+  /** A node says in a reply to WAITAOF whether its disk has `index`, and how many others do. */
+  holdsOnDisks(node: NodeId, index: number, reply: string): void {
+    const [, local, others] = /^\[(:\d),(:\d+)\]$/.exec(reply) ?? [];
+    if (local === undefined) return;
+    this.holds(node, index, others);
+    const oracle = this.#oracle;
+    if (local === ":0" || (index <= oracle.durable && index <= oracle.shadow(node).lastIndex)) {
+      return;
+    }
+    const what = `node ${node} confirms ${index}, and disks have committed ${oracle.durable}`;
+    oracle.violate("WAITAOF waits for the disks", what);
   }
 
   /** Checks a reply. Returns the first position that it may come from. */
@@ -303,7 +382,7 @@ export class Workload {
     if (operation.isPart || isFree(operation.db)) return 0;
     const isRead = READS.test(operation.argv[0]);
     const isOnce = operation.argv[0] === "IDEMPOTENT";
-    if (operation.argv[0] === "WAIT" || operation.argv[0] === "CONFIG") return 0;
+    if (/^(WAIT|WAITAOF|CONFIG)$/.test(operation.argv[0])) return 0;
     if (operation.argv[0] === "DISCARD") {
       this.#oracle.reference.neverDone(operation.token);
       return 0;
@@ -356,7 +435,7 @@ export class Workload {
       this.#oracle.violate("the reply is that of the log", what);
       return 0;
     }
-    this.#known = Math.max(this.#known, found.at);
+    this.#saw(found.at);
     return found.at;
   }
 
@@ -388,7 +467,7 @@ export class Workload {
     if (outcome.at <= floor) {
       this.#oracle.violate("linearizable", `${what} at ${outcome.at}, sent after ${floor}`);
     }
-    this.#known = Math.max(this.#known, outcome.at);
+    this.#saw(outcome.at);
     return outcome.at;
   }
 
@@ -409,7 +488,7 @@ export class Workload {
       this.#oracle.violate("a write does nothing where there is nothing to do", what);
       return 0;
     }
-    this.#known = Math.max(this.#known, found);
+    this.#saw(found);
     return found;
   }
 
@@ -437,7 +516,7 @@ export class Workload {
       this.#oracle.violate(invariant, detail);
       return 0;
     }
-    if (!isStale) this.#known = Math.max(this.#known, found);
+    if (!isStale) this.#saw(found);
     return found;
   }
 

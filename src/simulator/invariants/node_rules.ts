@@ -24,6 +24,9 @@ export interface NodeRules {
 /** Between regions, an append may have as many bytes at least. */
 const FAR_APPEND_BYTES = 4096;
 
+/** A majority that may have forgotten entries waits this many election timeouts for the others. */
+export const RECOVERY_TIMEOUTS = 4;
+
 /** The settings for one seed. */
 export function nodeRules(random: Prng, electionTimeoutMs: number): NodeRules {
   const rules = {
@@ -65,7 +68,12 @@ export function nodeRules(random: Prng, electionTimeoutMs: number): NodeRules {
   return {
     ...rules,
     flushLimits,
-    raft: { ...rules.raft, appendBytesMax, unsyncedMsMax: requestTimeoutMs % 2 === 0 ? 1000 : 50 },
+    raft: {
+      ...rules.raft,
+      appendBytesMax,
+      unsyncedMsMax: requestTimeoutMs % 2 === 0 ? 1000 : 50,
+      recoveryWaitMs: RECOVERY_TIMEOUTS * electionTimeoutMs,
+    },
     snapshotIdleMs,
     regionMs,
   };

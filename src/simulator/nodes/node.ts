@@ -22,6 +22,7 @@ import { type ClockRules, Process, ProcessDied } from "../process.ts";
 import { ShadowLog } from "../invariants/shadow_log.ts";
 import { watch } from "../observe.ts";
 import { DEFECT_KEY } from "../workload/commands.ts";
+import type { Timeline } from "../oracle/timelines.ts";
 import type { World } from "../world.ts";
 
 export interface SimNodeOptions {
@@ -74,6 +75,8 @@ export class SimNode {
   readonly heardMs = new Map<number, number>();
   /** How often a snapshot has replaced its state. */
   snapshotsInstalled = 0;
+  /** After a loss: the timeline of the entries that it has last been given to apply. */
+  applying: Timeline | undefined;
   join: readonly string[];
   readonly #options: SimNodeOptions;
   readonly #random: Prng;
@@ -135,6 +138,15 @@ export class SimNode {
 
   get id(): number {
     return this.storage?.log.identity?.nodeId ?? 0;
+  }
+
+  /** The timeline of its data, also amid an entry. */
+  get timeline(): Timeline {
+    const { timelines } = this.#options.world.oracle;
+    const applied = this.storage?.ops.applied;
+    if (applied === undefined) return timelines.latest;
+    const isAmidEntry = (this.core?.group?.position.index ?? 0) > applied.index;
+    return isAmidEntry && this.applying?.has(applied) ? this.applying : timelines.of(applied);
   }
 
   /** Starts a process. */
@@ -326,7 +338,7 @@ export class SimNode {
     core.run({
       config,
       limits: new Limits(config),
-      view: (loop) => watch(nodeId, loop, core, storage, world.oracle, world),
+      view: (loop) => watch(nodeId, loop, core, storage, config, world),
     });
     world.note(`${this.name} runs as node ${nodeId}, applied ${index}`);
   }

@@ -6,8 +6,6 @@ interface Proposed {
   readonly entry: Entry;
   readonly voters: readonly NodeId[];
   readonly received: Set<NodeId>;
-  /** The nodes that have crashed before they had synced it. */
-  readonly forgot: Set<NodeId>;
 }
 
 /** Which nodes have received and forgotten the entries of `memory` durability. */
@@ -17,7 +15,7 @@ export class MemoryOracle {
   readonly #held = new Map<NodeId, Map<number, Proposed>>();
 
   proposed(id: NodeId, entry: Entry, voters: readonly NodeId[]): void {
-    this.#proposed.set(keyOf(entry), { entry, voters, received: new Set(), forgot: new Set() });
+    this.#proposed.set(keyOf(entry), { entry, voters, received: new Set() });
     this.received(id, entry);
   }
 
@@ -55,20 +53,20 @@ export class MemoryOracle {
     return lacking.length === 0 ? undefined : `nodes ${lacking} have not received it`;
   }
 
-  /**
-   * A process has ended. Returns how many entries after `durable` it has forgotten, and whether a
-   * majority has now forgotten one of them.
-   */
-  crashed(id: NodeId, disk: ShadowLog, durable: number): { count: number; isMajority: boolean } {
+  /** The entries after `durable` that all voters have received, and that a new leader's log lacks. */
+  lackedBy(log: ShadowLog, durable: number): Entry[] {
+    return [...this.#proposed.values()].filter(({ entry: { index, term }, voters, received }) =>
+      index > durable && log.termAt(index) !== term && voters.every((id) => received.has(id))
+    ).map(({ entry }) => entry);
+  }
+
+  /** A process has ended. Returns how many entries after `durable` it has forgotten. */
+  crashed(id: NodeId, disk: ShadowLog, durable: number): number {
     const forgotten = [...this.#held.get(id)?.values() ?? []].filter(({ entry: { index, term } }) =>
       index > Math.max(durable, disk.lastIndex) || (index > durable && disk.termAt(index) !== term)
     );
     this.#held.delete(id);
-    for (const { forgot } of forgotten) forgot.add(id);
-    const isMajority = forgotten.some(({ voters, forgot }) =>
-      voters.filter((voter) => forgot.has(voter)).length > voters.length / 2
-    );
-    return { count: forgotten.length, isMajority };
+    return forgotten.length;
   }
 }
 

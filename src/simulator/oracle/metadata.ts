@@ -26,8 +26,8 @@ export class MetadataOracle {
     this.#compare(id, index, storage);
     const { metadata } = storage;
     const [entry] = metadata.changes.read(index - 1);
-    if (entry?.index !== index) return this.#compareChanges(id, { index, changes: [] });
-    this.#compareChanges(id, entry);
+    if (entry?.index !== index) return this.compareChanges(id, { index, changes: [] });
+    this.compareChanges(id, entry);
     const { senders, putBacks } = this.#reference;
     const foreign = foreignChange(
       entry.changes,
@@ -67,7 +67,7 @@ export class MetadataOracle {
   }
 
   /** The changes that a node reports for an entry must be those that the reference has seen. */
-  #compareChanges(id: number, { index, changes }: Pick<EntryChanges, "index" | "changes">): void {
+  compareChanges(id: number, { index, changes }: Pick<EntryChanges, "index" | "changes">): void {
     const reported = new Set(
       changes.map(({ kind, db, key }) => kind === "flush" ? db : `${db}/${key}`),
     );

@@ -12,10 +12,10 @@ import { isVoter } from "../../raft/quorum.ts";
 import { MetadataOracle } from "./metadata.ts";
 import { configurationText, Invariants } from "../invariants/raft_invariants.ts";
 import { FreeOracle } from "./free_databases.ts";
-import { Reference } from "./reference.ts";
+import type { Reference } from "./reference.ts";
 import { ShadowLog, sumOf } from "../invariants/shadow_log.ts";
 import { unelected, wrongVote } from "../invariants/votes.ts";
-import { Histories } from "./histories.ts";
+import { type Timeline, Timelines } from "./timelines.ts";
 import { MemoryOracle } from "./memory.ts";
 
 /** The broken invariant, and how it was broken. */
@@ -45,20 +45,18 @@ const LAG_MAX = 70;
 /** Everything known about a cluster from outside, which the cluster may never contradict. */
 export class Oracle {
   violation: Violation | undefined;
-  readonly reference = new Reference((invariant, detail) => this.violate(invariant, detail));
+  readonly timelines = new Timelines((invariant, detail) => this.violate(invariant, detail));
+  #viewed: Timeline | undefined;
   readonly metadata = new MetadataOracle(
     this.reference,
     (invariant, detail) => this.violate(invariant, detail),
   );
   readonly free = new FreeOracle((invariant, detail) => this.violate(invariant, detail));
   readonly memory = new MemoryOracle();
-  readonly histories = new Histories();
   readonly committed: Committed[] = [];
-  /** The last entry that the disks of a majority have committed. */
-  durable = 0;
   /**
-   * Whether a majority has forgotten an entry, or has gone back. The log may then have several
-   * histories, so only `histories` is kept, and only `violateAfterLoss` counts.
+   * Whether a leader lacks entries that may be committed, or a majority has gone back. Raft's proof
+   * then no longer applies. Replies and data are still checked, each `on` its node's timeline.
    */
   hasLost = false;
   /** By index: the memory that the first node to apply an entry has counted for it. */
@@ -75,7 +73,6 @@ export class Oracle {
   readonly #leaders = new Map<number, NodeId>();
   /** (index, term) -> checksum, and the term of the entry before. */
   readonly #entries = new Map<number, { sum: number; termBefore: number; entry: Entry }>();
-  readonly #digests: number[] = [];
   readonly #reached = new Map<NodeId, Reached>();
   /** The address of each node that was ever a member. */
   readonly #addressOf = new Map<NodeId, string>();
@@ -89,7 +86,32 @@ export class Oracle {
   });
 
   violate(invariant: string, detail: string): void {
-    if (!this.hasLost) this.violateAfterLoss(invariant, detail);
+    if (!this.hasLost || this.#viewed !== undefined) this.violateAfterLoss(invariant, detail);
+  }
+
+  /** Runs checks against one timeline. Their violations count after a loss, too. */
+  on<T>(timeline: Timeline, check: () => T): T {
+    const before = this.#viewed;
+    this.#viewed = timeline;
+    try {
+      return check();
+    } finally {
+      this.#viewed = before;
+    }
+  }
+
+  /** The timeline of the running checks, or else the latest. */
+  get timeline(): Timeline {
+    return this.#viewed ?? this.timelines.latest;
+  }
+
+  get reference(): Reference {
+    return this.timeline.reference;
+  }
+
+  /** The last entry that the disks of a majority have committed. */
+  get durable(): number {
+    return this.timeline.durable;
   }
 
   /** As `violate`, for an invariant that a loss of writes does not excuse. */
@@ -112,13 +134,28 @@ export class Oracle {
 
   /** A node's process has ended. Returns how many entries it has forgotten. */
   crashed(id: NodeId): number {
-    const { count, isMajority } = this.memory.crashed(id, this.shadow(id), this.durable);
-    this.hasLost ||= isMajority;
-    return count;
+    return this.memory.crashed(id, this.shadow(id), this.durable);
+  }
+
+  /**
+   * A node has just won an election, and says that it may lack entries. `hasWaited`: it has been
+   * without a leader for as long as a majority waits for the other voters.
+   */
+  electedWithLossMark({ id, configuration }: RaftStatus, hasWaited: boolean): void {
+    const lacked = this.memory.lackedBy(this.shadow(id), this.durable);
+    for (const { index, term } of hasWaited ? [] : lacked) {
+      const holder = configuration.voters.find((voter) =>
+        this.shadow(voter).termAt(index) === term || this.memory.held(voter, index)?.term === term
+      );
+      if (holder === undefined || this.committed[index - 1]?.term !== term) continue;
+      const what = `node ${id} leads without entry ${index}, which node ${holder} has`;
+      this.violate("one voter that has the writes saves them", what);
+    }
+    this.hasLost ||= lacked.length > 0;
   }
 
   get commit(): number {
-    return this.committed.length;
+    return this.timeline.entries.length;
   }
 
   shadow(id: NodeId): ShadowLog {
@@ -146,7 +183,7 @@ export class Oracle {
     const shadow = this.shadow(id);
     for (const entry of entries) {
       const { index, term } = entry;
-      if (index <= this.commit && this.committed[index - 1].term !== term) {
+      if (index <= this.committed.length && this.committed[index - 1].term !== term) {
         const had = shadow.termAt(index) === this.committed[index - 1].term;
         if (had) this.violate("committed never changes", `node ${id} replaces entry ${index}`);
       }
@@ -168,7 +205,7 @@ export class Oracle {
 
   /** The number of disks that hold a committed entry, without that of one node. */
   holders(index: number, except: NodeId): number {
-    const term = this.committed[index - 1]?.term;
+    const term = this.timeline.entries[index - 1]?.term;
     const others = [...this.shadows].filter(([id]) => id !== except).map(([, shadow]) => shadow);
     return others.filter((each) => each.snapshotIndex > index || each.termAt(index) === term)
       .length;
@@ -192,6 +229,7 @@ export class Oracle {
       if (isSame(after, log)) return void this.shadows.set(id, after);
     }
     this.violate("durable means durable", `node ${id} confirmed ${shadow}, and has ${log}`);
+    this.shadows.set(id, log);
   }
 
   #begin(id: NodeId, change: (shadow: ShadowLog) => void): void {
@@ -214,7 +252,7 @@ export class Oracle {
     const kept = (this.#configurationIndexes.get(id) ?? []).filter((at) => at < entries[0].index);
     for (const { index, kind } of entries) if (kind === "configuration") kept.push(index);
     this.#configurationIndexes.set(id, kept.slice(-8));
-    if (this.shadow(id).lastChange > Math.max(this.commit, entries[0].index - 1)) {
+    if (!this.hasLost && this.shadow(id).lastChange > Math.max(this.commit, entries[0].index - 1)) {
       this.#checkUncommitted(id);
     }
   }
@@ -237,6 +275,7 @@ export class Oracle {
   // --- what a node says ------------------------------------------------------------------------
 
   sending(messages: readonly Message[]): void {
+    if (this.hasLost) return;
     for (const message of messages) {
       const broken = this.#invariants.sending(message);
       if (broken !== undefined) this.violate(...broken);
@@ -306,7 +345,7 @@ export class Oracle {
     }
     if (status.role === "leader") this.#lead(status);
     while (this.durable < status.durableCommit) this.#commitNext(status);
-    while (this.commit < commit) this.#commitInMemory(status);
+    while (this.committed.length < commit) this.#commitInMemory(status);
     if (applied > reached.applied) this.#checkApplied(status, reached.applied);
     const broken = this.#invariants.looking(status);
     if (broken !== undefined) this.violate(...broken);
@@ -379,8 +418,8 @@ export class Oracle {
   }
 
   #commitNext(status: RaftStatus): void {
-    const index = ++this.durable;
-    if (index <= this.commit) {
+    const index = ++this.timeline.durable;
+    if (index <= this.committed.length) {
       return this.#checkQuorum(status, index, this.committed[index - 1].term);
     }
     const term = this.#termOf(status, index);
@@ -397,11 +436,11 @@ export class Oracle {
     this.committed.push({ term, sum, by: status.term });
     this.#checkQuorum(status, index, term);
     if (entry.kind === "configuration") this.#changeMembers(entry);
-    this.reference.apply(entry);
+    this.timeline.append(entry);
   }
 
   #commitInMemory(status: RaftStatus): void {
-    const index = this.commit + 1;
+    const index = this.committed.length + 1;
     const entry = this.memory.held(status.id, index);
     const problem = this.memory.whyEarly(status, index);
     if (problem !== undefined) {
@@ -411,7 +450,7 @@ export class Oracle {
     this.committed.push({ term: entry?.term ?? 0, sum: entry ? sumOf(entry) : 0, by: status.term });
     this.counts.commitsInMemory++;
     this.#lastInMemory = index;
-    if (entry !== undefined) this.reference.apply(entry);
+    if (entry !== undefined) this.timeline.append(entry);
   }
 
   /** The term of an entry that a node has committed, from its own or another disk. */
@@ -470,9 +509,7 @@ export class Oracle {
 
   /** A node has applied an entry, and its state has this digest now. */
   applied(id: NodeId, index: number, digest: number): void {
-    const known = this.#digests[index];
-    if (known === undefined) this.#digests[index] = digest;
-    else if (known !== digest) {
+    if ((this.timeline.digests[index] ??= digest) !== digest) {
       this.violate("state machine safety", `node ${id} has another state at ${index}`);
     }
   }

@@ -83,6 +83,8 @@ export class Reference {
   readonly #changed = new Map<number, Set<string>>();
   /** "db/key version" -> what a client that watches the key found there. */
   readonly #watched = new Map<string, Version>();
+  /** By index: the calls of `watches` at that entry, to be repeated in another timeline. */
+  readonly #watchings = new Map<number, Parameters<Reference["watches"]>[]>();
   /** Idempotency key -> the reply, and until when it is remembered. */
   readonly #remembered = new Map<Bytes, Remembered>();
   /** The elements that blocking commands have popped. */
@@ -114,6 +116,20 @@ export class Reference {
 
   /** Applies the next committed entry. */
   apply(entry: Entry): void {
+    this.#applyEntry(entry);
+    for (const watching of this.#watchings.get(entry.index) ?? []) this.#watch(...watching);
+  }
+
+  /** Takes over what clients have reported to another reference, whose entries up to `index` follow. */
+  continues(parent: Reference, index: number): void {
+    this.pops.continues(parent.pops, index);
+    for (const token of parent.#never) this.#never.add(token);
+    for (const [at, watchings] of parent.#watchings) {
+      if (at <= index) this.#watchings.set(at, [...watchings]);
+    }
+  }
+
+  #applyEntry(entry: Entry): void {
     this.#at = entry.index;
     if (entry.kind === "configuration") {
       this.#keepPieces(memberIds(decodeConfiguration(entry.data)));
@@ -216,6 +232,12 @@ export class Reference {
 
   /** A client watches a key, which had this version (0: it did not exist) at a position. */
   watches(db: number, key: Bytes, version: number, at: Position): void {
+    const index = Math.floor(at);
+    this.#watchings.set(index, [...this.#watchings.get(index) ?? [], [db, key, version, at]]);
+    this.#watch(db, key, version, at);
+  }
+
+  #watch(db: number, key: Bytes, version: number, at: Position): void {
     const found = versionAt(this.versions(db, key), at);
     const name = `${db}/${key} ${version}`;
     const isThere = found?.value !== undefined;

@@ -34,6 +34,7 @@ export class ReferencePops {
   /** By element: when its push was sent, and the runs whose clients have received it. */
   readonly #sentMs = new Map<Bytes, number>();
   readonly #receivers = new Map<Bytes, string[]>();
+  readonly #replies: Parameters<ReferencePops["received"]>[] = [];
   /** By element: how often it was put back although a client may have had it. */
   readonly #repeats = new Map<Bytes, number>();
   readonly #violate: (invariant: string, detail: string) => void;
@@ -88,8 +89,14 @@ export class ReferencePops {
     if (!this.#sentMs.has(element)) this.#sentMs.set(element, nowMs);
   }
 
-  /** A client of a run has the reply to its pop. */
-  received(element: Bytes, run: string): void {
+  /** Takes over the replies of another timeline, as far as they share their entries. */
+  continues(parent: ReferencePops, index: number): void {
+    for (const reply of parent.#replies) if (reply[2] <= index) this.received(...reply);
+  }
+
+  /** A client of a run has the reply to its pop, when its node is at `index`. */
+  received(element: Bytes, run: string, index: number): void {
+    this.#replies.push([element, run, index]);
     this.#receivers.set(element, [...this.#receivers.get(element) ?? [], run]);
   }
 

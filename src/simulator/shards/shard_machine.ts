@@ -131,7 +131,12 @@ export class ShardMachine {
   send(db: number, ...commands: (readonly Bytes[])[]): Promise<Reply> {
     return this.ask(async ({ server }) => {
       const session = new InnerSession((client, _, argv) => server!.execute(client, argv), db, 0);
+      if (this.#world.hasMemory && this.#options.nodeCount > 1) session.durability = "memory";
       const replies = await session.run(commands.map((argv) => [SHARD_STEP, argv]));
+      const { group } = this.core ?? {};
+      if (group && group.durableIndex < group.ops.applied.index) {
+        this.#world.count("unsynced replies");
+      }
       return replies.find((reply) => reply instanceof ErrorReply) ?? replies.at(-1)!;
     });
   }

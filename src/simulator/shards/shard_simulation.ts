@@ -288,6 +288,7 @@ class ShardSimulation {
     const forMs = random.below(world.pick([300, 300, 2500]));
     const group = world.groups.find((each) => each.includes(machine))!;
     const hit = kind.includes("shard") ? group : [machine];
+    if (/kill|power/.test(kind) && wouldLoseWrites(group, hit)) return;
     world.count(kind);
     world.note(`${kind}: ${machine.name} for ${forMs} ms`);
     for (const each of hit) {
@@ -339,4 +340,17 @@ class ShardSimulation {
       world.violate("a message reaches all shards", received.join());
     }
   }
+}
+
+/** Whether the victims may have the only copies of a `memory` write. */
+function wouldLoseWrites(
+  group: readonly ShardMachine[],
+  victims: readonly ShardMachine[],
+): boolean {
+  const remembers = ({ core }: ShardMachine) => core?.group?.raft.mayHaveForgotten === false;
+  if (group.some((machine) => !victims.includes(machine) && remembers(machine))) return false;
+  return victims.some(({ core }) => {
+    const { persistedIndex = 0, lastIndex = 0 } = core?.group?.raft.status() ?? {};
+    return core?.group?.raft.countsUnsynced && persistedIndex < lastIndex;
+  });
 }

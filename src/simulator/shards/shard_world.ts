@@ -24,12 +24,22 @@ export class ShardWorld {
   /** Called when a leader applies a step of a shard. */
   onStep: (machine: ShardMachine) => void = () => {};
 
+  /** Whether the clients of shards with several voters have `memory` durability. */
+  readonly hasMemory: boolean;
+
   constructor({ seed, real, isTraced = false }: SimulationOptions) {
     const random = this.random = new Prng(Math.imul(seed, 0x9e3779b1) ^ 0x27d4eb2f);
+    this.hasMemory = seed % 2 === 0;
     const rules = nodeRules(random, 150 + random.below(150));
     this.rules = {
       ...rules,
-      raft: { ...rules.raft, appendBytesMax: 1024 * 1024, uncommittedBytesMax: 1024 * 1024 },
+      raft: {
+        ...rules.raft,
+        appendBytesMax: 1024 * 1024,
+        uncommittedBytesMax: 1024 * 1024,
+        // Clients expect a single store, so no write may be given up.
+        recoveryWaitMs: Infinity,
+      },
       cacheBytes: random.next() < 0.3 ? 64 * 1024 : 1024 * 1024,
       logBytesMax: rules.logBytesMax * 8,
       requestTimeoutMs: 1000 + random.below(2000),

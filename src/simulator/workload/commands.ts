@@ -54,13 +54,21 @@ export function settingWords(random: Prng): readonly Bytes[] {
       random.next() < 0.5 ? "at-least-once" : "at-most-once",
     ];
   }
+  if (random.next() < 0.6) return ["CONFIG", "SET", ...levelWords(random)];
   const parameter = ["timeout", "slowlog-max-len", "requirepass"][random.below(3)];
   return ["CONFIG", "SET", "maxclients", "9", parameter, String(random.below(9))];
 }
 
+/** A default level, and its value. */
+export function levelWords(random: Prng): readonly Bytes[] {
+  if (random.next() < 0.3) return ["consistency", random.next() < 0.5 ? "lease" : "linearizable"];
+  return ["durability", random.next() < 0.6 ? "memory" : "disk"];
+}
+
 /** A request that waits until other nodes hold what this connection has written. */
 export function replicaWords(random: Prng): readonly Bytes[] {
-  return ["WAIT", String(random.below(4)), String(1 + random.below(300))];
+  const wait = random.next() < 0.4 ? ["WAIT"] : ["WAITAOF", "1"];
+  return [...wait, String(random.below(4)), String(1 + random.below(300))];
 }
 
 /** A request that writes, named by `token`. */

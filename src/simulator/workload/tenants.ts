@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
+import { levelWords } from "./commands.ts";
 
 const NAMES = ["shop", "blog", "jobs"];
 
@@ -7,7 +8,12 @@ const NAMES = ["shop", "blog", "jobs"];
 export function administrationWords(random: Prng): Bytes[] {
   const name = () => NAMES[random.below(NAMES.length)];
   const chance = random.next();
-  if (chance < 0.6) return ["TENANT", "ADD", name()];
+  if (chance < 0.35) return ["TENANT", "ADD", name()];
+  if (chance < 0.45) return ["TENANT", "SET", name(), ...levelWords(random)];
+  if (chance < 0.6) {
+    const limit = ["maxmemory", String(500 + random.below(2000))];
+    return ["TENANT", "SET", name(), ...limit, "maxmemory-policy", "allkeys-lru"];
+  }
   if (chance < 0.66) return ["TENANT", "REMOVE", name()];
   if (chance < 0.72) return ["TENANT", "REPLACE", name(), name()];
   if (chance < 0.8) return ["TENANT", "ROTATE", name(), "KEEP"];

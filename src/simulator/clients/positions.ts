@@ -1,0 +1,143 @@
+import type { Prng } from "../../base/prng.ts";
+import { ChangeStream } from "../../listeners/event_streams/change_stream.ts";
+import { type Change, ChangeFeed } from "../../server/monitoring/change_feed.ts";
+import type { SimNode } from "../nodes/node.ts";
+import { MetadataOracle } from "../oracle/metadata.ts";
+import type { Timeline } from "../oracle/timelines.ts";
+import type { World } from "../world.ts";
+
+/** What a response would have had in `Balsa-Index`, and the entry that it stands for. */
+interface Given {
+  readonly position: number;
+  readonly index: number;
+  readonly term: number;
+  readonly timeline: Timeline;
+}
+
+/** A reader takes one of the latest positions. */
+const RECENT = 30;
+const ALL_KEYS = { prefix: "", sees: (db: number) => db < 2 };
+
+/** Clients that keep positions, and come back with them to any node: to the feed, or to wait. */
+export class PositionClients {
+  readonly #world: World;
+  readonly #given: Given[] = [];
+  readonly #byPosition = new Map<number, Given>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** A node has applied an entry of this timeline. */
+  applied({ storage }: SimNode, timeline: Timeline): void {
+    const { index, term } = storage!.ops.applied;
+    const position = storage!.metadata.settings.timelines.positionOf(index);
+    const known = this.#byPosition.get(position);
+    if (known?.index === index && known.term === term) return;
+    const given = { position, index, term, timeline };
+    this.#given.push(given);
+    this.#byPosition.set(position, given);
+    if (known === undefined || !this.#world.oracle.timelines.areNumbersUnique) return;
+    const what = `${position} is entry ${index}/${term}, and was ${known.index}/${known.term}`;
+    this.#violate("a position is never used twice", what);
+  }
+
+  /** A client returns with a recent position. */
+  visit(node: SimNode, random: Prng): void {
+    const given = this.#given.at(-1 - random.below(RECENT));
+    if (given !== undefined) this.#returnWith(given, node);
+  }
+
+  /** Clients return with the positions around each loss. */
+  visitAfterLosses(node: SimNode): void {
+    const isNearLoss = ({ index, timeline }: Given) =>
+      Math.abs(index - timeline.sharedWith(node.timeline)) < RECENT;
+    for (const given of this.#given.filter(isNearLoss)) this.#returnWith(given, node);
+  }
+
+  #returnWith(given: Given, node: SimNode): void {
+    if (node.group === undefined || node.process!.isBlocked || node.hasLostWrite) return;
+    node.process!.enter(() => {
+      this.#readFeed(given, node);
+      this.#waitFor(given, node);
+    });
+  }
+
+  /** Whether the node has gone on without the entry, and whether it must know that. */
+  #judge({ index, timeline }: Given, node: SimNode): "kept" | "lost" | "unknown" {
+    const { timelines } = this.#world.oracle;
+    const shared = node.timeline.sharedWith(timeline);
+    const isOnlyCopy = node.timeline !== timelines.latest;
+    const isReported = (from: number) =>
+      node.group!.lostWrites.all.some((lost) => lost.folder !== undefined && lost.from <= from);
+    if (index <= shared) return timelines.areNumbersUnique && !isOnlyCopy ? "kept" : "unknown";
+    const hasLeft = !isOnlyCopy && node.storage!.ops.applied.index > shared;
+    return hasLeft && (timelines.areNumbersUnique || isReported(index)) ? "lost" : "unknown";
+  }
+
+  #readFeed(given: Given, node: SimNode): void {
+    const { changes, settings } = node.storage!.metadata;
+    const { durableIndex } = node.group!;
+    const feed = new ChangeFeed(changes, settings, () => durableIndex);
+    const stream = new ChangeStream(
+      feed,
+      { index: given.position, seen: Infinity },
+      ALL_KEYS,
+      noop,
+    );
+    const text = stream.next();
+    const fate = this.#judge(given, node);
+    const what = `${node.name}, position ${given.position} of entry ${given.index}`;
+    if (fate === "lost") {
+      this.#world.count("lost positions refused");
+      if (!stream.isDropped) this.#violate("the feed refuses a lost position", what);
+    } else if (fate === "kept" && !stream.isDropped) {
+      this.#compare(node, given.index, durableIndex, text);
+    } else if (fate === "kept" && feed.trimmedIndex <= given.index) {
+      this.#violate("a position that is not lost stays valid", what);
+    }
+  }
+
+  /** The events must be the changes of the entries (from, to], and come from a majority's disks. */
+  #compare(node: SimNode, from: number, to: number, text: string): void {
+    const { reference, durable } = node.timeline;
+    const byIndex = Map.groupBy(
+      [...text.matchAll(/^data: (.*)$/gm)].map(([, json]) => JSON.parse(json) as Event),
+      ({ index }) => this.#byPosition.get(index)?.index ?? NaN,
+    );
+    for (const index of byIndex.keys()) {
+      if (index > from && index <= Math.min(to, durable)) continue;
+      this.#violate("the feed has only durable changes", `${node.name}: entry ${index}`);
+    }
+    const oracle = new MetadataOracle(reference, (...broken) => this.#violate(...broken));
+    for (let index = from + 1; index <= to; index++) {
+      oracle.compareChanges(node.id, { index, changes: byIndex.get(index) ?? [] });
+    }
+    if (byIndex.size > 0) this.#world.count("feeds read");
+  }
+
+  /** As a request with `Balsa-Min-Index`. */
+  #waitFor(given: Given, node: SimNode): void {
+    const { group, storage } = node;
+    void group!.whenReached(given.position).then((isReached) => {
+      if (!isReached || node.group !== group) return;
+      const isRefused = storage!.metadata.settings.timelines.indexOf(given.position) === undefined;
+      const fate = this.#judge(given, node);
+      const hasEntry = storage!.ops.applied.index >= given.index &&
+        node.timeline.sharedWith(given.timeline) >= given.index;
+      this.#world.count("positions waited for");
+      const isRight = isRefused ? fate !== "kept" : hasEntry;
+      if (isRight || !this.#world.oracle.timelines.areNumbersUnique) return;
+      const what = `${node.name} ${isRefused ? "refuses" : "serves"} ${given.position}`;
+      this.#violate("a minimum index is served only with its entry", what);
+    });
+  }
+
+  #violate(invariant: string, detail: string): void {
+    this.#world.oracle.violateAfterLoss(invariant, detail);
+  }
+}
+
+type Event = Change & { readonly index: number };
+
+function noop(): void {}

@@ -1,0 +1,130 @@
+import type { Entry } from "../../raft/types.ts";
+import { SINCE } from "../../state_versions.ts";
+import type { AppliedState } from "../../storage/redis_operations.ts";
+import { sumOf } from "../invariants/shadow_log.ts";
+import { Reference } from "./reference.ts";
+
+/** One history of committed entries, and their meaning. */
+export class Timeline {
+  readonly reference: Reference;
+  readonly entries: Entry[] = [];
+  /** By index: the digest of the first node that has applied the entry. */
+  readonly digests: number[] = [];
+  /** The last entry that the disks of a majority have committed. */
+  durable = 0;
+  /** The timeline that this one has left, and the last entry that they share. */
+  readonly #origin: { readonly parent: Timeline; readonly index: number } | undefined;
+
+  constructor(reference: Reference, origin?: { parent: Timeline; index: number }) {
+    this.reference = reference;
+    this.#origin = origin;
+  }
+
+  get lastTerm(): number {
+    return this.entries.at(-1)?.term ?? 0;
+  }
+
+  append({ index, term, kind, data }: Entry): void {
+    const entry = { index, term, kind, data: new Uint8Array(data) };
+    this.entries.push(entry);
+    this.reference.apply(entry);
+  }
+
+  /** Whether a node in this state has applied a part of this timeline, and nothing else. */
+  has({ index, term, digest }: Readonly<AppliedState>): boolean {
+    if (index === 0) return true;
+    return this.entries[index - 1]?.term === term && (this.digests[index] ?? digest) === digest;
+  }
+
+  /** The last entry that this timeline shares with another; Infinity with itself. */
+  sharedWith(other: Timeline): number {
+    if (other === this) return Infinity;
+    const [own, theirs] = [this.#origin, other.#origin];
+    if (own !== undefined && (theirs === undefined || own.index >= theirs.index)) {
+      return Math.min(own.index, own.parent.sharedWith(other));
+    }
+    return Math.min(theirs!.index, this.sharedWith(theirs!.parent));
+  }
+}
+
+/** All that any node has committed. It is one timeline until writes are lost, and then a tree. */
+export class Timelines {
+  /** False once directories have gone back: a term may then have a second leader. */
+  areDisksIntact = true;
+  /** False after a loss that nodes cannot tell at once, or whose log is before version 9. */
+  areNumbersUnique = true;
+  /** In the order in which they were first seen. */
+  readonly all: Timeline[];
+  readonly #violate: (invariant: string, detail: string) => void;
+
+  constructor(violate: (invariant: string, detail: string) => void) {
+    this.#violate = violate;
+    this.all = [new Timeline(new Reference(violate))];
+  }
+
+  /** The timeline that has replaced all others. */
+  get latest(): Timeline {
+    return this.all.length === 1 ? this.all[0] : this.#latestOf(this.all)!;
+  }
+
+  /** A deposed leader may commit in memory late, so the terms decide if they can. */
+  isLater(a: Timeline, b: Timeline): boolean {
+    return this.areDisksIntact
+      ? a.lastTerm > b.lastTerm
+      : this.all.indexOf(a) > this.all.indexOf(b);
+  }
+
+  /** The latest timeline that has a state. */
+  of(state: Readonly<AppliedState>): Timeline {
+    if (this.all.length === 1) return this.all[0];
+    return this.#latestOf(this.all.filter((timeline) => timeline.has(state))) ?? this.latest;
+  }
+
+  /** A node in `state` is about to apply entries. Returns their timeline, which may be new. */
+  follow(state: Readonly<AppliedState>, entries: readonly Entry[]): Timeline {
+    let timeline = this.of(state);
+    for (const entry of entries) {
+      const isIn = (each: Timeline) =>
+        each.sharedWith(timeline) >= entry.index - 1 &&
+        isSame(each.entries[entry.index - 1], entry);
+      const known = this.#latestOf(this.all.filter(isIn));
+      if (known !== undefined) timeline = known;
+      else {
+        if (timeline.entries.length >= entry.index) {
+          timeline = this.#fork(timeline, entry.index - 1);
+          this.areNumbersUnique &&= this.areDisksIntact && state.version >= SINCE.timelines;
+        }
+        timeline.append(entry);
+      }
+    }
+    return timeline;
+  }
+
+  /** The first entries that `timeline` lacks of each other one, and those of them that are durable. */
+  missingFrom(timeline: Timeline): { readonly applied: number[]; readonly durable: number[] } {
+    const others = this.all.filter((other) => other !== timeline);
+    const firstOf = (other: Timeline) => other.sharedWith(timeline) + 1;
+    return {
+      applied: others.filter((other) => other.digests.length > firstOf(other)).map(firstOf),
+      durable: others.filter((other) => other.durable >= firstOf(other)).map(firstOf),
+    };
+  }
+
+  #latestOf(timelines: readonly Timeline[]): Timeline | undefined {
+    return timelines.reduce((a, b) => this.isLater(b, a) ? b : a, timelines[0]);
+  }
+
+  #fork(parent: Timeline, index: number): Timeline {
+    const timeline = new Timeline(new Reference(this.#violate), { parent, index });
+    timeline.reference.continues(parent.reference, index);
+    for (const entry of parent.entries.slice(0, index)) timeline.append(entry);
+    Object.assign(timeline.digests, parent.digests.slice(0, index + 1));
+    timeline.durable = Math.min(parent.durable, index);
+    this.all.push(timeline);
+    return timeline;
+  }
+}
+
+function isSame(a: Entry | undefined, b: Entry): boolean {
+  return a?.term === b.term && sumOf(a) === sumOf(b);
+}
