@@ -65,6 +65,16 @@ export function integer(placeholder: string, min: number, max: number): ValueKin
   };
 }
 
+/** A whole number, or one word. */
+export function integerOr<const W extends string>(word: W): ValueKind<number | W> {
+  const number = integer("N", 0, Number.MAX_SAFE_INTEGER);
+  return {
+    placeholder: `N|${word}`,
+    fromText: numberFromText,
+    schema: v.union([v.literal(word), number.schema], `must be a whole number, or ${word}`),
+  };
+}
+
 /** A TCP port, 0 to 65535. */
 export function port(): ValueKind<number> {
   return integer("PORT", 0, 65_535);

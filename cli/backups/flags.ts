@@ -32,8 +32,8 @@ const SHARD = {
 } as const;
 
 const CHAIN = {
-  kind: kinds.integer("N", 0, Number.MAX_SAFE_INTEGER),
-  help: "backup chain, as listed by balsa backups",
+  kind: kinds.integerOr("abandoned"),
+  help: "backup chain, as listed by balsa backups, or the one from before a start on older data",
   defaultText: "the newest with the restore point",
   notInEnvironment: true,
 } as const;

@@ -19,7 +19,7 @@ export interface Choice {
   readonly at: GivenMoment | undefined;
   readonly cluster: string | undefined;
   readonly shard: string | undefined;
-  readonly chain: number | undefined;
+  readonly chain: RestoreOptions["chain"];
   /** The id of the cluster into which keys are restored. */
   readonly target?: string;
   readonly "sqlite-driver": RestoreOptions["driver"];

@@ -288,7 +288,7 @@ function* refusals({ exceededLimits, unmetReplicasMin }: NodeFacts): Problems {
       : problem(
         "database_limit_reached",
         `the limit of database ${db} ${effect}`,
-        `Delete keys, or change the limit or policy: CONFIG SET db ${db}:maxmemory=SIZE.`,
+        `Delete keys, or run CONFIG SET db ${db}:maxmemory=SIZE,policy=POLICY.`,
       );
   }
   if (unmetReplicasMin === undefined) return;

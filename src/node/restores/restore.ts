@@ -7,7 +7,7 @@ import { wholeMs } from "../backups/layout.ts";
 import { endLog, installCopy, NewDirectory } from "./new_directory.ts";
 import { type BackupObjects, DamagedObject } from "../backups/objects.ts";
 import { Replay, type ReplayObserver } from "./replay.ts";
-import { type Plan, plans, type Selection } from "./selection.ts";
+import { abandonedWarning, type Plan, plans, type Selection } from "./selection.ts";
 
 /** Memory for values when only some keys are wanted: it is needed beside a running node. */
 export const KEYS_CACHE_BYTES = 8 * 1024 * 1024;
@@ -57,6 +57,8 @@ class SnapshotError extends BackupError {
  * log from there. Throws BackupError, StorageFormatError, or an error of the store or the system.
  */
 export async function restoreMoment(options: RestoreOptions): Promise<RestoredMoment> {
+  const warning = await abandonedWarning(options.objects.store, options);
+  if (warning !== undefined) options.logger.warn(warning, {});
   let failure: SnapshotError | undefined;
   for await (const plan of plans(options.objects, options)) {
     const problem = failure?.message ?? plan.problem;

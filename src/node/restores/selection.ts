@@ -1,7 +1,8 @@
 // Which cluster, chain, snapshot and entries give the moment that a user asks for.
+import { minOf } from "../../base/arrays.ts";
 import { Archive, type Point, type Range, type Snapshot } from "../backups/archive.ts";
 import { BackupError } from "../backups/copy_file.ts";
-import { type Chain, listChains } from "../backups/layout.ts";
+import { type Chain, listChains, listSnapshots } from "../backups/layout.ts";
 import type { BackupObjects } from "../backups/objects.ts";
 import type { Moment } from "./replay.ts";
 import { KeyError } from "../backups/sealer.ts";
@@ -20,8 +21,11 @@ export interface Selection {
   readonly cluster?: string;
   /** The cluster into which keys are restored. It is the default if the location has several. */
   readonly target?: string;
-  /** The number of a chain; by default the newest one that has the moment. */
-  readonly chain?: number;
+  /**
+   * The number of a chain; by default the newest one that has the moment. "abandoned" is the last
+   * one that a start on older data has ended, or the newest if there is none.
+   */
+  readonly chain?: number | "abandoned";
 }
 
 /** One way to restore a moment: a snapshot, and the entries that may be needed after it. */
@@ -104,10 +108,40 @@ export async function selectChains(
   }
   if (clusters.length > 1) throw severalClusters(clusters);
   if (chain === undefined) return chains;
+  if (chain === "abandoned") {
+    for (let at = chains.length - 2; at >= 0; at--) {
+      if (await isAbandoned(store, chains[at], chains[at + 1])) return [chains[at]];
+    }
+    return chains.slice(-1);
+  }
   const named = chains.filter(({ number }) => number === chain);
   if (named.length > 0) return named;
   const numbers = chains.map(({ number }) => number).join(", ");
   throw new BackupError(`there is no chain ${chain}: the cluster has ${numbers}`);
+}
+
+/** Whether the next chain begins before the end of a chain, so that it lacks its last entries. */
+async function isAbandoned(store: BackupStore, chain: Chain, next: Chain): Promise<boolean> {
+  const indexes = async (of: Chain) => (await listSnapshots(store, of)).map(({ index }) => index);
+  const later = await indexes(next);
+  if (later.length === 0) return false;
+  const first = minOf(later);
+  if ((await indexes(chain)).some((index) => index > first)) return true;
+  return (await StoredLog.read(store, chain, first)).last > first;
+}
+
+/** A warning if the newest chain, which has the latest data, lacks writes of the one before it. */
+export async function abandonedWarning(
+  store: BackupStore,
+  selection: Selection,
+): Promise<string | undefined> {
+  if (selection.until !== "latest" || selection.chain !== undefined) return undefined;
+  const [chain, next] = (await selectChains(store, selection)).slice(-2);
+  if (next === undefined || !await isAbandoned(store, chain, next)) return undefined;
+  return `cluster ${
+    chain.cluster.slice(0, 8)
+  } was started on older data, so chain ${next.number} ` +
+    `lacks the last writes of chain ${chain.number}: --chain ${chain.number} restores those instead`;
 }
 
 /** Undefined if the log does not reach the moment from this snapshot. */

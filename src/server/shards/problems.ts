@@ -94,9 +94,16 @@ export function ownershipProblems(holders: readonly Holder[], isComplete: boolea
     code: "slots_unowned",
     severity: "critical",
     message: `no shard owns ${slotsText(gaps)}: a shard runs on data from before it got them`,
-    remedy: "stop that shard, and start it from its latest data, or restore its backup and run " +
-      "balsa shard add --replace. To continue without their keys, run balsa shard fix",
+    remedy: "stop that shard, and start it from its latest data. Or stop it, and " +
+      `${replacement("ID", " --chain abandoned")}. To continue without their keys, run ` +
+      "balsa shard fix",
   }];
+}
+
+/** The steps that replace a shard with its backup. */
+function replacement(id: ShardId, restoreFlags = ""): string {
+  return `run balsa restore FROM --shard ${id}${restoreFlags} --data DIR, start a node on DIR ` +
+    `with --future-shard, and run balsa shard add HOST:PEERPORT --replace ${id} on a live shard`;
 }
 
 /** The slots that two shards own, by the names of both. */
@@ -134,8 +141,8 @@ export function shardDown({ runs, nodes }: ShardState, id: ShardId): Problem {
   const members = nodes[id]?.members;
   const foreign = members?.find(({ isForeign }) => isForeign);
   const ifLost = count === 0
-    ? `balsa shard remove ${shortShardId(id)}`
-    : `balsa shard add HOST:PEERPORT --replace ${id}`;
+    ? `run balsa shard remove ${shortShardId(id)}`
+    : `${replacement(id)}. Without a backup, leave DIR empty`;
   const start = members?.length === 0
     ? "start it, and connect it with balsa shard add HOST:PEERPORT"
     : "start its nodes, and check that all shards reach each other's peer ports";
@@ -144,7 +151,7 @@ export function shardDown({ runs, nodes }: ShardState, id: ShardId): Problem {
     severity: "critical",
     message: `shard ${shortShardId(id)} with ${count} slots has no reachable leader` +
       (foreign ? `, and another cluster listens at ${foreign.address}` : ""),
-    remedy: `${start}. If it is lost for good, run ${ifLost}`,
+    remedy: `${start}. If it is lost for good, ${ifLost}`,
   };
 }
 
@@ -185,13 +192,16 @@ export const OLDER_THAN_SHARDS: Problem = {
 export function writesDiscarded({ self, lostWrites }: ShardState): Problem[] {
   if (!lostWrites) return [];
   const { slots, untilMs } = lostWrites;
+  // A restore to `untilMs` would include the entry that discards the keys.
+  const until = new Date(Math.floor(untilMs) - 1).toISOString();
   return [{
     code: "shard_writes_lost",
     severity: "critical",
     message: `this shard started from older data, and served ${slotsText(slots)} of other ` +
-      `shards until ${new Date(untilMs).toISOString()}, so writes that it took there are lost`,
+      `shards until ${until}, so writes that it took there are lost`,
     remedy: `to recover them from a backup, run balsa restore FROM --shard ${shortShardId(self)} ` +
-      "--at TIME with a time just before. balsa shard fix clears this problem",
+      `--at ${until} --data DIR, start a node on DIR, and copy the keys that you need. Then ` +
+      "run balsa shard fix",
   }];
 }
 

@@ -5,6 +5,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Problem } from "../../../src/commands/server/cluster_view.ts";
 import { runBalsa } from "../../cli/run_balsa.ts";
 import { cleanupAll, freePort, scratchDirectory, until } from "../harness.ts";
+import { commandIn, remedyOf } from "../remedies.ts";
 import { TestCertificates } from "./certificates.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
 
@@ -127,6 +128,24 @@ test("every node shows one node's certificate, stopped service and wrong data", 
   await until(() => node.output.includes("repair: state.db is replaced"), "a repair");
   expect(node.output).toContain("differ from those of a majority");
   expect(nodes.every(({ isRunning }) => isRunning)).toBe(true);
+}, TIMEOUT_MS);
+
+test("the remedies for a database's limit and a lost member work as written", async () => {
+  const cluster = await TestCluster.start({ nodes: 4, args: HTTP });
+  const [node, , , lost] = cluster.nodes;
+  await node.command("SET", "key", "value");
+  await node.command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
+  await node.command("CONFIG", "SET", "db", "0:maxmemory=1,policy=noeviction");
+  const values = { SIZE: "1mb", POLICY: "noeviction" };
+  const raise = commandIn(await remedyOf(node, "database_limit_reached"), "CONFIG SET", values);
+  expect(await node.command(...raise)).toBe("OK");
+  expect(`${await node.command("CONFIG", "GET", "db")}`).toContain("policy=noeviction");
+  await shown(cluster.nodes);
+
+  await lost.kill9();
+  const remove = commandIn(await remedyOf(node, "member_down"), "balsa remove");
+  expect((await runBalsa([...remove, "-p", `${node.port}`])).code).toBe(0);
+  await shown(cluster.nodes.slice(0, 3));
 }, TIMEOUT_MS);
 
 test("a removed node says so, and gives no advice against the members", async () => {

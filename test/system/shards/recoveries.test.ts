@@ -1,51 +1,15 @@
 import { afterEach, expect, test } from "bun:test";
-import { cpSync, rmSync } from "node:fs";
-import { join } from "node:path";
 import { keySlot } from "../../../src/base/slots.ts";
-import { type ClusterNode, orThrow, TestCluster } from "../cluster/cluster.ts";
+import { orThrow, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, freePort, scratchDirectory, sleep, until } from "../harness.ts";
-import { RespError } from "../resp_client.ts";
 import { balsa, fails, succeeds } from "./command_line.ts";
+import { copyOf, restart, textOf, untilHealthy, untilReply } from "./older_data.ts";
 import { backupFlags, expectWhole, fill, idOf, KEYS, statusOf } from "./restored.ts";
 import { TestShards } from "./sharded.ts";
 
 afterEach(cleanupAll);
 
 const SLOW_MS = 120_000;
-
-async function textOf(node: ClusterNode, ...argv: string[]): Promise<string> {
-  const reply = await node.command(...argv);
-  return reply instanceof RespError ? reply.text : String(reply);
-}
-
-function untilReply(node: ClusterNode, line: string, wanted: RegExp): Promise<void> {
-  return until(
-    async () => wanted.test(await textOf(node, ...line.split(" "))),
-    `${line}: ${wanted}`,
-  );
-}
-
-function untilHealthy(node: ClusterNode): Promise<void> {
-  return until(async () => (await balsa(node, "status --check")).code === 0, "no problems", 60_000);
-}
-
-async function restart(node: ClusterNode): Promise<void> {
-  node.start();
-  await node.ready();
-}
-
-/** Copies the directory of a node. Returns a function that kills it, and puts the copy back. */
-async function copyOf(node: ClusterNode): Promise<() => Promise<void>> {
-  const copy = join(scratchDirectory(), "copy");
-  await node.stop();
-  cpSync(node.data, copy, { recursive: true });
-  await restart(node);
-  return async () => {
-    await node.kill9();
-    rmSync(node.data, { recursive: true });
-    cpSync(copy, node.data, { recursive: true });
-  };
-}
 
 test("a shard with older data serves no slot that it has given away", async () => {
   const all = await TestShards.start(2);
