@@ -424,7 +424,10 @@ export class Node implements RunningServer {
         "Sentinel events",
         () => this.#sentinel?.follow(leader, nowMs),
       );
-      isStarted ||= hasStarted(group.readiness());
+      if (!isStarted) {
+        const { applied, commit } = group.raft.status();
+        isStarted = applied >= commit && hasStarted(group.readiness());
+      }
       if (isStarted) this.#settleReady.resolve();
       return isStarted && isAnnounced !== false ? Infinity : nowMs + PROMPT_CHECK_MS;
     });

@@ -7,13 +7,16 @@ import type { Loop } from "../server/loop.ts";
  * does when it reconfigures a server. Some clients ask for the role only when they connect.
  */
 export function watchRole({ group, connections }: Loop, deadlines: Deadlines): void {
-  let checkedLeadership = group.leadership;
+  let checked = { leadership: group.leadership, isIsolated: group.isIsolated };
   deadlines.add(() => {
-    if (group.leadership === checkedLeadership) return Infinity;
-    checkedLeadership = group.leadership;
+    const { leadership, isIsolated } = group;
+    if (leadership === checked.leadership && isIsolated === checked.isIsolated) return Infinity;
+    checked = { leadership, isIsolated };
     const { role } = roleOf(group);
     for (const session of [...connections.sessions.values()]) {
-      if ((session.reportedRole ?? role) !== role && !session.hasChosenStale) session.dismiss();
+      if ((session.reportedRole ?? role) === role || session.hasChosenStale) continue;
+      // A blocked command may never get a reply.
+      session.dismiss(session.blocked !== undefined);
     }
     return Infinity;
   });

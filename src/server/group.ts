@@ -184,7 +184,7 @@ export class RaftGroup {
       giveUp: (pending, reply) => {
         if (!pending.isAbandoned) pending.session.onGiveUp?.();
         clients.reply(pending, reply, 0);
-        if (!pending.isAbandoned) clients.failed(pending.session);
+        if (!pending.isAbandoned) clients.timedOut(pending);
       },
     });
 

@@ -1,7 +1,7 @@
 import type { Blocking } from "./blocked_clients/blocking.ts";
 import type { LocalBlocking } from "./blocked_clients/waiting_commands.ts";
 import type { RunStep } from "./clients/inner_session.ts";
-import type { Session } from "./clients/session.ts";
+import type { Pending } from "./clients/session.ts";
 import type { ReadsOptions } from "./reads/reads.ts";
 import type { LocalReplies } from "./state_machine/state_machine.ts";
 
@@ -15,8 +15,8 @@ export interface GroupClients extends
   readonly blocking: LocalBlocking & Pick<Blocking, "waitsInSnapshot">;
   /** Runs a command of the group itself as that of a client. */
   readonly runStep: RunStep;
-  /** A command of the session has timed out, or was lost. */
-  failed(session: Session): void;
+  /** A command has timed out, or was lost, and its reply is about to be sent. */
+  timedOut(pending: Pending): void;
   /** Whether a client's command waits for an eviction. */
   isEvictionAwaited(): boolean;
   /** Counts bytes received from the Redis server that the cluster follows. */

@@ -1,7 +1,7 @@
 import { assert } from "../base/assert.ts";
 import { Waiters } from "./blocked_clients/waiters.ts";
 import type { RunStep, Submit } from "./clients/inner_session.ts";
-import type { Session } from "./clients/session.ts";
+import type { Pending, Session } from "./clients/session.ts";
 import { Touches } from "./clients/touches.ts";
 import { Connections } from "./connections.ts";
 import { RaftGroup } from "./group.ts";
@@ -95,7 +95,7 @@ export class Loop {
 
   #groupClients(runStep: RunStep): GroupClients {
     const { answers, blocking, pops, notifications } = this.connections;
-    const failed = (session: Session) => this.server.admission.separationGate.failed(session);
+    const timedOut = (pending: Pending) => this.server.admission.separationGate.timedOut(pending);
     return {
       blocking,
       pops,
@@ -109,9 +109,9 @@ export class Loop {
       giveUp: (pending, reply) => {
         pending.session.onGiveUp?.();
         answers.complete(pending, reply, 0);
-        failed(pending.session);
+        timedOut(pending);
       },
-      failed,
+      timedOut,
       toLog: (pending) => this.server.toLog(pending),
       expired: (durationMs) => answers.expired(durationMs),
       countSourceBytes: (bytes) => answers.metrics.sourceBytesIn += bytes,

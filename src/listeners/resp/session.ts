@@ -232,9 +232,8 @@ export class RespSession extends Session {
     else this.#socket.destroy();
   }
 
-  override dismiss(): void {
-    // A blocked command may never get a reply.
-    this.close(this.blocked !== undefined);
+  override dismiss(now: boolean): void {
+    this.close(now);
   }
 
   /** Runs requests until one must wait or no complete one is left. */

@@ -107,7 +107,7 @@ export class Admission {
     if (refusal === "undecided") return false;
     if (refusal !== undefined) {
       if (!answers.reject(session, request.command, refusal)) return false;
-      if (refusal.text.startsWith("CLUSTERDOWN ")) this.separationGate.failed(session);
+      if (refusal.text.startsWith("CLUSTERDOWN ")) this.separationGate.refused(session);
       return true;
     }
 

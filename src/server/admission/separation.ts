@@ -1,3 +1,4 @@
+import type { DataCommand } from "../../commands/command.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import type { ClientRequest } from "../clients/request.ts";
@@ -34,9 +35,22 @@ export class SeparationGate implements Gate {
     return isRefused ? new ErrorReply(`CLUSTERDOWN ${SEPARATION_TEXTS[separation]}`) : undefined;
   }
 
-  /** A request has failed. An isolated node closes the connection after the reply. */
-  failed(session: Session): void {
-    if (this.separation === "isolated" && !session.hasChosenStale) session.dismiss();
+  /** A request has got CLUSTERDOWN. An isolated node closes the connection after that reply. */
+  refused(session: Session): void {
+    if (this.#dismisses(session)) session.dismiss(false);
+  }
+
+  /**
+   * As `refused`, for a request that has timed out. A client that takes itself for blocked gets no
+   * reply, like those that are: Celery's worker reconnects, but exits after an error.
+   */
+  timedOut({ session, command, argv }: ClientRequest<DataCommand>): void {
+    if (!this.#dismisses(session)) return;
+    session.dismiss(command.waiting?.mayWait(withoutUser(argv)) === true);
+  }
+
+  #dismisses(session: Session): boolean {
+    return this.separation === "isolated" && !session.hasChosenStale;
   }
 
   /** Whether the session waits for messages or data that it cannot get here. */

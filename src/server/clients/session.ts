@@ -142,10 +142,10 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   abstract flush(): void;
   abstract close(now?: boolean): void;
   /**
-   * Makes the client connect again, perhaps to another node: closes its connection after the
-   * replies in progress. A session without a connection goes on.
+   * Makes the client connect again, perhaps to another node: closes its connection, `now` or after
+   * the replies in progress. A session without a connection goes on.
    */
-  dismiss(): void {}
+  dismiss(_now: boolean): void {}
 
   /** The owner of the selected database. A session without a client has not entered it. */
   get tenantId(): TenantId {

@@ -30,8 +30,9 @@ export function readinessOf(group: Sources, isStopping: boolean): Readiness {
 
 function obstacle(group: Sources, isStopping: boolean): string {
   if (isStopping) return "stopping";
-  const { applied, commit, awaitsVoters } = group.raft.status();
+  const { applied, awaitsVoters } = group.raft.status();
   if (group.leadership.leader === 0) return awaitsVoters ? AWAITS_VOTERS : "no leader";
-  if (applied < commit || applied === 0) return "applying the log";
+  // Under load, a healthy node is often behind its commit index for a moment.
+  if (applied === 0) return "applying the log";
   return group.disk.isFull || !group.disk.takesData ? NO_SPACE : "";
 }

@@ -20,6 +20,7 @@ export function roleOf(
     RaftGroup,
     | "clientPorts"
     | "identity"
+    | "isIsolated"
     | "isReceivingSnapshot"
     | "leadership"
     | "monotonicMs"
@@ -74,7 +75,7 @@ export function roleOf(
   }
   const { nodeId } = group.identity;
   const { isAlwaysMaster } = group.clientPorts.get(nodeId)?.announcement ?? {};
-  if (isAlwaysMaster && !isReplica(configuration, nodeId)) {
+  if (isAlwaysMaster && !isReplica(configuration, nodeId) && !group.isIsolated) {
     return { role: "master", offset: applied, replicas: [] };
   }
   const { host, port } = addressOf(leader);

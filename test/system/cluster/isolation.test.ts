@@ -93,13 +93,14 @@ async function clientsOf(node: ClusterNode): Promise<() => Promise<void>> {
     await connect(node, STALE),
     await connect(node, STALE, "SUBSCRIBE local"),
   ];
-  const writer = await connect(node);
+  const [writer, popper] = [await connect(node), await connect(node)];
   return async () => {
+    blocked.push(popper.command("BRPOP", "jobs", "1").catch(() => "closed"));
     // The last request waits for the others, and never begins.
     await writer.send("INCR n\r\nINCR n\r\nCLIENT ID\r\n");
     for (const _ of [1, 2]) expect(textOf(await writer.read())).toMatch(/^(CLUSTERDOWN|UNKNOWN) /);
     await Promise.all([writer, ...listeners].map((client) => client.whenClosed()));
-    expect(await Promise.all(blocked)).toEqual(["closed", "closed"]);
+    expect(await Promise.all(blocked)).toEqual(["closed", "closed", "closed"]);
     for (const each of streams) expect(await each.text()).toEndWith(`end\ndata: ${ISOLATED}\n\n`);
 
     const refused = ["SUBSCRIBE news", "PUBLISH news x", "BLPOP jobs 0", "GET key"];
