@@ -1,6 +1,10 @@
 import type { Deadlines } from "../base/deadlines.ts";
+import type { Session } from "../server/clients/session.ts";
 import { roleOf } from "../server/cluster/role.ts";
 import type { Loop } from "../server/loop.ts";
+
+/** How long commands in progress may delay the close. A former leader may never answer them. */
+const GRACE_MS = 500;
 
 /**
  * Closes the connections that were given a role which this node no longer has, as Redis Sentinel
@@ -8,16 +12,26 @@ import type { Loop } from "../server/loop.ts";
  */
 export function watchRole({ group, connections }: Loop, deadlines: Deadlines): void {
   let checked = { leadership: group.leadership, isIsolated: group.isIsolated };
-  deadlines.add(() => {
+  let closing: Session[] = [];
+  let closeMs = Infinity;
+  deadlines.add((nowMs) => {
+    if (nowMs >= closeMs) {
+      for (const session of closing) if (connections.sessions.has(session.id)) session.close(true);
+      closing = [];
+      closeMs = Infinity;
+    }
     const { leadership, isIsolated } = group;
-    if (leadership === checked.leadership && isIsolated === checked.isIsolated) return Infinity;
+    if (leadership === checked.leadership && isIsolated === checked.isIsolated) return closeMs;
     checked = { leadership, isIsolated };
     const { role } = roleOf(group);
     for (const session of [...connections.sessions.values()]) {
       if ((session.reportedRole ?? role) === role || session.hasChosenStale) continue;
-      // A blocked command may never get a reply.
-      session.dismiss(session.blocked !== undefined);
+      session.reportedRole = undefined;
+      // A blocked client must not take an element in the meantime.
+      session.close(session.blocked !== undefined);
+      closing.push(session);
+      closeMs = nowMs + GRACE_MS;
     }
-    return Infinity;
+    return closeMs;
   });
 }

@@ -172,7 +172,9 @@ export async function trial(options: TrialOptions): Promise<readonly Result[]> {
       network.heal();
       if (node.isRunning) node.signal("SIGCONT");
       else node.start();
-      await until(() => isReady(node), "the node's return", 60_000, 200);
+      await until(() => isReady(node), "the node's return", 60_000, 200).catch((cause) => {
+        throw new Error(cluster.output, { cause });
+      });
       await observe(round + 1 < rounds ? FAULT_MS_MIN : 0, patienceMs);
     }
   } finally {

@@ -7,7 +7,7 @@ using StackExchange.Redis;
 string Variable(string name) => Environment.GetEnvironmentVariable(name)!;
 
 var sentinels = string.Join(",", Variable("HOSTS").Split(' ').Select(host => $"{host}:26379"));
-var settings = "serviceName=mymaster,connectTimeout=1000,syncTimeout=1000";
+var settings = "serviceName=mymaster,connectTimeout=1000,syncTimeout=1000,tiebreaker=,configChannel=";
 var connection = ConnectionMultiplexer.Connect($"{sentinels},{settings},password={Variable("PASSWORD")}");
 for (; ; await Task.Delay(100))
 {
