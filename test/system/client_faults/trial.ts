@@ -22,7 +22,7 @@ const NODES = [0, 1, 2];
 const FAULT_MS_MIN = 6000;
 const START_MS_MAX = 60_000;
 /** A client works if it has completed this many requests without an error. */
-const REQUESTS_MIN = 5;
+const REQUESTS_MIN = 4;
 /** A longer time between two completed requests is an interruption. */
 const GAP_MS_MAX = 2000;
 

@@ -144,7 +144,9 @@ export class ClusterNode {
 
   async #authenticated(client: RespClient): Promise<RespClient> {
     const { password } = this.#options;
-    if (password !== undefined) await client.command("AUTH", password);
+    const reply = password === undefined ? "OK" : await client.command("AUTH", password);
+    if (reply instanceof RespError) client.close();
+    orThrow(reply);
     return client;
   }
 

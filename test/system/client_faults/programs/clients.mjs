@@ -8,9 +8,9 @@ const report = (error) => console.log(`error ${error?.message}`);
 const failed = (error) => console.log(`failed ${error?.message}`);
 const done = (startMs) => console.log(`done ${startMs}`);
 
-/** Calls `send` with the time, ten times a second. */
+/** Calls `send` with the time, three times a second. */
 async function repeat(send) {
-  for (;; await sleep(100)) await send(`${Date.now()}`).catch(failed);
+  for (;; await sleep(300)) await send(`${Date.now()}`).catch(failed);
 }
 
 const write = (client) => repeat((now) => client.set(key, now).then(() => done(now)));

@@ -11,10 +11,10 @@ def done(start_ms):
 
 
 def repeat(send):
-    """Calls `send` with the time, five times a second."""
+    """Calls `send` with the time, twice a second."""
     while True:
         try:
             send(int(time.time() * 1000))
         except Exception as error:
             os.write(1, f"failed {error!r}\n".encode())
-        time.sleep(0.2)
+        time.sleep(0.5)

@@ -18,7 +18,7 @@ function connect(string $password): Redis
     throw new RedisException('no master');
 }
 
-for ($redis = null;; usleep(100000)) {
+for ($redis = null;; usleep(300000)) {
     $now = (int) (microtime(true) * 1000);
     try {
         $redis ??= connect(getenv('PASSWORD'));

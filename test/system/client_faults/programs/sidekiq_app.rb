@@ -24,5 +24,5 @@ while $PROGRAM_NAME == __FILE__
   rescue StandardError => error
     puts "failed #{error.message}"
   end
-  sleep 0.2
+  sleep 0.5
 end
