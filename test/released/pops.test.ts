@@ -33,7 +33,7 @@ testWithRelease("pops are held once every node of 0.4.0 is upgraded", async () =
       await cluster.converged();
     }
     orThrow(await node.command("LPUSH", "jobs", "a", "b", "c", "d"));
-    expect((await Promise.all(popped)).map((reply) => reply[1])).toEqual(["a", "b", "c"]);
+    expect(await Promise.all(popped)).toEqual(["a", "b", "c"].map((job) => ["jobs", job]));
     expect(await node.command("RPOP", "jobs", "5")).toEqual(["d"]);
   }
   await until(async () => await modeOf(nodes[0]) === "at-least-once", "the mode of the flag");

@@ -3,7 +3,7 @@ import { UnconfirmedPops } from "../../../src/server/clients/unconfirmed_pops.ts
 
 function connection() {
   const timers: (() => void)[] = [];
-  const state = { wasReset: false, settled: {} };
+  const state = { wasReset: false, settled: {} as Record<string, boolean> };
   const pops = new UnconfirmedPops({
     clock: { after: (_, run) => (timers.push(run), { cancel() {} }) },
     hasEnded: () => false,
