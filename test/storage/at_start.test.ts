@@ -173,6 +173,34 @@ test("state.db needs the frames of a checkpoint that a reader has cut short", as
   expect((await salvaged(lost)).otherLosses.join()).toContain("incomplete checkpoint");
 });
 
+test("another program may complete the checkpoint that it has held back", async () => {
+  const storage = create();
+  const { statePath } = storage.directory;
+  write(storage, "a");
+  runCheckpoint(storage);
+  write(storage, "b");
+  const reader = driver.open(statePath, { synchronous: "normal" });
+  reader.exec("BEGIN");
+  reader.prepare("SELECT count(*) FROM keys").get();
+  write(storage, "c");
+  runCheckpoint(storage);
+  const [completed, partial] = [copyOf(storage), copyOf(storage)];
+  reader.close();
+  await storage.close();
+  const before = readFileSync(join(partial, "state.db"));
+  for (const path of [completed, partial]) {
+    const other = driver.open(join(path, "state.db"), { synchronous: "normal" });
+    other.prepare("SELECT count(*) FROM keys").get();
+    other.close();
+    rmSync(join(path, "state.db-wal"), { force: true });
+  }
+  expect(await refusal(completed)).toBeUndefined();
+  // A checkpoint copies in ascending order: the applied index has arrived, the last pages have not.
+  const at = before.length - 4 * 4096;
+  change(partial, "state.db", (file) => file.set(before.subarray(at), at));
+  expect(await refusal(partial)).toBe("state");
+});
+
 test("state.db and its -wal file must be of the same time", async () => {
   const storage = create();
   write(storage, "a");

@@ -4,7 +4,7 @@ import { syncFile } from "../files.ts";
 import { readRecord } from "../record_file.ts";
 import { BUSY_TIMEOUT_MS } from "../sqlite/open.ts";
 import { type SqlDatabase, SqliteError, type SqlRow, type SqlStatement } from "../sqlite/types.ts";
-import { readWalSalt } from "../sqlite/wal_damage.ts";
+import { type PageSample, readWalSalt, sampleWal } from "../sqlite/wal_damage.ts";
 import { WitnessFile } from "../witness_file.ts";
 
 /**
@@ -21,7 +21,15 @@ export interface StateWitness {
   readonly isComplete: boolean;
   /** The `index` of the last checkpoint that was complete. */
   readonly completeIndex: number;
+  /**
+   * If a reader has held back the checkpoint: the pages of the last frames. Only a checkpoint of
+   * all frames copies these, as that of another program when it closes the database.
+   */
+  readonly uncopied?: PageSample;
 }
+
+/** The numbers of their pages fit into the witness. */
+const SAMPLED_FRAMES = 16;
 
 /**
  * - `passive`: copies the frames that no reader holds back.
@@ -75,9 +83,12 @@ function witnessed(sql: SqlDatabase, disk: Disk, mode: CheckpointMode): boolean 
     const result = run(sql, "PASSIVE");
     const isRestarted = readWalSalt(disk, path) !== salt;
     const isComplete = isRestarted || isAllCopied(result);
+    const [copied, all] = [Number(result.checkpointed), Number(result.log)];
+    const last = [Math.max(copied, all - SAMPLED_FRAMES), all] as const;
     const ended: StateWitness = {
       ...begun,
-      frames: isRestarted ? frames : Math.max(frames, Number(result.checkpointed)),
+      uncopied: isComplete ? undefined : sampleWal(disk, path, last),
+      frames: isRestarted ? frames : Math.max(frames, copied),
       isComplete,
       completeIndex: isComplete ? index : completeIndex,
     };

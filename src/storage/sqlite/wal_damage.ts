@@ -60,6 +60,50 @@ export function readWalSalt(disk: Disk, databasePath: string): WalContent["salt"
   return reading(disk, `${databasePath}-wal`, (fill) => readHeaders(fill)[0]?.salt?.toString(16));
 }
 
+/** Some pages of a database, and a checksum of their contents. */
+export interface PageSample {
+  readonly pageBytes: number;
+  readonly numbers: readonly number[];
+  readonly checksum: Checksum;
+}
+
+/** The pages of the frames [from, to) of a -wal file, as they are after the last of these. */
+export function sampleWal(
+  disk: Disk,
+  databasePath: string,
+  [from, to]: readonly [number, number],
+): PageSample | undefined {
+  return reading(disk, `${databasePath}-wal`, (fill) => {
+    const [header] = readHeaders(fill);
+    if (header?.salt === undefined || from >= to) return undefined;
+    const { pageBytes } = header;
+    const frame = new DataView(new ArrayBuffer(FRAME_HEADER_BYTES + pageBytes));
+    const numbers: number[] = [];
+    let checksum: Checksum = [0, 0];
+    for (let at = to - 1; at >= from; at--) {
+      if (!fill(frame, HEADER_BYTES + at * frame.byteLength)) return undefined;
+      if (numbers.includes(frame.getUint32(0))) continue;
+      numbers.push(frame.getUint32(0));
+      checksum = sum(frame, FRAME_HEADER_BYTES, frame.byteLength, checksum, true);
+    }
+    return { pageBytes, numbers, checksum };
+  });
+}
+
+/** Whether the main file has these pages. It must not be open, as the read would drop its locks. */
+export function hasSample(disk: Disk, databasePath: string, sample: PageSample): boolean {
+  const { pageBytes, numbers } = sample;
+  return reading(disk, databasePath, (fill) => {
+    const page = new DataView(new ArrayBuffer(pageBytes));
+    let checksum: Checksum = [0, 0];
+    for (const number of numbers) {
+      if (!fill(page, (number - 1) * pageBytes)) return false;
+      checksum = sum(page, 0, pageBytes, checksum, true);
+    }
+    return isSame(checksum, sample.checksum);
+  }) ?? false;
+}
+
 /**
  * Gives all frames of a -wal file valid checksums, so that SQLite reads past damage. Use it on a
  * copy, and only where the rows have checksums of their own.

@@ -1,7 +1,7 @@
 import { readStateWitness, type StateWitness } from "../flush/checkpoint.ts";
 import { unlessDamaged } from "../sqlite/errors.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
-import { readWal } from "../sqlite/wal_damage.ts";
+import { hasSample, readWal } from "../sqlite/wal_damage.ts";
 import type { Inspection } from "./inspection.ts";
 
 /**
@@ -13,12 +13,16 @@ export class StateMoments {
   readonly #wal: ReturnType<typeof readWal>;
   /** The applied index without the -wal file. In the middle of a checkpoint it may be unreadable. */
   readonly #aloneIndex: number | undefined;
+  /** Whether the main file has the pages that the last checkpoint could not copy. */
+  readonly #isCompleted: boolean;
 
   /** state.db must not be open. */
   constructor(files: Inspection) {
     const { disk, directory: { statePath } } = files;
     this.#witness = readStateWitness(disk, statePath);
     this.#wal = readWal(disk, statePath);
+    const uncopied = this.#wal.frames === 0 ? this.#witness?.uncopied : undefined;
+    this.#isCompleted = uncopied !== undefined && hasSample(disk, statePath, uncopied);
     if (this.#wal.frames === 0) return;
     this.#aloneIndex = unlessDamaged(() => files.readStateAlone(appliedIndexIn));
   }
@@ -29,7 +33,9 @@ export class StateMoments {
     const isRestarted = salt !== undefined && salt !== witness?.salt;
     if (witness !== undefined && !isRestarted && frames < witness.frames) {
       // Another program may have completed the checkpoint.
-      const isWhole = frames === 0 && (witness.isComplete || index > witness.index);
+      const isWhole = frames === 0 &&
+        (witness.isComplete || index > witness.index ||
+          (index === witness.index && this.#isCompleted));
       if (!isWhole) {
         return `it has ${frames} valid frames, and a checkpoint has used ${witness.frames}`;
       }
