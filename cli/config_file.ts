@@ -20,7 +20,8 @@ export function readConfigFile(
 ): Record<string, unknown> {
   const readText = (path: string) => decodeFile(path, readFile);
   const text = readText(path);
-  if (isDirectives(text)) return readDirectives(table, path, text, readText, report);
+  const isEmpty = text.trim() === "" && !path.endsWith(".json");
+  if (isEmpty || isDirectives(text)) return readDirectives(table, path, text, readText, report);
   const json = parseFile(path, text);
   if (typeof json !== "object" || json === null || Array.isArray(json)) {
     throw new UsageError(`${path}: must hold one JSON object, such as {"port": 6379}`);
@@ -51,9 +52,16 @@ function readDirectives(
   report: (name: string, difference: string) => void,
 ): Record<string, unknown> {
   try {
-    const given = settingsOf(directivesOf(path, text, readText), (warning) => report("", warning));
+    const directives = directivesOf(path, text, readText);
+    const given = settingsOf(directives, (warning) => report("", warning));
+    // Of the names of one parameter, the last line counts.
+    const last = new Map(directives.map(({ name }) => [table[name], name]));
+    const counts = (name: string) => {
+      const other = last.get(table[name]);
+      return !isSetting(table, name) || other === undefined || other === name || !given.has(other);
+    };
     return Object.fromEntries(
-      [...given].map(([name, { value, where, difference }]) => {
+      [...given].filter(([name]) => counts(name)).map(([name, { value, where, difference }]) => {
         if (!isSetting(table, name)) throw unknownName(table, name, `${where}: unknown directive`);
         if (difference !== undefined) report(name, difference);
         return [name, checkedValue(table[name], value, `${where}: "${name}"`)];
@@ -85,6 +93,9 @@ function decodeFile(path: string, readFile: (path: string) => Uint8Array): strin
   try {
     return decodeText(content);
   } catch (error) {
+    // The comments of a redis.conf may be in any encoding.
+    const text = new TextDecoder().decode(content).replace(/^[ \t]*#.*/gm, "#");
+    if (isDirectives(text) && !/[\ufffd\0]/.test(text)) return text;
     throw new UsageError(`${path}: ${messageOf(error)}`);
   }
 }

@@ -1,9 +1,11 @@
 import { createHash } from "node:crypto";
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
 import { utf8Decode, utf8Encode } from "../src/base/bytes.ts";
 import { globMatches } from "../src/commands/glob.ts";
+import { DATABASES_MAX } from "../src/constants.ts";
 import { splitInline } from "../src/resp/inline.ts";
+import { whyIgnored } from "./ignored_directives.ts";
 
 /** A line of a redis.conf: the name of a parameter and its value. */
 export interface Directive {
@@ -13,26 +15,27 @@ export interface Directive {
   readonly where: string;
 }
 
-/** Directives that are unsafe to ignore, each with a remedy. */
-const REFUSED: ReadonlyMap<string, string> = new Map([
-  ["loadmodule", "there are no modules; those of Redis 8 are built in"],
-  ["rename-command", "take commands away with ACL SETUSER, such as: ACL SETUSER default -flushall"],
+/** The modules of Redis 8 and Valkey. Their images load them, and CONFIG REWRITE records that. */
+const BUNDLED_MODULE =
+  /(^|[/\\])(redis(bloom|earch|timeseries)|lib(json|search|valkey_?bloom|valkeylua))\.so$|rejson/i;
+/** Parameters that take greater numbers in Redis. */
+const GREATEST: ReadonlyMap<string, number> = new Map([
+  ["databases", DATABASES_MAX],
+  ["maxclients", 1_000_000],
+  ["timeout", 24 * 86_400],
 ]);
-/** The modules that come with Redis 8. Its image loads them, and CONFIG REWRITE records that. */
-const BUNDLED_MODULE = /(^|[/\\])(rejson|redisbloom|redisearch|redistimeseries)\.so$|rejson/i;
 /** The rules of a default user that has only a password, as CONFIG REWRITE writes them. */
 const DEFAULT_RULE =
   /^(on|sanitize-payload|~\*|allkeys|&\*|allchannels|alldbs|\+@all|allcommands)$/;
-/** Valkey's names of Redis's parameters. */
+/** Other names of Redis's parameters. */
 const RENAMED: ReadonlyMap<string, string> = new Map([
   ["primaryauth", "masterauth"],
   ["primaryuser", "masteruser"],
+  ["slaveof", "replicaof"],
 ]);
 /** Lines that add to earlier ones of the same name. */
 const ADDING: ReadonlySet<string> = new Set(["save", "client-output-buffer-limit", "db"]);
 const LISTS: ReadonlySet<string> = new Set(["join"]);
-const ANY_IPV4 = "0.0.0.0";
-const ANY = "::";
 const LINE_END = /\r\n?|\n/;
 
 /** Why a directive cannot be used. */
@@ -42,7 +45,7 @@ export class DirectiveError extends Error {}
 export function isDirectives(text: string): boolean {
   const first = text.split(LINE_END).find((line) => /^\s*[^\s#]/.test(line));
   // A redis.conf may have comments only.
-  return first === undefined ? text.includes("#") : /^\s*[a-z][\w-]*(\s|$)/i.test(first);
+  return first === undefined ? text.includes("#") : /^\s*[a-z][\w.-]*(\s|$)/i.test(first);
 }
 
 /** Splits the text of a redis.conf into its directives. `include` reads another file. */
@@ -64,10 +67,16 @@ export function directivesOf(
     const directive = { name: words[0].toLowerCase(), words: words.slice(1), where };
     if (directive.name !== "include") return [directive];
     if (depth === 16) throw new DirectiveError(`${where}: too many files include each other`);
-    return directive.words.flatMap((each) => filesOf(resolve(dirname(path), each))).flatMap((
+    return directive.words.flatMap((each) => includedFiles(path, each)).flatMap((
       file,
     ) => directivesOf(file, readText(file), readText, depth + 1));
   });
+}
+
+/** A relative path starts at the including file, or as in Redis at the working directory. */
+function includedFiles(path: string, included: string): readonly string[] {
+  const [beside, inRedis] = [resolve(dirname(path), included), resolve(included)].map(filesOf);
+  return !beside.some(existsSync) && inRedis.some(existsSync) ? inRedis : beside;
 }
 
 /** The files of an `include`: with a pattern as name, those that match, by name. */
@@ -93,7 +102,7 @@ export interface DirectiveSetting {
 
 /** Whether `settingsOf` treats a directive specially, because it is not a Balsa setting. */
 export function isSpecialDirective(name: string): boolean {
-  return REFUSED.has(name);
+  return name === "loadmodule" || name === "rename-command" || whyIgnored(name) !== undefined;
 }
 
 /** The settings of a redis.conf, by name. `warn` gets each directive that is ignored. */
@@ -111,18 +120,35 @@ export function settingsOf(
       settings.set(name, { value: `${settings.get(name)?.value ?? ""}${line}\n`, where });
       continue;
     }
-    if (name === "loadmodule" && BUNDLED_MODULE.test(words[0] ?? "")) {
-      if (/rejson/i.test(words[0])) continue;
-      warn(`loadmodule ${words[0]} has no effect: only the built-in commands are available`);
+    if (name === "rename-command") {
+      if (words.length !== 2) {
+        throw new DirectiveError(`${where}: "${name}" takes a command, and its new name or ""`);
+      }
+      settings.set(name, {
+        value: `${settings.get(name)?.value ?? ""}${words.join(" ")}\n`,
+        where,
+      });
       continue;
     }
-    const advice = REFUSED.get(name);
-    if (advice !== undefined && words.join("") !== "") {
-      throw new DirectiveError(`${where}: "${name}" cannot be used here: ${advice}`);
+    if (name === "loadmodule") {
+      checkModule(words[0] ?? "", where, warn);
+      continue;
     }
-    if (advice !== undefined) continue;
+    const reason = name === "dbfilename" && words[0] === "" ? "it is empty" : whyIgnored(name);
+    if (reason !== undefined) {
+      warn(`${name} has no effect: ${reason}`);
+      continue;
+    }
+    const greatest = GREATEST.get(name) ?? Infinity;
+    if (Number(words.join(" ")) > greatest) {
+      const difference = `${name} ${words[0]} is reduced to ${greatest}, the greatest value`;
+      settings.set(name, { value: `${greatest}`, where, difference });
+      continue;
+    }
     if (name === "bind") {
-      settings.set(name, { ...addressOf(words), where });
+      // Alone, "*" is the value of --host for IPv4 and IPv6.
+      const value = words.join(" ").replace(/^\*$/, "0.0.0.0") || "127.0.0.1";
+      settings.set(name, { value, where });
       continue;
     }
     const former = ADDING.has(name) ? settings.get(name)?.value ?? "" : "";
@@ -132,6 +158,17 @@ export function settingsOf(
     settings.set(name, { value: isAdded ? `${former} ${value}` : value, where });
   }
   return settings;
+}
+
+/** Refuses a module that is not built in: it may have restricted access, or hold data. */
+function checkModule(path: string, where: string, warn: (warning: string) => void): void {
+  if (path === "" || /rejson/i.test(path)) return;
+  if (BUNDLED_MODULE.test(path)) {
+    return warn(`loadmodule ${path} has no effect: only the built-in commands are available`);
+  }
+  throw new DirectiveError(
+    `${where}: "loadmodule" cannot be used here: there are no modules; those of Redis 8 are built in`,
+  );
 }
 
 /** Replaces the password of a rule, which may have blanks, by its hash. */
@@ -147,24 +184,6 @@ function isDefaultUser([name, ...rules]: readonly string[], password: string): b
   const has = (pattern: RegExp) => rules.some((rule) => pattern.test(rule));
   return name === "default" && others.length === 1 && same.includes(others[0]) &&
     has(/^on$/) && has(/^(~\*|allkeys)$/) && has(/^(\+@all|allcommands)$/);
-}
-
-/**
- * The one address for those of a `bind`. Balsa listens on one: on all of them when the line names
- * any, else on the first.
- */
-function addressOf(words: readonly string[]): { value: string; difference?: string } {
-  const addresses = words.map((word) => word.replace(/^-/, ""))
-    .map((word) => word === "*" ? ANY_IPV4 : word === "::*" ? ANY : word);
-  if (addresses.includes(ANY) && addresses.includes(ANY_IPV4)) return { value: "*" };
-  const wildcard = addresses.find((each) => each === ANY) ??
-    addresses.find((each) => each === ANY_IPV4);
-  if (wildcard !== undefined) return { value: wildcard };
-  const [value = ""] = addresses;
-  if (addresses.length < 2) return { value };
-  const difference = `bind ${words.join(" ")}: it listens on ${value} alone; ` +
-    "bind * listens on all addresses";
-  return { value, difference };
 }
 
 /**

@@ -123,7 +123,7 @@ export function hostAndPort(): ValueKind<readonly [host: string, port: number]> 
     schema: v.pipe(
       v.string(message),
       v.transform((value) => {
-        if (value === "") return ["", 0] as const;
+        if (/^(no one)?$/i.test(value)) return ["", 0] as const;
         const [, host, port] = /^\s*(\S+)\s+(\d+)\s*$/.exec(value) ?? [];
         const address = parseAddress(value.trim(), false);
         const parsed = [host ?? address?.host, Number(port ?? address?.port)] as const;

@@ -197,4 +197,22 @@ export const SINCE = {
   idleStream: 9,
   /** Votes say whether the voter may have forgotten entries, and a loss starts a new timeline. */
   timelines: 9,
+  /** RESTORE and full syncs read every form of series, sketches and documents that Redis loads. */
+  allModuleForms: 9,
+  /** A copy of a series has no rules, and RENAME never puts a rule into effect again. */
+  copiesWithoutRules: 9,
+  /** The commands of series and sketches accept the arguments that Redis's modules accept. */
+  moduleArguments: 9,
+  /** RESTOREPART. */
+  restoreInParts: 9,
+  /** Indexes of arrays from 2^63 on are big numbers in RESP3. */
+  bigArrayIndexes: 9,
+  /** A page of SCAN with few matches goes on through more keys. */
+  searchingScans: 9,
+  /** `max-work` counts what Lua's libraries do for each value that they convert. */
+  conversionWork: 9,
+  /** The compaction of a cuckoo filter counts only the work for its entries. */
+  sparseCompaction: 9,
+  /** Scripts call commands by the names of `rename-command`. */
+  renamedCommands: 9,
 } as const;

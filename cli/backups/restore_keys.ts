@@ -2,7 +2,6 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Bytes } from "../../src/base/bytes.ts";
-import { partsOf } from "../../src/commands/rdb/file_reader.ts";
 import type { Definition } from "../../src/commands/search/index/schema.ts";
 import type { NodeStorage } from "../../src/server/node_storage.ts";
 import { rawValue } from "../client/raw_arguments.ts";
@@ -113,13 +112,13 @@ class KeySender {
     const indexes = savedIndexes(storage, tenantId)
       .filter(({ definition }) => db === undefined || definition.db === db);
     const concerned = new Set(this.takesAllKeys ? indexes : []);
-    for (const item of savedKeys(storage, pattern, db, tenantId)) {
+    for (const item of savedKeys(storage, pattern, db, tenantId, restorer.wholeBytesMax)) {
       for (const index of this.takesAllKeys ? [] : indexes) {
         if (index.definition.db === item.db && index.covers(item.key)) concerned.add(index);
       }
       const { expireAtMs = Infinity } = item;
       if (expireAtMs <= Date.now()) this.#tally.expired++;
-      else for (const part of partsOf(item, restorer.wholeBytesMax)) await restorer.put(part);
+      else await restorer.put(item);
     }
     await restorer.finish();
     for (const { definition } of concerned) this.indexes.push(definition);

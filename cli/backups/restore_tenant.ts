@@ -3,9 +3,16 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { messageOf } from "../../src/base/errors.ts";
+import { OPCODE } from "../../src/commands/rdb/value.ts";
+import { writeString } from "../../src/commands/rdb/writer.ts";
 import { UNITS_PER_MS } from "../../src/commands/tenants/work.ts";
 import { COMMAND_UNITS_MAX } from "../../src/constants.ts";
-import { extractTenant, type SavedTenant } from "../../src/node/restores/saved_tenant.ts";
+import { NewDirectory } from "../../src/node/restores/new_directory.ts";
+import { KEYS_CACHE_BYTES } from "../../src/node/restores/restore.ts";
+import { savedKeys } from "../../src/node/restores/saved_keys.ts";
+import { type SavedTenant, savedTenant } from "../../src/node/restores/saved_tenant.ts";
+import type { NodeStorage } from "../../src/server/node_storage.ts";
 import { ConnectionError, type Pipeline, type RespClient } from "../client/resp_client.ts";
 import { readInfo } from "../client/retry.ts";
 import { connectTo, type ServerAddress } from "../client/server_address.ts";
@@ -14,8 +21,6 @@ import { confirmed } from "../confirm.ts";
 import { Progress } from "../data/progress.ts";
 import { Restorer } from "../data/restorer.ts";
 import { keyCount, Tally } from "../data/tally.ts";
-import { ofFiles } from "../import/source.ts";
-import { Selection, transfer } from "../import/transfer.ts";
 import { routed } from "../shards/key_router.ts";
 import { callTenant, listTenants } from "../tenants/admin_client.ts";
 import { credentialLines, issueCredentials } from "../tenants/credentials.ts";
@@ -43,6 +48,9 @@ export class TenantRestore {
   /** It is unique, so that a restore never switches to the incomplete data of another. */
   readonly #temporary: string;
   #loader: Pipeline | undefined;
+  /** Set once the temporary tenant may exist. */
+  #saved: SavedTenant | undefined;
+  #indexLines: readonly string[] = [];
   #isInterrupted = false;
 
   constructor(options: TenantRestoreOptions) {
@@ -61,27 +69,26 @@ export class TenantRestore {
     process.once("exit", remove);
     try {
       const data = join(directory, "data");
-      const files: string[] = [];
-      let saved: SavedTenant | undefined;
-      const { timeMs, from, shard } = await restoreSource(
+      const { timeMs, from, shard, shards } = await restoreSource(
         source,
         data,
         { ...choice, target },
         this.#progress,
-        async ({ storage }) => {
-          files.push(join(directory, `tenant-${files.length}.rdb`));
-          saved = await extractTenant(storage, name, files.at(-1)!);
-        },
+        ({ storage }) => Promise.resolve(void savedTenant(storage, name)),
       );
       if (shard !== undefined) {
         throw new Error("the tenant would lose its keys on all other shards: add --key '*'");
       }
-      rmSync(data, { recursive: true });
-      const indexLines = await this.#replace(saved!, files);
+      await this.#replace(async () => {
+        for (const { path } of shards ?? [{ path: data }]) {
+          const options = { path, driver: choice["sqlite-driver"], cacheBytes: KEYS_CACHE_BYTES };
+          await NewDirectory.reopen(options, ({ storage }) => this.#take(storage));
+        }
+      });
       const whose = from === target ? "" : ` from cluster ${from}`;
       const done = `tenant ${name} restored${whose}: ${keyCount(this.#tally.keys)} of ` +
         `${timeText(timeMs)} (${this.#progress.seconds} s)`;
-      console.log([done, ...this.#tally.lines(), ...indexLines].join("\n"));
+      console.log([done, ...this.#tally.lines(), ...this.#indexLines].join("\n"));
     } finally {
       this.#progress.clear();
       process.off("exit", remove);
@@ -111,59 +118,82 @@ export class TenantRestore {
     return info.raft_cluster_id;
   }
 
-  /** Returns a line for each search index. */
-  async #replace(saved: SavedTenant, files: readonly string[]): Promise<string[]> {
-    const interrupt = (): void => {
-      this.#isInterrupted = true;
-      this.#loader?.close();
-    };
-    process.once("SIGINT", interrupt).once("SIGTERM", interrupt);
+  /** Switches to the temporary tenant once `load` has filled it. */
+  async #replace(load: () => Promise<void>): Promise<void> {
     try {
-      const lines = await this.#connected((client) => this.#load(client, saved, files))
-        .catch((cause) => {
-          const hint = cause instanceof ConnectionError
-            ? " (a second restore of the same tenant also ends the first)"
-            : "";
-          const reason = this.#isInterrupted ? "interrupted" : cause.message + hint;
-          throw new Error(`${reason}; tenant ${this.#options.name} was not changed`, { cause });
-        });
+      await load();
       this.#progress.clear();
-      await this.#connected((client) => this.#switch(client, saved));
-      return lines;
+      await this.#connected((client) => this.#switch(client, this.#saved!));
     } catch (error) {
+      if (this.#saved === undefined) throw error;
       await this.#connected((client) => this.#removeAll(client, this.#temporary)).catch(() =>
         this.#warn(`Repeat the restore, or clean up with: balsa tenant remove ${this.#temporary}`)
       );
       throw error;
     } finally {
+      process.off("SIGINT", this.#interrupt).off("SIGTERM", this.#interrupt);
+    }
+  }
+
+  readonly #interrupt = (): void => {
+    this.#isInterrupted = true;
+    this.#loader?.close();
+  };
+
+  /** Loads the tenant's keys on one restored shard into the temporary tenant. */
+  async #take(storage: NodeStorage): Promise<void> {
+    const saved = savedTenant(storage, this.#options.name);
+    const isFirst = this.#saved === undefined;
+    this.#saved = saved;
+    if (isFirst) process.once("SIGINT", this.#interrupt).once("SIGTERM", this.#interrupt);
+    try {
+      await this.#connected((client) => this.#load(client, storage, saved, isFirst));
+    } catch (cause) {
+      const hint = cause instanceof ConnectionError
+        ? " (a second restore of the same tenant also ends the first)"
+        : "";
+      const reason = this.#isInterrupted ? "interrupted" : messageOf(cause) + hint;
+      throw new Error(`${reason}; tenant ${this.#options.name} was not changed`, { cause });
+    } finally {
       this.#loader?.close();
-      process.off("SIGINT", interrupt).off("SIGTERM", interrupt);
     }
   }
 
   async #load(
     client: RespClient,
-    { indexes }: SavedTenant,
-    files: readonly string[],
-  ): Promise<string[]> {
-    await this.#removeAll(client, this.#prefix);
-    const limits = ["max-indexes", indexes.length, "max-work", COMMAND_UNITS_MAX / UNITS_PER_MS];
-    await callTenant(client, ["ADD", this.#temporary, ...limits.map(String)]);
+    storage: NodeStorage,
+    { id, indexes, libraries }: SavedTenant,
+    isFirst: boolean,
+  ): Promise<void> {
+    if (isFirst) {
+      await this.#removeAll(client, this.#prefix);
+      const limits = ["max-indexes", indexes.length, "max-work", COMMAND_UNITS_MAX / UNITS_PER_MS];
+      await callTenant(client, ["ADD", this.#temporary, ...limits.map(String)]);
+    }
     // An interruption waits for that reply, so that the cleanup finds the tenant.
     const loader = this.#loader = await routed(client, this.#options.address, this.#temporary);
     if (this.#isInterrupted) loader.close();
     const restorer = await Restorer.open(loader, this.#tally, true);
     await enterTenant(client, this.#options.address.password, this.#temporary);
-    // The indexes come first, so that they are complete with the last key.
-    const { lines, isRefused } = await restoreIndexes(client, indexes, true);
-    if (isRefused) throw new Error(lines.join("; "));
-    await client.call("SELECT", "0");
-    this.#progress.beginPhase();
-    const all = new Selection({}, this.#tally);
-    const failure = await transfer(ofFiles(files, false), all, restorer, this.#progress);
-    if (failure !== undefined) throw new Error(failure);
+    if (isFirst) {
+      // The indexes come first, so that they are complete with the last key.
+      const { lines, isRefused } = await restoreIndexes(client, indexes, true);
+      if (isRefused) throw new Error(lines.join("; "));
+      this.#indexLines = lines;
+      await client.call("SELECT", "0");
+      this.#progress.beginPhase();
+      for (const code of libraries) {
+        const content = String.fromCharCode(OPCODE.function) + writeString(code);
+        await restorer.put({ kind: "function", content });
+      }
+    }
+    for (const item of savedKeys(storage, "*", undefined, id, restorer.wholeBytesMax)) {
+      if ((item.expireAtMs ?? Infinity) <= Date.now()) this.#tally.expired++;
+      else await restorer.put(item);
+      this.#progress.update(undefined, keyCount(this.#tally.keys));
+    }
+    await restorer.finish();
     if (!this.#tally.isComplete) throw new Error("the cluster has refused some of the data");
-    return lines;
   }
 
   async #switch(client: RespClient, { parameters }: SavedTenant): Promise<void> {

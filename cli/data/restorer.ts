@@ -1,13 +1,17 @@
 import type { Bytes } from "../../src/base/bytes.ts";
+import { rebuild } from "../../src/commands/keys/rebuild.ts";
 import {
   isTooMuchMemory,
   tooLargeToCopy,
   WHOLE_VALUE_SHARE,
 } from "../../src/commands/memory_limit.ts";
 import type { RdbItem, RdbKey } from "../../src/commands/rdb/file_reader.ts";
-import { withFooter } from "../../src/commands/rdb/footer.ts";
+import { VALKEY_VERSION_MIN, withFooter } from "../../src/commands/rdb/footer.ts";
 import { commandToAdd } from "../../src/commands/rdb/parts.ts";
+import { PARTS_SUFFIX } from "../../src/commands/rdb/runs.ts";
+import type { LargeKey } from "../../src/node/restores/saved_keys.ts";
 import { readValue } from "../../src/commands/rdb/read.ts";
+import type { DumpedValue } from "../../src/commands/rdb/value.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { ConnectionError, type Pipeline } from "../client/resp_client.ts";
 import { keyName, LIBRARY, type Tally } from "./tally.ts";
@@ -43,14 +47,19 @@ const BYTES_PER_WORK = 4096;
 const IS_PASSING = /^(BUSY|CLUSTERDOWN|TRYAGAIN|LOADING)\b/;
 /** Errors that every other key would get too. */
 const IS_FINAL = /^(NOAUTH|NOPERM|READONLY)\b/;
-/** A collection is assembled under its key with this suffix, and renamed when it is complete. */
-const PARTS_SUFFIX = ":balsa-import-incomplete";
+/** The refusal of a command that exceeds a tenant's max-work. */
+const IS_TOO_LONG = /^ERR The command takes too long/;
+
+const DAMAGED = new ErrorReply("the value is damaged");
+const EXISTS = new ErrorReply("BUSYKEY");
 
 interface Task {
   readonly request: readonly Bytes[];
   /** A description of the item, for messages. */
   readonly name: string;
   readonly type: string;
+  /** The key that is sent in parts if it is too large. */
+  readonly whole?: RdbKey;
 }
 
 /** Sends RESTORE and FUNCTION RESTORE in pipelines. */
@@ -64,6 +73,8 @@ export class Restorer implements Destination {
   readonly #replaces: boolean;
   #batch: Task[] = [];
   #batchBytes = 0;
+  /** Keys that were refused for their size. */
+  #refused: RdbKey[] = [];
   #underway: Promise<void>[] = [];
   #db = 0;
   /** Why the server has no such database. */
@@ -90,8 +101,12 @@ export class Restorer implements Destination {
     this.#replaces = replaces;
   }
 
-  async put(item: Restorable): Promise<void> {
-    if (item.kind === "key" && item.db !== this.#db) await this.#select(item.db);
+  async put(item: Restorable | LargeKey): Promise<void> {
+    if (item.kind !== "function" && item.db !== this.#db) await this.#select(item.db);
+    if (item.kind === "large key") {
+      await this.finish();
+      return await this.#putLarge(item);
+    }
     if (item.kind === "key" && item.part !== undefined) return await this.#putPart(item);
     const task = taskOf(item, this.#replaces);
     if (item.kind === "key" && this.#dbRefusal !== undefined) {
@@ -99,10 +114,13 @@ export class Restorer implements Destination {
       return;
     }
     if (item.content.length > this.#limitBytes) {
-      return this.#tally.omit("refused", task.name, this.#tooLarge);
+      if (item.kind === "function") return this.#tally.omit("refused", task.name, this.#tooLarge);
+      this.#refused.push(item);
+    } else {
+      this.#batch.push(task);
+      this.#batchBytes += item.content.length;
     }
-    this.#batch.push(task);
-    this.#batchBytes += item.content.length;
+    if (this.#refused.length > 0) return await this.finish();
     const isFull = this.#batch.length >= BATCH_REQUESTS || this.#batchBytes >= BATCH_BYTES;
     if (isFull) await this.#send();
   }
@@ -111,6 +129,11 @@ export class Restorer implements Destination {
     await this.#send();
     await Promise.all(this.#underway.splice(0));
     await this.#dropIncomplete();
+    for (const item of this.#refused.splice(0)) {
+      const value = decoded(item);
+      if (value !== undefined) await this.#putLarge({ ...item, kind: "large key", value });
+      else this.#tally.omit("refused", keyName(item.key, item.db), DAMAGED.text);
+    }
   }
 
   get #tooLarge(): string {
@@ -119,42 +142,60 @@ export class Restorer implements Destination {
 
   /** Sends a part of a collection. After a refusal, the remaining parts are skipped. */
   async #putPart(item: RdbKey): Promise<void> {
-    const { key, db, type, part } = item;
-    const name = keyName(key, db);
+    const { content, part } = item;
     if (part === "first") {
       await this.finish();
-      if (this.#dbRefusal !== undefined) return this.#tally.omit("refused", name, this.#dbRefusal);
-      if (!this.#replaces && await this.#call(["EXISTS", key]) === 1) {
-        return this.#tally.omit("exists", name, "exists already");
-      }
-      const temporary = key + PARTS_SUFFIX;
-      this.#incomplete = this.#client.inSlotOf?.(key, temporary) ?? temporary;
+      await this.#begin(item);
     }
     if (this.#incomplete === undefined) return;
-    const reply = await this.#addPart(this.#incomplete, item);
-    if (part !== "last" && !(reply instanceof ErrorReply)) return;
-    this.#count({ name, type }, reply, false);
-    await this.#dropIncomplete();
+    const add = commandToAdd(this.#incomplete, readValue(content));
+    const reply = content.length > this.#limitBytes
+      ? new ErrorReply(this.#tooLarge)
+      : add === undefined
+      ? DAMAGED
+      : await this.#call(add);
+    if (part === "last" || reply instanceof ErrorReply) await this.#end(item, reply);
   }
 
-  /** Adds a part to the temporary key, and renames that after the last. Returns any error. */
-  async #addPart(temporary: Bytes, item: RdbKey): Promise<Reply> {
-    const { key, content, part, expireAtMs } = item;
-    if (content.length > this.#limitBytes) return new ErrorReply(this.#tooLarge);
-    const add = commandToAdd(temporary, readValue(content));
-    if (add === undefined) return new ErrorReply("the value is damaged");
-    // An interrupted import may have left the temporary key.
-    const requests = part === "first" ? [["DEL", temporary], add] : [add];
-    if (part === "last") {
-      if (expireAtMs !== undefined) requests.push(["PEXPIREAT", temporary, String(expireAtMs)]);
-      requests.push([this.#replaces ? "RENAME" : "RENAMENX", temporary, key]);
-    }
+  async #putLarge(item: LargeKey): Promise<void> {
+    await this.#begin(item);
+    if (this.#incomplete === undefined) return;
     let reply: Reply = null;
-    for (const request of requests) {
-      reply = await this.#call(request);
-      if (reply instanceof ErrorReply) return reply;
+    for (const request of rebuild(this.#incomplete, item.value, this.wholeBytesMax)) {
+      const isTooLarge = request.some(({ length }) => length > this.#limitBytes);
+      reply = isTooLarge ? new ErrorReply(this.#tooLarge) : await this.#call(request);
+      if (reply instanceof ErrorReply) break;
     }
-    return part === "last" && reply === 0 ? new ErrorReply("BUSYKEY") : reply;
+    await this.#end(item, reply);
+  }
+
+  /** Chooses the temporary key for the parts of a value, unless the value is left out. */
+  async #begin({ key, db }: RdbKey | LargeKey): Promise<void> {
+    const name = keyName(key, db);
+    if (this.#dbRefusal !== undefined) return this.#tally.omit("refused", name, this.#dbRefusal);
+    if (!this.#replaces && await this.#call(["EXISTS", key]) === 1) {
+      return this.#tally.omit("exists", name, "exists already");
+    }
+    const temporary = this.#client.inSlotOf?.(key, key + PARTS_SUFFIX) ?? key + PARTS_SUFFIX;
+    // An interrupted import may have left it.
+    const reply = await this.#call(["DEL", temporary]);
+    if (reply instanceof ErrorReply) this.#count({ name, type: "" }, reply, false);
+    else this.#incomplete = temporary;
+  }
+
+  /** Renames the temporary key, unless `reply`, that of the last part, is an error. */
+  async #end({ key, db, type, expireAtMs }: RdbKey | LargeKey, reply: Reply): Promise<void> {
+    const temporary = this.#incomplete!;
+    if (!(reply instanceof ErrorReply) && expireAtMs !== undefined) {
+      reply = await this.#call(["PEXPIREAT", temporary, String(expireAtMs)]);
+    }
+    if (!(reply instanceof ErrorReply)) {
+      reply = await this.#call([this.#replaces ? "RENAME" : "RENAMENX", temporary, key]);
+    }
+    const isExpired = reply instanceof ErrorReply && (expireAtMs ?? Infinity) <= Date.now();
+    if (isExpired) this.#tally.expired++;
+    else this.#count({ name: keyName(key, db), type }, reply === 0 ? EXISTS : reply, false);
+    await this.#dropIncomplete();
   }
 
   async #dropIncomplete(): Promise<void> {
@@ -208,7 +249,7 @@ export class Restorer implements Destination {
   }
 
   /** Counts an answer; false when the request is to be sent again. */
-  #count({ name, type }: Omit<Task, "request">, reply: Reply, mayRetry: boolean): boolean {
+  #count({ name, type, whole }: Omit<Task, "request">, reply: Reply, mayRetry: boolean): boolean {
     if (!(reply instanceof ErrorReply)) {
       this.#tally.add(type);
       return true;
@@ -220,7 +261,9 @@ export class Restorer implements Destination {
     const existing = library !== null ? `library "${library[1]}"` : name;
     const exists = library !== null || text.startsWith("BUSYKEY");
     if (exists) this.#tally.omit("exists", existing, "exists already");
-    else if (isTooMuchMemory(reply) && this.#limitBytes < Infinity) {
+    else if (whole !== undefined && (isTooMuchMemory(reply) || IS_TOO_LONG.test(text))) {
+      this.#refused.push(whole);
+    } else if (isTooMuchMemory(reply) && this.#limitBytes < Infinity) {
       this.#tally.omit("refused", name, this.#tooLarge);
     } else this.#tally.omit("refused", name, text);
     return true;
@@ -236,7 +279,11 @@ function taskOf(item: Restorable, replaces: boolean): Task {
   const { key, db, type, content, version, expireAtMs = 0 } = item;
   const request = ["RESTORE", key, String(expireAtMs), withFooter(content, version), "ABSTTL"];
   if (replaces) request.push("REPLACE");
-  return { request, name: keyName(key, db), type };
+  return { request, name: keyName(key, db), type, whole: item };
+}
+
+function decoded({ content, version }: RdbKey): DumpedValue | undefined {
+  return readValue(content, version >= VALKEY_VERSION_MIN ? "valkey" : "redis");
 }
 
 /** Checks that values can be decoded, and counts them: for a dry run. */
@@ -249,8 +296,8 @@ export class Checker implements Destination {
 
   put(item: Restorable): Promise<void> {
     if (item.kind === "function") this.#tally.add(LIBRARY);
-    else if (readValue(item.content, item.version >= 80 ? "valkey" : "redis") === undefined) {
-      this.#tally.omit("refused", keyName(item.key, item.db), "the value is damaged");
+    else if (decoded(item) === undefined) {
+      this.#tally.omit("refused", keyName(item.key, item.db), DAMAGED.text);
     } else this.#tally.add(item.type);
     return Promise.resolve();
   }

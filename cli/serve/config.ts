@@ -6,9 +6,10 @@ import { memoryBytes, valueBytesMax } from "../../src/runtime/memory.ts";
 import type { Settings } from "../flags.ts";
 import { SERVE_FLAGS } from "./flags.ts";
 import { givenParameters } from "./parameter_flags.ts";
-import { bareHost, hostOf, isLoopback, parseAddress } from "../peer_address.ts";
+import { hostOf, isLoopback, parseAddress } from "../peer_address.ts";
 import { UsageError } from "../usage_error.ts";
 import { backupConfig } from "./backup_config.ts";
+import { boundAddresses } from "./bind.ts";
 
 const PORT_MAX = 65_535;
 const PEER_PORT_OFFSET = 10_000;
@@ -28,7 +29,7 @@ const REPLIES_MB_MIN = 64;
 
 /** Converts the settings to the server's configuration. Throws UsageError if they conflict. */
 export function serveConfig(given: Settings<typeof SERVE_FLAGS>): ServeConfig {
-  const settings = { ...given, host: bareHost(given.host) };
+  const settings = { ...given, host: boundAddresses(given.host).main };
   const { password } = settings;
   refuseOpenDoor(settings);
   const tls = tlsConfig(settings);
@@ -113,16 +114,29 @@ function clearPort(port: number, tls: TlsConfig | undefined): number | "off" {
   return port === 0 && tls !== undefined && tls.port !== "off" ? "off" : port;
 }
 
+const TLS_FILES = ["tls-cert-file", "tls-key-file", "tls-ca-cert-file"] as const;
+
+/** Settings that cancel the TLS files which nothing uses. Redis starts with such files. */
+export function unusedTlsFiles(
+  settings: Settings<typeof SERVE_FLAGS>,
+  warnings: string[],
+): Partial<Record<typeof TLS_FILES[number], undefined>> {
+  const isUsed = settings["tls-port"] || settings["https-port"] ||
+    settings["tls-peers"] !== "off" || followsByTls(settings);
+  const unused = isUsed ? [] : TLS_FILES.filter((name) => settings[name] !== undefined);
+  for (const name of unused) warnings.push(`${name} has no effect: there is no tls-port`);
+  return Object.fromEntries(unused.map((name) => [name, undefined]));
+}
+
 /** TLS for clients and other nodes; undefined without both. */
 function tlsConfig(settings: Settings<typeof SERVE_FLAGS>): TlsConfig | undefined {
   const port = settings["tls-port"] || "off";
   const httpPort = settings["https-port"] || "off";
   const peers = settings["tls-peers"];
-  const files = ["tls-cert-file", "tls-key-file", "tls-ca-cert-file"] as const;
-  const [certFile, keyFile, caFile] = files.map((name) => settings[name] ?? "");
+  const [certFile, keyFile, caFile] = TLS_FILES.map((name) => settings[name] ?? "");
   const isForClients = port !== "off" || httpPort !== "off";
   if (!isForClients && peers === "off") {
-    const given = files.find((name) => settings[name] !== undefined);
+    const given = TLS_FILES.find((name) => settings[name] !== undefined);
     if (given === undefined || followsByTls(settings)) return undefined;
     throw new UsageError(
       `--${given} needs a port for TLS, --tls-port or --https-port, or --tls-peers, or ` +
@@ -138,7 +152,8 @@ function tlsConfig(settings: Settings<typeof SERVE_FLAGS>): TlsConfig | undefine
         "of all nodes",
     );
   }
-  const authClients = settings["tls-auth-clients"] ?? (caFile === "" ? "no" : "yes");
+  const hasAuthorities = caFile !== "" || "tls-ca-cert-dir" in givenParameters(settings);
+  const authClients = settings["tls-auth-clients"] ?? (hasAuthorities ? "yes" : "no");
   if (authClients !== "no" && caFile === "") {
     throw new UsageError(`--tls-auth-clients ${authClients} needs --tls-ca-cert-file`);
   }

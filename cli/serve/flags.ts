@@ -25,7 +25,7 @@ export const SERVE_FLAGS = {
   host: {
     kind: kinds.name("ADDRESS"),
     default: "127.0.0.1",
-    help: "address to listen on",
+    help: "addresses to listen on, separated by spaces",
     aliases: ["bind"],
   },
   port: {
@@ -106,6 +106,13 @@ export const SERVE_FLAGS = {
   user: {
     kind: kinds.text("NAME RULES"),
     help: "an ACL user, as in a redis.conf; repeatable",
+    isCumulative: true,
+    notInEnvironment: true,
+    secret: true,
+  },
+  "rename-command": {
+    kind: kinds.text("NAME NEW"),
+    help: 'renames a command, or with "" disables it; repeatable',
     isCumulative: true,
     notInEnvironment: true,
     secret: true,
@@ -259,7 +266,11 @@ export const SERVE_FLAGS = {
     help: "lowest level to log",
     aliases: ["loglevel"],
   },
-  "log-format": { kind: kinds.choice("text", "json"), default: "text", help: "log format" },
+  "log-format": {
+    kind: kinds.alsoNamed(kinds.choice("text", "json"), { legacy: "text", logfmt: "text" }),
+    default: "text",
+    help: "log format",
+  },
 } as const satisfies FlagTable & Record<string, Flag<unknown>>;
 
 /** The sections of `balsa serve --help`, by heading. Each flag is in exactly one. */
@@ -277,7 +288,7 @@ export const SERVE_FLAG_GROUPS: Readonly<Record<string, readonly (keyof typeof S
     "sentinel-announce-port",
   ],
   "HTTP and the console": ["http-port", "cors-origin", "http-host-names", "console"],
-  "Authentication": ["password", "user", "token", "readonly-token", "insecure"],
+  "Authentication": ["password", "user", "rename-command", "token", "readonly-token", "insecure"],
   "Cluster": [
     "peer-port",
     "advertise",

@@ -19,7 +19,11 @@ const OWN_PARAMETERS: readonly string[] = [
   "pop-delivery",
 ];
 const REDIS_NAMES: ReadonlySet<string> = new Set(
-  ["user", ...CONFIG_PARAMETERS.flatMap(({ name, alias }) => [name, alias ?? name])]
+  [
+    "user",
+    "rename-command",
+    ...CONFIG_PARAMETERS.flatMap(({ name, alias }) => [name, alias ?? name]),
+  ]
     .filter((name) => !OWN_PARAMETERS.includes(name)),
 );
 

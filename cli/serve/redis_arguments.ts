@@ -42,7 +42,9 @@ export function redisArguments(given: readonly string[], isRedisServer: boolean)
     const isWhole = values.length > 0 || name === "save";
     if ((SEVERAL_WORDS.has(name) && isWhole) || isSpecialDirective(name)) {
       // The password of a user may have blanks.
-      const split = values.flatMap((value) => /^>/.test(value) ? value : value.trim().split(/\s+/));
+      const split = values.flatMap((value) => /^>/.test(value) ? value : value.trim().split(/\s+/))
+        // No shell has removed the quotes of '--rename-command FLUSHALL ""'.
+        .map((word) => name === "rename-command" && /^(""|'')$/.test(word) ? "" : word);
       directives.push({ name, words: split, where: "the command line" });
       at = end - 1;
     } else if (ANY_TEXT.has(name) && values.length > 0) {

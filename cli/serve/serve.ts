@@ -3,12 +3,14 @@ import { resolve } from "node:path";
 import process from "node:process";
 import { stackOf } from "../../src/base/errors.ts";
 import { selfCommand } from "../../src/runtime/self_command.ts";
-import type { ServeConfig } from "../../src/server/config.ts";
+import type { OtherHost, ServeConfig } from "../../src/server/config.ts";
 import { describeUnknown, unknownVariables } from "../environment.ts";
 import { groupedFlagHelp, parseCommandLine } from "../flags.ts";
 import { allAddresses } from "./all_addresses.ts";
 import { recordVolume } from "./image_volume.ts";
-import { serveConfig } from "./config.ts";
+import { boundAddresses } from "./bind.ts";
+import { renamedCommands } from "./renamed_commands.ts";
+import { serveConfig, unusedTlsFiles } from "./config.ts";
 import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "./flags.ts";
 import { rewriteConfigFile } from "./rewrite_file.ts";
 import { CHANGEABLE, givenParameters, PARAMETER_FLAGS } from "./parameter_flags.ts";
@@ -17,12 +19,17 @@ import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { noEffectWarning } from "../../src/commands/config/types.ts";
 import { stopRequested } from "./stop_signals.ts";
 import { recordMembership } from "./removal.ts";
-import { bareHost, isLoopback } from "../peer_address.ts";
+import { isLoopback } from "../peer_address.ts";
 import { redisArguments } from "./redis_arguments.ts";
 import { dumpPlace, reportUnloaded } from "./redis_files.ts";
 import { examineVolume, type Volume } from "./volume.ts";
 import { REDIS_VERSION } from "../../src/constants.ts";
-import { allowsEmptyPassword, redisPassword } from "../redis_environment.ts";
+import {
+  allowsEmptyPassword,
+  bitnamiWarnings,
+  disabledCommands,
+  redisPassword,
+} from "../redis_environment.ts";
 import { versionText } from "../version.ts";
 import { UsageError } from "../usage_error.ts";
 import { messageOf } from "../../src/base/errors.ts";
@@ -73,7 +80,7 @@ async function serveWith(
     {
       args: line.args,
       environment: { ...(isRedisServer && REDIS_SERVER_DEFAULTS), ...process.env },
-      readFile: line.file === undefined ? (path) => readFileSync(path) : readRedisConf,
+      readFile: (path) => readFileSync(path === "-" && line.file === "-" ? 0 : path),
       prefersFile: line.file !== undefined,
     },
   );
@@ -103,30 +110,45 @@ async function serveWith(
   const volume = examineVolume(settings.data, settings, isVolume || line.file !== undefined);
   const isSocketOnly = isRedisServer && settings.port === 0 && !settings["tls-port"] &&
     Boolean(parameters.unixsocket);
-  const host = isSocketOnly && !settings["http-port"]
-    ? SERVE_FLAGS.host.default
-    : settings.host === "*"
-    ? await allAddresses()
-    : settings.host;
+  const hasPorts = !isSocketOnly || settings["http-port"];
+  const { main, others } = boundAddresses(hasPorts ? settings.host : SERVE_FLAGS.host.default);
+  const host = main === "*" ? await allAddresses() : main;
+  const isRemote = (each: OtherHost) => !isLoopback(each.host);
   const declared = settings.user || parameters["aclfile"]
     ? await (await import("./users.ts")).configuredUsers({
       lines: settings.user,
       parameters,
       directory: volume.path,
       password,
-      needsPassword: !insecure && !isLoopback(bareHost(host)),
+      needsPassword: !insecure &&
+        (!isLoopback(host) || (Boolean(password) && others.some(isRemote))),
     })
     : { users: new Map(), password, warnings: [] };
   const withoutEffect = settingsWithoutEffect(settings);
+  const warnings = bitnamiWarnings(process.env);
+  // As Redis's protected mode, which accepts only local clients without a password.
+  const isProtected = insecure ||
+    (declared.password && (settings.token !== "" || settings["http-port"] === 0));
+  const otherHosts = others.filter((each) => isProtected || !isRemote(each));
+  for (const { host } of others.filter((each) => !otherHosts.includes(each))) {
+    warnings.push(`bind ${host} has no effect without a password or protected-mode no`);
+  }
+  const renames = [
+    ...settings["rename-command"]?.split("\n") ?? [],
+    ...disabledCommands(process.env),
+  ];
   const config: ServeConfig = {
     ...serveConfig({
       ...settings,
+      ...(isRedisServer || line.file !== undefined) && unusedTlsFiles(settings, warnings),
       host,
       insecure,
       password: declared.password,
       data: volume.dataDirectory,
     }),
     ...(isSocketOnly && { port: "off" }),
+    otherHosts,
+    renamedCommands: renamedCommands(renames, (warning) => warnings.push(warning)),
     dumpPlace: dumpPlace(volume),
     declaredUsers: declared,
     onMembership: (isMember) => recordMembership(volume.dataDirectory, isMember),
@@ -144,6 +166,7 @@ async function serveWith(
       ...unknown,
       ...line.differences,
       ...differences,
+      ...warnings,
       ...declared.warnings,
       ...withoutEffect.map(noEffectWarning),
       ...config.backup?.url.startsWith("s3://") ? await awsWarnings() : [],
@@ -158,12 +181,6 @@ async function awsWarnings(): Promise<readonly string[]> {
   } catch (error) {
     throw new UsageError(messageOf(error));
   }
-}
-
-/** Reads the file of the first argument, which may be standard input, and may be empty. */
-function readRedisConf(path: string): Uint8Array {
-  const content = readFileSync(path === "-" ? 0 : path);
-  return content.toString().trim() === "" ? new TextEncoder().encode("#") : content;
 }
 
 /** The text of `balsa serve --help`. */
@@ -182,10 +199,10 @@ export function serveHelp(): string {
     "These are accepted, but have no effect. A warning at startup gives the reason:",
     ...wrapped(ACCEPTED_PARAMETERS.map(({ name }) => `--${name}`)),
     "",
-    "Each flag but --user is also an environment variable (--http-port: BALSA_HTTP_PORT). Any flag",
-    'can be a key in the --config file (JSON: {"http-port": 8080}, or a redis.conf). Flags override',
-    "the environment, which overrides the file. A FILE as the first argument overrides the",
-    "environment.",
+    "Each flag but --user and --rename-command is also an environment variable (--http-port:",
+    "BALSA_HTTP_PORT). Any flag can be a key in the --config file (a redis.conf, or JSON such as",
+    '{"http-port": 8080}). Flags override the environment, which overrides the file. A FILE as the',
+    "first argument overrides the environment.",
   ].join("\n");
 }
 

@@ -1,6 +1,6 @@
 import { setTimeout } from "node:timers/promises";
 import type { Bytes } from "../../src/base/bytes.ts";
-import { hasSlot, keySlot } from "../../src/base/slots.ts";
+import { hasSlot, inSlotOf, keySlot } from "../../src/base/slots.ts";
 import { Reader } from "../../src/commands/rdb/reader.ts";
 import { ErrorReply, OK, type Reply } from "../../src/resp/reply.ts";
 import { fieldsOf } from "../client/reply_fields.ts";
@@ -61,15 +61,7 @@ class KeyRouter implements RestorePipeline {
     return replies;
   }
 
-  /** `name` with a hash tag that puts it into the slot of `key`, unless it is there already. */
-  inSlotOf(key: Bytes, name: Bytes): Bytes {
-    const slot = keySlot(key);
-    if (keySlot(name) === slot) return name;
-    let tag = 0;
-    while (keySlot(`${tag}`) !== slot) tag++;
-    // Only the first brace counts. A tag at the end keeps the name within a user's key patterns.
-    return name.includes("{") ? `{${tag}}${name}` : `${name}{${tag}}`;
-  }
+  readonly inSlotOf = inSlotOf;
 
   close(): void {
     this.#clients.close();

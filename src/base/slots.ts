@@ -58,3 +58,13 @@ export function rangesOf(mask: Uint8Array): SlotRange[] {
 export function formatRanges(ranges: readonly SlotRange[]): string {
   return ranges.map(([first, last]) => first === last ? `${first}` : `${first}-${last}`).join(" ");
 }
+
+/** `name` with a hash tag that puts it into the slot of `key`, unless it is there already. */
+export function inSlotOf(key: Bytes, name: Bytes): Bytes {
+  const slot = keySlot(key);
+  if (keySlot(name) === slot) return name;
+  let tag = 0;
+  while (keySlot(`${tag}`) !== slot) tag++;
+  // Only the first brace counts. A tag at the end keeps the name within a user's key patterns.
+  return name.includes("{") ? `{${tag}}${name}` : `${name}{${tag}}`;
+}

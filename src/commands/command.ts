@@ -131,6 +131,13 @@ export interface LocalCommand extends CommandBase {
   readonly noAuth?: boolean;
   /** Needs nothing of earlier commands, so it may run while they are in progress. */
   readonly ignoresEarlierCommands?: boolean;
+  /**
+   * It answers at once, and later commands need nothing of it. So it runs when the earlier commands
+   * are answered, and later ones need not wait for that.
+   */
+  readonly runsInTurn?: boolean;
+  /** The read that this command runs in slices, whose permissions it has. */
+  readonly slicesOf?: DataCommand;
   /** Returns the data command that runs instead, for arguments that name data: DEBUG OBJECT key. */
   readonly onData?: (argv: readonly Bytes[]) => DataCommand | undefined;
   /** Returns the reply. A promise delays later replies on the same connection until it settles. */
@@ -174,6 +181,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     run: run ?? from.run,
     isStep: from.isStep,
     ignoresEarlierCommands: from.ignoresEarlierCommands,
+    runsInTurn: from.runsInTurn,
     noAuth: from.noAuth,
     waiting: from.waiting,
     putBack: from.putBack,
@@ -182,6 +190,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     noopReply: from.noopReply,
     tries: from.tries,
     inSlices: from.inSlices,
+    slicesOf: from.slicesOf,
     prepare: from.prepare,
     onData: from.onData,
     denyOom: from.denyOom,

@@ -6,6 +6,9 @@ export type LocalRun = LocalCommand["run"];
 /** The optional fields of a local command's entry. */
 export type LocalTraits = Omit<LocalCommand, "name" | "arity" | "path" | "run">;
 
+/** See `runsInTurn`. */
+export const IN_TURN: LocalTraits = { runsInTurn: true };
+
 /** A local subcommand. Its name is without the container's. */
 export type Subcommand = readonly [
   name: string,

@@ -28,6 +28,8 @@ export interface EffectsView {
   replace(db: number, key: Bytes, commands: readonly (readonly Bytes[])[]): void;
   /** The running command has trimmed this entry from its stream by DELREF or ACKED. */
   trimmed(id: StreamId): void;
+  /** The stream cannot express a change in this database, so replicas need a full sync. */
+  cannotReplicate(db: number, reason: string): void;
   /** The next command selects its database, whichever is selected. */
   selectAnew(): void;
   /** Adds a command that changes no data. */

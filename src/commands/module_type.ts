@@ -4,6 +4,7 @@ import type { Command } from "./command.ts";
 import type { Descriptions } from "./command_docs/describe.ts";
 import type { DataContext } from "./data_context.ts";
 import type { Reader } from "./rdb/reader.ts";
+import type { RebuildStep } from "./rdb/runs.ts";
 
 /**
  * Describes a data type that Redis has in a module, or has added since. `Contents` is a value apart from its key, as
@@ -47,8 +48,14 @@ export interface ModuleType<Name extends ModuleTypeName = ModuleTypeName, Conten
   read(reader: Reader, rdbVersion: number): Contents;
   /** Writes those fields, in parts of any size. */
   write(contents: Contents): Iterable<Bytes>;
+  /** Divides a value that is too large for RESTORE into steps of about `bytesMax` of memory. */
+  rebuild(key: Bytes, contents: Contents, bytesMax: number): Iterable<RebuildStep<Contents>>;
+  /** Adds a `part` of `rebuild`. Throws BadDump before it changes anything. */
+  addPart?(value: ModuleValues[Name], reader: Reader): void;
   /** The value's share of MEMORY USAGE. */
   memoryBytes(value: ModuleValues[Name]): number;
   /** Called after RENAME, for values that name each other. */
   renamed?(context: DataContext, from: Bytes, to: Bytes): void;
+  /** Called after COPY, with the copy. */
+  copied?(context: DataContext, db: number, key: Bytes): void;
 }

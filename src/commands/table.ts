@@ -9,6 +9,7 @@ import { connectionCommands } from "./connection/hello_auth_select.ts";
 import { clusterCommands } from "./discovery/cluster.ts";
 import { sentinelCommand } from "./discovery/sentinel.ts";
 import { dumpCommands } from "./keys/dump.ts";
+import { restorePartCommand } from "./keys/rebuild.ts";
 import { expireCommands } from "./keys/expire.ts";
 import { errQuoting, quoted } from "./help.ts";
 import { flushSlotsCommands } from "./keys/flush_slots.ts";
@@ -138,7 +139,7 @@ const GROUPS: readonly (readonly Command[])[] = [
   ...MODULE_TYPES.map((type) => type.commands),
   searchCommands,
   dumpCommands,
-  [migrateCommand],
+  [restorePartCommand, migrateCommand],
 ];
 
 const table = new Map<string, Command>();

@@ -43,15 +43,16 @@ function refusing(run: DataRun): DataRun {
   return (context, argv) => orRefusal(() => run(context, argv));
 }
 
-/** The fields of a ModuleType that follow from its commands. */
+/** The fields of a ModuleType that follow from its commands. `moduleVersion` first had them. */
 export function commandsOfType(
   version: number,
   aclCategory: string,
   entries: readonly TypeCommand[],
+  moduleVersion = "1.0.0",
 ): Pick<ModuleType, "since" | "aclCategory" | "commands" | "descriptions"> {
   const describe = ([{ path }, syntax, summary, more]: TypeCommand): Description => ({
     summary,
-    since: "1.0.0",
+    since: moduleVersion,
     group: "module",
     complexity: "O(N) where N is the amount of data that it reads or changes.",
     flags: ["module"],

@@ -25,6 +25,13 @@ export interface Admission {
 export interface ClientPortOptions
   extends Pick<ListenOptions, "host" | "port" | "path" | "failed"> {
   readonly tls?: TlsMaterial;
+  readonly otherHosts?: OtherHosts;
+}
+
+/** Further addresses with the same port. Those that the machine does not have are left out. */
+export interface OtherHosts {
+  readonly hosts: readonly string[];
+  unavailable(host: string, error: ListenError): void;
 }
 
 /** A listening port or Unix socket for clients. */
@@ -35,6 +42,34 @@ export interface ClientPort extends SocketListener {
 
 /** Listens for clients. Rejects with a ListenError. */
 export async function openClientPort(
+  { otherHosts, ...options }: ClientPortOptions,
+  admission: Admission,
+): Promise<ClientPort> {
+  const all = [await openAddress(options, admission)];
+  const [{ port }] = all;
+  for (const host of options.path === undefined ? otherHosts?.hosts ?? [] : []) {
+    try {
+      all.push(await openAddress({ ...options, host, port }, admission));
+    } catch (error) {
+      if (error instanceof ListenError && error.code !== "EADDRINUSE") {
+        otherHosts!.unavailable(host, error);
+        continue;
+      }
+      for (const each of all) each.close();
+      throw error;
+    }
+  }
+  return all.length === 1 ? all[0] : {
+    port,
+    renew: (tls) => all.forEach((each) => each.renew?.(tls)),
+    close(onClosed) {
+      let open = all.length;
+      for (const each of all) each.close(() => --open === 0 && onClosed?.());
+    },
+  };
+}
+
+async function openAddress(
   { tls, ...at }: ClientPortOptions,
   admission: Admission,
 ): Promise<ClientPort> {

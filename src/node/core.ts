@@ -362,6 +362,7 @@ export class NodeCore {
           if (!this.#isStopped) turn();
         }, sliceMs),
       requestTimeoutMs: config.requestTimeoutMs,
+      renamedCommands: config.renamedCommands,
       pieceBytes: this.#options.pieceBytes,
       commandMemoryBytes: config.commandMemoryBytes,
       stateVersion: this.#options.stateVersion,

@@ -5,6 +5,7 @@ import { Histogram, TIME_BOUNDS_MS } from "../base/histogram.ts";
 import type { Logger } from "../base/log.ts";
 import { ConfigStore } from "../commands/config/store.ts";
 import { PROMPT_CHECK_MS } from "../constants.ts";
+import type { OtherHosts } from "../listeners/client_port.ts";
 import { allowSocket, removeOldSocket } from "../listeners/unix_socket.ts";
 import { OutputScheduler } from "../listeners/output_scheduler.ts";
 import { RespListener } from "../listeners/resp/listener.ts";
@@ -119,7 +120,7 @@ export class Node implements RunningServer {
         timeout: String(Math.ceil(config.clientIdleTimeoutMs / 1000)),
         requirepass: utf8Encode(config.password),
         port: String(config.port === "off" ? 0 : config.port),
-        bind: config.host,
+        bind: [config.host, ...config.otherHosts?.map(({ host }) => host) ?? []].join(" "),
         dir: utf8Encode(config.dumpPlace?.directory ?? config.dataDirectory),
         loglevel: LOGLEVELS[config.logLevel],
         ...tlsParameters(config.tls),
@@ -290,6 +291,7 @@ export class Node implements RunningServer {
     await this.#listenLocally(this.#parameters.text("unixsocket"));
     if (httpPorts.length === 0) return;
     this.#http = await HttpGateway.listen({
+      otherHosts: this.#otherHosts,
       config: this.#config,
       core: this.#core,
       logger: this.#logger,
@@ -309,6 +311,17 @@ export class Node implements RunningServer {
       connections: this.#descriptors.forHttp(),
       limits: this.#limits,
     }, httpPorts);
+  }
+
+  get #otherHosts(): OtherHosts {
+    const { otherHosts = [] } = this.#config;
+    return {
+      hosts: otherHosts.map(({ host }) => host),
+      unavailable: (host, { message }) => {
+        const isExpected = otherHosts.some((each) => each.host === host && each.isOptional);
+        this.#logger[isExpected ? "info" : "warn"](`an address of bind is left out: ${message}`);
+      },
+    };
   }
 
   #announce(): void {
@@ -333,6 +346,7 @@ export class Node implements RunningServer {
   ): Promise<RespListener> {
     return RespListener.listen(() => this.#core.server, {
       host: this.#config.host,
+      otherHosts: this.#otherHosts,
       port,
       ...kind,
       tls,

@@ -7,7 +7,7 @@ import {
   SCRIPT_INSTANCE_BYTES_KEPT,
   SCRIPT_UNITS_MAX_BEFORE,
 } from "../constants.ts";
-import { CallError, LuaInstance, type ScriptHost } from "./lua_instance.ts";
+import { CallError, countingOf, LuaInstance, type ScriptHost } from "./lua_instance.ts";
 
 /** The result of a run. `wasm/values.h` describes the format of `bytes`. */
 export interface ScriptOutcome {
@@ -93,7 +93,7 @@ export class LuaEngine {
     }
     return this.#guard((instance) => {
       instance.restore(this.#image(imageName(source.id, source)));
-      instance.lua.set_budget(host.unitsMax, Number(host.countsAll));
+      instance.lua.set_budget(host.unitsMax, countingOf(host));
       instance.host = host;
       const input = keys.concat(args);
       if (functionName !== undefined) input.unshift(functionName);

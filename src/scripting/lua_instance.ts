@@ -13,6 +13,8 @@ export interface ScriptHost {
   readonly credit?: number;
   /** Whether the host's work for errors, hashes and the log counts too. */
   readonly countsHost?: boolean;
+  /** Whether conversions of numbers, JSON and MessagePack count too. */
+  readonly countsConversions?: boolean;
   /** Called about every millisecond of the run. */
   working?(): void;
   /** Whether all work counts, as since version 2 of the state machine: see `wasm/build.sh`. */
@@ -43,7 +45,7 @@ interface LuaExports {
   exchange_room(bytes: number): number;
   exchange(): number;
   exchange_used(): number;
-  set_budget(units: number, countsAll: number): void;
+  set_budget(units: number, counting: number): void;
   budget_left(): number;
   is_exhausted(): number;
   boot(isForFunctions: number, versionNumber: number, hasApi8: number, isWide: number): number;
@@ -69,6 +71,11 @@ export class CallError extends Error {
 const NO_MEMORY = "Cannot give a script more memory: the machine is out of memory";
 /** Stands for the length of an argument that is a double: IS_DOUBLE of `wasm/redis_api.c`. */
 const IS_DOUBLE = 0xffff_ffff;
+/** What `set_budget` takes to say how much counts. */
+export function countingOf({ countsAll, countsConversions }: ScriptHost): number {
+  return countsConversions ? 2 : Number(countsAll);
+}
+
 /** The units for what the host does. An error leaves WebAssembly as an exception. */
 const HOST_UNITS = { raise: 1500, log: 2000, sha1: 250 } as const;
 /** The page size of WebAssembly memory. */
@@ -224,7 +231,7 @@ export class LuaInstance {
   }
 
   #addBudget(units: number): void {
-    this.lua.set_budget(this.lua.budget_left() + units, Number(this.host!.countsAll));
+    this.lua.set_budget(this.lua.budget_left() + units, countingOf(this.host!));
   }
 
   #call(argv: readonly Bytes[], protocol: 2 | 3): Bytes {

@@ -1,3 +1,4 @@
+import type { RenamedCommands } from "../commands/renamed.ts";
 import type { IneffectiveSetting } from "../commands/config/types.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { Logger } from "../base/log.ts";
@@ -73,6 +74,9 @@ export interface ServeConfig {
   readonly dumpPlace?: DumpPlace;
   /** The address that the RESP and HTTP listeners bind to. */
   readonly host: string;
+  /** Further addresses for them. */
+  readonly otherHosts?: readonly OtherHost[];
+  readonly renamedCommands?: RenamedCommands;
   /** Port for RESP, or "off" where there is one with TLS; 0 picks a free one. */
   readonly port: number | "off";
   /** Port for HTTP, or "off"; 0 picks a free one. */
@@ -166,6 +170,12 @@ export interface ServeConfig {
   readonly backup?: BackupConfig;
   /** How to start this program again; absent where a node runs in another one. */
   readonly program?: SelfCommand;
+}
+
+export interface OtherHost {
+  readonly host: string;
+  /** Whether the user expects that the machine may not have the address. */
+  readonly isOptional: boolean;
 }
 
 /** The address of a listener. */

@@ -21,7 +21,7 @@ import type { Identity } from "../storage/log/types.ts";
 import { WaiterDrops } from "./blocked_clients/drops.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
 import type { Touches } from "./clients/touches.ts";
-import { DatabaseCount } from "./cluster/database_count.ts";
+import { LeaderSettings } from "./cluster/leader_settings.ts";
 import { DigestHistory } from "./cluster/digest_check.ts";
 import type { Leadership } from "./cluster/leadership.ts";
 import { JOINED_ID_BASE } from "./cluster/membership_requests.ts";
@@ -115,7 +115,7 @@ export class RaftGroup {
   expiresActively = true;
   /** Set while no leader has reached this node for some seconds. Requests then time out sooner. */
   isIsolated = false;
-  readonly #databaseCount: DatabaseCount;
+  readonly #leaderSettings: LeaderSettings;
   readonly #popDelivery: LeaderPopDelivery;
   readonly #lateKeys: LateKeys;
   readonly #evictor: Evictor;
@@ -196,7 +196,7 @@ export class RaftGroup {
       self: identity.nodeId,
       ownBytes: options.commandMemoryBytes,
     });
-    this.#databaseCount = new DatabaseCount({ ...proposing, settings: metadata.settings });
+    this.#leaderSettings = new LeaderSettings({ ...proposing, settings: metadata.settings });
     this.#lateKeys = new LateKeys(proposing);
     this.#popDelivery = new LeaderPopDelivery({
       ...proposing,
@@ -499,7 +499,7 @@ export class RaftGroup {
   #proposeOwn(): boolean {
     if (!this.drops.propose() || !this.versions.propose()) return false;
     if (!this.memory.propose()) return false;
-    if (!this.memoryBudget.propose() || !this.#databaseCount.propose()) return false;
+    if (!this.memoryBudget.propose() || !this.#leaderSettings.propose()) return false;
     if (!this.#popDelivery.propose()) return false;
     this.#lateKeys.propose();
     this.#evictor.propose();
@@ -551,7 +551,7 @@ export class RaftGroup {
     this.drops.roleChanged(isLeader);
     this.versions.roleChanged(isLeader);
     this.memoryBudget.roleChanged(isLeader);
-    this.#databaseCount.roleChanged(isLeader);
+    this.#leaderSettings.roleChanged(isLeader);
     this.#popDelivery.roleChanged(isLeader);
     this.source.roleChanged(isLeader);
     this.replicas.roleChanged(isLeader);

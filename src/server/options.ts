@@ -1,4 +1,5 @@
 import type { Deadlines } from "../base/deadlines.ts";
+import type { RenamedCommands } from "../commands/renamed.ts";
 import type { ConfigStore } from "../commands/config/store.ts";
 import type { Announcement, ClusterStatus } from "../commands/server/cluster_view.ts";
 import type { CommandObserver } from "./clients/answers.ts";
@@ -45,6 +46,7 @@ export interface GroupOptions {
   fatal(error: unknown): void;
   /** How long a command may wait for a leader or for its commit. */
   readonly requestTimeoutMs: number;
+  readonly renamedCommands?: RenamedCommands;
   /** The newest version of the state machine that this node knows; by default, its release's. */
   readonly stateVersion?: number;
   /** The memory that this node can give a command, in bytes; absent: any amount. */

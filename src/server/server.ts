@@ -2,7 +2,8 @@ import type { Bytes } from "../base/bytes.ts";
 import type { Consistency } from "../commands/client_view.ts";
 import type { DataCommand, RunnableCommand } from "../commands/command.ts";
 import type { NodeView } from "../commands/local_context.ts";
-import { resolve } from "../commands/table.ts";
+import { type RenamedCommands, withOriginalName } from "../commands/renamed.ts";
+import { resolve, unknownCommand } from "../commands/table.ts";
 import { PIPELINE_DEPTH_MAX } from "../constants.ts";
 import { isReplica } from "../raft/membership.ts";
 import { ErrorReply, type Reply } from "../resp/reply.ts";
@@ -27,6 +28,7 @@ export interface ServerOptions extends Omit<AdmissionOptions, "dispatch"> {
     & AdmissionOptions["group"]
     & Pick<RaftGroup, "identity" | "levels" | "reads" | "position" | "refusal">;
   readonly connections: Connections;
+  readonly renamedCommands?: RenamedCommands;
   /** The view of this node for local commands. */
   readonly node: () => NodeView;
   /** Requests another turn of the loop. */
@@ -85,8 +87,15 @@ export class Server {
   /**
    * Handles one request of a session. The reply goes to session.deliver, now or later. Returns
    * false if the session's commands in progress come first: try again at session.resume().
+   * `takesNewNames`: commands may have the names of `rename-command`. A listener that has checked
+   * the request by its name must not allow that.
    */
-  execute(session: Session, request: readonly Bytes[]): boolean {
+  execute(session: Session, sent: readonly Bytes[], takesNewNames = false): boolean {
+    const { renamedCommands } = this.#options;
+    const request = renamedCommands === undefined ? sent : withOriginalName(renamedCommands, sent);
+    if (request === undefined || (request[0] !== sent[0] && !takesNewNames)) {
+      return this.answers.unresolved(session, sent, unknownCommand(sent));
+    }
     const command = resolve(request);
     if (command instanceof ErrorReply) return this.answers.unresolved(session, request, command);
     const prepared = command.path === "write" &&

@@ -14,6 +14,7 @@ import type {
   NamesRequest,
   Page,
   PageRequest,
+  SearchRequest,
 } from "./types.ts";
 import { NO_OFFSETS, type WallOffsets } from "./wall_offsets.ts";
 
@@ -193,6 +194,8 @@ export interface RedisOperations {
   scan(db: number, cursor: number, count: number): ScanPage;
   /** A page of keys, newest first. */
   page(db: number, request: PageRequest): Page<ScannedKey>;
+  /** Like `page`, and several times as fast for the keys that it passes. Equal on all nodes. */
+  search(db: number, request: SearchRequest): Page<ScannedKey>;
   /**
    * A page of keys in the order of their names. The pages of a range have all its keys, but which
    * key is on which page differs between nodes.
@@ -202,6 +205,8 @@ export interface RedisOperations {
   folders(db: number, request: FoldersRequest): NamePage<Bytes>;
   /** A number that changes whenever all keys of a database are replaced at once. */
   lineage(db: number): number;
+  /** An object that stands for a database until it is flushed, swapped or loaded anew. */
+  identity(db: number): object | undefined;
   /** A key chosen by `random`, a number in [0, 1). Undefined when the database is empty. */
   randomKey(db: number, random: number): Bytes | undefined;
   /** Deletes all keys of a database. The time does not depend on their number. */

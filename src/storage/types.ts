@@ -54,6 +54,13 @@ export interface PageRequest {
   readonly gapsMax: number;
 }
 
+/** A request for the keys in a range of positions whose names have a part. */
+export interface SearchRequest extends Omit<PageRequest, "gapsMax"> {
+  /** The lowest position. */
+  readonly from: number;
+  readonly part: Bytes;
+}
+
 export interface Page<T> {
   /** The value of `before` for the next page. 0 at the end. */
   readonly next: number;

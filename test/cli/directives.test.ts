@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { editDirectives, isDirectives } from "../../cli/directives.ts";
 import { parseCommandLine } from "../../cli/flags.ts";
+import { boundAddresses } from "../../cli/serve/bind.ts";
 import { serveConfig } from "../../cli/serve/config.ts";
 import { SERVE_FLAGS } from "../../cli/serve/flags.ts";
 import { givenParameters, PARAMETER_FLAGS } from "../../cli/serve/parameter_flags.ts";
@@ -116,7 +117,7 @@ test("lines as people write them", () => {
     port: 7000,
     password: "a b!",
     timeout: 5000,
-    host: "*",
+    host: "* -::*",
     join: ["a:1", "b:2"],
     "http-port": 0,
   });
@@ -133,16 +134,34 @@ test("each line of db counts", () => {
   expect(givenParameters(settings).db).toBe("1:maxmemory=1024 2:maxmemory=2048");
 });
 
-test("a bind of several addresses says that one is used", () => {
-  const differences = (bind: string, ...args: string[]) =>
-    parsed({ "redis.conf": `bind ${bind}` }, ...args).differences;
-  expect(differences("127.0.0.1 10.0.0.5")).toEqual([
-    "bind 127.0.0.1 10.0.0.5: it listens on 127.0.0.1 alone; bind * listens on all addresses",
-  ]);
-  expect(differences("127.0.0.1 -::1")).toHaveLength(1);
-  expect(differences("127.0.0.1 10.0.0.5", "--host", "10.0.0.5")).toEqual([]);
-  expect(differences("10.0.0.5")).toEqual([]);
-  expect(differences("* -::*")).toEqual([]);
+test.each<[string, string, string[]]>([
+  ["127.0.0.1 10.0.0.5 -::1 10.0.0.5", "127.0.0.1", ["10.0.0.5", "::1"]],
+  ["-10.0.0.5 127.0.0.1", "127.0.0.1", ["10.0.0.5"]],
+  ["127.0.0.1 * ::1", "0.0.0.0", ["::1"]],
+  ["*", "0.0.0.0", []],
+  ["* -::*", "*", []],
+])("bind %s listens on %s and %j", (bind, main, others) => {
+  const bound = boundAddresses(settingsOf({ "redis.conf": `bind ${bind}` }).host);
+  expect([bound.main, bound.others.map(({ host }) => host)]).toEqual([main, others]);
+});
+
+test("lines with which Redis or Valkey starts are accepted", () => {
+  const lines = `unixsocketperm 0770;list-max-ziplist-entries 512;lua-replicate-commands yes
+    repl-rdb-channel no;dual-channel-replication-enabled yes;cluster-slot-stats-enabled cpu net
+    repl-diskless-load flush-before-load;log-format legacy;maxclients 4294967295;dbfilename ""
+    timeout 2147483647;databases 99999;ts-retention-policy 5;search-workers 4;loglevel NOTICE
+    json.max-path-limit 9;loadmodule /usr/lib/valkey/libjson.so;bind "";replicaof NO ONE;`;
+  for (const line of lines.split(/;|\n/)) serveConfig(settingsOf({ "redis.conf": line }));
+  const differences = (text: string) => parsed({ "redis.conf": text }).differences.join();
+  expect(differences("databases 99999")).toContain("reduced to 16384");
+  expect(differences("ts-retention-policy 5")).toContain("has no effect: give each series");
+  const text = "slaveof a 1\nreplicaof no one\nlua-time-limit 1\nbusy-reply-threshold 2\n" +
+    "lua-time-limit 3\nunixsocketperm 0770";
+  const settings = settingsOf({ "redis.conf": text });
+  expect(serveConfig(settings).replicaOf).toBeUndefined();
+  expect(settings).toMatchObject({ "busy-reply-threshold": "3", unixsocketperm: "770" });
+  const readFile = () => Buffer.from("# caf\xe9\nport 1", "latin1");
+  expect(parseCommandLine(SERVE_FLAGS, { args: ["--config=a"], readFile }).settings.port).toBe(1);
 });
 
 test("include takes a pattern for the names of files", () => {
@@ -171,12 +190,12 @@ test("what cannot be used is refused with its line", () => {
   );
   expect(refusal("port abc")).toThrow('redis.conf, line 1: "port": "abc" must be a whole number');
   expect(refusal('port "1')).toThrow("line 1: a quote is not closed");
-  expect(refusal('rename-command FLUSHALL ""')).toThrow("ACL SETUSER default -flushall");
+  expect(refusal("rename-command FLUSHALL")).toThrow("takes a command, and its new name");
   expect(refusal("loadmodule /lib/redisgraph.so")).toThrow("there are no modules");
   expect(refusal("loadmodule ./modules/rejson/rejson.so")).not.toThrow();
   expect(refusal("include nosuch.conf")).toThrow("cannot read");
   expect(refusal("include redis.conf")).toThrow("too many files include each other");
-  expect(refusal("databases 99999")).toThrow("between 1 and 16384");
+  expect(refusal("databases 0")).toThrow("between 1 and 16384");
 });
 
 test("a redis.conf is distinguished from JSON", () => {

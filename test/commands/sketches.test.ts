@@ -2,7 +2,9 @@
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
+import { MODULE_DESCRIPTIONS } from "../../src/commands/module_types.ts";
 import { withFooter } from "../../src/commands/rdb/footer.ts";
+import { SINCE } from "../../src/state_versions.ts";
 import { testSeed } from "../seeds.ts";
 import DUMPS from "./module_dumps.json" with { type: "json" };
 import { fromHex, storedRunners } from "./typed_runner.ts";
@@ -63,7 +65,7 @@ test("sizes that cannot fit are refused, and large ones take no space until used
   expect(ask("CMS.INITBYPROB k 1e-300 0.5")).toInclude("at most 16 GiB");
   expect(ask("TOPK.RESERVE k 1 4000000000 4000000000 0.5")).toInclude("at most 16 GiB");
   expect(ask("CF.RESERVE k 9999999999")).toInclude("must be in the range");
-  expect(ask("TDIGEST.CREATE k COMPRESSION 99999999999")).toInclude("at most 100000");
+  expect(ask("TDIGEST.CREATE k COMPRESSION 99999999999")).toInclude("at most 357913939");
   expect(ask("DBSIZE")).toBe(0);
   const lines = [
     "CMS.INITBYDIM m 500000000 5",
@@ -163,4 +165,51 @@ test("ranks of a t-digest, and refusals that change nothing", () => {
   expect(ask("CMS.MERGE m 1 m WEIGHTS -1")).toBe("CMS: MERGE overflow");
   expect(ask("CMS.INCRBY m a 1 b x")).toBe("CMS: Cannot parse number");
   expect(ask("CMS.QUERY m a")).toEqual([3]);
+});
+
+test.each(
+  [
+    ["oneObservation", "TDIGEST.QUANTILE k 0 0.5 1", ["123", "123", "123"]],
+    ["reloadedObservation", "TDIGEST.QUANTILE k 0 1", ["5", "200"]],
+    ["overflowedDigest", "TDIGEST.RANK k 1.75e308", [40]],
+    ["fineDigest", "TDIGEST.BYRANK k 1", ["2"]],
+    ["binaryTopK", "TOPK.LIST k WITHCOUNT", ["a", 2, "a", 1, "", 1]],
+  ] as const,
+)("%s, which RedisBloom saves and loads, is restored", (name, read, expected) => {
+  const { ask, runner } = open();
+  const restore = ["RESTORE", "k", 0, fromHex(DUMPS[name]), "REPLACE"];
+  expect([ask(restore), ask(read)]).toEqual(["OK", expected]);
+  expect([ask(restore.with(3, ask("DUMP k") as string)), ask(read)]).toEqual(["OK", expected]);
+  runner.context.version = SINCE.allModuleForms - 1;
+  expect(ask(restore)).toBe("ERR Bad data format");
+});
+
+test("CF.COMPACT visits only the parts of a filter that have entries", () => {
+  const { ask, ops } = open();
+  ask("CF.RESERVE k 4096 BUCKETSIZE 1 EXPANSION 32768 MAXITERATIONS 1");
+  const items = Array.from({ length: 1500 }, (_, at) => at);
+  ask(["CF.INSERT", "k", "ITEMS", ...items]);
+  expect(ask("MEMORY USAGE k")).toBeGreaterThan(1e8);
+  for (const item of items.slice(3)) ask(`CF.DEL k ${item}`);
+  ops.work.left = 100_000;
+  expect([ask("CF.COMPACT k"), ask("CF.MEXISTS k 0 1 2")]).toEqual(["OK", [1, 1, 1]]);
+  expect(ask("MEMORY USAGE k")).toBeLessThan(10_000);
+});
+
+test("COMMAND DOCS has the names of the modules' arguments", () => {
+  const described = (name: string) => {
+    const { since, arguments: all } = MODULE_DESCRIPTIONS[name];
+    return [since, ...all!.map((argument) => argument.name)].join(" ");
+  };
+  expect(["cms.merge", "tdigest.merge", "topk.reserve", "cf.insert", "ts.del"].map(described))
+    .toEqual([
+      "2.0.0 key numKeys source weights",
+      "2.4.0 destination-key numkeys source-key compression_block override",
+      "2.0.0 key topk params",
+      "1.0.0 key capacity nocreate items item",
+      "1.6.0 key fromTimestamp toTimestamp",
+    ]);
+  for (const name in MODULE_DESCRIPTIONS) {
+    expect(() => MODULE_DESCRIPTIONS[name].arguments).not.toThrow();
+  }
 });

@@ -3,6 +3,14 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
 import { withFooter } from "../../src/commands/rdb/footer.ts";
+import {
+  doubleField,
+  moduleParts,
+  stringField,
+  unsignedField,
+} from "../../src/commands/rdb/module.ts";
+import { writeDouble } from "../../src/commands/rdb/writer.ts";
+import { littleEndian } from "../../src/base/little_endian.ts";
 import { SINCE } from "../../src/state_versions.ts";
 import { updateViews } from "../../src/storage/flush/schema.ts";
 import { TIME_SERIES } from "../../src/storage/time_series/series.ts";
@@ -165,6 +173,62 @@ test("dumps of RedisTimeSeries are read, and own ones have the same samples", ()
       ask("TS.RANGE d - +");
     }
   }
+});
+
+/** The dump of a series with the samples (11, 2) and (12, 5) and one rule, in an earlier format. */
+function earlierDump(version: number, aggregator: number, state: string): string {
+  const from = (first: number, fields: string) => version >= first ? fields : "";
+  const numbers = (...values: number[]) => values.map(unsignedField).join("");
+  const chunk = littleEndian(11, 8) + writeDouble(2) + littleEndian(12, 8) + writeDouble(5);
+  const fields = [
+    stringField("s") + numbers(0, 256) + from(1, numbers(1)),
+    from(2, numbers(12) + doubleField(5) + numbers(2) + from(3, numbers(0)) + numbers(0)),
+    from(8, numbers(0) + doubleField(0)) + numbers(0),
+    numbers(1) + stringField("d") + numbers(10) + from(6, numbers(0)) + numbers(aggregator, 10),
+    state,
+    version >= 2
+      ? numbers(1, 11, 2, 32) + stringField(chunk)
+      : numbers(2, 11) + doubleField(2) + numbers(12) + doubleField(5),
+  ];
+  return withFooter(`\x07${[...moduleParts({ name: TIME_SERIES, version }, fields)].join("")}`);
+}
+
+test.each([0, 1, 2, 3, 4, 5, 6, 7, 8])("format %d has the open bucket of each rule", (version) => {
+  const flag = (from: number, to = 9) => version >= from && version < to ? unsignedField(0) : "";
+  const extremes = doubleField(5) + doubleField(2) + (version < 6 ? stringField("\0") : "");
+  const rules: [name: string, number: number, state: string, value: string][] = [
+    ["min", 1, extremes, "2"],
+    ["max", 2, extremes, "5"],
+    ["sum", 3, doubleField(7) + flag(3, 7), "7"],
+    ["avg", 4, doubleField(7) + doubleField(2) + flag(4), "3.5"],
+    ["count", 5, doubleField(2) + flag(3, 7), "2"],
+    ["first", 6, doubleField(2) + flag(3), "2"],
+    ["last", 7, doubleField(5) + flag(3, 7), "5"],
+    ["range", 8, extremes, "3"],
+    ["var.p", 11, doubleField(7) + doubleField(29) + unsignedField(2), "2.25"],
+  ];
+  const { ask } = open();
+  for (const [name, number, state, value] of rules) {
+    for (const line of ["FLUSHALL", "TS.CREATE s", "TS.CREATE d"]) ask(line);
+    ask(`TS.CREATERULE s d AGGREGATION ${name} 10`);
+    expect(ask(["RESTORE", "s", 0, earlierDump(version, number, state), "REPLACE"])).toBe("OK");
+    expect(ask("TS.RANGE s - +")).toEqual([[11, "2"], [12, "5"]]);
+    ask("TS.ADD s 20 0");
+    expect([name, ask("TS.GET d")]).toEqual([name, [10, value]]);
+  }
+});
+
+test.each([
+  ["COPY s old", "RENAME old s"],
+  ["COPY s old", "COPY old s REPLACE"],
+  ["RESTORE old 0 DUMP", "RENAME old s"],
+  ["COPY d old", "RENAME old d"],
+])("%s and %s do not put a rule into effect again", (copy, back) => {
+  const { ask } = open();
+  expectAll(ask, "TS.CREATE s\nTS.CREATE d\nTS.CREATERULE s d AGGREGATION sum 10\nTS.ADD s 1 1");
+  ask(copy.split(" ").map((word) => word === "DUMP" ? ask("DUMP s") as string : word));
+  expectAll(ask, `TS.ADD s 2 100\nTS.ADD s 11 2\n${back}\nTS.ADD s 31 1`);
+  expect(ask("TS.RANGE d - +")).toEqual(back.endsWith("d") ? [] : [[0, "101"]]);
 });
 
 test("nothing of it exists before its version", () => {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
+import { LuaEngine } from "../../src/scripting/lua_engine.ts";
 import { bunPath } from "../system/harness.ts";
 import { SCRIPT_TURNS } from "../machine.ts";
 
@@ -57,4 +58,27 @@ describe("LuaEngine", () => {
       180_000,
     );
   }
+});
+
+test.each([
+  ["cjson.encode(('x'):rep(5000))", 5000],
+  ["cjson.encode({1.5, 2.5, 1e300})", 1000],
+  ["cjson.decode('[1.25, 1e-300]')", 1000],
+  ["tostring(1e300)", 1000],
+  ["tonumber('1e300')", 1000],
+  ["string.format('%f', 0.5)", 50],
+  ["cmsgpack.pack({1, 2, 3, 4, 5})", 40],
+])("a tenant is charged for %s", (text, least) => {
+  const unitsOf = (countsConversions: boolean) =>
+    new LuaEngine().run({ id: text, kind: "script", text }, [], [], {
+      unitsMax: 1e6,
+      countsAll: true,
+      countsConversions,
+      call: () => "",
+      numberText: String,
+      mayCall: () => true,
+      log() {},
+      seed: () => 1,
+    }).units!;
+  expect(unitsOf(true) - unitsOf(false)).toBeGreaterThan(least);
 });

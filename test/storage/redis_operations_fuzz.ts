@@ -353,6 +353,11 @@ class Fuzz {
     const prefix = this.#key().slice(0, this.#prng.below(4));
     const range = { from: this.#chance(0.5) ? prefix : this.#key(), to: nameAfter(prefix) };
     const part = this.#key().slice(1, 1 + this.#prng.below(3));
+    const search = { before: 1 + this.#prng.below(300), from: 1 + this.#prng.below(50), count };
+    this.#compare(`a search ${JSON.stringify({ ...search, part })}`, (ops) => {
+      const { next, found } = ops.search(db, { ...search, part: part || "k" });
+      return JSON.stringify([next, found.map(({ key, type }) => [key, type])]);
+    });
     this.#compare(`names ${JSON.stringify({ ...range, part })}`, (ops) => {
       const keys = allPages(range.from, (from) => ops.names(db, { ...range, from, part, count }));
       return JSON.stringify(keys.map((key) => [key.key, key.type, String(key.expireAtMs)]));

@@ -96,7 +96,7 @@ export function arinsert(context: DataContext, argv: readonly Bytes[]): Reply {
   const last = addUint64(start, argv.length - 3);
   array.setInsertedAt(last);
   context.notify("array", "arinsert", argv[1]);
-  return indexReply(last);
+  return indexReply(context, last);
 }
 
 /** ARSEEK key index */
@@ -135,7 +135,7 @@ export function arring(context: DataContext, argv: readonly Bytes[]): Reply {
   if (isResized) array.deleteRange(end, INDEX_MAX);
   array.setInsertedAt(last);
   context.notify("array", "arring", argv[1]);
-  return indexReply(last);
+  return indexReply(context, last);
 }
 
 /** Up to `most` of the newest values of a ring, back to the first gap, oldest first. */

@@ -72,7 +72,10 @@ export function argrep(context: DataContext, argv: readonly Bytes[]): Reply {
     const passes = (test: Test) => test(value, folded);
     if (!(needsAll ? tests.every(passes) : tests.some(passes))) continue;
     context.take(withValues ? value.length + 32 : 0);
-    if (found.push(withValues ? [indexReply(index), value] : indexReply(index)) === limit) break;
+    if (
+      found.push(withValues ? [indexReply(context, index), value] : indexReply(context, index)) ===
+        limit
+    ) break;
   }
   return found;
 }

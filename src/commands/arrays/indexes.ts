@@ -1,7 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { INT64_MAX } from "../../base/int64.ts";
 import { toUint64, type Uint64, UINT64_MAX } from "../../base/uint64.ts";
-import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { BigNumberReply, ErrorReply, type Reply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { ARRAY, type PagedArray } from "../../storage/arrays/array.ts";
 import type { DataContext } from "../data_context.ts";
 import { SearchError } from "../search/arguments.ts";
@@ -23,8 +24,9 @@ export function parseIndex(text: Bytes, most = INDEX_MAX): Uint64 {
 }
 
 /** RESP has no integers beyond 63 bits. */
-export function indexReply(index: Uint64): Reply {
-  return typeof index === "bigint" && index > INT64_MAX ? String(index) : index;
+export function indexReply({ version }: DataContext, index: Uint64): Reply {
+  if (typeof index === "number" || index <= INT64_MAX) return index;
+  return version < SINCE.bigArrayIndexes ? String(index) : new BigNumberReply(String(index));
 }
 
 export function before(index: Uint64): Uint64 {

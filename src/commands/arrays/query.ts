@@ -76,7 +76,7 @@ export function arscan(context: DataContext, argv: readonly Bytes[]): Reply {
   const found: Reply[] = [];
   for (const [index, value] of arrayAt(context, argv[1])?.elements(start, end) ?? []) {
     context.take(value.length + 32);
-    if (found.push([indexReply(index), value]) === limit) break;
+    if (found.push([indexReply(context, index), value]) === limit) break;
   }
   return found;
 }
@@ -85,7 +85,7 @@ export function arscan(context: DataContext, argv: readonly Bytes[]): Reply {
 export function arnext(context: DataContext, argv: readonly Bytes[]): Reply {
   const array = arrayAt(context, argv[1]);
   const next = array === undefined ? 0 : nextIndex(array);
-  return next > INDEX_MAX ? null : indexReply(next);
+  return next > INDEX_MAX ? null : indexReply(context, next);
 }
 
 /** ARLASTITEMS key count [REV] */
@@ -150,8 +150,8 @@ export function arinfo(context: DataContext, argv: readonly Bytes[]): Reply {
     new DoubleReply(formatShortDouble(sum / (count || 1)));
   return new MapReply(Object.entries<Reply>({
     "count": array.size,
-    "len": indexReply(array.length),
-    "next-insert-index": next > INDEX_MAX ? 0 : indexReply(next),
+    "len": indexReply(context, array.length),
+    "next-insert-index": next > INDEX_MAX ? 0 : indexReply(context, next),
     "slices": sums.dense + sums.sparse,
     "directory-size": isFlat
       ? powerOfTwoFrom(Number(slice) + 1, 1)

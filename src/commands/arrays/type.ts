@@ -2,6 +2,7 @@ import { SINCE } from "../../state_versions.ts";
 import { ARRAY } from "../../storage/arrays/array.ts";
 import type { DataCommand } from "../command.ts";
 import type { ModuleType } from "../module_type.ts";
+import { runsOf } from "../rdb/runs.ts";
 import { RDB_TYPE } from "../rdb/value.ts";
 import { commandsOfType, reads, type TypeCommand, writes } from "../type_commands.ts";
 import { arop } from "./aggregate.ts";
@@ -78,7 +79,11 @@ export const arrayType: ModuleType<typeof ARRAY, ArrayContents> = {
       "Returns the last insertions.",
     ),
     entry(
-      reads("arlen", 2, (context, argv) => indexReply(arrayAt(context, argv[1])?.length ?? 0)),
+      reads(
+        "arlen",
+        2,
+        (context, argv) => indexReply(context, arrayAt(context, argv[1])?.length ?? 0),
+      ),
       "fast",
       "",
       "Returns the highest index plus 1.",
@@ -113,5 +118,11 @@ export const arrayType: ModuleType<typeof ARRAY, ArrayContents> = {
   },
   read: readRdb,
   write: writeRdb,
+  *rebuild(key, { insertedAt, elements }, bytesMax) {
+    for (const run of runsOf(elements(), bytesMax, ([, value]) => 64 + value.length)) {
+      yield { command: ["ARMSET", key, ...run.flatMap(([index, value]) => [`${index}`, value])] };
+    }
+    if (insertedAt !== undefined) yield { command: ["ARSEEK", key, `${BigInt(insertedAt) + 1n}`] };
+  },
   memoryBytes: (array) => array.memoryBytes,
 };

@@ -45,7 +45,7 @@ export const bloomDescriptions: Descriptions = {
   "bf.madd": bloom("@write", "1.0.0", "Adds items to a Bloom filter.", PER_ITEM, [ITEMS]),
   "bf.insert": bloom("@write", "1.0.0", "Adds items, with options for a new filter.", PER_ITEM, [
     { ...CAPACITY, token: "CAPACITY", ...OPTIONAL },
-    { ...ERROR_RATE, token: "ERROR", ...OPTIONAL },
+    { ...ERROR_RATE, name: "error", token: "ERROR", ...OPTIONAL },
     EXPANSION,
     { ...token("NOCREATE"), ...OPTIONAL },
     NONSCALING,
@@ -56,7 +56,10 @@ export const bloomDescriptions: Descriptions = {
   "bf.mexists": bloom("@read", "1.0.0", "Tests whether items may be present.", PER_ITEM, [ITEMS]),
   "bf.card": bloom("@read", "2.4.4", "Returns the number of added items.", CONSTANT, []),
   "bf.info": bloom("@read", "1.0.0", "Returns the size and settings of a filter.", CONSTANT, [
-    oneOf("field", ["CAPACITY", "SIZE", "FILTERS", "ITEMS", "EXPANSION"].map(token)),
+    {
+      ...oneOf("single_value", ["CAPACITY", "SIZE", "FILTERS", "ITEMS", "EXPANSION"].map(token)),
+      ...OPTIONAL,
+    },
   ]),
   "bf.debug": bloom("@read", "1.0.0", "Describes each sub-filter.", "O(N) for N sub-filters.", []),
   "bf.scandump": bloom("@read", "1.0.0", "Returns a chunk of a filter.", PER_BYTE, [ITERATOR]),

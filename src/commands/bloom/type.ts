@@ -1,10 +1,11 @@
 import { SINCE } from "../../state_versions.ts";
 import type { ModuleType } from "../module_type.ts";
+import { usedChunks } from "../rdb/runs.ts";
 import { bloomAddCommands } from "./add.ts";
 import { bloomChunkCommands } from "./chunks.ts";
 import { bloomDescriptions } from "./descriptions.ts";
 import { BLOOM_TYPE } from "./filters.ts";
-import { type BloomContents, RDB_VERSION, readRdb, writeRdb } from "./formats.ts";
+import { type BloomContents, RDB_VERSION, readRdb, writeHeaderChunk, writeRdb } from "./formats.ts";
 import { bloomQueryCommands } from "./query.ts";
 import { memoryBytesOf } from "./sizing.ts";
 import { since } from "../since.ts";
@@ -45,5 +46,15 @@ export const bloomType: ModuleType<typeof BLOOM_TYPE, BloomContents> = {
   },
   read: readRdb,
   write: writeRdb,
+  *rebuild(key, { header, bits }, bytesMax) {
+    yield { command: ["BF.LOADCHUNK", key, "1", writeHeaderChunk(header)] };
+    let start = 0;
+    for (const [index, { bytes }] of header.filters.entries()) {
+      for (const [offset, chunk] of usedChunks(bits(index), bytesMax, start)) {
+        yield { command: ["BF.LOADCHUNK", key, String(offset + chunk.length + 1), chunk] };
+      }
+      start += bytes;
+    }
+  },
   memoryBytes: (stored) => memoryBytesOf(stored.header()),
 };

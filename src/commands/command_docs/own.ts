@@ -88,6 +88,14 @@ export const ownCommands: Descriptions = {
       { name: "arg", type: "string", flags: { "~+": ["optional", "multiple"] } },
     ],
   }),
+  "restorepart": own({
+    group: "generic",
+    complexity: "O(N) where N is the size of the part",
+    flags: [],
+    categories: ["@keyspace", "@write", "@slow", "@dangerous"],
+    summary: "Add a part to a value that is too large for RESTORE. Used by imports and restores",
+    arguments: [{ name: "key", type: "key", key_spec_index: 0 }, { name: "data", type: "string" }],
+  }),
   "tenant": own({ ...CONTAINER, summary: "A container for commands on tenants" }),
   "tenant|add": own({
     summary: "Create a tenant, and return its password",

@@ -6,10 +6,11 @@ const TYPES: Readonly<Record<string, string>> = { "#": "integer", "%": "double",
 
 /**
  * The arguments of COMMAND DOCS for a line such as `key@ [COUNT count#] <A|B> (name value)...`.
- * Words in upper case are keywords, and "..." repeats what it follows.
+ * Words in upper case are keywords, and "..." repeats what it follows. `name:` before an
+ * argument or a group gives it that name.
  */
 export function argumentsOf(syntax: string): ReplyDataObject[] {
-  const words = syntax.match(/\.\.\.|[[\]<>()|]|\w+[#%@]?/g) ?? [];
+  const words = syntax.match(/\.\.\.|[[\]<>()|]|\w[\w.-]*\w:|\w+(?:[.-]\w+)*[#%@]?/g) ?? [];
   let at = 0;
 
   function sequence(): ReplyDataObject[] {
@@ -23,16 +24,19 @@ export function argumentsOf(syntax: string): ReplyDataObject[] {
 
   function item(): ReplyDataObject {
     const word = words[at++];
+    if (word.endsWith(":")) return { ...item(), name: word.slice(0, -1) };
     if ("[(<".includes(word)) {
       const choices = [joined(sequence())];
       while (words[at++] === "|") choices.push(joined(sequence()));
       const group = choices.length > 1 ? grouped("oneof", choices) : choices[0];
       return word === "[" ? flagged(group, "optional") : group;
     }
-    const name = word.replace(/\W$/, "").toLowerCase();
+    const name = word.replace(/\W$/, "");
     if (/^[A-Z]/.test(word)) {
       const hasValue = /^[a-z]/.test(words[at] ?? "");
-      return hasValue ? { ...item(), token: word } : { name, type: "pure-token", token: word };
+      return hasValue
+        ? { ...item(), token: word }
+        : { name: name.toLowerCase(), type: "pure-token", token: word };
     }
     const type = TYPES[word.slice(-1)] ?? "string";
     return type === "key" ? { name, type, key_spec_index: 0 } : { name, type };

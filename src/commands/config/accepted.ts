@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import {
   choice,
+  choices,
   type ConfigParameter,
   type ConfigType,
   integer,
@@ -84,16 +85,16 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
       ["cluster-config-file", "nodes.conf", text(), FIXED],
       ["cluster-link-sendbuf-limit", "0", memory(0n, ULONG_MAX)],
       ["cluster-migration-barrier", "1", integer(0n, INT_MAX)],
-      ["cluster-node-timeout", "15000", integer(0n, INT_MAX)],
+      ["cluster-node-timeout", "15000", integer(0n, LONG_MAX)],
       ["cluster-port", "0", integer(0n, INT_MAX), FIXED],
       ["cluster-replica-no-failover", "no", yesNo(), { alias: "cluster-slave-no-failover" }],
       ["cluster-replica-validity-factor", "10", integer(0n, INT_MAX), {
         alias: "cluster-slave-validity-factor",
       }],
       ["cluster-require-full-coverage", "yes", yesNo()],
-      ["cluster-slot-migration-handoff-max-lag-bytes", "1mb", memory(1n, LONG_MAX)],
+      ["cluster-slot-migration-handoff-max-lag-bytes", "1mb", memory(0n, LONG_MAX)],
       ["cluster-slot-migration-write-pause-timeout", "10000", integer(0n, LONG_MAX)],
-      ["cluster-slot-stats-enabled", "no", yesNo()],
+      ["cluster-slot-stats-enabled", "no", choices("no", "yes", "cpu", "net", "mem")],
     ],
   ),
   ...because("nodes are named by their IDs", [
@@ -108,7 +109,11 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
   ...because("replication with Redis has no such option", [
     ["propagation-error-behavior", "ignore", choice("ignore", "panic", "panic-on-replicas")],
     ["repl-disable-tcp-nodelay", "no", yesNo()],
-    ["repl-diskless-load", "disabled", choice("disabled", "on-empty-db", "swapdb", "flushdb")],
+    [
+      "repl-diskless-load",
+      "disabled",
+      choice("disabled", "on-empty-db", "swapdb", "flushdb", "flush-before-load"),
+    ],
     ["repl-diskless-sync", "yes", yesNo()],
     ["repl-diskless-sync-delay", "5", integer(0n, INT_MAX)],
     ["repl-diskless-sync-max-replicas", "0", integer(0n, INT_MAX)],
@@ -119,7 +124,7 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["active-defrag-cycle-max", "25", integer(0n, INT_MAX)],
     ["active-defrag-cycle-min", "1", integer(0n, INT_MAX)],
     ["active-defrag-ignore-bytes", "100mb", memory(1n, LONG_MAX)],
-    ["active-defrag-max-scan-fields", "1000", integer(0n, INT_MAX)],
+    ["active-defrag-max-scan-fields", "1000", integer(0n, LONG_MAX)],
     ["active-defrag-threshold-lower", "10", integer(0n, INT_MAX)],
     ["active-defrag-threshold-upper", "100", integer(0n, INT_MAX)],
     ["activedefrag", "no", yesNo()],
@@ -148,7 +153,7 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["lookahead", "16", integer(1n, INT_MAX)],
     ["max-new-connections-per-cycle", "10", integer(0n, INT_MAX)],
     ["max-new-tls-connections-per-cycle", "1", integer(0n, INT_MAX)],
-    ["socket-mark-id", "0", integer(0n, INT_MAX), FIXED],
+    ["socket-mark-id", "0", integer(0n, 2n * INT_MAX + 1n), FIXED],
     ["tcp-backlog", "511", integer(0n, INT_MAX), FIXED],
   ]),
   ...because("a script ends after a number of steps, the same on all nodes", [
@@ -175,7 +180,7 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["enable-debug-command", "yes", text(), FIXED],
   ]),
   ...because("clients log in with AUTH, not by the name in a certificate", [
-    ["tls-auth-clients-user", "off", choice("off", "cn"), UNCHANGEABLE],
+    ["tls-auth-clients-user", "off", choice("off", "cn", "uri"), UNCHANGEABLE],
   ]),
   ...because("tls-peers turns on TLS between nodes", [
     ["tls-cluster", "no", yesNo(), UNCHANGEABLE],

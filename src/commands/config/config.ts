@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { MapReply, OK, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
-import { localContainer } from "../define_local.ts";
+import { IN_TURN, localContainer } from "../define_local.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import type { ContainerCommand } from "../command.ts";
@@ -59,7 +59,7 @@ function redact(argv: readonly Bytes[]): readonly Bytes[] {
 /** The command CONFIG. */
 export const configCommand: ContainerCommand = {
   ...localContainer("config", [
-    ["get", -3, get],
+    ["get", -3, get, IN_TURN],
     ["set", -4, set],
     ["resetstat", 2, resetStat],
     ["rewrite", 2, rewrite],

@@ -118,8 +118,8 @@ export function memoryOrPercent(max: bigint): ConfigType {
 export function octal(): ConfigType {
   return {
     parse: (text) =>
-      /^[0-7]{1,3}$/.test(text)
-        ? { value: text }
+      /^0*[0-7]{1,3}$/.test(text)
+        ? { value: Number.parseInt(text, 8).toString(8) }
         : { error: "argument couldn't be parsed into an octal number" },
   };
 }
@@ -145,6 +145,16 @@ export function choice(...words: readonly string[]): ConfigType {
         ? { value }
         : { error: `argument(s) must be one of the following: ${words.join(", ")}` };
     },
+  };
+}
+
+/** One or more of some words. */
+export function choices(...words: readonly string[]): ConfigType {
+  const one = choice(...words);
+  return {
+    parse: (text) =>
+      text.split(" ").map((word) => one.parse(word)).find((parsed) => "error" in parsed) ??
+        { value: text.toLowerCase() },
   };
 }
 

@@ -3,7 +3,7 @@ import { err, ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { SYNTAX_ERROR, VerbatimReply } from "../../resp/reply.ts";
 import { clientKill } from "./client_kill.ts";
 import { clientInfoLine } from "./client_info.ts";
-import { localContainer } from "../define_local.ts";
+import { IN_TURN, localContainer } from "../define_local.ts";
 import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
@@ -234,10 +234,10 @@ const HELP_LINES = [
 
 /** The command CLIENT. */
 export const clientCommand = localContainer("client", [
-  ["id", 2, ({ client }) => client.id],
-  ["getname", 2, getName],
-  ["setname", 3, setName],
-  ["setinfo", 4, setInfo],
+  ["id", 2, ({ client }) => client.id, IN_TURN],
+  ["getname", 2, getName, IN_TURN],
+  ["setname", 3, setName, IN_TURN],
+  ["setinfo", 4, setInfo, IN_TURN],
   ["capa", -3, capa],
   ["info", 2, info],
   ["list", -2, list],

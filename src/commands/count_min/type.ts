@@ -19,10 +19,12 @@ import { optionName, parseOffset } from "../parse.ts";
 import {
   readStringField,
   readUnsignedField,
+  stringField,
   stringFieldHead,
   unsignedField,
 } from "../rdb/module.ts";
 import { BadDump } from "../rdb/reader.ts";
+import { usedChunks } from "../rdb/runs.ts";
 import {
   announce,
   DEPTH_MAX,
@@ -202,18 +204,18 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
     ],
     [
       writes("cms.incrby", -4, incrby),
-      "key@ (item increment#)...",
+      "key@ items:(item increment#)...",
       "Increases the counts of items.",
     ],
     [reads("cms.query", -3, query), "key@ item...", "Returns the counts of items."],
     [
       writes("cms.merge", -4, merge, { copiesData: "always" }),
-      "destination@ numkeys# source@... [WEIGHTS weight#...]",
+      "key@ numKeys# source@... weights:[WEIGHTS weight#...]",
       "Stores the sum of sketches.",
       DESTINATION_AND_SOURCES,
     ],
     [reads("cms.info", 2, info), "key@", "Returns the size and the total count.", FAST_IN_MODULE],
-  ]),
+  ], "2.0.0"),
   ...inRedisBloom("Count-min sketches"),
   summaryCommand: "CMS.INFO",
   rdbVersion: 0,
@@ -233,6 +235,22 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
     const counters = readStringField(reader);
     if (version !== 0 || !fits(header) || counters.length !== bytesOf(header)) throw new BadDump();
     return { header, counters: () => [counters] };
+  },
+  *rebuild(key, { header: [width, depth, total], counters }, bytesMax) {
+    yield { command: ["CMS.INITBYDIM", key, String(width), String(depth)] };
+    const part = (offset: number, chunk: Bytes) =>
+      unsignedField(total) + unsignedField(offset) + stringField(chunk);
+    yield { part: part(0, "") };
+    for (const chunk of usedChunks(counters(), bytesMax)) yield { part: part(...chunk) };
+  },
+  addPart(sketch, reader) {
+    const [total, offset] = [readUnsignedField(reader), readUnsignedField(reader)];
+    const [chunk, { header }] = [readStringField(reader), sketch];
+    if (!Number.isSafeInteger(total) || offset + chunk.length > bytesOf(header)) {
+      throw new BadDump();
+    }
+    sketch.write(offset, chunk);
+    sketch.save(header.with(2, total));
   },
   *write({ header, counters }) {
     yield header.map(unsignedField).join("") + stringFieldHead(bytesOf(header));

@@ -4,7 +4,12 @@
  */
 
 import type { Bytes } from "../../base/bytes.ts";
-import { type PagedCuckoo, SKETCH_BYTES_MAX } from "../../storage/sketches/sketch.ts";
+import { SINCE } from "../../state_versions.ts";
+import {
+  type PagedCuckoo,
+  SKETCH_BYTES_MAX,
+  SKETCH_PART_BYTES,
+} from "../../storage/sketches/sketch.ts";
 import { murmurHash64 } from "../hyperloglogs/murmur_hash.ts";
 
 const WORD = 2 ** 32;
@@ -131,34 +136,50 @@ export class CuckooFilter {
   }
 
   /** Returns false if the item is not there. */
-  delete(item: Bytes): boolean {
+  delete(item: Bytes, version: number): boolean {
     const { shape } = this;
     const entry = this.#entryOf(item);
     if (!this.#replaceNewest(entry, entry.fingerprint, EMPTY)) return false;
     shape.items = Math.max(0, shape.items - 1);
     shape.deletions++;
     const isDue = shape.filters > 1 && shape.deletions > shape.items * 0.1;
-    if (isDue && this.bytes <= COMPACTED_BYTES_MAX) this.compact(false);
+    if (isDue && this.bytes <= COMPACTED_BYTES_MAX) this.compact(false, version);
     return true;
   }
 
   /** Moves entries to earlier sub-filters, and drops the empty ones at the end. */
-  compact(isThorough: boolean): void {
+  compact(isThorough: boolean, version: number): void {
     const { shape } = this;
     for (let filter = shape.filters - 1; filter > 0; filter--) {
-      const isEmpty = this.#moveOut(filter);
+      const isEmpty = this.#moveOut(filter, version);
       if (isEmpty && filter === shape.filters - 1) shape.filters--;
       if (!isEmpty && !isThorough) break;
     }
     shape.deletions = 0;
   }
 
-  #moveOut(filter: number): boolean {
+  /** The parts of the bytes [start, end) that may have entries, with their offsets. */
+  *#usedParts(start: number, end: number, version: number): Generator<[number, Bytes]> {
+    const { sketch } = this;
+    if (version < SINCE.sparseCompaction) {
+      for (const part of sketch.parts(start, end)) {
+        yield [(start += part.length) - part.length, part];
+      }
+      return;
+    }
+    for (const offset of sketch.usedOffsets(start, end)) {
+      const from = Math.max(start, offset);
+      yield [from, sketch.read(from, Math.min(end, offset + SKETCH_PART_BYTES) - from)];
+    }
+  }
+
+  #moveOut(filter: number, version: number): boolean {
     const start = this.offsets[filter];
-    let [offset, isEmpty] = [start, true];
-    for (const part of this.sketch.parts(start, this.offsets[filter + 1])) {
-      for (let at = 0; at < part.length; at++, offset++) {
+    let isEmpty = true;
+    for (const [first, part] of this.#usedParts(start, this.offsets[filter + 1], version)) {
+      for (let at = 0; at < part.length; at++) {
         if (part[at] === EMPTY) continue;
+        const offset = first + at;
         const entry = inBucket(part[at], Math.floor((offset - start) / this.shape.bucketSize));
         let target = 0;
         while (target < filter && !this.#replace(target, entry, EMPTY, part[at])) target++;

@@ -21,6 +21,7 @@ import {
   unsignedField,
 } from "../rdb/module.ts";
 import { BadDump, Reader } from "../rdb/reader.ts";
+import { usedChunks } from "../rdb/runs.ts";
 import {
   announce,
   fail,
@@ -176,7 +177,7 @@ function mexists(context: DataContext, argv: readonly Bytes[]): Reply[] {
 /** CF.DEL key item */
 function del(context: DataContext, argv: readonly Bytes[]): Reply {
   const filter = ifPresent(context, argv[1]) ?? fail("Not found");
-  if (!filter.delete(argv[2])) return new BooleanReply(false);
+  if (!filter.delete(argv[2], context.version)) return new BooleanReply(false);
   filter.save();
   announce(context, argv);
   return new BooleanReply(true);
@@ -185,7 +186,7 @@ function del(context: DataContext, argv: readonly Bytes[]): Reply {
 /** CF.COMPACT key */
 function compact(context: DataContext, argv: readonly Bytes[]): Reply {
   const filter = ifPresent(context, argv[1]) ?? fail("Cuckoo filter was not found");
-  filter.compact(true);
+  filter.compact(true, context.version);
   filter.save();
   announce(context, argv);
   return OK;
@@ -214,18 +215,20 @@ function debug(context: DataContext, argv: readonly Bytes[]): Reply {
     `expansion:${shape.expansion}`;
 }
 
+function headerChunk(shape: Shape): Bytes {
+  const { items, buckets, deletions, filters, bucketSize, iterations, expansion } = shape;
+  const longs = [items, buckets, deletions, filters].map((value) => littleEndian(value, 8));
+  const shorts = [bucketSize, iterations, expansion].map((value) => littleEndian(value, 2));
+  return [...longs, ...shorts].join("");
+}
+
 /** CF.SCANDUMP key iterator. The iterator of a chunk is 1 plus the offset of its end. */
 function scandump(context: DataContext, argv: readonly Bytes[]): Reply {
   const iterator = integerIn(argv[2], 0, Infinity, "Invalid position");
   const { sketch, shape, offsets } = existing(context, argv[1]);
   const limit = offsets.find((offset) => offset >= iterator);
   if (shape.items === 0 || limit === undefined) return [0, null];
-  if (iterator === 0) {
-    const { items, buckets, deletions, filters, bucketSize, iterations, expansion } = shape;
-    const longs = [items, buckets, deletions, filters].map((value) => littleEndian(value, 8));
-    const shorts = [bucketSize, iterations, expansion].map((value) => littleEndian(value, 2));
-    return [1, [...longs, ...shorts].join("")];
-  }
+  if (iterator === 0) return [1, headerChunk(shape)];
   const length = Math.min(limit - iterator + 1, CHUNK_BYTES_MAX);
   context.take(length);
   return [iterator + length, sketch.read(iterator - 1, length)];
@@ -262,10 +265,15 @@ function loadchunk(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 function read(reader: Reader, version: number): Contents {
-  const shape = shapeOf(Array.from({ length: 7 }, () => readUnsignedField(reader)));
-  if (version !== RDB_VERSION || !isValid(shape)) throw new BadDump();
+  // The formats before RedisBloom 2.2 have no settings.
+  const isEarly = version < RDB_VERSION && reader.readsAllModuleForms;
+  const numbers = Array.from({ length: isEarly ? 3 : 7 }, () => readUnsignedField(reader));
+  const { bucketSize, iterations, expansion } = DEFAULTS;
+  const shape = shapeOf([...numbers, 0, bucketSize, iterations, expansion]);
+  if ((version !== RDB_VERSION && !isEarly) || !isValid(shape)) throw new BadDump();
   const filters = offsetsOf(shape).slice(1).map((end, at, ends) => {
-    const [buckets, bytes] = [readUnsignedField(reader), readStringField(reader)];
+    const buckets = isEarly ? shape.buckets : readUnsignedField(reader);
+    const bytes = readStringField(reader);
     const size = end - (ends[at - 1] ?? 0);
     if (bytes.length !== size || buckets * shape.bucketSize !== size) throw new BadDump();
     return bytes;
@@ -273,7 +281,7 @@ function read(reader: Reader, version: number): Contents {
   return { shape, bytes: (filter) => [filters[filter]] };
 }
 
-const INSERT = "key@ [CAPACITY capacity#] [NOCREATE] ITEMS item...";
+const INSERT = "key@ [CAPACITY capacity#] [NOCREATE] (ITEMS) item...";
 const FREES = { denyOom: false };
 
 /** Cuckoo filters, as RedisBloom has them. */
@@ -283,7 +291,7 @@ export const cuckooType: ModuleType<typeof TYPE, Contents> = {
   ...commandsOfType(SINCE.sketches, "cuckoo", [
     [
       writes("cf.reserve", -3, reserve),
-      "key@ capacity# [BUCKETSIZE size#] [MAXITERATIONS iterations#] [EXPANSION expansion#]",
+      "key@ capacity# [BUCKETSIZE bucketsize#] [MAXITERATIONS maxiterations#] [EXPANSION expansion#]",
       "Creates an empty cuckoo filter.",
       FAST_IN_MODULE,
     ],
@@ -332,6 +340,14 @@ export const cuckooType: ModuleType<typeof TYPE, Contents> = {
     }
   },
   read,
+  *rebuild(key, { shape, bytes }, bytesMax) {
+    yield { command: ["CF.LOADCHUNK", key, "1", headerChunk(shape)] };
+    for (const [filter, start] of offsetsOf(shape).slice(0, -1).entries()) {
+      for (const [offset, chunk] of usedChunks(bytes(filter), bytesMax, start)) {
+        yield { command: ["CF.LOADCHUNK", key, String(offset + chunk.length + 1), chunk] };
+      }
+    }
+  },
   *write({ shape, bytes }) {
     yield numbersOf(shape).map(unsignedField).join("");
     const offsets = offsetsOf(shape);

@@ -59,5 +59,6 @@ export const jsonType: ModuleType<typeof JSON_TYPE, JsonValue> = {
     }
   },
   write: (root) => [stringField(writeJson(root))],
+  rebuild: (key, root) => [{ command: ["JSON.SET", key, "$", writeJson(root)] }],
   memoryBytes: (document) => document.heldBytes,
 };

@@ -110,10 +110,13 @@ function copy(context: DataContext, argv: readonly Bytes[]): Reply {
     }
   }
   if (toDb === context.db && argv[1] === argv[2]) return SAME_OBJECT;
-  if (context.find(argv[1]) === undefined) return 0;
+  const record = context.find(argv[1]);
+  if (record === undefined) return 0;
+  const type = moduleType(record.type);
   if (!replace && context.findInDatabase(toDb, argv[2]) !== undefined) return 0;
   const before = context.typeToOverwrite(argv[2], toDb);
   context.ops.copy(context.db, argv[1], toDb, argv[2]);
+  type?.copied?.(context, toDb, argv[2]);
   context.notify("generic", "copy_to", argv[2], toDb);
   context.notifyOverwritten(argv[2], before, toDb);
   return 1;

@@ -30,7 +30,7 @@ const NEGATIVE_TTL = err("Invalid TTL value, must be >= 0");
 const NEGATIVE_IDLE_TIME = err("Invalid IDLETIME value, must be >= 0");
 const NO_FREQUENCY = err("Invalid FREQ value, must be >= 0 and <= 255");
 export const WRONG_FOOTER = err("DUMP payload version or checksum are wrong");
-const BAD_DATA = err("Bad data format");
+export const BAD_DATA: ErrorReply = err("Bad data format");
 
 /** DUMP key */
 function dump(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -175,7 +175,7 @@ function hasRightChecksum({ ops }: DataContext, payload: Bytes): boolean {
 }
 
 /** Decodes a payload with a valid footer; undefined when the value is invalid. */
-function restored({ version, ops }: DataContext, payload: Bytes): DumpedValue | undefined {
+export function restored({ version, ops }: DataContext, payload: Bytes): DumpedValue | undefined {
   if (version < SINCE.laterDumpFormats) return legacyRestored(payload, version);
   const maker = dumpVersionOf(payload) >= VALKEY_VERSION_MIN ? "valkey" : "redis";
   const value = readValue(payload.slice(0, -FOOTER_BYTES), maker, ops.work, version);

@@ -1,20 +1,26 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { PagedOperations } from "../../storage/collections/types.ts";
+import type { ScannedKey } from "../../storage/redis_operations.ts";
 import { KEY_TYPES } from "../../storage/types.ts";
-import type { Page, PageRequest } from "../../storage/types.ts";
+import type { NamePage, Page, PageRequest } from "../../storage/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { readCommand } from "../define.ts";
-import { globMatches, matchesAll } from "../glob.ts";
+import { globMatches, literalsOf, matchesAll } from "../glob.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { COUNT_MAX, cursorOf, pageCount, positionOf } from "./scan_cursor.ts";
+import { nameAfter } from "../../storage/keys/key_names.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { SINCE } from "../../state_versions.ts";
 import { legacyElementsAt, legacyScan } from "./legacy.ts";
 
 const COUNT_DEFAULT = 10;
 const KEYS_PER_PAGE = 1000;
+/** The positions that a search passes for each of COUNT, and at most, in a few milliseconds. */
+const SEARCHED_FACTOR = 50;
+const SEARCHED_MAX = 10_000;
+const NAMES_PER_PAGE = 10_000;
 /**
  * The most rows of deleted elements that a read skips for one page, which takes some milliseconds.
  */
@@ -30,6 +36,8 @@ function keys(context: DataContext, argv: readonly Bytes[]): Reply {
   const pattern = argv[1];
   const all = matchesAll(pattern);
   if (context.ops.work.isCalibrated) return tenantKeys(context, all ? undefined : pattern);
+  const { prefix, part } = literalsOf(pattern);
+  if (context.isLocal && prefix + part !== "") return keysByName(context, pattern, prefix, part);
   const matching: Bytes[] = [];
   for (const key of context.ops.keys(context.db)) {
     context.ops.work.spend(PASSED_UNITS);
@@ -40,6 +48,24 @@ function keys(context: DataContext, argv: readonly Bytes[]): Reply {
   if (context.ops.sizeWithExpiry(context.db) === 0) return matching;
   // Storage may load records for this check, which it must not do during the iteration above.
   return matching.filter((key) => context.findSilently(key) !== undefined);
+}
+
+/** KEYS from the index of names. It is not for the log, as its pages depend on what was flushed. */
+function keysByName(context: DataContext, pattern: Bytes, prefix: Bytes, part: Bytes): Reply {
+  const { ops, db } = context;
+  const matching: Bytes[] = [];
+  const to = nameAfter(prefix);
+  for (let from: Bytes | undefined = prefix; from !== undefined;) {
+    const page: NamePage<ScannedKey> = ops.names(db, { from, to, part, count: NAMES_PER_PAGE });
+    for (const key of page.found) {
+      ops.work.spend(PASSED_UNITS);
+      if (!globMatches(pattern, key.key, ops.work) || !context.isLiving(key)) continue;
+      context.take(key.key.length);
+      matching.push(key.key);
+    }
+    from = page.next;
+  }
+  return matching;
 }
 
 /** KEYS from the pages of SCAN, which have the expiries, so that it needs no lookups. */
@@ -76,7 +102,7 @@ function scan(context: DataContext, argv: readonly Bytes[]): Reply {
     lineage: ops.lineage(db),
     // The page counts its keys.
     units: ops.work.isCalibrated ? 0 : undefined,
-    page: (request) => ops.page(db, request),
+    page: (request) => pageOfKeys(context, request, pattern),
   });
   const found: Bytes[] = [];
   for (const key of page.found) {
@@ -86,6 +112,30 @@ function scan(context: DataContext, argv: readonly Bytes[]): Reply {
     if (withTypes) found.push(key.type);
   }
   return [page.cursor, found];
+}
+
+/** A page with few matches is extended by a search for the pattern's longest literal part. */
+function pageOfKeys(
+  { ops, db, version }: DataContext,
+  request: PageRequest,
+  pattern: Bytes | undefined,
+): Page<ScannedKey> {
+  const page = ops.page(db, request);
+  // The work of a tenant must be counted, and a search only estimates it.
+  const searches = version >= SINCE.searchingScans && !ops.work.isCalibrated;
+  if (pattern === undefined || page.next === 0 || !searches) return page;
+  const literals = literalsOf(pattern);
+  const part = literals.part.length > literals.prefix.length ? literals.part : literals.prefix;
+  const found = page.found.filter(({ key }) => key.includes(part));
+  if (part === "" || found.length * 2 > request.count) return page;
+  const span = Math.min(request.count * SEARCHED_FACTOR, SEARCHED_MAX);
+  const more = ops.search(db, {
+    before: page.next,
+    from: Math.max(1, page.next - span),
+    part,
+    count: request.count - found.length,
+  });
+  return { next: more.next, found: found.concat(more.found) };
 }
 
 /** A database or collection to iterate over. */

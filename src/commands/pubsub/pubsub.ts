@@ -4,7 +4,7 @@ import { err, PushReply, type Reply, SequenceReply } from "../../resp/reply.ts";
 import { tenantOf } from "../../storage/databases.ts";
 import type { Command } from "../command.ts";
 import { ALL_KEYS, FIRST_KEY } from "../define.ts";
-import { localCommand, localContainer, type LocalRun } from "../define_local.ts";
+import { IN_TURN, localCommand, localContainer, type LocalRun } from "../define_local.ts";
 import { globMatches } from "../glob.ts";
 import { helpReply, unknownSubcommandOrArity } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
@@ -153,14 +153,14 @@ export const pubsubCommands: readonly Command[] = [
     noHttp: true,
     keys: ALL_KEYS,
   }),
-  localCommand("publish", 3, publish, { countsAsWrite: true }),
-  localCommand("spublish", 3, spublish, { countsAsWrite: true, keys: FIRST_KEY }),
+  localCommand("publish", 3, publish, { ...IN_TURN, countsAsWrite: true }),
+  localCommand("spublish", 3, spublish, { ...IN_TURN, countsAsWrite: true, keys: FIRST_KEY }),
   localContainer("pubsub", [
-    ["channels", -2, channels("channel")],
-    ["numsub", -2, counts("channel")],
-    ["numpat", 2, patterns],
-    ["shardchannels", -2, channels("shard")],
-    ["shardnumsub", -2, counts("shard")],
+    ["channels", -2, channels("channel"), IN_TURN],
+    ["numsub", -2, counts("channel"), IN_TURN],
+    ["numpat", 2, patterns, IN_TURN],
+    ["shardchannels", -2, channels("shard"), IN_TURN],
+    ["shardnumsub", -2, counts("shard"), IN_TURN],
     ["help", 2, () => helpReply("PUBSUB", HELP_LINES)],
   ]),
 ];

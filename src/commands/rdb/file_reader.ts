@@ -419,19 +419,3 @@ const TYPE_NAMES = new Map(
 function typeName(type: number): DumpedValue["type"] {
   return TYPE_NAMES.get(type) ?? "hash";
 }
-
-/** Divides a key that is in memory already, as `wholeBytesMax` divides those of a file. */
-export function* partsOf(item: RdbKey, wholeBytesMax: number): Iterable<RdbKey> {
-  const type = item.content.charCodeAt(0);
-  if (!DIVISIBLE_TYPES.has(type)) return yield item;
-  const reader = new Reader(item.content, 1);
-  for (let left = reader.length(), isFirst = true; left > 0; isFirst = false) {
-    const start = reader.position;
-    const bytes = Math.min(wholeBytesMax, isFirst ? Infinity : PART_BYTES_MAX);
-    const count = skipPart(reader, type, left, reader.skippedBytes + bytes);
-    left -= count;
-    if (isFirst && left === 0) return yield item;
-    const content = item.content[0] + writeLength(count) + reader.since(start);
-    yield { ...item, content, part: isFirst ? "first" : left === 0 ? "last" : "middle" };
-  }
-}

@@ -39,6 +39,7 @@ export function readValue(
   try {
     const reader = new Reader(dump, 0, work);
     reader.readsShortForm = stateVersion >= SINCE.exactDumps;
+    reader.readsAllModuleForms = stateVersion >= SINCE.allModuleForms;
     const type = reader.byte();
     const value = maker === "valkey" && type >= VALKEY_HASH
       ? readOfValkey(reader, type)

@@ -36,6 +36,8 @@ const COMPRESSED = 3;
 export class Reader {
   /** Whether listpacks in the bytes may have the short form of back_length.ts. */
   readsShortForm = true;
+  /** False before SINCE.allModuleForms. */
+  readsAllModuleForms = true;
   /** The memory that the skipped strings take once they are decoded, by their announced lengths. */
   skippedBytes = 0;
   /** Beyond this, skipping throws TooMuchMemory, even if the bytes have not arrived yet. */
@@ -44,10 +46,10 @@ export class Reader {
   #at: number;
   readonly #work: WorkMeter | undefined;
 
-  /** `work` counts each string. */
   /** The strings and packed items that were read. A field and its value are two. */
   #items = 0;
 
+  /** `work` counts each string. */
   constructor(bytes: Bytes, at = 0, work?: WorkMeter) {
     this.#bytes = bytes;
     this.#at = at;

@@ -23,6 +23,12 @@ import { formatDouble, formatShortDouble } from "../numbers/double.ts";
 import { optionName, parseInt32 } from "../parse.ts";
 import { isRefusedAtReplica, READ_ONLY as NO_WRITES_HERE } from "../replica.ts";
 import { legacyCallRefusal, type ScriptSlots } from "../sharding/rules.ts";
+import {
+  parseRenamed,
+  RENAMED_IN_EFFECT,
+  type RenamedCommands,
+  withOriginalName,
+} from "../renamed.ts";
 import { isUnknownAt } from "../since.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { encodeForScript } from "./values.ts";
@@ -86,6 +92,7 @@ export class ScriptCalls implements ScriptHost {
   readonly #context: DataContext;
   readonly #surroundings: ScriptSurroundings;
   readonly #commands: CommandTable;
+  readonly #renamed: RenamedCommands | undefined;
   readonly #isReadOnly: boolean;
   readonly #slots: ScriptSlots | undefined;
   /** The version of the data. */
@@ -93,6 +100,7 @@ export class ScriptCalls implements ScriptHost {
   readonly unitsMax: number;
   readonly countsAll: boolean;
   readonly countsHost: boolean;
+  readonly countsConversions: boolean;
   credit = 0;
   /**
    * Whether the script has called a write command. Then later writes are allowed even without
@@ -118,15 +126,18 @@ export class ScriptCalls implements ScriptHost {
     this.#commands = context.version < SINCE.redis88Scripts
       ? legacyTable(commands, context.version)
       : commands;
+    this.#renamed = parseRenamed(context.settings?.find(RENAMED_IN_EFFECT));
     this.#isReadOnly = isReadOnly;
     this.#memory = context.ops.work.memory;
     this.version = context.version;
     this.countsAll = context.version >= SINCE.workLimits;
     this.countsHost = context.ops.work.isCalibrated;
+    this.countsConversions = this.countsHost && context.version >= SINCE.conversionWork;
     this.unitsMax = scriptUnitsMax(context);
   }
 
-  call(argv: readonly Bytes[], protocol: 2 | 3): Bytes {
+  call(request: readonly Bytes[], protocol: 2 | 3): Bytes {
+    const argv = this.#original(request);
     const memory = this.#memory;
     const { held, kept } = memory;
     const { work } = this.#context.ops;
@@ -174,7 +185,8 @@ export class ScriptCalls implements ScriptHost {
   }
 
   /** redis.acl_check_cmd */
-  mayCall(argv: readonly Bytes[]): boolean | "wrong arity" | undefined {
+  mayCall(request: readonly Bytes[]): boolean | "wrong arity" | undefined {
+    const argv = this.#original(request);
     const command = this.#find(argv);
     if (command === undefined) return undefined;
     const fits = this.version < SINCE.redis88Scripts ||
@@ -226,6 +238,11 @@ export class ScriptCalls implements ScriptHost {
     this.#surroundings.outlets.publish(tenant.id, space, argv[1], argv[2], isForAll);
     if (tenant.traits.reachesReplicas) this.#context.effects?.add(argv);
     return 0;
+  }
+
+  /** The request with the original name of its command. A disabled command has no name. */
+  #original(argv: readonly Bytes[]): readonly Bytes[] {
+    return this.#renamed === undefined ? argv : withOriginalName(this.#renamed, argv) ?? [""];
   }
 
   #find(argv: readonly Bytes[]): Command | undefined {

@@ -30,6 +30,8 @@ export interface TaskContext {
 
 /** A read that may take long. */
 export interface LongRead {
+  /** The one key that it reads, if any. It is redirected when the key's slot has moved. */
+  readonly key?: Bytes;
   /** Whether it depends on a key. If such a key is due, the log deletes it first. */
   covers(key: Bytes): boolean;
   /** The limit for its duration; by default the request timeout. */

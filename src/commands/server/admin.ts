@@ -6,7 +6,7 @@ import { SYNTAX_ERROR, VerbatimReply } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import { configCommand } from "../config/config.ts";
 import { debugCommand } from "./debug.ts";
-import { localCommand } from "../define_local.ts";
+import { IN_TURN, localCommand } from "../define_local.ts";
 import { info } from "./info.ts";
 import { latencyCommand } from "./latency.ts";
 import type { LocalContext } from "../local_context.ts";
@@ -87,15 +87,15 @@ function bgsave({ node }: LocalContext, argv: readonly Bytes[]): Reply {
 
 /** The commands for the node. */
 export const serverCommands: readonly Command[] = [
-  localCommand("info", -1, info),
-  localCommand("time", 1, time, { readOnlyToken: true }),
+  localCommand("info", -1, info, IN_TURN),
+  localCommand("time", 1, time, { ...IN_TURN, readOnlyToken: true }),
   localCommand("lolwut", -1, lolwut),
   localCommand("shutdown", -1, shutdown, { inMulti: "refused", noHttp: true }),
   localCommand("wait", 3, wait),
   localCommand("waitaof", 4, waitAof, { needsDisks: () => true }),
-  localCommand("role", 1, role),
+  localCommand("role", 1, role, IN_TURN),
   localCommand("monitor", 1, monitor, { noHttp: true }),
-  localCommand("lastsave", 1, lastSave),
+  localCommand("lastsave", 1, lastSave, IN_TURN),
   localCommand("save", 1, save, { inMulti: "refused" }),
   localCommand("bgsave", -1, bgsave),
   localCommand(

@@ -3,13 +3,19 @@ import type { PagedTDigest } from "../../storage/sketches/sketch.ts";
 import { type Centroid, compressed, type Distribution, totalWeight } from "./estimates.ts";
 
 export const CENTROID_BYTES = 16;
-/** A query holds all centroids in memory. */
-export const COMPRESSION_MAX = 100_000;
+/** With more, Redis's count of centroids would overflow. */
+export const COMPRESSION_MAX: number = Math.floor((2 ** 31 - 11) / 6);
+/** A greater compression has the effect of this one, since a query holds all centroids in memory. */
+export const EFFECTIVE_COMPRESSION_MAX = 100_000;
 /** About the memory of a centroid as an object. */
 const HELD_BYTES = 64;
 
-export function capacityOf(compression: number): number {
+export function redisCapacityOf(compression: number): number {
   return 6 * compression + 10;
+}
+
+export function capacityOf(compression: number): number {
+  return redisCapacityOf(Math.min(compression, EFFECTIVE_COMPRESSION_MAX));
 }
 
 /** The stored form: merged centroids in ascending order, and then those that were added since. */
@@ -82,6 +88,20 @@ export class Digest {
     }
   }
 
+  /** Adds ascending centroids as merged ones. Returns false if they do not fit after the others. */
+  append(centroids: readonly Centroid[]): boolean {
+    const { mergedCount: count } = this;
+    const weight = this.mergedWeight + totalWeight(centroids);
+    const least = count === 0 ? -Infinity : this.#read(count - 1, 1)[0].mean;
+    const fits = this.unmergedCount === 0 && Number.isSafeInteger(weight) &&
+      count + centroids.length <= capacityOf(this.compression) &&
+      centroids.every(({ mean }) => mean >= least);
+    if (!fits) return false;
+    this.#write(count, centroids);
+    [this.mergedCount, this.mergedWeight] = [count + centroids.length, weight];
+    return true;
+  }
+
   /** Widens the range of the observations. */
   include(min: number, max: number): void {
     if (min < this.min) this.min = min;
@@ -105,13 +125,18 @@ export class Digest {
     const count = this.mergedCount + this.unmergedCount;
     work.memory.need(count * HELD_BYTES);
     work.spend(count * 4);
-    const bytes = toBuffer(this.#sketch.read(0, count * CENTROID_BYTES));
-    const all = Array.from({ length: count }, (_, at) => ({
+    const all = this.#read(0, count);
+    if (this.unmergedCount === 0) return all;
+    const compression = Math.min(this.compression, EFFECTIVE_COMPRESSION_MAX);
+    return compressed(work.sorted(all, (a, b) => a.mean - b.mean), compression);
+  }
+
+  #read(position: number, count: number): Centroid[] {
+    const bytes = toBuffer(this.#sketch.read(position * CENTROID_BYTES, count * CENTROID_BYTES));
+    return Array.from({ length: count }, (_, at) => ({
       mean: bytes.readDoubleLE(at * CENTROID_BYTES),
       weight: bytes.readDoubleLE(at * CENTROID_BYTES + 8),
     }));
-    if (this.unmergedCount === 0) return all;
-    return compressed(work.sorted(all, (a, b) => a.mean - b.mean), this.compression);
   }
 
   #write(position: number, centroids: readonly Centroid[]): void {

@@ -9,11 +9,20 @@ import { formatShortDouble, parseDouble } from "../numbers/double.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { doubleField, readDoubleField, readUnsignedField, unsignedField } from "../rdb/module.ts";
 import { BadDump, type Reader } from "../rdb/reader.ts";
+import { runsOf } from "../rdb/runs.ts";
 import { announce, fail, inRedisBloom, namedValues, newSketch, sketchAt } from "../sketches.ts";
 import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
-import { capacityOf, CENTROID_BYTES, COMPRESSION_MAX, Digest } from "./digest.ts";
+import {
+  capacityOf,
+  CENTROID_BYTES,
+  COMPRESSION_MAX,
+  Digest,
+  EFFECTIVE_COMPRESSION_MAX,
+  redisCapacityOf,
+} from "./digest.ts";
 import {
   type Centroid,
+  compressed,
   cumulative,
   type Distribution,
   quantile,
@@ -48,12 +57,11 @@ function double(value: number): Reply {
   return new DoubleReply(Number.isNaN(value) ? "nan" : formatShortDouble(value));
 }
 
-function parseCompression(text: Bytes): number {
+function parseCompression({ version }: DataContext, text: Bytes): number {
   const compression = parseOffset(text) ?? refuse("error parsing compression parameter");
   if (compression <= 0) refuse("compression parameter needs to be a positive integer");
-  if (compression > COMPRESSION_MAX) {
-    refuse(`compression parameter may be at most ${COMPRESSION_MAX}`);
-  }
+  const most = version < SINCE.moduleArguments ? EFFECTIVE_COMPRESSION_MAX : COMPRESSION_MAX;
+  if (compression > most) refuse(`compression parameter may be at most ${most}`);
   return compression;
 }
 
@@ -62,7 +70,7 @@ function create(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length !== 2 && argv.length !== 4) return wrongArity("tdigest.create");
   if (sketchAt(context, argv[1], TYPE) !== undefined) refuse("key already exists");
   if (argv.length === 4 && optionName(argv[2]) !== "compression") refuse("wrong keyword");
-  const compression = argv.length === 4 ? parseCompression(argv[3]) : DEFAULT_COMPRESSION;
+  const compression = argv.length === 4 ? parseCompression(context, argv[3]) : DEFAULT_COMPRESSION;
   Digest.create(newSketch(context, argv[1], TYPE), compression);
   announce(context, argv);
   return OK;
@@ -106,7 +114,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     const name = optionName(argv[at]);
     if (name === "override") overrides = true;
     else if (name !== "compression") refuse("wrong keyword");
-    else compression = parseCompression(argv[++at] ?? fail(wrongArity("tdigest.merge")));
+    else compression = parseCompression(context, argv[++at] ?? fail(wrongArity("tdigest.merge")));
   }
   const sources = argv.slice(3, 3 + keyCount).map((key) => existing(context, key));
   const kept = found === undefined || overrides ? [] : [new Digest(found)];
@@ -204,7 +212,7 @@ function mean(context: DataContext, argv: readonly Bytes[]): Reply {
 /** TDIGEST.INFO key */
 function info(context: DataContext, argv: readonly Bytes[]): Reply {
   const digest = existing(context, argv[1]);
-  const capacity = capacityOf(digest.compression);
+  const capacity = redisCapacityOf(digest.compression);
   return namedValues({
     "Compression": digest.compression,
     "Capacity": capacity,
@@ -224,18 +232,39 @@ function read(reader: Reader, version: number): Contents {
   const [, count, unmerged, compressions] = [0, 1, 2, 3].map(unsigned);
   // The weights follow from the centroids.
   for (let field = 0; field < 2; field++) double();
+  const { readsAllModuleForms: readsAll } = reader;
   const isValid = version === 0 && Number.isInteger(compression) && compression > 0 &&
-    compression <= COMPRESSION_MAX && count <= capacityOf(compression) && unmerged === 0 &&
+    compression <= (readsAll ? COMPRESSION_MAX : EFFECTIVE_COMPRESSION_MAX) &&
+    count <= redisCapacityOf(compression) && unmerged <= (readsAll && count === 0 ? 1 : 0) &&
     Number.isFinite(min) && Number.isFinite(max) && Number.isSafeInteger(compressions);
   if (!isValid) throw new BadDump();
-  const means = Array.from({ length: count }, double);
-  const centroids = means.map((mean) => ({ mean, weight: double() }));
-  const isOrdered = centroids.every(({ mean, weight }, at) =>
-    Number.isFinite(mean) && mean >= (means[at - 1] ?? mean) && Number.isInteger(weight) &&
-    weight > 0
-  );
-  if (!isOrdered || !Number.isSafeInteger(totalWeight(centroids))) throw new BadDump();
+  const means: number[] = [];
+  while (means.length < count) means.push(double());
+  let centroids = means.map((mean) => ({ mean, weight: double() }));
+  // Redis does not merge a single observation, and saves it only as the minimum and maximum.
+  if (unmerged === 1) centroids = [{ mean: min, weight: 1 }];
+  if (readsAll && !areOrdered(centroids)) centroids = repaired(centroids, min, max);
+  if (!areOrdered(centroids)) throw new BadDump();
+  if (count > capacityOf(compression)) centroids = compressed(centroids, EFFECTIVE_COMPRESSION_MAX);
   return { compression, min, max, compressions, centroids };
+}
+
+function areOrdered(centroids: readonly Centroid[]): boolean {
+  return Number.isSafeInteger(totalWeight(centroids)) &&
+    centroids.every(({ mean, weight }, at) =>
+      Number.isFinite(mean) && mean >= (centroids[at - 1]?.mean ?? mean) &&
+      Number.isInteger(weight) && weight > 0
+    );
+}
+
+/**
+ * In Redis, the mean of very large values overflows, and a single observation returns from a file
+ * as a centroid without weight.
+ */
+function repaired(centroids: readonly Centroid[], min: number, max: number): Centroid[] {
+  return centroids.filter(({ weight }) => weight !== 0)
+    .map(({ mean, weight }) => ({ mean: Math.max(min, Math.min(mean || 0, max)), weight }))
+    .sort((a, b) => a.mean - b.mean);
 }
 
 /** T-digests, as RedisBloom has them. */
@@ -245,14 +274,14 @@ export const tDigestType: ModuleType<typeof TYPE, Contents> = {
   ...commandsOfType(SINCE.sketches, "tdigest", [
     [
       writes("tdigest.create", -2, create),
-      "key@ [COMPRESSION compression#]",
+      "key@ compression_block:[COMPRESSION compression#]",
       "Creates a t-digest.",
     ],
     [writes("tdigest.reset", 2, reset), "key@", "Removes all observations.", FAST_IN_MODULE],
     [writes("tdigest.add", -3, add), "key@ value%...", "Adds observations."],
     [
       writes("tdigest.merge", -4, merge, { copiesData: "always" }),
-      "destination@ numkeys# source@... [COMPRESSION compression#] [OVERRIDE]",
+      "destination-key@ numkeys# source-key@... compression_block:[COMPRESSION compression#] [OVERRIDE]",
       "Merges t-digests into one.",
       DESTINATION_AND_SOURCES,
     ],
@@ -291,12 +320,12 @@ export const tDigestType: ModuleType<typeof TYPE, Contents> = {
     ],
     [
       reads("tdigest.byrevrank", -3, byRanks(true)),
-      "key@ rank#...",
+      "key@ reverse_rank#...",
       "Estimates the values at ranks from the top.",
     ],
     [
       reads("tdigest.trimmed_mean", 4, mean),
-      "key@ low% high%",
+      "key@ low_cut_quantile% high_cut_quantile%",
       "Estimates the mean between two quantiles.",
     ],
     [
@@ -305,7 +334,7 @@ export const tDigestType: ModuleType<typeof TYPE, Contents> = {
       "Returns the size and settings of a t-digest.",
       FAST_IN_MODULE,
     ],
-  ]),
+  ], "2.4.0"),
   ...inRedisBloom("T-digests"),
   summaryCommand: "TDIGEST.INFO",
   rdbVersion: 0,
@@ -328,9 +357,28 @@ export const tDigestType: ModuleType<typeof TYPE, Contents> = {
     digest.save();
   },
   read,
+  *rebuild(_key, contents, bytesMax) {
+    yield { first: { ...contents, centroids: [] } };
+    for (const run of runsOf(contents.centroids, bytesMax, () => CENTROID_BYTES)) {
+      yield {
+        part: run.map(({ mean, weight }) => doubleField(mean) + doubleField(weight)).join(""),
+      };
+    }
+  },
+  addPart(sketch, reader) {
+    const centroids: Centroid[] = [];
+    while (!reader.isAtEnd) {
+      centroids.push({ mean: readDoubleField(reader), weight: readDoubleField(reader) });
+    }
+    const digest = new Digest(sketch);
+    if (!areOrdered(centroids) || !digest.append(centroids)) throw new BadDump();
+    digest.save();
+  },
   *write({ compression, min, max, compressions, centroids }) {
     yield [compression, min, max].map(doubleField).join("") +
-      [capacityOf(compression), centroids.length, 0, compressions].map(unsignedField).join("") +
+      [redisCapacityOf(compression), centroids.length, 0, compressions].map(unsignedField).join(
+        "",
+      ) +
       doubleField(totalWeight(centroids)) + doubleField(0);
     yield centroids.map(({ mean }) => doubleField(mean)).join("");
     yield centroids.map(({ weight }) => doubleField(weight)).join("");

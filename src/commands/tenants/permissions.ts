@@ -4,7 +4,7 @@ import type { RunnableCommand } from "../command.ts";
 export type TenantPermission = "read" | "write" | "none";
 
 /**
- * All local commands, and the data commands without key positions. `config|` stands for the
+ * All local commands, and the data commands whose entries name no keys. `config|` stands for the
  * container's subcommands after it. Those for tenants reach shared state only through the selected
  * database or the tenant's NodeView.
  */
@@ -28,12 +28,10 @@ const PERMISSIONS: Readonly<Record<TenantPermission, readonly string[]>> = {
     "cluster| countkeysinslot getkeysinslot slot-stats",
     "pubsub| channels numsub numpat shardchannels shardnumsub",
     "himport| prepare discard discardall",
-    "eval_ro evalsha_ro fcall_ro randomkey dbsize keys scan scannames xread json.debug",
-    "sintercard sunioncard sdiffcard zunion zinter zdiff zintercard vsim vlinks",
+    "eval_ro evalsha_ro fcall_ro randomkey dbsize keys scan scannames vsim vlinks",
     "ft._list ft.info ft.search ft.aggregate ft.hybrid ft.cursor ft.tagvals",
     "search.listaliases search.listindexes search.describe search.waitindexing",
     "search.query search.count search.aggregate",
-    "ts.mget ts.mrange ts.mrevrange ts.queryindex",
   ],
   write: [
     "publish spublish idempotent eval evalsha fcall flushdb flushall swapdb sflush",
@@ -76,10 +74,14 @@ for (const [permission, lines] of Object.entries(PERMISSIONS)) {
 }
 
 /** Undefined for a command that is not classified yet, which no tenant may run. */
-export function tenantPermission(
-  { name, path, keys }: RunnableCommand,
-): TenantPermission | undefined {
+export function tenantPermission(command: RunnableCommand): TenantPermission | undefined {
+  const { name, path, keys, findKeys, needsAllKeys } = command;
+  if (path === "local" && command.slicesOf !== undefined) return "read";
   // DEBUG OBJECT and DEBUG DIGEST are reads.
-  if (path !== "local" && (keys !== undefined || name === "debug")) return path;
+  if (path !== "local" && (keys !== undefined || findKeys !== undefined || name === "debug")) {
+    return path;
+  }
+  // It finds its keys in the selected database.
+  if (path === "read" && needsAllKeys !== undefined) return BY_NAME.get(name) ?? path;
   return BY_NAME.get(name) ?? (name.endsWith("|help") ? "read" : undefined);
 }

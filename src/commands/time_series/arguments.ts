@@ -21,7 +21,7 @@ export const DEFAULT_SETTINGS: Readonly<SeriesSettings> = {
 /** Times are keys of the tree, which are doubles. */
 export const TIME_MAX: number = Number.MAX_SAFE_INTEGER;
 const CHUNK_BYTES_MIN = 48;
-const CHUNK_BYTES_MAX = 2 ** 20;
+export const CHUNK_BYTES_MAX: number = 2 ** 20;
 
 /** An error with the text of RedisTimeSeries. */
 export function tsError(text: Bytes): ErrorReply {

@@ -3,7 +3,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Label, PagedSeries } from "../../storage/time_series/series.ts";
 import { sorted } from "../search/sliced.ts";
-import type { Task } from "../search/task.ts";
+import { Outdated, type Task } from "../search/task.ts";
 import { refuse } from "./arguments.ts";
 import { type Reading, seriesAt } from "./reading.ts";
 
@@ -47,27 +47,46 @@ function matches(labels: readonly Label[], conditions: readonly Condition[]): bo
   );
 }
 
-/** Calls `visit` for each matching series, in the order of their keys. */
+/**
+ * Calls `visit` for each matching series, in the order of their keys. One that is renamed before its
+ * turn comes last.
+ */
 export function* eachMatch(
   reading: Reading,
   conditions: readonly Condition[],
   visit: (series: PagedSeries, labels: readonly Label[]) => Task<void> | void,
 ): Task<void> {
-  for (const key of yield* candidates(reading, conditions)) {
-    if (reading.isOver(4)) yield;
-    const series = seriesAt(reading, key);
-    const labels = series?.labels() ?? [];
-    if (series === undefined || !matches(labels, conditions)) continue;
-    if (!reading.isVisible(key)) {
-      refuse(
-        "current user doesn't have read permission to one or more keys that match the specified " +
-          "filter",
+  const { renames } = reading.ops.labels;
+  const renamed: Bytes[] = [];
+  const visited = new Set<Bytes | number>();
+  function* visitAll(keys: readonly Bytes[]): Task<void> {
+    for (const key of keys) {
+      if (reading.isOver(4)) yield;
+      const series = seriesAt(reading, key);
+      const labels = series?.labels() ?? [];
+      if (series === undefined || !matches(labels, conditions)) continue;
+      if (visited.has(series.identity)) continue;
+      // It has replaced a series that is in the result.
+      if (visited.has(key)) throw new Outdated();
+      visited.add(key).add(series.identity);
+      if (!reading.isVisible(key)) {
+        refuse(
+          "current user doesn't have read permission to one or more keys that match the specified " +
+            "filter",
+        );
+      }
+      reading.hold(
+        labels.reduce((sum, [name, value]) => sum + NAME_BYTES + name.length + value.length, 0),
       );
+      yield* visit(series, labels) ?? [];
     }
-    reading.hold(
-      labels.reduce((sum, [name, value]) => sum + NAME_BYTES + name.length + value.length, 0),
-    );
-    yield* visit(series, labels) ?? [];
+  }
+  renames.set(renamed, reading.db);
+  try {
+    yield* visitAll(yield* candidates(reading, conditions));
+    yield* visitAll(renamed);
+  } finally {
+    renames.delete(renamed);
   }
 }
 

@@ -14,20 +14,31 @@ import {
   unsignedField,
 } from "../rdb/module.ts";
 import { BadDump, Reader } from "../rdb/reader.ts";
+import { type RebuildStep, runsOf } from "../rdb/runs.ts";
 import { writeDouble } from "../rdb/writer.ts";
-import { DEFAULT_SETTINGS, POLICIES, TIME_MAX } from "./arguments.ts";
+import { CHUNK_BYTES_MAX, DEFAULT_SETTINGS, POLICIES, TIME_MAX } from "./arguments.ts";
 import { AGGREGATORS, Bucket, bucketStart, type Sample } from "./bucket.ts";
 import { readCompressed, writeCompressed } from "./gorilla.ts";
 import { readRule, type Rule, storedRule } from "./rules.ts";
 
-/** The versions of RedisTimeSeries 1.8, of 1.12 with IGNORE, and of Redis 8.6 with NaN. */
-const VERSION_MIN = 7;
-const VERSION_IGNORE = 8;
-export const RDB_VERSION = 9;
+/** The versions of the format, by what they introduced. Redis 8.0 writes 8, and Redis 8.6 writes 9. */
+const VERSION = {
+  encodings: 1,
+  chunks: 2,
+  policies: 3,
+  overflows: 4,
+  alignment: 6,
+  withoutResets: 7,
+  ignore: 8,
+  nan: 9,
+} as const;
+export const RDB_VERSION: number = VERSION.nan;
 
 const UNCOMPRESSED = 1;
 const COMPRESSED = 2;
 const SAMPLE_BYTES = 16;
+/** A chunk of Redis may have millions of samples, which exceed a part. */
+const PIECE_SAMPLES = 1024;
 /** The start of the open bucket before the first sample. */
 const NO_BUCKET = 2n ** 64n - 1n;
 
@@ -71,6 +82,38 @@ export function fill(series: PagedSeries, contents: SeriesContents): void {
   if (contents.source !== undefined) series.setSource(contents.source);
   for (const rule of contents.rules) series.putRule(storedRule(rule));
   for (const samples of contents.chunks()) series.appendAll(samples);
+}
+
+/** The series without samples first. Each part has chunks, in Redis's compressed form. */
+export function* rebuild(
+  _key: Bytes,
+  contents: SeriesContents,
+  bytesMax: number,
+): Generator<RebuildStep<SeriesContents>> {
+  yield { first: { ...contents, sampleCount: 0, chunkCount: 0, chunks: () => [] } };
+  function* pieces(): Generator<Samples> {
+    for (const { times, values } of contents.chunks()) {
+      for (let at = 0; at < times.length; at += PIECE_SAMPLES) {
+        const end = at + PIECE_SAMPLES;
+        yield { times: times.slice(at, end), values: values.slice(at, end) };
+      }
+    }
+  }
+  for (const run of runsOf(pieces(), bytesMax, ({ times }) => times.length * SAMPLE_BYTES)) {
+    yield { part: run.map((samples) => writeCompressed(samples, 0)).join("") };
+  }
+}
+
+export function addPart(series: PagedSeries, reader: Reader): void {
+  const chunks: Samples[] = [];
+  for (let [before, count] = [series.isEmpty ? -1 : series.lastTime, 0]; !reader.isAtEnd;) {
+    const samples = readCompressed(reader)();
+    reader.need((count += samples.times.length) * SAMPLE_BYTES);
+    checkTimes(samples.times, before);
+    before = samples.times.at(-1) ?? before;
+    chunks.push(samples);
+  }
+  for (const samples of chunks) series.appendAll(samples);
 }
 
 export function* writeRdb(contents: SeriesContents): Generator<Bytes> {
@@ -156,29 +199,34 @@ function writeRule({ destination, durationMs, alignment, aggregator, open }: Rul
 function readRuleFields(reader: Reader, version: number, position: number): Rule {
   const [unsigned, double] = [() => readUnsignedField(reader), () => readDoubleField(reader)];
   const destination = readStringField(reader);
-  const grid = { durationMs: unsigned(), alignment: unsigned() };
+  const grid = { durationMs: unsigned(), alignment: version >= VERSION.alignment ? unsigned() : 0 };
   const [aggregator, start] = [AGGREGATORS[unsigned()], unsigned()];
   if (!aggregator || grid.durationMs === 0) throw new BadDump();
   const isOpen = start <= TIME_MAX;
   const bucket = new Bucket(isOpen ? bucketStart(grid, start) : 0);
-  const hasSamples = version >= RDB_VERSION ? unsigned() !== 0 : isOpen;
+  const hasSamples = version >= VERSION.nan ? unsigned() !== 0 : isOpen;
+  // Whether the rule says if its bucket is empty. Release 0.4.0 expected that of later formats.
+  const hasFlag = (from: number, to: number) =>
+    reader.readsAllModuleForms ? version >= from && version < to : version < VERSION.nan;
+  const skipFlag = () => hasFlag(VERSION.policies, VERSION.withoutResets) && unsigned();
   bucket.count = 1;
   switch (aggregator) {
     case "min":
     case "max":
     case "range":
       [bucket.max, bucket.min] = [double(), double()];
-      if (version < RDB_VERSION) readStringField(reader);
+      if (hasFlag(0, VERSION.alignment)) readStringField(reader);
       break;
     case "avg":
       [bucket.sum, bucket.count] = [double(), double()];
       // After an overflow it has the mean.
-      if (unsigned() !== 0) bucket.sum *= bucket.count;
+      if (version >= VERSION.overflows && unsigned() !== 0) bucket.sum *= bucket.count;
       break;
     case "first":
     case "last":
       bucket.first = bucket.last = double();
-      if (aggregator === "first" || version < RDB_VERSION) unsigned();
+      if (aggregator === "last") skipFlag();
+      else if (version >= VERSION.policies) unsigned();
       break;
     case "std.p":
     case "std.s":
@@ -193,11 +241,11 @@ function readRuleFields(reader: Reader, version: number, position: number): Rule
       break;
     case "sum":
       bucket.sum = double();
-      if (version < RDB_VERSION) unsigned();
+      skipFlag();
       break;
     default:
       [bucket.count, bucket.nans] = aggregator === "count" ? [double(), 0] : [0, double()];
-      if (version < RDB_VERSION) unsigned();
+      skipFlag();
   }
   const open = !isOpen ? undefined : hasSamples ? bucket : new Bucket(bucket.start);
   return { ...grid, position, destination, aggregator, open, before: undefined };
@@ -218,42 +266,65 @@ function readUncompressed(reader: Reader): () => Samples {
   };
 }
 
+/** The samples of the formats without chunks. */
+function readSamples(reader: Reader): () => Samples {
+  const samples: Samples = { times: [], values: [] };
+  for (let left = readUnsignedField(reader); left > 0; left--) {
+    samples.times.push(readUnsignedField(reader));
+    samples.values.push(readDoubleField(reader));
+    reader.need(samples.times.length * SAMPLE_BYTES);
+  }
+  return () => samples;
+}
+
+/** Throws BadDump unless the times ascend from after `before`, up to TIME_MAX. */
+function checkTimes(times: readonly number[], before: number): void {
+  for (const time of times) {
+    if (time <= before || time > TIME_MAX) throw new BadDump();
+    before = time;
+  }
+}
+
 /** Throws BadDump, also for a time beyond TIME_MAX. */
 export function readRdb(reader: Reader, version: number): SeriesContents {
-  if (version < VERSION_MIN || version > RDB_VERSION) throw new BadDump();
+  const { readsAllModuleForms: readsAll } = reader;
+  if (version > RDB_VERSION || (version < VERSION.withoutResets && !readsAll)) throw new BadDump();
   const [unsigned, text] = [() => readUnsignedField(reader), () => readStringField(reader)];
   const several = <T>(read: (at: number) => T): T[] => {
     const items: T[] = [];
     for (let left = unsigned(); left > 0; left--) items.push(read(items.length));
     return items;
   };
-  const [name, retentionMs, chunkBytes, flags] = [text(), unsigned(), unsigned(), unsigned()];
-  const last = { time: unsigned(), value: readDoubleField(reader) };
-  const [sampleCount, policy] = [unsigned(), unsigned() || DEFAULT_SETTINGS.policy];
-  if (policy >= POLICIES.length || chunkBytes > 2 ** 20) throw new BadDump();
-  const source = unsigned() === 0 ? undefined : text();
+  const hasChunks = version >= VERSION.chunks;
+  const [name, retentionMs] = [text(), unsigned()];
+  const chunkBytes = unsigned() * (hasChunks ? 1 : SAMPLE_BYTES);
+  const flags = version >= VERSION.encodings ? unsigned() : UNCOMPRESSED;
+  // The last sample and the count follow from the samples.
+  if (hasChunks) [unsigned, () => readDoubleField(reader), unsigned].forEach((read) => read());
+  const policy = (version >= VERSION.policies && unsigned()) || DEFAULT_SETTINGS.policy;
+  if (policy >= POLICIES.length || (chunkBytes > CHUNK_BYTES_MAX && !readsAll)) throw new BadDump();
+  const source = hasChunks && unsigned() !== 0 ? text() : undefined;
   const settings = {
     retentionMs: Math.min(retentionMs, TIME_MAX),
-    chunkBytes,
+    chunkBytes: Math.min(chunkBytes, CHUNK_BYTES_MAX),
     isCompressed: (flags & UNCOMPRESSED) === 0,
     policy,
-    ignoredMs: version >= VERSION_IGNORE ? Math.min(unsigned(), TIME_MAX) : 0,
-    ignoredChange: version >= VERSION_IGNORE ? readDoubleField(reader) || 0 : 0,
+    ignoredMs: version >= VERSION.ignore ? Math.min(unsigned(), TIME_MAX) : 0,
+    ignoredChange: version >= VERSION.ignore ? readDoubleField(reader) || 0 : 0,
   };
   const labels = several((): Label => [text(), text()]);
   const rules = several((at) => readRuleFields(reader, version, at));
-  const decoders = several(() =>
-    (settings.isCompressed ? readCompressed : readUncompressed)(reader)
-  );
+  const decoders = hasChunks
+    ? several(() => (settings.isCompressed ? readCompressed : readUncompressed)(reader))
+    : [readSamples(reader)];
   function* chunks(): Generator<Samples> {
     for (const decode of decoders) yield decode();
   }
-  let before = -1;
-  for (const { times } of chunks()) {
-    for (const time of times) {
-      if (time <= before || time > TIME_MAX) throw new BadDump();
-      before = time;
-    }
+  let [last, sampleCount] = [{ time: 0, value: 0 }, 0];
+  for (const { times, values } of chunks()) {
+    checkTimes(times, sampleCount === 0 ? -1 : last.time);
+    if (times.length > 0) last = { time: times.at(-1)!, value: values.at(-1)! };
+    sampleCount += times.length;
   }
   const counts = { sampleCount, chunkCount: decoders.length };
   return { name, settings, labels, source, rules, last, ...counts, chunks, need: () => {} };

@@ -94,12 +94,16 @@ export function queryCommand(
       const task = query(argv);
       return node.search.run(client, {
         remedy: "narrow the range, query a compaction, or raise --request-timeout",
+        key: keys && argv[1],
         covers: (key) => keys === undefined || key === argv[1],
         run: (context) =>
           task(inSlices(context, client.takesBothProtocols ? undefined : client.protocol)),
       });
     });
-  const sliced: LocalCommand = inOneShape(localCommand(name, arity, run, { keys, readOnlyToken }));
+  const sliced: LocalCommand = inOneShape({
+    ...localCommand(name, arity, run, { keys, readOnlyToken }),
+    slicesOf: command,
+  });
   return { ...command, inSlices: (...request) => isLong(...request) ? sliced : undefined };
 }
 

@@ -1,14 +1,20 @@
 /**
  * Compaction rules. A rule is in effect only while its source and its destination name each other,
- * so deleting, copying or overwriting either needs no code here.
+ * so deleting or overwriting either needs no code here.
  */
 
 import type { Bytes } from "../../base/bytes.ts";
 import { keySlot } from "../../base/slots.ts";
 import { OK, type Reply, wrongArity } from "../../resp/reply.ts";
-import type { PagedSeries, StoredRule } from "../../storage/time_series/series.ts";
+import { SINCE } from "../../state_versions.ts";
+import {
+  type PagedSeries,
+  type StoredRule,
+  TIME_SERIES,
+} from "../../storage/time_series/series.ts";
 import type { DataContext } from "../data_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
+import { PARTS_SUFFIX } from "../rdb/runs.ts";
 import { parseBound, refuse, TIME_MAX } from "./arguments.ts";
 import {
   type Aggregator,
@@ -91,6 +97,8 @@ function updateRules(
     const destination = destinationOf(context, series, stored.destination);
     if (destination === undefined) series.deleteRule(stored.position, stored.destination);
     else {
+      // This is a use of the destination, also while its bucket is open.
+      context.ops.find(context.db, stored.destination);
       const rule = readRule(stored);
       update(rule, destination);
       series.putRule(storedRule(rule));
@@ -187,18 +195,32 @@ export function compactAgain(
   });
 }
 
-/** Keeps the rules of a series in effect under its new name. */
+/** A copy is neither the source nor the destination of a rule. */
+export function dropRules({ ops, version }: DataContext, db: number, key: Bytes): void {
+  if (version < SINCE.copiesWithoutRules) return;
+  const series = ops.collection(db, key, TIME_SERIES)!;
+  for (const { position, destination } of series.rules()) series.deleteRule(position, destination);
+  if (series.source !== undefined) series.setSource(undefined);
+}
+
+/** Keeps the rules of a series in effect under its new name, and deletes those that were not. */
 export function renameInRules(context: DataContext, from: Bytes, to: Bytes): void {
   const series = seriesAt(context, to)!;
-  for (const { destination } of series.rules()) {
+  // A series that was restored in parts has the rules of its new name.
+  const dropsOthers = context.version >= SINCE.copiesWithoutRules && !from.includes(PARTS_SUFFIX);
+  for (const { position, destination } of series.rules()) {
     const other = destination === to ? undefined : seriesAt(context, destination);
     if (other?.source === from) other.setSource(to);
+    else if (dropsOthers) series.deleteRule(position, destination);
   }
   const key = series.source;
   const source = key === undefined || key === to ? undefined : seriesAt(context, key);
   const rules = source?.rules() ?? [];
   const rule = rules.find(({ destination }) => destination === from);
-  if (source === undefined || rule === undefined) return;
+  if (source === undefined || rule === undefined) {
+    if (dropsOthers && key !== undefined) series.setSource(undefined);
+    return;
+  }
   for (const { position, destination } of rules) {
     if (destination === from || destination === to) source.deleteRule(position, destination);
   }

@@ -8,17 +8,19 @@ import type { ModuleType } from "../module_type.ts";
 import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
 import { add, alter, changeBy, create, del, madd, rewriteAdd, rewriteChangeBy } from "./change.ts";
 import {
+  addPart,
   contentsOf,
   fill,
   RDB_VERSION,
   readRdb,
+  rebuild,
   type SeriesContents,
   writeRdb,
 } from "./formats.ts";
 import { get, info, rangeQuery } from "./query.ts";
 import { manyRanges, mget, queryIndex } from "./query_many.ts";
 import { type Query, queryCommand } from "./reading.ts";
-import { createRule, deleteRule, renameInRules } from "./rules.ts";
+import { createRule, deleteRule, dropRules, renameInRules } from "./rules.ts";
 
 /** A series of up to this size is read in about a millisecond. */
 const SHORT_BYTES_MAX = 8 * 1024;
@@ -35,14 +37,21 @@ function byLabel(name: string, arity: number, query: Query): DataCommand {
   });
 }
 
-const SETTINGS = "[RETENTION ms#] [ENCODING <COMPRESSED|UNCOMPRESSED>] [CHUNK_SIZE bytes#] " +
-  "[DUPLICATE_POLICY policy] [IGNORE ms# difference%]";
-const LABELS = "[LABELS (label value)...]";
-const CHANGE = `key@ amount% [TIMESTAMP timestamp] ${SETTINGS} ${LABELS}`;
-const RANGE = "from to [LATEST] [FILTER_BY_TS timestamp#...] [FILTER_BY_VALUE min% max%] " +
-  "[COUNT count#] [[ALIGN align] AGGREGATION aggregators duration# [BUCKETTIMESTAMP time] [EMPTY]]";
-const FILTER = "[WITHLABELS|SELECTED_LABELS label...] FILTER filter...";
-const RANGES = `${RANGE} ${FILTER} [GROUPBY label REDUCE reducer]`;
+const POLICY = "<BLOCK|FIRST|LAST|MIN|MAX|SUM>";
+const REDUCERS = "AVG|SUM|MIN|MAX|RANGE|COUNT|STD.P|STD.S|VAR.P|VAR.S|COUNTNAN|COUNTALL";
+const RETENTION = "[RETENTION retentionPeriod#]";
+const CHANGEABLE = `[CHUNK_SIZE size#] [DUPLICATE_POLICY policy:${POLICY}] ` +
+  "ignore:[IGNORE ignoreMaxTimeDiff# ignoreMaxValDiff%]";
+const SETTINGS = `${RETENTION} [ENCODING enc:<COMPRESSED|UNCOMPRESSED>] ${CHANGEABLE}`;
+const LABELS = "[LABELS labels:(label value)...]";
+const CHANGE = `[TIMESTAMP timestamp] ${SETTINGS} ${LABELS}`;
+const RANGE = "fromTimestamp toTimestamp [LATEST] [FILTER_BY_TS ts#...] " +
+  "filter_by_value:[FILTER_BY_VALUE min% max%]";
+const AGGREGATION = "[COUNT count#] aggregation:[[ALIGN align] AGGREGATION aggregators " +
+  "bucketDuration# [BUCKETTIMESTAMP bt:<START|MID|END>] [EMPTY]]";
+const SHOWN = "labels:[WITHLABELS|SELECTED_LABELS label...]";
+const RANGES = `${RANGE} ${SHOWN} ${AGGREGATION} FILTER filterExpr... ` +
+  `groupby:[GROUPBY label REDUCE reducer:<${REDUCERS}>]`;
 const RULE = { keys: TWO_KEYS, denyOom: false };
 
 /** Time series, as RedisTimeSeries has them. */
@@ -59,42 +68,44 @@ export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
     ],
     [
       writes("ts.alter", -2, alter),
-      `key@ ${SETTINGS} ${LABELS}`,
+      `key@ ${RETENTION} ${CHANGEABLE} ${LABELS}`,
       "Changes the settings or labels of a series.",
     ],
     [
       writes("ts.add", -4, add, { rewrite: rewriteAdd }),
-      `key@ timestamp value% ${SETTINGS} [ON_DUPLICATE policy] ${LABELS}`,
+      `key@ timestamp value% ${SETTINGS} [ON_DUPLICATE policy_ovr:${POLICY}] ${LABELS}`,
       "Adds a sample.",
     ],
     [
       writes("ts.madd", -4, madd, { keys: { first: 1, last: -1, step: 3 }, rewrite: rewriteAdd }),
-      "(key@ timestamp value%)...",
+      "ktv:(key@ timestamp value%)...",
       "Adds samples to existing series.",
     ],
     [
       writes("ts.incrby", -3, changeBy(1), { rewrite: rewriteChangeBy }),
-      CHANGE,
+      `key@ addend% ${CHANGE}`,
       "Adds to the newest value.",
     ],
     [
       writes("ts.decrby", -3, changeBy(-1), { rewrite: rewriteChangeBy }),
-      CHANGE,
+      `key@ subtrahend% ${CHANGE}`,
       "Subtracts from the newest value.",
     ],
     [
       writes("ts.del", 4, del, { denyOom: false }),
-      "key@ from to",
+      "key@ fromTimestamp toTimestamp",
       "Deletes the samples of a range.",
+      { since: "1.6.0" },
     ],
     [
       writes("ts.createrule", -5, createRule, RULE),
-      "source@ destination@ AGGREGATION aggregator duration# [align#]",
+      `sourceKey@ destKey@ AGGREGATION aggregator:<${REDUCERS}|FIRST|LAST|TWA> ` +
+      "bucketDuration# [alignTimestamp#]",
       "Creates a compaction rule.",
     ],
     [
       writes("ts.deleterule", 3, deleteRule, RULE),
-      "source@ destination@",
+      "sourceKey@ destKey@",
       "Deletes a compaction rule.",
       FAST_IN_MODULE,
     ],
@@ -105,11 +116,16 @@ export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
       "Returns the size and settings of a series.",
       FAST_IN_MODULE,
     ],
-    [queryCommand("ts.range", -4, rangeQuery(false), isLong), `key@ ${RANGE}`, "Returns a range."],
+    [
+      queryCommand("ts.range", -4, rangeQuery(false), isLong),
+      `key@ ${RANGE} ${AGGREGATION}`,
+      "Returns a range.",
+    ],
     [
       queryCommand("ts.revrange", -4, rangeQuery(true), isLong),
-      `key@ ${RANGE}`,
+      `key@ ${RANGE} ${AGGREGATION}`,
       "Returns a range, newest first.",
+      { since: "1.4.0" },
     ],
     [
       byLabel("ts.mrange", -4, manyRanges(false)),
@@ -120,15 +136,16 @@ export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
       byLabel("ts.mrevrange", -4, manyRanges(true)),
       RANGES,
       "Returns a range of each matching series, newest first.",
+      { since: "1.4.0" },
     ],
     [
       byLabel("ts.mget", -3, mget),
-      `[LATEST] ${FILTER}`,
+      `[LATEST] ${SHOWN} FILTER filterExpr...`,
       "Returns the newest sample of each matching series.",
     ],
     [
       byLabel("ts.queryindex", -2, queryIndex),
-      "filter...",
+      "filterExpr...",
       "Returns the keys of the matching series.",
     ],
   ]),
@@ -145,6 +162,9 @@ export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
   fill,
   read: readRdb,
   write: writeRdb,
+  rebuild,
+  addPart,
   memoryBytes: (series) => series.memoryBytes,
   renamed: renameInRules,
+  copied: dropRules,
 };

@@ -9,7 +9,7 @@ import {
 } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { SKETCH_BYTES_MAX } from "../../storage/sketches/sketch.ts";
-import type { RankedItem } from "../../storage/sketches/top_k.ts";
+import type { PagedTopK, RankedItem } from "../../storage/sketches/top_k.ts";
 import type { DataContext } from "../data_context.ts";
 import type { ModuleType } from "../module_type.ts";
 import { formatShortDouble, parseDouble } from "../numbers/double.ts";
@@ -24,6 +24,7 @@ import {
   unsignedField,
 } from "../rdb/module.ts";
 import { BadDump, type Reader } from "../rdb/reader.ts";
+import { type RebuildStep, runsOf, usedChunks } from "../rdb/runs.ts";
 import {
   announce,
   DEPTH_MAX,
@@ -54,6 +55,8 @@ interface Contents {
   readonly header: readonly number[];
   buckets(): Iterable<Bytes>;
   itemAt(position: number): RankedItem | undefined;
+  /** The positions that have an item. */
+  items(): Iterable<readonly [position: number, ranked: RankedItem]>;
 }
 
 function bucketBytes([, width, depth]: readonly number[]): number {
@@ -126,7 +129,7 @@ function list(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3) return wrongArity("topk.list");
   if (argv.length === 3 && optionName(argv[2]) !== "withcount") fail("WITHCOUNT keyword expected");
   const items: RankedItem[] = [];
-  for (const ranked of existing(context, argv[1]).sketch.items()) {
+  for (const [, ranked] of existing(context, argv[1]).sketch.items()) {
     context.take(ranked.item.length);
     if (ranked.count > 0) items.push(ranked);
   }
@@ -168,9 +171,52 @@ function read(reader: Reader, version: number): Contents {
     const count = uint32At(heap, position * POSITION_BYTES + 16);
     return item === "" && count === 0 ? undefined : { item, count };
   });
-  const names = items.flatMap((ranked) => ranked?.item ?? []);
+  // Redis saves an item only up to its first zero byte, so several may have the same name.
+  const names = reader.readsAllModuleForms ? [] : items.flatMap((ranked) => ranked?.item ?? []);
   if (new Set(names).size < names.length) throw new BadDump();
-  return { header, buckets: () => [buckets], itemAt: (position) => items[position] };
+  return {
+    header,
+    buckets: () => [buckets],
+    itemAt: (position) => items[position],
+    items: () => items.flatMap((ranked, at) => ranked === undefined ? [] : [[at, ranked] as const]),
+  };
+}
+
+/** A part has some bytes of the buckets, and then items with their positions and counts. */
+function* rebuild(
+  key: Bytes,
+  { header, buckets, items }: Contents,
+  bytesMax: number,
+): Generator<RebuildStep<Contents>> {
+  yield { command: ["TOPK.RESERVE", key, ...header.map(String)] };
+  for (const [offset, chunk] of usedChunks(buckets(), bytesMax)) {
+    yield { part: unsignedField(offset) + stringField(chunk) };
+  }
+  for (const run of runsOf(items(), bytesMax, ([, { item }]) => 3 * item.length + 128)) {
+    const fields = run.map(([position, { item, count }]) =>
+      unsignedField(position) + unsignedField(count) + stringField(item)
+    );
+    yield { part: unsignedField(0) + stringField("") + fields.join("") };
+  }
+}
+
+function addPart(sketch: PagedTopK, reader: Reader): void {
+  const { header } = sketch;
+  const [offset, chunk] = [readUnsignedField(reader), readStringField(reader)];
+  if (offset + chunk.length > bucketBytes(header)) throw new BadDump();
+  const items = new Map<number, RankedItem>();
+  while (!reader.isAtEnd) {
+    const [position, count] = [readUnsignedField(reader), readUnsignedField(reader)];
+    if (position >= header[0] || count > UINT32_MAX || sketch.itemAt(position)) throw new BadDump();
+    items.set(position, { item: readStringField(reader), count });
+  }
+  sketch.write(offset, chunk);
+  let itemBytes = 0;
+  for (const [position, ranked] of items) {
+    sketch.place(position, ranked);
+    itemBytes += 2 * ranked.item.length;
+  }
+  sketch.save(header, itemBytes);
 }
 
 /** Top-k, as RedisBloom has it. */
@@ -180,7 +226,7 @@ export const topKType: ModuleType<typeof TYPE, Contents> = {
   ...commandsOfType(SINCE.sketches, "topk", [
     [
       writes("topk.reserve", -3, reserve),
-      "key@ topk# [width# depth# decay%]",
+      "key@ topk# params:[width# depth# decay%]",
       "Creates a top-k sketch.",
       FAST_IN_MODULE,
     ],
@@ -191,14 +237,14 @@ export const topKType: ModuleType<typeof TYPE, Contents> = {
     ],
     [
       writes("topk.incrby", -4, add(2)),
-      "key@ (item increment#)...",
+      "key@ item_increment:(item increment#)...",
       "Increases the counts of items.",
     ],
     [reads("topk.query", -3, query), "key@ item...", "Tests whether items are among the top k."],
     [reads("topk.count", -3, count), "key@ item...", "Returns the counts of items."],
     [reads("topk.list", -2, list), "key@ [WITHCOUNT]", "Returns the top k items."],
     [reads("topk.info", 2, info), "key@", "Returns the settings of a sketch.", FAST_IN_MODULE],
-  ]),
+  ], "2.0.0"),
   ...inRedisBloom("Top-k sketches"),
   summaryCommand: "TOPK.INFO",
   rdbVersion: 0,
@@ -206,6 +252,7 @@ export const topKType: ModuleType<typeof TYPE, Contents> = {
     header: sketch.header,
     buckets: () => sketch.parts(0, bucketBytes(sketch.header)),
     itemAt: (position) => sketch.itemAt(position),
+    items: () => sketch.items(),
   }),
   fill(sketch, { header, buckets, itemAt }) {
     sketch.create(header, bytesOf(header));
@@ -219,4 +266,6 @@ export const topKType: ModuleType<typeof TYPE, Contents> = {
   },
   read,
   write,
+  rebuild,
+  addPart,
 };

@@ -13,11 +13,13 @@ import { BadDump, type Reader } from "../rdb/reader.ts";
 import { PROJECTION_SIZE_MAX } from "./parse.ts";
 import { fromRaw, projection, QUANTIZATION_NAMES, rawBytes, toRaw } from "./quantize.ts";
 
+export type SetElement = readonly [name: Bytes, vector: SetVector, attribute: Bytes];
+
 /** A vector set apart from its key. */
 export interface VectorSetContents {
   readonly header: VectorSetHeader;
   readonly size: number;
-  elements(): Iterable<readonly [name: Bytes, vector: SetVector, attribute: Bytes]>;
+  elements(): Iterable<SetElement>;
 }
 
 /**

@@ -110,6 +110,7 @@ function readSet(
   read: (context: TaskContext, set: VectorSetOperations) => Task<Reply>,
 ): Reply | Promise<Reply> {
   return node.search.run(client, {
+    key,
     covers: (each) => each === key,
     *run(context) {
       const { ops, db } = context;

@@ -1,8 +1,17 @@
 import { SINCE } from "../../state_versions.ts";
+import type { ModuleValues } from "../../storage/types.ts";
 import type { Description } from "../command_docs/describe.ts";
 import type { ModuleType } from "../module_type.ts";
+import { BadDump } from "../rdb/reader.ts";
+import { runsOf } from "../rdb/runs.ts";
 import { vectorElementCommands } from "./elements.ts";
-import { RDB_VERSION, readRdb, type VectorSetContents, writeRdb } from "./formats.ts";
+import {
+  RDB_VERSION,
+  readRdb,
+  type SetElement,
+  type VectorSetContents,
+  writeRdb,
+} from "./formats.ts";
 import { VECTOR_SET } from "./parse.ts";
 import { vectorSearchCommands } from "./similar.ts";
 import { since } from "../since.ts";
@@ -25,6 +34,13 @@ const SUMMARIES: Readonly<Record<string, string>> = {
 
 const commands = [...vectorElementCommands, ...vectorSearchCommands]
   .map((command) => command.path === "write" ? since(SINCE.vectorSets, command) : command);
+
+function addAll(set: ModuleValues[typeof VECTOR_SET], elements: Iterable<SetElement>): void {
+  for (const [name, vector, attribute] of elements) {
+    set.set(name, vector);
+    if (attribute !== "") set.setAttribute(name, attribute);
+  }
+}
 
 /** Vector sets, as Redis 8 has them. */
 export const vectorSetType: ModuleType<typeof VECTOR_SET, VectorSetContents> = {
@@ -63,12 +79,27 @@ export const vectorSetType: ModuleType<typeof VECTOR_SET, VectorSetContents> = {
   }),
   fill(set, { header, elements }) {
     set.create(header);
-    for (const [name, vector, attribute] of elements()) {
-      set.set(name, vector);
-      if (attribute !== "") set.setAttribute(name, attribute);
-    }
+    addAll(set, elements());
   },
   read: readRdb,
   write: writeRdb,
+  *rebuild(_key, { header, elements }, bytesMax) {
+    const bytesOf = ([name, , attribute]: SetElement) =>
+      2 * name.length + attribute.length + 8 * header.dimensions + 256;
+    let isFirst = true;
+    for (const run of runsOf(elements(), bytesMax, bytesOf)) {
+      const contents = { header, size: run.length, elements: () => run };
+      yield isFirst ? { first: contents } : { part: [...writeRdb(contents)].join("") };
+      isFirst = false;
+    }
+  },
+  addPart(set, reader) {
+    const { header, elements } = readRdb(reader, RDB_VERSION);
+    const { dimensions, quantization } = set.header();
+    if (header.dimensions !== dimensions || header.quantization !== quantization) {
+      throw new BadDump();
+    }
+    addAll(set, elements());
+  },
   memoryBytes: (set) => set.dataBytes,
 };

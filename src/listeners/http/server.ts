@@ -6,7 +6,7 @@ import {
   HTTP_LINGER_MS,
   HTTP_UNREAD_TIMEOUT_MS,
 } from "../../constants.ts";
-import { type ClientPort, openClientPort } from "../client_port.ts";
+import { type ClientPort, openClientPort, type OtherHosts } from "../client_port.ts";
 import type { StreamSocket, TlsMaterial } from "../../sockets/types.ts";
 import { type ConnectionLimits, noConnectionLimits } from "../connection_limit.ts";
 import { OpenConnections } from "../open_connections.ts";
@@ -24,6 +24,7 @@ export type HttpTimeouts = Readonly<Record<Exclude<Waiting, "answer">, number>>;
 
 export interface HttpServerOptions {
   readonly host: string;
+  readonly otherHosts?: OtherHosts;
   /** 0: any free port. */
   readonly port: number;
   readonly answer: HttpHandler;
@@ -115,8 +116,8 @@ export class HttpServer {
   }
 
   async #listen(): Promise<void> {
-    const { host, port, tls, connections = noConnectionLimits() } = this.#options;
-    this.#net = await openClientPort({ host, port, tls, failed: () => {} }, {
+    const { host, otherHosts, port, tls, connections = noConnectionLimits() } = this.#options;
+    this.#net = await openClientPort({ host, otherHosts, port, tls, failed: () => {} }, {
       limits: connections,
       accept: (socket) => this.#accept(socket),
       refusal: () => TOO_MANY,

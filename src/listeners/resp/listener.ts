@@ -6,7 +6,7 @@ import { hostPort } from "../../runtime/listen_error.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
 import type { Limits } from "../../server/limits.ts";
 import type { Server } from "../../server/server.ts";
-import { type ClientPort, openClientPort, refuse } from "../client_port.ts";
+import { type ClientPort, openClientPort, type OtherHosts, refuse } from "../client_port.ts";
 import type { StreamSocket, TlsMaterial } from "../../sockets/types.ts";
 import type { ConnectionLimits } from "../connection_limit.ts";
 import { OpenConnections } from "../open_connections.ts";
@@ -15,6 +15,7 @@ import { RespSession } from "./session.ts";
 
 export interface RespListenerOptions {
   readonly host: string;
+  readonly otherHosts?: OtherHosts;
   /** 0: any free port. */
   readonly port: number;
   readonly logger: Logger;
@@ -61,10 +62,10 @@ export class RespListener {
       IDLE_SWEEP_MS,
       (session) => checkTimeouts(session, options.limits),
     );
-    const { host, port, path, tls, logger } = options;
+    const { host, otherHosts, port, path, tls, logger } = options;
     const failed = (error: Error): void =>
       logger.error("RESP listener failed", { error: error.message });
-    const net = await openClientPort({ host, port, path, tls, failed }, {
+    const net = await openClientPort({ host, otherHosts, port, path, tls, failed }, {
       limits: options.connections,
       accept: (socket) => accept(current(), options, sessions, socket),
       refusal() {

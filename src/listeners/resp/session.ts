@@ -248,7 +248,7 @@ export class RespSession extends Session {
       this.#held = undefined;
       const isTaken = this.isSentinel && !isSentinelCommand(argv[0])
         ? this.#server.answers.unresolved(this, argv, unknownCommand(argv))
-        : this.#server.execute(this, argv);
+        : this.#server.execute(this, argv, true);
       if (!isTaken) {
         this.#held = argv;
         break;

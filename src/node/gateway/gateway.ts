@@ -8,6 +8,8 @@ import { keySlot } from "../../base/slots.ts";
 import { HTTP_BODY_BYTES_MAX } from "../../constants.ts";
 import type { ConnectionLimits } from "../../listeners/connection_limit.ts";
 import type { ConsoleServices } from "../../listeners/console/api.ts";
+import { commandMemoryBytes } from "../../commands/memory_limit.ts";
+import type { OtherHosts } from "../../listeners/client_port.ts";
 import { ConsoleFiles } from "../../listeners/console/files.ts";
 import { HttpApp } from "../../listeners/http_app.ts";
 import type { HttpExecutor } from "../../listeners/http/types.ts";
@@ -32,6 +34,7 @@ import type { NodeCore } from "../core.ts";
 const ANSWER_SENT_MS = 400;
 
 export interface HttpGatewayOptions {
+  readonly otherHosts?: OtherHosts;
   readonly config: ServeConfig;
   readonly core: NodeCore;
   readonly execute: HttpExecutor["execute"];
@@ -126,6 +129,7 @@ export class HttpGateway {
       servers.push(
         await HttpServer.listen({
           host,
+          otherHosts: options.otherHosts,
           port,
           tls,
           scheduler,
@@ -194,6 +198,7 @@ function restoreOptionsOf(
     place: backup,
     clusterId: () => storage.log.identity?.clusterId,
     shardOf: (key) => shards.owns(keySlot(key)) ? undefined : shards.ownerOf(keySlot(key)),
+    commandMemoryBytes: () => commandMemoryBytes(storage.metadata.settings),
     data,
     driver,
     logger,

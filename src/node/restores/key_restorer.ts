@@ -34,6 +34,8 @@ export interface KeyRestorerOptions extends KeyWriterOptions {
   readonly clusterId: () => string | undefined;
   /** The shard that owns a key; undefined if it is this one. */
   readonly shardOf?: (key: Bytes) => string | undefined;
+  /** The value of `command-memory-limit`. */
+  readonly commandMemoryBytes: () => number;
   /** The node's data directory. */
   readonly data: string;
   readonly driver: ServeConfig["sqliteDriver"];
@@ -78,6 +80,8 @@ export class KeyRestorer implements KeyRestores {
         ...taskOf(this.#options, join(data, DIRECTORY + id)),
         selection: { until, cluster, chain, target: clusterId() },
         pattern: key,
+        // JSON has no infinity.
+        limitBytes: Math.min(this.#options.commandMemoryBytes(), Number.MAX_SAFE_INTEGER),
         db,
       }));
     return undefined;
@@ -138,6 +142,7 @@ export class KeyRestorer implements KeyRestores {
     } catch (error) {
       if (isMine()) this.#end("failed", messageOf(error));
     }
+    await this.#writer.dropIncomplete();
     await reader?.end();
     if (this.#reader === reader) this.#reader = undefined;
     rmSync(task.path, { recursive: true, force: true, maxRetries: 10 });
@@ -164,9 +169,15 @@ export class KeyRestorer implements KeyRestores {
         this.#update({ phase: found.keys === 0 ? "done" : "found", moment, found });
         return void this.#giveUpLater(state.id);
       }
-      case "values": {
+      case "values":
+      case "part": {
         const { existing = "keep", written } = state;
-        const more = await this.#writer.write(values, existing, this.#access(), isMine);
+        const more = await this.#writer[word === "part" ? "writePart" : "write"](
+          values,
+          existing,
+          this.#access(),
+          isMine,
+        );
         // The written keys are reported after a cancellation too.
         if (this.#state.id !== state.id) return;
         this.#update({
@@ -178,7 +189,7 @@ export class KeyRestorer implements KeyRestores {
           problems: [...state.problems ?? [], ...more.problems].slice(0, PROBLEMS_MAX),
         });
         if (more.failure !== undefined) return this.#end("failed", more.failure);
-        return this.#reader?.order("next");
+        return this.#reader?.order("next", more.answer);
       }
       case "end":
         return this.#end("done");

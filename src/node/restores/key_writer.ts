@@ -1,11 +1,13 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
+import { isTooMuchMemory } from "../../commands/memory_limit.ts";
 import type { Existing, RestoreState } from "../../listeners/console/restore_state.ts";
 import type { Access, HttpUsers } from "../../listeners/http/auth.ts";
 import { runIfUnchanged } from "../../listeners/http/transaction.ts";
 import type { HttpExecutor } from "../../listeners/http/types.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { VERSION_NAME } from "../../server/clients/versions.ts";
+import { temporaryOf } from "./task.ts";
 
 /** This many keys are shown before they are written. */
 const SHOWN_KEYS = 20;
@@ -15,6 +17,7 @@ const IS_PASSING = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN) /;
 const IS_FINAL = /^(CLUSTERDOWN|TRYAGAIN|LOADING|BUSY|STALE|UNKNOWN|SHUTDOWN|MISCONF|OOM) /;
 /** Stands for the conflict of a key, which then is kept like one that RESTORE does not replace. */
 const CHANGED = new ErrorReply("BUSYKEY the key has changed");
+const INTERRUPTED = new ErrorReply("the outcome of a part is unknown: restore the key again");
 const RETRY_MS = 250;
 /** The longest wait for a cluster without a leader. */
 const RETRY_TIMEOUT_MS = 120_000;
@@ -29,6 +32,8 @@ type Found = NonNullable<RestoreState["found"]>;
 /** A key to restore. */
 interface Value {
   readonly key: Bytes;
+  /** Its position in the message. */
+  readonly position: number;
   readonly command: readonly Bytes[];
   /** The version that it must have; undefined: the command alone decides. */
   readonly version: number | undefined;
@@ -42,11 +47,23 @@ export interface Written {
   readonly problems: readonly string[];
   /** The error that ends the restore. */
   readonly failure: string | undefined;
+  /** The numbers for the process that reads the backup: see task.ts. */
+  readonly answer: readonly number[];
 }
+
+const NOTHING: Written = {
+  keys: 0,
+  kept: 0,
+  refused: 0,
+  problems: [],
+  failure: undefined,
+  answer: [],
+};
 
 /** Looks up and writes keys in the cluster, with the permissions of the user. */
 export class KeyWriter {
   readonly #options: KeyWriterOptions;
+  #incomplete: { readonly db: number; readonly key: Bytes } | undefined;
 
   constructor(options: KeyWriterOptions) {
     this.#options = options;
@@ -111,22 +128,79 @@ export class KeyWriter {
       const version = existing === "unchanged" && seen !== "0" ? Number(seen) : undefined;
       const command = ["RESTORE", key, expiry, payload, "ABSTTL"];
       if (existing === "replace" || version !== undefined) command.push("REPLACE");
-      if (this.#mayWrite(access, db, key)) allowed.push({ key, command, version });
-      else refuse(key, "this user may not write it");
+      if (this.#mayWrite(access, db, key)) {
+        allowed.push({ key, position: at / 4, command, version });
+      } else refuse(key, "this user may not write it");
     }
     const user = typeof access === "string" ? undefined : access.user;
     const replies = await retrying(allowed, (left) => this.#restore(left, db, user), goesOn);
     let kept = 0;
+    const tooLarge: number[] = [];
     replies.forEach((reply, at) => {
       if (!(reply instanceof ErrorReply)) return;
-      const { key } = allowed[at];
+      const { key, position } = allowed[at];
+      if (isTooMuchMemory(reply)) return tooLarge.push(position);
       if (!reply.text.startsWith("BUSYKEY ")) return refuse(key, utf8Decode(reply.text));
       kept++;
       if (existing === "unchanged") problems.push(`${utf8Decode(key)}: changed since the preview`);
     });
-    const last = replies.find((reply) => reply instanceof ErrorReply && IS_FINAL.test(reply.text));
+    const last = replies.find((reply) => reply instanceof ErrorReply && isFinal(reply));
     const failure = last instanceof ErrorReply ? utf8Decode(last.text) : undefined;
-    return { keys: values.length / 4 - kept - refused, kept, refused, problems, failure };
+    const keys = values.length / 4 - kept - refused - tooLarge.length;
+    return { keys, kept, refused, problems, failure, answer: tooLarge };
+  }
+
+  /** Carries out a step of a value that is restored in parts: see task.ts. */
+  async writePart(
+    [database, key, seen, step, ...words]: readonly Bytes[],
+    existing: Existing,
+    access: Access,
+    goesOn: () => boolean,
+  ): Promise<Written> {
+    const [db, temporary] = [Number(database), temporaryOf(key)];
+    const version = existing === "unchanged" && seen !== "0" ? Number(seen) : undefined;
+    const replaces = existing === "replace" || version !== undefined;
+    const run = async (command: readonly Bytes[], version?: number) => {
+      const once = async (left: readonly Value[]) =>
+        (await this.#restore(left, db, undefined)).map((reply) =>
+          // A part must not be added twice.
+          reply instanceof ErrorReply && reply.text.startsWith("UNKNOWN ") ? INTERRUPTED : reply
+        );
+      return (await retrying([{ key, position: 0, command, version }], once, goesOn))[0];
+    };
+    let reply: Reply = null;
+    if (!this.#mayWrite(access, db, key)) reply = new ErrorReply("this user may not write it");
+    else if (step === "add") reply = await run(words);
+    else if (step === "begin") {
+      this.#incomplete = { db, key: temporary };
+      reply = !replaces && await run(["EXISTS", key]) === 1
+        ? CHANGED
+        : await run(["DEL", temporary]);
+    } else {
+      if (words[0] !== "0") reply = await run(["PEXPIREAT", temporary, words[0]]);
+      if (!(reply instanceof ErrorReply)) {
+        reply = await run([replaces ? "RENAME" : "RENAMENX", temporary, key], version) || CHANGED;
+      }
+    }
+    if (!(reply instanceof ErrorReply) && step !== "end") return NOTHING;
+    await this.dropIncomplete();
+    const done = { ...NOTHING, answer: [1] };
+    if (!(reply instanceof ErrorReply)) return { ...done, keys: 1 };
+    const [name, text] = [utf8Decode(key), utf8Decode(reply.text)];
+    if (reply === CHANGED) {
+      const problems = existing === "unchanged" ? [`${name}: changed since the preview`] : [];
+      return { ...done, kept: 1, problems };
+    }
+    const failure = isFinal(reply) ? text : undefined;
+    return { ...done, refused: 1, problems: [`${name}: ${text}`], failure };
+  }
+
+  /** Deletes the parts of a value that is not complete. */
+  async dropIncomplete(): Promise<void> {
+    if (this.#incomplete === undefined) return;
+    const { db, key } = this.#incomplete;
+    this.#incomplete = undefined;
+    await this.#options.execute([["DEL", key]], { db });
   }
 
   /** Each key with a version has a transaction of its own. The other keys share a pipeline. */
@@ -153,6 +227,10 @@ export class KeyWriter {
     const isAllowed = (argv: readonly Bytes[]) => users.refusal(access, argv, db) === undefined;
     return isAllowed(["restore", key, "0", ""]) && (db === 0 || isAllowed(["select", `${db}`]));
   }
+}
+
+function isFinal(error: ErrorReply): boolean {
+  return IS_FINAL.test(error.text) && !isTooMuchMemory(error);
 }
 
 /** Gets a reply for each item, and retries those that fail with a temporary error. */

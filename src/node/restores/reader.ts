@@ -4,6 +4,8 @@ import process from "node:process";
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
+import { rebuild } from "../../commands/keys/rebuild.ts";
+import { WHOLE_VALUE_SHARE } from "../../commands/memory_limit.ts";
 import { withFooter } from "../../commands/rdb/footer.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { lowerPriority } from "../../runtime/priority.ts";
@@ -18,7 +20,7 @@ import { SavedKeys, type SavedName } from "./saved_keys.ts";
 import { KeyVersions } from "./key_versions.ts";
 import { restoreShards } from "./shards/restore_shards.ts";
 import { shardsInLocation } from "./shards/sources.ts";
-import type { RestoreOrder, RestoreTask } from "./task.ts";
+import { type RestoreOrder, type RestoreTask, temporaryOf } from "./task.ts";
 
 /** The number of values that are sent together; fewer when they are large. */
 const BATCH_KEYS = 500;
@@ -124,7 +126,7 @@ async function sendKeys(
   await withEach(({ storage }) => sendValues(storage, { ...task, orders }, seen));
 }
 
-type Search = Pick<RestoreTask, "pattern" | "db"> & { readonly orders: Orders };
+type Search = Pick<RestoreTask, "pattern" | "db" | "limitBytes"> & { readonly orders: Orders };
 
 function isGone({ expireAtMs = Infinity }: SavedName): boolean {
   return expireAtMs <= Date.now();
@@ -154,25 +156,43 @@ async function sendNames(
 
 async function sendValues(
   storage: NodeStorage,
-  { pattern, db, orders }: Search,
+  search: Search,
   seen: Iterator<readonly number[]>,
 ): Promise<void> {
+  const { pattern, db, orders, limitBytes = Infinity } = search;
+  const partBytes = limitBytes * WHOLE_VALUE_SHARE;
   const saved = new SavedKeys(storage);
   for (const page of saved.pages(pattern, db)) {
     const versions: readonly number[] = seen.next().value;
-    let batch: Bytes[] = [];
-    let bytes = 0;
+    const sendLarge = async (at: number) => {
+      const { key, value, expireAtMs = 0 } = saved.readLarge(page[at]);
+      const head = ["part", String(page[at].db), key, String(versions[at] ?? 0)];
+      if ((await orders.after(...head, "begin")).length > 0) return;
+      for (const command of rebuild(temporaryOf(key), value, partBytes)) {
+        if ((await orders.after(...head, "add", ...command)).length > 0) return;
+      }
+      await orders.after(...head, "end", String(expireAtMs));
+    };
+    let [batch, positions, bytes]: [Bytes[], number[], number] = [[], [], 0];
     const flush = async () => {
-      if (batch.length > 0) await orders.after("values", String(page[0].db), ...batch);
+      const tooLarge = batch.length > 0
+        ? await orders.after("values", String(page[0].db), ...batch)
+        : [];
+      for (const at of tooLarge) await sendLarge(positions[at]);
       // The values that were read are not needed again.
       if (bytes >= BATCH_BYTES) storage.ops.reload();
-      batch = [];
-      bytes = 0;
+      [batch, positions, bytes] = [[], [], 0];
     };
     for (const [at, name] of page.entries()) {
       if (isGone(name)) continue;
-      const { key, content, version, expireAtMs = 0 } = saved.read(name);
+      const whole = saved.isLarge(name, partBytes) ? undefined : saved.read(name);
+      if (whole === undefined || whole.content.length > limitBytes) {
+        await sendLarge(at);
+        continue;
+      }
+      const { key, content, version, expireAtMs = 0 } = whole;
       batch.push(key, String(expireAtMs), withFooter(content, version), String(versions[at] ?? 0));
+      positions.push(at);
       bytes += key.length + content.length;
       if (bytes >= BATCH_BYTES || batch.length >= 4 * BATCH_KEYS) await flush();
     }

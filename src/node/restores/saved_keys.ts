@@ -4,6 +4,8 @@ import { Prng } from "../../base/prng.ts";
 import { DataContext } from "../../commands/data_context.ts";
 import { globMatches } from "../../commands/glob.ts";
 import { valueOf } from "../../commands/keys/dump.ts";
+import { type LazyValue, lazyValueOf } from "../../commands/keys/rebuild.ts";
+import { WHOLE_VALUE_SHARE } from "../../commands/memory_limit.ts";
 import type { RdbKey } from "../../commands/rdb/file_reader.ts";
 import { versionOf, writeValue } from "../../commands/rdb/write.ts";
 import { resolve } from "../../commands/table.ts";
@@ -20,6 +22,9 @@ import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 /** The number of keys that one page examines. */
 const PAGE_KEYS = 1000;
 
+/** A larger value is never sent whole. */
+const WHOLE_BYTES_MAX = 32 * 2 ** 20;
+
 /** A key of restored data, without its value. */
 export interface SavedName {
   readonly db: number;
@@ -27,6 +32,12 @@ export interface SavedName {
   readonly type: RdbKey["type"];
   /** Unix time in milliseconds; undefined if the key never expires. */
   readonly expireAtMs: number | undefined;
+}
+
+/** A key that is restored in parts. Its value is read as they are sent. */
+export interface LargeKey extends Omit<RdbKey, "kind" | "content" | "version"> {
+  readonly kind: "large key";
+  readonly value: LazyValue;
 }
 
 /**
@@ -71,23 +82,34 @@ export class SavedKeys {
     }
   }
 
+  /**
+   * Whether a key is better restored in parts of `partBytes`. Types whose parts Redis replicas do not
+   * receive are sent whole while that may succeed.
+   */
+  isLarge({ db, key, type }: SavedName, partBytes: number): boolean {
+    const record = this.#context.findInDatabase(db, key)!;
+    const bytes = record.long?.length ?? record.dataBytes ?? 0;
+    const share = /^(list|set|zset|hash)$/.test(type) ? 1 : WHOLE_VALUE_SHARE;
+    return bytes > Math.min(partBytes / share, WHOLE_BYTES_MAX);
+  }
+
   /** The key with its value, as RESTORE takes it. */
-  read({ db, key, type }: SavedName): RdbKey {
-    const context = this.#context;
-    context.db = db;
-    const value = valueOf(context, key, context.find(key)!);
-    const content = writeValue(value);
+  read(name: SavedName): RdbKey {
+    const described = this.#described(name);
+    const value = valueOf(this.#context, name.key, this.#context.find(name.key)!);
+    return { kind: "key", ...described, content: writeValue(value), version: versionOf(value) };
+  }
+
+  readLarge(name: SavedName): LargeKey {
+    const described = this.#described(name);
+    const value = lazyValueOf(this.#context, name.key, this.#context.find(name.key)!);
+    return { kind: "large key", ...described, value };
+  }
+
+  /** It also selects the key's database. */
+  #described({ db, key, type }: SavedName): Omit<LargeKey, "kind" | "value"> {
     const timeMs = Number(this.reply(db, ["PEXPIRETIME", key]));
-    const expireAtMs = timeMs > 0 ? timeMs : undefined;
-    return {
-      kind: "key",
-      db: databaseNumber(db),
-      key,
-      type,
-      content,
-      version: versionOf(value),
-      expireAtMs,
-    };
+    return { db: databaseNumber(db), key, type, expireAtMs: timeMs > 0 ? timeMs : undefined };
   }
 
   /** As TYPE returns it. */
@@ -104,16 +126,19 @@ export class SavedKeys {
   }
 }
 
-/** The keys of restored data that match a pattern, as RESTORE takes them. */
+/** The keys of restored data that match a pattern, with their values. */
 export function* savedKeys(
   storage: NodeStorage,
   pattern: Bytes,
   database?: number,
   tenant?: TenantId,
-): Generator<RdbKey> {
+  partBytes = Infinity,
+): Generator<RdbKey | LargeKey> {
   const saved = new SavedKeys(storage);
   for (const page of saved.pages(pattern, database, tenant)) {
-    for (const name of page) yield saved.read(name);
+    for (const name of page) {
+      yield saved.isLarge(name, partBytes) ? saved.readLarge(name) : saved.read(name);
+    }
   }
 }
 

@@ -1,4 +1,3 @@
-import { renameSync } from "node:fs";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Definition } from "../../commands/search/index/schema.ts";
 import { parseTenantParameters } from "../../commands/tenant_admin/parameters.ts";
@@ -18,8 +17,11 @@ export interface SavedIndex {
   covers(key: Bytes): boolean;
 }
 
-/** What a tenant has besides its keys and functions. */
+/** What a tenant has besides its keys. */
 export interface SavedTenant {
+  readonly id: TenantId;
+  /** The code of its function libraries. */
+  readonly libraries: readonly Bytes[];
   readonly indexes: readonly Definition[];
   /** Its limits and settings, as TENANT ADD takes them. */
   readonly parameters: readonly Bytes[];
@@ -43,16 +45,13 @@ export function savedIndexes({ metadata }: NodeStorage, tenant: TenantId): Saved
     }));
 }
 
-/** Writes a tenant's keys and functions to an RDB file at `path`, and returns the rest of it. */
-export async function extractTenant(
-  storage: NodeStorage,
-  name: Bytes,
-  path: string,
-): Promise<SavedTenant> {
+/** Throws BackupError if there is no tenant of that name. */
+export function savedTenant(storage: NodeStorage, name: Bytes): SavedTenant {
   const id = savedTenantId(storage, name);
   const { limits, settings } = storage.metadata.tenants.withId(id)!;
-  renameSync((await storage.rdb.write(false, undefined, name)).path, path);
   return {
+    id,
+    libraries: storage.metadata.scripting.librariesOf(id).all.map(({ code }) => code),
     indexes: savedIndexes(storage, id).map(({ definition }) => definition),
     parameters: Object.entries({ ...limits, ...settings }).flatMap((pair) => {
       const parsed = parseTenantParameters(pair.map(String));

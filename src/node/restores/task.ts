@@ -1,4 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { inSlotOf } from "../../base/slots.ts";
+import { PARTS_SUFFIX } from "../../commands/rdb/runs.ts";
 import type { BackupLocation } from "../../server/config.ts";
 import type { SqliteDriverName } from "../../storage/sqlite/types.ts";
 import type { Selection } from "./selection.ts";
@@ -16,6 +18,8 @@ export interface RestoreTask {
   readonly pattern: Bytes;
   /** Absent: all databases. */
   readonly db?: number;
+  /** The value of `command-memory-limit`, if there is one. */
+  readonly limitBytes?: number;
   /** A new directory for the data of the moment. */
   readonly path: string;
   readonly driver: SqliteDriverName | "auto";
@@ -28,6 +32,9 @@ export interface RestoreTask {
  *   names DB (KEY TYPE)…                     keys that match; waits for "next" with their versions
  *   found INDEX TIME EXPIRED                 that were all; waits for "write"
  *   values DB (KEY EXPIRY PAYLOAD VERSION)…  what RESTORE takes, and that version; waits for "next"
+ *                                            with the positions of the values that are too large
+ *   part DB KEY VERSION STEP WORD…           a step of a large value: begin, add COMMAND or end
+ *                                            EXPIRY; waits for "next", with 1 if the key is done
  *   versions JSON                            the versions of a key, in place of the three above
  *   end                                      that were all
  *   failed REASON
@@ -35,3 +42,8 @@ export interface RestoreTask {
 
 /** The lines that the process waits for. */
 export type RestoreOrder = "next" | "write";
+
+/** The key under which the parts of a large value are assembled. */
+export function temporaryOf(key: Bytes): Bytes {
+  return inSlotOf(key, key + PARTS_SUFFIX);
+}

@@ -124,6 +124,19 @@ patch lua_cmsgpack.c '#define lua_pushunsigned(L, n) lua_pushnumber(L, n)' \
 patch lundump.c '(char)sizeof(size_t);' '(char)SIZE_BYTES;'
 patch ldump.c '  size_t size=' '  uint64_t size='
 patch ldump.c 'DumpVar(size,D);' 'DumpBlock(\&size,SIZE_BYTES,D);'
+# Since version 9, for tenants: the conversions of numbers, JSON and MessagePack.
+patch luaconf.h '#define lua_number2str(s,n) (' '&CONVERTS(WRITTEN_UNITS(n)), '
+patch lobject.c '\*result = lua_str2number(s, &endptr);' '& CONVERTS(PARSED_UNITS(*result, endptr - s));'
+patch lstrlib.c 'sprintf(buff, form, (double)luaL_checknumber(L, arg));' \
+  '& CONVERTS_IN(L, WRITTEN_UNITS(lua_tonumber(L, arg)));'
+patch lua_cjson.c '    len = fpconv_g_fmt(' '    CONVERTS_IN(l, WRITTEN_UNITS(num));\n&'
+patch lua_cjson.c 'token->value.number = fpconv_strtod(json->ptr, &endptr);' \
+  '& CONVERTS(PARSED_UNITS(token->value.number, endptr - json->ptr));'
+patch lua_cjson.c 'str = lua_tolstring(l, lindex, &len);' '& CONVERTS_IN(l, len);'
+patch lua_cjson.c 'switch (lua_type(l, -1)) {' 'CONVERTS_IN(l, 12); &'
+patch lua_cjson.c 'json.data = luaL_checklstring(l, 1, &json_len);' '& CONVERTS_IN(l, json_len >> 1);'
+patch lua_cjson.c 'switch (token->type) {' 'CONVERTS_IN(l, 4); &'
+patch lua_cmsgpack.c 'int t = lua_type(L,-1);' '& CONVERTS_IN(L, 8);'
 
 core=(lapi lcode ldebug ldo ldump lfunc lgc llex lmem lobject lopcodes lparser lstate lstring ltable
   ltm lundump lvm lzio strbuf fpconv lauxlib lbaselib lmathlib ltablib lstrlib lua_cjson lua_struct

@@ -38,6 +38,21 @@ void spend(struct lua_State *L, size_t units);
 /* Spends units that count only if set_budget() enabled them; the next check sees them. */
 extern int counts_more;
 #define MORE(units) (budget -= counts_more ? (int64_t)(units) : 0)
+/* The same for conversions of values, which count if set_budget() was given 2. */
+#define CONVERTS(units) (budget -= counts_more > 1 ? (int64_t)(units) : 0)
+/* It also checks the budget, since one call may convert any number of values. */
+#define CONVERTS_IN(L, units) (counts_more > 1 ? spend(L, units) : (void)0)
+/* The C library converts a number to or from text in a time that grows with its exponent. */
+static inline size_t exponent_units(double n) {
+  union {
+    double number;
+    uint64_t bits;
+  } as = {n};
+  int exponent = (int)(as.bits >> 52 & 0x7ff) - 1023;
+  return n == 0 || exponent == 1024 ? 0 : exponent < 0 ? -exponent : exponent;
+}
+#define WRITTEN_UNITS(n) (80 + exponent_units(n))
+#define PARSED_UNITS(n, length) (4 * (size_t)(length) + 3 * exponent_units(n) / 2)
 /* Beyond this below zero nothing is allocated any more. */
 #define BUDGET_GRACE (1 << 20)
 /* The buffer through which values go in and out. */

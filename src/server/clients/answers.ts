@@ -105,14 +105,33 @@ export class Answers {
 
   /** Runs a local command. Returns false if commands of the session in progress come first. */
   runLocal(session: Session, command: LocalCommand, argv: readonly Bytes[]): boolean {
-    if (!session.idle && !(command.ignoresEarlierCommands && session.mayAnswerLater)) return false;
+    const isEarly = !session.idle;
+    if (
+      isEarly && !(session.mayAnswerLater && (command.ignoresEarlierCommands || command.runsInTurn))
+    ) {
+      return false;
+    }
     session.lastActiveMs = this.nowMs;
     session.lastCommand = command.name;
     this.metrics.countRequest(session.traffic);
-    const { clock, fatal } = this.#options;
-    const startMs = clock.monotonicMs();
     const isSkipped = session.replyMode === "skip" && command.name !== "client|reply";
     if (session.replyMode === "skip") session.replyMode = "on";
+    if (isEarly && command.runsInTurn) {
+      const bytes = argv.reduce((sum, word) => sum + word.length, 0);
+      session.runLater(() => this.#run(session, command, argv, isSkipped, deliverNow), bytes);
+    } else this.#run(session, command, argv, isSkipped, deliver);
+    return true;
+  }
+
+  #run(
+    session: Session,
+    command: LocalCommand,
+    argv: readonly Bytes[],
+    isSkipped: boolean,
+    give: typeof deliver,
+  ): void {
+    const { clock, fatal } = this.#options;
+    const startMs = clock.monotonicMs();
     this.ownMessages.begin(session);
     const reply = command.run({ client: session, node: this.#options.node(session) }, argv);
     if (this.onBegin !== undefined) this.onBegin(session, command, argv);
@@ -123,21 +142,20 @@ export class Answers {
       this.#report(session, command, argv, ranMs, value);
       this.touch(session);
       // Pub/sub messages are delivered whatever CLIENT REPLY says.
-      if (!silent || value instanceof SequenceReply) deliver(session, value);
+      if (!silent || value instanceof SequenceReply) give(session, value);
     };
     if (!(reply instanceof Promise)) {
       finish(reply, ranMs);
-      this.ownMessages.end();
-      return true;
+      return this.ownMessages.end();
     }
     this.ownMessages.end();
     session.localBegins();
     reply.then((value) => {
       session.localEnds();
+      if (value instanceof Moved) value = this.#options.redirect(session, value);
       finish(value, clock.monotonicMs() - startMs);
       session.subscription?.confirmed();
     }).catch(fatal);
-    return true;
   }
 
   /** Notes that a command of an EXEC ran since `startMs`. Returns the monotonic clock. */
@@ -207,7 +225,11 @@ export class Answers {
     const isHeard = !pending.silent && !session.localRunning;
     if (isHeard && session.deliver(reply, onNoSpace) === false) return false;
     const waiting = session.answered();
-    for (let i = 0; i < waiting.length; i++) session.deliver(waiting[i]);
+    for (let i = 0; i < waiting.length; i++) {
+      const next = waiting[i];
+      if (typeof next === "function") next();
+      else session.deliver(next);
+    }
     this.touch(session);
     if (command.isStep) return true;
     // The user lost a permission while the command waited, so it did not run.
@@ -262,6 +284,10 @@ export class Answers {
 /** Delivers a reply after those of the commands in progress. */
 function deliver(session: Session, reply: Reply): void {
   if (!session.answerLater(reply)) session.deliver(reply);
+}
+
+function deliverNow(session: Session, reply: Reply): void {
+  session.deliver(reply);
 }
 
 function isDenial(reply: Reply): reply is ErrorReply {

@@ -2,20 +2,23 @@ import { assert } from "../../base/assert.ts";
 import { PIPELINE_DEPTH_MAX, SESSION_LOG_BYTES_MAX } from "../../constants.ts";
 import type { Reply } from "../../resp/reply.ts";
 
-/** A reply that must wait until `after` replies to earlier commands have been delivered. */
+/** A reply, or a local command that gives one. */
+type Ready = Reply | (() => void);
+
+/** What must wait until `after` replies to earlier commands have been delivered. */
 interface ReadyReply {
   readonly after: number;
-  readonly reply: Reply;
+  readonly reply: Ready;
 }
 
-const NONE: readonly Reply[] = [];
+const NONE: readonly Ready[] = [];
 
 /**
  * The commands of one client that are in progress. They are answered in order, by a rule on what
  * may be in progress at once: only reads, or only commands in the log (each of which completes in
  * order), or one local command. `Server.execute` refuses what breaks the rule until the rest is
  * done. Local commands that need nothing of the others (PING, MULTI) run at once, and their replies
- * wait.
+ * wait. Those that need nothing of later ones (PUBLISH) run in their turn, and hold nothing back.
  *
  * EXEC and a blocked command count as local from their beginning to their reply; the steps of an
  * EXEC are reads and log commands beside it.
@@ -32,6 +35,8 @@ export class InProgress<T> {
   #deferred: T[] = [];
   /** Replies that wait for those of earlier commands. */
   #ready: ReadyReply[] = [];
+  /** The size of the commands among them, counted since there were none. */
+  #readyBytes = 0;
   /** The number of replies given so far to commands that were in progress. */
   #answered = 0;
 
@@ -81,23 +86,31 @@ export class InProgress<T> {
 
   /** Whether a command may run now whose reply comes after those of the commands in progress. */
   get mayAnswerLater(): boolean {
-    return !this.#isLocal && this.#ready.length < PIPELINE_DEPTH_MAX;
+    return !this.#isLocal && this.#ready.length < PIPELINE_DEPTH_MAX &&
+      this.#readyBytes < SESSION_LOG_BYTES_MAX;
   }
 
   /** Takes a reply to give after those of the commands in progress. False if there are none. */
-  answerLater(reply: Reply): boolean {
+  answerLater(reply: Ready): boolean {
     const before = this.#reads + this.#logged;
     if (before === 0) return false;
     this.#ready.push({ after: this.#answered + before, reply });
     return true;
   }
 
+  /** Takes a local command to run after those in progress, of which there must be some. */
+  runLater(run: () => void, bytes: number): void {
+    this.#readyBytes += bytes;
+    assert(this.answerLater(run), "a command waits only for others");
+  }
+
   /** A command in progress has got its reply. Returns the replies that come next. */
-  answered(): readonly Reply[] {
+  answered(): readonly Ready[] {
     this.#answered++;
     if (this.#ready.length === 0) return NONE;
     const later = this.#ready.findIndex(({ after }) => after > this.#answered);
     const next = this.#ready.splice(0, later < 0 ? this.#ready.length : later);
+    if (this.#ready.length === 0) this.#readyBytes = 0;
     return next.map(({ reply }) => reply);
   }
 

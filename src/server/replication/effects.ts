@@ -175,6 +175,10 @@ export class Effects implements EffectsView, TouchListener {
       : encodeRequest(["MULTI"]) + commands.join("") + encodeRequest(["EXEC"]);
   }
 
+  cannotReplicate(db: number, reason: string): void {
+    if (traitsIn(db).reachesReplicas) this.#failure ??= new Error(reason);
+  }
+
   selectAnew(): void {
     this.#db = -1;
   }

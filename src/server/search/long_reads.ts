@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
+import { keySlot } from "../../base/slots.ts";
 import { mayReadAllKeys, mayReadKey } from "../../commands/acl/check.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
@@ -14,6 +15,7 @@ import {
   type TaskContext,
 } from "../../commands/search/task.ts";
 import type { Budget, SearchView } from "../../commands/search/view.ts";
+import { Moved } from "../../commands/sharding/rules.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { measured } from "../../resp/reply_slices.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
@@ -58,7 +60,10 @@ interface Running {
   readonly timeoutMs: number;
   readonly deadlineMs: number;
   readonly resolve: (reply: Reply) => void;
+  readonly wasSharded: boolean;
   task: Task<Reply> | undefined;
+  /** The identity of the database when the task began. */
+  database?: object;
   heldBytes: number;
 }
 
@@ -123,6 +128,7 @@ export class LongReads implements SearchView {
   async #runInSlices(session: Session, read: LongRead): Promise<Reply> {
     const { clock, submit, requestTimeoutMs } = this.#options;
     const startMs = clock.monotonicMs();
+    const wasSharded = this.#options.ops.shards.isSharded;
     const inner = new InnerSession(submit, session.db, startMs);
     inner.consistency = session.consistency;
     const [reached] = await inner.run([[readPoint(read), ["dbsize"]]]);
@@ -130,7 +136,16 @@ export class LongReads implements SearchView {
     const timeoutMs = read.timeoutMs ?? requestTimeoutMs;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     return await new Promise((resolve) => {
-      this.#add({ session, read, timeoutMs, deadlineMs, resolve, task: undefined, heldBytes: 0 });
+      this.#add({
+        session,
+        read,
+        timeoutMs,
+        deadlineMs,
+        resolve,
+        wasSharded,
+        task: undefined,
+        heldBytes: 0,
+      });
     });
   }
 
@@ -178,8 +193,19 @@ export class LongReads implements SearchView {
     if (running.task !== undefined && nowMs > running.deadlineMs) {
       return timedOut(running.timeoutMs, running.read.remedy);
     }
+    const { ops } = this.#options;
+    const { key } = running.read;
+    if (ops.shards.isSharded) {
+      if (key === undefined && !running.wasSharded) return NOW_SHARDED;
+      if (key !== undefined && !ops.shards.owns(keySlot(key))) return new Moved(keySlot(key));
+    }
     try {
-      const step = (running.task ??= this.#start(running)).next();
+      // After a flush, a swap or a snapshot, nothing that the task holds is valid.
+      const database = ops.identity(running.session.db);
+      const isOutdated = running.task !== undefined && running.database !== database;
+      running.database = database;
+      running.task ??= this.#start(running);
+      const step = isOutdated ? running.task.throw(new Outdated()) : running.task.next();
       if (step.done) return step.value;
       if (step.value === "idle") this.#options.clock.after(IDLE_MS, () => this.#add(running));
       else this.#add(running);
@@ -241,6 +267,8 @@ export class LongReads implements SearchView {
 const BUSY = new ErrorReply(
   "TRYAGAIN the searches that run together have used up 'command-memory-limit'",
 );
+
+const NOW_SHARDED = new ErrorReply("TRYAGAIN the cluster has become a shard during the query");
 
 const TOO_MUCH_WORK =
   `The searches of a transaction may take ${TRANSACTION_STEPS_MAX} steps of work: narrow ` +

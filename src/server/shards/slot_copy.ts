@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { keySlot, slotMask, type SlotRange } from "../../base/slots.ts";
+import { commandMemoryBytes } from "../../commands/memory_limit.ts";
 import { PIECE_BYTES } from "../../constants.ts";
 import { isInternal } from "../../storage/databases.ts";
 import type { RawKey, RawObserver } from "../../storage/keys/raw_keys.ts";
@@ -15,6 +16,8 @@ import type { ShardOptions } from "./options.ts";
 
 /** With its last item, a chunk of this share of a piece mostly still fits into one. */
 const CHUNK_SHARE = 3 / 4;
+/** Short elements take many times their size while the target applies a chunk. */
+const CHUNK_MEMORY_SHARE = 1 / 20;
 /** The scan for a chunk assumes keys of this size. */
 const KEY_BYTES = 96;
 /** With this many unsent keys and entries, writers are slowed down, and then the copy fails. */
@@ -81,7 +84,10 @@ export class SlotCopy implements RawObserver {
   ) {
     this.#ops = ops;
     this.#idempotency = metadata.idempotency;
-    this.#chunkBytes = pieceBytes * CHUNK_SHARE;
+    this.#chunkBytes = Math.min(
+      pieceBytes * CHUNK_SHARE,
+      commandMemoryBytes(metadata.settings) * CHUNK_MEMORY_SHARE,
+    );
     this.#mask = slotMask(slots);
     this.#shift = shift;
     this.#index = ops.applied.index;

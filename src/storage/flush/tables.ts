@@ -1,6 +1,7 @@
 import { pushAll } from "../../base/arrays.ts";
 import { assert } from "../../base/assert.ts";
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
+import { ReadAhead } from "./read_ahead.ts";
 import { CheckedTable, HEAD_COLUMNS } from "../checksums/checked_table.ts";
 import { keyChecksum, keyHead } from "../checksums/checksum.ts";
 import { PERMANENT_DATABASES } from "../databases.ts";
@@ -11,13 +12,15 @@ import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import { readPragma } from "../sqlite/open.ts";
 import { timeFromSql } from "../sqlite/time.ts";
 import { type SqlDatabase, type SqlRow, type SqlValue } from "../sqlite/types.ts";
-import type { KeyType } from "../types.ts";
+import type { KeyType, SearchRequest } from "../types.ts";
 import { NO_OFFSETS, type WallOffsets } from "../wall_offsets.ts";
 import { detailsFromSql, type StoredDetails } from "./details.ts";
 import { PageRows } from "./page_rows.ts";
 import { RowsByName } from "./rows_by_name.ts";
 import { SampledRows } from "./sampled_rows.ts";
 import { prepareSchema, STATE_FORMAT } from "./schema.ts";
+
+type ScannedRow = ScannedKey & { readonly id: number };
 
 /** A row of `keys`. `id` counts within the slot: it is SCAN's cursor, not the row id. */
 export interface StoredKey {
@@ -99,6 +102,7 @@ export class StateTables {
   readonly #neighbors;
   readonly #page;
   readonly #pageDown;
+  readonly #search;
   readonly #expiriesAt;
   readonly #expiriesAfter;
   readonly #dropDatabase;
@@ -109,6 +113,11 @@ export class StateTables {
   #pageBytes: number | undefined;
 
   /** Takes an open connection, and creates or checks its tables. */
+  /** The keys by descending id. Clear it when a flush is committed. */
+  readonly down: ReadAhead<ScannedRow> = new ReadAhead((slot, before, limit) =>
+    this.#readDown(slot, before, limit)
+  );
+
   constructor(sql: SqlDatabase) {
     assert(prepareSchema(sql) === STATE_FORMAT, "an older state.db is converted before it is used");
     this.sql = sql;
@@ -135,6 +144,10 @@ export class StateTables {
     const heads = `SELECT ${HEAD_COLUMNS} FROM keys `;
     this.#page = sql.prepare(heads + `WHERE rowid > ${ROW_ID} ORDER BY rowid LIMIT +?`);
     this.#pageDown = sql.prepare(heads + `WHERE rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`);
+    this.#search = sql.prepare(
+      heads + `WHERE rowid < ${ROW_ID} AND rowid >= ${ROW_ID} ` +
+        "AND instr(CAST(key AS BLOB), ?) > 0 ORDER BY rowid DESC LIMIT +?",
+    );
     // There are two statements so that both use the index. `(due_at_ms, id) > (?, ?)` would skip
     // all earlier keys with the same time on each read.
     this.#expiriesAt = sql.prepare(
@@ -215,8 +228,18 @@ export class StateTables {
   }
 
   /** Up to `limit` keys with an id below `before`, descending. */
-  pageDown(slot: number, before: number, limit: number): (ScannedKey & { readonly id: number })[] {
+  #readDown(slot: number, before: number, limit: number): ScannedRow[] {
     const rows = this.#pageDown.all(slot, before, Math.min(limit, before));
+    return this.#scanned(rows, slot, before);
+  }
+
+  /** Up to `count` keys of a range of ids whose names have a part, descending. */
+  search(slot: number, { before, from, part, count }: SearchRequest): ScannedRow[] {
+    const rows = this.#search.all(slot, before, slot, from, toBuffer(part), count);
+    return this.#scanned(rows, slot, before);
+  }
+
+  #scanned(rows: SqlRow[], slot: number, before: number): ScannedRow[] {
     return this.#within(rows, slot, before).map((row) => ({
       id: Number(row.id),
       key: bytesFromSql(row.key),

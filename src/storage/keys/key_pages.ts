@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { type CacheRecord, TREE } from "../cache/record.ts";
 import type { StateTables } from "../flush/tables.ts";
 import type { ScannedKey, ScanPage } from "../redis_operations.ts";
-import type { KeyType, Page, PageRequest } from "../types.ts";
+import type { KeyType, Page, PageRequest, SearchRequest } from "../types.ts";
 import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts";
 
 /** The number of rows per read after many rows turned out to be deleted. */
@@ -48,7 +48,7 @@ export class KeyPages {
     let gaps = 0;
     let limit = count - found.length + 1;
     for (let from = Math.min(before, storedLastId + 1);;) {
-      const rows = this.#tables.pageDown(this.#slot, from, limit);
+      const rows = this.#tables.down.page(this.#slot, from, limit);
       for (const row of rows) {
         const record = this.#records.peek(row.key);
         if (record !== undefined && record.id !== row.id) {
@@ -56,13 +56,41 @@ export class KeyPages {
           continue;
         }
         if (found.length === count) return { next, found };
-        found.push(record === undefined ? row : scannedKey(record));
+        const { type, expireAtMs } = record ?? row;
+        found.push({ key: row.key, type, expireAtMs });
         next = row.id;
       }
       if (rows.length < limit) return { next: 0, found };
       from = rows[rows.length - 1].id;
       limit = ROWS_MORE;
     }
+  }
+
+  /** See RedisOperations.search. */
+  search({ before, from, part, count }: SearchRequest): Page<ScannedKey> {
+    const { lastId, storedLastId } = this.#created;
+    const found: ScannedKey[] = [];
+    for (let id = Math.min(before - 1, lastId); id > storedLastId && id >= from; id--) {
+      const record = this.#created.at(id);
+      if (record === undefined || !record.name.includes(part)) continue;
+      if (found.push(scannedKey(record)) === count) return { next: id, found };
+    }
+    for (let end = Math.min(before, storedLastId + 1); end > from;) {
+      const rows = this.#tables.search(this.#slot, { before: end, from, part, count });
+      for (const row of rows) {
+        const record = this.#records.peek(row.key);
+        if (record !== undefined && record.id !== row.id) continue;
+        const key = record === undefined ? row : scannedKey(record);
+        if (found.push(key) === count) return { next: row.id, found };
+      }
+      end = rows.length < count ? from : rows[count - 1].id;
+    }
+    return { next: from > 1 ? from : 0, found };
+  }
+
+  /** A flush has changed the rows. */
+  committed(): void {
+    this.#tables.down.clear();
   }
 
   /** The types and sizes of up to `limit` keys, the newest first. */

@@ -32,7 +32,7 @@ export interface KeyspaceContext extends ValueContext {
   readonly tables: StateTables;
   readonly ledger: Ledger;
   readonly keyspaces: { noteChange(keyspace: Keyspace): void };
-  readonly labels: { changed(keyspace: Keyspace, key: Bytes): void };
+  readonly labels: Record<"changed" | "renamed", (keyspace: Keyspace, key: Bytes) => void>;
   /** Called before a key changes. `isReplaced`: it is created, overwritten or deleted. */
   readonly willChange?: (db: number, record: CacheRecord, isReplaced: boolean) => void;
   /** Called at each change of a key. */
@@ -336,7 +336,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.setNextExpiry(renamed, nextExpiryMs);
     this.#cache.attach(renamed, attachment);
     this.dataBytes += renamed.dataBytes;
-    if (type === TIME_SERIES) this.labelsChanged(toKey);
+    if (type === TIME_SERIES) this.context.labels.renamed(this, toKey);
   }
 
   labelsChanged(key: Bytes): void {
@@ -445,6 +445,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   /** The flush is committed. `due` of its keys expire or have elements that do. */
   committed(due: number): void {
     this.created.committed();
+    this.pages.committed();
     this.#frozenExpiries = new ExpiryQueue(this.#findById);
     this.#window.reset(due === 0);
   }

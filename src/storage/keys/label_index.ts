@@ -17,6 +17,8 @@ export class LabelIndex {
   readonly #keyspaces: () => Keyspaces;
   /** The keys whose labels the running entry may have changed. */
   readonly #changed = new Map<Keyspace, Set<Bytes>>();
+  /** Each queue of a running query receives the new names of the series in its database. */
+  readonly renames: Map<Bytes[], number> = new Map();
 
   constructor(keyspaces: () => Keyspaces) {
     this.#keyspaces = keyspaces;
@@ -27,6 +29,11 @@ export class LabelIndex {
     const keys = this.#changed.get(keyspace);
     if (keys === undefined) this.#changed.set(keyspace, new Set([key]));
     else keys.add(key);
+  }
+
+  renamed(keyspace: Keyspace, key: Bytes): void {
+    this.changed(keyspace, key);
+    for (const [queue, db] of this.renames) if (db === keyspace.db) queue.push(key);
   }
 
   endEntry(): void {

@@ -32,7 +32,14 @@ import {
 } from "../redis_operations.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import type { LabelIndex } from "./label_index.ts";
-import type { FoldersRequest, NamePage, NamesRequest, Page, PageRequest } from "../types.ts";
+import type {
+  FoldersRequest,
+  NamePage,
+  NamesRequest,
+  Page,
+  PageRequest,
+  SearchRequest,
+} from "../types.ts";
 import { IndexStore } from "./index_store.ts";
 import { KeyNames } from "./key_names.ts";
 import { KeyUsage } from "./key_usage.ts";
@@ -365,6 +372,14 @@ export class SqlRedisOperations implements RedisOperations {
     return { ...page, found: page.found.filter(({ key }) => !this.shards.hides(key)) };
   }
 
+  search(db: number, request: SearchRequest): Page<ScannedKey> {
+    const { pages, keys, created } = this.#state.keyspaces.get(db);
+    const { next, found } = pages.search(request);
+    // How many keys it has passed depends on the node, so this is an estimate.
+    this.work.spend(Math.ceil((request.before - next) * keys / Math.max(1, created.lastId)));
+    return { next, found: found.filter(({ key }) => !this.shards.hides(key)) };
+  }
+
   names(db: number, request: NamesRequest): NamePage<ScannedKey> {
     return this.#keyNames(db).page(request);
   }
@@ -379,6 +394,10 @@ export class SqlRedisOperations implements RedisOperations {
 
   lineage(db: number): number {
     return this.#state.keyspaces.find(db)?.cursorEpoch ?? 0;
+  }
+
+  identity(db: number): object | undefined {
+    return this.#state.keyspaces.find(db);
   }
 
   randomKey(db: number, random: number): Bytes | undefined {

@@ -61,10 +61,11 @@ export abstract class PagedSketch extends PagedValue {
     }
   }
 
-  /** The offsets of the parts that are not all zero. */
-  usedOffsets(): number[] {
+  /** The offsets of the parts that are not all zero, and have some of the bytes [start, end). */
+  usedOffsets(start = 0, end = Infinity): number[] {
     const offsets: number[] = [];
-    for (const walk = this.walkFrom(PARTS); walk.next();) {
+    const walk = this.walkFrom(PARTS, Math.floor(start / SKETCH_PART_BYTES));
+    while (walk.next() && walk.key * SKETCH_PART_BYTES < end) {
       this.work.spend();
       this.work.memory.hold(8);
       offsets.push(walk.key * SKETCH_PART_BYTES);

@@ -41,11 +41,11 @@ export class PagedTopK extends PagedSketch {
     this.delete(BY_ITEM, 0, item);
   }
 
-  /** The items in the order of the heap. */
-  *items(): Generator<RankedItem> {
+  /** The items with their positions, in the order of the heap. */
+  *items(): Generator<readonly [position: number, ranked: RankedItem]> {
     for (const walk = this.walkFrom(BY_POSITION); walk.next();) {
       this.work.spend();
-      yield { item: walk.value, count: walk.tag };
+      yield [walk.key, { item: walk.value, count: walk.tag }];
     }
   }
 }

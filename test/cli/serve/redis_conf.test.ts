@@ -3,7 +3,7 @@ import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
 import { cleanupAll, scratchDirectory, startBalsa, until } from "../../system/harness.ts";
-import { RespClient } from "../../system/resp_client.ts";
+import { RespClient, textOf } from "../../system/resp_client.ts";
 
 afterAll(cleanupAll);
 
@@ -54,3 +54,44 @@ function ask(path: string, request: string): Promise<string> {
     }).on("error", reject);
   });
 }
+
+test("each address of bind takes clients, and an empty file is a redis.conf", async () => {
+  const file = join(scratchDirectory(), "redis.conf");
+  writeFileSync(file, "");
+  const server = await startBalsa({ args: ["--config", file, "--bind", "127.0.0.1 127.0.0.2"] });
+  const client = await RespClient.open(server.port, "127.0.0.2");
+  expect(await client.command("CONFIG", "GET", "bind")).toEqual(["bind", "127.0.0.1 127.0.0.2"]);
+  client.close();
+  expect((await fetch(`http://127.0.0.2:${server.httpPort}/ping`)).status).toBe(200);
+  await expect(RespClient.open(server.port, "127.0.0.3")).rejects.toThrow();
+  expect(await server.stop()).toMatchObject({ code: 0 });
+}, 180_000);
+
+test("a disabled or renamed command has no other way in, until a start without it", async () => {
+  const [data, file] = [scratchDirectory(), join(scratchDirectory(), "redis.conf")];
+  writeFileSync(file, 'rename-command FLUSHALL ""\nrename-command DEL remove\n');
+  const env = { REDIS_DISABLE_COMMANDS: "FLUSHDB,CONFIG" };
+  const server = await startBalsa({ data, env, args: ["--config", file] });
+  let client = await RespClient.open(server.port);
+  const run = async (line: string) => `${textOf(await client.command(...line.split(" ")))}`;
+  await run("MSET a 1 b 2 c 3");
+  for (const line of ["flushall", "FLUSHDB", "CONFIG GET port", "DEL a", "IDEMPOTENT k 9 DEL a"]) {
+    expect(await run(line)).toStartWith("ERR unknown command");
+  }
+  expect(await run("EVAL redis.call('FlushAll') 0")).toContain("Unknown Redis command");
+  for (const name of ["flushall", "remove/a"]) {
+    expect(await (await fetch(`http://127.0.0.1:${server.httpPort}/${name}`)).text())
+      .toContain("unknown command");
+  }
+  expect(await run("REMOVE a")).toBe("1");
+  await run("EVAL redis.call('remove','b') 0");
+  expect(await run("KEYS *")).toBe("c");
+  client.close();
+  await server.stop();
+  const again = await startBalsa({ data });
+  client = await RespClient.open(again.port);
+  await run("EVAL redis.call('flushall') 0");
+  expect(await run("DBSIZE")).toBe("0");
+  client.close();
+  await again.stop();
+}, 180_000);

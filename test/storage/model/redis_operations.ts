@@ -28,6 +28,7 @@ import type {
   NamesRequest,
   Page,
   PageRequest,
+  SearchRequest,
 } from "../../../src/storage/types.ts";
 
 interface ModelKey {
@@ -82,6 +83,7 @@ export class ModelRedisOperations implements RedisOperations {
   readonly work = new WorkMeter();
   readonly shards = new SettingsTable().shards;
   /** The model has no stored form. */
+  declare readonly identity: RedisOperations["identity"];
   declare readonly labels: RedisOperations["labels"];
   declare readonly raw: RedisOperations["raw"];
   /** The model does not count how keys are used. */
@@ -251,6 +253,13 @@ export class ModelRedisOperations implements RedisOperations {
     const older = this.#databases[db].sorted.toReversed().filter(([, { id }]) => id < before);
     const found = older.slice(0, count).map(([key, { record }]) => ({ ...record, key }));
     return { next: older.length > count ? older[count - 1][1].id : 0, found };
+  }
+
+  search(db: number, { before, from, part, count }: SearchRequest): Page<ScannedKey> {
+    const all = this.#databases[db].sorted.toReversed()
+      .filter(([key, { id }]) => id < before && id >= from && key.includes(part));
+    const found = all.slice(0, count).map(([key, { record }]) => ({ ...record, key }));
+    return { next: all[count - 1]?.[1].id ?? (from > 1 ? from : 0), found };
   }
 
   names(db: number, { from, to, part, count }: NamesRequest): NamePage<ScannedKey> {

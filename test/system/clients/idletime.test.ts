@@ -63,3 +63,20 @@ test("CLIENT NO-TOUCH: only TOUCH and writes count as a use", async () => {
   expect(used).toEqual(["TOUCH", "APPEND", "PERSIST"]);
   await balsa.stop();
 });
+
+test("a sample is a use of the destinations of its rules", async () => {
+  const server = await startBalsa();
+  const client = await RespClient.open(server.port);
+  await client.command("TS.CREATE", "source");
+  const dump = await client.command("DUMP", "source") as string;
+  await client.command("TS.CREATE", "sums");
+  await client.command("TS.CREATERULE", "source", "sums", "AGGREGATION", "sum", "10");
+  const linked = await client.command("DUMP", "sums") as string;
+  await client.command("RESTORE", "sums", "0", linked, "REPLACE", "IDLETIME", "100000");
+  await client.command("RESTORE", "other", "0", dump, "IDLETIME", "100000");
+  await client.command("TS.ADD", "source", "1", "1");
+  expect(await client.command("OBJECT", "IDLETIME", "sums")).toBeLessThan(50_000);
+  expect(await client.command("OBJECT", "IDLETIME", "other")).toBeGreaterThan(50_000);
+  client.close();
+  await server.stop();
+}, 120_000);

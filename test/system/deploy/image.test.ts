@@ -109,7 +109,7 @@ describe("command lines", () => {
 
   test("directives that restrict access are never ignored", async () => {
     const { exec, start, cli } = await container();
-    expect(exec(["--rename-command", "FLUSHALL", ""]).stderr).toContain("ACL SETUSER");
+    expect(exec(["--loadmodule", "/lib/auth.so"]).stderr).toContain("there are no modules");
     const fileOf = (rules: string) => fileWith(`requirepass x\nuser default ${rules}\n`);
     expect(exec(["redis-server", fileOf("on nopass ~* +@all")]).stderr).toContain("nopass");
     for (const rules of ["on >x ~* +@all -get", "on >x +@all"]) {

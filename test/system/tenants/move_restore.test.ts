@@ -131,13 +131,16 @@ test("loads a large collection in parts, and changes nothing if a key is refused
   for (let n = 0; n < 20; n++) await send(node, shop, ["RPUSH", "list", ...items]);
   await succeeds(balsa(node, `backup ${folder}/list`));
   await succeeds(balsa(node, `export ${folder}/list.rdb --tenant shop`));
-  await send(node, shop, "DEL list", ["SET", "large", items.join("").repeat(20)]);
-  await succeeds(balsa(node, `backup ${folder}/string`));
+  await send(node, shop, "DEL list", ["RPUSH", "large", items.join("").repeat(20)]);
+  await succeeds(balsa(node, `backup ${folder}/element`));
   await send(node, shop, "FLUSHALL");
   expect(await send(node, ADMIN, "CONFIG SET command-memory-limit 16mb")).toEqual(["OK"]);
   await succeeds(balsa(node, `import ${folder}/list.rdb`, shop));
   await succeeds(balsa(node, `restore ${folder}/list --tenant shop`));
-  await fails(balsa(node, `restore ${folder}/string --tenant shop`), "tenant shop was not changed");
+  await fails(
+    balsa(node, `restore ${folder}/element --tenant shop`),
+    "tenant shop was not changed",
+  );
   expect(await send(node, shop, "LLEN list")).toEqual([20_000]);
   expect(await tenantNames(node)).toEqual(["shop"]);
 });

@@ -1,0 +1,34 @@
+import { utf8Encode } from "../../src/base/bytes.ts";
+import type { RenamedCommands } from "../../src/commands/renamed.ts";
+import { findCommand } from "../../src/commands/table.ts";
+import { UsageError } from "../usage_error.ts";
+
+/**
+ * Applies lines of the form "NAME NEW", or "NAME" to disable a command, in order. Undefined if they
+ * change nothing. Throws UsageError.
+ */
+export function renamedCommands(
+  lines: readonly string[],
+  warn: (warning: string) => void,
+): RenamedCommands | undefined {
+  const renamed = new Map<string, string>();
+  const originalOf = (name: string) => renamed.get(name) ?? findCommand(name)?.name ?? "";
+  for (const line of lines.map((each) => each.trim()).filter((each) => each !== "")) {
+    const [, name, newName] = /^(\S+)\s*(.*)$/s.exec(utf8Encode(line).toLowerCase())!;
+    const original = originalOf(name);
+    if (name.includes("|")) {
+      throw new UsageError(`rename-command ${name}: for a subcommand, use the ACL rule -${name}`);
+    }
+    if (original === "") {
+      warn(`rename-command ${name} has no effect: there is no such command`);
+      continue;
+    }
+    renamed.set(name, "");
+    if (newName === "") continue;
+    if (originalOf(newName) !== "") {
+      throw new UsageError(`rename-command ${name}: another command has the new name`);
+    }
+    renamed.set(newName, original);
+  }
+  return renamed.size > 0 ? renamed : undefined;
+}

@@ -1,0 +1,30 @@
+/** The commands that `rename-command` has renamed or disabled. */
+
+import type { Bytes } from "../base/bytes.ts";
+
+/** The leader's RenamedCommands among the replicated settings, for scripts. */
+export const RENAMED_IN_EFFECT = "\0renamed-commands";
+
+/** For each changed name, in lower case: the original name of its command, or "" if it has none. */
+export type RenamedCommands = ReadonlyMap<Bytes, Bytes>;
+
+export function renamedText(renamed: RenamedCommands | undefined): Bytes {
+  return renamed === undefined ? "" : JSON.stringify([...renamed]);
+}
+
+export function parseRenamed(text: Bytes | undefined): RenamedCommands | undefined {
+  return text ? new Map(JSON.parse(text)) : undefined;
+}
+
+/** The request with the original name of its command; undefined if no command has its name. */
+export function withOriginalName(
+  renamed: RenamedCommands,
+  argv: readonly Bytes[],
+): readonly Bytes[] | undefined {
+  const name = renamed.get(argv[0].toLowerCase()) ?? argv[0];
+  if (name === "") return undefined;
+  const request = name === argv[0] ? argv : argv.with(0, name);
+  if (name.toLowerCase() !== "idempotent" || argv.length < 4) return request;
+  const inner = renamed.get(argv[3].toLowerCase()) ?? argv[3];
+  return inner === "" ? undefined : request.with(3, inner);
+}
