@@ -42,10 +42,6 @@ function eachOtherVoter(state: RaftState, visit: (id: NodeId) => void): void {
 /** Starts with a pre-vote when the options say so (thesis, 9.6). The term stays the same then. */
 export function startElection(state: RaftState): void {
   if (!state.options.preVote) return startVote(state, false);
-  // The wait for other voters counts only while a majority answers.
-  if (state.role === "pre_candidate" && voteResult(state.configuration, state.votes) !== "won") {
-    state.waitingSinceMs = undefined;
-  }
   state.role = "pre_candidate";
   state.leader = 0;
   state.votes.clear();

@@ -8,6 +8,8 @@ import type { Entry, RecoveryRequest, RecoveryResponse } from "./types.ts";
 
 /** The first byte of a no-op whose leader may lack entries that were committed in memory (V6). */
 const LOSS_MARK = 0xff;
+/** The wait of V5 begins again if no majority has answered for this many election timeouts. */
+const AWAY_TIMEOUTS = 10;
 const NONCES = 2 ** 48;
 
 /** The state of a node that may have forgotten entries. */
@@ -45,7 +47,10 @@ export function judgeMajority(state: RaftState): "complete" | "best" | "pending"
   }
   const voters = configuration.voters.concat(configuration.votersOutgoing);
   if (voters.every((id) => votes.get(id) === true)) return "best";
-  state.waitingSinceMs ??= state.nowMs;
+  const silentMs = state.nowMs - state.majorityMs;
+  const wasAway = state.role === "pre_candidate" && silentMs > AWAY_TIMEOUTS * state.baseTimeoutMs;
+  if (wasAway || state.waitingSinceMs === undefined) state.waitingSinceMs = state.nowMs;
+  state.majorityMs = state.nowMs;
   const waitMs = state.options.recoveryWaitMs ?? 0;
   return state.nowMs - state.waitingSinceMs >= waitMs ? "best" : "pending";
 }

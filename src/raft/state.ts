@@ -79,6 +79,8 @@ export class RaftState {
   readonly forgetfulVoters = new Set<NodeId>();
   /** Since when a majority of such voters has waited for the others. */
   waitingSinceMs: number | undefined;
+  /** When that majority last answered. */
+  majorityMs = -Infinity;
   /** Set while this node may have forgotten entries. */
   recovery: Recovery | undefined;
   votesAskedMs = 0;

@@ -21,6 +21,7 @@ export interface AcceptanceOptions {
   readonly stuck: (invariant: string, detail: string) => void;
 }
 
+const ELECTIONS = ["failOverFast", "electOnSlowDisks", "keepLeaderWhileStarved"] as const;
 const LIMIT_MS = 60_000;
 /** A change may meet another one, or a leader that was just elected. */
 const ATTEMPTS_MAX = 4;
@@ -53,25 +54,37 @@ export class Acceptance {
 
   /** Takes the steps, until one fails. */
   async run(): Promise<void> {
-    const { world, random, within, isConverged, stuck } = this.#options;
+    const { world, within, isConverged, stuck } = this.#options;
     // Messages that slow links still hold back come first.
     const quietMs = world.scheduler.nowMs + SLOW_TIMEOUTS * world.electionTimeoutMs;
     await within(LIMIT_MS, () => world.scheduler.nowMs >= quietMs);
     if (!await this.#allVote()) return;
     // No node is lost, so each may be removed.
     world.mayRemove = () => true;
-    if (random.next() < 0.3 && !await this.#loseWrite()) return;
+    if (this.#takes("outvoted write", 0.3) && !await this.#loseWrite()) return;
     if (!await this.#handOver()) return;
     if (!await this.#handOverAmidWrites()) return;
-    if (random.next() < 0.5 && !await this.#waitOn()) return;
-    if (random.next() < 0.5 && !await this.#loseLeader()) return;
-    if (random.next() < 0.25 && !await this.#replace()) return;
-    if (random.next() < 0.25 && !await this.#fillDisks()) return;
-    if (random.next() < 0.5 && !await this.#join()) return;
-    if (random.next() < 0.5 && !await this.#removeWithoutMajority()) return;
-    if (random.next() < 0.5 && !await this.#remove()) return;
-    if (random.next() < 0.3 && !await this.#elect()) return;
+    if (this.#takes("waiting clients", 0.5) && !await this.#waitOn()) return;
+    if (this.#takes("lost leader", 0.5) && !await this.#loseLeader()) return;
+    if (this.#takes("replaced node", 0.25) && !await this.#replace()) return;
+    if (this.#takes("full disks", 0.25) && !await this.#fillDisks()) return;
+    if (this.#takes("new member", 0.5) && !await this.#join()) return;
+    if (this.#takes("removal without a majority", 0.5) && !await this.#removeWithoutMajority()) {
+      return;
+    }
+    if (this.#takes("removed member", 0.5) && !await this.#remove()) return;
+    const election = ELECTIONS.find((step) => this.#takes(step, 0.1));
+    if (election !== undefined && !await this.#elect(election)) return;
     if (!await within(LIMIT_MS, isConverged)) stuck("all nodes converge", "they do not again");
+  }
+
+  /** Whether to take a step, which this share of the seeds does. */
+  #takes(step: string, share: number): boolean {
+    const { world, random } = this.#options;
+    const kind = `acceptance: ${step}`;
+    const isTaken = world.selects(kind) ?? random.next() < share;
+    if (isTaken) world.count(kind);
+    return isTaken;
   }
 
   async #loseWrite(): Promise<boolean> {
@@ -83,15 +96,13 @@ export class Acceptance {
   }
 
   /** It comes last, as the nodes remember slow disks and processors for a while. */
-  async #elect(): Promise<boolean> {
-    const { random, within, isConverged } = this.#options;
+  async #elect(step: typeof ELECTIONS[number]): Promise<boolean> {
+    const { within, isConverged } = this.#options;
     if (!await this.#allVote()) return false;
     await within(LIMIT_MS, isConverged);
     const voters = this.#voters.flatMap((id) => this.#nodeOf(id) ?? []);
     if (voters.length < 3) return true;
-    const elections = new Elections(this.#options, voters);
-    const steps = ["failOverFast", "electOnSlowDisks", "keepLeaderWhileStarved"] as const;
-    return await elections[steps[random.below(steps.length)]]();
+    return await new Elections(this.#options, voters)[step]();
   }
 
   /** Just after a minority has failed, the removal of a voter that is still needed is refused. */

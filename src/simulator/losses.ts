@@ -1,8 +1,10 @@
 import { memberIds } from "../raft/membership.ts";
+import { STREAM, STREAM_NAME } from "../server/replication/stream_command.ts";
 import type { AcceptanceOptions } from "./acceptance.ts";
 import { SimClient } from "./clients/client.ts";
 import { copyFiles, restoreFiles } from "./nodes/file_copies.ts";
 import { MemoryMachine } from "./nodes/machine.ts";
+import { FREE_DBS } from "./oracle/free_databases.ts";
 import type { SimNode } from "./nodes/node.ts";
 
 export type LossOptions = Pick<AcceptanceOptions, "world" | "workload" | "random" | "within"> & {
@@ -93,15 +95,25 @@ export async function crashMajority(options: LossOptions): Promise<boolean> {
   const victims = votersOf(options).filter((node) => node !== survivor);
   if (victims.length === 0) return false;
   world.memoryShare = 1;
+  await endStream(options);
+  await askForDisks(options);
   const stopClients = options.addClients();
   await within(CLIENTS_MS, () => false);
   for (const { machine } of victims) machine.rules.stallMs = STALL_MS;
-  // A write that needs disks may be ahead, and the first one waits for the marks in the witnesses.
-  const isUnsynced = ({ group }: SimNode) => group && group.durableIndex < group.ops.applied.index;
-  for (let left = WRITES_MAX; left > 0 && !world.nodes.some(isUnsynced); left--) {
+  // An fsync that has begun may still end, so the loss is certain only for the entries after it.
+  const count = 3 + random.below(WRITES_MAX);
+  const isAhead = () => {
+    const applied = leaderOf(options)?.group?.ops.applied.index ?? 0;
+    return victims.every(({ group }) =>
+      (group?.raft.status().persistedIndex ?? 0) <= applied - count
+    );
+  };
+  // A write that needs disks would hold back the others.
+  world.quietUntilMs = Infinity;
+  for (let left = 4 * WRITES_MAX; left > 0 && !isAhead(); left--) {
     await write(options, [leaderOf(options) ?? world.nodes[0]]);
   }
-  await within(STALL_MS * random.next() / 4, () => false);
+  world.quietUntilMs = 0;
   world.memoryShare = 0.5;
   for (const node of victims) {
     node.crash(true, "with a majority");
@@ -117,6 +129,27 @@ export async function crashMajority(options: LossOptions): Promise<boolean> {
   stopClients();
   world.memoryShare = 0;
   return true;
+}
+
+/** While there is a stream for Redis replicas, no write is committed in memory. */
+async function endStream(options: LossOptions): Promise<void> {
+  const { group, process, storage } = leaderOf(options) ?? {};
+  if (!storage?.metadata.stream.state.isOn) return;
+  process!.enter(() => void group!.runStep(STREAM, [STREAM_NAME, "off"]));
+  await write(options);
+}
+
+/** Connections of `memory` durability ask for disks in each way, with no other write to wait for. */
+async function askForDisks(options: LossOptions): Promise<void> {
+  const { world, workload, within } = options;
+  for (const operations of workload.askingForDisks(FREE_DBS[0], "linearizable").reverse()) {
+    await write(options);
+    await within(SETTLE_MS, () => isEqual(options));
+    const leader = leaderOf(options);
+    if (leader === undefined) return;
+    const replies = SimClient.open(world, workload, leader, FREE_DBS[0])(operations);
+    await within(SETTLE_MS, () => replies.length >= operations.length);
+  }
 }
 
 /** The log of one voter goes back, and its other files stay. It must not run with that log. */

@@ -18,6 +18,9 @@ const YEAR_MS = 365 * 86_400_000;
 /** The average time between two faults of one kind is in this range. */
 const INTERVAL_MS_MIN = 150;
 const INTERVAL_MS_MAX = 4000;
+/** A fault of a fixed selection first comes after about this time, and is tried until it applies. */
+const SELECTED_INTERVAL_MS = 700;
+const RETRY_MS = 30;
 const LEADER_SCENARIOS_SHARE = 0.3;
 /** Share of the member changes whose leader is lost before they end. */
 const AMID_CHANGE_SHARE = 0.3;
@@ -106,6 +109,15 @@ export class Nemesis {
       this.#random.next() < SHRINKING_SHARE ? 1 : 3,
     );
     if (options.world.nodes.length < 3) this.#plan("join", 200 + this.#random.next() * 1000);
+    if (this.#world.selection === undefined) this.#drawFaults();
+    else {
+      const selected = Object.keys(this.#faults).filter((kind) => this.#world.selects(kind));
+      for (const kind of selected) this.#plan(kind, SELECTED_INTERVAL_MS);
+    }
+  }
+
+  #drawFaults(): void {
+    const options = this.#options;
     const kinds = Object.keys(this.#faults);
     // A few kinds of faults need time for their effects, while little else goes wrong.
     const share = this.#random.next() < CALM_SHARE ? 0.1 : 0.2 + this.#random.next() * 0.6;
@@ -129,6 +141,14 @@ export class Nemesis {
       const span = INTERVAL_MS_MAX - INTERVAL_MS_MIN;
       this.#plan(kind, INTERVAL_MS_MIN + this.#random.next() ** 2 * span);
     }
+  }
+
+  /** Whether each fault of a fixed selection has applied. */
+  get hasMadeSelected(): boolean {
+    const world = this.#world;
+    return Object.keys(this.#faults).every((kind) =>
+      !world.selects(kind) || world.coverage.has(kind)
+    );
   }
 
   /** Ends and undoes all faults. */
@@ -163,8 +183,11 @@ export class Nemesis {
   #plan(kind: string, intervalMs: number): void {
     this.#world.scheduler.after(intervalMs * (0.2 + this.#random.next() * 1.6), () => {
       if (this.#isOver || (this.#world.oracle.hasLost && !AFTER_LOSS.test(kind))) return;
-      if (this.#faults[kind]()) this.#world.count(kind);
-      this.#plan(kind, intervalMs);
+      const isEarly = this.#world.selection !== undefined && this.#world.oracle.commit === 0;
+      const isMade = !isEarly && this.#faults[kind]();
+      if (isMade) this.#world.count(kind);
+      if (this.#world.selection === undefined) return this.#plan(kind, intervalMs);
+      this.#plan(kind, isMade ? 5 * SELECTED_INTERVAL_MS : RETRY_MS);
     });
   }
 

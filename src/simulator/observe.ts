@@ -62,6 +62,7 @@ export function watch(
   const { unsyncedMsMax = Infinity, recoveryWaitMs = 0 } = node.rules.raft;
   new MemoryInvariants({ id, group, storage, oracle, unsyncedMsMax, recoveryWaitMs });
   watchTimeline(node, group, oracle);
+  before(cluster.link, "forward", (to, term) => checkForward(node, to, term, world));
   watchRaft(group, cluster.link, world);
   const core = {
     id,
@@ -158,6 +159,16 @@ function watchTimeline(node: SimNode, { raft, ops }: RaftGroup, oracle: Oracle):
   });
 }
 
+/** A node sends commands to the leader of `term`, which must have all that the node has applied. */
+function checkForward(node: SimNode, to: number, term: number, { nodes, oracle }: World): void {
+  const leader = nodes.find(({ id }) => id === to);
+  if (leader?.group?.ops.applied.term !== term || !oracle.timelines.areDisksIntact) return;
+  const { index } = node.storage!.ops.applied;
+  if (index <= node.timeline.sharedWith(leader.timeline)) return;
+  const what = `${node.name} has applied entry ${index}, which ${leader.name} lacks`;
+  oracle.violateAfterLoss("a node with lost writes forwards nothing", what);
+}
+
 /** Keeps the nodes that the world needs in the cluster, and reports promotions. */
 function watchMembers(group: RaftGroup, world: World): void {
   const { oracle } = world;
@@ -243,6 +254,8 @@ function watchState(
   const { ops } = storage;
   const counted = watchMemory(ops.work.memory);
   let newest = 0;
+  let { changeCount } = ops;
+  before(ops.work.memory, "beginEntry", () => changeCount = ops.changeCount);
   let changedAccess = "";
   for (const name of ["users", "tenants"] as const) {
     const table: Pick<NamedTable<never>, "set" | "delete"> = storage.metadata[name];
@@ -254,7 +267,7 @@ function watchState(
     const last = ops.applied;
     setApplied(state);
     const timeline = node.applying?.has(last) ? node.applying : oracle.timelines.of(state);
-    world.positions.applied(node, timeline);
+    world.positions.applied(node, timeline, ops.changeCount > changeCount);
     if (changedAccess) oracle.on(timeline, () => oracle.outlives(changedAccess, state.index));
     changedAccess = "";
     if (oracle.hasLost) {

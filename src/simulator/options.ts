@@ -10,6 +10,11 @@ export interface SimulationOptions {
   readonly nodes?: number;
   /** Simulates this many shards and moves between them, instead of one Raft group. */
   readonly shards?: number;
+  /**
+   * Replaces the seed's own selection of faults and steps of the acceptance test: of all kinds, it
+   * takes those whose number leaves the remainder `part`. All parts together have every kind.
+   */
+  readonly selection?: { readonly part: number; readonly of: number };
   /** Keeps the whole trace, with single messages. */
   readonly isTraced?: boolean;
   readonly real: SqliteDriver;
@@ -23,4 +28,6 @@ export interface SimulationResult {
   readonly trace: Trace;
   readonly counts: Readonly<Record<string, number>>;
   readonly coverage: ReadonlyMap<string, number>;
+  /** The kinds that `selection` has chosen from, as far as the run came. */
+  readonly kinds?: ReadonlySet<string>;
 }

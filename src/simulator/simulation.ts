@@ -41,7 +41,7 @@ const FOUNDERS = [1, 2, 3, 3, 3, 3, 3, 4, 5, 5, 5, 6, 7];
 const ON_FILES_EVERY = 25;
 const FOUNDING_SHARE = 0.2;
 const MIXED_SHARE = 0.4;
-/** Every third seed ends with fixed sequences of requests. */
+/** Every third seed ends with fixed sequences of requests, and the one after it evicts keys. */
 const SEQUENCES_EVERY = 3;
 /** Every fourth seed has tenants. Its faults begin after a share of its ticks. */
 const TENANTS_EVERY = 4;
@@ -55,6 +55,7 @@ const AFTER_LOSS_MS = 3000;
 const PUBLISHING_EVERY = 2;
 const VISITS_SHARE = 0.2;
 const OBSERVE_MS_MAX = 30;
+const SELECTION_MS = 5000;
 const CLIENTS_AT_LOSS = 6;
 /** The last fault, by the remainder of the seed. It resolves to true if writes may be lost. */
 const ENDINGS = [turnMajorityBack, turnLogBack, crashMajority, undefined, undefined];
@@ -137,6 +138,8 @@ class Simulation {
     this.#world.popDelivery = seed % AT_LEAST_ONCE_EVERY < 4 ? "at-least-once" : "at-most-once";
     this.#oracle.reference.pops.lastActiveMs = (run) =>
       this.#world.runs.get(run)?.lastActiveMs ?? Infinity;
+    this.#world.selection = options.selection;
+    this.#world.evicts = seed % SEQUENCES_EVERY === 1;
     this.#world.areClocksFair = this.#areClocksFair;
     this.#world.time.distanceMs = this.#rules.regionMs;
     this.#world.time.drift = this.#areClocksFair ? 0.045 : DRIFT_MAX;
@@ -157,11 +160,20 @@ class Simulation {
     this.#drain = await loadDrain();
     this.#found();
     await this.#runUntil(() => this.#scheduler.nowMs >= ticks, ticks);
+    if (this.#options.selection !== undefined) await this.#completeSelection();
     this.#findOverdue();
     if (this.#isStrict) await this.#recover();
     if (this.#oracle.violation === undefined && this.#oracle.hasLost) await this.#recoverFromLoss();
     else if (this.#isStrict) await this.#endWithLoss();
     return this.#result();
+  }
+
+  /** Most faults need a running cluster, and some a rare moment. They get more time for that. */
+  async #completeSelection(): Promise<void> {
+    const isFounded = () => this.#oracle.commit > 0;
+    if (!isFounded()) await this.#runUntil(isFounded, CONVERGE_MS);
+    const isComplete = () => this.#nemesis!.hasMadeSelected;
+    if (!isComplete()) await this.#runUntil(isComplete, this.#scheduler.nowMs + SELECTION_MS);
   }
 
   /** Whether all invariants hold, and still apply. */
@@ -238,7 +250,7 @@ class Simulation {
       this.#administerTenants(new Prng(random.nextUint32()));
       for (let left = 4; left > 0; left--) this.#addClient(FREE_DBS, FREE_DEPTH / 4, true);
     }
-    if (random.next() >= FREE_SHARE) return;
+    if (random.next() >= FREE_SHARE && !this.#world.evicts) return;
     // While one client is blocked, the others continue.
     for (let left = 1 + random.below(3); left > 0; left--) this.#addClient(FREE_DBS, FREE_DEPTH);
   }
@@ -603,6 +615,7 @@ class Simulation {
         frames: this.#world.network.frames,
       },
       coverage,
+      kinds: this.#world.kinds,
     };
   }
 }

@@ -8,6 +8,7 @@ import type { SimBackups } from "./backups.ts";
 import { disorder } from "./state_db_checks.ts";
 import { wrongKey } from "./oracle/keys.ts";
 import { MemoryMachine } from "./nodes/machine.ts";
+import type { SimulationOptions } from "./options.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { SimNetwork } from "./nodes/net.ts";
 import type { SimNode } from "./nodes/node.ts";
@@ -48,6 +49,8 @@ export class World {
   readonly trace: Trace;
   /** How often each kind of fault and event has happened. */
   readonly coverage = new Map<string, number>();
+  selection: SimulationOptions["selection"];
+  readonly kinds = new Set<string>();
   /** The founders that are given their identity; empty: they found the cluster themselves. */
   founders: readonly SimNode[] = [];
   /** The simulated DNS. */
@@ -61,6 +64,8 @@ export class World {
   popDelivery = "at-most-once";
   /** The processes that clients have connected to, by `runOf`. */
   readonly runs: Map<string, Process> = new Map();
+  /** Whether the free databases have limits, beyond which their keys are evicted. */
+  evicts = false;
   /** Whether all clocks run evenly enough for leases to hold. */
   areClocksFair = true;
   /** The newest version of the state machine that each node, by its id, has ever known. */
@@ -106,6 +111,12 @@ export class World {
   noteMessage(message: Message): void {
     const text = JSON.stringify(message, (key, value) => key === "entries" ? value.length : value);
     this.note(`message ${text}`);
+  }
+
+  /** Whether the run's fixed selection has a kind; undefined if the seed decides. */
+  selects(kind: string): boolean | undefined {
+    if (this.selection === undefined) return undefined;
+    return [...this.kinds.add(kind)].indexOf(kind) % this.selection.of === this.selection.part;
   }
 
   count(kind: string): void {

@@ -54,7 +54,7 @@ test("V5: a majority that may have forgotten waits from when it has gathered, in
   expect(asks(2 * WAIT_MS, {})).toBe("waits");
   expect(asks(WAIT_MS, { 2: FORGETFUL })).toBe("waits");
   expect(node.status).toMatchObject({ term: 1, awaitsVoters: true });
-  expect(asks(4000, {})).toBe("waits");
+  expect(asks(2 * WAIT_MS, {})).toBe("waits");
   expect(asks(WAIT_MS, { 2: FORGETFUL })).toBe("waits");
   expect(asks(4000, { 2: FORGETFUL })).toBe("leads with the mark");
 });

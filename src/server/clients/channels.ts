@@ -58,7 +58,7 @@ export class Channels {
   readonly #deliveries: Deliveries;
   readonly #nodes = new Map<NodeId, RemoteCounts>();
   /** The nodes whose subscriptions may not have come yet, and the request whose answer follows them. */
-  readonly #unknown = new Map<NodeId, string>();
+  readonly #unknown = new Map<NodeId, { readonly id: string; readonly sinceMs: number }>();
   readonly #announcements = new Map<string, Announcement>();
   #lastId = 0;
 
@@ -80,7 +80,12 @@ export class Channels {
       if (words[1] !== "") peers.send(from, ["known", words[1]]);
     });
     peers.on("known", (from, [, id]) => {
-      if (this.#unknown.get(from) === id) this.#unknown.delete(from);
+      const unknown = this.#unknown.get(from);
+      if (unknown?.id === id) {
+        this.#unknown.delete(from);
+        // Until now, the connection could have ended before the node heard of them.
+        this.#sent.get(from)?.missed.reported(unknown.sinceMs);
+      }
       this.#known(id, from);
       this.#sent.get(from)?.confirmed(id);
     });
@@ -161,7 +166,7 @@ export class Channels {
         }
       }
     }
-    this.#unknown.set(node, this.#askToConfirm(node));
+    this.#unknown.set(node, { id: this.#askToConfirm(node), sinceMs: this.#clock.monotonicMs() });
   }
 
   /** Returns the id of the request. */
@@ -172,11 +177,12 @@ export class Channels {
 
   #reportMissed(node: NodeId): void {
     const ask = () => this.#askToConfirm(node);
-    const before = this.#sent.get(node);
-    before?.disconnected();
-    this.#sent.set(node, new SentMessages({ clock: this.#clock, flow: this.flow, ask }));
-    if (before === undefined || before.missed.isEmpty) return;
-    this.#peers.send(node, ["missed"].concat(before.missed.words(this.#clock.monotonicMs())));
+    const sent = this.#sent.get(node) ??
+      new SentMessages({ clock: this.#clock, flow: this.flow, ask });
+    this.#sent.set(node, sent);
+    sent.disconnected();
+    if (sent.missed.isEmpty) return;
+    this.#peers.send(node, ["missed"].concat(sent.missed.words(this.#clock.monotonicMs())));
   }
 
   disconnected(node: NodeId): void {

@@ -23,13 +23,15 @@ export class PositionClients {
   readonly #world: World;
   readonly #given: Given[] = [];
   readonly #byPosition = new Map<number, Given>();
+  /** By the version of a key: the entry that has given it. */
+  readonly #byVersion = new Map<number, Given>();
 
   constructor(world: World) {
     this.#world = world;
   }
 
-  /** A node has applied an entry of this timeline. */
-  applied({ storage }: SimNode, timeline: Timeline): void {
+  /** A node has applied an entry of this timeline. Its position and versions must be new. */
+  applied({ storage }: SimNode, timeline: Timeline, hasChangedKeys: boolean): void {
     const { index, term } = storage!.ops.applied;
     const position = storage!.metadata.settings.timelines.positionOf(index);
     const known = this.#byPosition.get(position);
@@ -37,9 +39,14 @@ export class PositionClients {
     const given = { position, index, term, timeline };
     this.#given.push(given);
     this.#byPosition.set(position, given);
-    if (known === undefined || !this.#world.oracle.timelines.areNumbersUnique) return;
-    const what = `${position} is entry ${index}/${term}, and was ${known.index}/${known.term}`;
-    this.#violate("a position is never used twice", what);
+    if (!this.#world.oracle.timelines.areNumbersUnique) return;
+    const twice = (other: Given) => `entries ${other.index}/${other.term} and ${index}/${term}`;
+    if (known !== undefined) this.#violate("a position is never used twice", twice(known));
+    if (!hasChangedKeys) return;
+    const version = storage!.ops.changeCount;
+    const earlier = this.#byVersion.get(version);
+    this.#byVersion.set(version, given);
+    if (earlier !== undefined) this.#violate("a version is never used twice", twice(earlier));
   }
 
   /** A client returns with a recent position. */

@@ -99,8 +99,6 @@ export class Workload {
   readonly #valueBytesMax: number;
   readonly #focus: string;
   #next = 1;
-  /** "db/key version" -> the position and value that a client has watched. */
-  readonly #watched = new Map<string, string>();
   /** Requests with idempotency keys, to be repeated. */
   readonly #sentOnce: (Operation | undefined)[] = [];
   /** The last position whose effect a client has seen. */
@@ -125,11 +123,8 @@ export class Workload {
       const of = (argv: readonly Bytes[]) => this.#operation(argv, db, "", consistency);
       if (db !== number && random.next() < 0.04) return [of(sweepingWords(random))];
       if (db === number && random.next() < 0.03) {
-        const requests = diskRequests(random, `d${this.#next++}`).map(of);
-        const last = requests.at(-1)!;
-        return requests.map((each) =>
-          each === last ? { ...each, asksForDisks: true } : { ...each, isPart: true }
-        );
+        const ways = this.askingForDisks(db, consistency);
+        return ways[random.below(ways.length)];
       }
       if (random.next() < 0.06) {
         return freeTransaction(random, number, this.#focus).map(of)
@@ -189,6 +184,18 @@ export class Workload {
     const operation = this.#operation(idempotentWords(random, token), 0, token, consistency);
     if (!operation.argv[1].startsWith("brief")) this.#sentOnce[random.below(8)] = operation;
     return operation;
+  }
+
+  /** The requests of each way to ask for disks, in a free database. */
+  askingForDisks(db: number, consistency: Session["consistency"]): Operation[][] {
+    const of = (argv: readonly Bytes[]) => this.#operation(argv, db, "", consistency);
+    const ways = diskRequests(`d${this.#next++}`).map((requests) =>
+      requests.map((argv, at) => {
+        const isPart = at < requests.length - 1;
+        return { ...of(argv), isPart, asksForDisks: !isPart };
+      })
+    );
+    return [...ways, [of(["SET", "n0", "0"]), of(["WAITAOF", "1", "0", "0"])]];
   }
 
   /** A request that adds, changes or removes a tenant. Its reply is not checked. */
@@ -301,25 +308,11 @@ export class Workload {
   watches({ floor, consistency }: Operation, { db, key, version }: WatchedKey, at: Position): void {
     const { reference } = this.#oracle;
     reference.watches(db, key, version, at);
-    this.#nameVersion(
-      `${db}/${key} ${version}`,
-      version,
-      versionAt(reference.versions(db, key), at),
-    );
     if (consistency === "stale") return;
     const missed = reference.versions(db, key).find((each) => each.at > at && each.at <= floor);
     if (missed === undefined) return;
     const what = `${key} is watched as of ${at}; it changed at ${missed.at}, before ${floor}`;
     this.#oracle.violate(`linearizable (${consistency})`, what);
-  }
-
-  /** No timeline gives a key a version that it had in another one, for another value. */
-  #nameVersion(name: string, version: number, found: Version | undefined): void {
-    if (version === 0 || found === undefined || !this.#oracle.timelines.areNumbersUnique) return;
-    const text = `${found.at} ${found.value}`;
-    const known = this.#watched.get(name) ?? text;
-    this.#watched.set(name, known);
-    if (known !== text) this.#oracle.violate("a version names one value", `${name}, after a loss`);
   }
 
   /** An EXEC did nothing: one of the watched keys must have changed. */

@@ -44,6 +44,7 @@ export const SETTLES = "settles";
 const SILENCE_MS_MIN = 2000;
 /** Time for work in progress when a process is asked to stop. */
 const STOP_MS_MAX = 50;
+const LIMITS = "2:maxmemory=3000,policy=allkeys-lru 3:maxmemory=2000,policy=allkeys-random";
 const STOPPED = "stopped";
 const LOG_FILE = /^log.*\.db$/;
 
@@ -334,7 +335,10 @@ export class SimNode {
     world.oracle.restarted(nodeId, index, 0);
     world.oracle.outlives(`state.db of ${this.name}`, index);
     world.checkState(this, "found at a start");
-    const config = new ConfigStore({ "repl-backlog-size": "16384" });
+    const config = new ConfigStore({
+      "repl-backlog-size": "16384",
+      db: world.evicts ? LIMITS : "",
+    });
     core.run({
       config,
       limits: new Limits(config),

@@ -135,7 +135,7 @@ export class ShardMachine {
       const replies = await session.run(commands.map((argv) => [SHARD_STEP, argv]));
       const { group } = this.core ?? {};
       if (group && group.durableIndex < group.ops.applied.index) {
-        this.#world.count("unsynced replies");
+        this.#world.count("replies from memory");
       }
       return replies.find((reply) => reply instanceof ErrorReply) ?? replies.at(-1)!;
     });

@@ -104,15 +104,14 @@ export function metadataWords(random: Prng): Bytes[] {
   }
 }
 
-/** Requests that need disks whatever their connection's level, in a transaction or a wrapper. */
-export function diskRequests(random: Prng, token: string): Bytes[][] {
-  const user = `u${random.below(3)}`;
-  const change = random.next() < 0.4
-    ? ["ACL", "DELUSER", user]
-    : ["ACL", "SETUSER", user, "on", `~${token}`];
-  if (random.next() < 0.2) return [["IDEMPOTENT", token, "100", ...change]];
-  const reason = [change, change, ["CLIENT", "DURABILITY", "DISK"], ["WAITAOF", "1", "0", "0"]];
-  return [["MULTI"], reason[random.below(reason.length)], ["SET", "n0", token], ["EXEC"]];
+/** Each way to need disks whatever the connection's level, in a transaction or a wrapper. */
+export function diskRequests(token: string): Bytes[][][] {
+  const change = ["ACL", "SETUSER", "u0", "on", `~${token}`];
+  const reasons = [change, ["CLIENT", "DURABILITY", "DISK"], ["WAITAOF", "1", "0", "0"]];
+  return [
+    [["IDEMPOTENT", token, "100", "ACL", "DELUSER", "u0"]],
+    ...reasons.map((reason) => [["MULTI"], reason, ["SET", "n0", token], ["EXEC"]]),
+  ];
 }
 
 function lifeMs(random: Prng): string {
