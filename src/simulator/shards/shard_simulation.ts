@@ -121,6 +121,8 @@ class ShardSimulation {
       () => Promise.all(this.#clients.map((client) => client.readAll())),
     );
     for (const group of world.groups) this.invariants.checkKeys(world.leaderOf(group));
+    // The recoveries crash whole shards right after a write.
+    world.hasMemory = false;
     await this.#measure();
     const recoveries = new Recoveries(world, this.invariants, () => this.#settle());
     await this.#within("a shard returns to its address", () => recoveries.foreignCluster());

@@ -25,7 +25,7 @@ export class ShardWorld {
   onStep: (machine: ShardMachine) => void = () => {};
 
   /** Whether the clients of shards with several voters have `memory` durability. */
-  readonly hasMemory: boolean;
+  hasMemory: boolean;
 
   constructor({ seed, real, isTraced = false }: SimulationOptions) {
     const random = this.random = new Prng(Math.imul(seed, 0x9e3779b1) ^ 0x27d4eb2f);
