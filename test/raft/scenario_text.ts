@@ -63,6 +63,9 @@ function bodyText(message: Message): string {
     }
     case "install_snapshot_response":
       return ` match ${message.index}`;
+    case "recovery_response":
+      return ` last ${message.lastIndex}`;
+    case "recovery":
     case "timeout_now":
       return "";
   }
