@@ -57,6 +57,23 @@ export function isOn(name: string, environment: Environment, profile: AwsProfile
   return settingOf(name, environment, profile)?.toLowerCase() === "true";
 }
 
+/**
+ * Throws if a profile's role needs that of the EC2 instance, also through other profiles, and the
+ * user has forbidden requests for it. The SDK would send them.
+ */
+export function assertMetadataAllowed(environment: Environment, profile: AwsProfile): void {
+  if ((environment.AWS_EC2_METADATA_DISABLED || "false").toLowerCase() === "false") return;
+  for (const seen = new Set<string>(); !seen.has(profile.name);) {
+    seen.add(profile.name);
+    const { settings } = profile;
+    if (settings.get("credential_source") === "Ec2InstanceMetadata") {
+      throw new Error("no credentials for S3: AWS_EC2_METADATA_DISABLED is set");
+    }
+    const source = settings.get("source_profile") ?? profile.name;
+    profile = awsProfile({ ...environment, AWS_PROFILE: source });
+  }
+}
+
 function awsFile(given: string): AwsFile {
   const path = given.startsWith("~/") ? join(homedir(), given.slice(2)) : given;
   try {

@@ -1,51 +1,54 @@
-// Credentials from AWS's own packages. This module is loaded only when one of them is needed.
-import { fromIni } from "@aws-sdk/credential-provider-ini";
-import { fromWebToken } from "@aws-sdk/credential-provider-web-identity";
-import {
-  getDefaultRoleAssumer,
-  getDefaultRoleAssumerWithWebIdentity,
-} from "@aws-sdk/nested-clients/sts";
+// The credential chain of AWS's SDK. This module is loaded only for backups in S3.
+import { defaultProvider } from "@aws-sdk/credential-provider-node";
 import { externalDataInterceptor } from "@smithy/core/config";
-import { FetchHttpHandler } from "@smithy/fetch-http-handler";
-import { type AwsProfile, configuredEndpoint, type Environment, isOn } from "./aws_profile.ts";
+import process from "node:process";
+import { type AwsProfile, configuredEndpoint, isOn } from "./aws_profile.ts";
 
-/** What a provider needs to reach STS. */
-export interface ProviderOptions {
-  readonly environment: Environment;
+export interface ChainOptions {
   readonly profile: AwsProfile;
   readonly region: string;
   readonly timeoutMs: number;
+  /** Receives the reason for which the chain has passed over a source. */
+  passed(reason: string): void;
 }
 
-type Identity = Awaited<ReturnType<ReturnType<typeof fromIni>>>;
+type Identity = Awaited<ReturnType<ReturnType<typeof defaultProvider>>>;
 
-/** The credentials of a profile: keys, a role, a web identity, a process or a single sign-on. */
-export function ofProfile(options: ProviderOptions): Promise<Identity> {
+/** How the SDK logs an error after which it tries the next source. */
+const PASSED = "@smithy/property-provider -> ";
+
+/** The credentials of the source that the SDK chooses by the variables of this process. */
+export function ofChain(options: ChainOptions): Promise<Identity> {
   const { name, config, credentials } = options.profile;
   // The packages get the decoded text, with the headers in the form that each file should have.
   const header = /^\s*\[ *(?:profile +)?([^\s\]]+) *\]/gm;
   externalDataInterceptor.interceptFile(config.path, config.text.replace(header, "[profile $1]"));
   externalDataInterceptor.interceptFile(credentials.path, credentials.text.replace(header, "[$1]"));
-  return fromIni({
-    profile: name,
+  const { AWS_DEFAULT_PROFILE, AWS_ACCESS_KEY_ID, AWS_ROLE_SESSION_NAME } = process.env;
+  const sts = () => import("@aws-sdk/nested-clients/sts");
+  const debug = (line: unknown) => {
+    if (typeof line === "string" && line.startsWith(PASSED)) {
+      options.passed(line.slice(PASSED.length));
+    }
+  };
+  return defaultProvider({
+    // The SDK does not know this variable of AWS's command line.
+    profile: AWS_DEFAULT_PROFILE && !AWS_ACCESS_KEY_ID ? name : undefined,
     configFilepath: config.path,
     filepath: credentials.path,
-    roleAssumer: getDefaultRoleAssumer(stsConfig(options)),
-    roleAssumerWithWebIdentity: getDefaultRoleAssumerWithWebIdentity(stsConfig(options)),
+    roleSessionName: AWS_ROLE_SESSION_NAME || "balsa",
+    roleAssumer: async (...request) =>
+      (await sts()).getDefaultRoleAssumer(await stsConfig(options))(...request),
+    roleAssumerWithWebIdentity: async (request) =>
+      (await sts()).getDefaultRoleAssumerWithWebIdentity(await stsConfig(options))(request),
+    maxRetries: 0,
+    logger: { debug, info() {}, warn() {}, error() {} },
   })();
 }
 
-/** Exchanges a token for the credentials of the role `AWS_ROLE_ARN`. */
-export function ofWebIdentity(options: ProviderOptions, token: string): Promise<Identity> {
-  return fromWebToken({
-    roleArn: options.environment.AWS_ROLE_ARN!,
-    roleSessionName: options.environment.AWS_ROLE_SESSION_NAME || "balsa",
-    webIdentityToken: token,
-    clientConfig: stsConfig(options),
-  })();
-}
-
-function stsConfig({ environment, profile, region, timeoutMs }: ProviderOptions) {
+async function stsConfig({ profile, region, timeoutMs }: ChainOptions) {
+  const { FetchHttpHandler } = await import("@smithy/fetch-http-handler");
+  const environment = process.env;
   const endpoint = configuredEndpoint("sts", environment, profile);
   const isOfAmazon = endpoint === undefined;
   return {

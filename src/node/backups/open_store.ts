@@ -31,6 +31,6 @@ function openStore(location: BackupLocation, data: string | undefined): BackupSt
     return new FolderStore(path, url, mount);
   }
   const at = s3Location(location, process.env);
-  const credentials = () => loadCredentials(process.env, at.region);
+  const credentials = () => loadCredentials(at.region);
   return new S3Store({ place: url, at, credentials, clock: SYSTEM_CLOCK });
 }

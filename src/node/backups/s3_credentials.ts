@@ -1,8 +1,9 @@
+import process from "node:process";
 import * as v from "valibot";
 import type { Clock } from "../../base/clock.ts";
 import { readTextFile } from "../../runtime/text_file.ts";
-import { assertMetadataAllowed, instanceRole, needsMetadata } from "./aws_instance.ts";
-import { awsProfile, type Environment } from "./aws_profile.ts";
+import { assertMetadataAllowed, awsProfile, type Environment } from "./aws_profile.ts";
+import type { ChainOptions } from "./aws_providers.ts";
 import { errorReason } from "./xml.ts";
 import { messageOf } from "../../base/errors.ts";
 
@@ -22,14 +23,16 @@ const REREAD_MS = 60_000;
 const RENEW_BEFORE_MS = 300_000;
 const RENEW_PAUSE_MS_MIN = 1000;
 
-/** Where Amazon ECS serves the credentials of a task's role. */
-const ECS_ORIGIN = "http://169.254.170.2";
+const CONTAINER_URL = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
+/** How the SDK says that a source is not configured. */
+const IS_UNSET =
+  /[Ss]kipping|^Unable to find env|^Could not resolve cred|could not be found|did not contain|not specified/;
 /** The settings by which a profile has credentials. */
 const PROFILE_SOURCE =
   /^(aws_access_key_id|role_arn|credential_process|sso_(session|start_url)|login_session)$/;
 
 const text = v.pipe(v.string(), v.nonEmpty());
-/** What the endpoint of a container or an instance returns. */
+/** What the endpoint of a container returns. */
 const IssuedSchema = v.object({
   AccessKeyId: text,
   SecretAccessKey: text,
@@ -83,79 +86,63 @@ export class CredentialCache {
 }
 
 /**
- * Gets credentials from the first source that is configured, in the order of AWS's SDKs. The last
- * is the role of an EC2 instance.
- * Rejects with a message that holds no secret.
+ * Gets credentials from the source that AWS's SDK chooses. Rejects with a message that holds no
+ * secret.
  */
-export async function loadCredentials(
-  environment: Environment,
-  region: string,
-): Promise<S3Credentials> {
-  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = environment;
-  if (id && secret) return fixed(id, secret, environment.AWS_SESSION_TOKEN);
+export async function loadCredentials(region: string): Promise<S3Credentials> {
+  const environment = process.env;
   const profile = awsProfile(environment);
-  const options = { environment, profile, region, timeoutMs: TIMEOUT_MS };
-  const { name, credentials: { path }, settings } = profile;
-  if ([...settings.keys()].some((key) => PROFILE_SOURCE.test(key))) {
-    return await fromProvider(`the profile "${name}"`, (aws) => {
-      if (needsMetadata(environment, profile)) assertMetadataAllowed(environment);
-      return aws.ofProfile(options);
-    });
-  }
-  const { AWS_WEB_IDENTITY_TOKEN_FILE: tokenFile, AWS_ROLE_ARN: role } = environment;
-  if (tokenFile && role) {
-    const token = readToken("web identity", tokenFile);
-    return await fromProvider("web identity", (aws) => aws.ofWebIdentity(options, token));
-  }
-  const relative = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI";
-  const full = "AWS_CONTAINER_CREDENTIALS_FULL_URI";
-  if (environment[relative]) {
-    return await fromContainer(environment, relative, ECS_ORIGIN + environment[relative]);
-  }
-  if (environment[full]) return await fromContainer(environment, full, environment[full]);
-  const json = await instanceRole(environment, profile).catch((error: Error) => {
-    throw new Error(
-      "no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
-        "AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN, AWS_CONTAINER_CREDENTIALS_FULL_URI, or the " +
-        `profile "${name}" in ${path}, or give the EC2 instance a role ` +
-        `(instance metadata: ${error.message})`,
-    );
-  });
-  return issued("instance metadata", () => JSON.parse(json));
+  const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = environment;
+  if (environment.AWS_PROFILE || !id) assertMetadataAllowed(environment, profile);
+  const reasons: string[] = [];
+  const passed = (reason: string) => void (IS_UNSET.test(reason) || reasons.push(reason));
+  const found = await fromChain({ profile, region, timeoutMs: TIMEOUT_MS, passed });
+  if (found !== undefined) return found;
+  // The SDK has no credentials in two cases that Balsa supports.
+  const hasSource = [...profile.settings.keys()].some((key) => PROFILE_SOURCE.test(key));
+  if (id && secret && !hasSource) return fixed(id, secret, environment.AWS_SESSION_TOKEN);
+  const url = environment[CONTAINER_URL];
+  if (url) return await fromContainer(environment, CONTAINER_URL, url);
+  throw new Error(
+    "no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
+      `AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN, ${CONTAINER_URL}, or the profile ` +
+      `"${profile.name}" in ${profile.credentials.path}, or give the EC2 instance a role ` +
+      `(${[...new Set(reasons.map(withoutSecrets))].join("; ") || "instance metadata have none"})`,
+  );
 }
 
 function fixed(accessKeyId: string, secretAccessKey: string, token?: string): S3Credentials {
   return { accessKeyId, secretAccessKey, sessionToken: token || undefined };
 }
 
-type Providers = typeof import("./aws_providers.ts");
-
-/** Asks one of AWS's providers, which have no timeout for a process. */
-async function fromProvider(
-  source: string,
-  ask: (providers: Providers) => ReturnType<Providers["ofProfile"]>,
-): Promise<S3Credentials> {
-  const providers = await import("./aws_providers.ts");
+/** Undefined if no source has credentials. The SDK has no timeout for a process. */
+async function fromChain(options: ChainOptions): Promise<S3Credentials | undefined> {
+  const { ofChain } = await import("./aws_providers.ts");
   let timer: ReturnType<typeof setTimeout> | undefined;
   const late = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(new Error("timeout")), TIMEOUT_MS);
   });
   try {
-    const identity = await Promise.race([ask(providers), late]);
+    const identity = await Promise.race([ofChain(options), late]);
     const { accessKeyId, secretAccessKey, sessionToken, expiration } = identity;
     const expiry = expiration && { expiresMs: expiration.getTime() };
     return { ...fixed(accessKeyId, secretAccessKey, sessionToken), ...expiry };
   } catch (error) {
     const { name, message } = error as Error;
-    // The command line of a process and its output may hold secrets.
-    if (message.startsWith("Command failed")) throw failure(source, "credential_process failed");
-    throw failure(source, /Error$/.test(name) ? message : `${name}: ${message}`);
+    if (message === "Could not load credentials from any providers") return undefined;
+    const reason = /Error$/.test(name) ? message : `${name}: ${message}`;
+    throw new Error(`no credentials for S3: ${withoutSecrets(reason)}`);
   } finally {
     clearTimeout(timer);
   }
 }
 
-/** AWS's provider would refuse an endpoint without TLS on another container. */
+/** The command line of a process and its output may hold secrets. */
+function withoutSecrets(reason: string): string {
+  return reason.startsWith("Command failed") ? "credential_process failed" : reason;
+}
+
+/** The SDK refuses an endpoint without TLS on another container, and a token with a line break. */
 async function fromContainer(
   environment: Environment,
   source: string,

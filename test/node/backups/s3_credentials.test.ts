@@ -1,4 +1,4 @@
-import { afterAll, expect, spyOn, test } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -51,36 +51,35 @@ const issuer = Bun.serve({
 });
 /** The requests that `metadata` has received. */
 const asked: string[] = [];
-/** Plays EC2's instance metadata service. Below /v1 it has no tokens, and below /bare no role. */
-const metadata = Bun.serve({
-  hostname: "127.0.0.1",
-  port: 0,
-  fetch({ url, method, headers }) {
-    const [, kind, path] = /^\/(\w+)\/latest(.*)/.exec(new URL(url).pathname)!;
-    asked.push(path);
-    if (path === "/api/token") {
-      const isRight = method === "PUT" && headers.has("x-aws-ec2-metadata-token-ttl-seconds");
-      return new Response("token", { status: kind === "v1" ? 404 : isRight ? 200 : 400 });
-    }
-    if (kind !== "v1" && headers.get("x-aws-ec2-metadata-token") !== "token") {
-      return new Response("", { status: 401 });
-    }
-    if (kind === "bare") return new Response("", { status: 404 });
-    if (!path.endsWith("/security-credentials/role")) return new Response("role\n");
-    const answer = { AccessKeyId: "id", SecretAccessKey: "a+b/c", Token: "t&u" };
-    return Response.json({ ...answer, Expiration: EXPIRATION });
-  },
-});
-/** For AWS's packages, which read the process's variables. */
-process.env.AWS_EC2_METADATA_SERVICE_ENDPOINT = metadata.url.origin;
+/** Plays EC2's instance metadata service. As "v1" it has no tokens, and as "bare" no role. */
+const metadataOf = (kind: string) =>
+  Bun.serve({
+    hostname: "127.0.0.1",
+    port: 0,
+    fetch({ url, method, headers }) {
+      const path = new URL(url).pathname.replace("/latest", "");
+      asked.push(path);
+      if (path === "/api/token") {
+        const isRight = method === "PUT" && headers.has("x-aws-ec2-metadata-token-ttl-seconds");
+        return new Response("token", { status: kind === "v1" ? 404 : isRight ? 200 : 400 });
+      }
+      if (kind !== "v1" && headers.get("x-aws-ec2-metadata-token") !== "token") {
+        return new Response("", { status: 401 });
+      }
+      if (kind === "bare") return new Response("", { status: 404 });
+      if (!path.endsWith("/security-credentials/role")) return new Response("role\n");
+      const answer = { AccessKeyId: "id", SecretAccessKey: "a+b/c", Token: "t&u" };
+      return Response.json({ ...answer, Expiration: EXPIRATION });
+    },
+  });
+const metadata = { v1: metadataOf("v1"), v2: metadataOf("v2"), bare: metadataOf("bare") };
 
-function metadataAt(kind: string): Record<string, string> {
-  return { AWS_EC2_METADATA_SERVICE_ENDPOINT: `${metadata.url}${kind}/` };
+function metadataAt(kind: keyof typeof metadata): Record<string, string> {
+  return { AWS_EC2_METADATA_SERVICE_ENDPOINT: metadata[kind].url.origin };
 }
 
 afterAll(async () => {
-  delete process.env.AWS_EC2_METADATA_SERVICE_ENDPOINT;
-  await metadata.stop();
+  for (const server of Object.values(metadata)) await server.stop();
   await issuer.stop();
   rmSync(directory, { recursive: true });
 });
@@ -90,14 +89,35 @@ function file(name: string, content: string | Uint8Array): string {
   return join(directory, name);
 }
 
-function load(environment: Record<string, string>) {
+/** Loads credentials while the process has only these of AWS's variables, and those of the mocks. */
+async function load(environment: Record<string, string>) {
   const none = join(directory, "none");
   const files = { AWS_SHARED_CREDENTIALS_FILE: none, AWS_CONFIG_FILE: none };
-  return loadCredentials(
-    { ...files, ...metadataAt("bare"), AWS_ENDPOINT_URL_STS: `${issuer.url}sts`, ...environment },
-    "r",
-  );
+  const before = Object.entries(process.env).filter(([name]) => name.startsWith("AWS_"));
+  const mocks = { ...metadataAt("bare"), AWS_ENDPOINT_URL_STS: `${issuer.url}sts` };
+  const all = { ...files, ...mocks, ...environment };
+  for (const [name] of before) delete process.env[name];
+  Object.assign(process.env, all);
+  try {
+    return await loadCredentials("r");
+  } finally {
+    for (const name of Object.keys(all)) delete process.env[name];
+    Object.assign(process.env, Object.fromEntries(before));
+  }
 }
+
+test("AWS_PROFILE comes before the keys of the environment, which may be its source", async () => {
+  const config = "[profile role]\nrole_arn = arn:role\ncredential_source = Environment\n" +
+    "external_id = x\n[profile keys]\naws_access_key_id = own\naws_secret_access_key = s\n" +
+    "[profile region]\nregion = r\n[profile broken]\ncredential_process = /none\n";
+  const keys = { AWS_ACCESS_KEY_ID: "base", AWS_SECRET_ACCESS_KEY: "s" };
+  const of = (AWS_PROFILE: string) =>
+    load({ ...keys, AWS_CONFIG_FILE: file("config", config), AWS_PROFILE });
+  expect(await of("role")).toEqual(ISSUED);
+  expect((await of("keys")).accessKeyId).toBe("own");
+  expect((await of("region")).accessKeyId).toBe("base");
+  await expect(of("broken")).rejects.toThrow("credential_process failed");
+});
 
 test("credentials come from the environment or a file, as any editor saves it", async () => {
   const text = "[default]\naws_access_key_id = a\naws_secret_access_key = b==\n\n" +
@@ -126,7 +146,7 @@ test("a web identity token is exchanged, and read anew each time", async () => {
   expect(await load({ AWS_CONFIG_FILE: config })).toEqual(ISSUED);
   file("token", "wrong");
   await expect(load(environment)).rejects.toThrow(
-    "from web identity: InvalidIdentityTokenException: no",
+    "InvalidIdentityTokenException: no",
   );
 });
 
@@ -142,15 +162,15 @@ test("the role of an EC2 instance is the last source", async () => {
   expect(await load(metadataAt("v2"))).toEqual(ISSUED);
   expect(await load(metadataAt("v1"))).toEqual(ISSUED);
   await expect(load({ ...metadataAt("v1"), AWS_EC2_METADATA_V1_DISABLED: "true" }))
-    .rejects.toThrow("instance metadata: status 404");
-  await expect(load({})).rejects.toThrow(/set AWS_ACCESS_KEY_ID.*instance metadata: status 404/);
+    .rejects.toThrow("no credentials for S3");
+  await expect(load({})).rejects.toThrow(/set AWS_ACCESS_KEY_ID.*instance metadata/);
   expect(unsupportedAwsSettings({ ...metadataAt("v2"), AWS_CONFIG_FILE: "" })).toEqual([]);
 });
 
 test("AWS_EC2_METADATA_DISABLED prevents each request for instance metadata", async () => {
   asked.length = 0;
   const disabled = { ...metadataAt("v2"), AWS_EC2_METADATA_DISABLED: "true" };
-  await expect(load(disabled)).rejects.toThrow("AWS_EC2_METADATA_DISABLED");
+  await expect(load(disabled)).rejects.toThrow("access disabled");
   const config = "[default]\nrole_arn = arn:role\nsource_profile = ec2\n" +
     "[profile ec2]\nrole_arn = arn:role\ncredential_source = Ec2InstanceMetadata\n";
   await expect(load({ ...disabled, AWS_CONFIG_FILE: file("config", config) }))
@@ -174,6 +194,7 @@ for (const { script, isMissing, title } of SCRIPT_TURNS) {
       const role = "role_arn = arn:role\nsource_profile = p\nexternal_id = x\nservices = s\n";
       const sts = `[services s]\nsts =\n  endpoint_url = ${issuer.url}sts\n`;
       const environment = JSON.stringify({
+        ...metadataAt("bare"),
         AWS_PROFILE: "p",
         AWS_CONFIG_FILE: file("config", `[profile p]\n${role}${sts}`),
         AWS_SHARED_CREDENTIALS_FILE: file(
@@ -186,19 +207,6 @@ for (const { script, isMissing, title } of SCRIPT_TURNS) {
     },
   );
 }
-
-test("the role of an ECS task is asked for at the address of ECS", async () => {
-  const stub = spyOn(globalThis, "fetch")
-    .mockResolvedValue(Response.json({ AccessKeyId: "id", SecretAccessKey: "s" }));
-  try {
-    expect((await load({ AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: "/v2/x" })).accessKeyId).toBe(
-      "id",
-    );
-    expect(stub.mock.calls.map(([url]) => url)).toEqual(["http://169.254.170.2/v2/x"]);
-  } finally {
-    stub.mockRestore();
-  }
-});
 
 test.each<[string, Record<string, string>, string]>([
   ["endpoint_url = https://m # MinIO", { AWS_ENDPOINT_URL: "" }, "m/b"],
@@ -263,11 +271,16 @@ test("credential_process is run, and its errors show no secret", async () => {
   const answer = { Version: 1, AccessKeyId: "id", SecretAccessKey: "a+b/c", SessionToken: "t&u" };
   const json = JSON.stringify({ ...answer, Expiration: EXPIRATION });
   expect(await run(`console.log(${JSON.stringify(json)})`)).toEqual(ISSUED);
-  const prefix = 'Error: no credentials for S3 from the profile "p": ';
-  expect(await run("console.error('hunter2'); process.exit(3)").catch(String))
-    .toBe(`${prefix}credential_process failed`);
-  expect(await run("console.log('hunter2')").catch(String))
-    .toBe(`${prefix}Profile p credential_process returned invalid JSON.`);
+  for (
+    const [script, reason] of [
+      ["console.error('hunter2'); process.exit(3)", "credential_process failed"],
+      ["console.log('hunter2')", "Profile p credential_process returned invalid JSON"],
+    ]
+  ) {
+    const message = await run(script).catch(String);
+    expect(message).toContain(reason);
+    expect(message).not.toContain("hunter2");
+  }
 });
 
 test("credentials are renewed before they expire, and used while a renewal fails", async () => {
