@@ -213,3 +213,24 @@ test("COMMAND DOCS has the names of the modules' arguments", () => {
     expect(() => MODULE_DESCRIPTIONS[name].arguments).not.toThrow();
   }
 });
+
+test.each([
+  ["CF.INSERT k CAP 99 I a", "CF.EXISTS k a", 1],
+  ["TOPK.RESERVE k 2;TOPK.ADD k a", "TOPK.LIST k WITH", ["a", 1]],
+  ["TDIGEST.CREATE a;TDIGEST.MERGE k 1 a OVERRIDE other", "EXISTS k", 1],
+  ["TDIGEST.CREATE k COMPRESSION 5000000;TDIGEST.ADD k 1 2", "TDIGEST.MAX k", "2"],
+  [
+    "CMS.INITBYDIM k 9 2;CMS.INCRBY k a 4;" +
+    "CMS.MERGE k 2 k k WEIGHTS 1152921504606846978 -1152921504606846976",
+    "CMS.QUERY k a",
+    [8],
+  ],
+  ["TS.INCRBY k +1 TIMESTAMP 1;TS.DECRBY k .5 TIMESTAMP 1", "TS.GET k", [1, "5E-1"]],
+  ["TS.INCRBY k inf TIMESTAMP 1;TS.INCRBY k 1 TIMESTAMP 2", "TS.RANGE k 2 2", [[2, "Infinity"]]],
+  ["TS.ADD k 5 1 IGNORE 9 9;TS.ADD k 6 2 ON_DUPLICATE LAST", "TS.GET k", [5, "1"]],
+  ["TS.ADD k 5 1", "TS.RANGE k - + ALIGN 9223372036854775807 AGGREGATION sum 3", [[4, "1"]]],
+])("%s and %s have the result of Redis's module", (writes, read, expected) => {
+  const { ask } = open();
+  for (const line of writes.split(";")) ask(line);
+  expect(ask(read)).toEqual(expected);
+});

@@ -157,17 +157,26 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     if (header[0] !== width || header[1] !== depth) fail("CMS: width/depth is not equal");
     return { sketch, weight, total: header[2] };
   });
-  const total = sources.reduce((sum, { weight, total }) => sum + weight * total, 0);
+  // Large weights may cancel each other, which doubles cannot compute.
+  const exact = context.version >= SINCE.moduleArguments &&
+      weightsAt >= 0 && sources.some(({ weight }) => Math.abs(weight) * keyCount > 2 ** 20)
+    ? argv.slice(weightsAt + 1).map(BigInt)
+    : undefined;
+  const sumOf = (valueOf: (source: number) => number) =>
+    exact === undefined
+      ? sources.reduce((sum, { weight }, at) => sum + weight * valueOf(at), 0)
+      : Number(exact.reduce((sum, weight, at) => sum + weight * BigInt(valueOf(at)), 0n));
+  const total = sumOf((at) => sources[at].total);
   if (total < 0 || total > Number.MAX_SAFE_INTEGER) fail("CMS: MERGE overflow");
   const sketches = [target, ...sources.map(({ sketch }) => sketch)];
   const offsets = [...new Set(sketches.flatMap((sketch) => sketch.usedOffsets()))];
   context.hold(offsets.length * SKETCH_PART_BYTES);
   const parts = offsets.map((offset) => {
-    const sums = new Array<number>(SKETCH_PART_BYTES / 4).fill(0);
-    for (const { sketch, weight } of sources) {
-      const part = sketch.read(offset, SKETCH_PART_BYTES);
-      for (let at = 0; at < sums.length; at++) sums[at] += weight * uint32At(part, at * 4);
-    }
+    const read = sources.map(({ sketch }) => sketch.read(offset, SKETCH_PART_BYTES));
+    const sums = Array.from(
+      { length: SKETCH_PART_BYTES / 4 },
+      (_, at) => sumOf((source) => uint32At(read[source], at * 4)),
+    );
     if (sums.some((sum) => sum < 0 || sum > UINT32_MAX)) fail("CMS: MERGE overflow");
     context.ops.work.spend(sums.length);
     return sums.map(uint32Bytes).join("");

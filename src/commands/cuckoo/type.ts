@@ -147,12 +147,19 @@ function add(isUnique: boolean): DataRun {
   };
 }
 
+/** RedisBloom looks only at the first letter of these keywords. */
+function insertOption({ version }: DataContext, word: Bytes): string | undefined {
+  const name = optionName(word);
+  if (version < SINCE.moduleArguments) return name;
+  return ["capacity", "nocreate", "items"].find(([letter]) => letter === word[0]?.toLowerCase());
+}
+
 /** CF.INSERT and CF.INSERTNX key [CAPACITY capacity] [NOCREATE] ITEMS item [item ...] */
 function insert(isUnique: boolean): DataRun {
   return (context, argv) => {
     const tooFew = wrongArity(argv[0].toLowerCase());
     let [capacity, creates, at] = [DEFAULTS.capacity, true, 2];
-    for (let name; (name = optionName(argv[at++] ?? fail(tooFew))) !== "items";) {
+    for (let name; (name = insertOption(context, argv[at++] ?? fail(tooFew))) !== "items";) {
       if (name === "nocreate") creates = false;
       else if (name !== "capacity") fail("Unknown argument received");
       else capacity = parseOffset(argv[at++] ?? fail(tooFew)) ?? fail("Bad capacity");

@@ -110,11 +110,15 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
   if (keyCount > argv.length - 3) return wrongArity("tdigest.merge");
   let compression: number | undefined;
   let overrides = false;
+  // RedisBloom ignores other words beside an option.
+  const isLenient = context.version >= SINCE.moduleArguments &&
+    argv.slice(3 + keyCount).some((word) => /^(compression|override)$/i.test(word));
   for (let at = 3 + keyCount; at < argv.length; at++) {
     const name = optionName(argv[at]);
     if (name === "override") overrides = true;
-    else if (name !== "compression") refuse("wrong keyword");
-    else compression = parseCompression(context, argv[++at] ?? fail(wrongArity("tdigest.merge")));
+    else if (name !== "compression") {
+      if (!isLenient) refuse("wrong keyword");
+    } else compression = parseCompression(context, argv[++at] ?? fail(wrongArity("tdigest.merge")));
   }
   const sources = argv.slice(3, 3 + keyCount).map((key) => existing(context, key));
   const kept = found === undefined || overrides ? [] : [new Digest(found)];

@@ -2,8 +2,10 @@
 
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, OK, type Reply, wrongArity } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
 import { type PagedSeries, TIME_SERIES } from "../../storage/time_series/series.ts";
 import type { DataContext } from "../data_context.ts";
+import { parseDouble } from "../numbers/double.ts";
 import type { Rewrite } from "../rewrite.ts";
 import {
   DEFAULT_SETTINGS,
@@ -79,8 +81,10 @@ function addSample(
 ): number | ErrorReply {
   const { lastTime, isEmpty, settings } = series;
   if (time < series.oldestKept) return TOO_OLD;
+  const mayIgnore = policy === LAST &&
+    (settings.policy === LAST || context.version >= SINCE.moduleArguments);
   if (
-    settings.policy === LAST && policy === LAST && !isEmpty && time >= lastTime &&
+    mayIgnore && !isEmpty && time >= lastTime &&
     time - lastTime <= settings.ignoredMs &&
     Math.abs(value - series.lastValue) <= settings.ignoredChange && series.source === undefined
   ) return lastTime;
@@ -143,7 +147,9 @@ export function changeBy(sign: 1 | -1): (context: DataContext, argv: readonly By
   return (context, argv) => {
     const found = context.read(argv[1], TIME_SERIES);
     if (found instanceof ErrorReply) return OTHER_TYPE;
-    const amount = parseValue(argv[2]) ?? NaN;
+    // Redis takes more forms of a number here than for a sample.
+    const isLenient = context.version >= SINCE.moduleArguments;
+    const amount = parseValue(argv[2]) ?? (isLenient ? parseDouble(argv[2]) : undefined) ?? NaN;
     if (Number.isNaN(amount)) return tsError("invalid increase/decrease value");
     const options = new Options(argv, 3);
     const [text] = options.after("timestamp", 1, "invalid timestamp") ?? ["*"];

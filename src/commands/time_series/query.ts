@@ -53,7 +53,7 @@ function parseAggregation(options: Options, boundsAt: number): Aggregation | und
   return {
     aggregators,
     durationMs,
-    alignment: parseAlignment(options, boundsAt),
+    alignment: parseAlignment(options, boundsAt, durationMs),
     reportedMs: Math.floor(durationMs * share),
     reportsEmpty: options.has("empty"),
   };
@@ -64,7 +64,7 @@ const REPORTED: ReadonlyMap<string, number> = new Map(
   Object.entries({ "-": 0, start: 0, "~": 0.5, mid: 0.5, "+": 1, end: 1 }),
 );
 
-function parseAlignment(options: Options, boundsAt: number): number {
+function parseAlignment(options: Options, boundsAt: number, durationMs: number): number {
   let [text] = options.after("align", 1, options.wrongArity) ?? ["0"];
   const name = optionName(text);
   if (name === "-" || name === "start") {
@@ -74,7 +74,9 @@ function parseAlignment(options: Options, boundsAt: number): number {
     text = options.argv[boundsAt + 1];
     if (text === "+") refuse("end alignment can only be used with explicit end timestamp");
   }
-  return parseBound(text) ?? refuse("unknown ALIGN parameter");
+  if (parseBound(text) === undefined) refuse("unknown ALIGN parameter");
+  // It may be too large for a double.
+  return Number(BigInt(text) % BigInt(durationMs));
 }
 
 function parseTimes(options: Options): number[] | undefined {

@@ -13,7 +13,7 @@ import type { PagedTopK, RankedItem } from "../../storage/sketches/top_k.ts";
 import type { DataContext } from "../data_context.ts";
 import type { ModuleType } from "../module_type.ts";
 import { formatShortDouble, parseDouble } from "../numbers/double.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { parseOffset } from "../parse.ts";
 import {
   doubleField,
   readDoubleField,
@@ -127,7 +127,9 @@ function count(context: DataContext, argv: readonly Bytes[]): Reply {
 /** TOPK.LIST key [WITHCOUNT] */
 function list(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3) return wrongArity("topk.list");
-  if (argv.length === 3 && optionName(argv[2]) !== "withcount") fail("WITHCOUNT keyword expected");
+  const option = argv[2]?.toLowerCase() ?? "withcount";
+  const isShortened = context.version >= SINCE.moduleArguments && "withcount".startsWith(option);
+  if (option !== "withcount" && !isShortened) fail("WITHCOUNT keyword expected");
   const items: RankedItem[] = [];
   for (const [, ranked] of existing(context, argv[1]).sketch.items()) {
     context.take(ranked.item.length);
