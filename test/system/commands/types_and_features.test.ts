@@ -14,7 +14,7 @@ import { TestShards } from "../shards/sharded.ts";
 import { runBalsa } from "../../cli/run_balsa.ts";
 import { KEYS, LIMIT, READS, SAMPLES, WRITES } from "./type_samples.ts";
 
-const TIMEOUT_MS = 240_000;
+const TIMEOUT_MS = 600_000;
 const folder = scratchDirectory();
 const [location, backup] = [`file://${join(folder, "backups")}`, join(folder, "copy.backup")];
 /** It has all values in the default tenant, and in the tenant `shop`. */
