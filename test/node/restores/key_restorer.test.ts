@@ -43,6 +43,7 @@ function restorerWith(script: string) {
           position: { index: 1, position: 0 },
         }),
       users: { refusal: () => undefined },
+      commandMemoryBytes: () => Infinity,
     });
   return { data, make, restorer: make() };
 }

@@ -33,7 +33,14 @@ test("a key is written once the cluster has a leader again, and existing ones st
   const busy = new ErrorReply("BUSYKEY Target key name already exists.");
   const { writer, seen } = writerOn({ late: [down, OK], sent: [unknown, busy], there: [busy] });
   const written = await write(writer, ["late", "sent", "there", "new"]);
-  expect(written).toEqual({ keys: 3, kept: 1, refused: 0, problems: [], failure: undefined });
+  expect(written).toEqual({
+    keys: 3,
+    kept: 1,
+    refused: 0,
+    problems: [],
+    failure: undefined,
+    answer: [],
+  });
   expect(seen.map(([, key]) => key)).toEqual(["late", "sent", "there", "new", "late", "sent"]);
   expect(seen[0]).toEqual(["RESTORE", "late", "0", "x", "ABSTTL"]);
 });
