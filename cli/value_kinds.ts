@@ -67,11 +67,12 @@ export function integer(placeholder: string, min: number, max: number): ValueKin
 
 /** A whole number, or one word. */
 export function integerOr<const W extends string>(word: W): ValueKind<number | W> {
-  const number = integer("N", 0, Number.MAX_SAFE_INTEGER);
+  const message = `must be a whole number, or ${word}`;
+  const number = v.pipe(v.number(message), v.safeInteger(message), v.minValue(0, message));
   return {
     placeholder: `N|${word}`,
     fromText: numberFromText,
-    schema: v.union([v.literal(word), number.schema], `must be a whole number, or ${word}`),
+    schema: v.union([v.literal(word), number], message),
   };
 }
 

@@ -36,12 +36,13 @@ describe("the documentation", () => {
   });
 
   test("its table of dependencies is that of the package", () => {
-    const sources = execFileSync("git", ["grep", "-hoE", 'from "[^.][^"]*"', "--", "src", "cli"], {
+    const imports = '(from |import\\()"[^.][^"]*"';
+    const sources = execFileSync("git", ["grep", "-hoE", imports, "--", "src", "cli"], {
       cwd: fileURLToPath(new URL("../..", import.meta.url).href),
       encoding: "utf8",
     });
     const { devDependencies, peerDependencies } = JSON.parse(page("package.json"));
-    const isUsed = (name: string) => new RegExp(`from "${name}["/]`).test(sources);
+    const isUsed = (name: string) => new RegExp(`"${name}["/]`).test(sources);
     const names = [
       ...Object.keys(devDependencies).filter(isUsed),
       ...Object.keys(peerDependencies),

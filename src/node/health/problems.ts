@@ -221,7 +221,8 @@ function* losses({ lostWrites = [] }: HealthFacts): Problems {
     if (to === undefined) {
       yield problem(
         "writes_possibly_lost",
-        `a majority has crashed: the last writes with memory durability before entry ${from} may be lost`,
+        "a majority has crashed: the last writes with memory durability may be lost, " +
+          `from entry ${from} on`,
         "Repeat these writes if they matter. Then run balsa clear.",
       );
       continue;
