@@ -53,16 +53,22 @@ REDIS_7.describe("values beyond command-memory-limit", () => {
     expect(await problem()).toMatch(/SET of key 'long'.*2097152 bytes/);
   }, LONG);
 
-  test("an import sends collections in parts, and names a key that cannot fit", async () => {
-    const { source, balsa, from, to } = await startBoth();
-    await from.pipeline([["SETBIT", "huge", "80000000", "1"], ["SAVE"], ["DEL", "huge"]]);
-    await to.pipeline([["SET", "hash", "own"], ["RPUSH", "list:balsa-import-incomplete", "old"]]);
-    const args = ["import", source.data, "-p", `${balsa.port}`];
-    const { code, stderr } = await runBalsa(args);
-    expect(code).toBe(1);
-    expect(stderr).toMatch(/key "huge".*2097152 bytes.*import --data/);
-    expect(await to.command("GET", "hash")).toBe("own");
-    expect((await runBalsa([...args, "--replace", "--match", "hash"])).code).toBe(0);
-    expect(await contentsOf(balsa.port)).toEqual(await contentsOf(source.port));
-  }, LONG);
+  test(
+    "an import sends collections and strings in parts, and keeps a key that exists",
+    async () => {
+      const { source, balsa, from, to } = await startBoth();
+      await from.pipeline([["SETBIT", "huge", "80000000", "1"], ["SAVE"]]);
+      await to.pipeline([["SET", "hash", "own"], ["RPUSH", "list:balsa-import-incomplete", "old"]]);
+      const args = ["import", source.data, "-p", `${balsa.port}`];
+      const { code, stderr } = await runBalsa(args);
+      expect(code).toBe(1);
+      expect(stderr).toBe('key "hash": exists already\n');
+      expect(await to.command("GETBIT", "huge", "80000000")).toBe(1);
+      await Promise.all([from.command("DEL", "huge"), to.command("DEL", "huge")]);
+      expect(await to.command("GET", "hash")).toBe("own");
+      expect((await runBalsa([...args, "--replace", "--match", "hash"])).code).toBe(0);
+      expect(await contentsOf(balsa.port)).toEqual(await contentsOf(source.port));
+    },
+    LONG,
+  );
 });

@@ -116,7 +116,7 @@ const SIZE_ONLY = rows(`
 
 /** They change no key, run other commands, or carry the whole value themselves. */
 const NOT_MEASURED =
-  /^(ft\..*|search\..*|acl\|.*|script\|.*|function\|.*|evalsha|fcall|restore|restore-asking)$/;
+  /^(ft\..*|search\..*|acl\|.*|script\|.*|function\|.*|evalsha|fcall|restore.*)$/;
 
 test("the tables have every write command", () => {
   const names = [...commands.values()]
