@@ -1,3 +1,4 @@
+import { TENANT_REMOVED } from "../../commands/tenants/limits.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Deadlines } from "../../base/deadlines.ts";
@@ -118,7 +119,10 @@ export class Answers {
     if (session.replyMode === "skip") session.replyMode = "on";
     if (isEarly && command.runsInTurn) {
       const bytes = argv.reduce((sum, word) => sum + word.length, 0);
-      session.runLater(() => this.#run(session, command, argv, isSkipped, deliverNow), bytes);
+      session.runLater(() => {
+        if (session.tenant.isValid) this.#run(session, command, argv, isSkipped, deliverNow);
+        else deliverNow(session, TENANT_REMOVED);
+      }, bytes);
     } else this.#run(session, command, argv, isSkipped, deliver);
     return true;
   }

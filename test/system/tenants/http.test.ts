@@ -151,8 +151,9 @@ test.each(["REMOVE shop", "ROTATE shop", "REPLACE shop blog"])(
     const readers = await Promise.all(
       ["/changes", "/subscribe/c", "/monitor"].map((path) => shop.stream(path)),
     );
-    // Each TIME waits for the commit of the write before it.
-    const commands = Array.from({ length: 20_000 }, () => [["INCR", "n"], ["TIME"]]).flat();
+    // TIME runs when the write before it is committed, and GET holds back the next write.
+    const round = [["INCR", "n"], ["TIME"], ["GET", "n"]];
+    const commands = Array.from({ length: 13_000 }, () => round).flat();
     const pipeline = shop.ask("POST /pipeline", commands);
     await until(async () => await shop.run("EXISTS n") === 1, "the start of the pipeline");
     await admin.run(`TENANT ${change}`);
