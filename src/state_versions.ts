@@ -201,7 +201,7 @@ export const SINCE = {
   allModuleForms: 9,
   /** A copy of a series has no rules, and RENAME never puts a rule into effect again. */
   copiesWithoutRules: 9,
-  /** The commands of series and sketches accept the arguments that Redis's modules accept. */
+  /** The commands of series, sketches and documents accept the arguments of Redis's modules. */
   moduleArguments: 9,
   /** RESTOREPART. */
   restoreInParts: 9,

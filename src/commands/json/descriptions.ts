@@ -50,6 +50,10 @@ export const jsonDescriptions: Descriptions = {
     PATH,
     VALUE,
     oneOf("condition", [token("NX"), token("XX")]),
+    {
+      ...oneOf("fpha", ["BF16", "FP16", "FP32", "FP64"].map((type) => token(type))),
+      token: "FPHA",
+    },
   ]),
   "json.mset": writes("2.6.0", "Sets values in several documents at once.", [TRIPLET]),
   "json.merge": writes("2.6.0", "Merges a patch into the values at a path, by RFC 7396.", [

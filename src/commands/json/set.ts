@@ -91,12 +91,36 @@ function put(
   return locations.length > 0;
 }
 
-/** JSON.SET key path value [NX | XX] */
+const PACKINGS: readonly string[] = ["bf16", "fp16", "fp32", "fp64"];
+
+/** Parses the options of JSON.SET, and returns NX or XX in lower case, or "". */
+function conditionOf({ version }: DataContext, argv: readonly Bytes[]): string {
+  const hasHints = version >= SINCE.moduleArguments;
+  let condition = "";
+  for (let at = 4; at < argv.length; at++) {
+    const name = optionName(argv[at]);
+    if ((name === "nx" || name === "xx") && condition === "") {
+      condition = name;
+    } else if (!hasHints || at + 1 === argv.length) {
+      throw new Refusal(SYNTAX_ERROR);
+    } else if (name === "format") {
+      if (!["JSON", "STRING"].includes(argv[++at])) throw new Refusal(err("wrong format"));
+    } else if (name === "fpha") {
+      if (!PACKINGS.includes(optionName(argv[++at]))) throw new Refusal(err("invalid FPHA type"));
+    } else {
+      throw new Refusal(SYNTAX_ERROR);
+    }
+  }
+  return condition;
+}
+
+/**
+ * JSON.SET key path value [NX | XX] [FORMAT JSON | STRING] [FPHA BF16 | FP16 | FP32 | FP64]
+ * With FPHA, RedisJSON rounds arrays of numbers to save memory. Here they keep their precision.
+ */
 function set(context: DataContext, argv: readonly Bytes[]): Reply {
-  const condition = argv.length > 4 ? optionName(argv[4]) : "";
   const assignment = assignmentOf(context, argv.slice(1, 4));
-  if (argv.length > 5 || !["", "nx", "xx"].includes(condition)) return SYNTAX_ERROR;
-  if (argv.length === 5 && condition === "") return SYNTAX_ERROR;
+  const condition = conditionOf(context, argv);
   const { key, path, value } = assignment;
   const root = rootToReplaceIn(context, key, path);
   if (path.segments.length === 0) {

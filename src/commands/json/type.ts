@@ -1,23 +1,19 @@
 import { assert } from "../../base/assert.ts";
 import { SINCE } from "../../state_versions.ts";
-import { JsonSyntaxError, parsedBytes, parseJson } from "../../storage/json/parse.ts";
 import type { JsonValue } from "../../storage/json/value.ts";
 import { writeJson } from "../../storage/json/write.ts";
 import type { ModuleType } from "../module_type.ts";
-import { readStringField, stringField } from "../rdb/module.ts";
-import { BadDump } from "../rdb/reader.ts";
+import { stringField } from "../rdb/module.ts";
 import { jsonArrayCommands } from "./arrays.ts";
 import { jsonDescriptions } from "./descriptions.ts";
 import { JSON_TYPE } from "./documents.ts";
+import { readRdb, VERSION } from "./formats.ts";
 import { jsonGetCommands } from "./get.ts";
 import { jsonInspectCommands } from "./inspect.ts";
 import { jsonRemoveCommands } from "./remove.ts";
 import { jsonScalarCommands } from "./scalars.ts";
 import { jsonSetCommands } from "./set.ts";
 import { since } from "../since.ts";
-
-/** In these versions of RedisJSON's format, the first field is the text of the document. */
-const TEXT_VERSIONS: readonly number[] = [2, 3];
 
 /** JSON documents, as RedisJSON has them. */
 export const jsonType: ModuleType<typeof JSON_TYPE, JsonValue> = {
@@ -42,22 +38,13 @@ export const jsonType: ModuleType<typeof JSON_TYPE, JsonValue> = {
     plural: "JSON documents",
     note: "Only Balsa, Redis 8 or newer, and servers with RedisJSON load such a file",
   },
-  rdbVersion: 3,
+  rdbVersion: VERSION.text,
   dump({ root }) {
     assert(root !== undefined, "a JSON key has a document");
     return root;
   },
   fill: (document, root) => document.assign(root),
-  read(reader, rdbVersion) {
-    if (!TEXT_VERSIONS.includes(rdbVersion)) throw new BadDump();
-    try {
-      const text = readStringField(reader);
-      reader.need(parsedBytes(text));
-      return parseJson(text);
-    } catch (error) {
-      throw error instanceof JsonSyntaxError ? new BadDump() : error;
-    }
-  },
+  read: readRdb,
   write: (root) => [stringField(writeJson(root))],
   rebuild: (key, root) => [{ command: ["JSON.SET", key, "$", writeJson(root)] }],
   memoryBytes: (document) => document.heldBytes,

@@ -269,8 +269,8 @@ function integerOf(text: Bytes): number | bigint | undefined {
 }
 
 /** The least that a value, and an array or object besides, count towards a command's memory. */
-const COUNTED_VALUE_BYTES = 16;
-const COUNTED_CONTAINER_BYTES = 64;
+export const COUNTED_VALUE_BYTES = 16;
+export const COUNTED_CONTAINER_BYTES = 64;
 
 /** What a text counts before it is parsed: a tree of short values takes many times its size. */
 export function parsedBytes(text: Bytes): number {

@@ -4,6 +4,13 @@ import { afterAll, describe, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { withFooter } from "../../../src/commands/rdb/footer.ts";
+import {
+  doubleField,
+  moduleParts,
+  stringField,
+  unsignedField,
+} from "../../../src/commands/rdb/module.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { Asker } from "./asker.ts";
@@ -464,6 +471,70 @@ describe("the type in other commands", () => {
     expect(asker.ask("JSON.GET e")).toBe(text);
     asker.runner.context.version = 1;
     expect(asker.run(["RESTORE", "f", "0", value])).toBe("-ERR Bad data format");
+  });
+
+  /** The reply to RESTORE of a document's fields in a version of the format, or the document. */
+  function restored(version: number, fields: string, asker = new Asker()) {
+    const value = [...moduleParts({ name: "ReJSON-RL", version }, [fields])].join("");
+    const reply = asker.run(["RESTORE", "d", "0", withFooter("\x07" + value, 9)]);
+    return reply === "+OK" ? asker.ask("JSON.GET d") : reply;
+  }
+  const bytesOf = (hex: string) => Buffer.from(hex.replaceAll(" ", ""), "hex").toString("latin1");
+  const cbor = (hex: string) => restored(4, stringField(bytesOf(hex)));
+  const BAD = "-ERR Bad data format";
+
+  test("RESTORE reads the CBOR of Redis 8.8, with its arrays of one type of number", () => {
+    const documents = {
+      "a2 6162 83 f4 f5 f6 6161 62c3a9": `{"b":[false,true,null],"a":"é"}`,
+      "84 17 1818 1903e8 1a000f4240": "[23,24,1000,1000000]",
+      "83 20 1bffffffffffffffff 3b7fffffffffffffff":
+        "[-1,18446744073709551615,-9223372036854775808]",
+      "84 f93c00 f9c100 fa47c35000 fb3ff199999999999a": "[1.0,-2.5,100000.0,1.1]",
+      "82 80 a0": "[[],{}]",
+      "82 d840 42 01ff d848 42 01ff": "[[1,255],[1,-1]]",
+      "82 d845 42 feff d84d 42 feff": "[[65534],[-2]]",
+      "82 d846 44 feffffff d84e 44 feffffff": "[[4294967294],[-2]]",
+      "82 d847 48 feffffffffffffff d84f 48 feffffffffffffff": "[[18446744073709551614],[-2]]",
+      "82 d854 44 003c003e da00010000 42 20c0": "[[1.0,1.5],[-2.5]]",
+      "82 d855 44 9a99993e d856 48 9a9999999999f13f": "[[0.30000001192092896],[1.1]]",
+    };
+    for (const [hex, text] of Object.entries(documents)) expect(cbor(hex)).toBe(text);
+    const damaged = ["82 01", "a1 01 01", "41 00", "d845 41 00", "c1 40", "f97e00", "9f ff", ""];
+    for (const hex of damaged) expect([hex, cbor(hex)]).toEqual([hex, BAD]);
+    expect(cbor("81".repeat(128) + "00")).toBe("[".repeat(128) + "0" + "]".repeat(128));
+    expect(cbor("81".repeat(129) + "00")).toBe(BAD);
+    const earlier = new Asker();
+    earlier.runner.context.version = 8;
+    expect(restored(4, stringField("\x01"), earlier)).toBe(BAD);
+  });
+
+  test("RESTORE reads the nodes of RedisJSON 1", () => {
+    const node = (kind: number, ...fields: string[]) => unsignedField(kind) + fields.join("");
+    const array = (...items: string[]) => node(64, unsignedField(items.length), ...items);
+    const items = array(
+      node(1),
+      node(2, stringField("text")),
+      node(4, doubleField(2)),
+      node(8, unsignedField(2n ** 64n - 5n)),
+      node(16, stringField("1")),
+      node(16, stringField("0")),
+    );
+    expect(restored(0, node(32, unsignedField(1), node(128, stringField("a"), items))))
+      .toBe(`{"a":[null,"text",2.0,-5,true,false]}`);
+    expect(restored(0, node(32, unsignedField(1), node(1)))).toBe(BAD);
+    expect(restored(0, node(64, unsignedField(2 ** 40)))).toBe(BAD);
+    expect(restored(0, node(64, unsignedField(1)).repeat(129) + node(1))).toBe(BAD);
+  });
+
+  test("JSON.SET accepts FPHA and FORMAT", () => {
+    const asker = new Asker();
+    expect(asker.ask("JSON.SET d $ [0.3] FPHA fp16 NX FORMAT JSON")).toBe("+OK");
+    expect(asker.ask("JSON.SET d $ 1 NX FPHA FP32")).toBe(null);
+    expect(asker.ask("JSON.SET d $ 1 FPHA FP8")).toBe("-ERR invalid FPHA type");
+    expect(asker.ask("JSON.SET d $ 1 FORMAT XML")).toBe("-ERR wrong format");
+    expect(asker.ask("JSON.GET d")).toBe("[0.3]");
+    asker.runner.context.version = 8;
+    expect(asker.ask("JSON.SET d $ 1 FPHA FP32")).toBe("-ERR syntax error");
   });
 
   test("nodes of the first release must be upgraded before the first document", () => {

@@ -1,0 +1,235 @@
+/** The forms of a document in RDB files and dumps. */
+
+import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import {
+  COUNTED_CONTAINER_BYTES,
+  COUNTED_VALUE_BYTES,
+  JSON_DEPTH_MAX,
+  JsonSyntaxError,
+  parsedBytes,
+  parseJson,
+} from "../../storage/json/parse.ts";
+import { doubleValue, JsonObject, type JsonValue } from "../../storage/json/value.ts";
+import { COMPONENT_TYPES } from "../../storage/vectors/components.ts";
+import {
+  readDoubleField,
+  readStringField,
+  readUnsignedField,
+  readWideField,
+} from "../rdb/module.ts";
+import { BadDump, CutOff, Reader } from "../rdb/reader.ts";
+
+/** The versions of RedisJSON's format. Balsa writes `text`, which every release since 2.0 loads. */
+export const VERSION = { nodes: 0, textAndIndex: 2, text: 3, cbor: 4 } as const;
+
+/** Reads a document. Throws BadDump. */
+export function readRdb(reader: Reader, version: number): JsonValue {
+  if (version === VERSION.text || version === VERSION.textAndIndex) return readText(reader);
+  if (!reader.readsAllModuleForms) throw new BadDump();
+  if (version === VERSION.nodes) return readNode(reader, new Budget(reader), 0);
+  if (version !== VERSION.cbor) throw new BadDump();
+  const bytes = readStringField(reader);
+  const budget = new Budget(reader);
+  budget.take(bytes.length);
+  try {
+    return readCbor(new Reader(bytes), budget, 0);
+  } catch (error) {
+    // The field is complete, so more of the file would not help.
+    throw error instanceof CutOff ? new BadDump() : error;
+  }
+}
+
+function readText(reader: Reader): JsonValue {
+  const text = readStringField(reader);
+  reader.need(parsedBytes(text));
+  try {
+    return parseJson(text);
+  } catch (error) {
+    throw error instanceof JsonSyntaxError ? new BadDump() : error;
+  }
+}
+
+/** Counts the memory of a document as it grows, as `parsedBytes` does for a text. */
+class Budget {
+  readonly #reader: Reader;
+  #bytes = 0;
+
+  constructor(reader: Reader) {
+    this.#reader = reader;
+  }
+
+  /** Throws TooMuchMemory. */
+  take(bytes: number): void {
+    this.#reader.need(this.#bytes += bytes);
+  }
+
+  /** Counts an array or object that is inside `depth` others. */
+  enter(depth: number): void {
+    if (depth >= JSON_DEPTH_MAX) throw new BadDump();
+    this.take(COUNTED_CONTAINER_BYTES);
+  }
+}
+
+function finite(value: number): JsonValue {
+  if (!Number.isFinite(value)) throw new BadDump();
+  return doubleValue(value);
+}
+
+function integer(value: number | bigint): number | bigint {
+  return Number.isSafeInteger(Number(value)) ? Number(value) : value;
+}
+
+/** The kinds of nodes in the format of RedisJSON 1. */
+const NODE = {
+  null: 1,
+  string: 2,
+  double: 4,
+  integer: 8,
+  boolean: 16,
+  object: 32,
+  array: 64,
+  member: 128,
+} as const;
+
+function readNode(reader: Reader, budget: Budget, depth: number): JsonValue {
+  budget.take(COUNTED_VALUE_BYTES);
+  switch (readUnsignedField(reader)) {
+    case NODE.null:
+      return null;
+    case NODE.string:
+      return readStringField(reader);
+    case NODE.double:
+      return finite(readDoubleField(reader));
+    case NODE.integer:
+      return integer(BigInt.asIntN(64, BigInt(readWideField(reader))));
+    case NODE.boolean:
+      return readStringField(reader) === "1";
+    case NODE.array: {
+      budget.enter(depth);
+      const items: JsonValue[] = [];
+      for (let left = readUnsignedField(reader); left > 0; left--) {
+        items.push(readNode(reader, budget, depth + 1));
+      }
+      return items;
+    }
+    case NODE.object: {
+      budget.enter(depth);
+      const object = new JsonObject();
+      for (let left = readUnsignedField(reader); left > 0; left--) {
+        if (readUnsignedField(reader) !== NODE.member) throw new BadDump();
+        object.set(readStringField(reader), readNode(reader, budget, depth + 1));
+      }
+      return object;
+    }
+    default:
+      throw new BadDump();
+  }
+}
+
+/** The major types of CBOR (RFC 8949), which RedisJSON writes since 8.8. */
+const MAJOR = { unsigned: 0, negative: 1, bytes: 2, text: 3, array: 4, map: 5, tag: 6 } as const;
+
+/** The elements of an array of little-endian numbers. */
+interface Packing {
+  readonly bytes: number;
+  decode(bytes: Bytes): JsonValue[];
+}
+
+function integers(
+  type: { BYTES_PER_ELEMENT: number; new (buffer: ArrayBuffer): ArrayLike<number | bigint> },
+): Packing {
+  return {
+    bytes: type.BYTES_PER_ELEMENT,
+    decode: (bytes) => Array.from(new type(bufferOf(bytes)), integer),
+  };
+}
+
+function floats(type: { bytes: number; decode(bytes: Bytes): ArrayLike<number> }): Packing {
+  return { bytes: type.bytes, decode: (bytes) => Array.from(type.decode(bytes), finite) };
+}
+
+function bufferOf(bytes: Bytes): ArrayBuffer {
+  return new Uint8Array(toBuffer(bytes)).buffer;
+}
+
+const FLOAT16 = floats(COMPONENT_TYPES.FLOAT16);
+const FLOAT32 = floats(COMPONENT_TYPES.FLOAT32);
+const FLOAT64 = floats({ bytes: 8, decode: (bytes) => new Float64Array(bufferOf(bytes)) });
+
+/** By tag, the typed arrays of RFC 8746, and RedisJSON's own for bfloat16. */
+const TYPED_ARRAYS = new Map<number, Packing>([
+  [64, integers(Uint8Array)],
+  [69, integers(Uint16Array)],
+  [70, integers(Uint32Array)],
+  [71, integers(BigUint64Array)],
+  [72, integers(Int8Array)],
+  [77, integers(Int16Array)],
+  [78, integers(Int32Array)],
+  [79, integers(BigInt64Array)],
+  [84, FLOAT16],
+  [85, FLOAT32],
+  [86, FLOAT64],
+  [0x10000, floats(COMPONENT_TYPES.BFLOAT16)],
+]);
+
+/** By their first byte, the items that have none of the types in `MAJOR`. */
+const WORDS = new Map<number, JsonValue>([[0xf4, false], [0xf5, true], [0xf6, null]]);
+const BIG_ENDIAN_FLOATS = new Map([[0xf9, FLOAT16], [0xfa, FLOAT32], [0xfb, FLOAT64]]);
+
+/** The number in the head of an item. RedisJSON writes no indefinite lengths. */
+function argumentOf(reader: Reader, first: number): number | bigint {
+  const size = first & 31;
+  if (size < 24) return size;
+  if (size < 27) return reader.big(2 ** (size - 24));
+  if (size > 27) throw new BadDump();
+  return reader.wide();
+}
+
+function readCborString(reader: Reader, major: number): Bytes {
+  const first = reader.byte();
+  if (first >> 5 !== major) throw new BadDump();
+  return reader.take(Number(argumentOf(reader, first)));
+}
+
+function readCbor(reader: Reader, budget: Budget, depth: number): JsonValue {
+  budget.take(COUNTED_VALUE_BYTES);
+  const first = reader.byte();
+  const word = WORDS.get(first);
+  if (word !== undefined) return word;
+  const float = BIG_ENDIAN_FLOATS.get(first);
+  if (float !== undefined) return float.decode([...reader.take(float.bytes)].reverse().join(""))[0];
+  const argument = argumentOf(reader, first);
+  switch (first >> 5) {
+    case MAJOR.unsigned:
+      return argument;
+    case MAJOR.negative:
+      if (argument >= 2n ** 63n) throw new BadDump();
+      return integer(-1n - BigInt(argument));
+    case MAJOR.text:
+      return reader.take(Number(argument));
+    case MAJOR.array: {
+      budget.enter(depth);
+      const items: JsonValue[] = [];
+      while (items.length < argument) items.push(readCbor(reader, budget, depth + 1));
+      return items;
+    }
+    case MAJOR.map: {
+      budget.enter(depth);
+      const object = new JsonObject();
+      for (let left = Number(argument); left > 0; left--) {
+        object.set(readCborString(reader, MAJOR.text), readCbor(reader, budget, depth + 1));
+      }
+      return object;
+    }
+    case MAJOR.tag: {
+      budget.enter(depth);
+      const packing = TYPED_ARRAYS.get(Number(argument));
+      const bytes = readCborString(reader, MAJOR.bytes);
+      if (packing === undefined || bytes.length % packing.bytes !== 0) throw new BadDump();
+      budget.take(bytes.length / packing.bytes * COUNTED_VALUE_BYTES);
+      return packing.decode(bytes);
+    }
+    default:
+      throw new BadDump();
+  }
+}
