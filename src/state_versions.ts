@@ -207,7 +207,7 @@ export const SINCE = {
   restoreInParts: 9,
   /** Indexes of arrays from 2^63 on are big numbers in RESP3. */
   bigArrayIndexes: 9,
-  /** A page of SCAN with few matches goes on through more keys. */
+  /** A page of SCAN with few matches goes on through more keys, and KEYS looks up none. */
   searchingScans: 9,
   /** `max-work` counts what Lua's libraries do for each value that they convert. */
   conversionWork: 9,

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { BloomHeader, BloomOperations, SubFilter } from "../../storage/bloom/filter.ts";
-import { murmurHash64 } from "../hyperloglogs/murmur_hash.ts";
+import { type Hash64, murmurHash64 } from "../hyperloglogs/murmur_hash.ts";
 import { expanded, isScaling, totalOf } from "./sizing.ts";
 
 /** The halves of the seed of an item's first hash. That hash is the seed of the second. */
@@ -9,8 +9,8 @@ const SEED_LOW = 0x5bd1e995;
 
 /** Bit i of an item is `first + i * step` in 64 bits, modulo the size of the bit array. */
 interface ItemHash {
-  readonly first: bigint;
-  readonly step: bigint;
+  readonly first: Hash64;
+  readonly step: Hash64;
 }
 
 /** "present": the item, or others with the same bits, had been added before. */
@@ -44,7 +44,9 @@ export class BloomItems {
     const index = header.filters.length - 1;
     const filter = { ...header.filters[index], items: header.filters[index].items + 1 };
     const start = totalOf(header, "bytes") - filter.bytes;
-    this.#stored.setBits([...positionsOf(hash, filter, start)], index, filter);
+    const positions: number[] = [];
+    everyPosition(hash, filter, start, (position) => positions.push(position) > 0);
+    this.#stored.setBits(positions, index, filter);
     this.#header = { ...header, filters: header.filters.with(index, filter) };
     return "added";
   }
@@ -52,29 +54,35 @@ export class BloomItems {
   #hasHash(hash: ItemHash): boolean {
     // The last sub-filter has the most items.
     let start = totalOf(this.#header, "bytes");
+    const hasBit = this.#stored.bits();
     return this.#header.filters.findLast((filter) => {
       start -= filter.bytes;
-      for (const position of positionsOf(hash, filter, start)) {
-        if (!this.#stored.hasBit(position)) return false;
-      }
-      return true;
+      return everyPosition(hash, filter, start, hasBit);
     }) !== undefined;
   }
 }
 
 function hashOf(item: Bytes): ItemHash {
   const first = murmurHash64(item, SEED_LOW, SEED_HIGH);
-  const step = murmurHash64(item, first.low, first.high);
-  return {
-    first: BigInt(first.high) << 32n | BigInt(first.low),
-    step: BigInt(step.high) << 32n | BigInt(step.low),
-  };
+  return { first, step: murmurHash64(item, first.low, first.high) };
 }
 
-/** The bits of an item in a sub-filter whose array begins at byte `start`. */
-function* positionsOf(hash: ItemHash, filter: SubFilter, start: number): Generator<number> {
-  const bits = filter.log2Bits > 0 ? 1n << BigInt(filter.log2Bits) : BigInt(filter.bytes * 8);
-  for (let i = 0, sum = hash.first; i < filter.hashes; i++, sum += hash.step) {
-    yield start * 8 + Number(BigInt.asUintN(64, sum) % bits);
+/** Whether `test` holds for each bit of an item in a sub-filter whose array begins at byte `start`. */
+function everyPosition(
+  { first, step }: ItemHash,
+  filter: SubFilter,
+  start: number,
+  test: (position: number) => boolean,
+): boolean {
+  const bits = filter.log2Bits > 0 ? 2 ** filter.log2Bits : filter.bytes * 8;
+  let { high, low } = first;
+  for (let i = 0; i < filter.hashes; i++) {
+    // A filter has at most 2^37 bits, so a remainder with 16 more bits is exact.
+    const upper = (high % bits * 0x10000 + (low >>> 16)) % bits;
+    if (!test(start * 8 + (upper * 0x10000 + (low & 0xffff)) % bits)) return false;
+    const sum = low + step.low;
+    low = sum >>> 0;
+    high = (high + step.high + (sum === low ? 0 : 1)) >>> 0;
   }
+  return true;
 }

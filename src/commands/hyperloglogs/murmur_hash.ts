@@ -3,15 +3,21 @@ import type { Bytes } from "../../base/bytes.ts";
 const MULTIPLIER_HIGH = 0xc6a4a793;
 const MULTIPLIER_LOW = 0x5bd1e995;
 
+/** The halves are unsigned 32-bit integers. */
+export interface Hash64 {
+  readonly high: number;
+  readonly low: number;
+}
+
 /**
  * 64-bit MurmurHash2 (Austin Appleby's MurmurHash64A, little-endian). Redis uses it to hash the
- * elements of a HyperLogLog. The halves are unsigned 32-bit integers.
+ * elements of a HyperLogLog.
  */
 export function murmurHash64(
   data: Bytes,
   seed: number,
   seedHigh = 0,
-): { high: number; low: number } {
+): Hash64 {
   const state = new Uint64(0, data.length);
   state.multiply();
   state.low = (state.low ^ seed) >>> 0;

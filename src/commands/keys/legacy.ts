@@ -69,6 +69,20 @@ export function legacyScan(context: DataContext, cursor: number, options: ScanOp
   return [String(page.cursor), found];
 }
 
+/** KEYS in the log looked up each match if any key had an expiry. A key counts `units` of work. */
+export function legacyKeys(context: DataContext, pattern: Bytes | undefined, units: number): Reply {
+  const matching: Bytes[] = [];
+  for (const key of context.ops.keys(context.db)) {
+    context.ops.work.spend(units);
+    if (pattern !== undefined && !globMatches(pattern, key, context.ops.work)) continue;
+    context.take(key.length);
+    matching.push(key);
+  }
+  if (context.ops.sizeWithExpiry(context.db) === 0) return matching;
+  // Storage may load records for this check, which it must not do during the iteration above.
+  return matching.filter((key) => context.findSilently(key) !== undefined);
+}
+
 /** A page of HSCAN, SSCAN or ZSCAN of the first release. */
 export function legacyElementsAt(
   cursor: number,

@@ -13,14 +13,14 @@ import { COUNT_MAX, cursorOf, pageCount, positionOf } from "./scan_cursor.ts";
 import { nameAfter } from "../../storage/keys/key_names.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { SINCE } from "../../state_versions.ts";
-import { legacyElementsAt, legacyScan } from "./legacy.ts";
+import { legacyElementsAt, legacyKeys, legacyScan } from "./legacy.ts";
 
 const COUNT_DEFAULT = 10;
 const KEYS_PER_PAGE = 1000;
 /** The positions that a search passes for each of COUNT, and at most, in a few milliseconds. */
 const SEARCHED_FACTOR = 50;
 const SEARCHED_MAX = 10_000;
-const NAMES_PER_PAGE = 10_000;
+const NAMES_PER_PAGE = 5000;
 /**
  * The most rows of deleted elements that a read skips for one page, which takes some milliseconds.
  */
@@ -33,32 +33,24 @@ const INVALID_CURSOR = err("invalid cursor");
 
 /** KEYS pattern */
 function keys(context: DataContext, argv: readonly Bytes[]): Reply {
-  const pattern = argv[1];
-  const all = matchesAll(pattern);
-  if (context.ops.work.isCalibrated) return tenantKeys(context, all ? undefined : pattern);
-  const { prefix, part } = literalsOf(pattern);
-  if (context.isLocal && prefix + part !== "") return keysByName(context, pattern, prefix, part);
-  const matching: Bytes[] = [];
-  for (const key of context.ops.keys(context.db)) {
-    context.ops.work.spend(PASSED_UNITS);
-    if (!all && !globMatches(pattern, key, context.ops.work)) continue;
-    context.take(key.length);
-    matching.push(key);
-  }
-  if (context.ops.sizeWithExpiry(context.db) === 0) return matching;
-  // Storage may load records for this check, which it must not do during the iteration above.
-  return matching.filter((key) => context.findSilently(key) !== undefined);
+  const { isLocal, version, ops } = context;
+  const { prefix, part } = literalsOf(argv[1]);
+  if (isLocal && prefix + part !== "") return keysByName(context, argv[1], prefix, part);
+  const pattern = matchesAll(argv[1]) ? undefined : argv[1];
+  const hasPages = isLocal || ops.work.isCalibrated || version >= SINCE.searchingScans;
+  return hasPages ? keysById(context, pattern) : legacyKeys(context, pattern, PASSED_UNITS);
 }
 
 /** KEYS from the index of names. It is not for the log, as its pages depend on what was flushed. */
 function keysByName(context: DataContext, pattern: Bytes, prefix: Bytes, part: Bytes): Reply {
   const { ops, db } = context;
   const matching: Bytes[] = [];
-  const to = nameAfter(prefix);
+  const [to, size] = [nameAfter(prefix), ops.size(db)];
   for (let from: Bytes | undefined = prefix; from !== undefined;) {
+    ops.work.list(db, Math.min(NAMES_PER_PAGE, size), size);
     const page: NamePage<ScannedKey> = ops.names(db, { from, to, part, count: NAMES_PER_PAGE });
     for (const key of page.found) {
-      ops.work.spend(PASSED_UNITS);
+      ops.work.step();
       if (!globMatches(pattern, key.key, ops.work) || !context.isLiving(key)) continue;
       context.take(key.key.length);
       matching.push(key.key);
@@ -69,11 +61,13 @@ function keysByName(context: DataContext, pattern: Bytes, prefix: Bytes, part: B
 }
 
 /** KEYS from the pages of SCAN, which have the expiries, so that it needs no lookups. */
-function tenantKeys(context: DataContext, pattern: Bytes | undefined): Reply {
+function keysById(context: DataContext, pattern: Bytes | undefined): Reply {
   const { ops, db } = context;
   const matching: Bytes[] = [];
   for (let before = Infinity; before !== 0;) {
     const { next, found } = ops.page(db, { before, count: KEYS_PER_PAGE, gapsMax: Infinity });
+    // The page counts a tenant's keys.
+    if (!ops.work.isCalibrated) ops.work.spend(found.length * PASSED_UNITS);
     for (const key of found) {
       if (pattern !== undefined && !globMatches(pattern, key.key, ops.work)) continue;
       if (!context.isLiving(key)) continue;
@@ -121,9 +115,7 @@ function pageOfKeys(
   pattern: Bytes | undefined,
 ): Page<ScannedKey> {
   const page = ops.page(db, request);
-  // The work of a tenant must be counted, and a search only estimates it.
-  const searches = version >= SINCE.searchingScans && !ops.work.isCalibrated;
-  if (pattern === undefined || page.next === 0 || !searches) return page;
+  if (pattern === undefined || page.next === 0 || version < SINCE.searchingScans) return page;
   const literals = literalsOf(pattern);
   const part = literals.part.length > literals.prefix.length ? literals.part : literals.prefix;
   const found = page.found.filter(({ key }) => key.includes(part));

@@ -35,7 +35,8 @@ export interface BloomOperations {
   header(): BloomHeader;
   /** Creates the key, with no bit set. */
   create(header: BloomHeader): void;
-  hasBit(position: number): boolean;
+  /** A test for single bits, which is fastest for nearby ones. It is valid until the next change. */
+  bits(): (position: number) => boolean;
   /** Sets bits, and stores their sub-filter. The index after the last one adds a sub-filter. */
   setBits(positions: readonly number[], index: number, filter: SubFilter): void;
   /** The bytes [start, end), in parts. Do not change the filter during the iteration. */
@@ -94,11 +95,15 @@ export class PagedBloom extends PagedValue implements BloomOperations {
     this.changed(1, bytes);
   }
 
-  hasBit(position: number): boolean {
-    this.work.spend(ENTRY_UNITS);
-    const bit = position % PART_BITS;
-    const part = this.#part(Math.floor(position / PART_BITS));
-    return (part.charCodeAt(bit >> 3) & 1 << (bit & 7)) !== 0;
+  bits(): (position: number) => boolean {
+    let [number, part] = [-1, ""];
+    return (position) => {
+      this.work.spend(ENTRY_UNITS);
+      const wanted = Math.floor(position / PART_BITS);
+      if (wanted !== number) part = this.#part(number = wanted);
+      const bit = position - number * PART_BITS;
+      return bit >> 3 < part.length && (part.charCodeAt(bit >> 3) & 1 << (bit & 7)) !== 0;
+    };
   }
 
   setBits(positions: readonly number[], index: number, filter: SubFilter): void {

@@ -374,9 +374,14 @@ export class SqlRedisOperations implements RedisOperations {
 
   search(db: number, request: SearchRequest): Page<ScannedKey> {
     const { pages, keys, created } = this.#state.keyspaces.get(db);
+    // How many keys it passes depends on the node, so its work is estimated from the ids.
+    const density = keys / Math.max(1, created.lastId);
+    // Among mostly unused ids, a tenant could search a dense range for far less than its cost.
+    if (this.work.isCalibrated && density < 1 / 8) return { next: request.before, found: [] };
     const { next, found } = pages.search(request);
-    // How many keys it has passed depends on the node, so this is an estimate.
-    this.work.spend(Math.ceil((request.before - next) * keys / Math.max(1, created.lastId)));
+    const passed = (request.before - next) * density;
+    if (this.work.isCalibrated) this.work.list(db, passed, keys);
+    else this.work.spend(Math.ceil(passed));
     return { next, found: found.filter(({ key }) => !this.shards.hides(key)) };
   }
 

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, expect, test } from "bun:test";
+import { afterAll, beforeAll, expect, spyOn, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,6 +9,7 @@ import { DataContext } from "../../../src/commands/data_context.ts";
 import { beforeOf, cursorOf, positionOf } from "../../../src/commands/keys/scan_cursor.ts";
 import { resolve } from "../../../src/commands/table.ts";
 import type { Reply } from "../../../src/resp/reply.ts";
+import { SINCE } from "../../../src/state_versions.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import type { SqliteDriver } from "../../../src/storage/sqlite/types.ts";
@@ -76,6 +77,16 @@ class Node {
     const reply = (resolve(argv) as DataCommand).run(this.#context, argv);
     this.#context.isLocal = false;
     return reply;
+  }
+
+  /** Runs commands in the log as a tenant does, and returns their units of work. */
+  asTenant(act: (run: (...argv: Bytes[]) => Reply) => void): number {
+    const { work } = this.#ops;
+    work.calibrate(work.left = 1e9);
+    act((...argv) => (resolve(argv) as DataCommand).run(this.#context, argv));
+    const units = 1e9 - work.left;
+    [work.isCalibrated, work.left] = [false, Infinity];
+    return units;
   }
 
   /** Returns all elements that an iteration of this kind covers. */
@@ -198,6 +209,43 @@ function run(seed: number): void {
 for (let seed = 1; seed <= 3; seed++) {
   test(`iterations end and miss nothing that stays, seed ${seed}`, () => run(seed));
 }
+
+test("a tenant's SCAN passes over keys that cannot match, and counts each of them", () => {
+  const node = new Node(join(directory, "search.db"), new Prng(1));
+  const names = Array.from({ length: 2000 }, (_, at) => at % 500 === 0 ? `a:${at}` : `b:${at}`);
+  node.apply(names.map((name) => ["set", name, "1"]), SINCE.searchingScans);
+  const pass = (pattern: Bytes) => {
+    const pages: Bytes[][] = [];
+    const units = node.asTenant((run) => {
+      let cursor = "0";
+      do [cursor, pages[pages.length]] = run("scan", cursor, "match", pattern) as [
+        Bytes,
+        Bytes[],
+      ]; while (cursor !== "0");
+    });
+    return { found: pages.flat(), calls: pages.length, units };
+  };
+  const whole = pass("*");
+  const found = ["a:1500", "a:1000", "a:500", "a:0"];
+  expect(pass("a:*")).toEqual({ found, calls: 4, units: expect.closeTo(whole.units, -2) });
+  // Among mostly unused ids, the estimate of a search would be far too low.
+  node.apply(names.slice(100).map((name) => ["del", name]), SINCE.searchingScans);
+  expect(pass("a:*")).toMatchObject({ found: ["a:0"], calls: 10 });
+  node.close();
+});
+
+test("KEYS looks up no key to learn whether it has expired", () => {
+  const node = new Node(join(directory, "keys.db"), new Prng(1));
+  node.apply(
+    [["mset", "a", "1", "b", "2"], ["set", "c", "3", "px", "99999"]],
+    SINCE.searchingScans,
+  );
+  const lookup = spyOn(SqlRedisOperations.prototype, "findWithoutUse");
+  expect(node.read("keys", "*")).toEqual(["a", "b", "c"]);
+  expect(lookup).not.toHaveBeenCalled();
+  lookup.mockRestore();
+  node.close();
+});
 
 test("a cursor of the first release goes on, once the data have the next version", () => {
   const node = new Node(join(directory, "upgrade.db"), new Prng(1));

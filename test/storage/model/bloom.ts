@@ -21,8 +21,8 @@ export class ModelBloom extends ModelCollection implements BloomOperations {
     this.changed();
   }
 
-  hasBit(position: number): boolean {
-    return (this.#byte(Math.floor(position / 8)) >> position % 8 & 1) === 1;
+  bits(): (position: number) => boolean {
+    return (position) => (this.#byte(Math.floor(position / 8)) >> position % 8 & 1) === 1;
   }
 
   setBits(positions: readonly number[], index: number, filter: SubFilter): void {
