@@ -1,5 +1,6 @@
 import type { OtherHost } from "../../src/server/config.ts";
 import { bareHost } from "../peer_address.ts";
+import { UsageError } from "../usage_error.ts";
 
 const ANY_IPV4 = "0.0.0.0";
 const ANY = "::";
@@ -11,10 +12,15 @@ export interface BoundAddresses {
   readonly others: readonly OtherHost[];
 }
 
-/** Parses addresses separated by spaces. With "-" before it, an address may be unavailable. */
+/**
+ * Parses addresses separated by spaces or commas. With "-" before it, an address may be
+ * unavailable. Throws UsageError if there is none.
+ */
 export function boundAddresses(text: string): BoundAddresses {
   if (text === "*") return { main: "*", others: [] };
-  const all = text.trim().split(/\s+/).map((word) => {
+  const words = text.match(/[^\s,]+/g);
+  if (words === null) throw new UsageError(`--host "${text}" has no address`);
+  const all = words.map((word) => {
     const host = bareHost(word.replace(/^-/, ""));
     return {
       host: host === "*" ? ANY_IPV4 : host === "::*" ? ANY : host,

@@ -25,7 +25,7 @@ export const SERVE_FLAGS = {
   host: {
     kind: kinds.name("ADDRESS"),
     default: "127.0.0.1",
-    help: "addresses to listen on, separated by spaces",
+    help: "addresses to listen on, comma-separated",
     aliases: ["bind"],
   },
   port: {
