@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import { createHmac, timingSafeEqual } from "node:crypto";
 import * as v from "valibot";
+import { type Entropy, randomHex } from "../base/entropy.ts";
 
 /** A node refuses peers with another protocol version. */
 export const PEER_PROTOCOL = 2;
@@ -114,30 +115,76 @@ function knownIn(payload: Buffer): number {
   return 1 + payload.length - end;
 }
 
-/** Number of random bytes in a nonce, which is sent in hex. */
+/** Number of bytes in a nonce, which is sent in hex. */
 export const NONCE_BYTES = 16;
+/**
+ * The start of the nonces of 0.5.0 and later, which asks for full proofs. Every proof covers both
+ * nonces, so the handshake fails if the mark is removed on the way. TLS 1.3 prevents downgrades
+ * likewise (RFC 8446, section 4.1.3).
+ */
+const FULL_PROOF_MARK = "ba15a005";
+
+export function makeNonce(entropy: Entropy): string {
+  return FULL_PROOF_MARK + randomHex(entropy, NONCE_BYTES).slice(FULL_PROOF_MARK.length);
+}
+
+/** The handshake up to the proofs, as one side has seen it. */
+export interface Transcript {
+  /** The payload of the hello. */
+  readonly hello: Buffer;
+  readonly challenge: Challenge;
+  /** With TLS, that of the acceptor's certificate, which rules out a man in the middle. */
+  readonly fingerprint?: string;
+}
+
+/** The proof that the dialer knows the secret, and has sent the hello. */
+export function dialerProof(secret: string, transcript: Transcript): string {
+  return makeProof(secret, "dialer", transcript, "");
+}
+
+/** Encodes the acceptor's welcome, with the proof that it knows the secret and has sent it. */
+export function encodeWelcome(secret: string, transcript: Transcript, local: PeerIdentity): Buffer {
+  const unproven = encodeIntroduction({ proof: "", ...local }).toString("latin1");
+  const proof = makeProof(secret, "acceptor", transcript, unproven);
+  return encodeIntroduction({ proof, ...local });
+}
+
+/** The identity in a welcome; undefined if its proof is wrong. Throws HandshakeError. */
+export function provenIdentity(
+  secret: string,
+  transcript: Transcript,
+  welcome: Buffer,
+): PeerIdentity | undefined {
+  const { proof, ...identity } = parseWelcome(welcome);
+  const unproven = welcome.toString("latin1").replace(proof, "");
+  const expected = makeProof(secret, "acceptor", transcript, unproven);
+  return sameProof(proof, expected) ? identity : undefined;
+}
 
 /**
- * The proof that one side knows the secret, without revealing it: an HMAC-SHA256 in hex over both
- * nonces, the side's role, and the dialer's identity and log position. It does not cover `knows`,
- * `history` and `mayHaveForgotten`, as earlier releases compute it without them. With TLS it also
- * covers the certificate that each side believes the acceptor to have shown, which rules out a man
- * in the middle.
+ * An HMAC-SHA256 in hex over the side's role, the transcript and the acceptor's `welcome`. It
+ * covers their bytes, and so also the names that a later release adds.
  */
-export function makeProof(
+function makeProof(
   secret: string,
   role: "dialer" | "acceptor",
-  hello: Hello,
-  challenge: Challenge,
-  fingerprint = "",
+  transcript: Transcript,
+  welcome: string,
 ): string {
-  const { protocol, purpose, toNodeId, nonce, clusterId, nodeId, address } = hello;
-  const { incarnation, runs, term, lastIndex } = hello;
-  const claims = [protocol, purpose, toNodeId, nonce, clusterId, nodeId, address];
-  const past = [incarnation, runs, term, lastIndex];
+  const { challenge, fingerprint = "" } = transcript;
+  const hello = parseHello(transcript.hello);
+  const isFull = [hello, challenge].every(({ nonce }) => nonce.startsWith(FULL_PROOF_MARK));
+  const claims = isFull ? [transcript.hello.toString("latin1"), welcome] : legacyClaims(hello);
   const shown = fingerprint === "" ? [] : [fingerprint];
-  const text = JSON.stringify(["balsa-peer", role, challenge.nonce, ...claims, ...past, ...shown]);
+  const text = JSON.stringify(["balsa-peer", role, challenge.nonce, ...claims, ...shown]);
   return createHmac("sha256", secret).update(text).digest("hex");
+}
+
+/** What proofs cover up to 0.4.0: not `knows`, `history`, `mayHaveForgotten` or the welcome. */
+function legacyClaims(hello: Hello): unknown[] {
+  const { protocol, purpose, toNodeId, nonce, clusterId, nodeId, address } = hello;
+  const past = [hello.incarnation, hello.runs, hello.term, hello.lastIndex];
+  return [protocol, purpose, toNodeId, nonce, clusterId, nodeId, address, ...past];
 }
 
 /** Whether two proofs are equal. The time that it takes does not reveal where they differ. */

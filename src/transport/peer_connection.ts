@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../base/clock.ts";
-import { type Entropy, randomHex } from "../base/entropy.ts";
+import type { Entropy } from "../base/entropy.ts";
 import { originOf } from "./address.ts";
 import {
   encodeFrame,
@@ -13,21 +13,22 @@ import {
 } from "./frame.ts";
 import {
   type Challenge,
+  dialerProof,
   encodeIntroduction,
   encodeJson,
+  encodeWelcome,
   HandshakeError,
-  type Hello,
-  makeProof,
-  NONCE_BYTES,
+  makeNonce,
   parseChallenge,
   parseHello,
   parseProof,
   parseRefusal,
-  parseWelcome,
   PEER_PROTOCOL,
   type PeerIdentity,
+  provenIdentity,
   type Purpose,
   sameProof,
+  type Transcript,
 } from "./handshake.ts";
 import { type PeerSocket, TLS_FIRST_BYTE } from "./net.ts";
 
@@ -105,7 +106,9 @@ export class PeerConnection {
   readonly #bornMs: number;
   #isHeard = false;
   #state: State;
-  #hello: Hello | undefined;
+  /** The payload of the hello, and the node that it asks for. */
+  #hello: Buffer | undefined;
+  #toNodeId = 0;
   #challenge: Challenge | undefined;
 
   private constructor(socket: PeerSocket, dialed: boolean, options: ConnectionOptions) {
@@ -135,14 +138,14 @@ export class PeerConnection {
   ): PeerConnection {
     const connection = new PeerConnection(socket, true, options);
     connection.purpose = to.purpose;
-    connection.#hello = {
+    connection.#hello = encodeIntroduction({
       protocol: PEER_PROTOCOL,
       purpose: to.purpose,
       toNodeId: to.nodeId,
-      nonce: randomHex(options.entropy, NONCE_BYTES),
+      nonce: makeNonce(options.entropy),
       ...options.local(),
-    };
-    connection.#write(FRAME.hello, encodeIntroduction(connection.#hello));
+    });
+    connection.#write(FRAME.hello, connection.#hello);
     return connection;
   }
 
@@ -234,28 +237,29 @@ export class PeerConnection {
       );
     }
     if (this.#options.isTlsRequired && !this.isSecure) throw new HandshakeError(NEEDS_TLS);
-    this.#hello = hello;
-    this.purpose = hello.purpose;
-    const { protocol: _protocol, purpose: _purpose, toNodeId: _to, nonce: _nonce, ...remote } =
-      hello;
+    const { protocol: _protocol, purpose, toNodeId, nonce: _nonce, ...remote } = hello;
+    // The socket may reuse the memory of the payload.
+    this.#hello = Buffer.from(payload);
+    this.#toNodeId = toNodeId;
+    this.purpose = purpose;
     this.remote = remote;
-    this.#challenge = { nonce: randomHex(this.#options.entropy, NONCE_BYTES) };
+    this.#challenge = { nonce: makeNonce(this.#options.entropy) };
     this.#state = "proof";
     this.#write(FRAME.challenge, encodeJson(this.#challenge));
   }
 
   #takeChallenge(payload: Buffer): void {
     this.#challenge = parseChallenge(payload);
-    const proof = this.#proof(this.#options.secrets[0], "dialer");
+    const proof = dialerProof(this.#options.secrets[0], this.#transcript);
     this.#state = "welcome";
     this.#write(FRAME.proof, encodeJson({ proof }));
   }
 
   #takeProof(payload: Buffer): void {
-    const { toNodeId } = this.#hello!;
+    const toNodeId = this.#toNodeId;
     const given = parseProof(payload).proof;
     const secret = this.#options.secrets.find((each) =>
-      sameProof(given, this.#proof(each, "dialer"))
+      sameProof(given, dialerProof(each, this.#transcript))
     );
     if (secret === undefined) throw new HandshakeError(WRONG_SECRET);
     const local = this.#options.local();
@@ -264,16 +268,14 @@ export class PeerConnection {
     if (toNodeId !== 0 && toNodeId !== local.nodeId) {
       throw new HandshakeError(`it looks for node ${toNodeId}, this is ${local.nodeId}`);
     }
-    const proof = this.#proof(secret, "acceptor");
-    this.#write(FRAME.welcome, encodeIntroduction({ proof, ...local }));
+    this.#write(FRAME.welcome, encodeWelcome(secret, this.#transcript, local));
     this.#reader.payloadBytesMax = this.#options.payloadBytesMax;
     this.#state = "welcomed";
   }
 
   #takeWelcome(payload: Buffer): void {
-    const { proof, ...remote } = parseWelcome(payload);
-    const [secret] = this.#options.secrets;
-    if (!sameProof(proof, this.#proof(secret, "acceptor"))) throw new HandshakeError(WRONG_SECRET);
+    const remote = provenIdentity(this.#options.secrets[0], this.#transcript, payload);
+    if (remote === undefined) throw new HandshakeError(WRONG_SECRET);
     this.remote = remote;
     const reason = this.#options.refuse(remote, this.purpose);
     if (reason !== undefined) throw new HandshakeError(reason);
@@ -284,9 +286,9 @@ export class PeerConnection {
     this.#establish();
   }
 
-  #proof(secret: string, role: "dialer" | "acceptor"): string {
+  get #transcript(): Transcript {
     const fingerprint = this.#socket.channel?.fingerprint();
-    return makeProof(secret, role, this.#hello!, this.#challenge!, fingerprint);
+    return { hello: this.#hello!, challenge: this.#challenge!, fingerprint };
   }
 
   #establish(): void {

@@ -10,9 +10,10 @@ import { randomHex, SYSTEM_ENTROPY } from "../../src/base/entropy.ts";
 import { SYSTEM } from "../../src/node/outside.ts";
 import { encodeFrame, FRAME, type Frame, FrameReader } from "../../src/transport/frame.ts";
 import {
+  type Challenge,
+  dialerProof,
   encodeJson,
   type Hello,
-  makeProof,
   NONCE_BYTES,
   PEER_PROTOCOL,
 } from "../../src/transport/handshake.ts";
@@ -244,6 +245,9 @@ class RawPeer {
   }
 }
 
+const proofOf = (hello: Hello, challenge: Challenge) =>
+  dialerProof("secret", { hello: encodeJson(hello), challenge });
+
 function helloOf(toNodeId: number): Hello {
   return {
     protocol: PEER_PROTOCOL,
@@ -280,7 +284,7 @@ async function enter(to: TestNode, run: number): Promise<RawPeer> {
   const raw = new RawPeer(to.peers.port);
   raw.send(FRAME.hello, hello);
   const challenge = JSON.parse((await raw.answer(FRAME.challenge)).payload.toString());
-  raw.send(FRAME.proof, { proof: makeProof("secret", "dialer", hello, challenge) });
+  raw.send(FRAME.proof, { proof: proofOf(hello, challenge) });
   raw.send(FRAME.ping, {});
   return raw;
 }
@@ -310,7 +314,7 @@ test("a proof that was overheard proves nothing on another connection", async ()
   const first = new RawPeer(one.peers.port);
   first.send(FRAME.hello, hello);
   const challenge = JSON.parse((await first.answer(FRAME.challenge)).payload.toString());
-  const proof = makeProof("secret", "dialer", hello, challenge);
+  const proof = proofOf(hello, challenge);
   const replay = new RawPeer(one.peers.port);
   replay.send(FRAME.hello, hello);
   await replay.answer(FRAME.challenge);
@@ -332,7 +336,7 @@ test("the proof covers what the dialer claims", async () => {
   const peer = new RawPeer(one.peers.port);
   peer.send(FRAME.hello, hello);
   const challenge = JSON.parse((await peer.answer(FRAME.challenge)).payload.toString());
-  const proof = makeProof("secret", "dialer", { ...hello, nodeId: 3 }, challenge);
+  const proof = proofOf({ ...hello, nodeId: 3 }, challenge);
   peer.send(FRAME.proof, { proof });
   await until(() => peer.isClosed, "the end");
   expect(one.log).toContain("does not know the cluster's secret");
