@@ -215,4 +215,6 @@ export const SINCE = {
   sparseCompaction: 9,
   /** Scripts call commands by the names of `rename-command`. */
   renamedCommands: 9,
+  /** In a JSONPath, the two escapes of a surrogate pair stand for one character. */
+  surrogatesInPaths: 9,
 } as const;

@@ -87,7 +87,7 @@ function splice(
 /** JSON.ARRAPPEND key path value [value ...] */
 function arrappend(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length < 4) return wrongArity("json.arrappend");
-  const path = pathOf(argv[2]);
+  const path = pathOf(context, argv[2]);
   const values = argv.slice(3).map((text) => valueOf(context, text));
   return changeMatches(
     context,
@@ -100,7 +100,7 @@ function arrappend(context: DataContext, argv: readonly Bytes[]): Reply {
 /** JSON.ARRINSERT key path index value [value ...] */
 function arrinsert(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length < 5) return wrongArity("json.arrinsert");
-  const path = pathOf(argv[2]);
+  const path = pathOf(context, argv[2]);
   const index = integerOf(argv[3]);
   const values = argv.slice(4).map((text) => valueOf(context, text));
   const change = adding("json.arrinsert", values, (length) => fromStart(index, length));
@@ -110,7 +110,7 @@ function arrinsert(context: DataContext, argv: readonly Bytes[]): Reply {
 /** JSON.ARRPOP key [path [index]] */
 function arrpop(context: DataContext, argv: readonly Bytes[]): Reply {
   const index = parseOffset(argv[3] ?? "") ?? -1;
-  return changeMatches(context, argv[1], pathOf(argv[2]), {
+  return changeMatches(context, argv[1], pathOf(context, argv[2]), {
     ...ARRAYS,
     event: "json.arrpop",
     isChange: (value) => (value as JsonValue[]).length > 0,
@@ -127,7 +127,7 @@ function arrpop(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** JSON.ARRTRIM key path start stop. The element at `stop` stays. */
 function arrtrim(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(argv[2]);
+  const path = pathOf(context, argv[2]);
   const [start, stop] = [integerOf(argv[3]), integerOf(argv[4])];
   return changeMatches(context, argv[1], path, {
     ...ARRAYS,
@@ -152,7 +152,7 @@ function arrtrim(context: DataContext, argv: readonly Bytes[]): Reply {
  */
 function arrindex(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 6) return wrongArity("json.arrindex");
-  const path = pathOf(argv[2]);
+  const path = pathOf(context, argv[2]);
   const sought = valueOf(context, argv[3]);
   const start = integerOf(argv[4] ?? "0");
   const stop = integerOf(argv[5] ?? "0");

@@ -108,9 +108,9 @@ export function isUtf8(text: Bytes): boolean {
 }
 
 /** Parses a path. Without one, it is the legacy root. */
-export function pathOf(text: Bytes = "."): JsonPath {
+export function pathOf({ version }: DataContext, text: Bytes = "."): JsonPath {
   if (!isUtf8(text)) throw new Refusal(NOT_UTF8);
-  return parsePath(text);
+  return parsePath(text, version);
 }
 
 /** The matches of a path, for reading. Over HTTP the deepest ones come first. */

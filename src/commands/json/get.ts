@@ -49,7 +49,7 @@ function parseGet(argv: readonly Bytes[]): GetOptions {
 /** JSON.GET key [INDENT indent] [NEWLINE newline] [SPACE space] [path ...] */
 function get(context: DataContext, argv: readonly Bytes[]): Reply {
   const { layout, paths } = parseGet(argv);
-  const parsed = paths.map(pathOf);
+  const parsed = paths.map((path) => pathOf(context, path));
   const root = readDocument(context, argv[1])?.root;
   if (root === undefined) return null;
   const isLegacy = parsed.every((path) => path.isLegacy);
@@ -82,7 +82,7 @@ function valueAt(
 
 /** JSON.MGET key [key ...] path */
 function mget(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(argv[argv.length - 1]);
+  const path = pathOf(context, argv[argv.length - 1]);
   return argv.slice(1, -1).map((key) => {
     const found = context.read(key, JSON_TYPE);
     if (found === undefined || found instanceof ErrorReply) return null;
@@ -96,7 +96,7 @@ function mget(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** JSON.RESP key [path] */
 function resp(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(argv[2]);
+  const path = pathOf(context, argv[2]);
   const root = readDocument(context, argv[1])?.root;
   if (root === undefined) return null;
   return eachReply(selectIn(context, root, path), path, NO_PATH, respOf);

@@ -33,7 +33,7 @@ interface Measure {
 /** A command that inspects values of one type. */
 function measuring({ of, noKey, noPath, wrongType }: Measure): DataRun {
   return answering((context, argv) => {
-    const path = pathOf(argv[2]);
+    const path = pathOf(context, argv[2]);
     const root = readDocument(context, argv[1])?.root;
     if (root === undefined) return path.isLegacy ? null : noKey;
     const replyTo = (value: JsonValue) => {
@@ -78,7 +78,7 @@ const objkeys = measuring({
 
 /** JSON.TYPE key [path]. In RESP3 the reply is in an array. */
 function type(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(argv[2]);
+  const path = pathOf(context, argv[2]);
   const root = readDocument(context, argv[1])?.root;
   const reply = root === undefined
     ? null
@@ -97,7 +97,7 @@ function debug(context: DataContext, argv: readonly Bytes[]): Reply {
   if (name === "help") return HELP;
   if (name !== "memory") return err("unknown subcommand - try `JSON.DEBUG HELP`");
   if (argv.length < 3) return wrongArity("json.debug");
-  const path = pathOf(argv[3]);
+  const path = pathOf(context, argv[3]);
   const root = readDocument(context, argv[2])?.root;
   if (root === undefined) return path.isLegacy ? 0 : [];
   return eachReply(selectIn(context, root, path), path, NO_PATH, (value) => {

@@ -23,7 +23,7 @@ import { verbatim } from "../rewrite.ts";
  * deletes the key.
  */
 function del(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(argv[2]);
+  const path = pathOf(context, argv[2]);
   const root = rootToReplaceIn(context, argv[1], path);
   if (root === undefined) return 0;
   const locations = outermost(selectIn(context, root, path));
@@ -53,7 +53,7 @@ function sizeOf(value: JsonValue[] | JsonObject): number {
 /** JSON.CLEAR key [path]: empties arrays and objects, and sets numbers to 0. */
 function clear(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length > 3) return wrongArity("json.clear");
-  const path = pathOf(argv[2]);
+  const path = pathOf(context, argv[2]);
   const json = editDocument(context, argv[1]);
   const matches = selectIn(context, json.root as JsonValue, path).filter(({ value }) =>
     isContainer(value) ? sizeOf(value) > 0 : Number(numberOf(value) ?? 0) !== 0

@@ -112,7 +112,7 @@ function isSigned(value: number | bigint): boolean {
 /** JSON.NUMINCRBY|JSON.NUMMULTBY|JSON.NUMPOWBY key path number */
 function calculation(name: string, operation: Operation): DataCommand {
   const run = answering((context, argv) => {
-    const path = pathOf(argv[2]);
+    const path = pathOf(context, argv[2]);
     const by = valueOf(context, argv[3]);
     if (numberOf(by) === undefined) return BAD_NUMBER;
     const json = editDocument(context, argv[1]);
@@ -153,7 +153,7 @@ function numberReply(value: JsonValue): Reply {
 
 /** JSON.STRAPPEND key [path] value */
 function strappend(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(argv.length > 3 ? argv[2] : undefined);
+  const path = pathOf(context, argv.length > 3 ? argv[2] : undefined);
   const text = valueOf(context, argv[argv.length > 3 ? 3 : 2]);
   if (typeof text !== "string") return wrongType("string", text);
   return changeMatches(context, argv[1], path, {
@@ -172,7 +172,7 @@ function strappend(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** JSON.TOGGLE key path */
 function toggle(context: DataContext, argv: readonly Bytes[]): Reply {
-  const path = pathOf(argv[2]);
+  const path = pathOf(context, argv[2]);
   return changeMatches(context, argv[1], path, {
     event: "json.toggle",
     none: NO_BOOLEAN,

@@ -42,7 +42,7 @@ interface Assignment {
 }
 
 function assignmentOf(context: DataContext, [key, path, text]: readonly Bytes[]): Assignment {
-  return { key, path: pathOf(path), value: valueOf(context, text), text };
+  return { key, path: pathOf(context, path), value: valueOf(context, text), text };
 }
 
 /** The locations that exist, or else the one that can be added. */

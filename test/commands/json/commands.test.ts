@@ -610,3 +610,20 @@ test("a log before version 6 keeps its effects", () => {
   ];
   expect(rows.map(([line]) => [line, asker.ask(line)])).toEqual(rows.map((row) => [...row]));
 });
+
+test("the escapes of a surrogate pair in a path are one character, from version 9 on", () => {
+  const asker = new Asker();
+  asker.ask(`JSON.SET d $ '{"😀":1,"é":2,"l":["😀"]}'`);
+  const get = (path: string) => asker.run(["JSON.GET", "d", path]);
+  expect(get('$["\\ud83d\\uDE00"]')).toBe("[1]");
+  expect(get("$.l[?(@=='\\uD83D\\ude00')]")).toBe('["😀"]');
+  expect(get('$["\\u00e9"]')).toBe("[2]");
+  for (const lone of ["\\ud83d", "\\ude00\\ud83d", "\\ud83d\\u00e9"]) {
+    expect(get(`$["${lone}"]`)).toBe("[]");
+  }
+  const remove = () => asker.run(["JSON.DEL", "d", '$["\\ud83d\\ude00"]']);
+  asker.runner.context.version = 8;
+  expect(remove()).toBe(0);
+  asker.runner.context.version = 9;
+  expect(remove()).toBe(1);
+});

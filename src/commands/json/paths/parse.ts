@@ -1,4 +1,5 @@
 import { type Bytes, utf8Encode } from "../../../base/bytes.ts";
+import { SINCE, STATE_VERSION_NEWEST } from "../../../state_versions.ts";
 import { JsonReader, JsonSyntaxError } from "../../../storage/json/parse.ts";
 import type { JsonValue } from "../../../storage/json/value.ts";
 import {
@@ -16,6 +17,8 @@ import {
 const NAME = /[\w\-`~+#%$^/:\x80-\xff]+/y;
 const SPACES = /[ \t\r\n]*/y;
 const INTEGER = /-?\d+/y;
+const CODE_UNIT = /u[0-9a-fA-F]{4}/y;
+const SURROGATE_PAIR = /u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2}/y;
 const COMPARISON = /==|!=|<=|>=|=~|<|>/y;
 /** More is not needed, and parsing must not exhaust the stack. */
 const CONDITION_DEPTH_MAX = 64;
@@ -24,22 +27,24 @@ const CONDITION_DEPTH_MAX = 64;
  * Parses a path. One that begins with `$` and is followed by `.` or `[` has JSONPath syntax, and
  * `$` is the root. Others are legacy paths, as `.a[0]`, `a[0]` and `.`. Throws PathError.
  */
-export function parsePath(text: Bytes): JsonPath {
+export function parsePath(text: Bytes, version: number = STATE_VERSION_NEWEST): JsonPath {
   if (text[0] === "$" && (text.length === 1 || text[1] === "." || text[1] === "[")) {
-    return { isLegacy: false, segments: new PathParser(text, 1).path() };
+    return { isLegacy: false, segments: new PathParser(text, 1, version).path() };
   }
   if (text === ".") return { isLegacy: true, segments: [] };
   const full = text[0] === "." || text[0] === "[" ? text : "." + text;
-  return { isLegacy: true, segments: new PathParser(full, 0).path() };
+  return { isLegacy: true, segments: new PathParser(full, 0, version).path() };
 }
 
 class PathParser {
   readonly #text: Bytes;
+  readonly #version: number;
   #at: number;
   #depth = 0;
 
-  constructor(text: Bytes, at: number) {
+  constructor(text: Bytes, at: number, version: number) {
     this.#text = text;
+    this.#version = version;
     this.#at = at;
   }
 
@@ -120,10 +125,13 @@ class PathParser {
 
   #escaped(): Bytes {
     const char = this.#text[++this.#at];
-    const hex = this.#text.slice(this.#at + 1, this.#at + 5);
-    if (char === "u" && /^[0-9a-f]{4}$/i.test(hex)) {
-      this.#at += 4;
-      return utf8Encode(String.fromCharCode(parseInt(hex, 16)));
+    const pair = this.#version >= SINCE.surrogatesInPaths ? this.#match(SURROGATE_PAIR) : undefined;
+    const escape = pair ?? this.#match(CODE_UNIT);
+    if (escape !== undefined) {
+      // The caller steps over the last character.
+      this.#at--;
+      const units = escape.split("\\").map((unit) => parseInt(unit.slice(1), 16));
+      return utf8Encode(units.map((unit) => String.fromCharCode(unit)).join(""));
     }
     return { n: "\n", r: "\r", t: "\t", b: "\b", f: "\f" }[char] ?? char ??
       this.#fail("a character");
