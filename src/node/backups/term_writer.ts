@@ -49,8 +49,8 @@ export class TermWriter implements ChainOwner {
   #task: Promise<void> | undefined;
   #idleMarkDueMs: number;
   #isHurried = false;
-  /** Whether entries wait that were applied before this term, or during a failure. */
-  #isCatchingUp = true;
+  /** Since when entries wait that the backup lacks; undefined once it has caught up. */
+  #behindSince: "election" | "failure" | undefined = "election";
 
   constructor(options: ChainOptions, term: number) {
     this.#options = options;
@@ -83,7 +83,13 @@ export class TermWriter implements ChainOwner {
     if (state.kind === "unusable") return state.reason;
     if (state.kind !== "writing") return "the backup location has not been checked yet";
     if (state.snapshot === undefined) return "the first snapshot is being written";
-    return this.#isCatchingUp ? "the backup is catching up with the log" : undefined;
+    return this.#behindSince === undefined ? undefined : "the backup is catching up with the log";
+  }
+
+  /** Whether it is still taking over from the last term, and has found nothing wrong. */
+  get isTakingOver(): boolean {
+    const isUsable = this.#state.kind === "unknown" || this.snapshot !== undefined;
+    return isUsable && this.#behindSince === "election" && this.#chain?.error === undefined;
   }
 
   /** Whether the last attempt has failed, or the chain that is needed cannot be started now. */
@@ -173,12 +179,12 @@ export class TermWriter implements ChainOwner {
       round.error = undefined;
       if (this.#chain?.error === undefined) this.failures = 0;
       const isPaced = chain === this.#state && chain.shipper.position >= round.untilIndex;
-      if (isPaced) this.#isCatchingUp = false;
+      if (isPaced) this.#behindSince = undefined;
       round.dueMs = isPaced ? startMs + logEveryMs : 0;
     } catch (error) {
       if (this.#isEnded) return;
       round.error = messageOf(error);
-      this.#isCatchingUp = true;
+      this.#behindSince = "failure";
       round.untilIndex = 0;
       round.dueMs = this.retryMs();
       warn("backup failed, retrying", round.error);

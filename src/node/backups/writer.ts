@@ -8,6 +8,8 @@ import { TermWriter } from "./term_writer.ts";
 
 /** A backup that lacks a write for this much longer than its interval is unhealthy. */
 const LATE_MS = 5000;
+/** A new leader that needs longer to check the location and catch up reports a failure. */
+const TAKEOVER_MS = 10_000;
 /** How long a stopping node continues writing to its backup. */
 const FINISH_MS = 20_000;
 const FINISH_STEP_MS = 10;
@@ -24,6 +26,7 @@ export class BackupWriter {
   readonly #options: ChainOptions;
   readonly #repeated: RepeatedLines;
   #term: TermWriter | undefined;
+  #termStartMs = 0;
   #phase: "running" | "stopping" | "stopped" = "running";
   /** The last index that can be restored, as far as this node knows. */
   #index: number | undefined;
@@ -40,12 +43,17 @@ export class BackupWriter {
     this.#options = { ...options, warn };
   }
 
-  /** The backup's state, as its leader knows it; another node knows only that there is one. */
+  /**
+   * The backup's state, as its leader knows it. Another node, and a leader that is still taking
+   * over, know that there is one, but not what it contains.
+   */
   get status(): BackupStatus {
-    const { objects: { store: { place } }, logEveryMs: intervalMs } = this.#options;
+    const { objects: { store: { place } }, logEveryMs: intervalMs, clock } = this.#options;
     const term = this.#term;
     if (term === undefined) return { place, intervalMs };
     this.#follow(term);
+    const isNew = clock.monotonicMs() < this.#termStartMs + TAKEOVER_MS;
+    if (isNew && term.isTakingOver) return { place, intervalMs, ageMs: this.#ageMs };
     const error = term.problem ?? (this.#isLate ? "the backup lacks recent writes" : "");
     return {
       place,
@@ -90,6 +98,7 @@ export class BackupWriter {
     if (mayWrite && this.#term?.author.term !== term) {
       this.#term?.end();
       this.#term = new TermWriter(this.#options, term);
+      this.#termStartMs = nowMs;
     }
     // A leader that hands over as it stops still writes what it has acknowledged.
     if (!mayWrite && this.#phase !== "stopping") this.#end();

@@ -31,6 +31,8 @@ export class Site {
     },
   };
   isDown = false;
+  /** Requests never end. */
+  isSilent = false;
 
   readonly random: Prng;
 
@@ -61,6 +63,7 @@ export class Site {
   remote(): MemoryStore {
     return this.store.through(async (run) => {
       await new Promise<void>((resolve) => this.scheduler.after(this.random.below(60), resolve));
+      if (this.isSilent) await new Promise(() => {});
       if (this.isDown) throw new Error("the location is down");
       return await run();
     });
