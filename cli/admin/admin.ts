@@ -201,5 +201,7 @@ async function findMember(client: ClusterClient, operand: string): Promise<Membe
   const found = members.find(({ id, address }) => `${id}` === operand || address === operand);
   if (found !== undefined) return found;
   const known = members.map(({ id, address }) => `${id} (${address})`).join(", ");
-  throw new AnswerError(`ERR no member ${JSON.stringify(operand)}; there are ${known}`);
+  throw new AnswerError(
+    `ERR no member has the ID or address ${JSON.stringify(operand)}. Members: ${known}`,
+  );
 }

@@ -281,17 +281,17 @@ function refuseOpenDoor(settings: Settings<typeof SERVE_FLAGS>): void {
   if (isLoopback(settings.host) || settings.insecure) return;
   if (!settings.password) {
     throw new UsageError(
-      `--host ${settings.host} is reachable from other machines and there is no password: ` +
-        "set --requirepass (or REDIS_PASSWORD). To allow anyone in, set ALLOW_EMPTY_PASSWORD=yes. " +
-        "With Balsa's names, which in the image also turn on HTTP: set --password (or " +
-        "BALSA_PASSWORD), or set BALSA_INSECURE=true (or pass --insecure)",
+      `set a password with --password: --host ${settings.host} is reachable from other machines.\n` +
+        "In the environment, set REDIS_PASSWORD, or BALSA_PASSWORD, which in the image also " +
+        "turns on HTTP.\n" +
+        "To allow anyone in, pass --insecure, or set ALLOW_EMPTY_PASSWORD=yes or BALSA_INSECURE=true.",
     );
   }
   if (settings.token === "" && settings["http-port"] !== 0) {
     throw new UsageError(
-      `--host ${settings.host} is reachable from other machines and --token is empty: ` +
-        "leave --token out (it is then the password), turn HTTP off with --http-port 0, " +
-        "or pass --insecure to allow anyone in",
+      `leave out the empty --token, so that HTTP needs the password: --host ${settings.host} is ` +
+        "reachable from other machines.\n" +
+        "Or turn HTTP off with --http-port 0. To allow anyone in, pass --insecure.",
     );
   }
 }

@@ -15,13 +15,32 @@ const TAKEN = new Set(
   ]),
 );
 
+/** The parameters that `balsa serve --help` describes. It only lists the others. */
+export const DESCRIBED_PARAMETERS: Readonly<Record<string, { placeholder: string; help: string }>> =
+  {
+    durability: {
+      placeholder: "disk|memory",
+      help: "acknowledge a write after a majority's fsync, or before it",
+    },
+    consistency: {
+      placeholder: "linearizable|lease",
+      help: "confirm reads with a majority, or by a lease",
+    },
+    "pop-delivery": {
+      placeholder: "at-most-once|at-least-once",
+      help: "a failure may lose a popped element, or repeat it",
+    },
+  };
+
 /** The parameters of CONFIG SET as flags, by name, except those with a flag of `balsa serve`. */
 export const PARAMETER_FLAGS: Readonly<Record<string, Flag<Bytes>>> = Object.fromEntries(
   CONFIG_PARAMETERS.filter(({ name }) => !TAKEN.has(name)).map((parameter) => {
     const aliases = parameter.alias === undefined ? [] : [parameter.alias];
-    const { isRepeatable } = parameter;
-    const help = "as CONFIG SET takes it";
-    return [parameter.name, { kind: valueOf(parameter), help, aliases, isRepeatable }];
+    const { name, isRepeatable, value: defaultText } = parameter;
+    const { placeholder = "VALUE", help = "as CONFIG SET takes it" } = DESCRIBED_PARAMETERS[name] ??
+      {};
+    const kind = { ...valueOf(parameter), placeholder };
+    return [name, { kind, help, defaultText, aliases, isRepeatable }];
   }),
 );
 
@@ -54,13 +73,12 @@ function isGiven(settings: Readonly<Record<string, unknown>>, { name }: ConfigPa
 /**
  * The kind of a parameter's value, as for CONFIG SET. A file may also have a number, true or false.
  */
-function valueOf(parameter: ConfigParameter): ValueKind<Bytes> {
+function valueOf(parameter: ConfigParameter): Omit<ValueKind<Bytes>, "placeholder"> {
   const { type, value } = parameter;
   const { parse } = isFixed(parameter) && !ACCEPTED_PARAMETERS.includes(parameter)
     ? fixed(value, type)
     : type;
   return {
-    placeholder: "VALUE",
     fromText: (text) => text,
     schema: v.pipe(
       v.union([v.string(), v.number(), v.boolean()], "must be text, a number, true or false"),
@@ -70,15 +88,26 @@ function valueOf(parameter: ConfigParameter): ValueKind<Bytes> {
       v.rawTransform(({ dataset, addIssue, NEVER }) => {
         const parsed = parse(dataset.value);
         if ("value" in parsed) return parsed.value;
-        addIssue({ message: withRemedy(parsed.error) });
+        addIssue({ message: forFlag(parsed.error) });
         return NEVER;
       }),
     ),
   };
 }
 
-/** Adds the accepted units to Redis's error for a size. */
-function withRemedy(error: string): string {
-  if (!/must be a memory (or percent )?value/.test(error)) return error;
-  return `${error}: use a whole number of bytes, or one with kb, mb or gb, such as 2gb`;
+/** Rewords an error of CONFIG SET, so that it can follow the value of a flag. */
+function forFlag(error: string): string {
+  const text = error
+    .replace(/argument\(s\) must be one of the following:/, "must be one of")
+    .replace(/argument couldn't be parsed into/, "must be")
+    .replace(/percentage argument must be less or equal to 100/, "must be at most 100%")
+    .replace(/argument must/, "must")
+    .replace("'yes' or 'no'", "yes or no")
+    .replace(/ inclusive$/, "")
+    .replace(
+      /must be a memory (or percent )?value/,
+      "$&: use a whole number of bytes, or one with kb, mb or gb, such as 2gb",
+    );
+  if (text.startsWith("must ")) return text;
+  return `is not accepted: ${text[0].toLowerCase()}${text.slice(1).replace(/\.$/, "")}`;
 }

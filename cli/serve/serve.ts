@@ -13,7 +13,12 @@ import { renamedCommands } from "./renamed_commands.ts";
 import { serveConfig, unusedTlsFiles } from "./config.ts";
 import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "./flags.ts";
 import { rewriteConfigFile } from "./rewrite_file.ts";
-import { CHANGEABLE, givenParameters, PARAMETER_FLAGS } from "./parameter_flags.ts";
+import {
+  CHANGEABLE,
+  DESCRIBED_PARAMETERS,
+  givenParameters,
+  PARAMETER_FLAGS,
+} from "./parameter_flags.ts";
 import { settingsWithoutEffect } from "./without_effect.ts";
 import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { noEffectWarning } from "../../src/commands/config/types.ts";
@@ -185,16 +190,23 @@ async function awsWarnings(): Promise<readonly string[]> {
 
 /** The text of `balsa serve --help`. */
 export function serveHelp(): string {
+  const { General, ...groups } = SERVE_FLAG_GROUPS;
+  const described = Object.keys(DESCRIBED_PARAMETERS);
+  const listed = CHANGEABLE.filter((name) => !described.includes(name));
   return [
     "Usage: balsa [serve] [FLAGS]",
     "       redis-server [FILE] [FLAGS]",
     "",
     "Runs a node. Defaults are in parentheses. -h or --help shows this help.",
     "",
-    groupedFlagHelp(SERVE_FLAGS, SERVE_FLAG_GROUPS),
+    groupedFlagHelp({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, {
+      General,
+      "Guarantees (CONFIG SET changes them for the cluster)": described,
+      ...groups,
+    }),
     "",
     "Redis's parameters are flags too, with values as CONFIG SET takes them:",
-    ...wrapped(CHANGEABLE.map((name) => `--${name}`)),
+    ...wrapped(listed.map((name) => `--${name}`)),
     "",
     "These are accepted, but have no effect. A warning at startup gives the reason:",
     ...wrapped(ACCEPTED_PARAMETERS.map(({ name }) => `--${name}`)),

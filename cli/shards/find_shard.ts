@@ -35,7 +35,7 @@ export async function findShard(
   const known = shards.map(({ id, members }) => `${shortShardId(id)} (${members[0]?.address})`);
   const what = found.length === 0 ? "no shard" : "several shards";
   throw new AnswerError(
-    `ERR ${JSON.stringify(operand)} names ${what}; there are ${known.join(", ")}`,
+    `ERR ${JSON.stringify(operand)} names ${what}. Shards: ${known.join(", ")}`,
   );
 }
 

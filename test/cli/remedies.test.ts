@@ -105,4 +105,5 @@ test("serve --help has each flag in exactly one group", async () => {
   for (const [heading, [first]] of Object.entries(SERVE_FLAG_GROUPS)) {
     expect(stdout).toContain(`\n${heading}:\n      --${first} `);
   }
+  expect(stdout).toMatch(/--durability disk\|memory .*\(disk\)\n[^]*Client connections:/);
 });

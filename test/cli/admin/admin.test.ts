@@ -56,7 +56,9 @@ describe("commands that manage a cluster", () => {
   test("a node that is not a member is reported, with the list of members", async () => {
     const { code, stderr } = await run("transfer", "9");
     expect(code).toBe(1);
-    expect(stderr).toMatch(/^ERR no member "9"; there are 1 \(127\.0\.0\.1:\d+\)\n$/);
+    expect(stderr).toMatch(
+      /^ERR no member has the ID or address "9"\. Members: 1 \(127\.0\.0\.1:\d+\)\n$/,
+    );
   });
 
   test("balsa add admits a learner, balsa remove takes it out again by its address", async () => {

@@ -98,16 +98,18 @@ describe("serveConfig", () => {
   for (const host of ["0.0.0.0", "::", "192.168.1.5", "example.org", "128.0.0.1", "127.evil.org"]) {
     test(`${host} without a password is refused, and the message says what to do`, () => {
       const attempt = () => configOf("--host", host);
-      expect(attempt).toThrow(/--password.*BALSA_PASSWORD.*--insecure/);
+      expect(attempt).toThrow(/--password.*BALSA_PASSWORD.*--insecure/s);
       expect(configOf("--host", host, "--insecure").host).toBe(host);
       expect(configOf("--host", host, "--password", "p").host).toBe(host);
-      expect(() => configOf("--host", host, "--password=")).toThrow("there is no password");
+      expect(() => configOf("--host", host, "--password=")).toThrow(
+        /^set a password with --password/,
+      );
     });
   }
 
   test("an empty token opens HTTP: refused off loopback unless HTTP is off", () => {
     const open = ["--host", "0.0.0.0", "--password", "p", "--token="];
-    expect(() => configOf(...open)).toThrow("--token is empty");
+    expect(() => configOf(...open)).toThrow("leave out the empty --token");
     expect(configOf(...open, "--http-port", "0").httpPort).toBe("off");
   });
 });

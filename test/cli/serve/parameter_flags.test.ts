@@ -34,8 +34,14 @@ test("parameters are as CONFIG GET shows them, from flag, environment and file",
 
 test("what CONFIG SET refuses is refused", () => {
   expect(() => given(["--maxmemory", "1xb"]))
-    .toThrow('--maxmemory: "1xb" argument must be a memory value');
-  expect(() => given(["--appendonly", "maybe"])).toThrow("argument must be 'yes' or 'no'");
+    .toThrow('--maxmemory: "1xb" must be a memory value');
+  expect(() => given(["--appendonly", "maybe"])).toThrow('"maybe" must be yes or no');
+  expect(() => given(["--pop-delivery", "bad"]))
+    .toThrow('--pop-delivery: "bad" must be one of at-most-once, at-least-once');
+  expect(() => given(["--databases", "x"])).toThrow('--databases: "x" must be an integer');
+  expect(() => given(["--save", "x"])).toThrow(
+    '--save: "x" is not accepted: invalid save parameters',
+  );
   expect(() => given(["--databases", "16385"])).toThrow("between 1 and 16384");
   expect(() => given([], {}, '{"maxmemory": []}')).toThrow("must be text, a number");
 });

@@ -98,7 +98,7 @@ test.each([
   ["requirepass x", [], "line 1"],
   ["", ["--user", "a"], "exclude each other"],
   ["", ["--aclfile", "missing.acl"], "ENOENT"],
-  [`user a on >a ${ALL}`, ["--host", "0.0.0.0"], "no password"],
+  [`user a on >a ${ALL}`, ["--host", "0.0.0.0"], "set a password"],
   [`user default on nopass ${ALL}`, ["--host", "0.0.0.0", "--password", "x"], "nopass"],
 ])("the file %j with %j stops the start", async (text, flags, reason) => {
   const paths = ["--data", harness.scratchDirectory(), "--aclfile", fileWith(text)];
