@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Makes dist/balsa, one executable that needs neither Node.js, Bun, Deno nor node_modules.
 set -euo pipefail
+caller=$PWD
 cd "$(dirname "${BASH_SOURCE[0]}")"
 
 deno_targets=(
@@ -17,7 +18,7 @@ bun_targets=(
 
 usage() {
   cat <<TEXT
-Usage: ./compile.sh [--with deno|bun] [--target TARGET | --all | --for-tests]
+Usage: ./compile.sh [--with deno|bun] [--target TARGET | --all | --for-tests] [--output FILE]
 
 Makes dist/balsa (dist/balsa.exe for Windows) and dist/SHA256SUMS.
 
@@ -25,6 +26,7 @@ Makes dist/balsa (dist/balsa.exe for Windows) and dist/SHA256SUMS.
   --target TARGET   another platform than this one
   --all             each platform, as dist/balsa-TARGET
   --for-tests       dist/test-balsa instead, which tests can make crash; not for production
+  --output FILE     this file instead, and no checksums
   -h, --help        this text
 
 Targets of deno:
@@ -47,12 +49,13 @@ with=deno
 target=
 all=
 for_tests=
+output=
 while [ $# -gt 0 ]; do
   case "$1" in
-    --with=* | --target=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
-    --with | --target)
+    --with=* | --target=* | --output=*) set -- "${1%%=*}" "${1#*=}" "${@:2}" ;;
+    --with | --target | --output)
       [ $# -ge 2 ] || fail "$1 needs a value (--help lists them)" 2
-      if [ "$1" = --with ]; then with=$2; else target=$2; fi
+      printf -v "${1#--}" %s "$2"
       shift 2
       ;;
     --all) all=yes && shift ;;
@@ -69,6 +72,8 @@ case "$with" in
 esac
 [ -z "$all" ] || [ -z "$target" ] || fail "--all and --target exclude each other" 2
 [ -z "$for_tests" ] || [ -z "$all$target" ] || fail "--for-tests is for this platform only" 2
+[ -z "$all" ] || [ -z "$output" ] || fail "--all and --output exclude each other" 2
+case "$output" in "" | /*) ;; *) output=$caller/$output ;; esac
 if [ -n "$target" ]; then
   printf '%s\n' "${targets[@]}" | grep -qxF -- "$target" ||
     fail "$with has no target $target; it has: ${targets[*]}" 2
@@ -118,7 +123,7 @@ or build with the other runtime: ./compile.sh --with bun"
   cat "$work/errors" >&2
 }
 
-# Makes dist/$1 for the platform $2.
+# Makes dist/$1, or the file of --output, for the platform $2.
 make_executable() {
   case "$2" in *windows*) set -- "$1.exe" "$2" ;; esac
   "compile_with_$with" "$work/$1" "$2"
@@ -127,8 +132,8 @@ make_executable() {
     # It must run where there is no node_modules.
     (cd "$work" && "./$1" version) || fail "the executable does not run"
   fi
-  mv -f "$work/$1" "dist/$1"
-  echo "dist/$1"
+  mv -f "$work/$1" "${output:-dist/$1}"
+  echo "${output:-dist/$1}"
 }
 
 if [ "$with" = deno ] && [ -n "${DENORT_BIN:-}" ] && [ ! -f "$DENORT_BIN" ]; then
@@ -146,5 +151,6 @@ elif [ -z "$all" ]; then
 else
   for each in "${targets[@]}"; do make_executable "balsa-$each" "$each"; done
 fi
+[ -z "$output" ] || exit 0
 sums=$(command -v sha256sum || echo "shasum -a 256")
 (cd dist && $sums $(find . -maxdepth 1 -name 'balsa*' -type f | sed 's#^./##' | sort) >SHA256SUMS)

@@ -54,8 +54,8 @@ fetch_bun() {
 for each in "${executables[@]}"; do
   read -r name runtime target <<<"$each"
   [[ $target != bun-* ]] || fetch_bun "$target"
-  built=$(./compile.sh --with "$runtime" ${target:+--target "$target"} | tail -n 1)
-  cp "$built" "$work/balsa-$version-$name"
+  ./compile.sh --with "$runtime" ${target:+--target "$target"} \
+    --output "$work/balsa-$version-$name" >/dev/null
 done
 npm run --silent build
 npm pack --silent --ignore-scripts --pack-destination "$work" >/dev/null
