@@ -2,6 +2,7 @@ import { afterAll, expect } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { EXACT_MS, RECORDED_MS } from "../../src/server/cluster/log_clock.ts";
 import { testWith } from "../machine.ts";
 import {
   balsaCommand,
@@ -18,6 +19,14 @@ import { viewOf } from "./view.ts";
 const FOLDER = join(ROOT, "test/released");
 /** The archives that are named after a release's commit. */
 const ARCHIVES = readdirSync(FOLDER).filter((name) => /^[0-9a-f]{7}-.*\.tar\./.test(name)).sort();
+
+/** The release that stored all expiries as points in log time, as durations are stored today. */
+const FIRST_RELEASE = "fbb69c4";
+/**
+ * How far a restart may move such a point: the errors of the stored clock, of the offset in the
+ * log and of the system's uptime. An expiry that is stored as a time of day never moves.
+ */
+const RESTART_SHIFT_MS = RECORDED_MS + EXACT_MS + 10;
 
 afterAll(cleanupAll);
 
@@ -53,7 +62,7 @@ testWith("xz").each(ARCHIVES)(
     await first.kill9();
 
     const second = await startBalsa({ data, http: false });
-    expect(await viewOf(second.port))
+    expect(await viewOf(second.port, name.startsWith(FIRST_RELEASE) ? RESTART_SHIFT_MS : 0))
       .toEqual({ ...expectedView(name), "db 0: added": 'string -1 ["1"]' });
     expect((await second.stop()).code).toBe(0);
   },

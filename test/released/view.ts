@@ -11,13 +11,17 @@ const SCRIPT_SHA = "d3c21d0c2b9ca22f82737626a27bcaf5d288f99f";
 
 type Call = (...argv: string[]) => Promise<Decoded[]>;
 
-/** Returns each key with its type, expiry time and value, and the users, scripts and settings. */
-export async function viewOf(port: number): Promise<Record<string, string>> {
+/**
+ * Returns each key with its type, expiry time and value, and the users, scripts and settings. An
+ * expiry within `toleranceMs` of a whole second is shown as that second.
+ */
+export async function viewOf(port: number, toleranceMs = 0): Promise<Record<string, string>> {
   const client = await RespClient.open(port);
   const call: Call = async (...argv) => {
     const reply = await client.command(...argv);
     if (reply instanceof RespError) throw new Error(`${argv.join(" ")}: ${reply.text}`);
-    return Array.isArray(reply) ? reply : [reply];
+    const items = Array.isArray(reply) ? reply : [reply];
+    return argv[0].endsWith("PEXPIRETIME") ? items.map((ms) => rounded(ms, toleranceMs)) : items;
   };
   const view: Record<string, string> = {};
   const user = await call("ACL", "GETUSER", "reader");
@@ -39,6 +43,11 @@ export async function viewOf(port: number): Promise<Record<string, string>> {
   }
   client.close();
   return view;
+}
+
+function rounded(expiry: Decoded, toleranceMs: number): Decoded {
+  const second = Math.round(Number(expiry) / 1000) * 1000;
+  return second > 0 && Math.abs(Number(expiry) - second) <= toleranceMs ? second : expiry;
 }
 
 /** Leaves out what may change: the order of hashes and sets, digits of scores, a group's lag. */

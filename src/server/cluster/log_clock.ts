@@ -24,7 +24,7 @@ export interface ReportedTime {
 }
 
 /** The clocks of two nodes agree to about this much. A smaller difference is ignored. */
-const EXACT_MS = 20;
+export const EXACT_MS = 20;
 /** How long the wall clock must differ before the log follows it: it may soon be corrected. */
 const DIFFERENCE_MS = 2000;
 /** If a machine's clocks drift apart by more than this, one was set. */
@@ -33,7 +33,7 @@ const UPTIME_CHECK_MS = 1000;
 /** For this long after a pause of the process, a peer's message may be as old as the pause. */
 const BACKLOG_MS = 2000;
 /** A restart may change log time by this much, as smaller changes are not persisted. */
-const RECORDED_MS = 50;
+export const RECORDED_MS = 50;
 /** If the leader's wall clock indicates a longer downtime than this, that clock is wrong. */
 const OFF_MS_MAX = 400 * 24 * 3_600_000;
 
