@@ -126,6 +126,11 @@ function isRemoved({ status, isRemoved = false }: HealthFacts): boolean {
   return isRemoved || !status.members.some(({ id }) => id === status.nodeId);
 }
 
+function hasMajority(facts: HealthFacts): boolean {
+  const voters = facts.status.members.filter(({ role }) => role === "voter");
+  return voters.filter((voter) => !isDown(voter, facts)).length * 2 > voters.length;
+}
+
 function* quorum(facts: HealthFacts): Problems {
   const { leader, nodeId, members } = facts.status;
   const voters = members.filter(({ role }) => role === "voter");
@@ -137,11 +142,12 @@ function* quorum(facts: HealthFacts): Problems {
       "If it was removed, stop it. To add it again, start it with an empty --data and --join.",
       nodeId,
     );
-  } else if (down.length * 2 >= voters.length) {
+  } else if (!hasMajority(facts)) {
     yield problem(
       "no_majority",
       `no majority: ${voters.length - down.length} of ${voters.length} voters are reachable`,
-      `Start ${listOf(down)}, or repair the network. If they are lost for good, see balsa recover.`,
+      `Start ${listOf(down)}, or repair the network. If they are lost for good, stop a ` +
+        "remaining node, run balsa recover --force-new-cluster --data DIR, and start it again.",
     );
   }
   if (leader === 0) {
@@ -159,7 +165,10 @@ function* quorum(facts: HealthFacts): Problems {
       nodeId,
     );
   }
-  if (voters.length === 2) yield problem("two_voters", TWO_VOTERS, "Add a third voter.");
+  if (voters.length === 2) {
+    const remedy = "Add a third voter: start a node with an empty --data and --join.";
+    yield problem("two_voters", TWO_VOTERS, remedy);
+  }
 }
 
 function* members(facts: HealthFacts): Problems {
@@ -177,10 +186,12 @@ function* members(facts: HealthFacts): Problems {
       );
     }
     if (isDown(member, facts)) {
+      // A removal needs a majority. Without one, `no_majority` has the remedy.
+      const ifLost = hasMajority(facts) ? ` If it is lost for good, run balsa remove ${id}.` : "";
       yield problem(
         "member_down",
         `${nameOf(member)} ${isConnected ? "does not respond" : "is not connected"}`,
-        `Start it, or repair the network. If it is lost for good, run balsa remove ${id}.`,
+        `Start it, or repair the network.${ifLost}`,
         id,
       );
     } else if (isLagging) {
@@ -200,8 +211,8 @@ function* damage(facts: HealthFacts): Problems {
       yield problem(
         "data_damaged",
         `${nameOf(member)}: ${damage}`,
-        "Start all members and run balsa verify. Without a good copy, use balsa restore or " +
-          "balsa salvage.",
+        "Start all members and run balsa verify. Without a good copy, stop the node, run balsa " +
+          "restore FROM --data NEW or balsa salvage --data DIR --to NEW, and start it on NEW.",
         member.id,
       );
     }
@@ -229,9 +240,10 @@ function* losses({ lostWrites = [] }: HealthFacts): Problems {
     }
     const remedy = folder === undefined
       ? "They had memory durability, and a majority has crashed. Repeat them if they matter."
-      : `Node ${node} keeps them. On its machine, run balsa salvage --data ${folder} --to NEW and ` +
-        "balsa serve --data NEW, and copy the keys that you need. If that folder is missing, the " +
-        "node waits for free space: stop it, and salvage its data directory.";
+      : `Node ${node} keeps them. On its machine, run balsa salvage --data ${forShell(folder)} ` +
+        "--to NEW and balsa serve --data NEW --port 0 --http-port 0, and copy the keys that you " +
+        "need from the port that it prints. If that folder is missing, the node waits for free " +
+        "space: stop it, and salvage its data directory.";
     yield problem(
       "writes_lost",
       `the cluster has lost the acknowledged writes of entries ${from} to ${to}`,
@@ -296,7 +308,7 @@ function* refusals({ exceededLimits, unmetReplicasMin }: NodeFacts): Problems {
   yield problem(
     "too_few_replicas",
     `min-replicas-to-write (${unmetReplicasMin}) is not met: writes are refused`,
-    "Start more nodes, or lower min-replicas-to-write.",
+    "Start more nodes, or lower it with CONFIG SET min-replicas-to-write N.",
   );
 }
 
@@ -496,6 +508,11 @@ function nameOf({ id, address }: MemberView): string {
 
 function listOf(members: readonly MemberView[]): string {
   return `${members.length === 1 ? "node" : "nodes"} ${members.map(({ id }) => id).join(", ")}`;
+}
+
+/** A path as one word of a POSIX shell. */
+function forShell(path: string): string {
+  return /^[\w/.:@+-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
 }
 
 function sizeOf(bytes: number): string {

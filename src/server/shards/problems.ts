@@ -42,7 +42,7 @@ export function shardsDiffer(one: Compared, other: Compared): Problem[] {
       code: "shards_differ",
       severity: "warning",
       message: `${both} ${copied}`,
-      remedy: "run balsa shard sync with the address of a shard that has the right ones",
+      remedy: "run balsa shard sync -h HOST -p PORT on a shard that has the right ones",
     });
   }
   if (flags !== "") {

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { call, freeBase, withDirectory } from "../dev/run_dev.ts";
-import { startBalsa } from "../run_balsa.ts";
+import { remedyOf } from "../../system/remedies.ts";
+import { runBalsa, startBalsa } from "../run_balsa.ts";
 import { rmSync } from "node:fs";
 import { join } from "node:path";
 
@@ -126,6 +127,10 @@ test(
         nodes[2] = start(2, "one");
         await nodes[2].output("ready to accept connections");
         expect(await call(base + 2, "SET", "own", "v")).toMatchObject({ text: "OK" });
+        await (await again(2, "--join", peer(0))).output("NOT joined");
+        expect(await remedyOf({ port: base + 2 }, "not_joined")).toContain("remove --join");
+        await (await again(2)).output("ready to accept connections");
+        expect((await runBalsa(["status", "--check", "-p", `${base + 2}`])).code).toBe(0);
         const apart = await again(2, "--join", peer(0));
         await apart.log("To join them, start it with an empty --data");
         const said = await apart.output("NOT joined");

@@ -1,6 +1,9 @@
 import { expect, test } from "bun:test";
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { serveHelp } from "../../../cli/serve/serve.ts";
+import { CONFIG_PARAMETERS } from "../../../src/commands/config/parameters.ts";
+import { findCommand } from "../../../src/commands/table.ts";
 import type {
   BackupStatus,
   ClusterStatus,
@@ -16,6 +19,7 @@ import {
 import { type NodeFacts, parseReport } from "../../../src/node/health/report.ts";
 import {
   NOT_ADDED,
+  OLDER_THAN_SHARDS,
   ownershipProblems,
   shardDetached,
   shardDown,
@@ -24,6 +28,7 @@ import {
   writesDiscarded,
 } from "../../../src/server/shards/problems.ts";
 import { NO_SHARDS } from "../../../src/storage/metadata/shard_state.ts";
+import { runBalsa } from "../../cli/run_balsa.ts";
 import { ROOT } from "../../system/harness.ts";
 
 const NOW_MS = Date.UTC(2030, 0, 1);
@@ -62,6 +67,8 @@ const third = (member: Member) => factsOf([{}, {}, member]);
 const backup = (more: Partial<BackupStatus>, others: Member[] = []) =>
   factsOf([BACKS_UP, ...others], { status: { backup: { ...BACKUP, ...more } } });
 const source = (link: string) => factsOf(THREE, { source: { address: "r:1", link, problem: "" } });
+const keptIn = (folder: string) =>
+  factsOf(THREE, { lostWrites: [{ node: 2, from: 5, to: 7, folder }] });
 const expires = (days: number) => third({ own: { certificateExpiresMs: NOW_MS + days * DAY_MS } });
 
 const shardWith = (users: number) => ({
@@ -87,6 +94,7 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
     factsOf(THREE, { lostWrites: [{ node: 2, from: 5 }] }),
     "writes_possibly_lost",
   ],
+  ["lost writes are kept", keptIn("/data/lost"), "writes_lost"],
   ["a member lags", third({ isLagging: true }), "member_lagging@3"],
   ["a member sends no report", third({ own: null }), "health_unknown@3"],
   ["no report from the leader", factsOf(THREE, { status: { nodeId: 2 } }), "health_unknown@2"],
@@ -165,6 +173,7 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   }, "shard_down shards_differ"],
   ["a shard's copy", { ...third({}), shardProblems: [shardDetached(NO_SHARDS)] }, "shard_detached"],
   ["a future shard", ofShards(NOT_ADDED), "shard_not_added"],
+  ["a shard from before it was added", ofShards(OLDER_THAN_SHARDS), "shard_not_added"],
   ["a shard that has not reported", ofShards(shardUnchecked("b")), "shard_unchecked"],
   [
     "shards with other flags",
@@ -233,3 +242,47 @@ test("the remedy for a blocked node drops its data only if the others are a majo
     expect(remedy(...others)).toContain("Keep its data directory");
   }
 });
+
+test("no remedy names balsa remove without a majority, which it needs", () => {
+  const remedies = (...members: Member[]) =>
+    problemsOf(factsOf(members)).map(({ remedy }) => remedy).join();
+  expect(remedies({}, {}, DOWN)).toContain("balsa remove 3");
+  expect(remedies({}, DOWN, DOWN)).not.toContain("balsa remove");
+  expect(remedies({}, DOWN)).not.toContain("balsa remove");
+});
+
+test("the folder of lost writes is one word in a shell", () => {
+  expect(problemsOf(keptIn("/Ann's data"))[0].remedy).toContain(`--data '/Ann'\\''s data' --to`);
+});
+
+test("the commands, flags, parameters and pages that remedies name exist", async () => {
+  const text = CASES.flatMap(([, facts]) => problemsOf(facts)).map(({ remedy }) => remedy).join(
+    ". ",
+  );
+  const all = (pattern: RegExp, within = text) => [...new Set(within.match(pattern))];
+  const flagsIn = (within: string) => all(/(?<= )--?[a-z][a-z-]*/g, within);
+  const commandLine = /balsa .+?(?=[,.](?: |$)| and | on | or )/g;
+
+  // Flags outside a command line are those of a node.
+  const flags = new Map([["serve", flagsIn(text.replace(commandLine, ""))]]);
+  for (const line of all(commandLine)) {
+    const [, command] = /^balsa (shard \w+|[\w-]+)/.exec(line)!;
+    flags.set(command, [...flags.get(command) ?? [], ...flagsIn(line)]);
+  }
+  expect(flags.get("recover")).toContain("--force-new-cluster");
+  await Promise.all([...flags].map(async ([command, named]) => {
+    const help = command === "serve"
+      ? serveHelp()
+      : (await runBalsa([...command.split(" "), "--help"])).stdout;
+    expect(help).toMatch(new RegExp(`^Usage: balsa \\[?${command}\\b`));
+    expect(flagsIn(help)).toEqual(expect.arrayContaining(named));
+  }));
+
+  const commands = all(/(?<=run |with |repeat |until )[A-Z]{3,}\b/g);
+  expect(commands).toContain("REPLICAOF");
+  expect(commands.filter((name) => findCommand(name.toLowerCase()) === undefined)).toEqual([]);
+  const parameters = all(/(?<=CONFIG SET )\S+|(?<= )(maxmemory|master(?!_))[a-z-]*/g);
+  expect(CONFIG_PARAMETERS.map(({ name }) => name)).toEqual(expect.arrayContaining(parameters));
+  const isMissing = (page: string) => !existsSync(join(ROOT, "docs", page));
+  expect(all(/[\w-]+\.md\b/g).filter(isMissing)).toEqual([]);
+}, 120_000);

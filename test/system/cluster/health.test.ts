@@ -1,11 +1,11 @@
 import { afterEach, expect, test } from "bun:test";
-import { renameSync, writeFileSync } from "node:fs";
+import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Problem } from "../../../src/commands/server/cluster_view.ts";
 import { runBalsa } from "../../cli/run_balsa.ts";
 import { cleanupAll, freePort, scratchDirectory, until } from "../harness.ts";
-import { commandIn, remedyOf } from "../remedies.ts";
+import { commandIn, remedyOf, runAt } from "../remedies.ts";
 import { TestCertificates } from "./certificates.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
 
@@ -59,8 +59,8 @@ test("every node shows refused writes, a lost source and lost members", async ()
   await replica.command("CONFIG", "SET", "maxmemory", "0", "db", "2:maxmemory=0");
 
   await replica.command("REPLICAOF", "127.0.0.1", `${await freePort()}`);
-  await shown(nodes, "replicaof_disconnected");
-  await replica.command("REPLICAOF", "NO", "ONE");
+  const [{ remedy }] = await shown(nodes, "replicaof_disconnected");
+  await replica.command(...commandIn(remedy, "REPLICAOF NO ONE"));
   await shown(nodes);
 
   // A frozen process keeps its connections open.
@@ -96,6 +96,13 @@ test("followers show the state of the backup, and a node without its flags", asy
   await follower.command("SET", "a", "1");
   await until(async () => await lastStatus() === "err", "the status err");
   expect((await status(follower)).stdout).toMatch(/^critical: the backup /m);
+
+  rmSync(directory);
+  renameSync(`${directory}-gone`, directory);
+  await follower.stop();
+  follower.args = [...follower.args, ...flags];
+  follower.start();
+  await shown(cluster.nodes);
 }, TIMEOUT_MS);
 
 test("every node shows one node's certificate, stopped service and wrong data", async () => {
@@ -130,9 +137,9 @@ test("every node shows one node's certificate, stopped service and wrong data", 
   expect(nodes.every(({ isRunning }) => isRunning)).toBe(true);
 }, TIMEOUT_MS);
 
-test("the remedies for a database's limit and a lost member work as written", async () => {
+test("the remedies for limits and lost members work as written", async () => {
   const cluster = await TestCluster.start({ nodes: 4, args: HTTP });
-  const [node, , , lost] = cluster.nodes;
+  const [node, second, third, lost] = cluster.nodes;
   await node.command("SET", "key", "value");
   await node.command("CONFIG", "SET", "maxmemory-policy", "allkeys-lru");
   await node.command("CONFIG", "SET", "db", "0:maxmemory=1,policy=noeviction");
@@ -142,10 +149,28 @@ test("the remedies for a database's limit and a lost member work as written", as
   expect(`${await node.command("CONFIG", "GET", "db")}`).toContain("policy=noeviction");
   await shown(cluster.nodes);
 
+  await node.command("CONFIG", "SET", "min-replicas-to-write", "4");
+  const lower = commandIn(await remedyOf(node, "too_few_replicas"), "CONFIG SET", { N: "0" });
+  expect(await node.command(...lower)).toBe("OK");
+  await shown(cluster.nodes);
+
   await lost.kill9();
-  const remove = commandIn(await remedyOf(node, "member_down"), "balsa remove");
-  expect((await runBalsa([...remove, "-p", `${node.port}`])).code).toBe(0);
-  await shown(cluster.nodes.slice(0, 3));
+  await runAt(node, commandIn(await remedyOf(node, "member_down", lost.address), "balsa remove"));
+  await shown([node, second, third]);
+
+  await third.kill9();
+  await runAt(node, commandIn(await remedyOf(node, "member_down", third.address), "balsa remove"));
+  expect(await remedyOf(node, "two_voters")).toContain("an empty --data and --join");
+  const added = await cluster.add(HTTP);
+  await shown([node, second, added]);
+
+  await Promise.all([second.kill9(), added.kill9()]);
+  const remedy = await remedyOf(node, "no_majority");
+  await node.stop();
+  await runAt(node, commandIn(remedy, "balsa recover", { DIR: node.data }));
+  node.start();
+  await shown([node]);
+  expect(await node.command("GET", "key")).toBe("value");
 }, TIMEOUT_MS);
 
 test("a removed node says so, and gives no advice against the members", async () => {
@@ -155,7 +180,12 @@ test("a removed node says so, and gives no advice against the members", async ()
   await until(async () => (await leader.info())?.raft_voters === "4", "four voters");
   const id = (await removed.info())!.raft_node_id;
   expect(await leader.command("RAFT.NODE", "REMOVE", id)).toBe("OK");
-  await shown([removed], "not_a_member", "no_leader", "health_unknown");
+  const [{ remedy }] = await shown([removed], "not_a_member", "no_leader", "health_unknown");
   expect((await status(removed, "--check")).stdout).not.toMatch(/balsa (recover|remove)/);
+
+  expect(remedy).toContain("an empty --data and --join");
+  await removed.wipe();
+  removed.start();
+  await shown(cluster.nodes);
   await cluster.stop();
 }, TIMEOUT_MS);

@@ -3,6 +3,7 @@ import { slowDisk } from "../../bench/overview/deployments.ts";
 import { balsa, problemsAt, whole } from "../damage/support.ts";
 import { cleanupAll, startBalsa, until } from "../harness.ts";
 import { ask, SseReader } from "../http_client.ts";
+import { commandIn, remedyOf, runAt } from "../remedies.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
 
@@ -102,7 +103,7 @@ test("after the crash of all, the cluster returns with its disk writes, and warn
   expect(await leader.command("MGET", "waited", "disk")).toEqual(["1", "1"]);
   await cluster.converged();
   await until(async () => `${await problemsAt(leader)}` === "writes_possibly_lost", "the warning");
-  expect(await balsa("clear", "-p", leader.port)).toMatchObject({ code: 0 });
+  await runAt(leader, commandIn(await remedyOf(leader, "writes_possibly_lost"), "balsa clear"));
   await until(async () => (await problemsAt(leader)).length === 0, "a healthy cluster");
 });
 

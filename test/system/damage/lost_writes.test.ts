@@ -1,8 +1,10 @@
 import { afterEach, expect, test } from "bun:test";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { startBalsa } from "../../cli/run_balsa.ts";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
-import { cleanupAll, scratchDirectory, startBalsa, until } from "../harness.ts";
+import { cleanupAll, scratchDirectory, until } from "../harness.ts";
+import { commandIn, remedyOf, runAt } from "../remedies.ts";
 import { RespClient } from "../resp_client.ts";
 import { balsa, makeStale, problemsAt, repairsOf, whole } from "./support.ts";
 
@@ -48,18 +50,26 @@ test.each([1, 2])("writes that %i older directories lose are kept and reported",
   await until(async () => `${await problemsAt(c)}` === "writes_lost", "the report");
   const { code, output } = await balsa("status", "--check", "-p", a.port);
   expect([code, output]).toEqual([1, expect.stringMatching(/entries \d+ to \d+/)]);
-  const [, folder] = /salvage\s+--data\s+(\S+)/.exec(output)!;
-  const to = join(scratchDirectory(), "new");
-  expect((await balsa("salvage", "--data", folder, "--to", to)).output).toContain("no loss");
-  const client = await RespClient.open((await startBalsa({ data: to, http: false })).port);
-  expect(await client.command("GET", "n")).toBe("30");
+  const remedy = await remedyOf(a, "writes_lost");
+  const NEW = join(scratchDirectory(), "new");
+  const salvage = commandIn(remedy, "balsa salvage", { NEW });
+  const folder = salvage[2];
+  expect(await runAt(a, salvage)).toContain("no loss");
+  // The node's own port is taken, as the default port is on its machine.
+  const copy = startBalsa(commandIn(remedy, "balsa serve", { NEW }), { BALSA_PORT: `${a.port}` });
+  try {
+    const [, port] = /RESP on \S+:(\d+)/.exec(await copy.output("ready to accept"))!;
+    expect(await (await RespClient.open(Number(port))).command("GET", "n")).toBe("30");
+  } finally {
+    copy.kill("SIGKILL");
+  }
 
   // The report outlasts restarts, and clearing it deletes no file.
   await cluster.stop();
   for (const node of cluster.nodes) node.start();
   await whole(cluster);
   expect(await problemsAt(b)).toContain("writes_lost");
-  expect(await balsa("clear", "-p", b.port)).toMatchObject({ code: 0 });
+  await runAt(b, commandIn(remedy, "balsa clear"));
   await until(async () => (await problemsAt(a)).length === 0, "a healthy cluster");
   expect(readdirSync(folder)).toContain("log.db");
 });

@@ -15,6 +15,7 @@ import { join } from "node:path";
 import { decodeCopyHeader, encodeCopyHeader } from "../../../src/node/backups/copy_file.ts";
 import { TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, scratchDirectory, startBalsa, until } from "../harness.ts";
+import { commandIn, remedyOf, runAt } from "../remedies.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 import { balsa, edit, flipIn, problemsAt } from "./support.ts";
 
@@ -40,13 +41,17 @@ async function salvage(data: string) {
 test("damaged rows are reported, passed on nowhere, and listed by salvage", async () => {
   const node = await start();
   expect((await balsa("verify", "--data", node.data)).output).toContain("is in use");
+  const FROM = join(scratchDirectory(), "backup");
+  await runAt(node, ["backup", FROM]);
   await node.command("DEBUG", "RELOAD");
   edit(node.data, "state.db", "UPDATE keys SET value = '9' WHERE key = 'a'");
   edit(node.data, "state.db", "UPDATE page SET checksum = checksum + 1 WHERE id = 2");
   expect(await node.command("SAVE")).toBeInstanceOf(RespError);
   expect(await node.command("RAFT.BACKUP")).toBeInstanceOf(RespError);
-  expect(await problemsAt(node)).toContain("data_damaged");
-  expect(await balsa("verify", "-p", node.port)).toMatchObject({ code: 1 });
+  const remedy = await remedyOf(node, "data_damaged");
+  expect(await balsa(...commandIn(remedy, "balsa verify"), "-p", node.port)).toMatchObject({
+    code: 1,
+  });
   expect(await node.command("INCR", "b")).toBe(3);
   await expect(node.command("GET", "a")).rejects.toThrow();
   await until(() => !node.isRunning, "the stop");
@@ -55,9 +60,15 @@ test("damaged rows are reported, passed on nowhere, and listed by salvage", asyn
   const before = readFileSync(join(node.data, "state.db"));
   expect(await balsa("verify", "--data", node.data)).toMatchObject({ code: 1 });
 
-  const replayed = await salvage(node.data);
-  expect(replayed.output).toContain("no loss was found");
-  expect(await replayed.client.command("MGET", "a", "b")).toEqual(["1", "3"]);
+  const ways = [["salvage", "no loss was found", "3"], ["restore", "new cluster", "2"]];
+  for (const [command, said, b] of ways) {
+    const NEW = join(scratchDirectory(), "new");
+    const words = commandIn(remedy, `balsa ${command}`, { FROM, DIR: node.data, NEW });
+    expect(await runAt(node, words)).toContain(said);
+    const server = await startBalsa({ data: NEW, http: false });
+    expect(await (await RespClient.open(server.port)).command("MGET", "a", "b")).toEqual(["1", b]);
+    expect(await problemsAt(server)).toEqual([]);
+  }
 
   // The compacted entries are gone, as they are once their database is reused.
   edit(node.data, "log.db", "DELETE FROM log WHERE first = 1");

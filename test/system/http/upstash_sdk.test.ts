@@ -1,6 +1,7 @@
 /** @upstash/redis: values, pipelines, transactions and channels, on each runtime. */
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { Redis } from "@upstash/redis";
 import { TURNS } from "../../machine.ts";
 import { type Server, sleep, startBalsa, until } from "../harness.ts";
@@ -39,6 +40,38 @@ for (const { runtime, isMissing, title } of TURNS) {
       }
       await redis.set("object", { a: [1, { b: null }], c: "ü" });
       expect(await redis.get<object>("object")).toEqual({ a: [1, { b: null }], c: "ü" });
+    });
+
+    test("a write whose reply is lost is repeated, unless it has an idempotency key", async () => {
+      let mustDrop = false;
+      const proxy = createServer((front) => {
+        const back = connect(server.httpPort, "127.0.0.1").on("error", () => {});
+        front.on("error", () => {}).on("close", () => back.destroy()).pipe(back);
+        back.on("data", (chunk) => {
+          if (mustDrop) front.destroy();
+          else front.write(chunk);
+          mustDrop = false;
+        });
+      });
+      // Each case has its own port, as fetch may repeat a request on a connection that it reuses.
+      const losing = async (options = {}) => {
+        proxy.close();
+        await new Promise<void>((resolve) => proxy.listen(0, "127.0.0.1", resolve));
+        mustDrop = true;
+        return client({
+          url: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`,
+          ...options,
+        });
+      };
+      expect(await (await losing()).incr("twice")).toBe(2);
+      expect(await (await losing({ retry: false })).incr("also twice")).toBe(2);
+      const key = crypto.randomUUID();
+      expect(await (await losing()).exec<number>(["IDEMPOTENT", key, 60_000, "INCR", "once"])).toBe(
+        1,
+      );
+      await expect((await losing({ retry: { retries: 0 } })).incr("failed")).rejects.toThrow();
+      expect(await redis.mget<number[]>("once", "failed")).toEqual([1, 1]);
+      proxy.close();
     });
 
     test("streams and a group of consumers", async () => {

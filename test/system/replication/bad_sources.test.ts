@@ -2,7 +2,9 @@ import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
 import { createServer, type Server as Listener, type Socket } from "node:net";
 import { moduleTypeId } from "../../../src/commands/rdb/module.ts";
 import { writeLength } from "../../../src/commands/rdb/writer.ts";
+import { problemsAt } from "../damage/support.ts";
 import { cleanupAll, freePort, type Server, startBalsa, until } from "../harness.ts";
+import { commandIn, remedyOf } from "../remedies.ts";
 import { encodeCommand, RespClient, RespError } from "../resp_client.ts";
 import { infoOf } from "./contents.ts";
 
@@ -74,6 +76,26 @@ test("an unknown command stops the following, and is named", async () => {
   expect(await client.command("MGET", "a", "c")).toEqual(["1", null]);
   expect(await client.command("SET", "a", "2")).toBeInstanceOf(RespError);
   expect(balsa.output()).toContain("replication has stopped");
+});
+
+test("the remedies for a stopped and an incomplete replication work as written", async () => {
+  const sockets: Socket[] = [];
+  const whole = fullSync(0, ONE_KEY);
+  await source((socket) => {
+    const isFirst = sockets.push(socket) === 1;
+    send(socket, isFirst ? whole.replace("0010", "0079") : whole.slice(0, -1));
+  });
+  const remedy = await remedyOf(balsa, "replicaof_stopped");
+  const { master_host: host, master_port: port } = await infoOf(balsa.port);
+  expect(await client.command(...commandIn(remedy, "REPLICAOF"), host, port)).toBe("OK");
+
+  const [, info, line] = /until (.+) shows (\S+)\./.exec(
+    await remedyOf(balsa, "replicaof_syncing"),
+  )!;
+  send(sockets[1], whole.slice(-1));
+  await until(async () => `${await client.command(...info.split(" "))}`.includes(line), line);
+  expect(await client.command("GET", "k")).toBe("v");
+  await until(async () => (await problemsAt(balsa)).length === 0, "no problems");
 });
 
 test("a lost connection goes on from the logged position; what comes twice is applied once", async () => {

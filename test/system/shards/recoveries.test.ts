@@ -2,6 +2,7 @@ import { afterEach, expect, test } from "bun:test";
 import { keySlot } from "../../../src/base/slots.ts";
 import { orThrow, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, freePort, scratchDirectory, sleep, until } from "../harness.ts";
+import { commandIn, remedyOf, runAt } from "../remedies.ts";
 import { balsa, fails, succeeds } from "./command_line.ts";
 import { copyOf, restart, textOf, untilHealthy, untilReply } from "./older_data.ts";
 import { backupFlags, expectWhole, fill, idOf, KEYS, statusOf } from "./restored.ts";
@@ -62,7 +63,8 @@ test("slots that a shard got after its copy have no owner, until balsa shard fix
   expect(await fails(a, "status --check")).toMatch(/8192-16383.*slots_unowned.*balsa shard fix/s);
   await untilReply(a, "RAFT.CLUSTER STATUS", /slots_unowned/);
   expect((await balsa(b, "shard fix")).stderr).toContain("--yes");
-  expect(await succeeds(b, "shard fix --yes")).toContain("now owns 8192 slots (8192-16383)");
+  const fix = commandIn(await remedyOf(a, "slots_unowned"), "balsa shard fix");
+  expect(await runAt(b, [...fix, "--yes"])).toContain("now owns 8192 slots (8192-16383)");
   expect(await succeeds(a, "shard fix --yes")).toContain("no slots to claim");
   await fill(all);
   await expectWhole(all);
@@ -128,7 +130,7 @@ test("lost shards without slots are removed, also the first one", async () => {
   await all.move(0, 1, 0, 16000);
   await all.move(0, 3, 16001, 16383);
   await all.settled();
-  const otherId = await idOf(other);
+  const [otherId, emptyId] = [await idOf(other), await idOf(empty)];
   await Promise.all([first.kill9(), empty.kill9(), other.kill9()]);
   expect(await textOf(owner, "RAFT.SHARD", "REMOVE", otherId)).toStartWith("CLUSTERDOWN");
   await restart(other);
@@ -136,7 +138,10 @@ test("lost shards without slots are removed, also the first one", async () => {
   await other.kill9();
   expect(await textOf(owner, "RAFT.SHARD", "REMOVE", otherId)).toContain("has slots");
   await restart(other);
-  expect(await succeeds(other, `shard remove ${empty.address}`)).toContain("2 shards are left");
+  const remedy = await remedyOf(other, "shard_down", emptyId.slice(0, 8));
+  expect(await runAt(other, commandIn(remedy, "balsa shard remove"))).toContain(
+    "2 shards are left",
+  );
   orThrow(await other.command("TENANT", "ADD", "app"));
   await untilHealthy(owner);
   await restart(first);

@@ -3,8 +3,9 @@ import { afterEach, expect, test } from "bun:test";
 import { join } from "node:path";
 import { keySlot } from "../../../src/base/slots.ts";
 import { backedUp, field } from "../backups/backed_up.ts";
+import { TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, scratchDirectory, until } from "../harness.ts";
-import { commandIn, remedyOf } from "../remedies.ts";
+import { commandIn, remedyOf, runAt } from "../remedies.ts";
 import { copyOf, restart, untilHealthy, untilReply } from "./older_data.ts";
 import {
   backupFlags,
@@ -93,4 +94,15 @@ test("shard_writes_lost: the restore has the discarded writes", async () => {
   expect(await copy.nodes[0].command("GET", key)).toBe("lost");
   await balsa(...commandIn(remedy, "balsa shard fix"), "-p", `${b.port}`, "--yes");
   await untilHealthy(b);
+}, SLOW_MS);
+
+test("shard_not_added: the cluster is added", async () => {
+  const [{ nodes: [live] }, { nodes: [future] }] = await Promise.all([
+    TestCluster.start({ nodes: 1 }),
+    TestCluster.start({ nodes: 1, args: ["--future-shard"] }),
+  ]);
+  const remedy = await remedyOf(future, "shard_not_added");
+  const add = commandIn(remedy, "balsa shard add", { "HOST:PEERPORT": future.address });
+  await runAt(live, [...add, "--yes"]);
+  await untilHealthy(future);
 }, SLOW_MS);

@@ -4,6 +4,7 @@ import { keySlot } from "../../../src/base/slots.ts";
 import { backedUp } from "../backups/backed_up.ts";
 import { type ClusterNode, orThrow, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, scratchDirectory, until } from "../harness.ts";
+import { commandIn, remedyOf, runAt } from "../remedies.ts";
 import { RespError } from "../resp_client.ts";
 import {
   backupFlags,
@@ -40,7 +41,7 @@ test("an outdated copy of the first shard is detached, and then replaces it", as
   expect(output).toContain(`--replace ${lost}`);
   const copy = await startCopy(data, backupFlags(location));
   const [node] = copy.nodes;
-  expect(await textOf(node, "RAFT.CLUSTER", "STATUS")).toContain("shard_detached");
+  const remedy = await remedyOf(node, "shard_detached");
   expect(await textOf(node, "GET", all.keyOn(1))).toStartWith("CLUSTERDOWN");
   expect(await textOf(node, "TENANT", "ADD", "stray")).toContain("copy of a shard");
   expect(await textOf(node, "RAFT.SHARD", "ADD", live.address)).toContain("copy of a shard");
@@ -57,7 +58,9 @@ test("an outdated copy of the first shard is detached, and then replaces it", as
   const target = await textOf(first, "CLUSTER", "MYID");
   await first.kill9();
   orThrow(await live.command("CLUSTER", "MIGRATESLOTS", "SLOTSRANGE", "0", "9", "NODE", target));
-  expect(await replace(live, [copy, lost])).toBe(await idOf(node));
+  const add = commandIn(remedy, "balsa shard add", { "HOST:PEERPORT": node.address });
+  await runAt(live, [...add, "--yes"]);
+  expect(await textOf(node, "RAFT.CLUSTER", "STATUS")).not.toContain("shard_detached");
   const healed = new TestShards([copy, all.shards[1]]);
   await expectWhole(healed);
   expect((await healed.lastMove(1)).state).toBe("failed");

@@ -5,6 +5,7 @@ import { freeBase } from "../../cli/dev/run_dev.ts";
 import { startBalsa } from "../../cli/run_balsa.ts";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, freePort, scratchDirectory, until } from "../harness.ts";
+import { commandIn, remedyOf, runAt } from "../remedies.ts";
 import { balsa, fails, fill, keyCounts, succeeds } from "./command_line.ts";
 import { TestShards } from "./sharded.ts";
 
@@ -82,7 +83,8 @@ describe("a cluster grows and shrinks", () => {
   test("status shows different users, and sync repairs them", async () => {
     await b.command("ACL", "SETUSER", "ann");
     expect(await fails(a, "status --check")).toContain("[shards_differ]");
-    await succeeds(b, "shard sync");
+    const values = { HOST: b.host, PORT: `${b.port}` };
+    await runAt(a, commandIn(await remedyOf(a, "shards_differ"), "balsa shard sync", values));
     expect(await succeeds(a, "status --check")).toContain(c.address);
     expect(await c.command("ACL", "USERS")).toContain("ann");
   });
