@@ -84,15 +84,6 @@ async function upgrade(node: ClusterNode): Promise<void> {
   expect(node.output).toMatch(/cannot go back[^]*state.db is converted/);
 }
 
-async function lead(cluster: TestCluster, node: ClusterNode): Promise<void> {
-  const id = (await node.info())!.raft_node_id;
-  await until(async () => {
-    const leader = await cluster.leader();
-    if (leader !== node) await leader.command("RAFT.TRANSFER_LEADER", id);
-    return leader === node;
-  }, "the transfer of the leadership");
-}
-
 /** The data of the first database. Hashes and sets are sorted, as their order may change. */
 async function viewOf(port: number): Promise<Record<string, Decoded[]>> {
   const client = await RespClient.open(port);
@@ -229,20 +220,21 @@ testWithRelease("a cluster of the release is upgraded node by node under writes"
     await upgrade(node);
     await load.avoid(undefined);
     await load.more();
-    await lead(cluster, node);
+    await cluster.lead(node);
     await load.more();
     await load.stop();
     expect(load.failures).toEqual([]);
     committed += load.counts.committed;
     aborted += load.counts.aborted;
-    await expectAgreement(cluster);
     const isLast = node === cluster.nodes.at(-1);
-    expect(await versionOf(node)).toBe(isLast ? STATE_VERSION_NEWEST : 4);
+    const version = isLast ? STATE_VERSION_NEWEST : 4;
+    await until(async () => await versionOf(node) === version, `version ${version}`);
+    await expectAgreement(cluster);
     expect(await node.command("GET", "committed")).toBe(`${committed}`);
     const index = (await node.info())!.raft_applied;
     await until(async () => {
       // Only the leader writes the backup, and an election may have moved it to an old node.
-      await lead(cluster, node);
+      await cluster.lead(node);
       return await backedUpIndex(node) >= Number(index);
     }, "the backup");
     await expectRestored([backups, "--at", index], await viewOf(node.port));
@@ -258,32 +250,35 @@ testWithRelease("a cluster of the release is upgraded node by node under writes"
 /** Stops a node, and purges the entries that it lacks from the logs of the others. */
 async function leaveBehind(cluster: TestCluster, node: ClusterNode): Promise<void> {
   await node.stop();
-  const leader = await cluster.leader();
+  const [leader, follower] = await cluster.leaderFirst();
   const last = Number((await leader.info())!.raft_last_index);
   const isPurged = async () => {
     orThrow(await leader.command("SET", "filler", "x".repeat(200_000)));
     orThrow(await leader.command("SPOP", "integers:2"));
-    return Number((await leader.info())!.raft_snapshot_index) > last + 1;
+    const infos = [await leader.info(), await follower.info()];
+    return infos.every((info) => Number(info!.raft_snapshot_index) > last + 1);
   };
   await until(isPurged, "the log to be purged", undefined, SLOW_PAUSE_MS);
 }
 
 testWithRelease("snapshots go from the release to this one, and never back", async () => {
   const cluster = await releasedCluster({ env: SMALL_LOG });
-  const oldLeader = await cluster.leader();
-  const [upgraded, behind] = await cluster.followers();
+  const [oldLeader, upgraded, behind] = await cluster.leaderFirst();
   await leaveBehind(cluster, upgraded);
   await upgrade(upgraded);
   await until(() => /converted[^]*converted[^]*snapshot installed/.test(upgraded.output), "it");
   await expectAgreement(cluster);
 
-  await lead(cluster, upgraded);
   await leaveBehind(cluster, behind);
+  await cluster.converged();
+  // A leader on the release would send its own snapshot, so only the upgraded node can be elected.
+  await oldLeader.stop();
   behind.start();
   const isReported = async () => /upgrade_required/.test(JSON.stringify(await statusOf(upgraded)));
   await until(isReported, "the problem");
   expect(upgraded.output).toMatch(/snapshot not sent.*Upgrade it/);
   expect(await behind.stop()).toBe(0);
+  oldLeader.start();
   expect(behind.output).not.toMatch(/snapshot (received|installed)/);
   await upgrade(behind);
   await until(async () => !await isReported(), "the end of the problem");

@@ -304,8 +304,23 @@ export class TestCluster {
 
   /** Returns the running nodes that do not lead. */
   async followers(): Promise<ClusterNode[]> {
+    return (await this.leaderFirst()).slice(1);
+  }
+
+  /** Returns the leader and its followers, as of one moment. */
+  async leaderFirst(): Promise<ClusterNode[]> {
     const leader = await this.leader();
-    return this.nodes.filter((node) => node !== leader && node.isRunning);
+    return [leader, ...this.nodes.filter((node) => node !== leader && node.isRunning)];
+  }
+
+  /** Makes a node the leader, unless it is. */
+  async lead(node: ClusterNode): Promise<void> {
+    const id = (await node.info())!.raft_node_id;
+    await until(async () => {
+      const leader = await this.leader();
+      if (leader !== node) await leader.command("RAFT.TRANSFER_LEADER", id);
+      return leader === node;
+    }, "the transfer of the leadership");
   }
 
   /** Waits until all running nodes have the same index and the same digest. Returns the digest. */

@@ -22,7 +22,7 @@ async function connect({ port }: ClusterNode, ...lines: string[]): Promise<RespC
 }
 
 test("a plain client gets all subscribers from any node, and a cluster client's sum is right", async () => {
-  const [leader, followers] = [await cluster.leader(), await cluster.followers()];
+  const [leader, ...followers] = await cluster.leaderFirst();
   const subscribers = await Promise.all(followers.map((node) => connect(node, "SUBSCRIBE sum")));
   const counts = (...lines: string[]) =>
     Promise.all([leader, ...followers].map(async (node) => {
@@ -32,7 +32,16 @@ test("a plain client gets all subscribers from any node, and a cluster client's 
       return (reply as number[])[1];
     }));
   expect(await counts()).toEqual([2, 2, 2]);
-  expect(await counts("READONLY")).toEqual([2, 0, 0]);
+  // The leader counts for cluster clients, so only an answer without an election is compared.
+  const termOf = async () => (await leader.info())!.raft_term;
+  let perNode: number[] = [];
+  await until(async () => {
+    const term = await termOf();
+    await cluster.lead(leader);
+    perNode = await counts("READONLY");
+    return await termOf() === term;
+  }, "a whole term");
+  expect(perNode).toEqual([2, 0, 0]);
   for (const subscriber of subscribers) subscriber.close();
 });
 
@@ -62,14 +71,18 @@ test("CLIENT LIST has the named clients of all nodes, for a tenant only its own"
 });
 
 test("a stalled node leaves connected_slaves, and its subscribers learn of lost messages", async () => {
-  const [leader, [stalled]] = [await cluster.leader(), await cluster.followers()];
-  const listed = async () => (await leader.info("replication"))?.connected_slaves;
-  await until(async () => await listed() === "2", "two replicas");
+  const [leader, stalled, third] = await cluster.leaderFirst();
+  // After an election, the third node may lead.
+  const listed = async (count: string) => {
+    const infos = await Promise.all([leader, third].map((node) => node.info("replication")));
+    return infos.some((info) => info?.connected_slaves === count);
+  };
+  await until(() => cluster.lead(leader).then(() => listed("2")), "two replicas");
   const exact = await connect(stalled, "SUBSCRIBE news");
   const byPattern = await connect(stalled, "PSUBSCRIBE n*");
   const other = await connect(stalled, "SUBSCRIBE other");
   stalled.signal("SIGSTOP");
-  await until(async () => await listed() === "1", "one replica");
+  await until(() => listed("1"), "one replica");
   await leader.command("SET", "lock", "1");
   expect(await leader.command("WAIT", "1", "0")).toBe(1);
   // The publisher waits until the node counts as gone.
@@ -88,8 +101,10 @@ const ROLES = [["node", []], ["read replica", ["--replica"]]] as const;
 test.each(ROLES)("a removed %s sends its waiting clients elsewhere", async (_, args) => {
   const httpPort = await freePort();
   const gone = await cluster.add(["--http-port", `${httpPort}`, ...args]);
+  await gone.ready();
+  await until(async () => (await gone.info())?.raft_learners === "0", "its promotion");
   await cluster.converged();
-  const leader = await cluster.leader();
+  const [leader] = cluster.nodes;
   const lines = ["SUBSCRIBE news", "MONITOR", "CLIENT TRACKING ON"];
   const listeners = await Promise.all(lines.map((line) => connect(gone, line)));
   const blocked = await connect(gone);

@@ -12,7 +12,7 @@ afterAll(cleanupAll);
 test("tenants work on every node, through a failover and on a new member", async () => {
   const cluster = await TestCluster.start();
   await allConnected(cluster.nodes.map(({ port }) => port));
-  const [leader, [first, second]] = [await cluster.leader(), await cluster.followers()];
+  const [leader, first, second] = await cluster.leaderFirst();
   const admin = await leader.client();
   // The follower may not have applied the entry yet.
   const password = await issue(admin, "add shop max-work 5");
@@ -22,7 +22,15 @@ test("tenants work on every node, through a failover and on a new member", async
   await run(subscriber, "psubscribe *");
   await expectReplies(other, [["publish news foreign", 0], ["pubsub numpat", 0]]);
   await expectReplies(client, [["publish news own", 1], ["pubsub numpat", 1]]);
-  expect(await subscriber.read()).toEqual(["pmessage", "*", "news", "own"]);
+  // An election may announce itself at any time.
+  const read = async (text: string) => {
+    for (;;) {
+      const message = await subscriber.read();
+      if (String(message).includes(text)) return message;
+      expect(message).toContain("+switch-master");
+    }
+  };
+  expect(await read("news")).toEqual(["pmessage", "*", "news", "own"]);
   await run(client, "function load", library("kept"));
   const sha = await run(client, "script load", "return 7");
   await run(client, "set long", "x".repeat(2_000_000));
@@ -35,14 +43,16 @@ test("tenants work on every node, through a failover and on a new member", async
   await run(client, "sentinel master shops");
   await run(await login(second.port, password), "sentinel master shops");
 
+  await cluster.lead(leader);
   await leader.kill9();
-  expect(await subscriber.read()).toContain("+switch-master");
-  expect(String(await subscriber.read())).toContain("shops ");
-  const next = await cluster.leader();
-  expect(await run(client, "sentinel get-master-addr-by-name shops")).toContain(`${next.port}`);
+  expect(await read(`shops 127.0.0.1 ${leader.port} `)).toContain("+switch-master");
+  await until(async () => {
+    const { port } = await cluster.leader();
+    return `${await run(client, "sentinel get-master-addr-by-name shops")}`.endsWith(`,${port}`);
+  }, "the address of the new leader");
   leader.start();
   await leader.ready();
-  await next.command("raft.snapshot");
+  await (await cluster.leader()).command("raft.snapshot");
   await (await cluster.add()).ready();
   for (const { port } of cluster.nodes) {
     await expectReplies(await login(port, password), [

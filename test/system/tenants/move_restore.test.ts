@@ -24,8 +24,7 @@ afterEach(cleanupAll);
 test("replaces a tenant as of a restore point, while another one writes", async () => {
   const folder = scratchDirectory();
   const cluster = await TestCluster.start({ args: ["--backup-to", `file://${folder}`, ...FAST] });
-  const leader = await cluster.leader();
-  const [node] = await cluster.followers();
+  const [leader, node] = await cluster.leaderFirst();
   const run = (line: string, password = "") => balsa(node, line, password);
   const passwordIn = ({ stdout }: { stdout: string }) => /balsa_\w+/.exec(stdout)![0];
   // The leader may apply a write after the follower that has replied.
