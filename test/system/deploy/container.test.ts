@@ -37,7 +37,7 @@ describeWhere(CAN_RUN_IMAGE, IMAGE_REQUIREMENT)("the image", () => {
   afterEach(() => image.killAll());
 
   test("without a password, refuses to start and says what to set", async () => {
-    await expect(image.run([])).rejects.toThrow("anyone in, set ALLOW_EMPTY_PASSWORD=yes");
+    await expect(image.run([])).rejects.toThrow("or set ALLOW_EMPTY_PASSWORD=yes");
     const node = await image.run([], { flags: ["--env", "ALLOW_EMPTY_PASSWORD=yes"] });
     expect([node.exposedPorts, node.shell("redis-cli ping")]).toEqual([[6379], "PONG"]);
   });
