@@ -1,13 +1,14 @@
 import type { Deadlines, Task } from "../base/deadlines.ts";
 import { Prng } from "../base/prng.ts";
+import type { PopDelivery } from "../commands/config/pop_delivery.ts";
 import type { Notifier } from "../commands/data_context.ts";
 import type { ScriptSurroundings } from "../commands/scripting/surroundings.ts";
-import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../constants.ts";
+import type { DurabilityStatus } from "../commands/server/cluster_view.ts";
+import { PROMPT_CHECK_MS } from "../constants.ts";
 import type {
   Configuration,
   Entry,
   MembershipChange,
-  Message,
   NodeId,
   Proposed,
   RaftCore,
@@ -17,52 +18,53 @@ import type {
   SnapshotMeta,
 } from "../raft/types.ts";
 import type { ErrorReply } from "../resp/reply.ts";
+import { DEFAULT_TENANT, type TenantId } from "../storage/databases.ts";
+import { RollbackError } from "../storage/errors.ts";
 import type { Identity } from "../storage/log/types.ts";
 import { WaiterDrops } from "./blocked_clients/drops.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
+import { DefaultLevels } from "./clients/levels.ts";
+import type { ClientRequest } from "./clients/request.ts";
 import type { Touches } from "./clients/touches.ts";
-import { LeaderSettings } from "./cluster/leader_settings.ts";
 import { DigestHistory } from "./cluster/digest_check.ts";
 import type { Leadership } from "./cluster/leadership.ts";
-import { JOINED_ID_BASE } from "./cluster/membership_requests.ts";
+import { LostWritesRecords } from "./cluster/lost_writes.ts";
+import { MemoryDurability } from "./cluster/memory_durability.ts";
 import { RaftDriver, type RaftEvents } from "./cluster/raft_driver.ts";
 import { type Readiness, readinessOf } from "./cluster/readiness.ts";
 import { StateVersions } from "./cluster/state_versions.ts";
 import { DiskSpace } from "./disk/disk_space.ts";
 import { DISK_FULL, STOPPING } from "./errors.ts";
 import { DataLimits } from "./eviction/data_limits.ts";
-import { Evictor } from "./eviction/evictor.ts";
 import { UseReports } from "./eviction/use_reports.ts";
+import { GroupChecks } from "./group_checks.ts";
 import type { GroupClients } from "./group_clients.ts";
-import { nextForgettingMs } from "./metadata.ts";
+import {
+  buildDisk,
+  buildMachine,
+  buildMemory,
+  buildMemoryBudget,
+  buildReads,
+  buildReplicas,
+  buildSource,
+  buildVersions,
+  buildWrites,
+} from "./group_parts.ts";
+import { GroupPeers } from "./group_peers.ts";
+import { LeaderWork } from "./leader_work.ts";
 import { type KeyMetrics, keyMetricsOf } from "./metrics/key_metrics.ts";
 import type { GroupOptions } from "./options.ts";
-import type { PeerRun } from "./peer_link.ts";
+import type { HeldPops } from "./pops/held_pops.ts";
+import { popDeliveryOf } from "./pops/mode.ts";
 import { AppliedWaiters } from "./reads/applied_waiters.ts";
 import { Reads } from "./reads/reads.ts";
-import { Effects } from "./replication/effects.ts";
 import { Replicas } from "./replication/replicas.ts";
 import { SourceLink } from "./replication/source_link.ts";
-import { RequestTimeouts } from "./request_timeouts.ts";
+import { ApplySlices } from "./state_machine/apply_slices.ts";
 import { type LogPosition, StateMachine } from "./state_machine/state_machine.ts";
 import type { TurnScheduler } from "./turn_scheduler.ts";
-import { LateKeys } from "./writes/late_keys.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
 import { Writes } from "./writes/writes.ts";
-import { ApplySlices } from "./state_machine/apply_slices.ts";
-import { LostWritesRecords } from "./cluster/lost_writes.ts";
-import { MemoryDurability } from "./cluster/memory_durability.ts";
-import { DefaultLevels } from "./clients/levels.ts";
-import { RollbackError } from "../storage/errors.ts";
-import type { DurabilityStatus } from "../commands/server/cluster_view.ts";
-import { DEFAULT_TENANT, type TenantId } from "../storage/databases.ts";
-import type { ClientRequest } from "./clients/request.ts";
-import type { PopDelivery } from "../commands/config/pop_delivery.ts";
-import type { HeldPops } from "./pops/held_pops.ts";
-import { LeaderPopDelivery, popDeliveryOf } from "./pops/mode.ts";
-
-/** How long a request waits at an isolated node, whose leader may be about to return. */
-const ISOLATED_TIMEOUT_MS = 1000;
 
 export interface RaftGroupOptions extends GroupOptions {
   readonly identity: Identity;
@@ -76,6 +78,7 @@ export interface RaftGroupOptions extends GroupOptions {
 /**
  * This node as a member of a Raft group: it brings commands into the log, applies the log, serves
  * reads, and runs the leader's background work. It knows clients only as `GroupClients`.
+ * `group_parts.ts` shows what each of its parts needs.
  */
 export class RaftGroup {
   readonly identity: Identity;
@@ -86,6 +89,8 @@ export class RaftGroup {
   readonly clientPorts: GroupOptions["clientPorts"];
   /** The replicated scripts and function libraries. */
   readonly scripting: ScriptSurroundings;
+  /** Receives the messages of other nodes. */
+  readonly peers: GroupPeers;
   readonly writes: Writes;
   readonly reads: Reads;
   readonly versions: StateVersions;
@@ -115,17 +120,13 @@ export class RaftGroup {
   expiresActively = true;
   /** Set while no leader has reached this node for some seconds. Requests then time out sooner. */
   isIsolated = false;
-  readonly #leaderSettings: LeaderSettings;
-  readonly #popDelivery: LeaderPopDelivery;
-  readonly #lateKeys: LateKeys;
-  readonly #evictor: Evictor;
+  readonly #leaderWork: LeaderWork;
   readonly #options: RaftGroupOptions;
   readonly #scheduler: TurnScheduler;
   readonly #slices: ApplySlices;
   readonly #deadlines: Deadlines;
   readonly #raftTask: Task;
   readonly #digests: DigestHistory;
-  readonly #timeouts: RequestTimeouts;
   readonly #machine: StateMachine;
   readonly #appliedWaiters = new AppliedWaiters();
   #leadership: Leadership;
@@ -134,125 +135,74 @@ export class RaftGroup {
   #stopping = false;
   #afterEntry: { readonly index: number; readonly run: () => void } | undefined;
 
-  /** Each part is built from the parts before it, and reaches later ones through callbacks. */
   constructor(options: RaftGroupOptions) {
-    const { raft, ops, metadata, clock, link, log, identity, snapshots } = this.#options = options;
-    const { scheduler, touches, waiters, clients, unwritten } = options;
-    const { blocking, runStep } = clients;
+    const { raft, ops, metadata, config, clock, time, link, log, identity } = this.#options =
+      options;
+    const { scheduler, deadlines, snapshots, waiters, fatal, requestTimeoutMs } = options;
     this.identity = identity;
     this.raft = raft;
     this.ops = ops;
-    this.time = options.time;
+    this.time = time;
     this.clientPorts = options.clientPorts;
     this.scripting = metadata.scripting;
     this.waiters = waiters;
-    this.runStep = runStep;
-    this.lostWrites = new LostWritesRecords(metadata.settings, runStep);
-    this.#scheduler = scheduler;
-    this.#slices = new ApplySlices(clock, scheduler, log.lastIndex);
-    this.#timeouts = new RequestTimeouts(options.requestTimeoutMs);
-    this.#digests = new DigestHistory(raft, link);
-    this.#digests.applied(ops.applied);
-    this.#leadership = { isLeader: false, term: raft.status().term, leader: 0 };
-    const schedule = () => scheduler.schedule();
-    const memoryBytes = () => this.memoryBudget.bytes;
-    const prng = new Prng(options.seed);
-    const common = { ...options, prng, schedule, runStep, leadership: () => this.#leadership };
-
-    const disk = this.disk = new DiskSpace({
-      ...common,
-      isLogFull: () => this.driver.diskFull,
-      transferLeader: (to) => this.transferLeader(to),
-    });
-    const levels = this.levels = new DefaultLevels(options.config, metadata.tenants);
-    const memory = this.memory = new MemoryDurability({
-      ...common,
-      driver: () => this.driver,
-      lostWrites: this.lostWrites,
-      proposeOwn: (argv, version) => this.writes.proposeOwn(argv, version),
-      onDurable: () => options.deadlines.noteActivity(),
-    });
-    const writes = this.writes = new Writes({
-      ...common,
-      memory,
-      advance: () => this.driver.advance(),
-      isLogSlow: () => this.driver.isLogSlow,
-      hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
-      isHeldBack: () =>
-        disk.state === "crowded" || (unwritten().reserveBytes < 0 && disk.takesData),
-      stillWaits: (sequence, pending) => blocking.waitsInSnapshot(sequence, pending),
-      giveUp: (pending, reply) => {
-        if (!pending.isAbandoned) pending.session.onGiveUp?.();
-        clients.reply(pending, reply, 0);
-        if (!pending.isAbandoned) clients.timedOut(pending);
-      },
-    });
-
-    const versions = this.versions = new StateVersions({ ...common, writes });
-    const proposing = { ...common, writes, versions };
-    this.memoryBudget = new MemoryBudget({
-      ...proposing,
-      settings: metadata.settings,
-      self: identity.nodeId,
-      ownBytes: options.commandMemoryBytes,
-    });
-    this.#leaderSettings = new LeaderSettings({ ...proposing, settings: metadata.settings });
-    this.#lateKeys = new LateKeys(proposing);
-    this.#popDelivery = new LeaderPopDelivery({
-      ...proposing,
-      settings: metadata.settings,
-      isBehind: () => ops.applied.term < this.#leadership.term,
-    });
-    this.drops = new WaiterDrops(proposing, waiters, metadata.held);
     this.held = metadata.held;
-    this.dataLimits = new DataLimits(ops, options.config, metadata);
-    this.useReports = new UseReports(common);
-    this.#evictor = new Evictor({
-      ...proposing,
-      levels,
-      isAwaited: clients.isEvictionAwaited,
-      isFollowing: () => metadata.source.isFollowing,
-    }, this.dataLimits);
+    this.runStep = options.clients.runStep;
+    this.#scheduler = scheduler;
+    this.#deadlines = deadlines;
+    this.#configuration = raft.configuration;
+    this.#leadership = { isLeader: false, term: raft.status().term, leader: 0 };
+    this.#slices = new ApplySlices(clock, scheduler, log.lastIndex);
+    const digests = this.#digests = new DigestHistory(raft, link);
+    digests.applied(ops.applied);
+    const schedule = () => scheduler.schedule();
+    const prng = new Prng(options.seed);
 
-    this.source = new SourceLink({
-      ...proposing,
-      table: metadata.source,
-      received: clients.countSourceBytes,
-      limitBytes: memoryBytes,
-      databaseCount: () => metadata.settings.databaseCount,
-      mustWait: () => unwritten().isMuch && disk.takesData,
-    });
-    this.replicas = new Replicas({ ...proposing, logTimeMs: () => this.time.nowMs() });
-    const effects = new Effects(metadata.stream, this.replicas.backlog, {
-      idleChanged: () => touches.update(),
-      failed: (error) => this.replicas.failed(error),
-    });
-    touches.add(effects);
+    // Each part is built from the parts before it.
+    this.lostWrites = new LostWritesRecords(metadata.settings, this.runStep);
+    this.disk = buildDisk(this, options);
+    this.levels = new DefaultLevels(config, metadata.tenants);
+    this.memory = buildMemory(this, options);
+    const writes = this.writes = buildWrites(this, options, prng);
+    this.versions = buildVersions(this, options);
+    this.memoryBudget = buildMemoryBudget(this, options);
+    this.drops = new WaiterDrops({ raft, writes, identity, schedule }, waiters, metadata.held);
+    this.dataLimits = new DataLimits(ops, config, metadata);
+    this.useReports = new UseReports({ ops, link });
+    const leaderWork = this.#leaderWork = new LeaderWork(this, options, prng);
+    this.source = buildSource(this, options);
+    this.replicas = buildReplicas(this, options);
+    this.#machine = buildMachine(this, options);
+    this.reads = buildReads(this, options, prng, this.#machine);
+    this.driver = new RaftDriver(raft, log, this.#raftEvents(), clock, options.localDisk);
+    this.peers = new GroupPeers({ group: this, digests, scheduler, deadlines, snapshots, fatal });
+    log.onWritten = schedule;
 
-    const machine = this.#machine = new StateMachine(ops, metadata, waiters, {
-      ...clients,
-      node: identity.nodeId,
-      incarnation: identity.incarnation,
-      effects,
-      tenantWrites: (tenant) => this.dataLimits.watch(tenant),
-      settle: (sequence) => writes.settle(sequence),
-      applied: (session) => {
-        writes.large.otherApplied();
-        clients.applied(session);
-      },
-      monotonicMs: () => clock.monotonicMs(),
-    }, { ...options, log: raft });
-    const reads = this.reads = new Reads({
-      ...common,
-      ...clients,
-      scripting: metadata.scripting,
-      memoryBytes,
-      incarnation: identity.incarnation,
-      admittedAt: identity.nodeId - JOINED_ID_BASE,
-      readWaiting: (context, pending, command) => blocking.read(context, pending, command),
-      undo: () => machine.undo,
+    new GroupChecks({
+      group: this,
+      ops,
+      metadata,
+      time,
+      deadlines,
+      scheduler,
+      snapshots,
+      requestTimeoutMs,
+      leaderWork,
+      digests,
+      appliedWaiters: this.#appliedWaiters,
+    }).start();
+    this.#raftTask = deadlines.add(() => {
+      this.#tickRaft(clock.monotonicMs());
+      this.driver.advance();
+      this.memory.advanced();
+      return this.driver.dueMs;
     });
-    const events: RaftEvents = {
+  }
+
+  #raftEvents(): RaftEvents {
+    const { ops, link, snapshots } = this.#options;
+    const { memory, reads } = this;
+    return {
       committed: (entries) => {
         ops.readTogether(() => this.#apply(entries));
         return this.#slices.isOver ? ops.applied.index : undefined;
@@ -267,22 +217,6 @@ export class RaftGroup {
         throw new RollbackError(isCertain ? { from, to } : undefined);
       },
     };
-    this.driver = new RaftDriver(raft, log, events, clock, options.localDisk);
-    log.onWritten = schedule;
-
-    const deadlines = this.#deadlines = options.deadlines;
-    this.#configuration = raft.configuration;
-    deadlines.add((nowMs) => disk.tick(nowMs), PROMPT_CHECK_MS);
-    deadlines.add((nowMs) => this.#checkRequests(nowMs), PROMPT_CHECK_MS);
-    deadlines.add((nowMs) => this.#checkData(nowMs), PROMPT_CHECK_MS);
-    deadlines.add((nowMs) => this.#exchangeReports(nowMs), BACKGROUND_CHECK_MS);
-    deadlines.add((nowMs) => this.drops.check(nowMs), BACKGROUND_CHECK_MS);
-    this.#raftTask = deadlines.add(() => {
-      this.#tickRaft(clock.monotonicMs());
-      this.driver.advance();
-      memory.advanced();
-      return this.driver.dueMs;
-    });
   }
 
   /** Whether this node can serve writes now, and if not, why. */
@@ -383,6 +317,10 @@ export class RaftGroup {
     return this.writes.refusal(request, this.memoryBudget.bytes);
   }
 
+  get isStopping(): boolean {
+    return this.#stopping;
+  }
+
   /** From now on new data commands are refused. */
   beginStop(): void {
     this.#stopping = true;
@@ -427,58 +365,6 @@ export class RaftGroup {
     this.driver.tick(nowMs, this.#deadlines.wakeMs - PROMPT_CHECK_MS);
   }
 
-  /** Ends the requests whose time is up, and retries those that wait. Returns the next deadline. */
-  #checkRequests(nowMs: number): number {
-    const { writes, reads, versions } = this;
-    const overdueMs = this.#timeouts.overdueMs(nowMs, this.#deadlines.wakeMs);
-    if (writes.isIdle && reads.isIdle && this.#appliedWaiters.isEmpty && !versions.isAwaited) {
-      return Infinity;
-    }
-    const earlyMs = this.isIsolated
-      ? Math.max(0, this.#options.requestTimeoutMs - ISOLATED_TIMEOUT_MS)
-      : 0;
-    writes.abandonOverdue(overdueMs + earlyMs);
-    reads.abandonOverdue(overdueMs + earlyMs);
-    // Without disk space, the entries that reads wait for would not come in time.
-    const isStuck = this.disk.isLogFull || this.#options.snapshots?.missingSpace !== undefined;
-    if (isStuck) this.reads.refuseUnapplied(nowMs);
-    this.#appliedWaiters.tick(isStuck ? Infinity : nowMs);
-    versions.tick(nowMs);
-    return nowMs + PROMPT_CHECK_MS;
-  }
-
-  /** Starts the expiry, eviction and Redis replication that are due. Returns the next deadline. */
-  #checkData(nowMs: number): number {
-    const { metadata } = this.#options;
-    const { isLeader } = this.#leadership;
-    this.source.tick(nowMs);
-    this.dataLimits.peak(nowMs);
-    this.#checkDataLimits();
-    const expiryMs = isLeader && this.expiresActively && !metadata.source.isFollowing
-      ? Math.min(this.ops.nextExpiryMs(), nextForgettingMs(metadata))
-      : Infinity;
-    if (!this.time.tick(isLeader, expiryMs)) {
-      const dueMs = Math.min(nowMs + expiryMs - this.time.nowMs(), this.time.dueMs);
-      // Keys that expire close together share an entry.
-      return Math.max(dueMs, nowMs + PROMPT_CHECK_MS);
-    }
-    if (isLeader && !this.#stopping && !this.disk.isLogFull) {
-      this.writes.proposeTick();
-      this.#scheduler.schedule();
-    }
-    return nowMs + PROMPT_CHECK_MS;
-  }
-
-  /** Sends what other nodes and Redis servers expect regularly. Returns the next deadline. */
-  #exchangeReports(nowMs: number): number {
-    this.source.tick(nowMs);
-    this.replicas.tick(nowMs);
-    this.useReports.send();
-    this.memory.tick(nowMs);
-    if (this.#leadership.isLeader) this.#digests.announce(nowMs, this.memory.durableState);
-    return this.source.isInUse || this.replicas.isInUse ? nowMs + BACKGROUND_CHECK_MS : Infinity;
-  }
-
   /** A loop turn ends: sends the reads and writes that were gathered, and applies entries. */
   endTurn(nowMs: number): void {
     if (this.#slices.isOver) this.raft.resumeApplying();
@@ -486,24 +372,13 @@ export class RaftGroup {
     this.#tickRaft(nowMs);
     this.driver.poll();
     this.reads.start();
-    if (!this.#leadership.isLeader || this.#proposeOwn()) this.writes.send();
+    if (!this.#leadership.isLeader || this.#leaderWork.propose()) this.writes.send();
     this.driver.advance();
     this.memory.advanced();
     this.#deadlines.move(this.#raftTask, this.driver.dueMs);
     if (this.raft.configuration === this.#configuration) return;
     this.#configuration = this.raft.configuration;
     this.#deadlines.review();
-  }
-
-  /** Proposes the leader's own commands. Returns false while clients' commands must wait. */
-  #proposeOwn(): boolean {
-    if (!this.drops.propose() || !this.versions.propose()) return false;
-    if (!this.memory.propose()) return false;
-    if (!this.memoryBudget.propose() || !this.#leaderSettings.propose()) return false;
-    if (!this.#popDelivery.propose()) return false;
-    this.#lateKeys.propose();
-    this.#evictor.propose();
-    return true;
   }
 
   #apply(entries: readonly Entry[]): void {
@@ -526,7 +401,7 @@ export class RaftGroup {
     if (this.time.applied(this.#leadership, this.#machine.exactTimeMs)) this.#scheduler.schedule();
     this.#appliedWaiters.applied(this.#appliedPosition);
     this.reads.runConfirmed();
-    this.#checkDataLimits();
+    this.#leaderWork.checkDataLimits();
   }
 
   #noopApplied(entry: Entry): void {
@@ -536,11 +411,6 @@ export class RaftGroup {
     this.#scheduler.schedule();
   }
 
-  /** The size of the data may have changed: evicts keys if it exceeds a limit. */
-  #checkDataLimits(): void {
-    if (this.dataLimits.watched.size > 0) this.#evictor.checkLimits();
-  }
-
   #roleChanged(change: RoleChange): void {
     const { role, term, leader } = change;
     const isLeader = role === "leader";
@@ -548,37 +418,11 @@ export class RaftGroup {
     this.#role = role;
     this.writes.leaderChanged();
     this.reads.leaderChanged();
-    this.drops.roleChanged(isLeader);
-    this.versions.roleChanged(isLeader);
-    this.memoryBudget.roleChanged(isLeader);
-    this.#leaderSettings.roleChanged(isLeader);
-    this.#popDelivery.roleChanged(isLeader);
+    this.#leaderWork.roleChanged(isLeader);
     this.source.roleChanged(isLeader);
     this.replicas.roleChanged(isLeader);
-    this.#lateKeys.roleChanged(isLeader);
-    this.#evictor.roleChanged(isLeader);
     this.#options.logger.info("role changed", { role, term, leader });
     this.#deadlines.review();
-    this.#scheduler.schedule();
-  }
-
-  // --- peers -----------------------------------------------------------------------------------
-
-  /** Handles a Raft message from another node. */
-  receive(message: Message): void {
-    if (message.type === "install_snapshot" && !this.#options.snapshots?.holds(message.snapshot)) {
-      return;
-    }
-    try {
-      // Other messages do not depend on the time, and the tick at the end of the turn dates them.
-      const { type } = message;
-      if (type === "vote" || type === "vote_response" || type === "timeout_now") {
-        this.raft.tick(this.monotonicMs());
-      }
-      this.memory.step(message);
-    } catch (error) {
-      this.#options.fatal(error);
-    }
     this.#scheduler.schedule();
   }
 
@@ -601,45 +445,6 @@ export class RaftGroup {
   snapshotSent(to: NodeId, snapshot: SnapshotMeta | undefined): void {
     this.#scheduler.guard(() => this.driver.snapshotSent(to, snapshot));
     this.#scheduler.schedule();
-  }
-
-  /** Handles commands of another node's clients, for this node as the leader of `term`. */
-  receiveForward(from: NodeId, term: number, segment: Uint8Array, inMemory = false): void {
-    this.#deadlines.noteActivity();
-    this.writes.receive(from, term, segment, inMemory);
-    this.#scheduler.schedule();
-  }
-
-  /** Another node asks this leader for a read point. */
-  receiveReadRequest(from: NodeId, id: number): void {
-    this.#deadlines.noteActivity();
-    this.reads.requested(from, id);
-  }
-
-  /** The leader's answer to this node's request for a read point. */
-  receiveReadPoint(id: number, index: number, term: number): void {
-    this.#scheduler.guard(() => this.reads.pointReceived(id, index, term));
-    this.#scheduler.schedule();
-  }
-
-  /** A connection to a node is up: sends again what the last connection lost. */
-  peerConnected(peer: PeerRun): void {
-    const { nodeId, incarnation, knows } = peer;
-    this.versions.connected(nodeId, knows);
-    this.memory.connected(peer);
-    this.disk.connected(peer);
-    this.#digests.connected(nodeId);
-    this.useReports.connected(peer);
-    this.drops.connected(nodeId, incarnation);
-    this.#scheduler.schedule();
-    if (peer.nodeId !== this.#leadership.leader) return;
-    this.writes.outbox.resend();
-    this.reads.leaderChanged();
-  }
-
-  /** The digest of another node at an applied index. */
-  receiveDigest(from: NodeId, index: number, digest: number): void {
-    this.#scheduler.guard(() => this.#digests.receive(from, index, digest));
   }
 
   /** Calls `run` right after the entry `index`, before the next one. It replaces an earlier call. */
@@ -672,15 +477,5 @@ export class RaftGroup {
     const refusal = this.raft.transferLeader(to);
     this.#scheduler.schedule();
     return refusal;
-  }
-
-  peerDisconnected(id: NodeId): void {
-    this.drops.disconnected(id, this.#leadership.isLeader);
-    this.versions.disconnected(id);
-    this.disk.disconnected(id);
-    this.useReports.disconnected(id);
-    this.raft.reportUnreachable(id);
-    if (id === this.#leadership.leader) this.reads.leaderChanged();
-    this.#scheduler.schedule();
   }
 }

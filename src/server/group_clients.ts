@@ -2,8 +2,9 @@ import type { Blocking } from "./blocked_clients/blocking.ts";
 import type { LocalBlocking } from "./blocked_clients/waiting_commands.ts";
 import type { RunStep } from "./clients/inner_session.ts";
 import type { Pending } from "./clients/session.ts";
+import type { Loop } from "./loop.ts";
 import type { ReadsOptions } from "./reads/reads.ts";
-import type { LocalReplies } from "./state_machine/state_machine.ts";
+import type { LocalReplies } from "./state_machine/local_replies.ts";
 
 /** All that a Raft group knows of this node's clients. */
 export interface GroupClients extends
@@ -27,4 +28,43 @@ export interface GroupClients extends
   entriesApplied(bytes: number): void;
   /** A snapshot has replaced the state, so any key may have changed. */
   snapshotInstalled(): void;
+}
+
+/** The clients of a loop. Its `connections` must exist; the other parts are reached when called. */
+export function groupClientsOf(loop: Loop, runStep: RunStep): GroupClients {
+  const { answers, blocking, pops, notifications } = loop.connections;
+  const timedOut = (pending: Pending) => loop.server.admission.separationGate.timedOut(pending);
+  return {
+    blocking,
+    pops,
+    notifications,
+    runStep,
+    ownMessages: answers.ownMessages,
+    unread: answers.unread,
+    reply: (pending, reply, durationMs) => loop.server.completeLogged(pending, reply, durationMs),
+    complete: (pending, reply, durationMs) => answers.complete(pending, reply, durationMs, "wait"),
+    giveUp: (pending, reply) => {
+      pending.session.onGiveUp?.();
+      answers.complete(pending, reply, 0);
+      timedOut(pending);
+    },
+    timedOut,
+    toLog: (pending) => loop.server.toLog(pending),
+    expired: (durationMs) => answers.expired(durationMs),
+    countSourceBytes: (bytes) => answers.metrics.sourceBytesIn += bytes,
+    countForTenant: (tenant, event) => loop.tenants.count(tenant, event),
+    tenantWorked: (tenant, units) => loop.tenants.worked(tenant, units),
+    isEvictionAwaited: () => loop.server.admission.isEvictionAwaited,
+    entriesBegin: () => loop.server.admission.entriesBegin(),
+    applied: (session) => loop.server.admission.commandApplied(session),
+    entriesApplied: (bytes) => {
+      loop.shards.applied();
+      loop.server.admission.entriesApplied(bytes);
+    },
+    snapshotInstalled: () => {
+      loop.shards.applied();
+      loop.server.admission.gates.review();
+      loop.connections.snapshotInstalled();
+    },
+  };
 }

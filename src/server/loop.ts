@@ -1,18 +1,18 @@
 import { assert } from "../base/assert.ts";
 import { Waiters } from "./blocked_clients/waiters.ts";
 import type { RunStep, Submit } from "./clients/inner_session.ts";
-import type { Pending, Session } from "./clients/session.ts";
+import { requestOf } from "./clients/request.ts";
+import type { Session } from "./clients/session.ts";
 import { Touches } from "./clients/touches.ts";
 import { Connections } from "./connections.ts";
 import { RaftGroup } from "./group.ts";
-import type { GroupClients } from "./group_clients.ts";
+import { groupClientsOf } from "./group_clients.ts";
 import type { LoopOptions } from "./options.ts";
 import { LongReads } from "./search/long_reads.ts";
 import { Server } from "./server.ts";
 import { Shards } from "./shards/shards.ts";
 import { Tenants } from "./tenants/tenants.ts";
 import { TurnScheduler } from "./turn_scheduler.ts";
-import { requestOf } from "./clients/request.ts";
 
 /**
  * The main loop of a node, and the one place that connects its clients with its Raft group. Data
@@ -29,23 +29,39 @@ export class Loop {
   readonly #clock: LoopOptions["clock"];
 
   constructor(options: LoopOptions) {
-    const { metadata, log: { identity } } = options;
+    const { config, limits, clock, deadlines, logger, fatal, ops, metadata, peers } = options;
+    const { requestTimeoutMs, unwritten, log: { identity } } = options;
     assert(identity !== undefined, "a node that runs has an identity");
-    this.#clock = options.clock;
+    this.#clock = clock;
     const scheduler = new TurnScheduler(options, () => this.#endTurn());
     const touches = new Touches(metadata.changes.recorder);
     const waiters = new Waiters(() => touches.update(), metadata.waiters);
     touches.add(waiters);
     const schedule = () => scheduler.schedule();
     const gatesChanged = () => this.server.admission.gates.review();
-    const common = { ...options, identity, touches, waiters, schedule, gatesChanged };
     const submit: Submit = (...request) => this.server.submit(requestOf(...request));
     const runStep: RunStep = (command, argv) => this.server.runStep(command, argv);
     const memoryBytes = () => this.group.memoryBudget.bytes;
     const node = (session: Session) => session.tenant.viewOf(options.node());
 
     const connections = this.connections = new Connections({
-      ...common,
+      config,
+      limits,
+      clock,
+      deadlines,
+      logger,
+      fatal,
+      ops,
+      metadata,
+      peers,
+      requestTimeoutMs,
+      identity,
+      touches,
+      waiters,
+      schedule,
+      gatesChanged,
+      observer: options.observer,
+      repliesBytes: options.repliesBytes,
       submit,
       runStep,
       memoryBytes,
@@ -57,23 +73,79 @@ export class Loop {
       whenDurable: (run) => this.group.memory.whenDurable(this.group.position.index, run),
       setNotifier: (notifier) => this.group.setNotifier(notifier),
     });
-    const clients = this.#groupClients(runStep);
-    const group = this.group = new RaftGroup({ ...common, scheduler, clients });
-    const shards = this.shards = new Shards({ ...common, connections, group });
-    this.tenants = new Tenants({ ...common, connections, group, shards, submit });
-    this.server = new Server({ ...common, connections, group, shardGate: shards.gate });
-    this.longReads = new LongReads({
+    const clients = groupClientsOf(this, runStep);
+    // The node's options are those of the group, with more for the clients' side.
+    const group = this.group = new RaftGroup({
       ...options,
+      identity,
+      scheduler,
+      touches,
+      waiters,
+      clients,
+    });
+    const shards = this.shards = new Shards({
+      config,
+      clock,
+      deadlines,
+      logger,
+      fatal,
+      ops,
+      metadata,
+      requestTimeoutMs,
+      unwritten,
+      gatesChanged,
+      connections,
+      group,
+      status: options.status,
+      pieceBytes: options.pieceBytes,
+      flags: options.flags,
+      peerAddress: options.peerAddress,
+      shardLinks: options.shardLinks,
+    });
+    this.tenants = new Tenants({
+      config,
+      limits,
+      clock,
+      deadlines,
+      metadata,
+      connections,
+      group,
+      shards,
+      submit,
+      schedule,
+    });
+    this.server = new Server({
+      limits,
+      clock,
+      deadlines,
+      fatal,
+      peers,
+      requestTimeoutMs,
+      unwritten,
+      schedule,
+      gatesChanged,
+      connections,
+      group,
+      shardGate: shards.gate,
+      renamedCommands: options.renamedCommands,
+      node: options.node,
+    });
+    this.longReads = new LongReads({
+      ops,
+      clock,
+      fatal,
+      requestTimeoutMs,
+      schedule: options.schedule,
       catalog: metadata.search,
-      resultsMax: () => options.limits.searchResultsMax,
+      resultsMax: () => limits.searchResultsMax,
       submit,
       memoryBytes,
       threw: (error) => group.readThrew(error),
     });
-    options.config.follow("notify-keyspace-events", (value) => connections.events.configure(value));
-    options.config.onChange(() => {
+    config.follow("notify-keyspace-events", (value) => connections.events.configure(value));
+    config.onChange(() => {
       gatesChanged();
-      options.deadlines.review();
+      deadlines.review();
     });
   }
 
@@ -91,44 +163,5 @@ export class Loop {
     answers.metrics.countTurn(this.#clock.monotonicMs() - startMs);
     // The next command may come after a long stall.
     answers.resetTurnClock();
-  }
-
-  #groupClients(runStep: RunStep): GroupClients {
-    const { answers, blocking, pops, notifications } = this.connections;
-    const timedOut = (pending: Pending) => this.server.admission.separationGate.timedOut(pending);
-    return {
-      blocking,
-      pops,
-      notifications,
-      runStep,
-      ownMessages: answers.ownMessages,
-      unread: answers.unread,
-      reply: (pending, reply, durationMs) => this.server.completeLogged(pending, reply, durationMs),
-      complete: (pending, reply, durationMs) =>
-        answers.complete(pending, reply, durationMs, "wait"),
-      giveUp: (pending, reply) => {
-        pending.session.onGiveUp?.();
-        answers.complete(pending, reply, 0);
-        timedOut(pending);
-      },
-      timedOut,
-      toLog: (pending) => this.server.toLog(pending),
-      expired: (durationMs) => answers.expired(durationMs),
-      countSourceBytes: (bytes) => answers.metrics.sourceBytesIn += bytes,
-      countForTenant: (tenant, event) => this.tenants.count(tenant, event),
-      tenantWorked: (tenant, units) => this.tenants.worked(tenant, units),
-      isEvictionAwaited: () => this.server.admission.isEvictionAwaited,
-      entriesBegin: () => this.server.admission.entriesBegin(),
-      applied: (session) => this.server.admission.commandApplied(session),
-      entriesApplied: (bytes) => {
-        this.shards.applied();
-        this.server.admission.entriesApplied(bytes);
-      },
-      snapshotInstalled: () => {
-        this.shards.applied();
-        this.server.admission.gates.review();
-        this.connections.snapshotInstalled();
-      },
-    };
   }
 }

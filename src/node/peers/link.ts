@@ -9,18 +9,7 @@ import type { Peers } from "../../transport/peers.ts";
 import type { PeerRouter } from "./router.ts";
 
 /** The receiver of the Raft group's messages from other nodes. */
-type Group = Pick<
-  RaftGroup,
-  | "receive"
-  | "receiveForward"
-  | "receiveReadRequest"
-  | "receiveReadPoint"
-  | "receiveDigest"
-  | "peerConnected"
-  | "peerDisconnected"
-  | "disk"
-  | "useReports"
->;
+type Group = Pick<RaftGroup, "peers" | "disk" | "useReports">;
 
 /** Size of a number that `numbers` encodes. */
 export const NUMBER_BYTES = 8;
@@ -43,24 +32,33 @@ export class ClusterLink implements PeerLink {
       const message = decodeMessage(payload, isOwn);
       if (message.from !== from) return;
       this.#heard(message);
-      group.receive(message);
+      group.peers.receive(message);
     });
     for (const type of [FRAME.forward, FRAME.forwardMemory]) {
       router.onFrame(type, (from, payload) => {
         // The frame reader reuses the payload's buffer, so the segment must be a copy.
         const segment = Buffer.from(payload.subarray(NUMBER_BYTES));
-        group.receiveForward(from, payload.readDoubleBE(0), segment, type === FRAME.forwardMemory);
+        group.peers.receiveForward(
+          from,
+          payload.readDoubleBE(0),
+          segment,
+          type === FRAME.forwardMemory,
+        );
       });
     }
     router.onFrame(FRAME.readRequest, (from, payload) => {
-      group.receiveReadRequest(from, payload.readDoubleBE(0));
+      group.peers.receiveReadRequest(from, payload.readDoubleBE(0));
     });
     router.onFrame(FRAME.readPoint, (_from, payload) => {
       const term = payload.length > 2 * NUMBER_BYTES ? payload.readDoubleBE(2 * NUMBER_BYTES) : 0;
-      group.receiveReadPoint(payload.readDoubleBE(0), payload.readDoubleBE(NUMBER_BYTES), term);
+      group.peers.receiveReadPoint(
+        payload.readDoubleBE(0),
+        payload.readDoubleBE(NUMBER_BYTES),
+        term,
+      );
     });
     router.onFrame(FRAME.digest, (from, payload) => {
-      group.receiveDigest(from, payload.readDoubleBE(0), payload.readDoubleBE(NUMBER_BYTES));
+      group.peers.receiveDigest(from, payload.readDoubleBE(0), payload.readDoubleBE(NUMBER_BYTES));
     });
     router.onFrame(FRAME.freeSpace, (from, payload) => {
       group.disk.received(from, payload.readDoubleBE(0));
@@ -71,8 +69,8 @@ export class ClusterLink implements PeerLink {
       group.useReports.received(hashes);
     });
     router.watch({
-      connected: (peer) => group.peerConnected(peer),
-      disconnected: (node) => group.peerDisconnected(node),
+      connected: (peer) => group.peers.connected(peer),
+      disconnected: (node) => group.peers.disconnected(node),
     });
   }
 

@@ -47,15 +47,15 @@ export class ProposalInvariants {
   constructor(options: ProposalInvariantsOptions) {
     this.#options = options;
     const { group } = options;
-    const { raft } = group;
-    const receive = group.receiveForward.bind(group);
-    group.receiveForward = (from, term, segment, inMemory) => {
+    const { raft, peers } = group;
+    const receive = peers.receiveForward.bind(peers);
+    peers.receiveForward = (from, term, segment, inMemory) => {
       this.#enter(raft.status().term);
       if (term === this.#term) this.#receive(from, decodeSegment(segment));
       receive(from, term, segment, inMemory);
     };
-    const disconnected = group.peerDisconnected.bind(group);
-    group.peerDisconnected = (id) => {
+    const disconnected = peers.disconnected.bind(peers);
+    peers.disconnected = (id) => {
       this.#due.delete(id);
       disconnected(id);
     };

@@ -65,8 +65,8 @@ export class ReadInvariants {
       if (refusal !== undefined) this.#asked.delete(id);
       return refusal;
     };
-    const receive = group.receiveReadRequest.bind(group);
-    group.receiveReadRequest = (from, id) => {
+    const receive = group.peers.receiveReadRequest.bind(group.peers);
+    group.peers.receiveReadRequest = (from, id) => {
       // The request may come a second time before the first is answered.
       const name = `${from} ${id}`;
       if (!this.#requested.has(name)) this.#requested.set(name, options.commit());

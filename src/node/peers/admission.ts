@@ -1,0 +1,95 @@
+import { JOINED_ID_BASE } from "../../server/cluster/membership_requests.ts";
+import type { RaftGroup } from "../../server/group.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
+import { SINCE } from "../../state_versions.ts";
+import type { PeerIdentity, Purpose } from "../../transport/handshake.ts";
+import { IN_NO_CLUSTER } from "../../transport/peers.ts";
+import { Forks } from "./forks.ts";
+import { PeerMemory } from "./memory.ts";
+import { OTHER_CLUSTER } from "./requests.ts";
+import { PeerShardLinks } from "./shard_links.ts";
+
+export interface PeerAdmissionOptions {
+  readonly storage: NodeStorage;
+  readonly forks: Forks;
+  readonly memory: PeerMemory;
+  readonly shardLinks: Pick<PeerShardLinks, "isServing">;
+  /** The newest version of the state machine that this node knows. */
+  readonly stateVersion: number;
+  /** Where other nodes reach this one. */
+  readonly address: () => string;
+  /** The Raft group, once it runs. */
+  readonly group: () => RaftGroup | undefined;
+  /** Runs a write whose errors end the node. */
+  readonly guard: (write: () => void) => void;
+}
+
+/** Decides in a handshake whether another node may connect. */
+export class PeerAdmission {
+  readonly #options: PeerAdmissionOptions;
+
+  constructor(options: PeerAdmissionOptions) {
+    this.#options = options;
+  }
+
+  /** What this node says of itself in a handshake. */
+  identity(): PeerIdentity {
+    const { identity } = this.#options.storage.log;
+    const here = { address: this.#options.address(), knows: this.#options.stateVersion };
+    if (identity === undefined) {
+      return { clusterId: "", nodeId: 0, incarnation: 0, runs: [], term: 0, lastIndex: 0, ...here };
+    }
+    const { hardState, lastIndex } = this.#options.storage.log;
+    // The first release refuses names that it does not know.
+    const isKnown = this.#options.storage.ops.applied.version >= SINCE.rowChecksums;
+    const past = isKnown && {
+      history: this.#options.forks.history,
+      mayHaveForgotten: this.#options.group()?.raft.mayHaveForgotten ??
+        this.#options.storage.log.hasUnsynced,
+    };
+    return { ...identity, term: hardState.term, lastIndex, ...past, ...here };
+  }
+
+  /** Why a node may not connect; undefined if it may. */
+  refuse(remote: PeerIdentity, purpose: Purpose): string | undefined {
+    const own = this.identity();
+    if (purpose === "shard") return this.#options.shardLinks.isServing ? undefined : IN_NO_CLUSTER;
+    if (purpose === "request") {
+      const isForeign = remote.clusterId !== "" && own.clusterId !== "" &&
+        remote.clusterId !== own.clusterId;
+      return isForeign ? OTHER_CLUSTER : this.#isTooOld(remote);
+    }
+    if (own.clusterId === "") return IN_NO_CLUSTER;
+    if (remote.clusterId !== own.clusterId) return OTHER_CLUSTER;
+    if (remote.nodeId === own.nodeId) {
+      return "it has this node's identity: its data directory is a copy of this one's";
+    }
+    const unfit = this.#isTooOld(remote) ??
+      this.#options.forks.refusal(remote.nodeId, remote.history);
+    if (unfit !== undefined) return unfit;
+    const { origins } = this.#options.storage.ops.applied;
+    const applied = origins.find(({ node }) => node === remote.nodeId)?.incarnation ?? 0;
+    const reason = this.#options.memory.refusal(remote, applied);
+    if (reason === undefined) this.#options.guard(() => this.#options.memory.met(remote));
+    return reason;
+  }
+
+  /** Returns why a node is refused whose release is too old to apply the log. */
+  #isTooOld({ knows }: PeerIdentity): string | undefined {
+    const { version } = this.#options.storage.ops.applied;
+    if (knows >= version) return undefined;
+    return `the cluster's data are at version ${version}, its release knows ${knows}: ` +
+      "start it with a newer one";
+  }
+
+  /**
+   * Whether a node may have been admitted after the last entry that this node knows to be
+   * committed: a leader that this node does not know must still reach it after an absence, or when
+   * it has just joined. Uncommitted entries do not count, as others may replace them.
+   */
+  mayBeNew(nodeId: number): boolean {
+    const commit = this.#options.group()?.raft.status().durableCommit ??
+      this.#options.storage.log.hardState.commit;
+    return nodeId > JOINED_ID_BASE + commit;
+  }
+}

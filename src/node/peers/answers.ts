@@ -1,0 +1,99 @@
+import * as v from "valibot";
+import type { ClusterAnswer, ClusterRequest } from "../../commands/server/cluster_view.ts";
+import { Cluster, UNCONFIRMED } from "../../server/cluster/membership_requests.ts";
+import type { RaftGroup } from "../../server/group.ts";
+import { IN_NO_CLUSTER, Peers } from "../../transport/peers.ts";
+import { Donor } from "./donor.ts";
+import { Founding } from "./founding.ts";
+import { AnswerSchema, RequestSchema } from "./questions.ts";
+import { PeerRequests } from "./requests.ts";
+import type { Whereabouts } from "./search.ts";
+
+export interface RequestAnswersOptions {
+  readonly requests: PeerRequests;
+  readonly peers: () => Peers;
+  readonly founding: () => Pick<Founding, "standing">;
+}
+
+/** What exists only while the Raft group runs. */
+interface Running {
+  readonly group: RaftGroup;
+  readonly cluster: Cluster;
+  readonly donor: Donor;
+}
+
+/** Answers the requests of other nodes (`questions.ts`), which need not be members. */
+export class RequestAnswers {
+  readonly #options: RequestAnswersOptions;
+  #running: Running | undefined;
+
+  constructor(options: RequestAnswersOptions) {
+    this.#options = options;
+  }
+
+  attach(running: Running): void {
+    this.#running = running;
+  }
+
+  /** The answer to a request, whose body is not checked yet. */
+  async answer(body: unknown): Promise<unknown> {
+    const parsed = v.safeParse(RequestSchema, body);
+    if (!parsed.success) return { ok: false, error: parsed.issues[0].message };
+    const request = parsed.output;
+    if (request.kind === "standing") return this.#options.founding().standing();
+    if (request.kind === "whereabouts") return this.#whereabouts();
+    if (this.#running === undefined) return { ok: false, error: IN_NO_CLUSTER };
+    const { group, cluster, donor } = this.#running;
+    if (request.kind === "majority") {
+      // The damaged member may not know the leader's address.
+      const leader = this.#options.peers().addressOf(group.leadership.leader);
+      const forwarded = leader && await this.#options.requests.ask(leader, request);
+      return forwarded || await donor.confirmMajority(request.id);
+    }
+    if (request.kind === "lost") {
+      const { id, from, to, folder } = request;
+      const error = await group.lostWrites.add({ node: id, from, to, folder });
+      return error === undefined ? { ok: true, id } : { ok: false, error: error.text };
+    }
+    if (request.kind === "state") {
+      return donor.sendState(request.id, request.address, request.after);
+    }
+    const answer = await cluster.request(request);
+    if (!answer.ok) {
+      // Earlier releases accept no other members in an answer. A node that joins asks again anyway.
+      const isOpen = answer.isUnknown && request.kind !== "join";
+      return { ok: false, error: isOpen ? UNCONFIRMED : answer.error };
+    }
+    if (request.kind !== "join") return answer;
+    const { configuration } = group.raft.status();
+    return { ...answer, clusterId: group.identity.clusterId, configuration };
+  }
+
+  #whereabouts(): Whereabouts {
+    const members = this.#options.peers().connected().map(({ nodeId, address }) => ({
+      id: nodeId,
+      address,
+    }));
+    return { ok: true, members };
+  }
+}
+
+/** Sends a request to the leader at `target`. Rejects if that gives no answer. */
+export async function askLeader(
+  requests: PeerRequests,
+  target: string,
+  request: ClusterRequest,
+): Promise<ClusterAnswer> {
+  const parsed = v.safeParse(AnswerSchema, await requests.ask(target, request));
+  if (!parsed.success) throw new Error("no answer");
+  const answer = parsed.output;
+  if (answer.ok) return { ok: true, id: answer.id };
+  if (request.kind === "verify" && answer.error.includes('"verify"')) {
+    return { ok: false, error: "the leader runs an earlier release: upgrade it first" };
+  }
+  // Earlier releases refuse the unknown key, and make the change without a check anyway.
+  const isForceUnknown = "force" in request && answer.error.includes('"force"');
+  return isForceUnknown
+    ? await askLeader(requests, target, { kind: request.kind, id: request.id })
+    : answer;
+}

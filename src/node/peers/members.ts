@@ -1,0 +1,155 @@
+import type { Clock, Timer } from "../../base/clock.ts";
+import { RepeatedLines } from "../../base/repeated_lines.ts";
+import { isReplica } from "../../raft/membership.ts";
+import type { Configuration, NodeId } from "../../raft/types.ts";
+import { Cluster, JOINED_ID_BASE } from "../../server/cluster/membership_requests.ts";
+import type { ServeConfig } from "../../server/config.ts";
+import type { RaftGroup } from "../../server/group.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
+import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
+import { MEMBERSHIP, type Membership } from "../../storage/repair_records.ts";
+import { Peers } from "../../transport/peers.ts";
+import { PeerMemory } from "./memory.ts";
+
+const RECORD_RETRY_MS = 1000;
+const VOTER_HINT = "this node votes already. To make it a replica, remove it from the cluster, " +
+  "and start it with an empty --data";
+
+export interface MembersOptions {
+  readonly config: Pick<ServeConfig, "replica" | "onMembership">;
+  readonly storage: NodeStorage;
+  readonly memory: PeerMemory;
+  readonly clock: Clock;
+  readonly repeated: RepeatedLines;
+  readonly peers: () => Peers;
+  readonly cluster: () => Pick<Cluster, "request"> | undefined;
+  /** Where other nodes reach this one. */
+  readonly address: () => string;
+  /** The Raft group, once it runs. */
+  readonly group: () => RaftGroup | undefined;
+  /** Runs a write whose errors end the node. */
+  readonly guard: (write: () => void) => void;
+}
+
+/** Follows the Raft configuration: who the other members are, and whether this node is one. */
+export class Members {
+  /** The other members. */
+  others: ReadonlySet<NodeId> = new Set();
+  readonly #options: MembersOptions;
+  #configuration: Configuration | undefined;
+  /** The leader, if that configuration does not have it; otherwise 0. */
+  #leavingLeader: NodeId = 0;
+  /** A member has refused this node as removed, and none has accepted it since. */
+  #isRefusedAsRemoved = false;
+  #isOutside = false;
+  /** The node's new address is being made known to the cluster. */
+  #isMoving = false;
+  #recordRetry: Timer | undefined;
+
+  constructor(options: MembersOptions) {
+    this.#options = options;
+  }
+
+  /** A member has accepted a connection with this node, whose id is `self`. */
+  accepted(self: NodeId): void {
+    // A peer may have refused this node for a removal that was never committed.
+    this.#isRefusedAsRemoved = false;
+    if (this.#configuration?.addresses[self]) this.#options.config.onMembership?.(true);
+  }
+
+  /** A member has refused this node as removed. */
+  refused(): void {
+    this.#isRefusedAsRemoved = true;
+    this.#options.config.onMembership?.(false);
+  }
+
+  stop(): void {
+    this.#recordRetry?.cancel();
+  }
+
+  /** Whether this node is not a member any more. It may never get the entry that says so. */
+  get isRemoved(): boolean {
+    if (this.#isOutside || !this.#isRefusedAsRemoved) return this.#isOutside;
+    // A node without a vote starts no election, and so keeps its last leader.
+    const { leader = 0, isLeader = false } = this.#options.group()?.leadership ?? {};
+    return !isLeader && !this.#options.peers().isConnected(leader);
+  }
+
+  /** Connects to the current members, and makes a new address of this node known. */
+  follow(): void {
+    const group = this.#options.group();
+    if (group === undefined) return;
+    const { config, repeated, memory, guard } = this.#options;
+    const { configuration, id: self, lastIndex } = group.raft.status();
+    const { leader } = group.leadership;
+    // A leader that removes itself still needs its connections, to commit that and to hand over.
+    const leaving = leader in configuration.addresses ? 0 : leader;
+    if (configuration === this.#configuration && leaving === this.#leavingLeader) return;
+    this.#leavingLeader = leaving;
+    this.#configuration = configuration;
+    const own = this.#options.address();
+    const { voters, votersOutgoing, learners, addresses } = configuration;
+    const members = new Map<number, string>();
+    for (const member of [...voters, ...votersOutgoing, ...learners]) {
+      if (member === self || addresses[member] === undefined) continue;
+      // This node has the member's address: the member has moved, or is this node before it lost
+      // its data.
+      const isElsewhere = addresses[member] === own;
+      members.set(member, isElsewhere ? "" : addresses[member]);
+    }
+    // A node whose admission this node's log does not have yet; it may be this node.
+    const isAwaited = (id: number) => id > JOINED_ID_BASE + lastIndex;
+    this.#options.peers().setMembers(members, (id) => isAwaited(id) || id === leaving);
+    this.others = new Set(members.keys());
+    guard(() => memory.keep(this.others));
+    if (self in addresses) {
+      this.#recordMembership({
+        clusterId: group.identity.clusterId,
+        nodeId: self,
+        incarnation: group.identity.incarnation,
+        knows: STATE_VERSION_NEWEST,
+        isReplica: isReplica(configuration, self),
+        others: [...new Set(members.values())].filter((address) => address !== ""),
+      });
+    }
+    const isRemoved = this.#isOutside = addresses[self] === undefined && !isAwaited(self);
+    config.onMembership?.(!isRemoved);
+    if (isRemoved) {
+      const what = "this node was removed from its cluster: stop it, or to rejoin, " +
+        "start it with an empty data directory";
+      repeated.log("warn", what, { node: self });
+    }
+    if (config.replica && voters.includes(self)) {
+      repeated.log("warn", `--replica has no effect: ${VOTER_HINT}`, { node: self });
+    }
+    if (voters.length === 2 && votersOutgoing.length === 0) {
+      repeated.log("warn", "two voters: losing either one stops writes; add a third", {});
+    }
+    if (addresses[self] !== undefined && addresses[self] !== own) this.#moveTo(self);
+  }
+
+  /** Keeps what a repair needs outside of the log. On a full disk it tries again. */
+  #recordMembership(membership: Membership): void {
+    const { disk, directory } = this.#options.storage;
+    this.#recordRetry?.cancel();
+    this.#options.guard(() => {
+      if (MEMBERSHIP.write(disk, directory.path, membership)) return;
+      const retry = (): void => this.#recordMembership(membership);
+      this.#recordRetry = this.#options.clock.after(RECORD_RETRY_MS, retry);
+    });
+  }
+
+  #moveTo(self: number): void {
+    if (this.#isMoving) return;
+    this.#isMoving = true;
+    const request = { kind: "set_address", id: self, address: this.#options.address() } as const;
+    this.#options.cluster()?.request(request).then((answer) => {
+      this.#isMoving = false;
+      // The configuration may have changed in the meantime: check it again.
+      this.#configuration = undefined;
+      if (answer.ok) return;
+      const { error } = answer;
+      this.#options.repeated.log("warn", "this node's new address is not known yet", { error });
+    });
+  }
+}

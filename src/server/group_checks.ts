@@ -1,0 +1,95 @@
+import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../constants.ts";
+import { DigestHistory } from "./cluster/digest_check.ts";
+import type { RaftGroup, RaftGroupOptions } from "./group.ts";
+import { LeaderWork } from "./leader_work.ts";
+import { nextForgettingMs } from "./metadata.ts";
+import { AppliedWaiters } from "./reads/applied_waiters.ts";
+import { RequestTimeouts } from "./request_timeouts.ts";
+
+/** How long a request waits at an isolated node, whose leader may be about to return. */
+const ISOLATED_TIMEOUT_MS = 1000;
+
+export interface GroupChecksOptions extends
+  Pick<
+    RaftGroupOptions,
+    "ops" | "metadata" | "time" | "deadlines" | "scheduler" | "snapshots" | "requestTimeoutMs"
+  > {
+  readonly group: RaftGroup;
+  readonly leaderWork: LeaderWork;
+  readonly digests: DigestHistory;
+  readonly appliedWaiters: AppliedWaiters;
+}
+
+/** The timed work of a Raft group, apart from Raft's own. Each check returns its next deadline. */
+export class GroupChecks {
+  readonly #options: GroupChecksOptions;
+  readonly #timeouts: RequestTimeouts;
+
+  constructor(options: GroupChecksOptions) {
+    this.#options = options;
+    this.#timeouts = new RequestTimeouts(options.requestTimeoutMs);
+  }
+
+  /** Adds the checks to the node's deadlines. */
+  start(): void {
+    const { group, deadlines } = this.#options;
+    deadlines.add((nowMs) => group.disk.tick(nowMs), PROMPT_CHECK_MS);
+    deadlines.add((nowMs) => this.#checkRequests(nowMs), PROMPT_CHECK_MS);
+    deadlines.add((nowMs) => this.#checkData(nowMs), PROMPT_CHECK_MS);
+    deadlines.add((nowMs) => this.#exchangeReports(nowMs), BACKGROUND_CHECK_MS);
+    deadlines.add((nowMs) => group.drops.check(nowMs), BACKGROUND_CHECK_MS);
+  }
+
+  /** Ends the requests whose time is up, and retries those that wait. */
+  #checkRequests(nowMs: number): number {
+    const { group, deadlines, appliedWaiters, snapshots, requestTimeoutMs } = this.#options;
+    const { writes, reads, versions } = group;
+    const overdueMs = this.#timeouts.overdueMs(nowMs, deadlines.wakeMs);
+    if (writes.isIdle && reads.isIdle && appliedWaiters.isEmpty && !versions.isAwaited) {
+      return Infinity;
+    }
+    const earlyMs = group.isIsolated ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS) : 0;
+    writes.abandonOverdue(overdueMs + earlyMs);
+    reads.abandonOverdue(overdueMs + earlyMs);
+    // Without disk space, the entries that reads wait for would not come in time.
+    const isStuck = group.disk.isLogFull || snapshots?.missingSpace !== undefined;
+    if (isStuck) reads.refuseUnapplied(nowMs);
+    appliedWaiters.tick(isStuck ? Infinity : nowMs);
+    versions.tick(nowMs);
+    return nowMs + PROMPT_CHECK_MS;
+  }
+
+  /** Starts the expiry, eviction and Redis replication that are due. */
+  #checkData(nowMs: number): number {
+    const { group, ops, metadata, time, leaderWork, scheduler } = this.#options;
+    const { isLeader } = group.leadership;
+    group.source.tick(nowMs);
+    group.dataLimits.peak(nowMs);
+    leaderWork.checkDataLimits();
+    const expiryMs = isLeader && group.expiresActively && !metadata.source.isFollowing
+      ? Math.min(ops.nextExpiryMs(), nextForgettingMs(metadata))
+      : Infinity;
+    if (!time.tick(isLeader, expiryMs)) {
+      const dueMs = Math.min(nowMs + expiryMs - time.nowMs(), time.dueMs);
+      // Keys that expire close together share an entry.
+      return Math.max(dueMs, nowMs + PROMPT_CHECK_MS);
+    }
+    if (isLeader && !group.isStopping && !group.disk.isLogFull) {
+      group.writes.proposeTick();
+      scheduler.schedule();
+    }
+    return nowMs + PROMPT_CHECK_MS;
+  }
+
+  /** Sends what other nodes and Redis servers expect regularly. */
+  #exchangeReports(nowMs: number): number {
+    const { group, digests } = this.#options;
+    const { source, replicas, useReports, memory } = group;
+    source.tick(nowMs);
+    replicas.tick(nowMs);
+    useReports.send();
+    memory.tick(nowMs);
+    if (group.leadership.isLeader) digests.announce(nowMs, memory.durableState);
+    return source.isInUse || replicas.isInUse ? nowMs + BACKGROUND_CHECK_MS : Infinity;
+  }
+}

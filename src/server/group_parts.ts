@@ -1,0 +1,190 @@
+import { Prng } from "../base/prng.ts";
+import { JOINED_ID_BASE } from "./cluster/membership_requests.ts";
+import { MemoryDurability } from "./cluster/memory_durability.ts";
+import { StateVersions } from "./cluster/state_versions.ts";
+import { DiskSpace } from "./disk/disk_space.ts";
+import type { RaftGroup, RaftGroupOptions } from "./group.ts";
+import { Reads } from "./reads/reads.ts";
+import { Effects } from "./replication/effects.ts";
+import { Replicas } from "./replication/replicas.ts";
+import { SourceLink } from "./replication/source_link.ts";
+import { StateMachine } from "./state_machine/state_machine.ts";
+import { MemoryBudget } from "./writes/memory_budget.ts";
+import { Writes } from "./writes/writes.ts";
+
+// What each part of a Raft group needs. A part may take the parts that `RaftGroup` builds before it,
+// and reaches later ones through callbacks.
+
+export function buildDisk(group: RaftGroup, options: RaftGroupOptions): DiskSpace {
+  const { raft, link, deadlines, logger, localDisk } = options;
+  return new DiskSpace({
+    raft,
+    link,
+    deadlines,
+    logger,
+    localDisk,
+    isLogFull: () => group.driver.diskFull,
+    transferLeader: (to) => group.transferLeader(to),
+  });
+}
+
+export function buildMemory(group: RaftGroup, options: RaftGroupOptions): MemoryDurability {
+  const { raft, log, ops, metadata, stateVersion, deadlines } = options;
+  return new MemoryDurability({
+    raft,
+    log,
+    ops,
+    metadata,
+    stateVersion,
+    lostWrites: group.lostWrites,
+    leadership: () => group.leadership,
+    driver: () => group.driver,
+    proposeOwn: (argv, version) => group.writes.proposeOwn(argv, version),
+    onDurable: () => deadlines.noteActivity(),
+  });
+}
+
+export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: Prng): Writes {
+  const { raft, ops, clock, time, link, identity, pieceBytes, scheduler, clients, unwritten } =
+    options;
+  const { disk, memory } = group;
+  return new Writes({
+    raft,
+    ops,
+    clock,
+    time,
+    prng,
+    link,
+    identity,
+    pieceBytes,
+    memory,
+    leadership: () => group.leadership,
+    schedule: () => scheduler.schedule(),
+    advance: () => group.driver.advance(),
+    isLogSlow: () => group.driver.isLogSlow,
+    hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
+    isHeldBack: () => disk.state === "crowded" || (unwritten().reserveBytes < 0 && disk.takesData),
+    stillWaits: (sequence, pending) => clients.blocking.waitsInSnapshot(sequence, pending),
+    giveUp: (pending, reply) => {
+      if (!pending.isAbandoned) pending.session.onGiveUp?.();
+      clients.reply(pending, reply, 0);
+      if (!pending.isAbandoned) clients.timedOut(pending);
+    },
+  });
+}
+
+export function buildVersions({ writes }: RaftGroup, options: RaftGroupOptions): StateVersions {
+  const { raft, ops, identity, logger, stateVersion } = options;
+  return new StateVersions({ raft, ops, writes, identity, logger, stateVersion });
+}
+
+export function buildMemoryBudget(group: RaftGroup, options: RaftGroupOptions): MemoryBudget {
+  const { raft, config, metadata, identity, scheduler } = options;
+  const { versions, writes } = group;
+  return new MemoryBudget({
+    raft,
+    config,
+    versions,
+    writes,
+    settings: metadata.settings,
+    self: identity.nodeId,
+    ownBytes: options.commandMemoryBytes,
+    schedule: () => scheduler.schedule(),
+  });
+}
+
+export function buildSource(group: RaftGroup, options: RaftGroupOptions): SourceLink {
+  const { config, sourceSetup, clock, logger, metadata, clients, unwritten } = options;
+  const { versions, runStep, disk } = group;
+  return new SourceLink({
+    config,
+    sourceSetup,
+    clock,
+    logger,
+    versions,
+    runStep,
+    table: metadata.source,
+    received: clients.countSourceBytes,
+    limitBytes: () => group.memoryBudget.bytes,
+    databaseCount: () => metadata.settings.databaseCount,
+    mustWait: () => unwritten().isMuch && disk.takesData,
+  });
+}
+
+export function buildReplicas(group: RaftGroup, options: RaftGroupOptions): Replicas {
+  const { config, rdb, clock, logger, identity, metadata, time } = options;
+  const { versions, runStep } = group;
+  return new Replicas({
+    config,
+    rdb,
+    clock,
+    logger,
+    identity,
+    metadata,
+    versions,
+    runStep,
+    logTimeMs: () => time.nowMs(),
+  });
+}
+
+export function buildMachine(group: RaftGroup, options: RaftGroupOptions): StateMachine {
+  const { raft, ops, metadata, waiters, touches, identity, clock, logger, clients } = options;
+  const { writes, replicas, dataLimits } = group;
+  const effects = new Effects(metadata.stream, replicas.backlog, {
+    idleChanged: () => touches.update(),
+    failed: (error) => replicas.failed(error),
+  });
+  touches.add(effects);
+  return new StateMachine(ops, metadata, waiters, {
+    node: identity.nodeId,
+    incarnation: identity.incarnation,
+    effects,
+    blocking: clients.blocking,
+    pops: clients.pops,
+    notifications: clients.notifications,
+    ownMessages: clients.ownMessages,
+    reply: clients.reply,
+    expired: clients.expired,
+    countForTenant: clients.countForTenant,
+    tenantWorked: clients.tenantWorked,
+    tenantWrites: (tenant) => dataLimits.watch(tenant),
+    settle: (sequence) => writes.settle(sequence),
+    applied: (session) => {
+      writes.large.otherApplied();
+      clients.applied(session);
+    },
+    monotonicMs: () => clock.monotonicMs(),
+  }, { log: raft, logger });
+}
+
+export function buildReads(
+  group: RaftGroup,
+  options: RaftGroupOptions,
+  prng: Prng,
+  machine: StateMachine,
+): Reads {
+  const { raft, ops, clock, time, metadata, link, identity, scheduler, clients } = options;
+  const { blocking, countForTenant, unread, complete, giveUp, toLog } = clients;
+  return new Reads({
+    raft,
+    ops,
+    clock,
+    time,
+    prng,
+    metadata,
+    link,
+    countForTenant,
+    unread,
+    complete,
+    giveUp,
+    toLog,
+    scripting: metadata.scripting,
+    incarnation: identity.incarnation,
+    admittedAt: identity.nodeId - JOINED_ID_BASE,
+    memoryBytes: () => group.memoryBudget.bytes,
+    leadership: () => group.leadership,
+    schedule: () => scheduler.schedule(),
+    readWaiting: (context, pending, command) => blocking.read(context, pending, command),
+    undo: () => machine.undo,
+  });
+}

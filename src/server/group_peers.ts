@@ -1,0 +1,98 @@
+import type { Deadlines } from "../base/deadlines.ts";
+import type { Message, NodeId } from "../raft/types.ts";
+import { DigestHistory } from "./cluster/digest_check.ts";
+import type { RaftGroup, RaftGroupOptions } from "./group.ts";
+import type { PeerRun } from "./peer_link.ts";
+import type { TurnScheduler } from "./turn_scheduler.ts";
+
+export interface GroupPeersOptions
+  extends Pick<RaftGroupOptions, "scheduler" | "deadlines" | "snapshots" | "fatal"> {
+  readonly group: RaftGroup;
+  readonly digests: DigestHistory;
+}
+
+/** Hands what comes from other nodes to the parts of a Raft group. `PeerLink` is the way back. */
+export class GroupPeers {
+  readonly #group: RaftGroup;
+  readonly #digests: DigestHistory;
+  readonly #scheduler: TurnScheduler;
+  readonly #deadlines: Deadlines;
+  readonly #snapshots: GroupPeersOptions["snapshots"];
+  readonly #fatal: GroupPeersOptions["fatal"];
+
+  constructor(options: GroupPeersOptions) {
+    this.#group = options.group;
+    this.#digests = options.digests;
+    this.#scheduler = options.scheduler;
+    this.#deadlines = options.deadlines;
+    this.#snapshots = options.snapshots;
+    this.#fatal = options.fatal;
+  }
+
+  /** Handles a Raft message from another node. */
+  receive(message: Message): void {
+    if (message.type === "install_snapshot" && !this.#snapshots?.holds(message.snapshot)) {
+      return;
+    }
+    try {
+      // Other messages do not depend on the time, and the tick at the end of the turn dates them.
+      const { type } = message;
+      if (type === "vote" || type === "vote_response" || type === "timeout_now") {
+        this.#group.raft.tick(this.#group.monotonicMs());
+      }
+      this.#group.memory.step(message);
+    } catch (error) {
+      this.#fatal(error);
+    }
+    this.#scheduler.schedule();
+  }
+
+  /** Handles commands of another node's clients, for this node as the leader of `term`. */
+  receiveForward(from: NodeId, term: number, segment: Uint8Array, inMemory = false): void {
+    this.#deadlines.noteActivity();
+    this.#group.writes.receive(from, term, segment, inMemory);
+    this.#scheduler.schedule();
+  }
+
+  /** Another node asks this leader for a read point. */
+  receiveReadRequest(from: NodeId, id: number): void {
+    this.#deadlines.noteActivity();
+    this.#group.reads.requested(from, id);
+  }
+
+  /** The leader's answer to this node's request for a read point. */
+  receiveReadPoint(id: number, index: number, term: number): void {
+    this.#scheduler.guard(() => this.#group.reads.pointReceived(id, index, term));
+    this.#scheduler.schedule();
+  }
+
+  /** A connection to a node is up: sends again what the last connection lost. */
+  connected(peer: PeerRun): void {
+    const { nodeId, incarnation, knows } = peer;
+    this.#group.versions.connected(nodeId, knows);
+    this.#group.memory.connected(peer);
+    this.#group.disk.connected(peer);
+    this.#digests.connected(nodeId);
+    this.#group.useReports.connected(peer);
+    this.#group.drops.connected(nodeId, incarnation);
+    this.#scheduler.schedule();
+    if (peer.nodeId !== this.#group.leadership.leader) return;
+    this.#group.writes.outbox.resend();
+    this.#group.reads.leaderChanged();
+  }
+
+  /** The digest of another node at an applied index. */
+  receiveDigest(from: NodeId, index: number, digest: number): void {
+    this.#scheduler.guard(() => this.#digests.receive(from, index, digest));
+  }
+
+  disconnected(id: NodeId): void {
+    this.#group.drops.disconnected(id, this.#group.leadership.isLeader);
+    this.#group.versions.disconnected(id);
+    this.#group.disk.disconnected(id);
+    this.#group.useReports.disconnected(id);
+    this.#group.raft.reportUnreachable(id);
+    if (id === this.#group.leadership.leader) this.#group.reads.leaderChanged();
+    this.#scheduler.schedule();
+  }
+}

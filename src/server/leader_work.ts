@@ -1,0 +1,82 @@
+import { Prng } from "../base/prng.ts";
+import { LeaderSettings } from "./cluster/leader_settings.ts";
+import { Evictor } from "./eviction/evictor.ts";
+import type { RaftGroup, RaftGroupOptions } from "./group.ts";
+import { LeaderPopDelivery } from "./pops/mode.ts";
+import { LateKeys } from "./writes/late_keys.ts";
+
+type Group = Pick<
+  RaftGroup,
+  | "writes"
+  | "versions"
+  | "memory"
+  | "memoryBudget"
+  | "drops"
+  | "levels"
+  | "dataLimits"
+  | "leadership"
+>;
+
+/** The commands that a leader puts into the log by itself, in their order. */
+export class LeaderWork {
+  readonly #group: Group;
+  readonly #settings: LeaderSettings;
+  readonly #popDelivery: LeaderPopDelivery;
+  readonly #lateKeys: LateKeys;
+  readonly #evictor: Evictor;
+
+  constructor(group: Group, options: RaftGroupOptions, prng: Prng) {
+    const { raft, ops, clock, config, renamedCommands, metadata, scheduler, clients } = options;
+    const { writes, versions, levels } = this.#group = group;
+    const { settings } = metadata;
+    const schedule = () => scheduler.schedule();
+    this.#settings = new LeaderSettings({ config, renamedCommands, settings, versions, writes });
+    this.#lateKeys = new LateKeys({ ops, writes, clock, schedule });
+    this.#popDelivery = new LeaderPopDelivery({
+      config,
+      settings,
+      versions,
+      writes,
+      isBehind: () => ops.applied.term < group.leadership.term,
+    });
+    this.#evictor = new Evictor({
+      raft,
+      ops,
+      writes,
+      clock,
+      prng,
+      levels,
+      schedule,
+      isAwaited: clients.isEvictionAwaited,
+      isFollowing: () => metadata.source.isFollowing,
+    }, group.dataLimits);
+  }
+
+  /** Proposes what is due. Returns false while clients' commands must wait. */
+  propose(): boolean {
+    const { drops, versions, memory, memoryBudget } = this.#group;
+    if (!drops.propose() || !versions.propose()) return false;
+    if (!memory.propose()) return false;
+    if (!memoryBudget.propose() || !this.#settings.propose()) return false;
+    if (!this.#popDelivery.propose()) return false;
+    this.#lateKeys.propose();
+    this.#evictor.propose();
+    return true;
+  }
+
+  /** The size of the data may have changed: evicts keys if it exceeds a limit. */
+  checkDataLimits(): void {
+    if (this.#group.dataLimits.watched.size > 0) this.#evictor.checkLimits();
+  }
+
+  roleChanged(isLeader: boolean): void {
+    const { drops, versions, memoryBudget } = this.#group;
+    drops.roleChanged(isLeader);
+    versions.roleChanged(isLeader);
+    memoryBudget.roleChanged(isLeader);
+    this.#settings.roleChanged(isLeader);
+    this.#popDelivery.roleChanged(isLeader);
+    this.#lateKeys.roleChanged(isLeader);
+    this.#evictor.roleChanged(isLeader);
+  }
+}

@@ -1,0 +1,236 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import { DataContext } from "../../commands/data_context.ts";
+import { runIfAllowed } from "../../commands/replica.ts";
+import { Waiting } from "../../commands/waiting_part.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import type { RedisOperations } from "../../storage/redis_operations.ts";
+import { WaitingCommands } from "../blocked_clients/waiting_commands.ts";
+import type { Pending, Session } from "../clients/session.ts";
+import { digestReply } from "../cluster/digest.ts";
+import type { BatchCommand, Origin, Run, Segment } from "../entries/batch.ts";
+import { withoutUser } from "../entries/run_as.ts";
+import { NOT_DONE } from "../errors.ts";
+import type { Metadata } from "../metadata.ts";
+import { CallTimer } from "../metrics/call_timer.ts";
+import { PopCommands } from "../pops/pop_commands.ts";
+import { SHARD_NAME } from "../shards/shard_command.ts";
+import { Pieces } from "../writes/pieces.ts";
+import { REPLY_LOST } from "../writes/undo.ts";
+import type { LocalReplies } from "./local_replies.ts";
+import { Refusals } from "./refusals.ts";
+import { resolveLogged } from "./resolve_logged.ts";
+import { type Progress, Steps } from "./steps.ts";
+import { Wakeups } from "./wakeups.ts";
+import { WorkLimit } from "./work_limit.ts";
+
+export interface CommandRunnerOptions {
+  readonly ops: RedisOperations;
+  readonly metadata: Metadata;
+  readonly context: DataContext;
+  readonly local: LocalReplies;
+  readonly steps: Steps;
+  readonly limit: WorkLimit;
+  readonly timer: CallTimer;
+  readonly pieces: Pieces;
+  readonly refusals: Refusals;
+  readonly waiting: WaitingCommands;
+  readonly wakeups: Wakeups;
+  readonly pops: PopCommands;
+}
+
+/** Applies one command of an entry, and answers its client if that is on this node. */
+export class CommandRunner {
+  readonly #ops: RedisOperations;
+  readonly #metadata: Metadata;
+  readonly #context: DataContext;
+  readonly #local: LocalReplies;
+  readonly #steps: Steps;
+  readonly #limit: WorkLimit;
+  readonly #timer: CallTimer;
+  readonly #pieces: Pieces;
+  readonly #refusals: Refusals;
+  readonly #waiting: WaitingCommands;
+  readonly #wakeups: Wakeups;
+  readonly #pops: PopCommands;
+  /** The state of the shards that the tenants' limits were last checked for. */
+  #shardState: RedisOperations["shards"]["state"] | undefined;
+
+  constructor(options: CommandRunnerOptions) {
+    this.#ops = options.ops;
+    this.#metadata = options.metadata;
+    this.#context = options.context;
+    this.#local = options.local;
+    this.#steps = options.steps;
+    this.#limit = options.limit;
+    this.#timer = options.timer;
+    this.#pieces = options.pieces;
+    this.#refusals = options.refusals;
+    this.#waiting = options.waiting;
+    this.#wakeups = options.wakeups;
+    this.#pops = options.pops;
+  }
+
+  /** Applies a command of a segment. `isOwn`: it came through this run of this node. */
+  apply(progress: Progress, segment: Segment, at: number, isOwn: boolean): void {
+    progress.position++;
+    const sequence = segment.firstSequence + at;
+    const earlierFailure = this.#steps.next(progress);
+    const pending = isOwn
+      ? this.#steps.earlierClient(progress) ?? this.#local.settle(sequence)
+      : undefined;
+    const logged = this.#pieces.complete(segment.node, segment.commands[at], pending?.argv);
+    if (logged === undefined && pending !== undefined) this.#giveUp(pending, NOT_DONE);
+    if (logged === undefined || logged.argv.length === 0) return;
+
+    const failure = this.#refusals.before(logged, earlierFailure);
+    const isForClient = failure === undefined && !this.#steps.mustRunWithoutClient(progress);
+    const client = isForClient ? pending : undefined;
+    const command = client?.command ?? resolveLogged(logged.argv);
+    // A read is logged only for its order, so it runs only where its client waits.
+    if (!(command instanceof ErrorReply) && (command.path === "write" || client !== undefined)) {
+      this.#begin(progress, command, logged, client);
+      const reply = failure ??
+        (command.waiting === undefined
+          ? this.#run(command, logged.argv)
+          : this.#runBlocking(progress, command, logged, originOf(segment, sequence), client));
+      this.#steps.end(progress);
+      if (reply !== undefined && command.putBack !== undefined) {
+        this.#holdPopped(command, logged, originOf(segment, sequence), reply, client);
+      }
+      if (reply !== undefined && command.path === "write") this.#digest(progress, reply);
+      this.#reportChanges(progress, command, logged.argv, client?.session);
+      if (client !== undefined) this.#answer(client, reply);
+      this.#wakeBlocked(progress, segment, client);
+    }
+    if (pending !== client) this.#giveUp(pending!, failure ?? REPLY_LOST);
+  }
+
+  /** Sets all that belongs to one command. `client`: its request, if that waits on this node. */
+  #begin(
+    progress: Progress,
+    command: DataCommand,
+    logged: BatchCommand,
+    client: Pending | undefined,
+  ): void {
+    const local = this.#local;
+    const isWrite = command.path === "write";
+    const session = client?.session;
+    const calls = session && this.#metadata.scripting.outlets.calls;
+    if (session !== undefined) {
+      local.ownMessages?.begin(session);
+      if (calls !== undefined) calls.caller = session;
+      if (this.#hasListener) local.notifications.current = session;
+    }
+    this.#context.beginCommand(logged.db, !isWrite, session, calls);
+    this.#steps.begin(progress, client);
+    if (isWrite) this.#limit.begin(logged.argv, this.#context.tenant);
+  }
+
+  #run(command: DataCommand, argv: readonly Bytes[]): Reply {
+    const { touchCount } = this.#metadata.changes.recorder;
+    try {
+      const reply = runIfAllowed(this.#context, command, argv);
+      if (this.#ops.work.isCalibrated) this.#metadata.search.chargeWrite();
+      return reply;
+    } catch (error) {
+      return this.#refusals.early(error, argv, touchCount);
+    }
+  }
+
+  /** Runs a command that may block; undefined if it does. */
+  #runBlocking(
+    progress: Progress,
+    command: DataCommand,
+    logged: BatchCommand,
+    origin: Origin,
+    client: Pending | undefined,
+  ): Reply | undefined {
+    if (command.path === "read") return this.#readBlocking(client!, command);
+    const { touchCount } = this.#metadata.changes.recorder;
+    let reply: Reply | Waiting;
+    try {
+      reply = this.#waiting.run(command, origin, logged);
+    } catch (error) {
+      reply = this.#refusals.early(error, logged.argv, touchCount);
+    }
+    this.#steps.end(progress);
+    const { blocking } = this.#local;
+    if (reply instanceof Waiting) {
+      if (client !== undefined) blocking.waits(origin.sequence, client, reply);
+      return undefined;
+    }
+    if (client !== undefined && !client.isAbandoned) blocking.answered(client);
+    return reply;
+  }
+
+  /** Runs a read that may block. It is then blocked on this node, and no longer in the log. */
+  #readBlocking(pending: Pending, command: DataCommand): Reply | undefined {
+    // No client waits for the reply.
+    if (pending.isAbandoned || pending.session.closed) return null;
+    const reply = this.#local.blocking.read(this.#context, pending, command);
+    if (reply === undefined) pending.session.loggedEnds();
+    return reply;
+  }
+
+  #holdPopped(
+    command: DataCommand,
+    { db, argv }: BatchCommand,
+    origin: Origin,
+    reply: Reply,
+    client: Pending | undefined,
+  ): void {
+    this.#pops.popped(command, { db, argv: withoutUser(argv) }, origin, reply, client);
+  }
+
+  #digest({ state }: Progress, reply: Reply): void {
+    state.digest = digestReply(state.digest, reply, this.#context.version);
+  }
+
+  /** The command has made its changes: informs all that depend on them. */
+  #reportChanges(
+    progress: Progress,
+    { name }: DataCommand,
+    argv: readonly Bytes[],
+    session: Session | undefined,
+  ): void {
+    this.#local.applied(session);
+    this.#wakeups.endRefused(progress, argv[0]);
+    // A move brings keys without a command of their tenants.
+    if (argv[0] === SHARD_NAME && this.#shardState !== this.#ops.shards.state) {
+      this.#shardState = this.#ops.shards.state;
+      for (const { id } of this.#metadata.tenants.all) this.#local.tenantWrites?.(id);
+    }
+    const isWrapped = name === "idempotent";
+    const inner = isWrapped ? withoutUser(argv)[3].toLowerCase() : name;
+    this.#metadata.changes.recorder.endCommand(inner);
+  }
+
+  /** `reply` is undefined if the command blocks. */
+  #answer(client: Pending, reply: Reply | undefined): void {
+    if (reply !== undefined) this.#local.reply(client, reply, this.#timer.lap());
+    this.#local.ownMessages?.end();
+  }
+
+  #wakeBlocked(progress: Progress, cause: Run, client: Pending | undefined): void {
+    if (this.#hasListener) this.#wakeups.serve(progress, cause);
+    // Reset even if there is no listener any more, so that no later command gets this session.
+    if (client !== undefined) this.#local.notifications.current = undefined;
+  }
+
+  /** Whether anything follows the changes of keys, as blocked commands do. */
+  get #hasListener(): boolean {
+    return this.#metadata.changes.recorder.listener !== undefined;
+  }
+
+  /** Answers a command without a reply of its own: it threw, or its node's pieces were dropped. */
+  #giveUp(pending: Pending, reply: Reply): void {
+    if (pending.isAbandoned) return;
+    pending.session.onGiveUp?.();
+    this.#local.reply(pending, reply, 0);
+  }
+}
+
+function originOf({ node, incarnation }: Segment, sequence: number): Origin {
+  return { node, incarnation, sequence };
+}

@@ -1,0 +1,35 @@
+import { DataContext } from "../../commands/data_context.ts";
+import type { Reply } from "../../resp/reply.ts";
+import type { TenantId } from "../../storage/databases.ts";
+import type { LocalBlocking } from "../blocked_clients/waiting_commands.ts";
+import type { Notifications } from "../clients/notifications.ts";
+import type { OwnMessages } from "../clients/own_messages.ts";
+import type { Pending, Session } from "../clients/session.ts";
+import type { LocalPops } from "../pops/pop_commands.ts";
+import type { Effects } from "../replication/effects.ts";
+
+/** Receives the replies to commands that came through this node. */
+export interface LocalReplies {
+  readonly node: number;
+  readonly incarnation: number;
+  readonly blocking: LocalBlocking;
+  readonly pops: LocalPops;
+  readonly notifications: Notifications;
+  readonly ownMessages?: OwnMessages;
+  /** Makes the stream for replicas that speak Redis's protocol. */
+  readonly effects?: Effects;
+  /** Milliseconds of a monotonic clock. */
+  monotonicMs(): number;
+  /** The command of this number is being applied. Returns its pending request, if there is one. */
+  settle(sequence: number): Pending | undefined;
+  reply(pending: Pending, reply: Reply, durationMs: number): void;
+  /** An expiry pass took this long. */
+  expired(durationMs: number): void;
+  /** A command has made its changes. `session`: its session, if that is on this node. */
+  applied(session?: Session): void;
+  readonly countForTenant?: DataContext["countForTenant"];
+  /** A command of a tenant is applied, so its data may grow. */
+  tenantWrites?(tenant: TenantId): void;
+  /** A tenant's writes in an entry have spent this many units, on every node. */
+  tenantWorked?(tenant: TenantId, units: number): void;
+}

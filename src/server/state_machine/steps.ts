@@ -1,0 +1,101 @@
+import { DataContext } from "../../commands/data_context.ts";
+import type { Entry } from "../../raft/types.ts";
+import { ErrorReply } from "../../resp/reply.ts";
+import { SINCE } from "../../state_versions.ts";
+import type { AppliedState } from "../../storage/redis_operations.ts";
+import type { Notifications } from "../clients/notifications.ts";
+import type { Pending } from "../clients/session.ts";
+import { FAILED, LEGACY_FAILED, TOO_MUCH, Undo } from "../writes/undo.ts";
+import { WorkLimit } from "./work_limit.ts";
+
+/** How far one attempt to apply an entry has come. An undo drops it, and begins another attempt. */
+export interface Progress {
+  /** The state after the entry, as far as it is known. */
+  readonly state: AppliedState;
+  /** The number of the present command in the entry. */
+  position: number;
+  /** The number of the present step. */
+  step: number;
+  /** Whether that step runs, so that an error is its own and can be undone. */
+  isRunning: boolean;
+  /** The request of the running step, if a client of this node waits for it. */
+  client: Pending | undefined;
+}
+
+/** The progress before anything of `entry` is applied. */
+export function progressOf(
+  { index, term }: Pick<Entry, "index" | "term">,
+  { logTimeMs, wall, digest, origins, configuration, version }: Readonly<AppliedState>,
+): Progress {
+  const state = { index, term, logTimeMs, wall, digest, origins, configuration, version };
+  return { state, position: 0, step: 0, isRunning: false, client: undefined };
+}
+
+export interface StepsOptions {
+  readonly undo: Undo;
+  readonly limit: WorkLimit;
+  readonly context: Pick<DataContext, "version">;
+  readonly notifications: Notifications;
+}
+
+/**
+ * The parts of an entry that can be undone: the expiry pass, each command, and each attempt to serve
+ * a blocked command. A step has the same number each time that the entry is applied.
+ */
+export class Steps {
+  readonly #undo: Undo;
+  readonly #limit: WorkLimit;
+  readonly #context: StepsOptions["context"];
+  readonly #notifications: Notifications;
+
+  constructor({ undo, limit, context, notifications }: StepsOptions) {
+    this.#undo = undo;
+    this.#limit = limit;
+    this.#context = context;
+    this.#notifications = notifications;
+  }
+
+  /** Goes to the next step. Returns its reply if it must not run, as after an earlier failure. */
+  next(progress: Progress): ErrorReply | undefined {
+    progress.step++;
+    if (this.#limit.isUsedUp) return TOO_MUCH;
+    if (!this.#undo.hasFailedSteps) return undefined;
+    const failure = this.#undo.failureOf(progress.state.index, progress.step);
+    if (failure === TOO_MUCH) this.#limit.skip();
+    if (failure === FAILED && this.#context.version < SINCE.serverBugReply) return LEGACY_FAILED;
+    return failure;
+  }
+
+  /** The step begins to run. `client`: its request, if a client of this node waits for it. */
+  begin(progress: Progress, client?: Pending): void {
+    progress.isRunning = true;
+    progress.client = client;
+  }
+
+  /** The step did not throw: its messages may be sent. */
+  end(progress: Progress): void {
+    progress.isRunning = false;
+    progress.client = undefined;
+    this.#limit.end();
+    if (this.#notifications.hasMessages) this.#notifications.release();
+  }
+
+  /** Undoes the running step, so that the entry can be applied again. Otherwise throws `error`. */
+  threw(progress: Progress, error: unknown): void {
+    // An error between steps happens on this node alone.
+    if (!progress.isRunning) throw error;
+    progress.isRunning = false;
+    const { state: { index }, step, client: pending } = progress;
+    this.#undo.threw({ index, step, pending }, error, this.#limit.refusalFor(error));
+  }
+
+  /** The request that this step had in an earlier attempt, if it threw then. */
+  earlierClient({ state, step }: Progress): Pending | undefined {
+    return this.#undo.hasFailedSteps ? this.#undo.pendingOf(state.index, step) : undefined;
+  }
+
+  /** Whether a client's command is applied as on other nodes, since it threw in its own way. */
+  mustRunWithoutClient({ state, step }: Progress): boolean {
+    return this.#undo.hasFailedSteps && this.#undo.mustRunWithoutClient(state.index, step);
+  }
+}

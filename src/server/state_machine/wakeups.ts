@@ -1,0 +1,124 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { DataContext } from "../../commands/data_context.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import type { RedisOperations } from "../../storage/redis_operations.ts";
+import type { Attempt, Waiters } from "../blocked_clients/waiters.ts";
+import {
+  NO_MASTER_ANY_MORE,
+  REWAIT_NAME,
+  WaitingCommands,
+} from "../blocked_clients/waiting_commands.ts";
+import { digestReply } from "../cluster/digest.ts";
+import type { Run } from "../entries/batch.ts";
+import type { Metadata } from "../metadata.ts";
+import { shardRefusal } from "../shards/request_route.ts";
+import { SHARD_NAME } from "../shards/shard_command.ts";
+import { Undo } from "../writes/undo.ts";
+import type { LocalReplies } from "./local_replies.ts";
+import { type Progress, Steps } from "./steps.ts";
+import { WorkLimit } from "./work_limit.ts";
+
+export interface WakeupsOptions {
+  readonly ops: RedisOperations;
+  readonly metadata: Metadata;
+  readonly context: DataContext;
+  readonly steps: Steps;
+  readonly limit: WorkLimit;
+  readonly undo: Undo;
+  readonly waiters: Waiters;
+  readonly waiting: WaitingCommands;
+  readonly local: Pick<LocalReplies, "blocking" | "notifications">;
+}
+
+/** Serves or ends the blocked commands that a change of the data concerns. */
+export class Wakeups {
+  readonly #ops: RedisOperations;
+  readonly #metadata: Metadata;
+  readonly #context: DataContext;
+  readonly #steps: Steps;
+  readonly #limit: WorkLimit;
+  readonly #undo: Undo;
+  readonly #waiters: Waiters;
+  readonly #waiting: WaitingCommands;
+  readonly #local: Pick<LocalReplies, "blocking" | "notifications">;
+
+  constructor(options: WakeupsOptions) {
+    this.#ops = options.ops;
+    this.#metadata = options.metadata;
+    this.#context = options.context;
+    this.#steps = options.steps;
+    this.#limit = options.limit;
+    this.#undo = options.undo;
+    this.#waiters = options.waiters;
+    this.#waiting = options.waiting;
+    this.#local = options.local;
+  }
+
+  /** Serves the blocked commands that wait for what the last step has changed, one of `cause`. */
+  serve(progress: Progress, cause?: Run): void {
+    this.#context.effects?.endCommand(this.#context);
+    this.#local.notifications.current = undefined;
+    if (this.#waiters.hasReady) this.#serveWrites(progress, cause);
+    this.serveReads();
+  }
+
+  #serveWrites(progress: Progress, cause: Run | undefined): void {
+    const context = this.#context;
+    context.beginCommand(0);
+    this.#waiting.serve(
+      cause,
+      (tryServe) => this.#attempt(progress, tryServe),
+      (reply) => this.#digest(progress, reply),
+    );
+    context.effects?.endCommand(context);
+    this.#metadata.changes.recorder.endCommand("waiting");
+  }
+
+  /** Runs `run` as a step of the entry. */
+  #attempt<T>(progress: Progress, run: () => T): T | ErrorReply {
+    const failure = this.#steps.next(progress);
+    if (failure !== undefined) return failure;
+    this.#steps.begin(progress);
+    this.#limit.begin();
+    const reply = run();
+    this.#steps.end(progress);
+    return reply;
+  }
+
+  /** Serves this node's blocked reads, which are not in the log. */
+  serveReads(): void {
+    const { blocking } = this.#local;
+    if (blocking.hasReadyReads) blocking.serveReads(this.#context, this.#attemptRead);
+  }
+
+  readonly #attemptRead: Attempt = (run) => {
+    try {
+      return run();
+    } catch (error) {
+      this.#context.beginCommand(0, true);
+      return this.#undo.readThrew(error);
+    }
+  };
+
+  /** Ends the blocked commands that can no longer be served here after the command `name`. */
+  endRefused(progress: Progress, name: Bytes): void {
+    if (this.#context.isReplica && this.#waiters.size > 0) this.#endAll(progress);
+    const { shards } = this.#ops;
+    if (shards.isSharded && (name === SHARD_NAME || name === REWAIT_NAME)) this.#endMoved(progress);
+  }
+
+  #endAll(progress: Progress): void {
+    this.#waiting.end(() => NO_MASTER_ANY_MORE, (reply) => this.#digest(progress, reply));
+  }
+
+  #endMoved(progress: Progress): void {
+    this.#waiting.end(
+      (waiter) => shardRefusal(this.#ops.shards, waiter.argv),
+      (reply) => this.#digest(progress, reply),
+    );
+  }
+
+  #digest({ state }: Progress, reply: Reply): void {
+    state.digest = digestReply(state.digest, reply, this.#context.version);
+  }
+}
