@@ -39,8 +39,8 @@ export interface StepsOptions {
 }
 
 /**
- * The parts of an entry that can be undone: the expiry pass, each command, and each attempt to serve
- * a blocked command. A step has the same number each time that the entry is applied.
+ * The parts of an entry that can be undone: the expiry pass, each command, and each attempt to
+ * serve a blocked command. A step has the same number each time that the entry is applied.
  */
 export class Steps {
   readonly #undo: Undo;

@@ -10,7 +10,7 @@ test("a read point arrives with its term, and without one from an earlier releas
   link.attach(
     { send } as never,
     { onFrame: handlers.set.bind(handlers), watch() {} } as never,
-    { receiveReadPoint: (...point: number[]) => points.push(point) } as never,
+    { peers: { receiveReadPoint: (...point: number[]) => points.push(point) } } as never,
   );
   link.answerReadPoint(2, 77, 15, 3);
   send(2, FRAME.readPoint, numbers(78, 16));
