@@ -110,8 +110,13 @@ export abstract class PagedValue {
   }
 
   /** Reports a change after its last entry is written. This may delete the key. */
-  changed(elements: number, bytes: number, versions = 1, kind: TreeChange["kind"] = "set"): void {
-    this.host.treeChanged(this.key, this.edit(), { elements, bytes, versions, kind });
+  changed(elements: number, bytes: number, versions = 1): void {
+    this.host.treeChanged(this.key, this.edit(), { elements, bytes, versions, kind: "set" });
+  }
+
+  /** Like `changed`, for a change that adds and removes no element, and keeps the key's version. */
+  signal(kind: SignalKind, bytes = 0): void {
+    this.host.treeChanged(this.key, this.edit(), { elements: 0, bytes, versions: 1, kind });
   }
 
   /** Moves the cursor to an entry. Returns whether it exists. */

@@ -71,7 +71,7 @@ export class PagedGroup implements StreamGroup {
 
   /** Changes of groups keep the version of the key, as they do not break a WATCH. */
   #changed(bytes: number, kind: SignalKind = "aside"): void {
-    this.#stream.changed(0, bytes, 1, kind);
+    this.#stream.signal(kind, bytes);
   }
 
   // --- consumers -----------------------------------------------------------------------------

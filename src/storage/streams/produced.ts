@@ -98,7 +98,7 @@ export class PagedProducedIds implements ProducedIds {
       0,
       packNumbers([durationS, sizeMax, added, duplicates]),
     );
-    this.#stream.changed(0, 0, 1, "aside");
+    this.#stream.signal("aside");
   }
 
   find(producer: Bytes, iid: Bytes, wallMs: number): StreamId | undefined {

@@ -121,7 +121,8 @@ export class PagedStream extends PagedValue implements StreamOperations {
       this.#putNode({ ...node, lastId });
     }
     this.#putCounters({ lastId, maxDeletedId, entriesAdded });
-    this.changed(0, 0, 1, isNew ? "set" : "aside");
+    if (isNew) this.changed(0, 0);
+    else this.signal("aside");
   }
 
   // --- entries -------------------------------------------------------------------------------
@@ -217,7 +218,8 @@ export class PagedStream extends PagedValue implements StreamOperations {
     this.#deleteNodes(this.rankOf(NODES), nodes);
     const bytes = this.deleteRanks(this.rankOf(ENTRIES), count);
     // A removed node may have contained only deleted entries.
-    this.changed(-count, -bytes - count * ELEMENT_BYTES, 1, count === 0 ? "aside" : "set");
+    if (count === 0) this.signal("aside", -bytes);
+    else this.changed(-count, -bytes - count * ELEMENT_BYTES);
     return count;
   }
 
