@@ -88,7 +88,8 @@ export function ownershipProblems(holders: readonly Holder[], isComplete: boolea
     message: `shards ${pair} both own ${slotsText(slots)}`,
     remedy: "the one with the older data gives them up by itself, unless it runs an earlier " +
       "release, or has keys or indexes from before it was added: then upgrade or replace it. If " +
-      "both claims are equally late, run balsa shard fix on the one that is to keep them",
+      "both claims are equally late, run balsa shard fix on the one that is to keep them. " +
+      "The other deletes its keys of these slots",
   }));
   return gaps.length === 0 ? problems : [...problems, {
     code: "slots_unowned",

@@ -106,3 +106,38 @@ test("shard_not_added: the cluster is added", async () => {
   await runAt(live, [...add, "--yes"]);
   await untilHealthy(future);
 }, SLOW_MS);
+
+test("slots_contested: the shard that runs the command keeps the slots", async () => {
+  const all = await TestShards.separate(2);
+  const [a, b] = all.nodes;
+  await all.join();
+  const bLosesSlots = await copyOf(b);
+  await all.spread();
+  const key = all.keyOn(1);
+  const aForgetsFix = await copyOf(a);
+  const claim = async (node: typeof a) => {
+    await bLosesSlots();
+    await restart(b);
+    await remedyOf(node, "slots_unowned");
+    await runAt(node, ["shard", "fix", "--yes"]);
+  };
+  // Each shard claims the slots in a history in which the other has not.
+  await claim(b);
+  await untilReply(b, `SET ${key} kept`, /^OK/);
+  const bClaimsAgain = await copyOf(b);
+  await Promise.all([aForgetsFix(), b.kill9()]);
+  await restart(a);
+  await claim(a);
+  await bClaimsAgain();
+  await restart(b);
+
+  await runAt(b, [...commandIn(await remedyOf(a, "slots_contested"), "balsa shard fix"), "--yes"]);
+  await untilReply(a, `GET ${key}`, /^MOVED/);
+  // The other shard has served the slots, and deleted its keys.
+  await runAt(a, [
+    ...commandIn(await remedyOf(a, "shard_writes_lost"), "balsa shard fix"),
+    "--yes",
+  ]);
+  await untilHealthy(a);
+  expect(await b.command("GET", key)).toBe("kept");
+}, SLOW_MS);
