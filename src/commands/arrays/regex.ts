@@ -1,28 +1,12 @@
-/**
- * POSIX extended regular expressions on bytes, for ARGREP. All ways to match are followed at once
- * (K. Thompson, 1968), so the time grows with the text times the pattern.
- */
+/** The syntax of POSIX extended regular expressions on bytes, for ARGREP. */
 
-import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
+import { type Assertion, Automaton, type Bounds, isWordChar, type Part } from "../automaton.ts";
 import { refuse } from "./indexes.ts";
 
 const REPETITIONS_MAX = 255;
 const STEPS_MAX = 20_000;
-
-/** A test of the bytes before and after a position; undefined at the ends of the text. */
-type Assertion = (before: Bytes | undefined, after: Bytes | undefined) => boolean;
-
-/** A step with `bytes` reads one of them. Any other leads on at once, if its assertion holds. */
-interface Step {
-  readonly bytes?: Uint8Array;
-  readonly assertion?: Assertion;
-  readonly next: number[];
-}
-
-/** Adds the steps of a part that continues at the step `next`, and returns its first step. */
-type Part = (next: number) => number;
 
 const CLASSES: Readonly<Record<string, RegExp>> = {
   alnum: /[a-zA-Z0-9]/,
@@ -48,16 +32,15 @@ const CONTROLS: Readonly<Record<string, Bytes>> = {
   t: "\t",
 };
 
-const isWord = (byte: Bytes | undefined) => byte !== undefined && /\w/.test(byte);
 const ASSERTIONS: Readonly<Record<string, Assertion>> = {
   "^": (before) => before === undefined,
   "$": (_, after) => after === undefined,
   "\\b": (before, after) =>
-    before === undefined || after === undefined || isWord(before) !== isWord(after),
+    before === undefined || after === undefined || isWordChar(before) !== isWordChar(after),
   "\\B": (before, after) =>
-    before !== undefined && after !== undefined && isWord(before) === isWord(after),
-  "\\<": (before, after) => !isWord(before) && isWord(after),
-  "\\>": (before, after) => isWord(before) && !isWord(after),
+    before !== undefined && after !== undefined && isWordChar(before) === isWordChar(after),
+  "\\<": (before, after) => !isWordChar(before) && isWordChar(after),
+  "\\>": (before, after) => isWordChar(before) && !isWordChar(after),
 };
 
 function invalid(reason: string): never {
@@ -65,14 +48,9 @@ function invalid(reason: string): never {
 }
 
 export class Regex {
-  /** The step 0 is the end of a match. */
-  readonly #steps: Step[] = [{ next: [] }];
-  readonly #start: number;
+  readonly #automaton = new Automaton();
   readonly #source: Bytes;
   readonly #work: WorkMeter;
-  /** For each step, the last position of any text at which it was reached. */
-  readonly #reachedAt: Float64Array;
-  #position = 0;
   #at = 0;
   #depth = 0;
   #parts = 0;
@@ -83,36 +61,13 @@ export class Regex {
     this.#source = source;
     this.#ignoresCase = ignoresCase;
     this.#work = work;
-    this.#start = this.#alternatives()(0);
-    this.#reachedAt = new Float64Array(this.#steps.length);
+    this.#automaton.build(this.#alternatives());
     work.spend(this.#parts + source.length * 16);
   }
 
   /** Whether any part of the text matches. */
   isIn(text: Bytes): boolean {
-    let pending: number[] = [];
-    for (let at = 0; at <= text.length; at++) {
-      const position = ++this.#position;
-      const following: number[] = [];
-      let visited = 0;
-      pending.push(this.#start);
-      for (let index; (index = pending.pop()) !== undefined; visited++) {
-        if (index === 0) return true;
-        if (this.#reachedAt[index] === position) continue;
-        this.#reachedAt[index] = position;
-        const { bytes, assertion, next } = this.#steps[index];
-        if (bytes !== undefined) {
-          if (at < text.length && bytes[text.charCodeAt(at)] === 1) following.push(next[0]);
-        } else if (assertion?.(text[at - 1], text[at]) !== false) pushAll(pending, next);
-      }
-      this.#work.spend(visited / 4);
-      pending = following;
-    }
-    return false;
-  }
-
-  #add(step: Step): number {
-    return this.#steps.push(step) - 1;
+    return this.#automaton.isIn(text, this.#work);
   }
 
   /** Takes the text that a pattern matches here. */
@@ -125,7 +80,7 @@ export class Regex {
   #alternatives(): Part {
     const choices = [this.#sequence()];
     while (this.#take(/^\|/)) choices.push(this.#sequence());
-    return (next) => this.#add({ next: choices.map((choice) => choice(next)) });
+    return this.#automaton.oneOf(choices);
   }
 
   #sequence(): Part {
@@ -134,20 +89,23 @@ export class Regex {
     while (this.#at < this.#source.length && !ends.includes(this.#source[this.#at])) {
       let part = this.#atom();
       for (let bounds; (bounds = this.#bounds()) !== undefined;) {
-        part = this.#repeated(part, bounds);
+        part = this.#automaton.repeated(this.#counted(part), bounds);
       }
-      parts.push(part);
+      parts.push(this.#counted(part));
     }
-    return (next) => parts.reduceRight((after, part) => this.#counted(part, after), next);
+    return (next) => parts.reduceRight((after, part) => part(after), next);
   }
 
-  #counted(part: Part, next: number): number {
-    if (++this.#parts > STEPS_MAX) invalid("Out of memory");
-    return part(next);
+  /** A part whose copies count towards the limit. */
+  #counted(part: Part): Part {
+    return (next) => {
+      if (++this.#parts > STEPS_MAX) invalid("Out of memory");
+      return part(next);
+    };
   }
 
-  #bounds(): readonly [least: number, most: number] | undefined {
-    let bounds: readonly [number, number];
+  #bounds(): Bounds | undefined {
+    let bounds: Bounds;
     const sign = this.#take(/^[*+?{]/)?.[0];
     if (sign === undefined) return undefined;
     if (sign === "{") {
@@ -169,25 +127,9 @@ export class Regex {
     return bounds;
   }
 
-  #repeated(part: Part, [least, most]: readonly [number, number]): Part {
-    return (end) => {
-      let next = end;
-      if (most === Infinity) {
-        next = this.#add({ next: [end] });
-        this.#steps[next].next.push(this.#counted(part, next));
-      } else {
-        for (let copy = least; copy < most; copy++) {
-          next = this.#add({ next: [end, this.#counted(part, next)] });
-        }
-      }
-      for (let copy = 0; copy < least; copy++) next = this.#counted(part, next);
-      return next;
-    };
-  }
-
   #atom(): Part {
     const assertion = ASSERTIONS[this.#take(/^(?:[$^]|\\[bB<>])/)?.[0] ?? ""];
-    if (assertion !== undefined) return (next) => this.#add({ assertion, next: [next] });
+    if (assertion !== undefined) return this.#automaton.asserting(assertion);
     if (/[*+?{]/.test(this.#source[this.#at])) return (next) => next;
     const char = this.#source[this.#at++];
     if (char === "(") return this.#group();
@@ -251,6 +193,6 @@ export class Regex {
       const matches = test(byte) || (hasOtherCase && test(String.fromCharCode(code ^ 32)));
       bytes[code] = Number(matches !== isNegated);
     }
-    return (next) => this.#add({ bytes, next: [next] });
+    return this.#automaton.reading((byte) => bytes[byte.charCodeAt(0)] === 1);
   }
 }

@@ -1,25 +1,14 @@
-import { pushAll } from "../../../base/arrays.ts";
+/** The regular expressions of `=~`. As in RedisJSON, the syntax is that of Rust, without \p. */
+
+import {
+  type Assertion,
+  Automaton,
+  type Bounds,
+  isWordChar,
+  type Part,
+  type Step,
+} from "../../automaton.ts";
 import { PathError } from "./path.ts";
-
-/*
- * Regular expressions for `=~`. JavaScript's own can take years for a short text, and such a filter
- * may be in a write that every node runs. Here the time grows with the text times the pattern: all
- * ways to match are followed at once (K. Thompson, 1968). The syntax is that of Rust's `regex`,
- * which RedisJSON uses, without \p.
- */
-
-/** Whether a character matches, or how the position is checked. */
-type Test = (char: string) => boolean;
-type Assertion = "start" | "end" | "line start" | "line end" | "word" | "no word";
-
-type Step =
-  | { readonly kind: "char"; readonly test: Test }
-  | { readonly kind: "assert"; readonly assertion: Assertion }
-  | { readonly kind: "split"; readonly to: readonly number[] }
-  | { readonly kind: "match" };
-
-/** Builds a part of the program that continues at the step `next`, and returns its first step. */
-type Part = (next: number) => number;
 
 interface Flags {
   readonly ignoreCase: boolean;
@@ -32,13 +21,15 @@ export const PATTERN_STEPS_MAX = 2000;
 const GROUPS_MAX = 100;
 /** The most characters times steps for one text. */
 const WORK_MAX = 2 ** 28;
-const WORD = /^\w$/;
-const NEWLINE = 10;
+const START: Assertion = (before) => before === undefined;
+const END: Assertion = (_, after) => after === undefined;
+const LINE_START: Assertion = (before) => before === undefined || before === "\n";
+const LINE_END: Assertion = (_, after) => after === undefined || after === "\n";
 const ASSERTIONS: Readonly<Record<string, Assertion>> = {
-  A: "start",
-  z: "end",
-  b: "word",
-  B: "no word",
+  A: START,
+  z: END,
+  b: (before, after) => isWordChar(before) !== isWordChar(after),
+  B: (before, after) => isWordChar(before) === isWordChar(after),
 };
 const CONTROL: Readonly<Record<string, string>> = {
   n: "\n",
@@ -53,7 +44,7 @@ const CONTROL: Readonly<Record<string, string>> = {
 class BadPattern extends Error {}
 
 export class Pattern {
-  readonly #steps: Step[] = [{ kind: "match" }];
+  readonly #automaton = new Automaton((step, index) => this.#count(step, index));
   readonly #text: readonly string[];
   #at = 0;
   #groups = 0;
@@ -61,13 +52,14 @@ export class Pattern {
   #repetitions = 0;
   /** How many repeated parts were built. */
   #copies = 0;
-  readonly #start: number;
+  /** The number of steps, as the limits count them. */
+  #steps = 1;
 
   private constructor(text: string) {
     this.#text = [...text];
     const part = this.#alternatives({ ignoreCase: false, multiLine: false, dotAll: false });
     if (this.#at < this.#text.length) throw new BadPattern();
-    this.#start = part(0);
+    this.#automaton.build(part);
   }
 
   /** Returns undefined for an invalid pattern. */
@@ -82,65 +74,23 @@ export class Pattern {
 
   /** Whether any part of the text matches. */
   isIn(text: string): boolean {
-    if (text.length * this.#steps.length > WORK_MAX) {
+    if (text.length * this.#steps > WORK_MAX) {
       throw new PathError("ERR the pattern and the text of a filter are too long");
     }
-    const chars = [...text];
-    let present: number[] = [];
-    const seen = new Int32Array(this.#steps.length).fill(-1);
-    for (let at = 0; at <= chars.length; at++) {
-      const reached: number[] = [];
-      for (const from of [...present, this.#start]) {
-        if (this.#reach(from, chars, at, seen, reached)) return true;
-      }
-      present = [];
-      for (const index of reached) {
-        const step = this.#steps[index];
-        if (step.kind === "char" && at < chars.length && step.test(chars[at])) {
-          present.push(index - 1);
-        }
-      }
-    }
-    return false;
+    return this.#automaton.isIn([...text]);
   }
 
-  /** Adds the steps that read a character from here on. Returns true at the end of a match. */
-  #reach(
-    from: number,
-    chars: readonly string[],
-    at: number,
-    seen: Int32Array,
-    reached: number[],
-  ): boolean {
-    const waiting = [from];
-    for (let index = waiting.pop(); index !== undefined; index = waiting.pop()) {
-      if (seen[index] === at) continue;
-      seen[index] = at;
-      const step = this.#steps[index];
-      if (step.kind === "match") return true;
-      if (step.kind === "char") reached.push(index);
-      else if (step.kind === "split") pushAll(waiting, step.to);
-      else if (holds(step.assertion, chars, at)) waiting.push(index - 1);
-    }
-    return false;
-  }
-
-  #add(step: Step): number {
-    if (this.#steps.length >= PATTERN_STEPS_MAX) throw new BadPattern();
-    return this.#steps.push(step) - 1;
-  }
-
-  /** Adds a step that continues at `next`. Its predecessor in the program leads there. */
-  #before(next: number, step: Step): number {
-    if (next !== this.#steps.length - 1) this.#add({ kind: "split", to: [next] });
-    return this.#add(step);
+  /** The count decides which patterns a write accepts, so it is the same in every release. */
+  #count({ reads, assertion, next }: Step, index: number): void {
+    const jumps = (reads ?? assertion) !== undefined && next[0] !== index - 1;
+    this.#steps += jumps ? 2 : 1;
+    if (this.#steps > PATTERN_STEPS_MAX) throw new BadPattern();
   }
 
   #alternatives(flags: Flags): Part {
     const parts = [this.#sequence(flags)];
     while (this.#take("|")) parts.push(this.#sequence(flags));
-    if (parts.length === 1) return parts[0];
-    return (next) => this.#add({ kind: "split", to: parts.map((part) => part(next)) });
+    return parts.length === 1 ? parts[0] : this.#automaton.oneOf(parts);
   }
 
   #sequence(flags: Flags): Part {
@@ -188,11 +138,11 @@ export class Pattern {
       case "[":
         return this.#char(this.#charClass(), flags);
       case ".":
-        return this.#one(flags.dotAll ? () => true : (each) => each !== "\n");
+        return this.#automaton.reading(flags.dotAll ? () => true : (each) => each !== "\n");
       case "^":
-        return this.#assert(flags.multiLine ? "line start" : "start");
+        return this.#automaton.asserting(flags.multiLine ? LINE_START : START);
       case "$":
-        return this.#assert(flags.multiLine ? "line end" : "end");
+        return this.#automaton.asserting(flags.multiLine ? LINE_END : END);
       case "\\":
         return this.#escaped(flags);
       case "*":
@@ -221,7 +171,7 @@ export class Pattern {
   #escaped(flags: Flags): Part {
     const char = this.#next();
     const assertion = ASSERTIONS[char];
-    if (assertion !== undefined) return this.#assert(assertion);
+    if (assertion !== undefined) return this.#automaton.asserting(assertion);
     if (/[dwsDWS]/.test(char)) return this.#char("\\" + char, flags);
     return this.#literal(this.#escapedChar(char), flags);
   }
@@ -260,7 +210,7 @@ export class Pattern {
 
   #literal(char: string, flags: Flags): Part {
     if (flags.ignoreCase) return this.#char(quotedChar(char), flags);
-    return this.#one((each) => each === char);
+    return this.#automaton.reading((each) => each === char);
   }
 
   /** One character of a class in JavaScript's syntax, which takes the same time for each. */
@@ -271,15 +221,7 @@ export class Pattern {
     } catch {
       throw new BadPattern();
     }
-    return this.#one((char) => known.test(char));
-  }
-
-  #one(test: Test): Part {
-    return (next) => this.#before(next, { kind: "char", test });
-  }
-
-  #assert(assertion: Assertion): Part {
-    return (next) => this.#before(next, { kind: "assert", assertion });
+    return this.#automaton.reading((char) => known.test(char));
   }
 
   /** Reads `*`, `+`, `?` or `{2,3}` after a part. Lazy ones match the same texts. */
@@ -288,28 +230,13 @@ export class Pattern {
     if (least === 1 && most === 1) return part;
     if (++this.#repetitions > PATTERN_STEPS_MAX) throw new BadPattern();
     this.#take("?");
-    return this.#repeated((next) => {
-      let to = next;
-      if (most === Infinity) {
-        // The loop's split is made first, as the part leads back to it.
-        const targets: number[] = [];
-        to = this.#add({ kind: "split", to: targets });
-        targets.push(next, part(to));
-      } else {
-        for (let i = least; i < most; i++) {
-          to = this.#add({ kind: "split", to: [next, part(to)] });
-        }
-      }
-      for (let i = 0; i < least; i++) {
-        // Also bounds parts without steps.
-        if (++this.#copies > PATTERN_STEPS_MAX) throw new BadPattern();
-        to = part(to);
-      }
-      return to;
-    });
+    return this.#repeated(this.#automaton.repeated(part, [least, most], () => {
+      // Also bounds parts without steps.
+      if ((this.#copies += least) > PATTERN_STEPS_MAX) throw new BadPattern();
+    }));
   }
 
-  #bounds(): readonly [least: number, most: number] {
+  #bounds(): Bounds {
     if (this.#take("*")) return [0, Infinity];
     if (this.#take("+")) return [1, Infinity];
     if (this.#take("?")) return [0, 1];
@@ -344,19 +271,4 @@ function withFlags(flags: Flags, letters: string): Flags {
 /** A character in JavaScript's syntax, inside or outside of a class. */
 function quotedChar(char: string): string {
   return `\\u{${(char.codePointAt(0) as number).toString(16)}}`;
-}
-
-function holds(assertion: Assertion, chars: readonly string[], at: number): boolean {
-  switch (assertion) {
-    case "start":
-      return at === 0;
-    case "end":
-      return at === chars.length;
-    case "line start":
-      return at === 0 || chars[at - 1].charCodeAt(0) === NEWLINE;
-    case "line end":
-      return at === chars.length || chars[at].charCodeAt(0) === NEWLINE;
-  }
-  const isBetween = WORD.test(chars[at - 1] ?? "") !== WORD.test(chars[at] ?? "");
-  return isBetween === (assertion === "word");
 }

@@ -1,0 +1,118 @@
+/**
+ * Matches the regular expressions of ARGREP and of JSONPath, which each have their own syntax.
+ * JavaScript's own can take years for a short text. Here all ways to match are followed at once
+ * (K. Thompson, 1968), so the time grows with the text times the pattern.
+ */
+
+import { pushAll } from "../base/arrays.ts";
+import type { WorkMeter } from "../storage/meters/work_meter.ts";
+
+/** A test of one character. */
+export type CharTest = (char: string) => boolean;
+
+/** A test of the characters before and after a position; undefined at the ends of the text. */
+export type Assertion = (before: string | undefined, after: string | undefined) => boolean;
+
+/** A step with `reads` takes one character. Any other leads on at once, if its assertion holds. */
+export interface Step {
+  readonly reads: CharTest | undefined;
+  readonly assertion: Assertion | undefined;
+  readonly next: number[];
+}
+
+/** Adds the steps of a part that continues at the step `next`, and returns its first step. */
+export type Part = (next: number) => number;
+
+/** How often a part is repeated. `most` may be Infinity. */
+export type Bounds = readonly [least: number, most: number];
+
+/** The step at which a match ends. */
+const MATCH = 0;
+
+export function isWordChar(char: string | undefined): boolean {
+  return char !== undefined && /\w/.test(char);
+}
+
+/** A pattern as steps. Make its parts, `build` the whole one, and then call `isIn`. */
+export class Automaton {
+  readonly #steps: Step[] = [{ reads: undefined, assertion: undefined, next: [] }];
+  readonly #willAdd: ((step: Step, index: number) => void) | undefined;
+  #start = MATCH;
+  /** For each step, the last position of any text at which it was reached. */
+  #reachedAt = new Float64Array(0);
+  #position = 0;
+
+  /** `willAdd` is called before each step is added, and may throw to limit their number. */
+  constructor(willAdd?: (step: Step, index: number) => void) {
+    this.#willAdd = willAdd;
+  }
+
+  reading(reads: CharTest): Part {
+    return (next) => this.#add({ reads, assertion: undefined, next: [next] });
+  }
+
+  asserting(assertion: Assertion): Part {
+    return (next) => this.#add({ reads: undefined, assertion, next: [next] });
+  }
+
+  oneOf(choices: readonly Part[]): Part {
+    return (next) => this.#branch(choices.map((choice) => choice(next)));
+  }
+
+  /** Copies `part` for each repetition. `willCopy` is called before that, and may throw. */
+  repeated(part: Part, [least, most]: Bounds, willCopy?: () => void): Part {
+    return (end) => {
+      willCopy?.();
+      let next = end;
+      if (most === Infinity) {
+        // The loop's branch is made first, as the part leads back to it.
+        next = this.#branch([end]);
+        this.#steps[next].next.push(part(next));
+      } else {
+        for (let copy = least; copy < most; copy++) next = this.#branch([end, part(next)]);
+      }
+      for (let copy = 0; copy < least; copy++) next = part(next);
+      return next;
+    };
+  }
+
+  build(whole: Part): void {
+    this.#start = whole(MATCH);
+    this.#reachedAt = new Float64Array(this.#steps.length);
+  }
+
+  /** Whether any part of a text matches. `work` is charged for the steps that are visited. */
+  isIn(chars: ArrayLike<string>, work?: WorkMeter): boolean {
+    let pending: number[] = [];
+    let before: string | undefined;
+    for (let at = 0; at <= chars.length; at++) {
+      const char = at < chars.length ? chars[at] : undefined;
+      const position = ++this.#position;
+      const following: number[] = [];
+      let visited = 0;
+      pending.push(this.#start);
+      for (let index; (index = pending.pop()) !== undefined; visited++) {
+        if (index === MATCH) return true;
+        if (this.#reachedAt[index] === position) continue;
+        this.#reachedAt[index] = position;
+        const { reads, assertion, next } = this.#steps[index];
+        if (reads !== undefined) {
+          if (char !== undefined && reads(char)) following.push(next[0]);
+        } else if (assertion?.(before, char) !== false) pushAll(pending, next);
+      }
+      work?.spend(visited / 4);
+      pending = following;
+      before = char;
+    }
+    return false;
+  }
+
+  #branch(next: number[]): number {
+    return this.#add({ reads: undefined, assertion: undefined, next });
+  }
+
+  #add(step: Step): number {
+    this.#willAdd?.(step, this.#steps.length);
+    return this.#steps.push(step) - 1;
+  }
+}
