@@ -4,7 +4,7 @@ import { type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import type { DataContext } from "../data_context.ts";
 import { globMatches } from "../glob.ts";
-import { optionName } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
 import { arrayAt, before, indexReply, parseIndex, refuse } from "./indexes.ts";
 import { parseLimit } from "./query.ts";
 import { Regex } from "./regex.ts";
@@ -42,22 +42,24 @@ export function argrep(context: DataContext, argv: readonly Bytes[]): Reply {
   const bounds = [parseBound(argv[2]), parseBound(argv[3])];
   const predicates: (readonly [kind: string, text: Bytes])[] = [];
   let [needsAll, withValues, ignoresCase, limit] = [false, false, false, Infinity];
-  for (let at = 4; at < argv.length; at++) {
-    const name = optionName(argv[at]);
-    if (name === "and" || name === "or") needsAll = name === "and";
-    else if (name === "withvalues") withValues = true;
-    else if (name === "nocase") ignoresCase = true;
-    else if (++at === argv.length || !/^(limit|exact|match|glob|re)$/.test(name)) {
-      return SYNTAX_ERROR;
-    } else if (name === "limit") limit = parseLimit(argv[at]);
-    else if (predicates.push([name, argv[at]]) > PREDICATES_MAX) {
-      refuse(`too many predicates, maximum is ${PREDICATES_MAX}`);
-    } else if (name === "re") {
-      if (argv[at].length > REGEX_BYTES_MAX) {
+  for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
+    const { name } = parser;
+    if (parser.accept("and")) needsAll = true;
+    else if (parser.accept("or")) needsAll = false;
+    else if (parser.accept("withvalues")) withValues = true;
+    else if (parser.accept("nocase")) ignoresCase = true;
+    else if (parser.accept("limit", 1)) limit = parseLimit(parser.take());
+    else if (/^(exact|match|glob|re)$/.test(name) && parser.accept(name, 1)) {
+      const text = parser.take();
+      if (predicates.push([name, text]) > PREDICATES_MAX) {
+        refuse(`too many predicates, maximum is ${PREDICATES_MAX}`);
+      }
+      if (name !== "re") continue;
+      if (text.length > REGEX_BYTES_MAX) {
         refuse(`regular expression is too long, maximum is ${REGEX_BYTES_MAX} bytes`);
       }
-      context.take(argv[at].length * STEP_BYTES);
-    }
+      context.take(text.length * STEP_BYTES);
+    } else return SYNTAX_ERROR;
   }
   if (predicates.length === 0) return SYNTAX_ERROR;
   const { work } = context.ops;

@@ -16,7 +16,8 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { type FoundKey, READS, READS_AND_WRITES } from "../found_key.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 import { readPart, writePart } from "../strings/parts.ts";
 import { STRING_BYTES_MAX, TOO_LONG } from "../strings/ranges.ts";
 import { verbatim } from "../rewrite.ts";
@@ -110,28 +111,23 @@ function bitfieldRo(context: DataContext, argv: readonly Bytes[]): Reply {
 function parseOperations(argv: readonly Bytes[]): Operation[] | ErrorReply {
   const operations: Operation[] = [];
   let overflow: Overflow = "wrap";
-  let index = 2;
-  while (index < argv.length) {
-    const name = optionName(argv[index]);
-    const left = argv.length - index - 1;
-    if (name === "overflow" && left >= 1) {
-      const word = optionName(argv[index + 1]);
+  for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
+    if (parser.accept("overflow", 1)) {
+      const word = parser.takeName();
       if (word !== "wrap" && word !== "sat" && word !== "fail") return INVALID_OVERFLOW;
       overflow = word;
-      index += 2;
       continue;
     }
-    if (!((name === "get" && left >= 2) || ((name === "set" || name === "incrby") && left >= 3))) {
-      return SYNTAX_ERROR;
-    }
-    const type = parseType(argv[index + 1]);
+    const { name } = parser;
+    if (name !== "get" && name !== "set" && name !== "incrby") return SYNTAX_ERROR;
+    if (!parser.accept(name, name === "get" ? 2 : 3)) return SYNTAX_ERROR;
+    const type = parseType(parser.take());
     if (type instanceof ErrorReply) return type;
-    const offset = parseBitOffset(argv[index + 2], type.bits);
+    const offset = parseBitOffset(parser.take(), type.bits);
     if (offset instanceof ErrorReply) return offset;
-    const operand = name === "get" ? 0 : parseInt64(argv[index + 3]);
+    const operand = name === "get" ? 0 : parseInt64(parser.take());
     if (operand === undefined) return NOT_INTEGER;
     operations.push({ name, ...type, offset, operand: BigInt(operand), overflow });
-    index += name === "get" ? 3 : 4;
   }
   return operations;
 }
@@ -204,11 +200,9 @@ function toReply(value: bigint): Reply {
 /** The key of the request. BITFIELD writes the key unless all operations are GET. */
 function bitfieldKeys(argv: readonly Bytes[]): readonly FoundKey[] {
   const key = argv[1];
-  for (let i = 2; i < argv.length; i++) {
-    const left = argv.length - i - 1;
-    const operation = optionName(argv[i]);
-    if (operation === "get" && left >= 2) i += 2;
-    else if (operation === "overflow" && left >= 1) i++;
+  for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
+    if (parser.accept("get", 2)) parser.skip(2);
+    else if (parser.accept("overflow", 1)) parser.skip();
     else return [{ key, flags: READS_AND_WRITES }];
   }
   return [{ key, flags: READS }];

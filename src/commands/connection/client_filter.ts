@@ -4,6 +4,7 @@ import { databaseNumber } from "../../storage/databases.ts";
 import type { ClientView } from "../client_view.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { ageSecondsOf, flagsOf, idleSecondsOf, parseClientType } from "./client_info.ts";
 
@@ -82,20 +83,19 @@ export function parseClientFilter(
 ): ClientFilter | ErrorReply {
   const filters = new Map<string, ClientFilter>();
   if (skipsMe) filters.set("skipme", (client) => client.id !== context.client.id);
-  for (let at = 2; at < argv.length;) {
-    const option = optionName(argv[at++]);
+  for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
+    const option = parser.takeName();
     const name = option.replace(/^not-/, "");
-    if (at === argv.length) return SYNTAX_ERROR;
+    if (parser.isDone) return SYNTAX_ERROR;
     let filter: ClientFilter | ErrorReply;
     if (name === "id") {
-      const ids = leadingIntegers(argv, at);
+      const ids = takeIntegers(parser);
       if (ids.length === 0 || ids.some((id) => id < 1)) return ID_NOT_POSITIVE;
       const wanted = new Set(ids);
       filter = (client) => wanted.has(client.id);
-      at += ids.length;
     } else {
       const parse = PROPERTIES.get(name) ?? OTHER_OPTIONS.get(option);
-      filter = parse?.(argv[at++], context, option.toUpperCase()) ?? SYNTAX_ERROR;
+      filter = parse?.(parser.take(), context, option.toUpperCase()) ?? SYNTAX_ERROR;
     }
     if (filter instanceof ErrorReply) return filter;
     const matches = filter;
@@ -105,11 +105,9 @@ export function parseClientFilter(
   return (client) => all.every((filter) => filter(client));
 }
 
-function leadingIntegers(argv: readonly Bytes[], from: number): number[] {
+function takeIntegers(parser: OptionParser): number[] {
   const integers: number[] = [];
-  for (let at = from; at < argv.length; at++) {
-    const integer = parseOffset(argv[at]);
-    if (integer === undefined) break;
+  for (let integer; (integer = parseOffset(parser.word)) !== undefined; parser.skip()) {
     integers.push(integer);
   }
   return integers;

@@ -19,7 +19,8 @@ import type { Command } from "../command.ts";
 import { localCommand } from "../define_local.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
-import { optionName, parseInt32, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseInt32, parseOffset } from "../parse.ts";
 import { redactRange } from "../redact.ts";
 import { MODULE_LIST } from "../server/module.ts";
 
@@ -117,17 +118,12 @@ function greeting({ client, node }: LocalContext): Reply {
 function parseHelloOptions(argv: readonly Bytes[]): { login?: Login; name?: Bytes } | ErrorReply {
   let login: Login | undefined;
   let name: Bytes | undefined;
-  for (let i = 2; i < argv.length; i++) {
-    const option = optionName(argv[i]);
-    const more = argv.length - 1 - i;
-    if (option === "auth" && more >= 2) {
-      login = [argv[++i], argv[++i]];
-    } else if (option === "setname" && more >= 1) {
-      name = argv[++i];
+  for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
+    if (parser.accept("auth", 2)) login = [parser.take(), parser.take()];
+    else if (parser.accept("setname", 1)) {
+      name = parser.take();
       if (!isClientAttribute(name)) return INVALID_CLIENT_NAME;
-    } else {
-      return errQuoting(`Syntax error in HELLO option '${quoted(argv[i])}'`);
-    }
+    } else return errQuoting(`Syntax error in HELLO option '${quoted(parser.word)}'`);
   }
   return { login, name };
 }

@@ -5,6 +5,7 @@ import { SetReply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { Subcommand } from "../define_local.ts";
 import type { LocalContext, NodeView } from "../local_context.ts";
 import type { ClientView } from "../client_view.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import type { TrackingOptions } from "./tracking_view.ts";
 
@@ -28,24 +29,21 @@ function parseOptions(node: NodeView, argv: readonly Bytes[]): TrackingOptions |
   let redirect = 0;
   const flags = { bcast: false, optin: false, optout: false, noloop: false };
   const prefixes: Bytes[] = [];
-  for (let i = 3; i < argv.length; i++) {
-    const option = optionName(argv[i]);
-    const hasMore = i + 1 < argv.length;
-    if (option === "redirect" && hasMore) {
+  for (const parser = new OptionParser(argv, 3); !parser.isDone;) {
+    if (parser.accept("redirect", 1)) {
       if (redirect !== 0) return err("A client can only redirect to a single other client");
-      const id = parseOffset(argv[++i]);
+      const id = parseOffset(parser.take());
       if (id === undefined) return NOT_INTEGER;
       redirect = id;
       if (node.client(id) === undefined) {
         return err("The client ID you want redirect to does not exist");
       }
-    } else if (option === "prefix" && hasMore) {
-      prefixes.push(argv[++i]);
-    } else if (Object.hasOwn(flags, option)) {
-      flags[option as keyof typeof flags] = true;
-    } else {
-      return SYNTAX_ERROR;
-    }
+    } else if (parser.accept("prefix", 1)) prefixes.push(parser.take());
+    else if (parser.accept("bcast")) flags.bcast = true;
+    else if (parser.accept("optin")) flags.optin = true;
+    else if (parser.accept("optout")) flags.optout = true;
+    else if (parser.accept("noloop")) flags.noloop = true;
+    else return SYNTAX_ERROR;
   }
   return { ...flags, redirect, prefixes };
 }

@@ -4,6 +4,7 @@ import { err, ErrorReply, MapReply, type Reply, SYNTAX_ERROR } from "../../resp/
 import type { DataContext } from "../data_context.ts";
 import { errQuoting, unknownSubcommandOrArity } from "../help.ts";
 import { INVALID_SLOT } from "../keys/flush_slots.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName, parseOffset } from "../parse.ts";
 
 const NO_METRIC = err("Unrecognized sort metric for ORDERBY.");
@@ -51,14 +52,14 @@ function parseOrder(argv: readonly Bytes[]): Choice | ErrorReply {
   if (optionName(argv[3]) !== "key-count") return NO_METRIC;
   let limit: number | undefined;
   let sign: 1 | -1 | undefined;
-  for (let at = 4; at < argv.length; at++) {
-    const name = optionName(argv[at]);
-    if (name === "limit" && at + 1 < argv.length) {
-      const value = parseOffset(argv[++at]) ?? 0;
+  for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
+    const { name } = parser;
+    if (parser.accept("limit", 1)) {
+      const value = parseOffset(parser.take()) ?? 0;
       if (value < 1 || value > SLOTS) return BAD_LIMIT;
       if (limit !== undefined) return TWICE;
       limit = value;
-    } else if (name === "asc" || name === "desc") {
+    } else if (parser.accept("asc") || parser.accept("desc")) {
       if (sign !== undefined) return TWICE;
       sign = name === "asc" ? 1 : -1;
     } else return SYNTAX_ERROR;

@@ -9,7 +9,7 @@ import { formatHumanDouble } from "../numbers/format_float.ts";
 import { parsePosition, parseUnit } from "./arguments.ts";
 import { distanceMeters } from "./distance.ts";
 import { geohashText, type Position, positionOf, scoreOf } from "./geohash.ts";
-import { optionName } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
 import { addMembers } from "../sorted_sets/members.ts";
 import { verbatim } from "../rewrite.ts";
 import { formatShortDouble } from "../numbers/double.ts";
@@ -17,13 +17,14 @@ import { formatShortDouble } from "../numbers/double.ts";
 /** GEOADD key [NX|XX] [CH] longitude latitude member [longitude latitude member ...] */
 function geoadd(context: DataContext, argv: readonly Bytes[]): Reply {
   const options = { nx: false, xx: false, gt: false, lt: false, ch: false, incr: false };
-  let first = 2;
-  for (; first < argv.length; first++) {
-    const name = optionName(argv[first]);
-    if (name !== "nx" && name !== "xx" && name !== "ch") break;
-    options[name] = true;
+  const parser = new OptionParser(argv, 2);
+  for (;;) {
+    if (parser.accept("nx")) options.nx = true;
+    else if (parser.accept("xx")) options.xx = true;
+    else if (parser.accept("ch")) options.ch = true;
+    else break;
   }
-  const count = argv.length - first;
+  const { at: first, left: count } = parser;
   if (count % 3 !== 0 || (options.nx && options.xx)) return SYNTAX_ERROR;
   const scores: number[] = [];
   for (let i = first; i < argv.length; i += 3) {

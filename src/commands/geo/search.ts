@@ -10,6 +10,7 @@ import { formatDistance, memberPosition, positionReply } from "./positions.ts";
 import { parseBox, parsePosition, parseRadius, type ShapeSize } from "./arguments.ts";
 import { distanceInside, distanceMeters } from "./distance.ts";
 import { type Position, positionOf, type Shape, spansOf, spansOfPolygon } from "./geohash.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { partialSort } from "../sort/partial_sort.ts";
 import { storeSortedSet } from "../sorted_sets/store.ts";
@@ -130,33 +131,34 @@ function parseOptions(
   request: Request,
   version: number,
 ): ErrorReply | undefined {
-  let i = form.fixed === "position" ? 6 : form.fixed === "member" ? 5 : form.stores ? 3 : 2;
-  while (i < argv.length) {
-    const name = optionName(argv[i]);
-    const left = argv.length - i - 1;
-    if (name === "withdist") request.withDist = true;
-    else if (name === "withhash") request.withHash = true;
-    else if (name === "withcoord") request.withCoord = true;
-    else if (name === "any") request.any = true;
-    else if (name === "asc" || name === "desc") request.order = name;
-    else if (name === "count" && left > 0) {
-      const count = parseOffset(argv[++i]);
+  const first = form.fixed === "position" ? 6 : form.fixed === "member" ? 5 : form.stores ? 3 : 2;
+  for (const parser = new OptionParser(argv, first); !parser.isDone;) {
+    const { name } = parser;
+    if (parser.accept("withdist")) request.withDist = true;
+    else if (parser.accept("withhash")) request.withHash = true;
+    else if (parser.accept("withcoord")) request.withCoord = true;
+    else if (parser.accept("any")) request.any = true;
+    else if (parser.accept("asc")) request.order = "asc";
+    else if (parser.accept("desc")) request.order = "desc";
+    else if (parser.accept("count", 1)) {
+      const count = parseOffset(parser.take());
       if (count === undefined) return NOT_INTEGER;
       if (count <= 0) return COUNT_NOT_POSITIVE;
       request.count = count;
-    } else if ((name === "store" || name === "storedist") && form.stores === "option" && left > 0) {
-      request.storeKey = argv[++i];
+    } else if (
+      form.stores === "option" && (parser.accept("store", 1) || parser.accept("storedist", 1))
+    ) {
+      request.storeKey = parser.take();
       request.storeDistance = name === "storedist";
-    } else if (name === "storedist" && form.stores === "first") request.storeDistance = true;
+    } else if (form.stores === "first" && parser.accept("storedist")) request.storeDistance = true;
     else {
       const words = form.fixed === undefined
-        ? parseShapeOption(argv, i, zset, request, version)
+        ? parseShapeOption(argv, parser.at, zset, request, version)
         : 0;
       if (words instanceof ErrorReply) return words;
       if (words === 0) return SYNTAX_ERROR;
-      i += words - 1;
+      parser.skip(words);
     }
-    i++;
   }
   return undefined;
 }
@@ -310,9 +312,9 @@ function storePoints(
 /** The searched key, and the destination of STORE or STOREDIST. */
 function georadiusKeys(argv: readonly Bytes[]): readonly FoundKey[] {
   let target: Bytes | undefined;
-  for (let i = 5; i < argv.length - 1; i++) {
-    const option = optionName(argv[i]);
-    if (option === "store" || option === "storedist") target = argv[++i];
+  for (const parser = new OptionParser(argv, 5); !parser.isDone;) {
+    if (parser.accept("store", 1) || parser.accept("storedist", 1)) target = parser.take();
+    else parser.skip();
   }
   return sourceAndTarget(argv[1], target);
 }

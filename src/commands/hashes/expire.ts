@@ -16,6 +16,7 @@ import {
   PXAT,
 } from "../keys/expiry_time.ts";
 import { findField } from "./living_field.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName, parseInt32, parseOffset } from "../parse.ts";
 import { rewriteExpiries } from "./rewrites.ts";
 import { errQuoting, quoted } from "../help.ts";
@@ -93,20 +94,16 @@ interface ExpireRequest {
 function parseExpire(argv: readonly Bytes[]): ExpireRequest | ErrorReply {
   const conditions = new Set<string>();
   let fields: readonly Bytes[] | undefined;
-  for (let at = 3; at < argv.length; at++) {
-    const name = optionName(argv[at]);
-    if (CONDITIONS.has(name)) {
-      conditions.add(name);
-      continue;
-    }
-    if (name !== "fields") return unknownArgument(argv[at]);
-    if (fields !== undefined) return REPEATED_FIELDS;
-    if (at + 2 >= argv.length) return FIELDS_INCOMPLETE;
-    const count = parseInt32(argv[++at]);
-    if (count instanceof ErrorReply || count < 1) return FIELDS_ABOVE_ZERO;
-    if (at + count >= argv.length) return WRONG_NUMBER;
-    fields = argv.slice(at + 1, at + 1 + count);
-    at += count;
+  for (const parser = new OptionParser(argv, 3); !parser.isDone;) {
+    if (CONDITIONS.has(parser.name)) conditions.add(parser.takeName());
+    else if (parser.accept("fields")) {
+      if (fields !== undefined) return REPEATED_FIELDS;
+      if (parser.left < 2) return FIELDS_INCOMPLETE;
+      const count = parseInt32(parser.take());
+      if (count instanceof ErrorReply || count < 1) return FIELDS_ABOVE_ZERO;
+      if (count > parser.left) return WRONG_NUMBER;
+      fields = parser.takeMany(count);
+    } else return unknownArgument(parser.word);
   }
   if (fields === undefined) return MISSING_FIELDS;
   return conditions.size > 1 ? SEVERAL_CONDITIONS : { condition: [...conditions][0], fields };

@@ -14,7 +14,8 @@ import {
   WRONG_NUMBER,
 } from "./expire.ts";
 import { findField } from "./living_field.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 import { rewriteExpiries, rewriteSetFields } from "./rewrites.ts";
 
 export const UNITS: ReadonlyMap<string, ExpiryUnit> = new Map([
@@ -79,8 +80,9 @@ export function parseOptions(
     keyCondition: undefined,
     fields: undefined,
   };
-  for (let at = 2; at < argv.length; at++) {
-    const name = optionName(argv[at]);
+  for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
+    const { word } = parser;
+    const name = parser.takeName();
     const unit = UNITS.get(name);
     if (unit !== undefined || name === (pairs ? "keepttl" : "persist")) {
       if (options.keep || options.expireAtMs !== undefined) {
@@ -90,8 +92,8 @@ export function parseOptions(
         options.keep = true;
         continue;
       }
-      if (++at === argv.length) return MISSING_TIME;
-      const expireAtMs = fieldExpiry(context, argv[at], unit, command);
+      if (parser.isDone) return MISSING_TIME;
+      const expireAtMs = fieldExpiry(context, parser.take(), unit, command);
       if (expireAtMs instanceof ErrorReply) return expireAtMs;
       options.expireAtMs = expireAtMs;
     } else if (pairs && (name === "fnx" || name === "fxx")) {
@@ -102,16 +104,13 @@ export function parseOptions(
       options.keyCondition = name;
     } else if (name === "fields") {
       if (options.fields !== undefined) return REPEATED_FIELDS;
-      if (at + 1 === argv.length) return wrongArity(command);
-      const count = parseOffset(argv[at + 1]);
+      if (parser.isDone) return wrongArity(command);
+      const count = parseOffset(parser.take());
       if (count === undefined || count < 1 || count >= 2 ** 31) return BAD_COUNT;
-      const end = at + 2 + count * (pairs ? 2 : 1);
-      if (end > argv.length) return WRONG_NUMBER;
-      options.fields = argv.slice(at + 2, end);
-      at = end - 1;
-    } else {
-      return unknownArgument(argv[at]);
-    }
+      const words = count * (pairs ? 2 : 1);
+      if (words > parser.left) return WRONG_NUMBER;
+      options.fields = parser.takeMany(words);
+    } else return unknownArgument(word);
   }
   return options.fields === undefined ? MISSING_FIELDS : options;
 }

@@ -6,7 +6,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand } from "../define.ts";
 import { formatShortDouble } from "../numbers/double.ts";
-import { optionName } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
 import {
   answering,
   eachReply,
@@ -32,16 +32,14 @@ interface GetOptions {
 function parseGet(argv: readonly Bytes[]): GetOptions {
   const layout = { ...COMPACT };
   const paths: Bytes[] = [];
-  for (let at = 2; at < argv.length; at++) {
-    const name = optionName(argv[at]);
+  for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
+    const { name } = parser;
     if (name === "indent" || name === "newline" || name === "space") {
-      if (at + 1 === argv.length) throw new Refusal(wrongArity("json.get"));
-      layout[name] = argv[++at];
-    } else if (name === "format") {
-      if (optionName(argv[++at] ?? "") !== "string") throw new Refusal(WRONG_FORMAT);
-    } else if (name !== "noescape") {
-      paths.push(argv[at]);
-    }
+      if (!parser.accept(name, 1)) throw new Refusal(wrongArity("json.get"));
+      layout[name] = parser.take();
+    } else if (parser.accept("format")) {
+      if (!parser.accept("string")) throw new Refusal(WRONG_FORMAT);
+    } else if (!parser.accept("noescape")) paths.push(parser.take());
   }
   return { layout, paths: paths.length === 0 ? ["."] : paths };
 }

@@ -7,7 +7,7 @@ import { copyValue, heldBytesOf, JsonObject, type JsonValue } from "../../storag
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
-import { optionName } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
 import {
   announce,
   answering,
@@ -97,19 +97,14 @@ const PACKINGS: readonly string[] = ["bf16", "fp16", "fp32", "fp64"];
 function conditionOf({ version }: DataContext, argv: readonly Bytes[]): string {
   const hasHints = version >= SINCE.moduleArguments;
   let condition = "";
-  for (let at = 4; at < argv.length; at++) {
-    const name = optionName(argv[at]);
-    if ((name === "nx" || name === "xx") && condition === "") {
-      condition = name;
-    } else if (!hasHints || at + 1 === argv.length) {
-      throw new Refusal(SYNTAX_ERROR);
-    } else if (name === "format") {
-      if (!["JSON", "STRING"].includes(argv[++at])) throw new Refusal(err("wrong format"));
-    } else if (name === "fpha") {
-      if (!PACKINGS.includes(optionName(argv[++at]))) throw new Refusal(err("invalid FPHA type"));
-    } else {
-      throw new Refusal(SYNTAX_ERROR);
-    }
+  for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
+    if (condition === "" && parser.accept("nx")) condition = "nx";
+    else if (condition === "" && parser.accept("xx")) condition = "xx";
+    else if (hasHints && parser.accept("format", 1)) {
+      if (!["JSON", "STRING"].includes(parser.take())) throw new Refusal(err("wrong format"));
+    } else if (hasHints && parser.accept("fpha", 1)) {
+      if (!PACKINGS.includes(parser.takeName())) throw new Refusal(err("invalid FPHA type"));
+    } else throw new Refusal(SYNTAX_ERROR);
   }
   return condition;
 }

@@ -15,6 +15,7 @@ import type { DataContext } from "../data_context.ts";
 import { KEY_TYPES } from "../../storage/types.ts";
 import { moduleType } from "../module_types.ts";
 import { ALL_KEYS, FIRST_KEY, readCommand, TWO_KEYS, writeCommand } from "../define.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName, parseInt32 } from "../parse.ts";
 import { verbatim } from "../rewrite.ts";
 import { legacyFirstLivingKey } from "./legacy.ts";
@@ -97,17 +98,13 @@ function renameKey(context: DataContext, from: Bytes, to: Bytes): void {
 function copy(context: DataContext, argv: readonly Bytes[]): Reply {
   let toDb = context.db;
   let replace = false;
-  for (let index = 3; index < argv.length; index++) {
-    const option = optionName(argv[index]);
-    if (option === "replace") {
-      replace = true;
-    } else if (option === "db" && index + 1 < argv.length) {
-      const parsed = parseDb(context, argv[++index]);
+  for (const parser = new OptionParser(argv, 3); !parser.isDone;) {
+    if (parser.accept("replace")) replace = true;
+    else if (parser.accept("db", 1)) {
+      const parsed = parseDb(context, parser.take());
       if (parsed instanceof ErrorReply) return parsed;
       toDb = parsed;
-    } else {
-      return SYNTAX_ERROR;
-    }
+    } else return SYNTAX_ERROR;
   }
   if (toDb === context.db && argv[1] === argv[2]) return SAME_OBJECT;
   const record = context.find(argv[1]);

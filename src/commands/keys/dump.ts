@@ -8,7 +8,8 @@ import type { DataContext } from "../data_context.ts";
 import { dataType, shiftTimes } from "../data_types.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { expiryTimeMs, PXAT } from "./expiry_time.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { SINCE } from "../../state_versions.ts";
 import { crc64 } from "../rdb/crc64.ts";
@@ -146,18 +147,21 @@ interface RestoreOptions {
 function parseOptions(argv: readonly Bytes[]): RestoreOptions | ErrorReply {
   const options: RestoreOptions = { replace: false, absolute: false, use: undefined };
   let usage: string | undefined;
-  for (let i = 4; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    if (name === "replace") options.replace = true;
-    else if (name === "absttl") options.absolute = true;
-    else if (name === "idletime" || name === "freq") {
-      if (i + 1 === argv.length || (usage ?? name) !== name) return SYNTAX_ERROR;
-      usage = name;
-      const number = parseOffset(argv[++i]);
-      if (number === undefined) return NOT_INTEGER;
-      if (name === "idletime" && number < 0) return NEGATIVE_IDLE_TIME;
-      if (name === "freq" && (number < 0 || number > 255)) return NO_FREQUENCY;
-      options.use = name === "freq" ? { uses: number } : { idleS: number };
+  for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
+    if (parser.accept("replace")) options.replace = true;
+    else if (parser.accept("absttl")) options.absolute = true;
+    else if (usage !== "freq" && parser.accept("idletime", 1)) {
+      usage = "idletime";
+      const idleS = parseOffset(parser.take());
+      if (idleS === undefined) return NOT_INTEGER;
+      if (idleS < 0) return NEGATIVE_IDLE_TIME;
+      options.use = { idleS };
+    } else if (usage !== "idletime" && parser.accept("freq", 1)) {
+      usage = "freq";
+      const uses = parseOffset(parser.take());
+      if (uses === undefined) return NOT_INTEGER;
+      if (uses < 0 || uses > 255) return NO_FREQUENCY;
+      options.use = { uses };
     } else return SYNTAX_ERROR;
   }
   return options;

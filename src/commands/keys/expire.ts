@@ -17,7 +17,7 @@ import {
   PXAT,
 } from "./expiry_time.ts";
 import { errQuoting, quoted } from "../help.ts";
-import { optionName } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
 import { verbatim } from "../rewrite.ts";
 
 const NX_CONFLICT = err("NX and XX, GT or LT options at the same time are not compatible");
@@ -74,23 +74,12 @@ const NO_CONDITION: Readonly<Condition> = { nx: false, xx: false, gt: false, lt:
 
 function parseCondition(argv: readonly Bytes[]): Condition | ErrorReply {
   const condition: Condition = { ...NO_CONDITION };
-  for (let index = 3; index < argv.length; index++) {
-    switch (optionName(argv[index])) {
-      case "nx":
-        condition.nx = true;
-        break;
-      case "xx":
-        condition.xx = true;
-        break;
-      case "gt":
-        condition.gt = true;
-        break;
-      case "lt":
-        condition.lt = true;
-        break;
-      default:
-        return errQuoting(`Unsupported option ${quoted(argv[index])}`);
-    }
+  for (const parser = new OptionParser(argv, 3); !parser.isDone;) {
+    if (parser.accept("nx")) condition.nx = true;
+    else if (parser.accept("xx")) condition.xx = true;
+    else if (parser.accept("gt")) condition.gt = true;
+    else if (parser.accept("lt")) condition.lt = true;
+    else return errQuoting(`Unsupported option ${quoted(parser.word)}`);
   }
   if (condition.nx && (condition.xx || condition.gt || condition.lt)) return NX_CONFLICT;
   return condition.gt && condition.lt ? GT_LT_CONFLICT : condition;

@@ -8,7 +8,8 @@ import type { DataContext } from "../data_context.ts";
 import { dataType, type MemoryEstimate } from "../data_types.ts";
 import { readCommand, SUBCOMMAND_KEY } from "../define.ts";
 import { helpReply } from "../help.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 import { EMBEDDED_BYTES_MAX, encodingOf } from "./encoding.ts";
 
 const NO_LFU = err(
@@ -65,9 +66,9 @@ function refcount(context: DataContext, argv: readonly Bytes[]): Reply {
 /** MEMORY USAGE key [SAMPLES count] */
 function memoryUsageOf(context: DataContext, argv: readonly Bytes[]): Reply {
   let samples = SAMPLES_DEFAULT;
-  for (let index = 3; index < argv.length; index += 2) {
-    if (optionName(argv[index]) !== "samples" || index + 1 === argv.length) return SYNTAX_ERROR;
-    const count = parseOffset(argv[index + 1]);
+  for (const parser = new OptionParser(argv, 3); !parser.isDone;) {
+    if (!parser.accept("samples", 1)) return SYNTAX_ERROR;
+    const count = parseOffset(parser.take());
     if (count === undefined) return NOT_INTEGER;
     if (count < 0) return SYNTAX_ERROR;
     samples = count;

@@ -8,7 +8,8 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { readCommand } from "../define.ts";
 import { globMatches, literalsOf, matchesAll } from "../glob.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 import { COUNT_MAX, cursorOf, pageCount, positionOf } from "./scan_cursor.ts";
 import { nameAfter } from "../../storage/keys/key_names.ts";
 import { parseInt64 } from "../../base/int64.ts";
@@ -198,34 +199,24 @@ export function parseScanOptions(
     withTypes: false,
     namesOnly: false,
   };
-  for (let index = start; index < argv.length; index += 2) {
-    if (typed && optionName(argv[index]) === "withtype") {
-      options.withTypes = true;
-      index--;
-      continue;
-    }
-    const name = optionName(argv[index]);
-    if (name === "novalues" || (name === "noscores" && over === "zset")) {
-      if (name === "novalues" && over !== "hash") return NOT_OF_HASH;
-      options.namesOnly = true;
-      index--;
-      continue;
-    }
-    if (index + 1 === argv.length) return SYNTAX_ERROR;
-    const value = argv[index + 1];
-    if (name === "count") {
-      const count = parseOffset(value);
+  for (const parser = new OptionParser(argv, start); !parser.isDone;) {
+    if (parser.accept("count", 1)) {
+      const count = parseOffset(parser.take());
       if (count === undefined) return NOT_INTEGER;
       if (count < 1) return SYNTAX_ERROR;
       options.count = Math.min(count, COUNT_MAX);
-    } else if (name === "match") {
-      options.pattern = matchesAll(value) ? undefined : value;
-    } else if (name === "type" && typed) {
-      const name = optionName(value);
+    } else if (parser.accept("match", 1)) {
+      const pattern = parser.take();
+      options.pattern = matchesAll(pattern) ? undefined : pattern;
+    } else if (typed && parser.accept("type", 1)) {
+      const name = parser.takeName();
       options.type = KEY_TYPES.find((type) => type.toLowerCase() === name) ?? name;
-    } else {
-      return SYNTAX_ERROR;
-    }
+    } else if (typed && parser.accept("withtype")) options.withTypes = true;
+    else if (parser.accept("novalues")) {
+      if (over !== "hash") return NOT_OF_HASH;
+      options.namesOnly = true;
+    } else if (over === "zset" && parser.accept("noscores")) options.namesOnly = true;
+    else return SYNTAX_ERROR;
   }
   return options;
 }

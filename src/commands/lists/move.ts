@@ -5,6 +5,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { ifMissing, TWO_KEYS, writeCommand } from "../define.ts";
 import { notifyPop, notifyPush, popMany } from "./elements.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName, parseAtLeast } from "../parse.ts";
 import { rewriteMultiPop, verbatim } from "../rewrite.ts";
 import { putBackMultiPop } from "../put_back.ts";
@@ -85,16 +86,11 @@ export function parseMultiPop(argv: readonly Bytes[], at: number): MultiPop | Er
   if (endAt >= argv.length) return SYNTAX_ERROR;
   const end = parseEnd(argv[endAt]);
   if (end instanceof ErrorReply) return end;
-  let count: number | undefined;
-  for (let i = endAt + 1; i < argv.length; i += 2) {
-    if (count !== undefined || optionName(argv[i]) !== "count" || i + 1 === argv.length) {
-      return SYNTAX_ERROR;
-    }
-    const parsed = parseAtLeast(1, argv[i + 1], COUNT_NOT_POSITIVE);
-    if (parsed instanceof ErrorReply) return parsed;
-    count = parsed;
-  }
-  return { keys: argv.slice(at + 1, endAt), end, count: count ?? 1 };
+  const parser = new OptionParser(argv, endAt + 1);
+  const count = parser.accept("count", 1) ? parseAtLeast(1, parser.take(), COUNT_NOT_POSITIVE) : 1;
+  if (count instanceof ErrorReply) return count;
+  if (!parser.isDone) return SYNTAX_ERROR;
+  return { keys: argv.slice(at + 1, endAt), end, count };
 }
 
 /** Pops from the first list that exists. Returns the reply of LMPOP. */

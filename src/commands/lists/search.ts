@@ -4,7 +4,8 @@ import type { ListOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand } from "../define.ts";
-import { optionName, parseAtLeast, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseAtLeast, parseOffset } from "../parse.ts";
 
 const RANK_ZERO = err(
   "RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
@@ -27,26 +28,24 @@ interface Search {
 
 function parseSearch(argv: readonly Bytes[]): Search | ErrorReply {
   const search: Search = { rank: 1, count: undefined, maxLength: 0 };
-  for (let i = 3; i < argv.length; i += 2) {
-    if (i + 1 === argv.length) return SYNTAX_ERROR;
-    const name = optionName(argv[i]);
-    if (name === "rank") {
-      const rank = parseOffset(argv[i + 1]);
+  for (const parser = new OptionParser(argv, 3); !parser.isDone;) {
+    if (parser.accept("rank", 1)) {
+      const text = parser.take();
+      const rank = parseOffset(text);
       if (rank === undefined) return NOT_INTEGER;
       if (rank === 0) return RANK_ZERO;
       // -2^63 has no positive counterpart. It is checked as text because `rank` is rounded.
-      if (argv[i + 1] === "-9223372036854775808") return RANK_OUT_OF_RANGE;
+      if (text === "-9223372036854775808") return RANK_OUT_OF_RANGE;
       search.rank = rank;
-    } else if (name === "count" || name === "maxlen") {
-      const isCount = name === "count";
-      const error = isCount ? COUNT_NEGATIVE : MAXLEN_NEGATIVE;
-      const value = parseAtLeast(0, argv[i + 1], error);
-      if (value instanceof ErrorReply) return value;
-      if (isCount) search.count = value;
-      else search.maxLength = value;
-    } else {
-      return SYNTAX_ERROR;
-    }
+    } else if (parser.accept("count", 1)) {
+      const count = parseAtLeast(0, parser.take(), COUNT_NEGATIVE);
+      if (count instanceof ErrorReply) return count;
+      search.count = count;
+    } else if (parser.accept("maxlen", 1)) {
+      const maxLength = parseAtLeast(0, parser.take(), MAXLEN_NEGATIVE);
+      if (maxLength instanceof ErrorReply) return maxLength;
+      search.maxLength = maxLength;
+    } else return SYNTAX_ERROR;
   }
   return search;
 }

@@ -9,6 +9,7 @@ import { FOOTER_BYTES, withFooter } from "../rdb/footer.ts";
 import type { Libraries, Library } from "./library.ts";
 import { globMatches } from "../glob.ts";
 import { errQuoting, helpReply, unknownSubcommandOrArity } from "../help.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName } from "../parse.ts";
 import { BadDump, Reader } from "../rdb/reader.ts";
 import { writeString } from "../rdb/writer.ts";
@@ -60,13 +61,12 @@ function flush(context: DataContext, argv: readonly Bytes[]): Reply {
 function list(context: DataContext, argv: readonly Bytes[]): Reply {
   let withCode = false;
   let pattern: Bytes | undefined;
-  for (let i = 2; i < argv.length; i++) {
-    const option = optionName(argv[i]);
-    if (option === "withcode" && !withCode) withCode = true;
-    else if (option === "libraryname" && pattern === undefined) {
-      if (i + 1 === argv.length) return err("library name argument was not given");
-      pattern = argv[++i].toLowerCase();
-    } else return errQuoting(`Unknown argument ${argv[i]}`);
+  for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
+    if (!withCode && parser.accept("withcode")) withCode = true;
+    else if (pattern === undefined && parser.accept("libraryname")) {
+      if (parser.isDone) return err("library name argument was not given");
+      pattern = parser.take().toLowerCase();
+    } else return errQuoting(`Unknown argument ${parser.word}`);
   }
   context.ops.work.charge(librariesOf(context).all.length);
   return librariesOf(context).all

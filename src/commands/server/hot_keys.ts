@@ -5,6 +5,7 @@ import { localContainer } from "../define_local.ts";
 import { SLOTS } from "../../base/slots.ts";
 import { helpReply } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName } from "../parse.ts";
 import type { HotKeysMetric, HotKeysOptions } from "./hot_keys_view.ts";
 
@@ -47,14 +48,12 @@ function parseOptions(argv: readonly Bytes[]): HotKeysOptions | ErrorReply {
     return err(`METRICS ${metrics[0].toUpperCase()} defined more than once!`);
   }
   const options = { metrics, keysMax: 10, durationS: 0, ratio: 1 };
-  for (let i = 4 + count; i < argv.length; i += 2) {
-    const name = optionName(argv[i]);
-    if (i + 1 === argv.length) return SYNTAX_ERROR;
-    if (name === "slots") return NO_SLOTS;
-    const number = NUMBERS.get(name);
-    if (number === undefined) return SYNTAX_ERROR;
+  for (const parser = new OptionParser(argv, 4 + count); !parser.isDone;) {
+    if (parser.accept("slots", 1)) return NO_SLOTS;
+    const number = NUMBERS.get(parser.takeName());
+    if (number === undefined || parser.isDone) return SYNTAX_ERROR;
     const [field, max, error] = number;
-    const value = parseInt64(argv[i + 1]);
+    const value = parseInt64(parser.take());
     if (value === undefined || value < 1 || value > max) return error;
     Object.assign(options, { [field]: Number(value) });
   }

@@ -21,7 +21,8 @@ import {
   writeCommand,
 } from "../define.ts";
 import { HyperLogLog } from "../hyperloglogs/value.ts";
-import { optionName, parseAtLeast } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseAtLeast } from "../parse.ts";
 import { inReplyOrder } from "./members.ts";
 import { verbatim } from "../rewrite.ts";
 
@@ -124,16 +125,13 @@ function parseCounting(context: DataContext, argv: readonly Bytes[]): Counting |
   if (count > argv.length - 2) return NUMKEYS_TOO_LARGE;
   let limit = 0;
   let isApproximate = false;
-  for (let i = 2 + count; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    if (name === "approx") {
-      isApproximate = true;
-      continue;
-    }
-    if (name !== "limit" || i + 1 === argv.length) return SYNTAX_ERROR;
-    const parsed = parseAtLeast(0, argv[++i], LIMIT_NEGATIVE);
-    if (parsed instanceof ErrorReply) return parsed;
-    limit = parsed;
+  for (const parser = new OptionParser(argv, 2 + count); !parser.isDone;) {
+    if (parser.accept("approx")) isApproximate = true;
+    else if (parser.accept("limit", 1)) {
+      const parsed = parseAtLeast(0, parser.take(), LIMIT_NEGATIVE);
+      if (parsed instanceof ErrorReply) return parsed;
+      limit = parsed;
+    } else return SYNTAX_ERROR;
   }
   const sets = setsAt(context, argv.slice(2, 2 + count));
   if (sets instanceof ErrorReply) return sets;

@@ -20,7 +20,8 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { type FoundKey, sourceAndTarget } from "../found_key.ts";
 import { storeList } from "../lists/elements.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 import { membersOf } from "../sets/members.ts";
 import { cString, lookUp, weightOf } from "./sort_pattern.ts";
 import { type Commands, hasWord } from "../rewrite.ts";
@@ -56,22 +57,20 @@ function parseOptions(argv: readonly Bytes[], canStore: boolean): Options | Erro
     count: -1,
     store: undefined,
   };
-  for (let i = 2; i < argv.length; i++) {
-    const left = argv.length - 1 - i;
-    const name = optionName(argv[i]);
-    if (name === "asc") options.descending = false;
-    else if (name === "desc") options.descending = true;
-    else if (name === "alpha") options.alpha = true;
-    else if (name === "limit" && left >= 2) {
-      const offset = parseOffset(argv[++i]);
-      const count = parseOffset(argv[++i]);
+  for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
+    if (parser.accept("asc")) options.descending = false;
+    else if (parser.accept("desc")) options.descending = true;
+    else if (parser.accept("alpha")) options.alpha = true;
+    else if (parser.accept("limit", 2)) {
+      const offset = parseOffset(parser.take());
+      const count = parseOffset(parser.take());
       if (offset === undefined || count === undefined) return NOT_INTEGER;
       options.offset = Math.max(0, offset);
       options.count = count;
-    } else if (name === "store" && canStore && left >= 1) options.store = argv[++i];
-    else if (name === "get" && left >= 1) options.gets.push(argv[++i]);
-    else if (name === "by" && left >= 1) {
-      options.by = argv[++i];
+    } else if (canStore && parser.accept("store", 1)) options.store = parser.take();
+    else if (parser.accept("get", 1)) options.gets.push(parser.take());
+    else if (parser.accept("by", 1)) {
+      options.by = parser.take();
       if (!cString(options.by).includes("*")) options.unsorted = true;
     } else return SYNTAX_ERROR;
   }
@@ -283,10 +282,9 @@ const ARGUMENTS_OF_OPTIONS: ReadonlyMap<string, number> = new Map([
 /** The sorted key and the key of STORE, without the keys that BY and GET read. */
 function sortKeys(argv: readonly Bytes[]): readonly FoundKey[] {
   let target: Bytes | undefined;
-  for (let i = 2; i < argv.length; i++) {
-    const option = optionName(argv[i]);
-    if (option === "store" && i + 1 < argv.length) target = argv[++i];
-    else i += ARGUMENTS_OF_OPTIONS.get(option) ?? 0;
+  for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
+    if (parser.accept("store", 1)) target = parser.take();
+    else parser.skip(1 + (ARGUMENTS_OF_OPTIONS.get(parser.name) ?? 0));
   }
   return sourceAndTarget(argv[1], target);
 }

@@ -19,7 +19,8 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { countedReadCommand, type DataRun, FIRST_KEY, writeCommand } from "../define.ts";
 import { parseDouble } from "../numbers/double.ts";
-import { optionName, parseAtLeast, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseAtLeast, parseOffset } from "../parse.ts";
 import { membersReply } from "./range.ts";
 import {
   type Aggregate,
@@ -135,30 +136,26 @@ function parseOptions(
     withScores: false,
     limit: 0,
   };
-  for (let i = start; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    if (isWeighted && name === "weights" && i + keyCount < argv.length) {
+  for (const parser = new OptionParser(argv, start); !parser.isDone;) {
+    if (isWeighted && parser.accept("weights", keyCount)) {
       options.weights = [];
       for (let left = keyCount; left > 0; left--) {
-        const weight = parseDouble(argv[++i]);
+        const weight = parseDouble(parser.take());
         if (weight === undefined) return WEIGHT_NOT_FLOAT;
         options.weights.push(weight);
       }
-    } else if (isWeighted && name === "aggregate" && i + 1 < argv.length) {
-      const word = optionName(argv[++i]);
+    } else if (isWeighted && parser.accept("aggregate", 1)) {
+      const word = parser.takeName();
       options.ignoresScores = word === "count";
       const aggregate = options.ignoresScores ? "sum" : word;
       if (!Object.hasOwn(AGGREGATES, aggregate)) return SYNTAX_ERROR;
       options.aggregate = AGGREGATES[aggregate];
-    } else if (result === "reply" && name === "withscores") {
-      options.withScores = true;
-    } else if (result === "count" && name === "limit" && i + 1 < argv.length) {
-      const limit = parseAtLeast(0, argv[++i], LIMIT_NEGATIVE);
+    } else if (result === "reply" && parser.accept("withscores")) options.withScores = true;
+    else if (result === "count" && parser.accept("limit", 1)) {
+      const limit = parseAtLeast(0, parser.take(), LIMIT_NEGATIVE);
       if (limit instanceof ErrorReply) return limit;
       options.limit = limit;
-    } else {
-      return SYNTAX_ERROR;
-    }
+    } else return SYNTAX_ERROR;
   }
   return options;
 }

@@ -12,6 +12,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, FIRST_KEY, ifNothingToPop, writeCommand } from "../define.ts";
 import { doubleReply } from "../numbers/double.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName, parseAtLeast, parsePositive } from "../parse.ts";
 import { notifyRemoved } from "./store.ts";
 import { rewriteMultiPop, verbatim } from "../rewrite.ts";
@@ -73,16 +74,11 @@ export function parsePopRequest(argv: readonly Bytes[], start: number): PopReque
   if (endAt >= argv.length) return SYNTAX_ERROR;
   const end = optionName(argv[endAt]);
   if (end !== "min" && end !== "max") return SYNTAX_ERROR;
-  let count: number | undefined;
-  for (let i = endAt + 1; i < argv.length; i += 2) {
-    if (count !== undefined || optionName(argv[i]) !== "count" || i + 1 === argv.length) {
-      return SYNTAX_ERROR;
-    }
-    const parsed = parseAtLeast(1, argv[i + 1], NO_COUNT);
-    if (parsed instanceof ErrorReply) return parsed;
-    count = parsed;
-  }
-  return { keys: argv.slice(start + 1, endAt), end, count: count ?? 1 };
+  const parser = new OptionParser(argv, endAt + 1);
+  const count = parser.accept("count", 1) ? parseAtLeast(1, parser.take(), NO_COUNT) : 1;
+  if (count instanceof ErrorReply) return count;
+  if (!parser.isDone) return SYNTAX_ERROR;
+  return { keys: argv.slice(start + 1, endAt), end, count };
 }
 
 /** ZMPOP numkeys key [key ...] MIN|MAX [COUNT count] */

@@ -14,7 +14,8 @@ import type { Command, DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, FIRST_KEY, readCommand, TWO_KEYS, writeCommand } from "../define.ts";
 import { doubleReply } from "../numbers/double.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 import {
   countByString,
   membersByString,
@@ -99,16 +100,15 @@ function parseRangeOptions(argv: readonly Bytes[], form: RangeForm): RangeOption
   let withScores = false;
   let offset = 0;
   let limit = -1;
-  for (let i = stores ? 5 : 4; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    if (!stores && name === "withscores") withScores = true;
-    else if (name === "limit" && i + 2 < argv.length) {
-      const [from, count] = [parseOffset(argv[++i]), parseOffset(argv[++i])];
+  for (const parser = new OptionParser(argv, stores ? 5 : 4); !parser.isDone;) {
+    if (!stores && parser.accept("withscores")) withScores = true;
+    else if (parser.accept("limit", 2)) {
+      const [from, count] = [parseOffset(parser.take()), parseOffset(parser.take())];
       if (from === undefined || count === undefined) return NOT_INTEGER;
       [offset, limit] = [from, count];
-    } else if (reverse === undefined && name === "rev") reverse = true;
-    else if (kind === undefined && name === "bylex") kind = "lex";
-    else if (kind === undefined && name === "byscore") kind = "score";
+    } else if (reverse === undefined && parser.accept("rev")) reverse = true;
+    else if (kind === undefined && parser.accept("bylex")) kind = "lex";
+    else if (kind === undefined && parser.accept("byscore")) kind = "score";
     else return SYNTAX_ERROR;
   }
   kind ??= "rank";

@@ -14,7 +14,8 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
-import { optionName, parseAtLeast, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseAtLeast, parseOffset } from "../parse.ts";
 import { oneMore } from "./counters.ts";
 import { parseId, parseRangeStart, takenEntry } from "./id.ts";
 import { noKeyOrGroup } from "./pending.ts";
@@ -109,23 +110,22 @@ function parseClaimOptions(
   let deliveredAtMs = -1;
   let deliveries: Int64 | undefined;
   let lastId: StreamId | ErrorReply = ID_ZERO;
-  for (let i = start; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    const hasMore = i + 1 < argv.length;
-    if (name === "force") force = true;
-    else if (name === "justid") justId = true;
-    else if ((name === "idle" || name === "time") && hasMore) {
-      const timeMs = parseOffset(argv[++i]);
+  for (const parser = new OptionParser(argv, start); !parser.isDone;) {
+    const { name } = parser;
+    if (parser.accept("force")) force = true;
+    else if (parser.accept("justid")) justId = true;
+    else if (parser.accept("idle", 1) || parser.accept("time", 1)) {
+      const timeMs = parseOffset(parser.take());
       if (timeMs === undefined) return invalidOption(name);
       deliveredAtMs = name === "idle" ? nowMs - timeMs : timeMs - wall.offsetMs;
-    } else if (name === "retrycount" && hasMore) {
-      const count = parseInt64(argv[++i]);
+    } else if (parser.accept("retrycount", 1)) {
+      const count = parseInt64(parser.take());
       if (count === undefined) return invalidOption(name);
       deliveries = count < 0 ? undefined : count;
-    } else if (name === "lastid" && hasMore) {
-      lastId = parseId(argv[++i]);
+    } else if (parser.accept("lastid", 1)) {
+      lastId = parseId(parser.take());
       if (lastId instanceof ErrorReply) return lastId;
-    } else return errQuoting(`Unrecognized XCLAIM option '${quoted(argv[i])}'`);
+    } else return errQuoting(`Unrecognized XCLAIM option '${quoted(parser.word)}'`);
   }
   if (deliveredAtMs < 0 || deliveredAtMs > nowMs) deliveredAtMs = nowMs;
   return { force, justId, deliveredAtMs, deliveries, lastId };
@@ -173,11 +173,10 @@ function xautoclaim(context: DataContext, argv: readonly Bytes[]): Reply {
   if (start instanceof ErrorReply) return start;
   let count: number | ErrorReply = CLAIM_COUNT_DEFAULT;
   let justId = false;
-  for (let i = 6; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    if (name === "justid") justId = true;
-    else if (name === "count" && i + 1 < argv.length) {
-      count = parseClaimCount(argv[++i]);
+  for (const parser = new OptionParser(argv, 6); !parser.isDone;) {
+    if (parser.accept("justid")) justId = true;
+    else if (parser.accept("count", 1)) {
+      count = parseClaimCount(parser.take());
       if (count instanceof ErrorReply) return count;
     } else return SYNTAX_ERROR;
   }

@@ -27,7 +27,8 @@ import type { StreamOperations } from "../../storage/streams/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 import {
   following,
   type NewId,
@@ -155,9 +156,9 @@ function range(
   const end = parseRangeEnd(endText);
   if (end instanceof ErrorReply) return end;
   let count = Infinity;
-  for (let i = 4; i < argv.length; i += 2) {
-    if (optionName(argv[i]) !== "count" || i + 1 === argv.length) return SYNTAX_ERROR;
-    const parsed = parseOffset(argv[i + 1]);
+  for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
+    if (!parser.accept("count", 1)) return SYNTAX_ERROR;
+    const parsed = parseOffset(parser.take());
     if (parsed === undefined) return NOT_INTEGER;
     count = parsed;
   }
@@ -207,21 +208,17 @@ function xsetid(context: DataContext, argv: readonly Bytes[]): Reply {
   if (lastId instanceof ErrorReply) return lastId;
   let entriesAdded: Int64 | undefined;
   let maxDeletedId = ID_ZERO;
-  for (let i = 3; i < argv.length; i += 2) {
-    const name = optionName(argv[i]);
-    if (i + 1 === argv.length) return SYNTAX_ERROR;
-    if (name === "entriesadded") {
-      entriesAdded = parseInt64(argv[i + 1]);
+  for (const parser = new OptionParser(argv, 3); !parser.isDone;) {
+    if (parser.accept("entriesadded", 1)) {
+      entriesAdded = parseInt64(parser.take());
       if (entriesAdded === undefined) return NOT_INTEGER;
       if (entriesAdded < 0) return ADDED_NEGATIVE;
-    } else if (name === "maxdeletedid") {
-      const id = parseId(argv[i + 1]);
+    } else if (parser.accept("maxdeletedid", 1)) {
+      const id = parseId(parser.take());
       if (id instanceof ErrorReply) return id;
       if (compareIds(lastId, id) < 0) return BELOW_DELETED;
       maxDeletedId = id;
-    } else {
-      return SYNTAX_ERROR;
-    }
+    } else return SYNTAX_ERROR;
   }
   if (context.find(argv[1]) === undefined) return NO_SUCH_KEY;
   const stream = context.edit(argv[1], "stream");

@@ -13,7 +13,7 @@ import type { DataContext } from "../data_context.ts";
 import { SUBCOMMAND_KEY, writeCommand } from "../define.ts";
 import { localCommand } from "../define_local.ts";
 import { helpReply, noGroup, quoted, unknownSubcommandOrArity } from "../help.ts";
-import { optionName } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
 import { parseId, parseIdOrEnd } from "./id.ts";
 import { verbatim } from "../rewrite.ts";
 import { signedOf } from "./counters.ts";
@@ -51,18 +51,14 @@ interface PositionOptions {
 /** Parses the options after the ID. */
 function parseOptions(argv: readonly Bytes[], isCreate: boolean): PositionOptions | ErrorReply {
   const options: PositionOptions = { makeStream: false, entriesRead: READ_UNKNOWN };
-  for (let i = 5; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    if (isCreate && name === "mkstream") {
-      options.makeStream = true;
-    } else if (name === "entriesread" && i + 1 < argv.length) {
-      const parsed = parseInt64(argv[++i]);
+  for (const parser = new OptionParser(argv, 5); !parser.isDone;) {
+    if (isCreate && parser.accept("mkstream")) options.makeStream = true;
+    else if (parser.accept("entriesread", 1)) {
+      const parsed = parseInt64(parser.take());
       if (parsed === undefined) return NOT_INTEGER;
       if (parsed < READ_UNKNOWN) return READ_NEGATIVE;
       options.entriesRead = parsed;
-    } else {
-      return unknownSubcommandOrArity("xgroup", argv[1]);
-    }
+    } else return unknownSubcommandOrArity("xgroup", argv[1]);
   }
   return options;
 }

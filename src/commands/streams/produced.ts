@@ -14,7 +14,8 @@ import type { StreamOperations } from "../../storage/streams/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 import { littleEndian, signed } from "../../base/little_endian.ts";
 import { xxh128, xxh3 } from "../../base/xxh3.ts";
 import { SINCE } from "../../state_versions.ts";
@@ -95,13 +96,13 @@ function xcfgset(context: DataContext, argv: readonly Bytes[]): Reply {
   if (read instanceof ErrorReply) return read;
   if (argv.length === 2) return NO_PARAMETER;
   const limits: { durationS?: number; sizeMax?: number } = {};
-  for (let i = 2; i < argv.length; i += 2) {
-    const name = optionName(argv[i]);
-    if (!(name in PARAMETERS) || i + 1 === argv.length) return SYNTAX_ERROR;
+  for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
+    const name = parser.takeName();
+    if (!(name in PARAMETERS) || parser.isDone) return SYNTAX_ERROR;
     const { field, max, unit } = PARAMETERS[name as keyof typeof PARAMETERS];
     const title = name.toUpperCase();
     if (limits[field] !== undefined) return err(`${title} specified multiple times`);
-    const value = parseOffset(argv[i + 1]);
+    const value = parseOffset(parser.take());
     if (value === undefined) return NOT_INTEGER;
     if (value < 1 || value > max) return err(`${title} must be between 1 and ${max} ${unit}`);
     limits[field] = value;

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, SYNTAX_ERROR } from "../../resp/reply.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 
 const TIMEOUT_NOT_INTEGER = err("timeout is not an integer or out of range");
 const TIMEOUT_NEGATIVE = err("timeout is negative");
@@ -58,7 +59,6 @@ export function parseRead(argv: readonly Bytes[], ofGroup: boolean): ReadRequest
 }
 
 function parseAnew(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | ErrorReply {
-  let keysAt = 0;
   let count = 0;
   const most = { maxcount: Infinity, maxsize: Infinity };
   let blockMs: number | undefined;
@@ -66,42 +66,38 @@ function parseAnew(argv: readonly Bytes[], ofGroup: boolean): ReadRequest | Erro
   let claimMs: number | undefined;
   let group: Bytes | undefined;
   let consumer: Bytes = "";
-  for (let i = 1; i < argv.length && keysAt === 0; i++) {
-    const name = optionName(argv[i]);
-    const left = argv.length - 1 - i;
-    if (name === "block" && left > 0) {
-      const parsed = parseBlock(argv[++i]);
+  const parser = new OptionParser(argv, 1);
+  while (!parser.accept("streams", 1)) {
+    const { name } = parser;
+    if (parser.accept("block", 1)) {
+      const parsed = parseBlock(parser.take());
       if (parsed instanceof ErrorReply) return parsed;
       blockMs = parsed;
-    } else if (name === "count" && left > 0) {
-      const parsed = parseOffset(argv[++i]);
+    } else if (parser.accept("count", 1)) {
+      const parsed = parseOffset(parser.take());
       if (parsed === undefined) return NOT_INTEGER;
       count = Math.max(0, parsed);
-    } else if ((name === "maxcount" || name === "maxsize") && left > 0) {
-      const parsed = parseOffset(argv[++i]);
+    } else if ((name === "maxcount" || name === "maxsize") && parser.accept(name, 1)) {
+      const parsed = parseOffset(parser.take());
       if (parsed === undefined) return NOT_INTEGER;
       if (parsed < 1) return err(`${name.toUpperCase()} must be a positive integer`);
       most[name] = parsed;
-    } else if (name === "streams" && left > 0) {
-      if (left % 2 !== 0) return ofGroup ? UNBALANCED_OF_GROUP : UNBALANCED;
-      keysAt = i + 1;
-    } else if (name === "group" && left >= 2) {
+    } else if (parser.accept("group", 2)) {
       if (!ofGroup) return onlyOfGroups("GROUP");
-      group = argv[++i];
-      consumer = argv[++i];
-    } else if (name === "claim" && left > 0) {
+      group = parser.take();
+      consumer = parser.take();
+    } else if (parser.accept("claim", 1)) {
       if (!ofGroup) return onlyOfGroups("CLAIM");
-      claimMs = parseOffset(argv[++i]);
+      claimMs = parseOffset(parser.take());
       if (claimMs === undefined) return IDLE_NOT_INTEGER;
       if (claimMs < 0) return IDLE_NEGATIVE;
-    } else if (name === "noack") {
+    } else if (parser.accept("noack")) {
       if (!ofGroup) return onlyOfGroups("NOACK");
       noAck = true;
-    } else {
-      return SYNTAX_ERROR;
-    }
+    } else return SYNTAX_ERROR;
   }
-  if (keysAt === 0) return SYNTAX_ERROR;
+  const keysAt = parser.at;
+  if (parser.left % 2 !== 0) return ofGroup ? UNBALANCED_OF_GROUP : UNBALANCED;
   if (ofGroup && group === undefined) return NO_GROUP_OPTION;
   if (most.maxcount < count) return BELOW_COUNT;
   const idsAt = keysAt + (argv.length - keysAt) / 2;

@@ -14,7 +14,8 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import type { EffectsView } from "../effects_view.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 import { parseIds } from "./id.ts";
 import type { Commands } from "../rewrite.ts";
 import { leadingIds, withIds } from "./rewrites.ts";
@@ -121,17 +122,15 @@ export function parseDeletion(
 ): { readonly references: References; readonly ids: readonly Bytes[] } | ErrorReply {
   let references: References | undefined;
   let ids: readonly Bytes[] | undefined;
-  for (let i = start; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    if (name === "ids" && i + 1 < argv.length) {
-      const count = parseOffset(argv[++i]);
+  for (const parser = new OptionParser(argv, start); !parser.isDone;) {
+    if (parser.accept("ids", 1)) {
+      const count = parseOffset(parser.take());
       if (count === undefined || count < 1) return NOT_POSITIVE;
-      if (count >= argv.length - i) return TOO_FEW_IDS;
-      ids = argv.slice(i + 1, i + 1 + count);
-      i += count;
+      if (count > parser.left) return TOO_FEW_IDS;
+      ids = parser.takeMany(count);
     } else {
       if (references !== undefined) return SYNTAX_ERROR;
-      references = referencesOf(name);
+      references = referencesOf(parser.takeName());
       if (references === undefined) return SYNTAX_ERROR;
     }
   }

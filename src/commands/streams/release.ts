@@ -7,6 +7,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName } from "../parse.ts";
 import { parseIds } from "./id.ts";
 import { noKeyOrGroup } from "./pending.ts";
@@ -68,21 +69,18 @@ export function parseRelease(argv: readonly Bytes[]): ReleaseOptions | ErrorRepl
   let words: readonly Bytes[] | undefined;
   let deliveries: Int64 | undefined;
   let force = false;
-  for (let i = 4; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    const hasMore = i + 1 < argv.length;
-    if (name === "ids" && hasMore) {
-      const count = parseInt64(argv[++i]);
+  for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
+    if (parser.accept("ids", 1)) {
+      const count = parseInt64(parser.take());
       if (count === undefined || count < 1 || count > NUMIDS_MAX) return NUMIDS_NOT_POSITIVE;
-      if (count >= argv.length - i) return TOO_FEW_IDS;
-      words = argv.slice(i + 1, i + 1 + Number(count));
-      i += Number(count);
-    } else if (name === "retrycount" && hasMore) {
-      deliveries = parseInt64(argv[++i]);
+      if (count > parser.left) return TOO_FEW_IDS;
+      words = parser.takeMany(Number(count));
+    } else if (parser.accept("retrycount", 1)) {
+      deliveries = parseInt64(parser.take());
       if (deliveries === undefined) return NOT_INTEGER;
       if (deliveries < 0) return RETRIES_NEGATIVE;
-    } else if (name === "force") force = true;
-    else return errQuoting(`Unrecognized XNACK option '${quoted(argv[i])}'`);
+    } else if (parser.accept("force")) force = true;
+    else return errQuoting(`Unrecognized XNACK option '${quoted(parser.word)}'`);
   }
   if (words === undefined) return NO_IDS;
   const ids = parseIds(words, 0);

@@ -3,7 +3,8 @@ import { err, ErrorReply, NOT_INTEGER, SYNTAX_ERROR } from "../../resp/reply.ts"
 import { SINCE } from "../../state_versions.ts";
 import type { NodeLimits } from "../../storage/streams/nodes.ts";
 import type { TrimRequest } from "../../storage/streams/types.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 import { type NewId, parseId, parseNewId } from "./id.ts";
 import { type References, referencesOf } from "./references.ts";
 
@@ -72,45 +73,37 @@ export function parseAddOrTrim(
   let noMakeStream = false;
   let id: NewId | undefined;
   const limits = parseNodeLimits(argv);
-  let i = limits === undefined ? 2 : 5;
-  for (; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    const left = argv.length - 1 - i;
+  const isRedis8 = version >= SINCE.redis8Commands;
+  const parser = new OptionParser(argv, limits === undefined ? 2 : 5);
+  while (!parser.isDone) {
+    const { name } = parser;
     if (isAdd && name === "*") break;
-    if ((name === "maxlen" || name === "minid") && left > 0) {
+    if ((name === "maxlen" || name === "minid") && parser.accept(name, 1)) {
       if (strategy !== undefined) return TWO_STRATEGIES;
-      const mark = optionName(argv[i + 1]);
-      isApproximate = left >= 2 && mark === "~";
-      if (left >= 2 && (mark === "~" || mark === "=")) i++;
-      const parsed = parseStrategy(name, argv[++i]);
+      isApproximate = parser.accept("~", 1);
+      if (!isApproximate) parser.accept("=", 1);
+      const parsed = parseStrategy(name, parser.take());
       if (parsed instanceof ErrorReply) return parsed;
       strategy = parsed;
-    } else if (name === "limit" && left > 0) {
-      limit = parseOffset(argv[++i]);
+    } else if (parser.accept("limit", 1)) {
+      limit = parseOffset(parser.take());
       if (limit === undefined) return NOT_INTEGER;
       if (limit < 0) return LIMIT_NEGATIVE;
-    } else if (isAdd && name === "nomkstream") {
-      noMakeStream = true;
-    } else if (
-      version >= SINCE.redis8Commands && references === undefined &&
-      referencesOf(name) !== undefined
-    ) {
-      references = referencesOf(name);
-    } else if (version >= SINCE.redis8Commands && isAdd && isProduced(name, left)) {
+    } else if (isAdd && parser.accept("nomkstream")) noMakeStream = true;
+    else if (isRedis8 && references === undefined && referencesOf(name) !== undefined) {
+      references = referencesOf(parser.takeName());
+    } else if (isRedis8 && isAdd && (parser.accept("idmp", 2) || parser.accept("idmpauto", 1))) {
       if (produced !== undefined) return PRODUCED_TWICE;
-      const parsed = parseProduced(name, argv[i + 1], argv[i + 2]);
+      const parsed = parseProduced(name, parser);
       if (parsed instanceof ErrorReply) return parsed;
       produced = parsed;
-      i += parsed.iid === undefined ? 1 : 2;
     } else if (isAdd) {
-      const parsed = parseNewId(argv[i]);
+      const parsed = parseNewId(parser.word);
       if (parsed instanceof ErrorReply) return parsed;
       if (produced !== undefined && !isFromSource) return PRODUCED_WITH_ID;
       id = parsed;
       break;
-    } else {
-      return SYNTAX_ERROR;
-    }
+    } else return SYNTAX_ERROR;
   }
   if (limit !== undefined && limit > 0 && strategy === undefined) return LIMIT_ALONE;
   if (!isAdd && strategy === undefined) return NO_STRATEGY;
@@ -122,19 +115,25 @@ export function parseAddOrTrim(
     ("minId" in strategy
       ? { minId: strategy.minId, isApproximate, limit }
       : { lengthMax: strategy.lengthMax, isApproximate, limit });
-  return { trim, references, limits: limits ?? NODE_LIMITS, noMakeStream, produced, id, idAt: i };
+  return {
+    trim,
+    references,
+    limits: limits ?? NODE_LIMITS,
+    noMakeStream,
+    produced,
+    id,
+    idAt: parser.at,
+  };
 }
 
 /** Whether the option is there, with its values: `left` words follow. */
-function isProduced(name: string, left: number): boolean {
-  return (name === "idmp" && left >= 2) || (name === "idmpauto" && left >= 1);
-}
-
-function parseProduced(name: string, producer: Bytes, iid: Bytes): Produced | ErrorReply {
+function parseProduced(name: string, parser: OptionParser): Produced | ErrorReply {
+  const producer = parser.take();
   if (producer === "") {
     return err(`syntax error, ${name.toUpperCase()} requires a non-empty producer ID`);
   }
   if (name === "idmpauto") return { producer, iid: undefined };
+  const iid = parser.take();
   if (iid === "") return err("syntax error, IDMP requires a non-empty idempotent ID");
   return { producer, iid };
 }

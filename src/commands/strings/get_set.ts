@@ -29,6 +29,7 @@ import {
   PX,
   PXAT,
 } from "../keys/expiry_time.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName } from "../parse.ts";
 import { compareValue, type Comparison, comparisonOf } from "./compare.ts";
 import { lengthOf } from "./parts.ts";
@@ -171,26 +172,22 @@ export function parseOptions(
     unit: undefined,
     expiry: "",
   };
-  for (let index = start; index < argv.length; index++) {
-    const name = optionName(argv[index]);
+  for (const parser = new OptionParser(argv, start); !parser.isDone;) {
+    const name = parser.takeName();
     const unit = expiryUnit(name);
     if (unit !== undefined) {
       const mixed = options.unit !== undefined && options.unit !== unit;
-      if (mixed || options.keepTtl || options.persist || index + 1 === argv.length) {
-        return SYNTAX_ERROR;
-      }
+      if (mixed || options.keepTtl || options.persist || parser.isDone) return SYNTAX_ERROR;
       options.unit = unit;
-      options.expiry = argv[++index];
+      options.expiry = parser.take();
     } else if (getex) {
       if (name !== "persist" || options.unit !== undefined) return SYNTAX_ERROR;
       options.persist = true;
     } else if (comparisonOf(name) !== undefined) {
-      if ((options.condition ?? name) !== name || index + 1 === argv.length) return SYNTAX_ERROR;
+      if ((options.condition ?? name) !== name || parser.isDone) return SYNTAX_ERROR;
       options.condition = comparisonOf(name);
-      options.operand = argv[++index];
-    } else if (!parseSetFlag(name, options)) {
-      return SYNTAX_ERROR;
-    }
+      options.operand = parser.take();
+    } else if (!parseSetFlag(name, options)) return SYNTAX_ERROR;
   }
   return options;
 }

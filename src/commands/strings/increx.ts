@@ -26,7 +26,7 @@ import {
   parseLongDouble,
   ZERO,
 } from "../numbers/long_double.ts";
-import { optionName } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
 
 const NOT_AN_INCREMENT = err("Increment is not an integer or out of range");
 const NOT_A_FLOAT_INCREMENT = err("Increment is not a valid float");
@@ -121,24 +121,27 @@ function parseOptions(argv: readonly Bytes[]): Options | ErrorReply {
     persists: false,
     isForNone: false,
   };
-  for (let i = 2; i < argv.length; i++) {
-    const name = optionName(argv[i]);
-    const operand = i + 1 < argv.length ? argv[i + 1] : undefined;
+  for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
+    const { name } = parser;
     const isTimed = options.unit !== undefined || options.persists;
-    if (name === "saturate" && !options.saturates) options.saturates = true;
-    else if (name === "enx" && !options.isForNone && !options.persists) options.isForNone = true;
-    else if (name === "persist" && !isTimed && !options.isForNone) options.persists = true;
-    else if (operand === undefined) return SYNTAX_ERROR;
-    else if ((name === "byint" || name === "byfloat") && options.by === undefined) {
-      const error = name === "byint" ? wrongInteger(operand) : wrongFloat(operand);
-      if (error !== undefined) return error;
-      options.by = argv[++i];
+    if (!options.saturates && parser.accept("saturate")) options.saturates = true;
+    else if (!options.isForNone && !options.persists && parser.accept("enx")) {
+      options.isForNone = true;
+    } else if (!isTimed && !options.isForNone && parser.accept("persist")) options.persists = true;
+    else if (
+      options.by === undefined && (parser.accept("byint", 1) || parser.accept("byfloat", 1))
+    ) {
+      options.by = parser.take();
       options.isFloat = name === "byfloat";
-    } else if (name === "lbound" && options.lower === undefined) options.lower = argv[++i];
-    else if (name === "ubound" && options.upper === undefined) options.upper = argv[++i];
-    else if (UNITS.has(name) && !isTimed) {
+      const error = options.isFloat ? wrongFloat(options.by) : wrongInteger(options.by);
+      if (error !== undefined) return error;
+    } else if (options.lower === undefined && parser.accept("lbound", 1)) {
+      options.lower = parser.take();
+    } else if (options.upper === undefined && parser.accept("ubound", 1)) {
+      options.upper = parser.take();
+    } else if (!isTimed && UNITS.has(name) && parser.accept(name, 1)) {
       options.unit = UNITS.get(name);
-      options.expiry = argv[++i];
+      options.expiry = parser.take();
     } else return SYNTAX_ERROR;
   }
   return options;

@@ -11,7 +11,8 @@ import {
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { readCommand, TWO_KEYS } from "../define.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
 
 const NOT_STRINGS = err("The specified keys must contain string values");
 const LEN_AND_IDX = err("If you want both the length and indexes, please just use IDX.");
@@ -62,21 +63,15 @@ function lcs(context: DataContext, argv: readonly Bytes[]): Reply {
 
 function parseLcsOptions(argv: readonly Bytes[]): LcsOptions | ErrorReply {
   const options: LcsOptions = { len: false, idx: false, withMatchLen: false, minMatchLen: 0 };
-  for (let index = 3; index < argv.length; index++) {
-    const name = optionName(argv[index]);
-    if (name === "len") {
-      options.len = true;
-    } else if (name === "idx") {
-      options.idx = true;
-    } else if (name === "withmatchlen") {
-      options.withMatchLen = true;
-    } else if (name === "minmatchlen" && index + 1 < argv.length) {
-      const length = parseOffset(argv[++index]);
+  for (const parser = new OptionParser(argv, 3); !parser.isDone;) {
+    if (parser.accept("len")) options.len = true;
+    else if (parser.accept("idx")) options.idx = true;
+    else if (parser.accept("withmatchlen")) options.withMatchLen = true;
+    else if (parser.accept("minmatchlen", 1)) {
+      const length = parseOffset(parser.take());
       if (length === undefined) return NOT_INTEGER;
       options.minMatchLen = length;
-    } else {
-      return SYNTAX_ERROR;
-    }
+    } else return SYNTAX_ERROR;
   }
   return options.len && options.idx ? LEN_AND_IDX : options;
 }
