@@ -6,6 +6,7 @@ import type { DataContext } from "../data_context.ts";
 import type { DataRun } from "../define.ts";
 import type { ModuleType } from "../module_type.ts";
 import { formatShortDouble, parseDouble } from "../numbers/double.ts";
+import { OptionParser } from "../option_parser.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { doubleField, readDoubleField, readUnsignedField, unsignedField } from "../rdb/module.ts";
 import { BadDump, type Reader } from "../rdb/reader.ts";
@@ -113,12 +114,13 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
   // RedisBloom ignores other words beside an option.
   const isLenient = context.version >= SINCE.moduleArguments &&
     argv.slice(3 + keyCount).some((word) => /^(compression|override)$/i.test(word));
-  for (let at = 3 + keyCount; at < argv.length; at++) {
-    const name = optionName(argv[at]);
-    if (name === "override") overrides = true;
-    else if (name !== "compression") {
-      if (!isLenient) refuse("wrong keyword");
-    } else compression = parseCompression(context, argv[++at] ?? fail(wrongArity("tdigest.merge")));
+  for (const parser = new OptionParser(argv, 3 + keyCount); !parser.isDone;) {
+    if (parser.accept("override")) overrides = true;
+    else if (parser.accept("compression")) {
+      if (parser.isDone) fail(wrongArity("tdigest.merge"));
+      compression = parseCompression(context, parser.take());
+    } else if (isLenient) parser.skip();
+    else refuse("wrong keyword");
   }
   const sources = argv.slice(3, 3 + keyCount).map((key) => existing(context, key));
   const kept = found === undefined || overrides ? [] : [new Digest(found)];
