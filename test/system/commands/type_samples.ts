@@ -81,12 +81,12 @@ export const SAMPLES: Record<KeyType, Sample> = {
     reads: ["JSON.GET K"],
   },
   "MBbloom--": {
-    large: 1000,
+    large: 200,
     write: (key, count) => [
-      ["BF.RESERVE", key, 0.001, count * count],
+      ["BF.RESERVE", key, 0.001, 25 * count * count],
       ...inSteps(["BF.MADD", key], count, 20, (at) => [at]),
     ],
-    reads: ["BF.INFO K", "BF.MEXISTS K 0 1 2 999 a b"],
+    reads: ["BF.INFO K", "BF.MEXISTS K 0 1 2 199 a b"],
   },
   vectorset: {
     large: 700,
@@ -105,8 +105,9 @@ export const SAMPLES: Record<KeyType, Sample> = {
     write: (key, count) => [
       ["TS.CREATE", key, "LABELS", "name", key],
       ["TS.CREATE", `${key}:sum`],
-      ["TS.CREATERULE", key, `${key}:sum`, "AGGREGATION", "sum", 7000],
-      ...inSteps(["TS.MADD"], count, 2000, (at) => [key, at, Math.sqrt(at)]),
+      // The rule sees the last 10,000 samples, in two buckets.
+      ...inSteps(["TS.MADD"], count, 2000, (at) => [key, at, Math.sqrt(at)])
+        .toSpliced(-5, 0, ["TS.CREATERULE", key, `${key}:sum`, "AGGREGATION", "sum", 7000]),
     ],
     reads: [
       "TS.RANGE K - + AGGREGATION sum,count 1000",
