@@ -1,12 +1,17 @@
 /** Finds series by their labels. */
 
 import type { Bytes } from "../../base/bytes.ts";
+import { ErrorReply } from "../../resp/reply.ts";
 import type { Label, PagedSeries } from "../../storage/time_series/series.ts";
 import { sorted } from "../search/sliced.ts";
 import { Outdated, type Task } from "../search/task.ts";
 import { refuse } from "./arguments.ts";
 import { type Reading, seriesAt } from "./reading.ts";
 
+const NOT_READABLE = new ErrorReply(
+  "NOPERM TSDB: current user doesn't have read permission to one or more keys that match the " +
+    "specified filter",
+);
 const KEYS_PER_STEP = 64;
 /** About the memory of a key or a label in a reply, besides its bytes. */
 const NAME_BYTES = 100;
@@ -69,12 +74,7 @@ export function* eachMatch(
       // It has replaced a series that is in the result.
       if (visited.has(key)) throw new Outdated();
       visited.add(key).add(series.identity);
-      if (!reading.isVisible(key)) {
-        refuse(
-          "current user doesn't have read permission to one or more keys that match the specified " +
-            "filter",
-        );
-      }
+      if (!reading.isVisible(key)) refuse(NOT_READABLE);
       reading.hold(
         labels.reduce((sum, [name, value]) => sum + NAME_BYTES + name.length + value.length, 0),
       );

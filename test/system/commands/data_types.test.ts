@@ -135,7 +135,7 @@ test("long queries, transactions, scripts, permissions, events, expiry and evict
   await run("ACL SETUSER u on nopass ~long ~m +@timeseries +@cms +multi +exec");
   await run("AUTH u x", other);
   expect(await run(query, other)).toEqual(sums);
-  expect(await run("TS.MGET FILTER l=v", other)).toInclude("doesn't have read permission");
+  expect(await run("TS.MGET FILTER l=v", other)).toInclude("NOPERM TSDB: current user doesn't");
   expect(await run("CMS.MERGE m 1 secret", other)).toStartWith("NOPERM");
   expect(await run("ARGET long 0", other)).toStartWith("NOPERM");
   const queued = await other.pipeline(words(["MULTI", "TS.MGET FILTER l=v", "EXEC"]));
