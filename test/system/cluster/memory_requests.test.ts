@@ -128,19 +128,21 @@ testWithMount("a stop on a full disk stores acknowledged writes, or fails", asyn
     const first = await startBalsa({ data, args: MEMORY, env: { LD_PRELOAD: library } });
     const client = await RespClient.open(first.port);
     const sets = Array.from({ length: count }, (_, at) => ["SET", `k${at}`, "x".repeat(100_000)]);
-    // The log's thread has started once a write is answered amid an fsync.
+    // The log's thread has started once a write is answered amid an fsync. Until then writes are
+    // small, as the log would reuse the space of large ones.
     await until(async () => {
       rmSync(join(data, "stalled"), { force: true });
       writeFileSync(join(data, "stall"), "");
       await client.command("INCR", "n");
       await until(() => existsSync(join(data, "stalled")), "the fsync");
-      const replies = client.pipeline(sets);
-      if (await Promise.race([replies, sleep(2000)]) !== undefined) return true;
+      const reply = client.command("INCR", "n");
+      if (await Promise.race([reply, sleep(500)]) !== undefined) return true;
       rmSync(join(data, "stall"));
-      await replies;
+      await reply;
       await client.command("WAITAOF", "1", "0", "0");
       return false;
     }, "writes that are acknowledged before their append");
+    await client.pipeline(sets);
     const filler = takeAll(disk);
     rmSync(join(data, "stall"));
     expect(await first.stop()).toMatchObject({ code });

@@ -8,7 +8,8 @@ import rq
 from common import done, hosts, key, password, proxy, repeat
 
 options = {"password": password, "socket_timeout": 1, "retry": None}
-sentinel = redis.Sentinel([(host, 6379) for host in hosts], sentinel_kwargs=options, **options)
+brief = {**options, "socket_timeout": 0.2}
+sentinel = redis.Sentinel([(host, 6379) for host in hosts], sentinel_kwargs=brief, **options)
 connection = sentinel.master_for("mymaster")
 if proxy:
     connection = redis.Redis("127.0.0.1", int(proxy), **options)
@@ -17,7 +18,10 @@ queue = rq.Queue(key, connection=connection)
 
 class Worker(rq.SimpleWorker):
     dequeue_timeout = 1
-    connection_timeout = 2
+    connection_timeout = 1.5
+
+    def unsubscribe(self):
+        """An exiting worker must not wait for a silent node."""
 
 
 if sys.argv[1] == "work":
