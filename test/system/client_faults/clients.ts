@@ -21,6 +21,8 @@ export interface Setup {
   readonly name: string;
   readonly flags: readonly string[];
   readonly hasProxy?: boolean;
+  /** The manual advises against it, so it runs only if `--setup` names it. */
+  readonly isDiscouraged?: boolean;
   readonly clients: readonly Client[];
 }
 
@@ -92,6 +94,7 @@ export const SETUPS: readonly Setup[] = [
   {
     name: "always-master",
     flags: ["--sentinel-port", "26379", "--always-master"],
+    isDiscouraged: true,
     clients: [STACK_EXCHANGE],
   },
 ];

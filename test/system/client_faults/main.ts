@@ -32,6 +32,7 @@ const faults = chosen(Object.keys(FAULTS) as Fault[], (name) => name, values.fau
 const pauses: number[] = [];
 console.log(`| setup | client | ${faults.join(" | ")} |`);
 for (const setup of chosen(SETUPS, ({ name }) => name, values.setup)) {
+  if (setup.isDiscouraged && values.setup === undefined) continue;
   const wanted = chosen(setup.clients, ({ name }) => name, values.client);
   const clients = wanted.filter((client) => client.isInstalled());
   const cells = new Map(wanted.map(({ name }) => [name, [] as string[]]));

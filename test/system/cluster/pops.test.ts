@@ -1,9 +1,11 @@
 import { afterAll, afterEach, expect, test } from "bun:test";
+import { join } from "node:path";
 import { keySlot } from "../../../src/base/slots.ts";
-import { cleanupAll, freePort, until } from "../harness.ts";
+import { ProxyNetwork } from "../../chaos/proxy_network.ts";
+import { cleanupAll, DEFAULT_RUNTIME, freePort, scratchDirectory, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { TestShards } from "../shards/sharded.ts";
-import { type ClusterNode, orThrow, TestCluster } from "./cluster.ts";
+import { ClusterNode, orThrow, TestCluster } from "./cluster.ts";
 import { ask, AT_LEAST_ONCE, field, hold, untilField } from "./pops.ts";
 
 let running: { kill(): Promise<void> } | undefined;
@@ -81,6 +83,54 @@ test.each(["disk", "memory"])(
     }
   },
 );
+
+test("a node that is cut off loses neither held elements nor its workers' jobs", async () => {
+  const network = new ProxyNetwork();
+  const numbers = [0, 1, 2];
+  const places = numbers.map((n) => network.place(n));
+  const options = [];
+  for (const place of places) {
+    const [port, peerPort] = [await freePort(), await freePort()];
+    const data = join(scratchDirectory(), "data");
+    options.push({
+      port,
+      peerPort,
+      data,
+      runtime: DEFAULT_RUNTIME,
+      args: await place.args(peerPort),
+    });
+  }
+  const peers = options.map(({ peerPort }, n) => places[n].address(peerPort)).join();
+  const flags = ["--bootstrap-expect", "3", "--join", peers, ...AT_LEAST_ONCE];
+  const nodes = options.map((each) => new ClusterNode({ ...each, args: [...each.args, ...flags] }));
+  const cluster = running = new TestCluster(nodes);
+  for (const node of nodes) node.start();
+  await until(async () => {
+    return (await (await cluster.leader()).info("everything"))?.pop_delivery === "at-least-once";
+  }, "the setting");
+  for (const role of ["leader", "follower"]) {
+    const node = role === "leader" ? await cluster.leader() : (await cluster.followers())[0];
+    const other = nodes.find((each) => each !== node)!;
+    orThrow(await node.command("RPUSH", role, "a", "b", "c"));
+    await hold(node.port, ["LPOP", role], ["LPOP", role]);
+    const worker = await RespClient.open(node.port);
+    const popped = worker.command("BRPOP", `${role}'s jobs`, "0").catch(() => "closed");
+    await untilField(node.port, "blocked_clients", 1);
+    for (const n of numbers) {
+      network.cut(nodes.indexOf(node), n);
+      network.cut(n, nodes.indexOf(node));
+    }
+    await served(other, "SET", "barrier", "1");
+    orThrow(await other.command("LPUSH", `${role}'s jobs`, "job"));
+    await until(async () => await served(other, "LLEN", role) === 3, "the held elements");
+    expect(await popped).toBe("closed");
+    network.heal();
+    await served(node, "SET", "barrier", "2");
+    expect(await node.command("LRANGE", role, "0", "-1")).toEqual(["a", "b", "c"]);
+    expect(await node.command("LRANGE", `${role}'s jobs`, "0", "-1")).toEqual(["job"]);
+  }
+  network.close();
+});
 
 test("a node whose --pop-delivery is not the leader's says so", async () => {
   const cluster = running = await TestCluster.start({ nodes: 1 });

@@ -25,8 +25,8 @@ class Worker(rq.SimpleWorker):
 
 
 if sys.argv[1] == "work":
-    worker = Worker([queue], connection=connection, maintenance_interval=30, worker_ttl=45)
     try:
+        worker = Worker([queue], connection=connection, maintenance_interval=30, worker_ttl=45)
         worker.work(logging_level="WARNING")
     finally:
         # As a supervisor would.
