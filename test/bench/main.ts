@@ -33,6 +33,7 @@ import { SHARD_BENCHMARKS } from "./shards.ts";
 import { benchSmallMachine } from "./small_machine.ts";
 import type { Side } from "./report.ts";
 import { benchStart } from "./start.ts";
+import { benchSteady } from "./steady/steady.ts";
 import { benchStalls } from "./stalls.ts";
 import { benchSlowDisk } from "./slow_disk.ts";
 import { benchScaling } from "./scaling.ts";
@@ -49,6 +50,8 @@ const FAILOVERS = 20;
 const REDIS_ARGS = ["--appendonly", "yes", "--appendfsync", "always"];
 
 const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET beside redis-server
+
+--steady [--nodes 3] [--keys N] [--rate N] [--seconds N] [--plot FILE]: latency at a fixed rate
 
 --overview [--quick]: the main tables of docs/performance.md, in about nine minutes
 
@@ -223,6 +226,10 @@ async function main(): Promise<void> {
   const { values, positionals } = parseArgs({
     allowPositionals: true,
     options: {
+      steady: { type: "boolean", default: false },
+      keys: { type: "string", default: "100000" },
+      rate: { type: "string", default: "5000" },
+      plot: { type: "string" },
       overview: { type: "boolean", default: false },
       durability: { type: "boolean", default: false },
       ceiling: { type: "boolean", default: false },
@@ -266,6 +273,11 @@ async function main(): Promise<void> {
     },
   });
   if (values.help) return console.log(HELP);
+  if (values.steady) {
+    const [nodes, keys, rate] = [values.nodes, values.keys, values.rate].map(Number);
+    const seconds = Number(values.seconds ?? (values.quick ? 5 : 60));
+    return console.log(await benchSteady({ nodes, keys, rate, seconds, plotPath: values.plot }));
+  }
   if (values.overview || values.durability) {
     const effort = values.quick ? { rounds: 1, scale: 0.2 } : { rounds: ROUNDS, scale: 1 };
     const blocks = values.overview ? benchOverview(effort) : benchDurability(effort);

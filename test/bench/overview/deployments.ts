@@ -46,7 +46,7 @@ export async function withBoth<T>(
   }
 }
 
-async function deployBalsa(nodes: number, { env, args }: Setup): Promise<Deployment> {
+export async function deployBalsa(nodes: number, { env, args }: Setup): Promise<Deployment> {
   if (nodes === 1) {
     const server = await startBalsa({ http: false, env, args });
     return {
@@ -64,7 +64,7 @@ async function deployBalsa(nodes: number, { env, args }: Setup): Promise<Deploym
 }
 
 /** The replicas sync their writes too, but no reply waits for them. */
-async function deployRedis(
+export async function deployRedis(
   nodes: number,
   { env, appendfsync = "always" }: Setup,
 ): Promise<Deployment> {
