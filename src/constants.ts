@@ -121,10 +121,6 @@ export const INPUT_HIGH_WATER_BYTES = 256 * 1024;
 /** The most unanswered requests of one connection; then reading from it pauses. */
 export const PIPELINE_DEPTH_MAX = 4096;
 
-// --- expiry ------------------------------------------------------------------------------------
-/** Expired keys deleted after one log entry. */
-export const EXPIRE_KEYS_PER_ENTRY = 256;
-
 // --- replies remembered by idempotency key -----------------------------------------------------
 /** Memory for remembered replies. When it is full, new keys are refused until some expire. */
 export const IDEMPOTENCY_BYTES_MAX = 64 * 1024 * 1024;

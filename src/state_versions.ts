@@ -215,6 +215,10 @@ export const SINCE = {
   sparseCompaction: 9,
   /** Scripts call commands by the names of `rename-command`. */
   renamedCommands: 9,
+  /** An entry deletes expired keys in proportion to the time since the last one. */
+  pacedExpiry: 9,
+  /** XCFGSET refuses the names of JavaScript's own properties, such as `constructor`. */
+  streamParameterNames: 9,
   /** In a JSONPath, the two escapes of a surrogate pair stand for one character. */
   surrogatesInPaths: 9,
 } as const;

@@ -49,7 +49,7 @@ export class Supervisor {
     if (this.#server === undefined) return;
     const removeRecord = recordListeners(config, this.#server);
     for (const line of listenerLines(config, this.#server)) console.log(line);
-    limitGarbage(config.cacheBytes, () => this.#server?.slabBytes ?? 0);
+    limitGarbage();
     process.on("SIGHUP", () => {
       logger.info("received SIGHUP");
       this.#server?.reloadCertificates();

@@ -206,6 +206,11 @@ export class NodeCore {
     return this.#guard.freeBytes;
   }
 
+  /** How long the loop has worked on state.db in the background, in milliseconds. */
+  get flushMs(): number {
+    return this.#housekeeper.workedMs;
+  }
+
   #addTasks({ group }: Loop): void {
     const { deadlines, services, backup } = this;
     const { config, logger } = this.#options;
@@ -356,11 +361,8 @@ export class NodeCore {
       clientPorts: clientPorts.byNode,
       rdb: { write: (target) => storage.rdb.write(false, target), disk: storage.disk },
       repliesBytes: config.repliesBytes,
-      schedule: (turn, sliceMs) =>
-        outside.schedule(() => {
-          // A turn that is still due when the node has stopped would find its storage closed.
-          if (!this.#isStopped) turn();
-        }, sliceMs),
+      schedule: (turn, sliceMs) => outside.schedule(turn, sliceMs),
+      isStopped: () => this.#isStopped,
       requestTimeoutMs: config.requestTimeoutMs,
       renamedCommands: config.renamedCommands,
       pieceBytes: this.#options.pieceBytes,

@@ -20,6 +20,7 @@ import {
 } from "../storage/metadata/shard_state.ts";
 import type { TenantSeries } from "./metric_tenants.ts";
 import type { SnapshotCounts } from "./snapshot_transfer/snapshots.ts";
+import type { Stalls } from "../server/monitoring/stalls.ts";
 
 export interface MetricSources {
   readonly server: Pick<Server, "metrics" | "sessions">;
@@ -36,6 +37,7 @@ export interface MetricSources {
   readonly snapshots: SnapshotCounts;
   /** How late the node's periodic work began, in milliseconds. */
   readonly loopDelayMs: Histogram;
+  readonly stalls: Stalls["totals"];
   readonly sqliteVersion: string;
   readonly startedMs: number;
 }
@@ -429,8 +431,18 @@ const OF_PROCESS: readonly MetricFamily[] = [
   }]),
   histogram(
     "loop_delay_seconds",
-    "How late the loop's clockwork was.",
+    "How late the timers of the event loop were.",
     ({ loopDelayMs }) => loopDelayMs,
+  ),
+  counter(
+    "loop_stalls_total",
+    "Delays of the event loop of 5 ms or more.",
+    ({ stalls }) => [...stalls].map(([cause, { count }]) => ({ labels: { cause }, value: count })),
+  ),
+  counter(
+    "loop_stall_seconds_total",
+    "The duration of those delays.",
+    ({ stalls }) => [...stalls].map(([cause, { ms }]) => ({ labels: { cause }, value: ms / 1000 })),
   ),
   counter(
     "clock_jumps_total",

@@ -10,7 +10,7 @@ import { allowSocket, removeOldSocket } from "../listeners/unix_socket.ts";
 import { OutputScheduler } from "../listeners/output_scheduler.ts";
 import { RespListener } from "../listeners/resp/listener.ts";
 import { err, type ErrorReply } from "../resp/reply.ts";
-import { checkGarbage } from "../runtime/garbage.ts";
+import { collectionCount } from "../runtime/garbage.ts";
 import { runtimeBytes } from "../runtime/memory.ts";
 import { isUnused } from "../server/cluster/unused.ts";
 import type { ListenAddress, RunningServer, ServeConfig } from "../server/config.ts";
@@ -50,6 +50,7 @@ import { DeclaredUsers } from "./declared_users.ts";
 import { SYSTEM, systemFor } from "./outside.ts";
 import { watchSeparation } from "./separation.ts";
 import { watchRole } from "./role_changes.ts";
+import { Stalls } from "../server/monitoring/stalls.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
 const STOP_GRACE_MS = 5000;
@@ -96,6 +97,7 @@ export class Node implements RunningServer {
   #sessionIds = 0;
   /** Clients with long replies take turns. */
   readonly #scheduler = new OutputScheduler();
+  readonly #stalls: Stalls;
   readonly #loopDelayMs = new Histogram(TIME_BOUNDS_MS);
   /** The longest delay of a timer since the last row of the history. */
   #lateMs = 0;
@@ -170,7 +172,7 @@ export class Node implements RunningServer {
     const heavy = this.#heavy = new HeavyEntry(directory.path, ops, logger);
     const onWork = () => heavy.working(clock.monotonicMs() - this.#core.deadlines.nowMs);
     const onWake = (lateMs: number) => {
-      checkGarbage();
+      this.#stalls.woke(lateMs);
       this.#loopDelayMs.observe(lateMs);
       this.#lateMs = Math.max(this.#lateMs, lateMs);
     };
@@ -179,6 +181,18 @@ export class Node implements RunningServer {
     const { services, cluster: { router: peers } } = this.#core;
     this.#router = new ShardRouter(this.#core, this.#parameters, this.#config.requestTimeoutMs);
     this.#diagnostics = new Diagnostics(this.#limits, clock, services);
+    this.#stalls = new Stalls({
+      workedMs: {
+        "log-io": () => storage.log.metrics.blockedMs,
+        "command": () => this.#diagnostics.slowCommandsMs,
+        "flush": () => this.#core.flushMs,
+        "expire-cycle": () => this.#core.server?.metrics.expiryMs ?? 0,
+        "eviction-cycle": () => this.#core.group?.evictionMs ?? 0,
+        "requests": () => this.#core.server?.metrics.turnsMs ?? 0,
+      },
+      collections: collectionCount,
+      onStall: (cause, durationMs) => this.#diagnostics.stalled(cause, durationMs),
+    });
     const run = async (argv: readonly Bytes[]) => (await executeOn(this.#core)([argv])).replies[0];
     this.#peerCommands = new PeerCommands({ clock, peers, services, run });
     peers.on("figures", (from, [, ...row]) => {
@@ -249,10 +263,6 @@ export class Node implements RunningServer {
     this.#opening = undefined;
   }
 
-  get slabBytes(): number {
-    return this.#storage.ops.slabBytes;
-  }
-
   reloadCertificates(): void {
     this.#certificates?.reload();
     const { sourceTls } = this.#config;
@@ -299,6 +309,7 @@ export class Node implements RunningServer {
       sqliteVersion: this.#driver.version,
       startedMs: this.#startedMs,
       loopDelayMs: this.#loopDelayMs,
+      stalls: this.#stalls.totals,
       scheduler: this.#scheduler,
       history: this.#history,
       peers: () => this.#core.server && this.#peerCommands,

@@ -33,7 +33,7 @@ function shrinkHeap(): void {
 }
 
 /** V8's `gc` function. Undefined in a release of Deno that ignores flags after its start. */
-export function v8Collector(): ((options: Record<string, string>) => void) | undefined {
+function v8Collector(): ((options: Record<string, string>) => void) | undefined {
   setFlagsFromString("--expose-gc");
   const gc = process.getBuiltinModule("node:vm").runInNewContext("globalThis.gc");
   setFlagsFromString("--no-expose-gc");

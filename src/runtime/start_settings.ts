@@ -4,6 +4,7 @@ import { totalmem } from "node:os";
 import process from "node:process";
 import { withoutRefusedOptions } from "./bun_options.ts";
 import { addressOf, callC } from "./c_library.ts";
+import { bunHeapOptions, DENO_HEAP_OPTIONS } from "./garbage.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 
 type Variables = Readonly<Record<string, string>>;
@@ -12,8 +13,6 @@ const BUN_SERVER: Variables = {
   // By default a thread of the allocator wakes up after nearly every heartbeat.
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "5000",
 };
-/** The size of the young generation on a small machine, and on others. */
-const YOUNG_BYTES = { small: 6_000_000, large: 32_000_000 } as const;
 /** Without it, Deno sizes its heap by the whole machine, and a small container ends the process. */
 const DENO_LIMITED: Variables = { DENO_USE_CGROUPS: "1" };
 /** Passes on the name of the process, which differs from the executable's after a symbolic link. */
@@ -48,24 +47,18 @@ export function applyStartSettings(isServer: boolean): void {
   }
 }
 
-/** Whether the machine or container has less than 1 GB. A VM of that size shows about 0.9 GiB. */
-export function isSmallMachine(): boolean {
-  return Math.min(process.constrainedMemory() || Infinity, totalmem()) < 900 * 1024 * 1024;
-}
-
 /** The environment variables with which a server runs on Bun. */
 export function bunServerVariables(): Variables {
-  // Despite its name, the size of the young generation. By default it grows with the cache.
-  const young = String(YOUNG_BYTES[isSmallMachine() ? "small" : "large"]);
-  return { ...BUN_SERVER, BUN_JSC_gcMaxHeapSize: young };
+  return { ...BUN_SERVER, ...bunHeapOptions() };
 }
 
 function variablesFor(isServer: boolean): Variables {
   // A pending signal of Bun's profiler would end the new process.
   const isProfiled = process.execArgv.some((flag) => flag.startsWith("--cpu-prof"));
   if (RUNTIME_NAME === "bun") return isServer && !isProfiled ? bunServerVariables() : {};
+  if (RUNTIME_NAME !== "deno") return {};
   const isLimited = (process.constrainedMemory() || Infinity) < totalmem();
-  return RUNTIME_NAME === "deno" && isLimited ? DENO_LIMITED : {};
+  return { ...isServer ? DENO_HEAP_OPTIONS : {}, ...isLimited ? DENO_LIMITED : {} };
 }
 
 function replaceProcess(env: Readonly<Record<string, string | undefined>>): void {

@@ -196,8 +196,6 @@ export interface RunningServer {
   readonly httpsAddress?: ListenAddress;
   /** Resolves once the node can serve reads and writes; rejects if it cannot start. */
   readonly ready: Promise<void>;
-  /** The size of the buffers of the cache, which are never garbage. */
-  readonly slabBytes: number;
   /** Reads the TLS certificate files again, and logs the outcome. */
   reloadCertificates(): void;
   /** Finishes the commands in progress and closes the databases. */

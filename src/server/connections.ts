@@ -59,6 +59,7 @@ export interface ConnectionsOptions extends
   readonly publishToShards: ShardsView["publish"];
   /** Requests another turn of the loop. */
   readonly schedule: () => void;
+  readonly scheduleOutput: AnswersOptions["scheduleOutput"];
   /** A gate of admission may have become active or inactive. */
   readonly gatesChanged: () => void;
 

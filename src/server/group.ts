@@ -181,6 +181,7 @@ export class RaftGroup {
     new GroupChecks({
       group: this,
       ops,
+      log,
       metadata,
       time,
       deadlines,
@@ -294,6 +295,11 @@ export class RaftGroup {
     return keyMetricsOf(this.#machine, this.reads);
   }
 
+  /** The time that this node has spent on choosing keys to evict, in milliseconds. */
+  get evictionMs(): number {
+    return this.#leaderWork.evictionMs;
+  }
+
   /** The `pop-delivery` in force for a tenant. */
   popDelivery(tenant: TenantId): PopDelivery {
     return popDeliveryOf(this.#options.metadata, tenant, this.ops.applied.version);
@@ -402,6 +408,8 @@ export class RaftGroup {
     this.#appliedWaiters.applied(this.#appliedPosition);
     this.reads.runConfirmed();
     this.#leaderWork.checkDataLimits();
+    // They may have waited for these entries.
+    if (this.writes.hasUnsent) this.#scheduler.schedule();
   }
 
   #noopApplied(entry: Entry): void {

@@ -1,4 +1,5 @@
 import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../constants.ts";
+import { DEFAULT_TENANT } from "../storage/databases.ts";
 import { DigestHistory } from "./cluster/digest_check.ts";
 import type { RaftGroup, RaftGroupOptions } from "./group.ts";
 import { LeaderWork } from "./leader_work.ts";
@@ -8,11 +9,20 @@ import { RequestTimeouts } from "./request_timeouts.ts";
 
 /** How long a request waits at an isolated node, whose leader may be about to return. */
 const ISOLATED_TIMEOUT_MS = 1000;
+/** The time between entries while expired keys are left, so that each deletes only a few. */
+const EXPIRY_STEP_MS = 2;
 
 export interface GroupChecksOptions extends
   Pick<
     RaftGroupOptions,
-    "ops" | "metadata" | "time" | "deadlines" | "scheduler" | "snapshots" | "requestTimeoutMs"
+    | "ops"
+    | "log"
+    | "metadata"
+    | "time"
+    | "deadlines"
+    | "scheduler"
+    | "snapshots"
+    | "requestTimeoutMs"
   > {
   readonly group: RaftGroup;
   readonly leaderWork: LeaderWork;
@@ -74,21 +84,26 @@ export class GroupChecks {
       // Keys that expire close together share an entry.
       return Math.max(dueMs, nowMs + PROMPT_CHECK_MS);
     }
-    if (isLeader && !group.isStopping && !group.disk.isLogFull) {
+    if (!isLeader || group.isStopping || group.disk.isLogFull) return nowMs + PROMPT_CHECK_MS;
+    const isBehind = expiryMs <= ops.applied.logTimeMs && ops.shards.paused === undefined;
+    // The entries of clients delete expired keys too.
+    if (!isBehind || time.nowMs() - ops.applied.logTimeMs >= EXPIRY_STEP_MS) {
       group.writes.proposeTick();
       scheduler.schedule();
     }
-    return nowMs + PROMPT_CHECK_MS;
+    return nowMs + (isBehind ? EXPIRY_STEP_MS : PROMPT_CHECK_MS);
   }
 
   /** Sends what other nodes and Redis servers expect regularly. */
   #exchangeReports(nowMs: number): number {
-    const { group, digests } = this.#options;
+    const { group, log, digests } = this.#options;
     const { source, replicas, useReports, memory } = group;
     source.tick(nowMs);
     replicas.tick(nowMs);
     useReports.send();
     memory.tick(nowMs);
+    // Until that thread has started, the loop itself would wait for the fsyncs.
+    if (group.levels.durabilityOf(DEFAULT_TENANT) === "memory") log.prepareWriter();
     if (group.leadership.isLeader) digests.announce(nowMs, memory.durableState);
     return source.isInUse || replicas.isInUse ? nowMs + BACKGROUND_CHECK_MS : Infinity;
   }

@@ -63,7 +63,6 @@ export class GroupPeers {
   /** The leader's answer to this node's request for a read point. */
   receiveReadPoint(id: number, index: number, term: number): void {
     this.#scheduler.guard(() => this.#group.reads.pointReceived(id, index, term));
-    this.#scheduler.schedule();
   }
 
   /** A connection to a node is up: sends again what the last connection lost. */

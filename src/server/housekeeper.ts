@@ -7,10 +7,17 @@ import type { LogPurger, LogUsers } from "./cluster/log_purger.ts";
 import type { NodeStorage } from "./node_storage.ts";
 import { InitialScan } from "./search/initial_scan.ts";
 
-/** Time for writes to state.db between two turns of the loop. */
-const FLUSH_BUDGET_MS = 2;
-/** The same, while changes come faster than they are written. */
-const BACKLOG_BUDGET_MS = 5;
+/** The time of a step of the writes to state.db, and the pause after it. */
+const PACES = {
+  /** While clients use keys. The pause also leaves gaps in the work of the other thread. */
+  gentle: { budgetMs: 0.25, pauseMs: 3 },
+  /** Without clients, or when changes pile up or the disk needs space. */
+  brisk: { budgetMs: 2, pauseMs: 0 },
+  /** While changes come faster than they are written. */
+  backlog: { budgetMs: 5, pauseMs: 0 },
+} as const;
+/** Clients count as active for this long after a use of a key. */
+const ACTIVE_MS = 1000;
 const PURGE_CHECK_MS = 100;
 const ECONOMY_CHECK_MS = 1000;
 const QUIET_MS = 5000;
@@ -36,6 +43,8 @@ export interface HousekeeperOptions {
 
 /** Background work: writes changes to state.db, and purges the log that state.db covers. */
 export class Housekeeper {
+  /** The duration of all steps so far, in milliseconds. */
+  workedMs = 0;
   readonly #options: HousekeeperOptions;
   /** The end of the log when there was last nothing to flush and no space to release. */
   #tidyBytes = -1;
@@ -48,6 +57,9 @@ export class Housekeeper {
   #economyCheckedMs = 0;
   /** The time of the last check for idleness, and the uses of keys until then. */
   #lastCheck = { ms: 0, uses: 0 };
+  /** The uses of keys until the last step, and when a step last saw new ones. */
+  #steppedUses = 0;
+  #usedMs = -Infinity;
   /** The number of consecutive quiet periods. A node that has just started has garbage. */
   #quietPeriods = RELEASE_AFTER_PERIODS - 1;
 
@@ -94,11 +106,16 @@ export class Housekeeper {
     const last = this.#lastCheck;
     if (ms - last.ms < QUIET_MS) return;
     const { ops } = this.#options.storage;
-    this.#lastCheck = { ms, uses: ops.memory.lookups + ops.changeCount };
+    this.#lastCheck = { ms, uses: this.#uses };
     this.#quietPeriods = this.#lastCheck.uses - last.uses < USES ? this.#quietPeriods + 1 : 0;
     if (this.#quietPeriods !== RELEASE_AFTER_PERIODS) return;
     ops.shrinkMemory();
     this.#options.onIdle();
+  }
+
+  get #uses(): number {
+    const { ops } = this.#options.storage;
+    return ops.memory.lookups + ops.changeCount;
   }
 
   stop(): void {
@@ -117,10 +134,13 @@ export class Housekeeper {
 
   #step(): void {
     if (this.#stopped) return;
-    const { storage, logger, fatal, onStep } = this.#options;
-    const { ops } = storage;
+    const { storage: { ops }, clock, logger, fatal, onStep } = this.#options;
+    const startMs = clock.monotonicMs();
     try {
-      const more = ops.flushStep(ops.unwritten.isMuch ? BACKLOG_BUDGET_MS : FLUSH_BUDGET_MS);
+      const { budgetMs, pauseMs } = PACES[this.#pace(startMs)];
+      const more = ops.flushStep(budgetMs);
+      this.#steppedUses = this.#uses;
+      this.workedMs += clock.monotonicMs() - startMs;
       if (ops.retry.isStuck !== this.#isDiskFull) {
         this.#isDiskFull = ops.retry.isStuck;
         if (this.#isDiskFull) logger.error("disk full: state.db cannot be written");
@@ -131,11 +151,19 @@ export class Housekeeper {
         if (this.#isLocked) logger.warn("state.db is locked by another program: flushes wait");
         else logger.info("state.db is unlocked again");
       }
-      if (more) this.#plan(0);
+      if (more) this.#plan(ops.flusher.isActive ? pauseMs : 0);
     } catch (error) {
       fatal(error);
     }
     onStep();
+  }
+
+  #pace(nowMs: number): keyof typeof PACES {
+    const { storage: { ops: { unwritten } }, users } = this.#options;
+    if (unwritten.isMuch) return "backlog";
+    if (this.#uses !== this.#steppedUses) this.#usedMs = nowMs;
+    const isPressing = unwritten.isPilingUp || users.diskState() !== "ample";
+    return isPressing || nowMs - this.#usedMs >= ACTIVE_MS ? "brisk" : "gentle";
   }
 
   async #keepSpace(nowMs: number): Promise<void> {

@@ -64,6 +64,10 @@ export class LeaderWork {
     return true;
   }
 
+  get evictionMs(): number {
+    return this.#evictor.workedMs;
+  }
+
   /** The size of the data may have changed: evicts keys if it exceeds a limit. */
   checkDataLimits(): void {
     if (this.#group.dataLimits.watched.size > 0) this.#evictor.checkLimits();

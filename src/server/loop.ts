@@ -27,13 +27,17 @@ export class Loop {
   readonly server: Server;
   readonly longReads: LongReads;
   readonly #clock: LoopOptions["clock"];
+  #turnStartMs: number | undefined;
 
   constructor(options: LoopOptions) {
     const { config, limits, clock, deadlines, logger, fatal, ops, metadata, peers } = options;
     const { requestTimeoutMs, unwritten, log: { identity } } = options;
     assert(identity !== undefined, "a node that runs has an identity");
     this.#clock = clock;
-    const scheduler = new TurnScheduler(options, () => this.#endTurn());
+    const scheduler = new TurnScheduler(options, {
+      group: () => this.#runGroup(),
+      clients: () => this.#serveClients(),
+    });
     const touches = new Touches(metadata.changes.recorder);
     const waiters = new Waiters(() => touches.update(), metadata.waiters);
     touches.add(waiters);
@@ -59,6 +63,7 @@ export class Loop {
       touches,
       waiters,
       schedule,
+      scheduleOutput: () => scheduler.scheduleOutput(),
       gatesChanged,
       observer: options.observer,
       repliesBytes: options.repliesBytes,
@@ -149,12 +154,17 @@ export class Loop {
     });
   }
 
-  /** Sends everything that was gathered in a turn. */
-  #endTurn(): void {
+  /** Sends the commands that were gathered in a turn, and applies what is committed. */
+  #runGroup(): void {
+    this.connections.answers.resetTurnClock();
+    this.group.endTurn(this.#turnStartMs = this.#clock.monotonicMs());
+  }
+
+  /** Sends the output of a turn, and resumes the clients that have waited for it. */
+  #serveClients(): void {
     const { answers, tracking } = this.connections;
-    answers.resetTurnClock();
-    const startMs = this.#clock.monotonicMs();
-    this.group.endTurn(startMs);
+    const startMs = this.#turnStartMs ?? this.#clock.monotonicMs();
+    this.#turnStartMs = undefined;
     tracking.flush();
     this.connections.deliveries.endTurn();
     this.server.admission.pacing.endTurn();

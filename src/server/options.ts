@@ -75,6 +75,8 @@ export interface LoopOptions extends GroupOptions {
   readonly repliesBytes: number;
   /** Calls `turn` once all sockets that are ready now have been read: see `nextTurn`. */
   schedule(turn: () => void, sliceMs?: number): void;
+  /** A turn that is still due when the node has stopped would find its storage closed. */
+  readonly isStopped?: () => boolean;
   /** The view of this node for local commands. */
   node(): NodeView;
 }

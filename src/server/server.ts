@@ -172,6 +172,8 @@ export class Server {
     if (command.path === "read" && session.pendingLog === 0) {
       if (session.pendingReads >= PIPELINE_DEPTH_MAX) return false;
       this.answers.begin(session, command, argv);
+      // Writes that may change nothing are tried as reads.
+      if (command.tries === undefined) session.writeHabit.score = 0;
       const pending = this.#pending(request, command);
       if (session.consistency !== "linearizable" && reads.isReadableNow(session)) {
         reads.runNow(pending);

@@ -1,20 +1,42 @@
 import type { LoopOptions } from "./options.ts";
 
+type Options = Pick<LoopOptions, "schedule" | "isStopped" | "fatal">;
+
+/** The two parts of the work at the end of a turn, in their order. */
+export interface TurnWork {
+  /** The work of the Raft group. */
+  group(): void;
+  /** Sends the output of clients. It runs in every turn. */
+  clients(): void;
+}
+
 /** Gathers what happens in a turn of the event loop: the work on it is done once, at its end. */
 export class TurnScheduler {
-  readonly #options: Pick<LoopOptions, "schedule" | "fatal">;
-  readonly #work: () => void;
+  readonly #options: Options;
+  readonly #work: TurnWork;
   #isScheduled = false;
+  #isGroupDue = false;
+  #isGroupRunning = false;
   #sliceMs = 0;
 
-  constructor(options: Pick<LoopOptions, "schedule" | "fatal">, work: () => void) {
+  constructor(options: Options, work: TurnWork) {
     this.#options = options;
     this.#work = work;
   }
 
-  /** Requests the work at the end of this turn. `sliceMs`: long work has just paused. */
+  /** Requests all work at the end of this turn. `sliceMs`: long work has just paused. */
   schedule(sliceMs = 0): void {
     this.#sliceMs += sliceMs;
+    this.#isGroupDue = true;
+    this.#requestTurn();
+  }
+
+  /** Requests only the part for clients. It follows the group's part anyway. */
+  scheduleOutput(): void {
+    if (!this.#isGroupRunning) this.#requestTurn();
+  }
+
+  #requestTurn(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
     this.#options.schedule(this.#endTurn, this.#sliceMs);
@@ -23,7 +45,19 @@ export class TurnScheduler {
 
   readonly #endTurn = (): void => {
     this.#isScheduled = false;
-    this.guard(this.#work);
+    if (this.#options.isStopped?.()) return;
+    try {
+      if (this.#isGroupDue) {
+        this.#isGroupDue = false;
+        this.#isGroupRunning = true;
+        this.#work.group();
+        this.#isGroupRunning = false;
+      }
+      this.#work.clients();
+    } catch (error) {
+      this.#isGroupRunning = false;
+      this.#options.fatal(error);
+    }
   };
 
   /** Runs work whose errors end the node. */

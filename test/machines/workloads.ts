@@ -1,6 +1,7 @@
 // Commands whose results the parts compare between machines.
 import assert from "node:assert/strict";
 import { type Decoded, RespClient, RespError } from "../system/resp_client.ts";
+import { bunServerVariables } from "../../src/runtime/start_settings.ts";
 
 /** Not a multiple of 8, so that the kernels' last loop runs. */
 const DIMENSIONS = 37;
@@ -56,7 +57,4 @@ export async function expectSameVectorResults(
 }
 
 /** With these variables, a node does not replace its process, which would leave the emulator. */
-export const UNREPLACED = {
-  MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "5000",
-  BUN_JSC_gcMaxHeapSize: "6000000",
-};
+export const UNREPLACED = bunServerVariables();

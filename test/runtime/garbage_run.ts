@@ -1,35 +1,23 @@
-// Drops 16 MB of old buffers beside 64 MB of live ones, and then makes only short-lived garbage.
-// Prints whether the buffers were collected.
-import process from "node:process";
+// Makes garbage that outlives the young generation, beside 200 MB of live buffers. Prints the most
+// rounds that such garbage has stayed, and whether collections were counted.
 import { setTimeout } from "node:timers/promises";
-import { checkGarbage, limitGarbage } from "../../src/runtime/garbage.ts";
+import { collectionCount, limitGarbage } from "../../src/runtime/garbage.ts";
 
 const MB = 1024 * 1024;
-const buffers = (count: number): Uint8Array[] =>
-  Array.from({ length: count }, () => new Uint8Array(MB).fill(1));
+/** A round makes about 2 MB, which live for 8 rounds. */
+const ROUNDS = 120;
 
-// Collections are paced by both clocks. With the real ones, the result would depend on the load.
-let nowMs = 0;
-performance.now = () => nowMs;
-process.cpuUsage = () => ({ user: nowMs * 1000, system: 0 });
-
-/** Makes the engine collect its young generation. */
-async function work(rounds: number): Promise<void> {
-  for (let round = 0; round < rounds; round++) {
-    Array.from({ length: 100_000 }, (_, at) => [at]);
-    nowMs += 50;
-    await setTimeout(50);
-    checkGarbage();
-  }
+const live = Array.from({ length: 200 }, () => new Uint8Array(MB));
+limitGarbage();
+collectionCount();
+const recent: object[] = [];
+let [dropped, collected, mostKept] = [0, 0, 0];
+const registry = new FinalizationRegistry(() => collected++);
+for (let round = 0; round < ROUNDS; round++) {
+  recent.push(Array.from({ length: 30_000 }, (_, at) => ({ at, round, next: [at] })));
+  registry.register(recent[recent.length - 1], undefined);
+  if (recent.length > 8 && recent.shift()) dropped++;
+  await setTimeout(5);
+  mostKept = Math.max(mostKept, dropped - collected);
 }
-
-const live = buffers(64);
-limitGarbage(64 * MB, () => live.length * MB);
-await work(10);
-const dropped = buffers(16);
-const first = new WeakRef(dropped[0]);
-await work(10);
-dropped.length = 0;
-const others = buffers(8);
-await work(40);
-console.log(first.deref() === undefined ? "collected" : "kept", live.length + others.length);
+console.log(JSON.stringify({ mostKept, collections: collectionCount(), live: live.length }));

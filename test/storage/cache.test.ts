@@ -22,7 +22,9 @@ test("the clock hand moves frozen records without copying them, and the flush ge
   let copies = 0;
   cache.freeze(() => ++copies > 0);
   const written: string[] = [];
-  for (let batch; (batch = cache.takeFrozen()) !== undefined;) {
+  while (cache.hasFrozen) {
+    const batch = cache.takeFrozen();
+    if (batch === undefined) continue;
     written.push(...recordsOf(batch).map(({ name }) => name));
     const before = copies;
     cache.sweep();

@@ -14,11 +14,10 @@ export const PROCESS_TUNING: Readonly<Record<string, string>> = !IS_TEST ? {} : 
 };
 
 /**
- * For the nodes of clusters, whose memory no test measures: huge pages and no idle collections save
- * a tenth. With the server's own variables set, it need not replace its process at the start.
+ * For the nodes of clusters, whose memory no test measures: huge pages save processor
+ * time. With the server's own variables set, it need not replace its process at the start.
  */
 export const CLUSTER_TUNING: Readonly<Record<string, string>> = !IS_TEST ? {} : {
   MIMALLOC_ALLOW_THP: "1",
-  BUN_GC_TIMER_DISABLE: "1",
   ...bunServerVariables(),
 };

@@ -92,6 +92,22 @@ const ADVICE: Readonly<Record<string, (sources: ReportSources) => readonly strin
   "expire-cycle": () => [
     "Many keys, or large ones, expire at once: spread their times to live, and split large values.",
   ],
+  "eviction-cycle": () => ["Choosing keys to evict took long: lower maxmemory-samples."],
+  "log-io": () => [
+    "The loop waited for the files of the log. Use a faster disk, or --log-writer worker.",
+  ],
+  "flush": () => [
+    "Changes come faster than state.db takes them: use a faster disk, or a larger --cache-mb.",
+  ],
+  "requests": () => ["Many commands ran at once: send shorter pipelines."],
+  "garbage-collection": () => [
+    "The runtime collected garbage. That takes longer with many clients, large requests and " +
+    "replies, JSON documents and Lua scripts.",
+  ],
+  "other": () => [
+    "The loop was late without measured work. Usually the process did not get the processor: " +
+    "check the load and steal time of the machine, CPU limits, and swapping.",
+  ],
 };
 
 /** Advises how to configure the slow log so that it shows the slow commands. */

@@ -98,7 +98,10 @@ function xcfgset(context: DataContext, argv: readonly Bytes[]): Reply {
   const limits: { durationS?: number; sizeMax?: number } = {};
   for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
     const name = parser.takeName();
-    if (!(name in PARAMETERS) || parser.isDone) return SYNTAX_ERROR;
+    const isKnown = context.version < SINCE.streamParameterNames
+      ? name in PARAMETERS
+      : Object.hasOwn(PARAMETERS, name);
+    if (!isKnown || parser.isDone) return SYNTAX_ERROR;
     const { field, max, unit } = PARAMETERS[name as keyof typeof PARAMETERS];
     const title = name.toUpperCase();
     if (limits[field] !== undefined) return err(`${title} specified multiple times`);

@@ -6,7 +6,6 @@ import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { RdbTarget } from "../../commands/rdb/value.ts";
 import type { CopiesView, CopyFormat, CopyView } from "../../commands/server/cluster_view.ts";
-import { SNAPSHOT_CHUNK_BYTES } from "../../constants.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { RdbReader } from "../../server/rdb_export/rdb_reader.ts";
 import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
@@ -14,6 +13,8 @@ import { type CopyInfo, encodeCopyHeader } from "./copy_file.ts";
 
 /** Each copy that is read keeps a snapshot open, or an RDB file. */
 const COPIES_MAX = 4;
+/** A piece of this size takes the loop about half a millisecond. */
+const PIECE_BYTES = 64 * 1024;
 /** A copy that nobody reads for this long is closed. */
 const IDLE_MS = 60_000;
 
@@ -104,7 +105,7 @@ export class Copies implements CopiesView {
     if (offset < header.length) return fromUint8Array(header.subarray(offset));
     const at = offset - header.length;
     try {
-      const data = reader.readChunk(at, SNAPSHOT_CHUNK_BYTES);
+      const data = reader.readChunk(at, PIECE_BYTES);
       if (this.#isSound(copy, at, data)) return fromUint8Array(data);
     } catch (error) {
       this.#options.logger.error("a backup cannot be read", { reason: String(error) });

@@ -43,6 +43,7 @@ export interface HttpGatewayOptions {
   readonly sqliteVersion: string;
   readonly startedMs: number;
   readonly loopDelayMs: Histogram;
+  readonly stalls: MetricSources["stalls"];
   readonly scheduler: OutputScheduler;
   readonly history: History;
   readonly peers: ConsoleServices["peers"];
@@ -213,7 +214,7 @@ function metricSources(
   app: HttpApp,
   tenantMetrics: TenantMetrics,
 ): MetricSources | undefined {
-  const { core, storage, sqliteVersion, startedMs, loopDelayMs } = options;
+  const { core, storage, sqliteVersion, startedMs, loopDelayMs, stalls } = options;
   const { server, group, tenants } = core;
   if (server === undefined || group === undefined || tenants === undefined) return undefined;
   return {
@@ -226,6 +227,7 @@ function metricSources(
     http: app.counts,
     snapshots: core.cluster.snapshotCounts,
     loopDelayMs,
+    stalls,
     sqliteVersion,
     startedMs,
   };

@@ -3,14 +3,14 @@ import type { NodeStorage } from "../../server/node_storage.ts";
 import { damageOf, LogCorruptError } from "../../storage/errors.ts";
 import { readingFile } from "../../storage/log/database.ts";
 import { databasePath, DATABASES_MAX } from "../../storage/log/rotation.ts";
-import { findWalDamage } from "../../storage/sqlite/wal_damage.ts";
+import { findWalDamage, suspectsWalDamage } from "../../storage/sqlite/wal_damage.ts";
 import { ScanControl } from "../../storage/verify/task.ts";
 import type { Report } from "./messages.ts";
 
 /** A member that has not applied the entry after this time is not verified. */
 const APPLY_WAIT_MS = 30_000;
 /** The log is read on the loop, in steps of this size. A row counts as at least LOG_ROW_BYTES. */
-const LOG_STEP_BYTES = 128 * 1024;
+const LOG_STEP_BYTES = 64 * 1024;
 const LOG_ROW_BYTES = 1024;
 /** The files may grow by this share of the remaining free space during a scan. */
 const HELD_SHARE_MAX = 1 / 3;
@@ -89,21 +89,25 @@ export class LocalScan {
   async #scanLog(): Promise<void> {
     const { storage, clock, index, bytesPerSecond = Infinity } = this.#options;
     const { log, disk, directory } = storage;
-    for (let next = 0, bytes = 0; (next = Math.max(next, log.firstIndex)) <= index;) {
+    const pause = async (bytes: number): Promise<void> => {
+      await sleep(clock, 1000 * bytes / bytesPerSecond);
       if (this.#control.isStopped) throw new Error("the scan was stopped");
+    };
+    await pause(0);
+    for (let next = 0, bytes = 0; (next = Math.max(next, log.firstIndex)) <= index;) {
       const { last, dataBytes } = log.verifyRow(next);
       next = last + 1;
       if ((bytes += Math.max(dataBytes, LOG_ROW_BYTES)) < LOG_STEP_BYTES) continue;
-      await sleep(clock, 1000 * bytes / bytesPerSecond);
+      await pause(bytes);
       bytes = 0;
     }
     // A start needs every frame of a -wal file, also those that SQLite no longer reads.
     for (let number = 0; number < DATABASES_MAX; number++) {
       const path = databasePath(directory.logPath, number);
-      const bytes = disk.size(`${path}-wal`);
-      if (!bytes) continue;
-      await sleep(clock, 1000 * bytes / bytesPerSecond);
+      // An error is thrown again below, as one of the log.
+      const isSuspect = await suspectsWalDamage(disk, path, pause).catch(() => true);
       if (this.#control.isStopped) throw new Error("the scan was stopped");
+      if (!isSuspect) continue;
       log.settle();
       const offset = readingFile(path, () => findWalDamage(disk, path));
       if (offset === undefined) continue;

@@ -103,7 +103,9 @@ export class Admission {
     const request = tenant.permitted(sent, access);
     if (typeof request === "boolean") return request;
 
-    const refusal = this.gates.refusal(request) ?? this.#diskLimit.refusal(request);
+    const mayWrite = request.command.path !== "read";
+    const refusal = this.gates.refusal(request) ??
+      (mayWrite ? this.#diskLimit.refusal(request) : undefined);
     if (refusal === "undecided") return false;
     if (refusal !== undefined) {
       if (!answers.reject(session, request.command, refusal)) return false;
@@ -112,8 +114,8 @@ export class Admission {
     }
 
     const mustWait = this.gates.holdsBack(request) ||
-      this.throttle.holdsBack(request) || // state.db lags behind its writes
-      this.#diskLimit.holdsBack(request) || // disk space is being reclaimed
+      (mayWrite && this.throttle.holdsBack(request)) || // state.db lags behind its writes
+      (mayWrite && this.#diskLimit.holdsBack(request)) || // disk space is being reclaimed
       this.pacing.holdsBack(request); // slow scripts come first
     if (mustWait) return false;
 

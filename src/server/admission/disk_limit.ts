@@ -69,9 +69,7 @@ export class DiskLimit {
     const { session, command } = request;
     const { writes, disk } = this.#options;
     // Commands after MULTI run with EXEC.
-    if (command.path === "read" || (session.transaction !== undefined && command.name !== "exec")) {
-      return true;
-    }
+    if (session.transaction !== undefined && command.name !== "exec") return true;
     const bytes = session.transaction?.bytes ?? request.bytes;
     // The other nodes' clients may have as much pending as this node's.
     if (disk.hasSpaceFor(writes.waitingBytes * disk.votersCount + bytes)) return true;

@@ -85,6 +85,7 @@ export class Pacing {
   endTurn(): void {
     const { waiting } = this.#options;
     this.#turnMs = 0;
+    if (waiting.isEmpty) return;
     waiting.release(NEXT_TURN);
     for (const session of waiting.sessions(SLOW_SCRIPT)) {
       if (this.#isTaken) break;

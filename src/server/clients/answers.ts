@@ -31,8 +31,10 @@ export interface CommandObserver {
 export interface AnswersOptions {
   readonly clock: Clock;
   readonly deadlines: Pick<Deadlines, "nowMs">;
-  /** Asks for another turn of the loop, in which `flush` is called. */
+  /** Asks for another turn of the loop. */
   readonly schedule: () => void;
+  /** Asks only for a call of `flush`. */
+  readonly scheduleOutput: () => void;
   readonly fatal: (error: unknown) => void;
   /** The view of this node for local commands. */
   readonly node: (session: Session) => NodeView;
@@ -145,6 +147,8 @@ export class Answers {
       this.metrics.countCall(command, ranMs, value, latencyMs);
       this.#report(session, command, argv, ranMs, value);
       this.touch(session);
+      // It may have left work for the Raft group, as CONFIG SET does.
+      this.#options.schedule();
       // Pub/sub messages are delivered whatever CLIENT REPLY says.
       if (!silent || value instanceof SequenceReply) give(session, value);
     };
@@ -268,7 +272,7 @@ export class Answers {
     if (session.touched) return;
     session.touched = true;
     this.#touched.push(session);
-    this.#options.schedule();
+    this.#options.scheduleOutput();
   }
 
   /** Sends the delivered replies, then resumes the sessions that waited for that. */

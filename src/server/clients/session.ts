@@ -36,6 +36,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   type: ClientView["type"] = "normal";
   lastActiveMs: number;
   lastCommand = "NULL";
+  /** When its last write was answered, and how promptly its writes have followed their replies. */
+  readonly writeHabit: { answeredMs: number; score: number } = { answeredMs: -Infinity, score: 0 };
   fieldsets: Fieldsets = NO_FIELDSETS;
   name: Bytes = "";
   libName: Bytes = "";

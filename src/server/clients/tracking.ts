@@ -250,6 +250,7 @@ export class Tracking implements TouchListener {
   /** The loop turn ends: notifies clients of changed keys. */
   flush(): void {
     const due = this.#due;
+    if (due.length === 0 && this.#changed.size === 0) return;
     this.#due = [];
     this.#dueBefore = 0;
     for (const [session, keys] of due) this.#send(session, keys);

@@ -29,6 +29,10 @@ export class WaitQueue {
     this.#task = deadlines.add((nowMs) => this.#tick(nowMs));
   }
 
+  get isEmpty(): boolean {
+    return this.#byReason.size === 0;
+  }
+
   /** Makes a session wait, until `retryMs` at the latest. One that already waits keeps its place. */
   add(reason: WaitReason, session: Session, retryMs: number = Infinity): void {
     let waiting = this.#byReason.get(reason);

@@ -12,10 +12,12 @@ import { EVICT_NAME } from "./evict_command.ts";
 import { Victims } from "./victims.ts";
 import type { DefaultLevels } from "../clients/levels.ts";
 
-/** The limits of one entry: keys, their names, and the time to choose them. */
+/** The limits of one entry: keys and their names. */
 const KEYS_PER_ENTRY = 512;
 const NAME_BYTES_PER_ENTRY = 256 * 1024;
-const STEP_MS = 2;
+/** The time to choose them. It grows with the share that is kept free, while writes are waiting. */
+const STEP_MS = 0.25;
+const STEP_MS_MAX = 2;
 /**
  * Eviction starts before a limit is reached, so that writes rarely wait. The first share of the
  * limit is kept free, and up to the second while writes are waiting.
@@ -44,6 +46,8 @@ export interface EvictorOptions {
  * delete them. An entry names the versions that it saw, so a key that is written meanwhile stays.
  */
 export class Evictor {
+  /** The time spent on choosing keys, in milliseconds. */
+  workedMs = 0;
   readonly #options: EvictorOptions;
   readonly #limits: DataLimits;
   readonly #victims = new Map<number, Victims>();
@@ -92,9 +96,12 @@ export class Evictor {
     }
     const { writes, clock, raft, levels } = this.#options;
     const words: Bytes[] = [];
-    const endMs = clock.monotonicMs() + STEP_MS;
     const exceeded = this.#exceeded();
+    if (exceeded.length === 0) return;
+    const startMs = clock.monotonicMs();
+    const endMs = startMs + Math.min(STEP_MS_MAX, STEP_MS * (this.#freeShare / FREE_SHARE) ** 2);
     for (const limit of exceeded) this.#choose(limit, words, endMs);
+    this.workedMs += clock.monotonicMs() - startMs;
     // Tenants take turns, since the first may fill the entry.
     if (exceeded.length > 1 && this.#limits.watched.delete(exceeded[0].tenant)) {
       this.#limits.watch(exceeded[0].tenant);

@@ -12,6 +12,7 @@ import { HotKeys } from "./hot_keys.ts";
 import { LargeCommandLogs } from "./large_commands.ts";
 import { latencyEventOf, LatencyMonitor } from "./latency_monitor.ts";
 import { SlowLog } from "./slow_log.ts";
+import type { StallCause } from "./stalls.ts";
 
 /** What SLOWLOG, COMMANDLOG, LATENCY and HOTKEYS record of the commands that run. */
 export class Diagnostics implements CommandObserver {
@@ -19,6 +20,8 @@ export class Diagnostics implements CommandObserver {
   readonly latencyMonitor: LatencyMonitor = new LatencyMonitor();
   readonly hotKeys: HotKeys;
   readonly largeCommands: LargeCommandLogs;
+  /** The time of all commands that took a millisecond or more, except for the fast ones. */
+  slowCommandsMs = 0;
   readonly #limits: Limits;
   readonly #clock: Clock;
   readonly #services: Pick<OptionalServices, "stop">;
@@ -43,8 +46,10 @@ export class Diagnostics implements CommandObserver {
     // Every command passes here, so there is no closure for `services.run`.
     try {
       this.hotKeys.ran(session.protocol, command, argv, durationMs, reply);
-      if (durationMs >= this.#limits.latencyEventMs) {
-        this.latencyMonitor.add(latencyEventOf(command), durationMs, this.#clock.wallMs());
+      if (durationMs >= 1) {
+        const event = latencyEventOf(command);
+        if (event === "command") this.slowCommandsMs += durationMs;
+        this.#addEvent(event, durationMs);
       }
       // The commands of an EXEC are reported one by one, and MIGRATE reports itself.
       if (argv[0] === EXEC_NAME || argv[0] === MOVED_NAME) return;
@@ -61,8 +66,17 @@ export class Diagnostics implements CommandObserver {
   }
 
   expired(durationMs: number): void {
+    this.#addEvent("expire-cycle", durationMs);
+  }
+
+  stalled(cause: StallCause, durationMs: number): void {
+    // These have reported their own duration.
+    if (cause !== "command" && cause !== "expire-cycle") this.#addEvent(cause, durationMs);
+  }
+
+  #addEvent(name: string, durationMs: number): void {
     if (durationMs < this.#limits.latencyEventMs) return;
-    this.latencyMonitor.add("expire-cycle", durationMs, this.#clock.wallMs());
+    this.latencyMonitor.add(name, durationMs, this.#clock.wallMs());
   }
 
   #logIfSlow(session: Session, argv: readonly Bytes[], durationMs: number): void {

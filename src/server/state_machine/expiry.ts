@@ -1,23 +1,44 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { EXPIRE_KEYS_PER_ENTRY } from "../../constants.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { ChangeRecorder } from "../../storage/metadata/change_recorder.ts";
+import type { Batch } from "../entries/batch.ts";
 import { expireHidden } from "../shards/target_steps.ts";
 
+/** The most keys and fields that one entry deletes. */
+const KEYS_MAX = 256;
+/** Its share of them: for each millisecond since the last entry, and for each of its commands. */
+const KEYS_PER_MS = 16;
+const KEYS_PER_COMMAND = 2;
+/** While a key is overdue by this much, keys expire faster than these shares delete them. */
+const BACKLOG_MS = 5 * 60_000;
+
 /**
- * Deletes a bounded number of expired keys and hash fields; later entries delete the rest. Returns
- * how many of each were deleted.
+ * How many expired keys an entry deletes. The closer entries follow each other, the less each
+ * delays its clients. `context` has the entry's time, and `ops.applied` that of the one before.
+ */
+export function expiryLimit({ ops, logTimeMs, version }: DataContext, batch: Batch): number {
+  if (version < SINCE.pacedExpiry || logTimeMs - ops.nextExpiryMs() >= BACKLOG_MS) return KEYS_MAX;
+  let keys = KEYS_PER_MS * (logTimeMs - ops.applied.logTimeMs);
+  for (const { commands } of batch.segments) keys += KEYS_PER_COMMAND * commands.length;
+  return Math.max(1, Math.min(KEYS_MAX, keys));
+}
+
+/**
+ * Deletes up to `limit` expired keys and hash fields; later entries delete the rest. Returns how
+ * many of each were deleted.
  */
 export function deleteExpired(
   context: DataContext,
   recorder: ChangeRecorder,
+  limit: number,
 ): { readonly keys: number; readonly fields: number } {
   const { ops, logTimeMs } = context;
   // A source sends the deletion of its expired keys.
   if (context.isReplica) return { keys: 0, fields: 0 };
   let [keys, fields] = [0, 0];
-  let left = EXPIRE_KEYS_PER_ENTRY;
-  for (const { db, key } of ops.expired(logTimeMs, EXPIRE_KEYS_PER_ENTRY)) {
+  let left = limit;
+  for (const { db, key } of ops.expired(logTimeMs, limit)) {
     const record = ops.find(db, key);
     if (record === undefined) {
       // It is stored, so it belongs to a slot that this shard does not own.

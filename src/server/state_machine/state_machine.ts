@@ -25,7 +25,7 @@ import { PopCommands, type PopCounts } from "../pops/pop_commands.ts";
 import { Pieces } from "../writes/pieces.ts";
 import { type Applying, Undo, type UndoOptions } from "../writes/undo.ts";
 import { CommandRunner } from "./command_runner.ts";
-import { deleteExpired } from "./expiry.ts";
+import { deleteExpired, expiryLimit } from "./expiry.ts";
 import type { LocalReplies } from "./local_replies.ts";
 import { Refusals } from "./refusals.ts";
 import { type Progress, progressOf, Steps } from "./steps.ts";
@@ -153,7 +153,7 @@ export class StateMachine implements Applying {
       const batch = entry.local as Batch | undefined ?? decodeBatch(entry.data);
       this.#advanceTime(state, batch);
       this.#beginBatch(state, batch, entry.data);
-      this.#expire(progress);
+      this.#expire(progress, batch);
       for (const segment of batch.segments) this.#applySegment(progress, segment);
     } else if (entry.kind === "noop") this.#applyNoop(state, entry);
     else if (entry.kind === "configuration") this.#applyConfiguration(state, entry);
@@ -192,7 +192,7 @@ export class StateMachine implements Applying {
   }
 
   /** Deletes the keys, fields and stored replies whose time has passed. */
-  #expire(progress: Progress): void {
+  #expire(progress: Progress, batch: Batch): void {
     const { logTimeMs } = progress.state;
     const { recorder } = this.#metadata.changes;
     // Expiry would keep changing the keys that a move is about to release.
@@ -201,7 +201,8 @@ export class StateMachine implements Applying {
     if (isExpiryDue && this.#steps.next(progress) === undefined) {
       this.#steps.begin(progress);
       const startMs = this.#local.monotonicMs();
-      const { keys, fields } = deleteExpired(this.#context, recorder);
+      const limit = expiryLimit(this.#context, batch);
+      const { keys, fields } = deleteExpired(this.#context, recorder, limit);
       this.expiredKeys += keys;
       this.expiredFields += fields;
       this.#local.expired(this.#local.monotonicMs() - startMs);

@@ -36,6 +36,7 @@ import type { PeerLink } from "../peer_link.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import type { MemoryDurability } from "../cluster/memory_durability.ts";
 import type { ClientRequest } from "../clients/request.ts";
+import { Gathering } from "./gathering.ts";
 
 export interface WritesOptions {
   /** Whether an fsync of the log takes long. */
@@ -71,8 +72,8 @@ const RESEND_AFTER_MS = 2000;
 export const SEGMENTS_PER_ENTRY_MAX = 200;
 /** The number of uncommitted entries at a time. More commands gather for the next entry. */
 const ENTRIES_IN_FLIGHT_MAX = 4;
-/** Measured on three nodes with 50 clients: 1 ms makes SET 1.2 times as fast, 2 ms slower again. */
-const GATHER_MS = 1;
+/** How long the notice of a commit waits for an entry that would carry it. */
+const NOTICE_MS = 1;
 /** More commands take about as long to apply as a slow fsync, so the two should overlap. */
 const FEW_COMMANDS = 128;
 
@@ -106,11 +107,9 @@ export class Writes {
    * wait for it: with a date of version 1, they would run at the time of that entry.
    */
   #raisingIndex = 0;
-  /** When an entry with this node's commands was applied, and how many may come with the next. */
-  #answeredMs = -Infinity;
-  #expectedCommands = 0;
-  #settled = 0;
-  #gatherTimer: Timer | undefined;
+  readonly #gathering: Gathering;
+  /** Whether the entry that is being applied has commands of this node. */
+  #hasSettled = false;
   /** The last entry that this node has proposed in its term, and whether commands wait for it. */
   #proposedIndex = 0;
   #awaitsEntry = false;
@@ -123,6 +122,7 @@ export class Writes {
   constructor(options: WritesOptions) {
     this.#options = options;
     this.large = new LargeCommands(this.outbox, options.pieceBytes ?? PIECE_BYTES);
+    this.#gathering = new Gathering(options.clock, options.schedule);
   }
 
   /** Whether all commands of this node are applied. */
@@ -159,6 +159,7 @@ export class Writes {
   /** Takes a command of a client of this node. */
   take(pending: Pending): void {
     const { session, bytes } = pending;
+    this.#gathering.took(session.writeHabit, pending.startMs);
     // Later commands of the connection wait after a large one, even reads that went to the log.
     session.loggedTakes(bytes, this.large.isLarge(bytes));
     if (!session.largeInProgress) return this.#push(pending);
@@ -261,17 +262,17 @@ export class Writes {
     this.#noticeLater();
     if (this.#awaitsEntry) this.#options.schedule();
     this.#awaitsEntry = false;
-    if (this.#settled === 0) return;
+    if (!this.#hasSettled) return;
+    this.#hasSettled = false;
     this.#progressMs = this.#options.clock.monotonicMs();
-    this.#answeredMs = this.#progressMs;
-    this.#expectedCommands = this.#settled + this.outbox.unsentLength;
-    this.#settled = 0;
+    this.#gathering.applied(this.#progressMs, this.outbox.unsentLength);
   }
 
   /** Removes and returns this node's command of this number, which is being applied. */
   settle(sequence: number): Pending | undefined {
-    this.#settled++;
+    this.#hasSettled = true;
     const pending = this.outbox.settle(sequence);
+    if (pending !== undefined) this.#gathering.answered(pending.session.writeHabit);
     if (pending?.piece === undefined) return pending;
     const { whole, isLast, timeoutMs } = pending.piece;
     this.large.pieceApplied();
@@ -418,28 +419,21 @@ export class Writes {
     }
   }
 
-  /**
-   * Whether to wait a little for the clients that were just answered. Where each entry costs a
-   * round trip or a slow fsync, fewer and larger entries carry more.
-   */
+  /** Whether to wait for more commands, where each entry costs a round trip or a slow fsync. */
   #isGathering(): boolean {
-    const { raft, clock, isLogSlow } = this.#options;
+    const { raft, isLogSlow } = this.#options;
     if (this.#foreign.length > 0) return false;
     if (!raft.hasOtherVoters) {
       if (!isLogSlow() || this.outbox.unsentLength > FEW_COMMANDS || !this.large.isEmpty) {
         return false;
       }
-      // Otherwise clients form two groups, and each waits for the other's fsync as well.
-      if (this.#options.ops.applied.index < this.#proposedIndex) return this.#awaitsEntry = true;
+      // Otherwise clients in a loop form two groups, and each waits for the other's fsync as well.
+      const isEarly = this.#gathering.isExpecting
+        ? this.#options.ops.applied.index < this.#proposedIndex
+        : raft.uncommitted > 0;
+      if (isEarly) return this.#awaitsEntry = true;
     }
-    if (this.outbox.unsentLength >= this.#expectedCommands) return false;
-    if (clock.monotonicMs() - this.#answeredMs >= GATHER_MS) return false;
-    this.#gatherTimer ??= clock.after(GATHER_MS, () => {
-      this.#gatherTimer = undefined;
-      this.#answeredMs = -Infinity;
-      this.#options.schedule();
-    });
-    return true;
+    return this.#gathering.waits(this.outbox.unsentLength);
   }
 
   /** Takes other nodes' segments for an entry that may already have one of this node. */
@@ -461,7 +455,7 @@ export class Writes {
   #noticeLater(): void {
     const { raft, clock, schedule } = this.#options;
     if (!raft.holdsCommitNotice) return;
-    this.#noticeTimer ??= clock.after(GATHER_MS, () => {
+    this.#noticeTimer ??= clock.after(NOTICE_MS, () => {
       this.#noticeTimer = undefined;
       if (raft.uncommitted > 0) return this.#noticeLater();
       raft.holdsCommitNotice = false;

@@ -1,5 +1,5 @@
 import { assert } from "../../base/assert.ts";
-import type { LogDatabase } from "../../storage/log/database.ts";
+import { type LogDatabase, unlessFull } from "../../storage/log/database.ts";
 import type { LogJob, LogWriter } from "../../storage/log/types.ts";
 import type { Process } from "../process.ts";
 
@@ -71,6 +71,7 @@ export class SimLogWriter implements LogWriter {
   #run(job: LogJob): void {
     this.#job = undefined;
     try {
+      unlessFull(() => job.empties?.empty());
       this.#database!.append(job.rows);
     } catch (error) {
       this.#failure = error;

@@ -23,6 +23,10 @@ export class RecordBatches {
     return this.#full.length > 0;
   }
 
+  get isEmpty(): boolean {
+    return this.#full.length === 0 && this.#open === undefined;
+  }
+
   add(record: CacheRecord): void {
     const text = record.has(ATTACHED) && !record.has(TREE) ? record.text : undefined;
     const valueLength = text?.length ?? record.valueLength;

@@ -18,6 +18,8 @@ import type { SpillFile } from "./spill_file.ts";
 
 /** The records that the hand may pass in one call of `trim`, however little was added before. */
 const TRIM_STEPS = 64;
+/** The records that one call of `takeFrozen` passes. Most of them may be clean. */
+const COPY_STEPS = 128;
 /**
  * Free records are reclaimed when they take this many bytes, and a quarter as many as the others.
  */
@@ -270,11 +272,6 @@ export class Cache {
 
   // --- eviction ------------------------------------------------------------------------------
 
-  /** The size of the buffers of records. The cache frees them itself. */
-  get slabBytes(): number {
-    return this.#slabs.usedBytes;
-  }
-
   /** Whether the hand is to complete a round, even if no command calls `trim`. */
   get isSweeping(): boolean {
     return this.#segmentsToPass > 0;
@@ -384,11 +381,17 @@ export class Cache {
     this.#hasSpilled = false;
   }
 
-  /** The next batch of frozen records, as they were at `freeze`. Undefined after the last one. */
+  /** Whether `takeFrozen` has more to do. */
+  get hasFrozen(): boolean {
+    const { batches, segments } = this.#freeze as Freeze;
+    return segments.length > 0 || !batches.isEmpty;
+  }
+
+  /** Copies some frozen records, as they were at `freeze`. Returns a batch if one is complete. */
   takeFrozen(): ArrayBuffer | undefined {
     const freeze = this.#freeze as Freeze;
     const { batches, segments } = freeze;
-    while (!batches.hasFull && segments.length > 0) {
+    for (let left = COPY_STEPS; left > 0 && !batches.hasFull && segments.length > 0; left--) {
       const segment = segments[segments.length - 1];
       if (freeze.at >= segment.used) {
         segments.pop();

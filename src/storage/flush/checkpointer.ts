@@ -8,6 +8,7 @@ import { startWorker } from "../workers/start.ts";
 import { PacedSync } from "./paced_sync.ts";
 import { type FlushWriter, WorkerFlushWriter } from "./writer.ts";
 import { checkpoint, type CheckpointMode, uncopiedFrames } from "./checkpoint.ts";
+import { FLUSH_LIMITS } from "./schedule.ts";
 
 /** Copies committed pages from the -wal file to the database file, to limit the -wal file. */
 export interface Checkpointer {
@@ -34,11 +35,11 @@ export const CHECKPOINT_WAIT_MS = 5;
 
 /** The number of frames (pages of 4 KiB) in the -wal file that starts a checkpoint. */
 const FRAMES_MIN = 256;
-/** Up to this many frames are copied on this thread, without a worker. It takes about 10 ms. */
-const FRAMES_INLINE_MAX = 512;
 
-/** Smaller flushes take only a millisecond or two, so they need no other thread. */
-const FLUSH_ROWS_MIN = 1000;
+/** Smaller flushes take about a millisecond, so they need no other thread. */
+const FLUSH_ROWS_MIN = 128;
+/** The worker outlasts the time between two flushes: a new one would compile its code again. */
+const IDLE_MS = FLUSH_LIMITS.flushAgeMs + 5000;
 
 /**
  * When the worker writes more than this between two checkpoints, the files are synced meanwhile.
@@ -94,7 +95,7 @@ export interface WorkerCheckpointerOptions {
 /**
  * Runs large flushes and checkpoints on a worker with its own connection. A flush of 100,000 keys
  * takes 200 ms or more, a checkpoint 100 ms (two fsyncs, and a write for each page). The worker
- * starts when it is first needed, so a node with few writes never has one.
+ * starts when it is first needed, so a node with few writes seldom has one.
  */
 export class WorkerCheckpointer implements Checkpointer {
   isBusy = false;
@@ -118,7 +119,7 @@ export class WorkerCheckpointer implements Checkpointer {
     driver: SqliteDriverName,
     { disk = SYSTEM_DISK, flushRowsMin = FLUSH_ROWS_MIN, idleMs }: WorkerCheckpointerOptions = {},
   ) {
-    this.#idle = new IdleTimer(() => this.#rest(), idleMs);
+    this.#idle = new IdleTimer(() => this.#rest(), idleMs ?? IDLE_MS);
     this.#sql = sql;
     this.#disk = disk;
     this.#driver = driver;
@@ -134,10 +135,7 @@ export class WorkerCheckpointer implements Checkpointer {
 
   afterCommit(): void {
     if (this.#error !== undefined) throw this.#error;
-    if (this.isBusy) return;
-    const frames = uncopiedFrames(this.#sql);
-    if (frames < FRAMES_MIN) return;
-    if (this.#worker === undefined && frames <= FRAMES_INLINE_MAX) return this.run("passive");
+    if (this.isBusy || uncopiedFrames(this.#sql) < FRAMES_MIN) return;
     this.isBusy = true;
     this.#started().postMessage("checkpoint");
     this.#checkpointed = this.flushWriter.sentBytes;

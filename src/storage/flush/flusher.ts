@@ -14,11 +14,11 @@ import {
   type RemoteWriter,
 } from "./transactions.ts";
 
-/** Smaller flushes with few rows are written on this thread: 4 MiB take about 10 ms. */
-const REMOTE_BYTES_MIN = 4 * 1024 * 1024;
+/** Smaller flushes with few rows are written on this thread, in about a millisecond. */
+const REMOTE_BYTES_MIN = 512 * 1024;
 
 /** The rows that are deleted between two checks of the clock. */
-const PURGED_PER_CHECK = 64;
+const PURGED_PER_CHECK = 32;
 
 /** The state as of one applied index, except for the frozen records. One transaction writes it. */
 export interface FrozenState {
@@ -264,8 +264,8 @@ export class StateFlusher {
       if (this.#phase === "committing") break;
       if (this.#phase === "records") {
         const batch = this.#cache.takeFrozen();
-        if (batch === undefined) this.#phase = "rest";
-        else transaction.writeRecords(batch);
+        if (batch !== undefined) transaction.writeRecords(batch);
+        if (!this.#cache.hasFrozen) this.#phase = "rest";
       } else if (transaction.write(() => this.#writeRest(frozen))) {
         this.#phase = "committing";
         continue;

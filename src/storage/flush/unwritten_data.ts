@@ -9,6 +9,7 @@ const RESERVE_SHARE = 0.25;
  * otherwise little space would be left for new changes.
  */
 const FLUSHING_SHARE_MAX = 0.6;
+const PILING_SHARE = 1 / 16;
 
 type UnwrittenSums = Pick<
   Cache,
@@ -42,6 +43,11 @@ export class UnwrittenData {
   /** Whether changes come faster than they are written, so that heavy writers must wait. */
   get isMuch(): boolean {
     return this.#bytes > this.#cacheBytes * MUCH_SHARE;
+  }
+
+  /** Whether so much has changed since the running flush began that it should hurry. */
+  get isPilingUp(): boolean {
+    return this.isFlushing && this.#cache.dirtyBytes > this.#cacheBytes * PILING_SHARE;
   }
 
   /** The bytes that clients may still write without waiting. At first a quarter of the cache. */

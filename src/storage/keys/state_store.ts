@@ -99,10 +99,6 @@ export class StateStore {
     return this.state.labels;
   }
 
-  get slabBytes(): number {
-    return this.state.cache.slabBytes;
-  }
-
   get flusher(): StateFlusher {
     return this.state.flusher;
   }

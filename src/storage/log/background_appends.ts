@@ -5,6 +5,7 @@ import type { AppendOutcome, LogJob, LogWriter, LogWriterMode } from "./types.ts
 
 /** What follows an append that a LogWriter is writing. */
 interface PendingAppend {
+  readonly rowBytes: number;
   /** Adds the entries to the log in memory, once they are durable. */
   readonly finish: () => void;
   readonly written: (outcome: AppendOutcome) => void;
@@ -58,15 +59,17 @@ export class BackgroundAppends {
     report?.();
   }
 
+  readonly #tookMs = (): number | undefined => this.writer.tookMs();
+
   #collect(): void {
     if (this.#pending === undefined) return;
-    const { finish, written } = this.#pending;
+    const { rowBytes, finish, written } = this.#pending;
     try {
-      const ms = this.#commits.guard(() => this.writer.tookMs());
+      const ms = this.#commits.guard(this.#tookMs);
       if (ms === undefined) return;
       this.#pending = undefined;
       this.#report = () => written("durable");
-      this.#commits.observe(ms);
+      this.#commits.observe(ms, rowBytes);
       this.#commits.guard(finish);
     } catch (error) {
       this.#pending = undefined;

@@ -1,6 +1,6 @@
 import { crashPoint } from "../crash_point.ts";
 import { LogCorruptError } from "../errors.ts";
-import { isDiskFull } from "../files.ts";
+import { errnoOf, isDiskFull } from "../files.ts";
 import { readPragma, setPragma } from "../sqlite/open.ts";
 import { checkStructure } from "../sqlite/structure.ts";
 import {
@@ -153,6 +153,14 @@ export class LogDatabase {
     unlessFull(() => this.#statement(`PRAGMA wal_checkpoint(${mode})`).get());
   }
 
+  /** Deletes all rows and restarts the -wal file. */
+  empty(): void {
+    this.rows.deleteFrom(0);
+    crashPoint("switch_emptied");
+    this.vacuum();
+    this.checkpoint();
+  }
+
   /** Removes the free pages, so that a checkpoint skips them. It copies all used pages. */
   vacuum(): void {
     this.#sql.exec("VACUUM");
@@ -200,6 +208,11 @@ export function readingFile<T>(path: string, read: () => T): T {
 function explained(path: string, error: unknown): unknown {
   if (!(error instanceof SqliteError) || !DAMAGE_CODES.includes(error.code)) return error;
   return new LogCorruptError(path, "the file", error.message, { cause: error });
+}
+
+/** Whether it is the error of a process that cannot open another file. */
+export function cannotOpen(error: unknown): boolean {
+  return ["SQLITE_CANTOPEN", "EMFILE", "ENFILE"].includes(String(errnoOf(error)));
 }
 
 /** Runs a write that can be left out on a full disk. */

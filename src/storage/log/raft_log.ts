@@ -298,6 +298,10 @@ export class RaftLog implements LogStore {
     this.#background?.settle();
   }
 
+  prepareWriter(): void {
+    this.#background?.writer.prepare?.();
+  }
+
   compact(meta: SnapshotMeta): void {
     this.#commits.check();
     this.settle();
@@ -484,17 +488,19 @@ export class RaftLog implements LogStore {
       ? this.#rowMemory ??= new RowMemory(new ArrayBuffer(OWN_ROWS_BYTES))
       : background.writer.memory;
     const { rows, endBytes } = active.rows.encode(entries, this.#endBytes, commit, memory);
-    const checkpoints = this.#rotation.countAppend(endBytes - this.#endBytes);
+    const rowBytes = endBytes - this.#endBytes;
+    const checkpoints = this.#rotation.countAppend(rowBytes);
     if (background !== undefined && written !== undefined) {
       const finish = () => {
         this.#appended(entries, endBytes);
         this.#hardState = state;
         this.#witness?.write(this.#witnessed());
       };
-      background.begin(active, { rows, checkpoints }, { finish, written });
+      const job = { rows, checkpoints, ...this.#rotation.preparation() };
+      background.begin(active, job, { rowBytes, finish, written });
       return false;
     }
-    this.#commits.run(() => active.append(rows), "append");
+    this.#commits.run(() => active.append(rows), "append", 0, rowBytes);
     this.#appended(entries, endBytes);
     if (checkpoints) this.#commits.guard(() => active.checkpoint());
     return true;

@@ -2,26 +2,27 @@ import { dirname } from "node:path";
 import { crashPoint } from "../crash_point.ts";
 import type { Disk } from "../disk_interface.ts";
 import { LogCorruptError } from "../errors.ts";
-import { errnoOf, syncFile } from "../files.ts";
+import { syncFile } from "../files.ts";
 import type { DiskReserve } from "../reserve.ts";
 import type { SqliteDriver } from "../sqlite/types.ts";
 import { findWalDamage } from "../sqlite/wal_damage.ts";
 import type { LogCommits } from "./commits.ts";
-import { LogDatabase, readingFile, unlessFull } from "./database.ts";
+import { cannotOpen, LogDatabase, readingFile, unlessFull } from "./database.ts";
 import { LOG_FORMAT_VERSION, type Sealed } from "./meta.ts";
 import type { LogRow } from "./rows.ts";
+import type { Preparation } from "./types.ts";
 
 /** With this many databases in use, the active one grows beyond its size. */
 export const DATABASES_MAX = 16;
 /** The share of a database's size at which a -wal file of small appends gets a checkpoint. */
-const CHECKPOINT_SHARE = 1 / 4;
+const CHECKPOINT_SHARE = 3 / 4;
 /** A larger database is emptied in steps, as one statement would block the loop for too long. */
 const CLEAR_BYTES_MAX = 32 * 1024 * 1024;
+/** The next database is prepared when the active one has this share of its size. */
+const PREPARED_SHARE = 7 / 8;
 /** The least space that `reclaim` frees: usually, and when the disk is nearly full. */
 const SHRINK_BYTES_MIN = 2 * 1024 * 1024;
 const SHRINK_BYTES_MIN_FULL = 64 * 1024;
-/** The errors of a process that cannot open another file. */
-const CANNOT_OPEN: ReadonlySet<unknown> = new Set(["SQLITE_CANTOPEN", "EMFILE", "ENFILE"]);
 /** Its multiples, modulo 1, are spread evenly. */
 const GOLDEN_RATIO = 0.618;
 
@@ -56,6 +57,10 @@ export class LogRotation {
   readonly #databases: LogDatabase[] = [];
   /** The other databases that have live entries, oldest first. */
   #sealed: readonly Sealed[] = [];
+  /** The unused database that a LogWriter was asked to empty. */
+  #emptied: LogDatabase | undefined;
+  /** Whether it was asked to create the next database. */
+  #isCreated = false;
   #databaseBytes: number;
   /** Estimates for the active database: its rows, its -wal file, and the rows in that file. */
   #usedBytes = 0;
@@ -150,6 +155,30 @@ export class LogRotation {
   }
 
   /**
+   * The next step toward a switch that is due soon, for the next job of a LogWriter. It has the
+   * many fsyncs of creating and emptying a database, which the switch would otherwise wait for.
+   */
+  preparation(): Preparation | undefined {
+    if (this.#emptied !== undefined || this.#fullShare < PREPARED_SHARE) return undefined;
+    let step: Preparation | undefined;
+    unlessFull(() => step = this.#options.commits.guard(() => this.#prepare()));
+    return step;
+  }
+
+  #prepare(): Preparation | undefined {
+    const next = this.#databases.find((each) => this.#isUnused(each)) ??
+      (this.#isCreated ? this.#add() : undefined);
+    if (next !== undefined) {
+      next.share();
+      return { empties: this.#emptied = next };
+    }
+    const path = this.#clearNextPath();
+    if (path === undefined) return undefined;
+    this.#isCreated = true;
+    return { creates: { path, salt: this.active.meta.format.salt } };
+  }
+
+  /**
    * Switches to an empty database if the active one, which ends at `lastIndex`, is full. Without
    * one, or on a full disk, the active database stays.
    */
@@ -157,7 +186,8 @@ export class LogRotation {
     if (!this.#isActiveFull) return;
     unlessFull(() =>
       this.#options.commits.guard(() => {
-        const next = this.#databases.find((each) => this.#isUnused(each)) ?? this.#add();
+        const next = this.#emptied ?? this.#databases.find((each) => this.#isUnused(each)) ??
+          this.#add();
         if (next !== undefined && this.#empty(next)) this.#switchTo(next, lastIndex);
       })
     );
@@ -186,8 +216,12 @@ export class LogRotation {
     for (const database of this.#databases) database.close();
   }
 
+  get #fullShare(): number {
+    return Math.max(this.#usedBytes, this.#walBytes) / this.#databaseBytes;
+  }
+
   get #isActiveFull(): boolean {
-    return Math.max(this.#usedBytes, this.#walBytes) >= this.#databaseBytes;
+    return this.#fullShare >= 1;
   }
 
   #isUnused(database: LogDatabase): boolean {
@@ -233,13 +267,14 @@ export class LogRotation {
   #activate(database: LogDatabase): void {
     this.active = database;
     this.#sealed = withEntries(database.meta.turn.sealed, database.meta.snapshot.index);
+    this.#emptied = undefined;
     this.#usedBytes = database.usedBytes;
     this.#walBytes = this.#walRowBytes = 0;
     for (const each of this.#databases) each.setWriting(each === database);
   }
 
-  /** Creates another database. Undefined when there are enough, or no resources for it. */
-  #add(): LogDatabase | undefined {
+  /** The free path of another database. Undefined when there are enough, or no space for it. */
+  #clearNextPath(): string | undefined {
     const { disk, reserve } = this.#options;
     const number = this.#databases.length;
     if (number === DATABASES_MAX || reserve?.isSpent) return undefined;
@@ -247,6 +282,16 @@ export class LogRotation {
     if (disk.freeBytes(dirname(path)) < 2 * this.#databaseBytes) return undefined;
     // An earlier attempt may have left the file.
     for (const suffix of ["-wal", "-shm", ""]) disk.remove(path + suffix);
+    return path;
+  }
+
+  /** Opens or creates another database. Undefined if there are no resources for it. */
+  #add(): LogDatabase | undefined {
+    const { disk } = this.#options;
+    const number = this.#databases.length;
+    const path = this.#isCreated ? databasePath(this.#options.path, number) : this.#clearNextPath();
+    this.#isCreated = false;
+    if (path === undefined) return undefined;
     const { meta } = this.#databases[0];
     const { salt } = meta.format;
     let database: LogDatabase | undefined;
@@ -257,20 +302,22 @@ export class LogRotation {
       meta.write("format", { version: LOG_FORMAT_VERSION, salt, databases: number + 1 });
     } catch (error) {
       database?.close();
-      if (CANNOT_OPEN.has(errnoOf(error))) return undefined;
+      if (cannotOpen(error)) return undefined;
       throw error;
     }
     this.#databases.push(database);
     return database;
   }
 
-  /** Empties an unused database and restarts its -wal file. False if it takes another step. */
+  /** Empties an unused database, unless the writer has. False if it takes another step. */
   #empty(database: LogDatabase): boolean {
-    this.#purge(database, Number.MAX_SAFE_INTEGER);
-    if (database.rows.hasUpTo(Number.MAX_SAFE_INTEGER)) return false;
-    crashPoint("switch_emptied");
-    database.vacuum();
-    database.checkpoint();
+    const hasRows = () => database.rows.hasUpTo(Number.MAX_SAFE_INTEGER);
+    if (database === this.#emptied && !hasRows()) return true;
+    if (database.usedBytes > CLEAR_BYTES_MAX) {
+      database.rows.deleteOldest(Number.MAX_SAFE_INTEGER);
+      if (hasRows()) return false;
+    }
+    database.empty();
     return true;
   }
 

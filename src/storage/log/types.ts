@@ -56,10 +56,18 @@ export type LogWriterMode = "auto" | "inline" | "worker";
 export type AppendOutcome = "durable" | "full";
 
 /** The writes of an append, for one transaction. */
-export interface LogJob {
+export interface LogJob extends Preparation {
   readonly rows: EncodedRows["rows"];
   /** Whether a checkpoint follows the commit. */
   readonly checkpoints: boolean;
+}
+
+/** Work on the next database, before an append. On a full disk it is left out. */
+export interface Preparation {
+  /** A database to create. If a writer does not, the log does. */
+  readonly creates?: { readonly path: string; readonly salt: number };
+  /** An unused database to empty. */
+  readonly empties?: LogDatabase;
 }
 
 /** Runs jobs on another thread, one at a time. */
@@ -122,6 +130,8 @@ export interface LogStore extends LogReader {
   ): boolean;
   /** Blocks until no append is in progress. */
   settle(): void;
+  /** Starts the thread for appends in the background, or keeps it from ending for some seconds. */
+  prepareWriter(): void;
   /**
    * Whether entries may count as committed that this log has not synced. It outlasts a crash, so
    * the next run knows that it may have forgotten some.

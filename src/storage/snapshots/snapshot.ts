@@ -9,7 +9,7 @@ import { writeWhole } from "../files.ts";
 import { stateWitnessPath } from "../flush/checkpoint.ts";
 
 /** The bytes that are hashed between two turns of the loop. */
-export const HASH_CHUNK_BYTES = 1024 * 1024;
+export const HASH_CHUNK_BYTES = 256 * 1024;
 
 /** Identifies a snapshot, on every node. */
 export interface SnapshotInfo {

@@ -10,6 +10,7 @@ const MAGIC = 0x377f0682;
 const WAL_VERSION = 3007000;
 /** The page sizes of the logs of all releases, for a file whose header is damaged. */
 const PAGE_SIZES = [8192, 4096];
+const STEP_FRAMES = 16;
 
 type Checksum = readonly [number, number];
 
@@ -44,6 +45,28 @@ export function findWalDamage(disk: Disk, databasePath: string): number | undefi
       if (isContinued) return brokenAt;
     }
   });
+}
+
+/**
+ * Like `findWalDamage`, in steps, after each of which it awaits `pause` with the bytes read. Only
+ * "no" is certain, since writes in between can look like damage.
+ */
+export async function suspectsWalDamage(
+  disk: Disk,
+  databasePath: string,
+  pause: (bytes: number) => Promise<void>,
+): Promise<boolean> {
+  const path = `${databasePath}-wal`;
+  for (const header of reading(disk, path, readHeaders) ?? []) {
+    const frames = new Frames(header);
+    const step = (fill: Fill): boolean => {
+      for (let left = STEP_FRAMES; left > 0; left--) if (!frames.readNext(fill)) return false;
+      return true;
+    };
+    while (reading(disk, path, step)) await pause(STEP_FRAMES * header.pageBytes);
+    if (frames.isContinued) return true;
+  }
+  return false;
 }
 
 /** Reads all of a database's -wal file. */
@@ -176,38 +199,54 @@ function headersOf(view: DataView): WalHeader[] {
   return [{ pageBytes: view.getUint32(8), isLittleEndian, salt: view.getBigUint64(16), checksum }];
 }
 
-/**
- * Finds where the valid frames end, whether a transaction continues a commit after that, and the
- * number of frames up to the last valid commit.
- */
-function readFrames(
-  header: WalHeader,
-  fill: Fill,
-): { brokenAt: number; isContinued: boolean; committed: number } {
-  const { isLittleEndian, pageBytes } = header;
-  const frame = new DataView(new ArrayBuffer(FRAME_HEADER_BYTES + pageBytes));
-  let brokenAt = header.checksum === undefined ? 0 : undefined;
-  let before = header.checksum ?? [0, 0];
-  let isAfterCommit = false;
-  let isContinued = false;
-  let committed = 0;
-  let position = HEADER_BYTES;
-  for (; fill(frame, position); position += frame.byteLength) {
+function readFrames(header: WalHeader, fill: Fill): Frames {
+  const frames = new Frames(header);
+  while (frames.readNext(fill));
+  return frames;
+}
+
+/** What the frames that were read so far show. */
+class Frames {
+  /** The position of the first invalid frame. */
+  brokenAt: number | undefined;
+  /** Whether a transaction continues a commit at or after that frame. */
+  isContinued = false;
+  /** The number of frames up to the last valid commit. */
+  committed = 0;
+  readonly #header: WalHeader;
+  readonly #frame: DataView;
+  #position = HEADER_BYTES;
+  #before: Checksum;
+  #isAfterCommit = false;
+
+  constructor(header: WalHeader) {
+    this.#header = header;
+    this.#frame = new DataView(new ArrayBuffer(FRAME_HEADER_BYTES + header.pageBytes));
+    this.brokenAt = header.checksum === undefined ? 0 : undefined;
+    this.#before = header.checksum ?? [0, 0];
+  }
+
+  /** Returns false at the end of the file. */
+  readNext(fill: Fill): boolean {
+    const { isLittleEndian, salt } = this.#header;
+    const frame = this.#frame;
+    if (!fill(frame, this.#position)) return false;
     const stored = storedAt(frame, 16);
     const isCurrent = frame.getUint32(0) !== 0 &&
-      (header.salt === undefined || frame.getBigUint64(8) === header.salt);
-    const start = sum(frame, 0, 8, before, isLittleEndian);
+      (salt === undefined || frame.getBigUint64(8) === salt);
+    const start = sum(frame, 0, 8, this.#before, isLittleEndian);
     const continues = isCurrent &&
       isSame(stored, sum(frame, FRAME_HEADER_BYTES, frame.byteLength, start, isLittleEndian));
-    isContinued ||= continues && isAfterCommit && brokenAt !== undefined;
-    if (!continues) brokenAt ??= position;
-    isAfterCommit = isCurrent && frame.getUint32(4) !== 0;
-    if (isAfterCommit && brokenAt === undefined) {
-      committed = 1 + (position - HEADER_BYTES) / frame.byteLength;
+    this.isContinued ||= continues && this.#isAfterCommit && this.brokenAt !== undefined;
+    if (!continues) this.brokenAt ??= this.#position;
+    this.#isAfterCommit = isCurrent && frame.getUint32(4) !== 0;
+    this.#position += frame.byteLength;
+    if (this.#isAfterCommit && this.brokenAt === undefined) {
+      this.committed = (this.#position - HEADER_BYTES) / frame.byteLength;
     }
-    before = stored;
+    this.#before = stored;
+    return true;
   }
-  return { brokenAt: brokenAt ?? position, isContinued, committed };
 }
 
 /** Continues SQLite's checksum over the bytes from `from` to before `to`. */

@@ -1,6 +1,6 @@
 import { type MessagePort, parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
-import { LogDatabase } from "../log/database.ts";
+import { cannotOpen, LogDatabase, unlessFull } from "../log/database.ts";
 import type { LogWorkerData, SentLogJob, SharedData } from "./log_writer.ts";
 import { fromSent, type SentValue } from "./sent_value.ts";
 import { loadSqlite } from "../sqlite/load.ts";
@@ -30,10 +30,19 @@ async function run(port: MessagePort, data: LogWorkerData): Promise<void> {
     database = undefined;
     return database = new LogDatabase(driver, path, { access: "shared" });
   };
-  const runJob = ({ path, rows, checkpoints }: SentLogJob): void => {
-    const startMs = performance.now();
+  const create = (path: string, newSalt: number): void => {
+    try {
+      new LogDatabase(driver, path, { access: "shared", newSalt }).close();
+    } catch (error) {
+      if (!cannotOpen(error)) throw error;
+    }
+  };
+  const runJob = ({ path, rows, checkpoints, creates, empties }: SentLogJob): void => {
     let isCommitted = false;
     try {
+      if (creates !== undefined) unlessFull(() => create(creates.path, creates.salt));
+      if (empties !== undefined) unlessFull(() => connect(empties).empty());
+      const startMs = performance.now();
       connect(path).append(rows.map((row) => row.map(taken)));
       outcome.tookMs = performance.now() - startMs;
       isCommitted = true;

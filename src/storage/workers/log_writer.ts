@@ -15,9 +15,10 @@ export interface SharedData {
 }
 
 /** A job as sent to the worker. Data outside of the shared memory are transferred. */
-export interface SentLogJob extends Omit<LogJob, "rows"> {
-  /** The path of the database. */
+export interface SentLogJob extends Omit<LogJob, "rows" | "empties"> {
+  /** The paths of the databases. */
   readonly path: string;
+  readonly empties: string | undefined;
   readonly rows: readonly (readonly (SentValue | SharedData)[])[];
 }
 
@@ -74,7 +75,7 @@ export class WorkerLogWriter implements LogWriter {
     this.#outcome.begin();
     this.#sent = (this.#sent + 1) | 0;
     const rows = job.rows.map((row) => row.map((value) => this.#toSent(value)));
-    const message: SentLogJob = { ...job, path, rows };
+    const message: SentLogJob = { ...job, path, rows, empties: job.empties?.path };
     worker.postMessage(message, rows.flat().filter((value) => value instanceof ArrayBuffer));
   }
 

@@ -150,6 +150,25 @@ test("each pass of expiry is timed", () => {
   expect(origin.machine.expiredKeys).toBe(2);
 });
 
+test.each([[8, [256, 256, 256, 232]], [9, [16, 4, 256, 256]]])(
+  "at version %d, entries delete %p expired keys",
+  (version, expected) => {
+    const { ops, machine } = origin;
+    for (let at = 0; at < 1000; at++) ops.set(0, `k${at}`, "v", 1000);
+    ops.setApplied({ ...ops.applied, version, logTimeMs: 999 });
+    const deleted = (timeMs: number, ...segments: Segment[]) => {
+      const before = machine.expiredKeys;
+      const data = encodeBatch(timeMs, 7, segments.map(encodeSegment), 0);
+      machine.apply({ index: ops.applied.index + 1, term: 1, kind: "normal", data } as Entry);
+      return machine.expiredKeys - before;
+    };
+    const counts = [deleted(1000), deleted(1000, segment(1, [INCR, INCR])), deleted(2000)];
+    // Keys that are long overdue get a whole share at once.
+    ops.setApplied({ ...ops.applied, logTimeMs: 400_000 });
+    expect([...counts, deleted(400_000)]).toEqual(expected);
+  },
+);
+
 test("nodes' numbers are their own", () => {
   applyToBoth(1, segment(1, [INCR], 1, 1), segment(1, [INCR], 1, 2), segment(1, [INCR], 1, 3));
   expect(count()).toBe("3");

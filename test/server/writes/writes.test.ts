@@ -93,28 +93,51 @@ const proposedKeys = (): string[] =>
     decodeBatch(data).segments.map(({ commands }) => commands.map(({ argv }) => argv[1]).join(""))
   );
 
-test("with other voters a leader waits a moment for the clients that it has just answered", async () => {
+/** Two clients write and are answered in each round, and write again `pauseMs` later. */
+function writeInRounds(pauseMs: number): (client: number, key: string) => void {
   leadership = { isLeader: true, term: 5, leader: 1 };
   voters = [1, 2, 3];
-  write("a");
-  writes.settle(1);
-  writes.outbox.push(pendingOf(session, ["SET", "b", "1"], Infinity));
+  const clients = [new FakeSession(), new FakeSession()];
+  const take = (client: number, key: string) =>
+    writes.take({ ...pendingOf(clients[client], ["SET", key, "1"]), startMs: clock.nowMs });
+  for (let round = 0; round < 20; round++) {
+    clock.nowMs += pauseMs;
+    take(0, "x");
+    take(1, "y");
+    writes.send();
+    writes.settle(2 * round + 1);
+    writes.settle(2 * round + 2);
+    writes.entryApplied();
+  }
+  proposed.length = 0;
+  return (client, key) => {
+    take(client, key);
+    writes.send();
+  };
+}
+
+test("with other voters a leader waits a moment for the clients that write in a loop", async () => {
+  const write = writeInRounds(0.5);
+  write(0, "a");
+  expect(proposedKeys()).toEqual([]);
+  write(1, "b");
+  expect(proposedKeys()).toEqual(["ab"]);
+  writes.settle(41);
+  writes.settle(42);
   writes.entryApplied();
-  writes.send();
-  expect(proposedKeys()).toEqual(["a"]);
-  write("c");
-  expect(proposedKeys()).toEqual(["a", "bc"]);
-  writes.settle(2);
-  writes.settle(3);
-  writes.entryApplied();
-  write("d");
-  expect(proposedKeys()).toEqual(["a", "bc"]);
-  while (proposed.length < 3) {
+  write(0, "c");
+  expect(proposedKeys()).toEqual(["ab"]);
+  while (proposed.length < 2) {
     await new Promise((resolve) => setTimeout(resolve, 1));
     writes.send();
   }
   expect(turns).toBeGreaterThan(0);
-  expect(proposedKeys()).toEqual(["a", "bc", "d"]);
+  expect(proposedKeys()).toEqual(["ab", "c"]);
+});
+
+test("a leader does not wait for clients that pause between their writes", () => {
+  writeInRounds(10)(0, "a");
+  expect(proposedKeys()).toEqual(["a"]);
 });
 
 test("a commit is announced with the next entry, or when none follows; at once to a node that waits for it", async () => {

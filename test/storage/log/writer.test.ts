@@ -1,7 +1,8 @@
-import { afterEach, beforeEach, describe, expect, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, spyOn, test } from "bun:test";
+import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { LogCommits } from "../../../src/storage/log/commits.ts";
-import type { LogDatabase } from "../../../src/storage/log/database.ts";
+import { LogDatabase } from "../../../src/storage/log/database.ts";
 import { openRaftLog, type RaftLog } from "../../../src/storage/log/raft_log.ts";
 import type { AppendOutcome, LogJob, LogWriter } from "../../../src/storage/log/types.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
@@ -86,6 +87,28 @@ describe("a log whose appends a worker writes", () => {
     const sizes = [20, 20, 20, 3_000_000, 1_500_000, 20, 3_000_000, 1_500_000];
     expect(reopened.entries(1, 9, Infinity)?.map(({ data }) => data.length)).toEqual(sizes);
     expect(reopened.entries(8, 9, Infinity)?.map(plain)).toEqual([plain(entry(8, 1, 1_500_000))]);
+    reopened.close();
+  });
+
+  test("switches to a database that the worker has created or emptied", async () => {
+    const log = openBeside();
+    const empty = spyOn(LogDatabase.prototype, "empty");
+    const all = Array.from({ length: 200 }, (_, at) => entry(4 + at, 1, 100_000));
+    for (const each of all) {
+      await new Promise<AppendOutcome>((resolve) => {
+        log.onWritten = () => log.poll();
+        log.append([each], undefined, resolve);
+      });
+      if (each.index > 10 && each.index < 190) log.compact(snapshotAt(each.index - 5, 1));
+    }
+    expect(empty).not.toHaveBeenCalled();
+    empty.mockRestore();
+    expect(readdirSync(directory.path).filter((name) => name.endsWith(".db"))).toHaveLength(2);
+    expect(bytesIn(directory.path)).toBeLessThan(12_000_000);
+    await log.stopWriter();
+    log.close();
+    const reopened = openRaftLog(driver, path, { cacheBytes: 0 });
+    expect(stored(reopened)).toEqual(all.filter(({ index }) => index > 184).map(plain));
     reopened.close();
   });
 
@@ -241,9 +264,11 @@ describe("auto", () => {
     expect(pace.isSlow).toBe(true);
     for (let i = 0; i < 100; i++) pace.observe(2.5);
     expect(pace.isSlow).toBe(true);
-    // Under load, large appends take this long on a fast disk too.
-    for (let i = 0; i < 100; i++) pace.observe(1);
+    // Large appends take this long on a fast disk too.
+    for (let i = 0; i < 100; i++) pace.observe(2.5, 512 * 1024);
     expect(pace.isSlow).toBe(false);
+    for (let i = 0; i < 100; i++) pace.observe(2, 1000);
+    expect(pace.isSlow).toBe(true);
   });
 
   test("the loop writes until the disk is slow", () => {

@@ -56,11 +56,11 @@ spec:
           annotations:
             summary: Log fsyncs are slow. Use a faster disk.
         - alert: BalsaOverloaded
-          expr: histogram_quantile(0.99, rate(balsa_loop_delay_seconds_bucket{{ $nodes }}[5m])) > 0.1
+          expr: histogram_quantile(0.99, rate(balsa_loop_delay_seconds_bucket{{ $nodes }}[5m])) > 0.025
           for: 10m
           labels: { severity: warning }
           annotations:
-            summary: The event loop is delayed. See SLOWLOG.
+            summary: The event loop is delayed. balsa_loop_stall_seconds_total has the cause.
         - alert: BalsaNearMaxmemory
           expr: sum without (db) (balsa_data_bytes{{ $nodes }}) / (balsa_maxmemory_bytes{{ $nodes }} > 0) > 0.9
           for: 10m

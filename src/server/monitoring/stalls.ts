@@ -1,0 +1,61 @@
+/** A timer of the loop that is late by this much counts as a stall. */
+const STALL_MS = 5;
+
+/** The work that can explain a stall. Of those that took half of its time, the first is blamed. */
+const WORK = ["log-io", "command", "flush", "expire-cycle", "eviction-cycle", "requests"] as const;
+
+/** These take as long as their disk or their arguments need, whatever the collector does. */
+const UNBOUNDED: readonly StallCause[] = ["log-io", "command"];
+
+export type StallCause = typeof WORK[number] | "garbage-collection" | "other";
+
+export interface StallsOptions {
+  /** How long the loop has spent on each kind of work so far, in milliseconds. */
+  readonly workedMs: Readonly<Record<typeof WORK[number], () => number>>;
+  /** The number of garbage collections so far. */
+  readonly collections: () => number;
+  readonly onStall: (cause: StallCause, durationMs: number) => void;
+}
+
+/** Attributes each stall of the loop to what ran since the timer before. */
+export class Stalls {
+  /** The number and the total duration of the stalls, by their cause. */
+  readonly totals: ReadonlyMap<StallCause, { count: number; ms: number }> = new Map(
+    [...WORK, "garbage-collection" as const, "other" as const]
+      .map((cause) => [cause, { count: 0, ms: 0 }]),
+  );
+  readonly #options: StallsOptions;
+  readonly #workedMs = new Float64Array(WORK.length);
+  #collections = 0;
+  /** The last stall, until the next timer: a collection is reported only after its end. */
+  #last: { readonly cause: StallCause; readonly ms: number; readonly since: number } | undefined;
+
+  constructor(options: StallsOptions) {
+    this.#options = options;
+  }
+
+  /** Call it at each timer, with its delay. */
+  woke(lateMs: number): void {
+    const collections = this.#options.collections();
+    if (this.#last !== undefined) {
+      const { cause, ms, since } = this.#last;
+      const isCollection = collections > since && !UNBOUNDED.includes(cause);
+      this.#count(isCollection ? "garbage-collection" : cause, ms);
+    }
+    let cause: StallCause = "other";
+    for (let at = WORK.length - 1; at >= 0; at--) {
+      const workedMs = this.#options.workedMs[WORK[at]]();
+      if (workedMs - this.#workedMs[at] >= lateMs / 2) cause = WORK[at];
+      this.#workedMs[at] = workedMs;
+    }
+    this.#last = lateMs < STALL_MS ? undefined : { cause, ms: lateMs, since: this.#collections };
+    this.#collections = collections;
+  }
+
+  #count(cause: StallCause, ms: number): void {
+    const total = this.totals.get(cause)!;
+    total.count++;
+    total.ms += ms;
+    this.#options.onStall(cause, ms);
+  }
+}
