@@ -43,7 +43,7 @@ describe("balsa", () => {
   test("without a password off loopback it does not start", async () => {
     const { code, stdout, stderr } = await runBalsa(["--host", "0.0.0.0"]);
     expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
-    expect(stderr).toMatch(/^balsa: --host 0\.0\.0\.0 .*--password.*--insecure.*\n$/);
+    expect(stderr).toMatch(/^balsa: set a password with --password: .*0\.0\.0\.0[^]*--insecure/);
   });
 
   test("a port in use is reported in one line, code 1", async () => {

@@ -384,11 +384,11 @@ test("a write after the entry that ends version 1 waits for it, and has a date o
 test("on a slow disk, few commands wait for the entry before them, and many do not", () => {
   leadership = { isLeader: true, term: 5, leader: 1 };
   isLogSlow = true;
+  onPropose = () => Object.assign(raft, { uncommitted: 1 });
   for (const name of "abc") write(name);
   expect(proposed.length).toBe(1);
-  ops.setApplied({ ...ops.applied, index: 1 });
-  writes.entryApplied();
-  expect(turns).toBe(1);
+  // The next fsync begins before the committed entry is applied.
+  Object.assign(raft, { uncommitted: 0 });
   writes.send();
   expect(proposed.length).toBe(2);
   for (let i = 0; i < 200; i++) write(`k${i}`);

@@ -8,7 +8,7 @@ test("a failed append reaches the loop, even if a caller of settle has caught it
   };
   const writer = { begin() {}, wait() {}, tookMs };
   const appends = new BackgroundAppends(writer as never, "worker", new LogCommits());
-  appends.begin({ share() {} } as never, {} as never, { finish() {}, written() {} });
+  appends.begin({ share() {} } as never, {} as never, { rowBytes: 0, finish() {}, written() {} });
   expect(() => appends.settle()).toThrow("fsync failed");
   expect(() => appends.poll()).toThrow("fsync failed");
 });
