@@ -204,6 +204,8 @@ export class World {
       args: [
         ...joining,
         ...args,
+        // Its default depends on the runtime, and a change would come at any time after a restart.
+        ...this.#options.runtimes.length > 1 ? ["--command-memory-limit", "64mb"] : [],
         ...this.#options.args ?? [],
         "--request-timeout",
         `${REQUEST_TIMEOUT_MS}ms`,
