@@ -46,7 +46,12 @@ test("every node shows refused writes, a lost source and lost members", async ()
   await until(async () => (await status(replica, "--check")).code === 0, "exit code 0");
 
   await replica.command("CONFIG", "SET", "maxmemory", "1", "db", "2:maxmemory=1");
-  const problems = await shown(nodes, "maxmemory_reached", "database_limit_reached");
+  let problems: Problem[] = [];
+  // Until all members have reported, the messages name those that have.
+  await until(async () => {
+    problems = await shown(nodes, "maxmemory_reached", "database_limit_reached");
+    return problems.every(({ message }) => !message.includes(" on node"));
+  }, "the reports of all members");
   const checked = await status(replica, "--check");
   expect(checked.code).toBe(1);
   expect(checked.stdout).toContain(`critical: ${problems[0].message}\n  [maxmemory_reached] `);

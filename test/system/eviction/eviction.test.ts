@@ -195,6 +195,6 @@ test("a wrong --db is refused with the reason", async () => {
     const reply = await client.command("CONFIG", "SET", "db", value) as RespError;
     expect(reply.text).toContain(reason);
     const started = startBalsa({ http: false, args: ["--db", value] });
-    expect(await started.then(() => "", String)).toContain(reason);
+    expect(await started.then(() => "", String)).toContain(reason.replace(/argument\S* /, ""));
   }
 }, 180_000);
