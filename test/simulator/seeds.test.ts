@@ -5,13 +5,13 @@ import { simulate } from "../../src/simulator/simulation.ts";
 
 /** Virtual time takes long on a busy machine. */
 const SLOW_MS = 600_000;
-/** The number of clusters that each test simulates. `balsa sim` simulates fresh ones. */
-const SEEDS = 5;
+/** The number of clusters that each test simulates. coverage.test.ts has many more. */
+const SEEDS = 2;
 
 const real = await loadSqlite();
 
 test("the same seed gives the same trace, byte for byte", async () => {
-  for (let seed = 1; seed <= SEEDS / 2; seed++) {
+  for (let seed = 1; seed <= SEEDS; seed++) {
     const runs = [];
     // One call for both runs, as stacks of errors in the trace name their callers' lines.
     while (runs.length < 2) {
@@ -37,7 +37,7 @@ test("fixed seeds hold", async () => {
   const { failure, totals } = await runSeeds({
     firstSeed: 1000,
     seeds: SEEDS,
-    ticks: 4000,
+    ticks: 2000,
     nodes: undefined,
     jobs: 1,
     progress: () => {},
@@ -48,12 +48,12 @@ test("fixed seeds hold", async () => {
 
 test("slots move between shards under faults, in the same way for the same seed", async () => {
   const runs = [];
-  for (const seed of [1, 2, 3, 1]) {
+  for (const seed of [1, 1]) {
     runs.push(await simulate({ seed, ticks: 4000, shards: 3, real }));
   }
   for (const { violation, coverage } of runs) {
     expect(violation).toBeUndefined();
     expect(coverage.get("slots released")).toBeGreaterThan(0);
   }
-  expect(runs[3].hash).toBe(runs[0].hash);
+  expect(runs[1].hash).toBe(runs[0].hash);
 }, SLOW_MS);

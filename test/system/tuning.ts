@@ -1,5 +1,6 @@
 // Environment variables that save processor time in the servers of tests. Benchmarks get none.
 import { fileURLToPath } from "node:url";
+import { DENO_HEAP_OPTIONS } from "../../src/runtime/garbage.ts";
 import { bunServerVariables } from "../../src/runtime/start_settings.ts";
 
 const IS_TEST = process.env.NODE_ENV === "test";
@@ -10,6 +11,8 @@ const IS_TEST = process.env.NODE_ENV === "test";
  */
 export const PROCESS_TUNING: Readonly<Record<string, string>> = !IS_TEST ? {} : {
   BUN_JSC_startupJITDeferralScale: "30",
+  // With these set, a server on Deno need not start twice.
+  ...DENO_HEAP_OPTIONS,
   NODE_COMPILE_CACHE: fileURLToPath(import.meta.resolve("../../node_modules/.cache/node")),
 };
 
