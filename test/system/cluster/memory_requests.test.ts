@@ -1,7 +1,7 @@
 // With `memory` durability: requests that ask for disks, and what a node does before its fsync.
 import { afterEach, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
-import { existsSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { slowDisk } from "../../bench/overview/deployments.ts";
 import { testWith } from "../../machine.ts";
@@ -121,11 +121,12 @@ testWithMount("a stop on a full disk stores acknowledged writes, or fails", asyn
   const library = join(scratchDirectory(), "stalled_log.so");
   const source = fileURLToPath(import.meta.resolve("./stalled_log.c"));
   await capture("cc", ["-shared", "-fPIC", "-o", library, source]);
-  // The reserve of this disk has 3.2 MiB.
   for (const [count, code] of [[12, 0], [60, 1]]) {
     const disk = smallDisk();
     const data = join(disk, "data");
     const first = await startBalsa({ data, args: MEMORY, env: { LD_PRELOAD: library } });
+    const reserveBytes = () => statSync(join(data, "reserve"), { throwIfNoEntry: false })?.size;
+    await until(() => (reserveBytes() ?? 0) >= 3.2 * 2 ** 20, "the whole reserve of this disk");
     const client = await RespClient.open(first.port);
     const sets = Array.from({ length: count }, (_, at) => ["SET", `k${at}`, "x".repeat(100_000)]);
     // The log's thread has started once a write is answered amid an fsync. Until then writes are
