@@ -40,6 +40,7 @@ const environment = {
   BALSA_RUNTIME: process.env.BALSA_RUNTIME ?? "binary",
   BALSA_BINARY: process.env.BALSA_BINARY ?? makeExecutable("balsa"),
   BALSA_TEST_BINARY: process.env.BALSA_TEST_BINARY ?? makeExecutable("test-balsa", "--for-tests"),
+  BALSA_TEST_PACKAGE: process.env.BALSA_TEST_PACKAGE ?? makePackage(),
 };
 const total: Counts = { pass: 0, skip: 0, fail: 0 };
 const durations = new Map<string, number>();
@@ -73,6 +74,15 @@ function makeExecutable(name: string, ...flags: readonly string[]): string {
   const { status, stderr } = spawnSync("./compile.sh", ["--with", "bun", ...flags], { cwd: ROOT });
   if (status !== 0) throw new Error(`compile.sh: ${stderr}`);
   return join(ROOT, "dist", name);
+}
+
+/** Servers on Deno and Node.js run the bundle of the npm package, with the switches for tests. */
+function makePackage(): string {
+  const folder = join(ROOT, "dist/test-package");
+  const words = ["deploy/package/build.ts", folder, "--for-tests"];
+  const { status, stderr } = spawnSync(process.execPath, words, { cwd: ROOT });
+  if (status !== 0) throw new Error(`deploy/package/build.ts: ${stderr}`);
+  return folder;
 }
 
 /** Runs one file, adds its counts to the total, and prints what failed or was skipped. */

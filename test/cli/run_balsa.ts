@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { balsaCommand, DEFAULT_RUNTIME, type Runtime, withSwitches } from "../system/harness.ts";
+import { PROCESS_TUNING } from "../system/tuning.ts";
 
 export interface Ended {
   /** Null: a signal ended the process. */
@@ -36,7 +37,7 @@ export function startBalsa(
   const { PATH } = process.env;
   const [program, ...before] = withSwitches(balsaCommand(runtime)!, environment);
   const child = spawn(program, [...before, ...args], {
-    env: { PATH, AWS_EC2_METADATA_DISABLED: "true", ...environment },
+    env: { ...PROCESS_TUNING, PATH, AWS_EC2_METADATA_DISABLED: "true", ...environment },
   });
   let stdout = "";
   let stderr = "";

@@ -6,7 +6,7 @@ import { arch, platform, tmpdir } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { referenceProgram } from "../reference.ts";
-import { PROCESS_TUNING } from "./tuning.ts";
+import { PROCESS_TUNING, SERVER_TUNING } from "./tuning.ts";
 
 /** The root directory of the repository. */
 export const ROOT = resolve(dirname(fileURLToPath(import.meta.url)), "../..");
@@ -55,6 +55,9 @@ export const DEFAULT_RUNTIME = asRuntime(process.env.BALSA_RUNTIME ?? "bun");
 
 const START_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 30_000;
+
+/** Emptied for child processes, or each server would look for settings with similar names. */
+const OWN_VARIABLES = { BALSA_RUNTIME: "", BALSA_BINARY: "", BALSA_NODE: "" };
 
 const children = new Set<ChildProcess>();
 const scratch = new Set<string>();
@@ -141,9 +144,11 @@ export function isFree(port: number): Promise<boolean> {
 
 /**
  * Returns the command that starts Balsa on `runtime`; undefined when the runtime is not installed.
+ * Deno and Node.js run BALSA_TEST_PACKAGE if it is set, which starts much sooner than the source.
  */
 export function balsaCommand(runtime: Runtime): readonly string[] | undefined {
-  const main = join(ROOT, "cli/main.ts");
+  const bundle = runtime === "bun" ? undefined : process.env.BALSA_TEST_PACKAGE;
+  const main = bundle === undefined ? join(ROOT, "cli/main.ts") : join(bundle, "balsa.js");
   if (runtime === "bun") return [bunPath(), main];
   if (runtime === "deno") {
     const deno = denoPath();
@@ -203,7 +208,9 @@ export async function startBalsa(options: BalsaOptions = {}): Promise<Server> {
     }
     if (!options.args?.includes("--http-port")) words.push("--http-port", String(httpPort));
     if (!options.args?.includes("--peer-port")) words.push("--peer-port", String(peerPort));
-    const running = launch([...words, ...(options.args ?? [])], data, options.env);
+    // A wrapper may limit or observe what a server does at its start.
+    const env = { ...options.wrapper === undefined ? SERVER_TUNING : {}, ...options.env };
+    const running = launch([...words, ...(options.args ?? [])], data, env);
     if (options.killAfterMs !== undefined) setTimeout(() => running.kill(), options.killAfterMs);
     try {
       await running.waitFor(/ready to accept connections/);
@@ -295,7 +302,8 @@ export function launch(
   input?: string,
 ): Launched {
   // A node without credentials for S3 would ask the metadata service of the machine.
-  const all = { ...PROCESS_TUNING, ...process.env, AWS_EC2_METADATA_DISABLED: "true", ...env };
+  const inherited = { ...process.env, ...OWN_VARIABLES, AWS_EC2_METADATA_DISABLED: "true" };
+  const all = { ...PROCESS_TUNING, ...inherited, ...env };
   const [program, ...args] = withSwitches(words, all);
   const child = spawn(program, args, {
     cwd: ROOT,

@@ -16,11 +16,11 @@ export const PROCESS_TUNING: Readonly<Record<string, string>> = !IS_TEST ? {} : 
   NODE_COMPILE_CACHE: fileURLToPath(import.meta.resolve("../../node_modules/.cache/node")),
 };
 
-/**
- * For the nodes of clusters, whose memory no test measures: huge pages save processor
- * time. With the server's own variables set, it need not replace its process at the start.
- */
+/** With its own variables set, a server on Bun need not replace its process at the start. */
+export const SERVER_TUNING: Readonly<Record<string, string>> = !IS_TEST ? {} : bunServerVariables();
+
+/** For the nodes of clusters, whose memory no test measures: huge pages save processor time. */
 export const CLUSTER_TUNING: Readonly<Record<string, string>> = !IS_TEST ? {} : {
   MIMALLOC_ALLOW_THP: "1",
-  ...bunServerVariables(),
+  ...SERVER_TUNING,
 };

@@ -1,6 +1,6 @@
 import { afterAll, expect, test } from "bun:test";
 import { type ClusterNode, equalStates, TestCluster } from "./cluster.ts";
-import { cleanupAll, until } from "../harness.ts";
+import { cleanupAll, DEFAULT_RUNTIME, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 
 const LONG = 120_000;
@@ -36,7 +36,7 @@ function counting(node: ClusterNode, key: string): { stop(): Promise<number>; co
 }
 
 test("large values through the leader and a follower, small commands beside them", async () => {
-  const cluster = await TestCluster.start({ runtimes: ["bun", "bun", "deno"] });
+  const cluster = await TestCluster.start({ runtimes: [DEFAULT_RUNTIME, DEFAULT_RUNTIME, "deno"] });
   const leader = await cluster.leader();
   const [follower, other] = await cluster.followers();
   const beside = [counting(leader, "a"), counting(follower, "b")];

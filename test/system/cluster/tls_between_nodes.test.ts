@@ -1,6 +1,6 @@
 import { afterAll, expect, test } from "bun:test";
-import { RUNS_ALL } from "../../machine.ts";
-import { balsaCommand, cleanupAll, type Runtime, until } from "../harness.ts";
+import { TURNS } from "../../machine.ts";
+import { cleanupAll, until } from "../harness.ts";
 import { TestCertificates } from "./certificates.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
 import { Load, nothingIsLost, restartEach } from "./rolling.ts";
@@ -8,9 +8,7 @@ import { Load, nothingIsLost, restartEach } from "./rolling.ts";
 afterAll(cleanupAll);
 
 /** One node on each runtime that is installed, with `npm run test:all`. */
-const RUNTIMES = (RUNS_ALL ? ["bun", "deno", "node"] as const : [] as const).map((runtime) =>
-  balsaCommand(runtime) === undefined ? "bun" : runtime satisfies Runtime
-);
+const RUNTIMES = TURNS.filter(({ isMissing }) => !isMissing).map(({ runtime }) => runtime);
 
 const NAMES = ["a", "b", "c", "d"];
 

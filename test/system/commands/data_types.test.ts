@@ -52,7 +52,7 @@ async function askAll(port: number, requests: readonly string[][]): Promise<Deco
 }
 
 test("nodes on two runtimes agree, also after a crash", async () => {
-  const cluster = await TestCluster.start({ runtimes: ["bun", "deno", "bun"] });
+  const cluster = await TestCluster.start({ runtimes: [DEFAULT_RUNTIME, "deno"] });
   await askAll((await cluster.leader()).port, WRITES);
   const [first, ...others] = cluster.nodes;
   const expected = await askAll(first.port, READS);

@@ -7,7 +7,7 @@ import { type Server, startBalsa } from "../harness.ts";
 let server: Server;
 let redis: Redis;
 beforeAll(async () => {
-  server = await startBalsa({ runtime: "bun" });
+  server = await startBalsa();
   const url = `http://127.0.0.1:${server.httpPort}`;
   redis = new Redis({ url, token: "any", enableTelemetry: false });
 }, 180_000);
