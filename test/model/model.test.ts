@@ -61,7 +61,9 @@ function search(without: string, bounds: Bounds): string {
   run("spin", ...defines, "-a", "protocol.pml");
   // Most searches that end at a violation are shorter than the optimizer's work.
   const isLong = without === "NONE" || bounds === FOUR_TERMS;
-  run("cc", isLong ? "-O1" : "-O0", "-DSAFETY", "-DNOREDUCE", "-o", "pan", "pan.c");
+  // Without fairness counters and the compression of states, the same search takes less time.
+  const options = ["-DSAFETY", "-DNOREDUCE", "-DNOFAIR", "-DNOCOMP"];
+  run("cc", isLong ? "-O1" : "-O0", ...options, "-o", "pan", "pan.c");
   return run("./pan", "-w22");
 }
 

@@ -34,14 +34,31 @@ function setLimit(bytes: number): void {
   apply([SETTINGS_NAME, COMMAND_MEMORY_IN_EFFECT, String(bytes)], 3);
 }
 
-/** Adds a string, a document and a pending list, each above the limit. */
-function addOtherTypes(): void {
+const NAMES = Array.from({ length: SIZE }, (_, i) => `m${10_000 + i}`);
+
+/** The commands that make each key. All but `target` are above the limit. */
+const KEYS: Readonly<Record<string, readonly (readonly Bytes[])[]>> = {
+  set: [["SADD", "set", ...NAMES]],
+  half: [["SADD", "half", ...NAMES.slice(0, 2000)]],
+  list: [["RPUSH", "list", ...NAMES]],
+  zset: [["ZADD", "zset", ...NAMES.flatMap((name) => ["0", name])]],
+  hash: [["HSET", "hash", ...NAMES.slice(0, 500).flatMap((name) => [name, "v".repeat(1000)])]],
+  target: [["SET", "target", "old"]],
+  string: [["SET", "string", "x".repeat(2_000_000)]],
+  json: [["JSON.SET", "json", "$", JSON.stringify(Array(100).fill("v".repeat(12_000)))]],
+  stream: [
+    ["EVAL", `for i = 1, ${SIZE} do redis.call('XADD', 'stream', i, 'f', 'v') end`, "0"],
+    ["XGROUP", "CREATE", "stream", "g", "0"],
+    "XREADGROUP GROUP g c COUNT 4000 STREAMS stream >".split(" "),
+  ],
+};
+
+/** Makes the keys among these words, and sets the limit. */
+function add(...words: readonly string[]): void {
   setLimit(100 * LIMIT_BYTES);
-  apply(["SET", "string", "x".repeat(2_000_000)]);
-  apply(["JSON.SET", "json", "$", JSON.stringify(Array(100).fill("v".repeat(12_000)))]);
-  apply(["EVAL", `for i = 1, ${SIZE} do redis.call('XADD', 'stream', i, 'f', 'v') end`, "0"]);
-  apply(["XGROUP", "CREATE", "stream", "g", "0"]);
-  apply("XREADGROUP GROUP g c COUNT 4000 STREAMS stream >".split(" "));
+  for (const word of new Set(words)) for (const argv of KEYS[word] ?? []) apply(argv);
+  // An undo then need not replay these commands.
+  for (const { storage } of nodes) storage.ops.flushAll();
   setLimit(LIMIT_BYTES);
 }
 
@@ -49,14 +66,6 @@ beforeEach(() => {
   nodes = [new ApplyingNode(1), new ApplyingNode(2)];
   sequences = [0, 0, 0, 0];
   setVersion(STATE_VERSION_NEWEST);
-  const names = Array.from({ length: SIZE }, (_, i) => `m${10_000 + i}`);
-  apply(["SADD", "set", ...names]);
-  apply(["SADD", "half", ...names.slice(0, 2000)]);
-  apply(["RPUSH", "list", ...names]);
-  apply(["ZADD", "zset", ...names.flatMap((name) => ["0", name])]);
-  apply(["HSET", "hash", ...names.slice(0, 500).flatMap((name) => [name, "v".repeat(1000)])]);
-  apply(["SET", "target", "old"]);
-  setLimit(LIMIT_BYTES);
 });
 afterEach(() => Promise.all(nodes.map(({ storage }) => storage.close())));
 afterAll(removeAll);
@@ -70,7 +79,7 @@ const inScript = (command: string) =>
   ]);
 
 test("a command whose size is known is refused without replaying the log", () => {
-  addOtherTypes();
+  add("set", "half", "list", "zset", "hash", "target", "string", "json");
   const replays = nodes.map(({ storage }) => spyOn(storage.ops, "goBack"));
   const before = nodes.map(({ storage }) => storage.ops.changeCount);
   for (
@@ -102,6 +111,7 @@ test("a command whose size is known is refused without replaying the log", () =>
 });
 
 test("a script that reaches the limit is still undone as a whole", () => {
+  add("list", "set", "target");
   const script = "redis.call('LPOP', 'list') redis.pcall('SUNIONSTORE', 'target', 'set')";
   expect(apply(["EVAL", script, "0"])).toEqual(REFUSED);
   expect(inScript("LLEN list")).toBe(SIZE);
@@ -120,7 +130,7 @@ test.each([
   ["SUNIONCARD 2 set half", SIZE],
   ["ZINTERCARD 2 zset set", SIZE],
 ])("%s is charged for what it holds, and for more in earlier logs", (command, count) => {
-  if (/json|stream/.test(command)) addOtherTypes();
+  add(...command.split(" "));
   setVersion(SINCE.chargedForWhatItHolds - 1);
   expect(inScript(command)).toEqual(REFUSED);
   setVersion(STATE_VERSION_NEWEST);
@@ -128,18 +138,20 @@ test.each([
 });
 
 test("a pop is charged for its reply alone", () => {
+  add("zset");
   expect(apply(["ZPOPMIN", "zset", "2000"])).not.toEqual(REFUSED);
   expect(inScript("ZCARD zset")).toBe(SIZE - 2000);
 });
 
 test("a refused command that has changed only a consumer group is undone", () => {
-  addOtherTypes();
+  add("stream");
   expect(apply("XREADGROUP GROUP g c STREAMS stream 0".split(" "))).toEqual(REFUSED);
   expect(apply("XAUTOCLAIM stream g other 0 0 COUNT 4000".split(" "))).toEqual(REFUSED);
   expect(inScript("XINFO CONSUMERS stream g")).toBe(1);
 });
 
 test("a long range is removed from its first member to its last", () => {
+  add("zset");
   expect(apply(["ZREMRANGEBYRANK", "zset", "1", "-2"])).toBe(SIZE - 2);
   expect(apply(["ZRANGE", "zset", "0", "-1"])).toEqual(["m10000", "m14999"]);
 });

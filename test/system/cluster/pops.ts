@@ -27,7 +27,7 @@ export function untilField(port: number, name: string, value: number): Promise<v
 }
 
 /** Larger than the buffers of a connection: its reply stays unsent while the client reads nothing. */
-export const LARGE = "x".repeat(12 << 20);
+const LARGE_BYTES = 12 << 20;
 
 /** Sends pops, and never reads. The result resets the connection. */
 export async function popUnread(port: number, ...pops: string[][]): Promise<() => void> {
@@ -44,7 +44,8 @@ export async function popUnread(port: number, ...pops: string[][]): Promise<() =
  */
 export async function hold(port: number, ...pops: string[][]): Promise<() => void> {
   const slot = /\{.*\}/.exec(pops[0].join())?.[0] ?? "";
-  await ask(port, "SET", `${slot}large`, LARGE);
+  // The zeros before the last byte are neither in the log nor stored.
+  await ask(port, "SETRANGE", `${slot}large`, `${LARGE_BYTES - 1}`, "x");
   const before = await field(port, "held_elements");
   const reset = await popUnread(port, ["GETDEL", `${slot}large`], ...pops);
   await until(async () => await field(port, "held_elements") > before, "held elements");

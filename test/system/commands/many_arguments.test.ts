@@ -11,9 +11,9 @@ afterAll(cleanupAll);
 
 /** With its default stack, V8 takes about 125,000 arguments in a call. */
 const TOO_MANY = 140_000;
-/** With this stack it takes about 27,000, so that shorter lists overflow it. */
-const SMALL_STACK = { DENO_V8_FLAGS: "--stack-size=220" };
-const COUNT = 35_000;
+/** With this stack it takes about 17,000, so that shorter lists overflow it. */
+const SMALL_STACK = { DENO_V8_FLAGS: "--stack-size=140" };
+const COUNT = 20_000;
 const DEPTH = 100_000;
 
 /**

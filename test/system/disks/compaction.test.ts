@@ -40,9 +40,9 @@ test("the log is compacted under sustained writes, and they go on", async () => 
   await server.kill9();
   const again = await startBalsa({ data: server.data, http: false });
   const reader = await RespClient.open(again.port);
-  for (const [key, value] of last) {
-    if (await reader.command("GET", key) !== value) throw new Error(`${key} is not the last value`);
-  }
+  const keys = [...last.keys()];
+  const values = await reader.pipeline(keys.map((key) => ["GET", key]));
+  expect(keys.filter((key, at) => values[at] !== last.get(key))).toEqual([]);
   reader.close();
   await again.stop();
 }, 120_000);
