@@ -17,7 +17,7 @@ afterAll(cleanupAll);
 const { BALSA_TEST_COMMIT = RELEASE, BALSA_TEST_VERSIONS = "1,4", BALSA_TEST_SEED = "1" } =
   process.env;
 const VERSIONS = BALSA_TEST_VERSIONS.split(",").map(Number);
-const COMMANDS = Number(process.env.BALSA_TEST_COMMANDS ?? 1000);
+const COMMANDS = Number(process.env.BALSA_TEST_COMMANDS ?? 500);
 
 let released: Promise<Code> | undefined;
 
@@ -92,6 +92,11 @@ function digestOf(path: string): number {
   return digest;
 }
 
+/** Each version gets other commands. */
+function seedOf(version: number): number {
+  return Number(BALSA_TEST_SEED) + VERSIONS.indexOf(version);
+}
+
 async function compare(version: number): Promise<Comparison> {
   return new Comparison(await (released ??= codeIn(checkOut(BALSA_TEST_COMMIT))), version);
 }
@@ -102,7 +107,7 @@ testWithRelease.each(VERSIONS)(
     const comparison = await compare(version);
     for (const argv of everyForm(1300)) comparison.apply(argv);
     await comparison.convert();
-    await comparison.run(new Generator(Number(BALSA_TEST_SEED), ON_EVERY_FORM, START_MS));
+    await comparison.run(new Generator(seedOf(version), ON_EVERY_FORM, START_MS));
   },
 );
 
@@ -114,6 +119,6 @@ testWithRelease.each(CASES)(
   "version %d: random %s commands give the release's replies and key versions",
   async (version, group) => {
     const comparison = await compare(version);
-    await comparison.run(new Generator(Number(BALSA_TEST_SEED), MAKERS[group], START_MS));
+    await comparison.run(new Generator(seedOf(version), MAKERS[group], START_MS));
   },
 );

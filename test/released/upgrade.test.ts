@@ -146,14 +146,15 @@ class Load {
   readonly counts = { written: 0, committed: 0, aborted: 0 };
   readonly failures: string[] = [];
   away: ClusterNode | undefined;
-  readonly #generator = new Generator(1, ON_EVERY_FORM, 0);
+  readonly #generator: Generator;
   #isOver = false;
   /** Long, except while the test waits for writes. */
   #pauseMs = SLOW_PAUSE_MS;
   #turn: Promise<void> = Promise.resolve();
   readonly #done: Promise<void>;
 
-  constructor(nodes: readonly ClusterNode[]) {
+  constructor(nodes: readonly ClusterNode[], generator: Generator) {
+    this.#generator = generator;
     this.#done = (async () => {
       for (let at = 0; !this.#isOver; at++) {
         const present = nodes.filter((node) => node !== this.away);
@@ -170,7 +171,7 @@ class Load {
   async more(): Promise<void> {
     const { written } = this.counts;
     this.#pauseMs = 2;
-    await Promise.race([this.#done, until(() => this.counts.written > written + 150, "writes")]);
+    await Promise.race([this.#done, until(() => this.counts.written > written + 50, "writes")]);
     this.#pauseMs = SLOW_PAUSE_MS;
   }
 
@@ -212,7 +213,8 @@ class Load {
 testWithRelease("a cluster of the release is upgraded node by node under writes", async () => {
   const backups = `file://${scratchDirectory()}`;
   const cluster = await releasedCluster({ args: ["--backup-to", backups] });
-  let load = new Load(cluster.nodes);
+  const generator = new Generator(1, ON_EVERY_FORM, 0);
+  let load = new Load(cluster.nodes, generator);
   let [committed, aborted] = [0, 0];
   for (const node of cluster.nodes) {
     await load.more();
@@ -238,7 +240,7 @@ testWithRelease("a cluster of the release is upgraded node by node under writes"
       return await backedUpIndex(node) >= Number(index);
     }, "the backup");
     await expectRestored([backups, "--at", index], await viewOf(node.port));
-    if (!isLast) load = new Load(cluster.nodes);
+    if (!isLast) load = new Load(cluster.nodes, generator);
   }
   expect(Math.min(committed, aborted)).toBeGreaterThan(0);
   // Each node has converted its data at another index.

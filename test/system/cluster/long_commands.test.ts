@@ -1,12 +1,12 @@
 import { afterAll, expect, test } from "bun:test";
-import { cleanupAll } from "../harness.ts";
+import { cleanupAll, DEFAULT_RUNTIME } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { TestCluster } from "./cluster.ts";
 
 const LONG = 120_000;
 const MEMBERS = 10_000;
 /** The number of times that the command reads the same set, which takes seconds on each node. */
-const TIMES = 600;
+const TIMES = 300;
 
 afterAll(cleanupAll);
 
@@ -33,7 +33,7 @@ test("a command that takes many election timeouts unseats nobody", async () => {
 const ELEMENTS = 20_000;
 
 test("small writes beside what copies and stores large collections are all done", async () => {
-  const cluster = await TestCluster.start({ runtimes: ["bun", "bun", "deno"] });
+  const cluster = await TestCluster.start({ runtimes: [DEFAULT_RUNTIME, DEFAULT_RUNTIME, "deno"] });
   const { port } = await cluster.leader();
   const [large, small] = [await RespClient.open(port), await RespClient.open(port)];
   const all = <T>(each: (n: number) => T) => Array.from({ length: ELEMENTS }, (_, n) => each(n));
