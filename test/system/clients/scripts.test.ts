@@ -115,12 +115,6 @@ async function allThere(): Promise<void> {
   await allConnected(trio.ports);
 }
 
-/** Waits for equal digests, and flushes: the restarts of later tests need not replay long scripts. */
-async function flushAll(): Promise<void> {
-  await trio.cluster.converged();
-  for (const node of trio.cluster.nodes) await node.command("RAFT.SNAPSHOT");
-}
-
 async function connect(): Promise<RespClient[]> {
   return await Promise.all(trio.cluster.nodes.map(({ port }) => RespClient.open(port)));
 }
@@ -300,7 +294,7 @@ test(
     expect(await c.command("GET", "before")).toBe("1");
     expect(errorOf(await c.command("SCRIPT", "KILL"))).toContain("NOTBUSY");
     for (const each of [a, b, c]) each.close();
-    await flushAll();
+    await trio.cluster.converged();
   },
   LONG,
 );
@@ -345,7 +339,7 @@ redis.register_function('count', function() return #t end)`;
     for (const node of trio.cluster.nodes) node.start();
     await allThere();
   }
-  await flushAll();
+  await trio.cluster.converged();
 }, LONG);
 
 /** Parts of scripts that use random numbers, iteration order and commands. */
