@@ -9,7 +9,7 @@ import { RUNTIME_NAME } from "./runtime.ts";
  * The size of Bun's young generation, and the share by which the old one grows between full
  * collections. A collection stops the loop for 4 ms or more whatever it frees, so fewer are better.
  */
-const SMALL_MACHINE = { youngBytes: 6_000_000, growth: 1 / 8 } as const;
+const SMALL_MACHINE = { youngBytes: 8_000_000, growth: 1 / 6 } as const;
 const LARGE_MACHINE = { youngBytes: 32_000_000, growth: 1 / 3 } as const;
 
 /** The options of Bun's heap, which it reads only at its start. */
@@ -22,6 +22,10 @@ export function bunHeapOptions(isSmall = isSmallMachine()): Readonly<Record<stri
     BUN_GC_TIMER_DISABLE: "1",
     // The heap's spare capacity is as large as its live data, on a machine of any size.
     BUN_JSC_heapGrowthFunctionThresholdInMB: "1000000000",
+    // From 80 % of the memory on, every collection would be a full one. That counts the pages of the
+    // executable too, so a node in 256 MB would always be there. These shares are never reached.
+    BUN_JSC_smallHeapRAMFraction: "2",
+    BUN_JSC_criticalGCMemoryThreshold: "2",
     // A concurrent full collection begins when the spare capacity is less than this share.
     BUN_JSC_minEdenToOldGenerationRatio: (1 / (2 + growth)).toFixed(3),
   };
