@@ -317,6 +317,16 @@ const OF_STORAGE: readonly MetricFamily[] = [
     "Lookups that memory could not answer.",
     (s) => s.storage.ops.memory.misses,
   ),
+  histogram(
+    "disk_read_wait_seconds",
+    "Waits of clients for data from a slow disk.",
+    (s) => s.storage.ops.misses.waitMs,
+  ),
+  counter(
+    "disk_loads_total",
+    "Keys, pages and ranges that were read from a slow disk beside the loop.",
+    (s) => s.storage.ops.misses.loads,
+  ),
   counter(
     "evicted_keys_total",
     "Keys evicted, as maxmemory-policy says.",

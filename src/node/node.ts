@@ -258,6 +258,11 @@ export class Node implements RunningServer {
       }
     }
     this.#run();
+    // Clients may have seen these entries, such as the deletion of a user.
+    while (this.#core.group?.isReplaying && !this.#hasFailed) {
+      await sleep(clock, 5);
+      if (this.#stopping !== undefined) return await this.stopped;
+    }
     if (this.#hasFailed) return await this.stopped;
     await (this.#opening = this.#listen());
     this.#opening = undefined;

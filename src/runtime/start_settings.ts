@@ -4,6 +4,7 @@ import { totalmem } from "node:os";
 import process from "node:process";
 import { withoutRefusedOptions } from "./bun_options.ts";
 import { addressOf, callC } from "./c_library.ts";
+import { FILE_READS_MAX } from "./file_reads.ts";
 import { bunHeapOptions, DENO_HEAP_OPTIONS } from "./garbage.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 
@@ -12,6 +13,8 @@ type Variables = Readonly<Record<string, string>>;
 const BUN_SERVER: Variables = {
   // By default a thread of the allocator wakes up after nearly every heartbeat.
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "5000",
+  // By default a thread for each processor reads files. They start when they are needed.
+  UV_THREADPOOL_SIZE: String(FILE_READS_MAX + 2),
 };
 /** Without it, Deno sizes its heap by the whole machine, and a small container ends the process. */
 const DENO_LIMITED: Variables = { DENO_USE_CGROUPS: "1" };

@@ -30,6 +30,9 @@ export const BEHIND_FOR_SPACE = new ErrorReply(
   "MISCONF This node lacks the disk space to store the latest writes, so it cannot answer this " +
     "read: use another node, or free space on this one.",
 );
+export const DISK_READ_TIMEOUT = new ErrorReply(
+  "TRYAGAIN The disk did not return the data in time: the command was not carried out",
+);
 export const STOPPING = new ErrorReply(
   "SHUTDOWN The server is stopping, the command was not carried out",
 );

@@ -40,6 +40,7 @@ import { UseReports } from "./eviction/use_reports.ts";
 import { GroupChecks } from "./group_checks.ts";
 import type { GroupClients } from "./group_clients.ts";
 import {
+  buildColdWrites,
   buildDisk,
   buildMachine,
   buildMemory,
@@ -61,8 +62,10 @@ import { Reads } from "./reads/reads.ts";
 import { Replicas } from "./replication/replicas.ts";
 import { SourceLink } from "./replication/source_link.ts";
 import { ApplySlices } from "./state_machine/apply_slices.ts";
+import { ColdEntries } from "./cold_data/cold_entries.ts";
 import { type LogPosition, StateMachine } from "./state_machine/state_machine.ts";
 import type { TurnScheduler } from "./turn_scheduler.ts";
+import type { ColdWrites } from "./cold_data/cold_writes.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
 import { Writes } from "./writes/writes.ts";
 
@@ -92,6 +95,9 @@ export class RaftGroup {
   /** Receives the messages of other nodes. */
   readonly peers: GroupPeers;
   readonly writes: Writes;
+  /** Takes the commands of this node's clients for the log. */
+  readonly coldWrites: ColdWrites;
+  readonly coldEntries: ColdEntries;
   readonly reads: Reads;
   readonly versions: StateVersions;
   readonly memoryBudget: MemoryBudget;
@@ -164,6 +170,8 @@ export class RaftGroup {
     this.levels = new DefaultLevels(config, metadata.tenants);
     this.memory = buildMemory(this, options);
     const writes = this.writes = buildWrites(this, options, prng);
+    this.coldWrites = buildColdWrites(this, options);
+    this.coldEntries = new ColdEntries(ops, identity.nodeId, schedule);
     this.versions = buildVersions(this, options);
     this.memoryBudget = buildMemoryBudget(this, options);
     this.drops = new WaiterDrops({ raft, writes, identity, schedule }, waiters, metadata.held);
@@ -205,8 +213,8 @@ export class RaftGroup {
     const { memory, reads } = this;
     return {
       committed: (entries) => {
-        ops.readTogether(() => this.#apply(entries));
-        return this.#slices.isOver ? ops.applied.index : undefined;
+        ops.readTogether(() => this.coldEntries.pausesAt(entries, 0) || this.#apply(entries));
+        return this.#slices.isOver || this.coldEntries.isPaused ? ops.applied.index : undefined;
       },
       send: (messages) => link.send(memory.asKnown(messages)),
       readable: (id, index) => reads.confirmed(id, index),
@@ -323,6 +331,11 @@ export class RaftGroup {
     return this.writes.refusal(request, this.memoryBudget.bytes);
   }
 
+  /** Whether entries of the log from before the start wait for their data from the disk. */
+  get isReplaying(): boolean {
+    return this.coldEntries.isPaused && this.ops.applied.index < this.#slices.replayedIndex;
+  }
+
   get isStopping(): boolean {
     return this.#stopping;
   }
@@ -373,10 +386,12 @@ export class RaftGroup {
 
   /** A loop turn ends: sends the reads and writes that were gathered, and applies entries. */
   endTurn(nowMs: number): void {
-    if (this.#slices.isOver) this.raft.resumeApplying();
+    if (this.coldEntries.resumes() || this.#slices.isOver) this.raft.resumeApplying();
     this.#slices.beginTurn();
     this.#tickRaft(nowMs);
     this.driver.poll();
+    this.reads.runLoaded();
+    this.coldWrites.sendLoaded();
     this.reads.start();
     if (!this.#leadership.isLeader || this.#leaderWork.propose()) this.writes.send();
     this.driver.advance();
@@ -393,7 +408,9 @@ export class RaftGroup {
     const before = this.ops.applied;
     let bytes = 0;
     this.#slices.begin();
-    for (const entry of entries) {
+    for (let at = 0; at < entries.length; at++) {
+      if (at > 0 && this.coldEntries.pausesAt(entries, at)) break;
+      const entry = entries[at];
       bytes += entry.data.length;
       this.#machine.apply(entry);
       this.#digests.applied(this.ops.applied);

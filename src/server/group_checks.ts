@@ -53,13 +53,13 @@ export class GroupChecks {
   /** Ends the requests whose time is up, and retries those that wait. */
   #checkRequests(nowMs: number): number {
     const { group, deadlines, appliedWaiters, snapshots, requestTimeoutMs } = this.#options;
-    const { writes, reads, versions } = group;
+    const { writes, coldWrites, reads, versions } = group;
     const overdueMs = this.#timeouts.overdueMs(nowMs, deadlines.wakeMs);
-    if (writes.isIdle && reads.isIdle && appliedWaiters.isEmpty && !versions.isAwaited) {
-      return Infinity;
-    }
+    const isIdle = writes.isIdle && coldWrites.isEmpty && reads.isIdle;
+    if (isIdle && appliedWaiters.isEmpty && !versions.isAwaited) return Infinity;
     const earlyMs = group.isIsolated ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS) : 0;
     writes.abandonOverdue(overdueMs + earlyMs);
+    coldWrites.abandonOverdue(overdueMs);
     reads.abandonOverdue(overdueMs + earlyMs);
     // Without disk space, the entries that reads wait for would not come in time.
     const isStuck = group.disk.isLogFull || snapshots?.missingSpace !== undefined;
@@ -75,6 +75,7 @@ export class GroupChecks {
     const { isLeader } = group.leadership;
     group.source.tick(nowMs);
     group.dataLimits.peak(nowMs);
+    group.coldEntries.loadExpiring(nowMs);
     leaderWork.checkDataLimits();
     const expiryMs = isLeader && group.expiresActively && !metadata.source.isFollowing
       ? Math.min(ops.nextExpiryMs(), nextForgettingMs(metadata))

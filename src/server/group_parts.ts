@@ -9,8 +9,10 @@ import { Effects } from "./replication/effects.ts";
 import { Replicas } from "./replication/replicas.ts";
 import { SourceLink } from "./replication/source_link.ts";
 import { StateMachine } from "./state_machine/state_machine.ts";
+import { ColdWrites } from "./cold_data/cold_writes.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
-import { Writes } from "./writes/writes.ts";
+import { Writes, type WritesOptions } from "./writes/writes.ts";
+import { loadData } from "./cold_data/needed_data.ts";
 
 // What each part of a Raft group needs. A part may take the parts that `RaftGroup` builds before it,
 // and reaches later ones through callbacks.
@@ -65,12 +67,28 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
     hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
     isHeldBack: () => disk.state === "crowded" || (unwritten().reserveBytes < 0 && disk.takesData),
     stillWaits: (sequence, pending) => clients.blocking.waitsInSnapshot(sequence, pending),
-    giveUp: (pending, reply) => {
-      if (!pending.isAbandoned) pending.session.onGiveUp?.();
-      clients.reply(pending, reply, 0);
-      if (!pending.isAbandoned) clients.timedOut(pending);
-    },
+    giveUp: giveUpOf(options),
   });
+}
+
+export function buildColdWrites({ writes }: RaftGroup, options: RaftGroupOptions): ColdWrites {
+  const { ops, clock, scheduler } = options;
+  return new ColdWrites({
+    ops,
+    clock,
+    schedule: () => scheduler.schedule(),
+    send: (pending) => writes.take(pending),
+    giveUp: giveUpOf(options),
+  });
+}
+
+/** Answers a command for the log with an error. */
+function giveUpOf({ clients }: RaftGroupOptions): WritesOptions["giveUp"] {
+  return (pending, reply) => {
+    if (!pending.isAbandoned) pending.session.onGiveUp?.();
+    clients.reply(pending, reply, 0);
+    if (!pending.isAbandoned) clients.timedOut(pending);
+  };
 }
 
 export function buildVersions({ writes }: RaftGroup, options: RaftGroupOptions): StateVersions {
@@ -184,6 +202,7 @@ export function buildReads(
     memoryBytes: () => group.memoryBudget.bytes,
     leadership: () => group.leadership,
     schedule: () => scheduler.schedule(),
+    loadData: (attempt, pending) => loadData(attempt, ops, pending, pending.command),
     readWaiting: (context, pending, command) => blocking.read(context, pending, command),
     undo: () => machine.undo,
   });

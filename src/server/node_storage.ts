@@ -21,6 +21,8 @@ import { openRaftLog, type RaftLog } from "../storage/log/raft_log.ts";
 import { type LogWriterMode, RUNS_KEPT } from "../storage/log/types.ts";
 import type { LogWriter } from "../storage/log/types.ts";
 import { logWitnessFile } from "../storage/log/witness.ts";
+import { FileLoader } from "../storage/misses/file_loader.ts";
+import type { PageLoader } from "../storage/misses/types.ts";
 import { DAMAGE_HISTORY } from "../storage/repair_records.ts";
 import {
   asStateDamage,
@@ -91,6 +93,8 @@ export interface StorageOutside {
   openDirectory(driver: SqliteDriver, path: string): DataDirectory;
   checkpointer(state: SqlDatabase, driver: SqliteDriver, disk: Disk): Checkpointer;
   logWriter(driver: SqliteDriver): LogWriter;
+  /** `state` returns the open connection to state.db. Without a loader, each cache miss blocks. */
+  pageLoader?(state: () => SqlDatabase): PageLoader | undefined;
   /** The salt for the checksums of a new log; by default a random one. */
   readonly logSalt?: number;
   stateFile(options: StateFileOptions): StateFile;
@@ -106,6 +110,7 @@ export const SYSTEM_STORAGE: StorageOutside = {
   openDirectory: openDataDirectory,
   checkpointer: (state, driver, disk) => new WorkerCheckpointer(state, driver.name, { disk }),
   logWriter: (driver) => new WorkerLogWriter(driver.name),
+  pageLoader: (state) => new FileLoader(state),
   stateFile: (options) => new SqliteStateFile(options),
   scanState: scanInWorker,
   writeRdb: writeRdbInWorker,
@@ -195,7 +200,9 @@ function open(
       DAMAGE_HISTORY.write(disk, directory.path, history);
     }
     const metadata = makeMetadata(options.changesBytes);
+    const loader = outside.pageLoader?.((): SqlDatabase => ops.sql);
     const ops = new SqlRedisOperations(state, {
+      loader,
       cacheBytes: options.cacheBytes,
       spill: new SpillFile(disk, `${directory.statePath}-spill`),
       ...options.workLimits,
@@ -220,7 +227,7 @@ function open(
       log.setIdentity({ ...identity, incarnation: identity.incarnation + 1, runs });
     }
     const parts = { log, snapshots, ops, metadata, reserve, faults };
-    return assemble(driver, { ...outside, logger: options.logger }, directory, parts);
+    return assemble(driver, { ...outside, logger: options.logger, loader }, directory, parts);
   } catch (error) {
     const opened = state;
     if (opened !== undefined) beforeClose(() => checkpoint(opened, "closing", given.disk));
@@ -257,12 +264,12 @@ function checkFiles(files: Inspection, directory: DataDirectory): boolean {
 
 function assemble(
   driver: SqliteDriver,
-  outside: StorageOutside & Pick<NodeStorageOptions, "logger">,
+  outside: StorageOutside & Pick<NodeStorageOptions, "logger"> & { loader?: PageLoader },
   directory: DataDirectory,
   open: Pick<NodeStorage, "log" | "ops" | "snapshots" | "metadata" | "reserve" | "faults">,
 ): NodeStorage {
   const { statePath, snapshotsPath } = directory;
-  const { disk, clock, logger } = outside;
+  const { disk, clock, logger, loader } = outside;
   const { log, ops, snapshots, faults } = open;
   const task = { statePath, driver: driver.name };
   const scans = new StateScans({ ops, clock, task, run: outside.scanState });
@@ -279,6 +286,11 @@ function assemble(
   const file = outside.stateFile({ driver, path: statePath, disk, clock });
   const check = () => faults.watch(scans.check());
   const maker = new SnapshotMaker({ file, clock, sync: syncState, check });
+  const stopReaders = () => Promise.all([rdb.stop(), scans.stop(), loader?.stop()]);
+  const closeReaders = () => {
+    file.close();
+    loader?.close();
+  };
   return {
     ...open,
     rdb,
@@ -288,10 +300,10 @@ function assemble(
     syncState,
     scans,
     async installSnapshot() {
-      await Promise.all([rdb.stop(), scans.stop()]);
+      await stopReaders();
       await ops.replace(() => {
         assert(!maker.isActive, "no snapshot reads the state that is replaced");
-        file.close();
+        closeReaders();
         snapshots.install(statePath);
         const sql = openState(driver, statePath);
         try {
@@ -306,19 +318,19 @@ function assemble(
     stateBytes: () => (disk.size(statePath) ?? 0) + (disk.size(`${statePath}-wal`) ?? 0),
     async close() {
       maker.stop();
-      await Promise.all([rdb.stop(), scans.stop()]);
+      await stopReaders();
       await ops.close();
-      file.close();
+      closeReaders();
       await log.stopWriter();
       log.close();
       directory.close();
     },
     async abandon() {
       maker.stop();
-      await Promise.all([rdb.stop(), scans.stop()]);
+      await stopReaders();
       // The threads may report the same damage again.
       await Promise.allSettled([ops.close(false), log.stopWriter()]);
-      file.close();
+      closeReaders();
       log.abandon();
       directory.close();
     },

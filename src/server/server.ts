@@ -26,7 +26,7 @@ import { type ClientRequest, requestOf, withArguments } from "./clients/request.
 export interface ServerOptions extends Omit<AdmissionOptions, "dispatch"> {
   readonly group:
     & AdmissionOptions["group"]
-    & Pick<RaftGroup, "identity" | "levels" | "reads" | "position" | "refusal">;
+    & Pick<RaftGroup, "identity" | "levels" | "reads" | "coldWrites" | "position" | "refusal">;
   readonly connections: Connections;
   readonly renamedCommands?: RenamedCommands;
   /** The view of this node for local commands. */
@@ -210,7 +210,7 @@ export class Server {
   toLog(pending: Pending): void {
     pending.session.loggedBegins(pending.command.path === "read");
     if (pending.command.waiting !== undefined) pending = this.#withUser(pending);
-    this.#group.writes.take(asLogged(pending, this.answers.unread));
+    this.#group.coldWrites.take(asLogged(pending, this.answers.unread));
     this.#options.schedule();
   }
 

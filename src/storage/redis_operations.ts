@@ -17,6 +17,7 @@ import type {
   SearchRequest,
 } from "./types.ts";
 import { NO_OFFSETS, type WallOffsets } from "./wall_offsets.ts";
+import type { CacheMisses } from "./misses/cache_misses.ts";
 
 /** The encodings of strings that were not made by SET. */
 export type StringEncoding = "raw" | "embstr";
@@ -120,6 +121,10 @@ export interface RedisOperations {
   find(db: number, key: Bytes): KeyRecord | undefined;
   /** A hint that these keys, at most PREFETCH_MAX, will be looked up next. It changes nothing. */
   prefetch(db: number, keys: readonly Bytes[]): void;
+  /** Brings a key into the cache, which is no use of it. Returns whether its value has pages. */
+  load(db: number, key: Bytes): boolean;
+  /** Lets reads stop instead of waiting for a slow disk. */
+  readonly misses: CacheMisses;
   /** Runs a series of commands, whose reads from the disk then take less time. */
   readTogether(run: () => void): void;
   /** Like `find`, but does not count as a use of the key. */

@@ -4,6 +4,7 @@ import type { Prng } from "../../base/prng.ts";
 import type { RaftCore } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
 import { DEFAULT_TENANT } from "../../storage/databases.ts";
+import { BackgroundReads } from "../../storage/misses/background_reads.ts";
 import { traitsOf } from "../../storage/tenant_traits.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Writes } from "../writes/writes.ts";
@@ -51,6 +52,7 @@ export class Evictor {
   readonly #options: EvictorOptions;
   readonly #limits: DataLimits;
   readonly #victims = new Map<number, Victims>();
+  readonly #reads: BackgroundReads;
   #isLeader = false;
   #freeShare = FREE_SHARE;
   /** The limits that the share belongs to. */
@@ -61,6 +63,7 @@ export class Evictor {
   constructor(options: EvictorOptions, limits: DataLimits) {
     this.#options = options;
     this.#limits = limits;
+    this.#reads = new BackgroundReads(options.ops.misses, options.schedule);
   }
 
   /** This node's role has changed. */
@@ -100,7 +103,9 @@ export class Evictor {
     if (exceeded.length === 0) return;
     const startMs = clock.monotonicMs();
     const endMs = startMs + Math.min(STEP_MS_MAX, STEP_MS * (this.#freeShare / FREE_SHARE) ** 2);
-    for (const limit of exceeded) this.#choose(limit, words, endMs);
+    this.#reads.run(() => {
+      for (const limit of exceeded) this.#choose(limit, words, endMs);
+    });
     this.workedMs += clock.monotonicMs() - startMs;
     // Tenants take turns, since the first may fill the entry.
     if (exceeded.length > 1 && this.#limits.watched.delete(exceeded[0].tenant)) {

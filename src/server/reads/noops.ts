@@ -5,6 +5,7 @@ import { DataContext } from "../../commands/data_context.ts";
 import { err, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
+import { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
 import type { Look } from "../clients/session.ts";
@@ -50,9 +51,7 @@ export class Noops {
     this.look = undefined;
     // After an entry with a write of the same client, only the log says what this one finds.
     if (command.noopReply === undefined || session.pendingLog > 0) return command;
-    if (isStale(session.consistency) || !this.#looksIdle(request)) {
-      return command;
-    }
+    if (isStale(session.consistency) || !this.#looksIdle(request)) return command;
     let read = this.#tries.get(command);
     if (read === undefined) this.#tries.set(command, read = inOneShape(this.#asRead(command)));
     return read;
@@ -66,13 +65,16 @@ export class Noops {
 
   /** Whether a write would leave this node's current data unchanged. */
   #looksIdle({ session: { db }, command, argv, bytes }: ClientRequest<DataCommand>): boolean {
-    const { applied } = this.#ops;
+    const { applied, misses } = this.#ops;
     if (applied.version < SINCE.noopWrites || argv.length > TRIED_WORDS_MAX) return false;
     const context = this.#context;
     context.beginEntry(applied);
     context.beginCommand(db);
     try {
-      const reply = this.#answer(command, context, argv);
+      let reply: Reply = CHANGES;
+      // Without its data in memory, it goes to the log.
+      if (!misses.isSlow) reply = this.#answer(command, context, argv);
+      else new Attempt(misses, true).run(() => reply = this.#answer(command, context, argv));
       if (reply === CHANGES || bytes > TRIED_BYTES_MAX) return false;
       if (LOOKED_ONCE.has(command.name)) {
         this.look = { reply, index: applied.index, expireAtMs: context.seenExpireAtMs };

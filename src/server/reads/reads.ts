@@ -6,7 +6,8 @@ import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import { ageMaxMs, isStale } from "../../commands/levels.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
-import type { ErrorReply, Reply } from "../../resp/reply.ts";
+import { err, type ErrorReply, type Reply } from "../../resp/reply.ts";
+import { NOT_LOADED } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Clock } from "../../base/clock.ts";
 import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../errors.ts";
@@ -18,6 +19,7 @@ import { CallTimer } from "../metrics/call_timer.ts";
 import { HeldCalls } from "../monitoring/observed_calls.ts";
 import type { PeerLink } from "../peer_link.ts";
 import { shardRefusal } from "../shards/request_route.ts";
+import { ColdReads, type ColdReadsOptions } from "./cold_reads.ts";
 import { DataAge } from "./data_age.ts";
 import { WaitingReads } from "./waiting_reads.ts";
 import { CHANGES, Noops } from "./noops.ts";
@@ -55,6 +57,7 @@ export interface ReadsOptions {
     pending: Pending,
     command: DataCommand,
   ) => Reply | undefined;
+  readonly loadData: ColdReadsOptions["loadData"];
   readonly schedule: () => void;
   /** Handles a read that threw. */
   readonly undo: () => Pick<Undo, "readThrew" | "renew">;
@@ -70,6 +73,8 @@ const ROUNDS_MAX = 64;
 const SLICE_MS = 50;
 /** How long a stale read waits for the leader if the data here may be too old for it. */
 const STALE_WAIT_MS = 1000;
+
+const WAITS = err("this read waits for the disk");
 
 /** Reads that share one read point. */
 interface Round {
@@ -110,6 +115,7 @@ export class Reads {
   readonly #timer: CallTimer;
   readonly #calls: HeldCalls;
   readonly #waitingReads: WaitingReads;
+  readonly #cold: ColdReads;
   readonly noops: Noops;
   #gathered: Pending[] = [];
   readonly #rounds = new Map<number, Round>();
@@ -134,6 +140,7 @@ export class Reads {
     this.#context.countForTenant = options.countForTenant;
     this.#calls = new HeldCalls(scripting, () => options.clock.monotonicMs());
     this.noops = new Noops(options.ops, options.metadata.source);
+    this.#cold = new ColdReads(options);
     this.#waitingReads = new WaitingReads({
       unread: options.unread,
       giveUp: options.giveUp,
@@ -147,7 +154,7 @@ export class Reads {
   /** Whether no read is in progress. */
   get isIdle(): boolean {
     return this.#gathered.length + this.#rounds.size + this.#confirmed.length === 0 &&
-      this.#waitingReads.isEmpty;
+      this.#waitingReads.isEmpty && this.#cold.isEmpty;
   }
 
   add(pending: Pending): void {
@@ -279,9 +286,14 @@ export class Reads {
     }
   }
 
+  /** Runs the reads whose data have been loaded from the disk. */
+  runLoaded(): void {
+    this.#cold.runLoaded(this.#run);
+  }
+
   /** Whether a session may read this node's state as it is, by its consistency level. */
   isReadableNow(session: Session): boolean {
-    if (session.pendingReads > 0 || session.outputBlocked) return false;
+    if (session.pendingReads > this.#cold.countOf(session) || session.outputBlocked) return false;
     const { raft, clock, leadership, schedule } = this.#options;
     const { consistency } = session;
     // The state before its admission is none that this node has ever served, and may be empty.
@@ -315,6 +327,7 @@ export class Reads {
   /** Answers overdue reads with an error. */
   abandonOverdue(nowMs: number): void {
     this.#waitingReads.tick(nowMs);
+    this.#cold.abandonOverdue(nowMs);
     for (const round of this.#confirmed) {
       round.reads = this.#dropOverdue(round.reads, nowMs, BEHIND);
     }
@@ -332,11 +345,10 @@ export class Reads {
   #dropOverdue(reads: Pending[], nowMs: number, reply: ErrorReply, untilMs = nowMs): Pending[] {
     if (reads.every(({ deadlineMs }) => deadlineMs > untilMs)) return reads;
     return reads.filter((pending) => {
-      // An earlier read that went to the log is answered first.
+      // An earlier read that went to the log, or waits for the disk, is answered first.
       const { session, deadlineMs } = pending;
-      if (Math.max(deadlineMs, session.readsKeptUntilMs) > untilMs || session.pendingLog > 0) {
-        return true;
-      }
+      if (Math.max(deadlineMs, session.readsKeptUntilMs) > untilMs) return true;
+      if (session.pendingLog > 0 || this.#cold.countOf(session) > 0) return true;
       if (!this.#defer(pending)) {
         pending.session.readEnds();
         const maxMs = ageMaxMs(session.consistency);
@@ -397,12 +409,24 @@ export class Reads {
         ? context.runRead(command, pending.argv)
         : readWaiting(context, pending, command);
     } catch (error) {
+      if (error === NOT_LOADED) throw error;
       pending.session.onGiveUp?.();
       if (error instanceof TooMuchMemory) return tooMuchMemory(memoryBytes);
       return error instanceof ReplyTooLong ? unread.refusalFor(error) : undo().readThrew(error);
     } finally {
       memory.end();
     }
+  }
+
+  /** As `#answer` on a slow disk. Returns WAITS if the read must wait for its data. */
+  #attempt(pending: Pending): Reply | undefined {
+    const { lookups } = this.#context;
+    const { hits, misses } = lookups;
+    let reply: Reply | undefined;
+    if (this.#cold.run(pending, () => reply = this.#answer(pending, pending.command))) return reply;
+    Object.assign(lookups, { hits, misses });
+    this.#calls.drop();
+    return WAITS;
   }
 
   /** The rest of a pipeline of slow reads joins the next round, with its full timeout. */
@@ -413,9 +437,9 @@ export class Reads {
     this.#options.schedule();
   }
 
-  #run(reads: readonly Pending[]): void {
+  readonly #run = (reads: readonly Pending[]): void => {
     this.#options.ops.readTogether(() => this.#runEach(reads));
-  }
+  };
 
   #runEach(reads: readonly Pending[]): void {
     const { time, ops, complete, toLog } = this.#options;
@@ -435,6 +459,7 @@ export class Reads {
         session.readEnds();
         continue;
       }
+      if (this.#cold.follows(pending)) continue;
       if (paused?.has(session) && session.deferredReads.length === 0) {
         session.defer(pending);
         continue;
@@ -442,7 +467,11 @@ export class Reads {
       if (this.#defer(pending)) continue;
       context.beginCommand(pending.db, true, session, this.#calls);
       const command = pending.command;
-      const reply = session.pendingLog > 0 ? null : this.#answer(pending, command);
+      let reply: Reply | undefined = null;
+      if (session.pendingLog === 0) {
+        reply = ops.misses.isSlow ? this.#attempt(pending) : this.#answer(pending, command);
+        if (reply === WAITS) continue;
+      }
       session.readEnds();
       if (
         session.pendingLog > 0 || isUndecided(context, session) || isReadNoMore(command, reply)

@@ -8,7 +8,7 @@ const SLICE_MS = 50;
 export class ApplySlices {
   readonly #clock: Pick<Clock, "monotonicMs">;
   readonly #scheduler: Pick<TurnScheduler, "schedule">;
-  readonly #replayedIndex: number;
+  readonly replayedIndex: number;
   #spentMs = 0;
   #sinceMs = 0;
 
@@ -20,7 +20,7 @@ export class ApplySlices {
   ) {
     this.#clock = clock;
     this.#scheduler = scheduler;
-    this.#replayedIndex = replayedIndex;
+    this.replayedIndex = replayedIndex;
   }
 
   /** Whether no more entries may be applied in this turn. */
@@ -40,7 +40,7 @@ export class ApplySlices {
   /** An entry was applied. Returns `isOver`, and then requests the next turn. */
   endsAfter(index: number): boolean {
     const nowMs = this.#clock.monotonicMs();
-    if (index > this.#replayedIndex) this.#spentMs += nowMs - this.#sinceMs;
+    if (index > this.replayedIndex) this.#spentMs += nowMs - this.#sinceMs;
     this.#sinceMs = nowMs;
     if (this.isOver) this.#scheduler.schedule(SLICE_MS);
     return this.isOver;

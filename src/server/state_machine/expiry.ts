@@ -19,7 +19,12 @@ const BACKLOG_MS = 5 * 60_000;
  */
 export function expiryLimit({ ops, logTimeMs, version }: DataContext, batch: Batch): number {
   if (version < SINCE.pacedExpiry || logTimeMs - ops.nextExpiryMs() >= BACKLOG_MS) return KEYS_MAX;
-  let keys = KEYS_PER_MS * (logTimeMs - ops.applied.logTimeMs);
+  return expiryShare(logTimeMs - ops.applied.logTimeMs, batch);
+}
+
+/** The same without a backlog, for an entry that comes `elapsedMs` after the one before. */
+export function expiryShare(elapsedMs: number, batch: Batch): number {
+  let keys = KEYS_PER_MS * elapsedMs;
   for (const { commands } of batch.segments) keys += KEYS_PER_COMMAND * commands.length;
   return Math.max(1, Math.min(KEYS_MAX, keys));
 }

@@ -1,6 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import { Backfill } from "../checksums/backfill.ts";
 import type { SideTable } from "../metadata/side_table.ts";
+import { BackgroundReads } from "../misses/background_reads.ts";
 import { Cache } from "../cache/cache.ts";
 import { CacheRecord, PAGE } from "../cache/record.ts";
 import { type AppliedState } from "../redis_operations.ts";
@@ -19,6 +20,8 @@ const REMOTE_BYTES_MIN = 512 * 1024;
 
 /** The rows that are deleted between two checks of the clock. */
 const PURGED_PER_CHECK = 32;
+/** On a slow disk, the rows that are loaded together, and then deleted in one transaction. */
+const PURGED_PER_LOAD = 128;
 
 /** The state as of one applied index, except for the frozen records. One transaction writes it. */
 export interface FrozenState {
@@ -31,6 +34,8 @@ export interface FrozenState {
   /** Slots of flushed databases and owners of deleted values: their rows are to be deleted. */
   readonly purges: readonly number[];
   readonly ownerPurges: ReadonlySet<number>;
+  /** Passes reads to `run` that the next entry would have to make after `committed`. */
+  readNext(run: (read: () => void) => void): void;
   committed(): void;
 }
 
@@ -66,6 +71,7 @@ export class StateFlusher {
   readonly #tables: StateTables;
   readonly #cache: Cache;
   readonly #records: RecordWriter;
+  readonly #reads: BackgroundReads;
   readonly #now: () => number;
   readonly #indexMax: () => number;
   readonly #sideTables: readonly SideTable[];
@@ -93,6 +99,7 @@ export class StateFlusher {
     this.#tables = tables;
     this.#cache = cache;
     this.#records = new RecordWriter(tables.sql);
+    this.#reads = new BackgroundReads(tables.misses);
     this.#sideTables = sideTables;
     this.#now = now;
     this.#indexMax = indexMax;
@@ -128,6 +135,11 @@ export class StateFlusher {
     return this.#transaction?.isFull ?? this.#isEarly;
   }
 
+  /** Whether the next step needs pages that are being loaded. */
+  get isLoading(): boolean {
+    return this.#reads.isWaiting;
+  }
+
   get #isEarly(): boolean {
     return this.#frozen !== undefined && this.#frozen.applied.index > this.#indexMax();
   }
@@ -157,7 +169,7 @@ export class StateFlusher {
     this.#frozen = { ...frozen, purges, ownerPurges };
     let bytes = cache.dirtyBytes + cache.frozenBytes + cache.spilledBytes;
     for (const { frozenBytes } of this.#sideTables) bytes += frozenBytes ?? 0;
-    this.#isLarge = bytes >= REMOTE_BYTES_MIN ||
+    this.#isLarge = bytes >= REMOTE_BYTES_MIN || this.#tables.misses.isSlow ||
       cache.dirtyCount >= (this.#remote?.writer.rowsMin ?? 0);
     this.#phase = "records";
     this.hasFailed = false;
@@ -196,14 +208,17 @@ export class StateFlusher {
 
   /** Deletes rows of flushed databases and deleted collections until `deadlineMs`. */
   purge(deadlineMs: number): void {
+    const { isSlow } = this.#tables.misses;
+    if (isSlow && !this.#loadPurged()) return;
+    const count = isSlow ? PURGED_PER_LOAD : PURGED_PER_CHECK;
     const done = new Set<number>();
     this.#inTransaction(() => {
-      while (!this.#tables.pages.purge(PURGED_PER_CHECK)) {
-        if (this.#now() >= deadlineMs) return;
+      while (!this.#tables.pages.purge(count)) {
+        if (isSlow || this.#now() >= deadlineMs) return;
       }
       for (const slot of this.purges) {
-        while (!this.#tables.purge(slot, PURGED_PER_CHECK)) {
-          if (this.#now() >= deadlineMs) return;
+        while (!this.#tables.purge(slot, count)) {
+          if (isSlow || this.#now() >= deadlineMs) return;
         }
         done.add(slot);
       }
@@ -211,6 +226,14 @@ export class StateFlusher {
     for (const slot of done) this.purges.delete(slot);
     this.#hasOwnerPurges = this.#tables.pages.hasPurges;
     this.isSparse = this.#tables.isSparse;
+  }
+
+  /** Returns whether the rows that are deleted next are loaded. */
+  #loadPurged(): boolean {
+    const [slot] = this.purges;
+    const seek = this.#tables.pages.purged(PURGED_PER_LOAD) ??
+      (slot === undefined ? undefined : this.#tables.purged(slot, PURGED_PER_LOAD));
+    return seek === undefined || this.#reads.run((attempt) => attempt?.load(seek));
   }
 
   /** Gives rows of an earlier release their checksum until `deadlineMs`. */
@@ -273,6 +296,9 @@ export class StateFlusher {
       if (this.#now() >= deadlineMs) return false;
     }
     if (!transaction.isCommitted()) return false;
+    const isReady = deadlineMs === Infinity ||
+      this.#reads.run((attempt) => attempt && frozen.readNext((read) => attempt.run(read)));
+    if (!isReady) return false;
     this.#committed(frozen);
     return true;
   }

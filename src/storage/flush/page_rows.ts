@@ -1,16 +1,23 @@
 import { CheckedTable } from "../checksums/checked_table.ts";
+import { CacheMisses } from "../misses/cache_misses.ts";
+import type { Seek } from "../misses/types.ts";
 import type { StoredPages } from "../pages/page_store.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 
+/** A read of consecutive pages loads this many ahead for each one that it has loaded. */
+const AHEAD_FACTOR = 4;
+
 /** Reads the table `page`, and deletes the pages of deleted values. It opens no transaction. */
 export class PageRows implements StoredPages {
+  readonly #misses: CacheMisses;
   readonly #pages: CheckedTable;
   readonly #purges: CheckedTable;
   readonly #find: SqlStatement;
   readonly #purge: SqlStatement;
   readonly #dropPurge: SqlStatement;
 
-  constructor(sql: SqlDatabase) {
+  constructor(sql: SqlDatabase, misses: CacheMisses = new CacheMisses()) {
+    this.#misses = misses;
     this.#pages = new CheckedTable(sql, "page");
     this.#purges = new CheckedTable(sql, "purge_owner");
     this.#find = sql.prepare("SELECT id, data, checksum FROM page WHERE id = ?");
@@ -25,10 +32,31 @@ export class PageRows implements StoredPages {
   }
 
   page(id: number, owner: number): Uint8Array | undefined {
-    const row = this.#find.get(id);
+    const row = this.#misses.read(pageAt(id), () => this.#find.get(id));
     if (row === undefined) return undefined;
     this.#pages.verify(row, this.#pages.checksumOf([id, owner, row.data]));
     return row.data instanceof Uint8Array ? row.data : undefined;
+  }
+
+  readAhead(id: number, neighbor: (distance: number) => number | undefined): void {
+    const attempt = this.#misses.current;
+    if (attempt === undefined || attempt.load(pageAt(id))) return;
+    for (const step of [1, -1]) {
+      const passed = neighbor(-step);
+      if (passed === undefined || !attempt.hasLoaded(pageAt(passed))) continue;
+      const count = AHEAD_FACTOR * attempt.size;
+      for (let ahead = 1; ahead <= count; ahead++) {
+        const next = neighbor(step * ahead);
+        if (next === undefined) break;
+        attempt.load(pageAt(next));
+      }
+    }
+  }
+
+  /** The pages that the next `purge` deletes; undefined if there are none. */
+  purged(limit: number): Seek | undefined {
+    const [row] = this.#purges.select("LIMIT 1");
+    return row && { tree: "page_by_owner", from: [Number(row.owner)], count: limit };
   }
 
   /** Marks the pages of an owner for deletion. */
@@ -48,4 +76,8 @@ export class PageRows implements StoredPages {
     if (this.#purge.run(row.owner, limit) < limit) this.#dropPurge.run(row.owner);
     return false;
   }
+}
+
+function pageAt(id: number): Seek {
+  return { tree: "page", from: [id], count: 1 };
 }

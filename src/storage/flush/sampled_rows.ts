@@ -1,6 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type CheckedTable, HEAD_COLUMNS } from "../checksums/checked_table.ts";
 import { KEY_BYTES } from "../data_bytes.ts";
+import type { CacheMisses } from "../misses/cache_misses.ts";
+import { rowsFrom } from "../misses/types.ts";
 import { ROW_ID, SLOT_STRIDE } from "../row_ids.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import { timeFromSql } from "../sqlite/time.ts";
@@ -29,8 +31,10 @@ export class SampledRows {
   readonly #page;
   readonly #one;
   readonly #keys: CheckedTable;
+  readonly #misses: CacheMisses;
 
-  constructor(sql: SqlDatabase, keys: CheckedTable) {
+  constructor(sql: SqlDatabase, keys: CheckedTable, misses: CacheMisses) {
+    this.#misses = misses;
     this.#keys = keys;
     this.#page = sql.prepare(
       COLUMNS + `WHERE rowid > ${ROW_ID} AND rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`,
@@ -40,12 +44,18 @@ export class SampledRows {
 
   /** Up to `limit` keys with an id below `before`, descending. */
   page(slot: number, before: number, limit: number): StoredSample[] {
-    return this.#page.all(slot, 0, slot, Math.min(before, SLOT_STRIDE - 1), limit)
+    const id = Math.min(before, SLOT_STRIDE - 1);
+    return this.#misses
+      .read(rowsFrom(slot, id, -limit), () => this.#page.all(slot, 0, slot, id, limit))
       .map((row) => sampleOf(this.#keys.verifyHead(row)));
   }
 
   find(slot: number, key: Bytes): StoredSample | undefined {
-    const row = this.#one.get(slot, bytesToSql(key));
+    const name = bytesToSql(key);
+    const row = this.#misses.read(
+      { tree: "keys_by_name", from: [slot, name], count: 1 },
+      () => this.#one.get(slot, name),
+    );
     return row && sampleOf(this.#keys.verifyHead(row));
   }
 }

@@ -1,4 +1,3 @@
-import { pushAll } from "../../base/arrays.ts";
 import { assert } from "../../base/assert.ts";
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { ReadAhead } from "./read_ahead.ts";
@@ -19,6 +18,8 @@ import { PageRows } from "./page_rows.ts";
 import { RowsByName } from "./rows_by_name.ts";
 import { SampledRows } from "./sampled_rows.ts";
 import { prepareSchema, STATE_FORMAT } from "./schema.ts";
+import { CacheMisses } from "../misses/cache_misses.ts";
+import { rowIdOf, rowsFrom, type Seek } from "../misses/types.ts";
 
 type ScannedRow = ScannedKey & { readonly id: number };
 
@@ -89,6 +90,7 @@ const FIRST_OWNERS = `WHERE owner IS NOT NULL AND value >= x'01' AND rowid IN ($
  */
 export class StateTables {
   readonly sql: SqlDatabase;
+  readonly misses: CacheMisses;
   readonly pages: PageRows;
   readonly samples: SampledRows;
   readonly byName: RowsByName;
@@ -112,21 +114,22 @@ export class StateTables {
   readonly #pageCount;
   #pageBytes: number | undefined;
 
-  /** Takes an open connection, and creates or checks its tables. */
   /** The keys by descending id. Clear it when a flush is committed. */
   readonly down: ReadAhead<ScannedRow> = new ReadAhead((slot, before, limit) =>
     this.#readDown(slot, before, limit)
   );
 
-  constructor(sql: SqlDatabase) {
+  /** Takes an open connection, and creates or checks its tables. */
+  constructor(sql: SqlDatabase, misses: CacheMisses = new CacheMisses()) {
     assert(prepareSchema(sql) === STATE_FORMAT, "an older state.db is converted before it is used");
     this.sql = sql;
-    this.pages = new PageRows(sql);
+    this.misses = misses;
+    this.pages = new PageRows(sql, misses);
     this.#keys = new CheckedTable(sql, "keys");
     this.#databases = new CheckedTable(sql, "database");
     this.#applied = new CheckedTable(sql, "applied");
     this.#purges = new CheckedTable(sql, "purge");
-    this.samples = new SampledRows(sql, this.#keys);
+    this.samples = new SampledRows(sql, this.#keys, misses);
     this.byName = new RowsByName(sql, this.#keys);
     this.#find = sql.prepare(`SELECT ${COLUMNS} FROM keys WHERE slot = ? AND key = ?`);
     const nearest = (where: string, order: "ASC" | "DESC") =>
@@ -165,8 +168,11 @@ export class StateTables {
 
   find(slot: number, key: Bytes): StoredKey | undefined {
     const name = bytesToSql(key);
-    const row = this.#find.get(slot, name);
-    if (row === undefined) return this.#verifyAbsence(slot, name);
+    const row = this.misses.read(
+      { tree: "keys_by_name", from: [slot, name], count: 1 },
+      () => this.#find.get(slot, name) ?? this.#verifyAbsence(slot, name),
+    );
+    if (row === undefined) return undefined;
     const head = keyHead(slot, row.id, name, row.type, row.expire_at_ms, row.due_at_ms);
     this.#keys.verify(row, keyChecksum(head, row.version, row.value, row.owner, row.details));
     return {
@@ -204,7 +210,11 @@ export class StateTables {
 
   /** Up to `limit` keys with after < id <= `last`, ascending. */
   page(slot: number, after: number, last: number, limit: number): { id: number; key: Bytes }[] {
-    const rows = this.#page.all(slot, after, Math.max(0, Math.min(limit, last - after)));
+    const count = Math.max(0, Math.min(limit, last - after));
+    const rows = this.misses.read(
+      rowsFrom(slot, after, count + 1),
+      () => this.#page.all(slot, after, count),
+    );
     return this.#within(rows, slot, last).map((row) => ({
       id: Number(row.id),
       key: bytesFromSql(row.key),
@@ -213,10 +223,12 @@ export class StateTables {
 
   /** Up to `limit` keys that expire after a position (time, id), earliest first. */
   expiries(slot: number, afterMs: number, afterId: number, limit: number): StoredExpiry[] {
-    const rows = this.#expiriesAt.all(slot, afterMs, slot, afterId, limit);
-    if (rows.length < limit) {
-      pushAll(rows, this.#expiriesAfter.all(slot, afterMs, limit - rows.length));
-    }
+    const from = [slot, afterMs, rowIdOf(slot, afterId + 1)];
+    const rows = this.misses.read({ tree: "keys_by_due", from, count: limit }, () => {
+      const same = this.#expiriesAt.all(slot, afterMs, slot, afterId, limit);
+      if (same.length === limit) return same;
+      return same.concat(this.#expiriesAfter.all(slot, afterMs, limit - same.length));
+    });
     for (const row of rows) {
       assertStored(this.#keys.verifyHead(row).slot === slot, "an index has the slot of each key");
     }
@@ -229,13 +241,20 @@ export class StateTables {
 
   /** Up to `limit` keys with an id below `before`, descending. */
   #readDown(slot: number, before: number, limit: number): ScannedRow[] {
-    const rows = this.#pageDown.all(slot, before, Math.min(limit, before));
+    const count = Math.min(limit, before);
+    const rows = this.misses.read(
+      rowsFrom(slot, before, -count),
+      () => this.#pageDown.all(slot, before, count),
+    );
     return this.#scanned(rows, slot, before);
   }
 
   /** Up to `count` keys of a range of ids whose names have a part, descending. */
   search(slot: number, { before, from, part, count }: SearchRequest): ScannedRow[] {
-    const rows = this.#search.all(slot, before, slot, from, toBuffer(part), count);
+    const rows = this.misses.read(
+      rowsFrom(slot, before, from - before),
+      () => this.#search.all(slot, before, slot, from, toBuffer(part), count),
+    );
     return this.#scanned(rows, slot, before);
   }
 
@@ -317,6 +336,11 @@ export class StateTables {
 
   addPurge(slot: number): void {
     this.#purges.put(slot);
+  }
+
+  /** The rows that the next `purge` deletes. */
+  purged(slot: number, limit: number): Seek {
+    return { ...rowsFrom(slot, 0, limit), isDeletion: true };
   }
 
   /** Deletes up to `limit` rows of a slot to purge. True when the slot is empty and free again. */

@@ -44,6 +44,8 @@ export class KeySampler {
   #expiring: Bytes[] = [];
   #afterMs = -Infinity;
   #afterId = 0;
+  /** One of them whose lookup has stopped for the disk. */
+  #drawn: Bytes | undefined;
 
   constructor(keyspace: Keyspace) {
     this.#keyspace = keyspace;
@@ -119,9 +121,10 @@ export class KeySampler {
       pushAll(this.#expiring, rows.map(({ key }) => key));
     }
     for (let left = ATTEMPTS; left > 0; left--) {
-      const key = takeRandom(this.#expiring, random);
+      const key = this.#drawn ??= takeRandom(this.#expiring, random);
       if (key === undefined) break;
       const sample = this.#find(key);
+      this.#drawn = undefined;
       if (sample !== undefined && sample.expireAtMs !== NO_EXPIRY) return sample;
     }
     // All such keys may be newer than the last flush.

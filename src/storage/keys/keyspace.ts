@@ -165,8 +165,8 @@ export class Keyspace implements ValueHost, CachedKeys {
   #load(key: Bytes): CacheRecord | undefined {
     if (this.resident === this.keys || !this.#stored.mayHave(this.#lastHash)) return undefined;
     const { tables, ledger } = this.context;
-    ledger.misses++;
     const row = tables.find(this.slot, key);
+    ledger.misses++;
     if (row === undefined) {
       this.#stored.missed();
       return this.#add(key, 0);
@@ -440,6 +440,12 @@ export class Keyspace implements ValueHost, CachedKeys {
     // Some expiries are left after a failed flush.
     this.#expiries.takeOver(this.#frozenExpiries);
     [this.#expiries, this.#frozenExpiries] = [this.#frozenExpiries, this.#expiries];
+  }
+
+  /** Reads the rows that `nextExpiryMs` will read after `committed`. SQL has the flush already. */
+  readNextExpiry(): void {
+    const isDirty = (key: Bytes) => this.peek(key)?.generation === this.#cache.generation;
+    void new ExpiryWindow(this.context.tables, this.slot, isDirty).top;
   }
 
   /** The flush is committed. `due` of its keys expire or have elements that do. */

@@ -191,7 +191,7 @@ export class Keyspaces {
   }
 
   /** A flush begins. Returns what it writes of the databases. */
-  freeze(): Pick<FrozenState, "databases" | "spaces" | "purges" | "committed"> {
+  freeze(): Pick<FrozenState, "databases" | "spaces" | "purges" | "readNext" | "committed"> {
     const databases = new Map<number, StoredDatabase | undefined>();
     const frozen: (readonly [Keyspace, due: number])[] = [];
     for (const [db, keyspace] of this.#byDatabase) {
@@ -203,6 +203,9 @@ export class Keyspaces {
       if (fields.some((field) => row[field] !== stored[field])) databases.set(db, row);
     }
     for (const db of this.#stored.keys()) if (!this.find(db)) databases.set(db, undefined);
+    const readNext = (run: (read: () => void) => void) => {
+      for (const [keyspace, due] of frozen) if (due > 0) run(() => keyspace.readNextExpiry());
+    };
     const committed = () => {
       for (const [keyspace, due] of frozen) keyspace.committed(due);
       for (const [db, row] of databases) {
@@ -212,6 +215,6 @@ export class Keyspaces {
     };
     const purges = this.#purges;
     this.#purges = [];
-    return { databases, spaces: new Set(this.bySpace.keys()), purges, committed };
+    return { databases, spaces: new Set(this.bySpace.keys()), purges, readNext, committed };
   }
 }

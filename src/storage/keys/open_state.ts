@@ -17,6 +17,7 @@ import { StateTables } from "../flush/tables.ts";
 import { UnwrittenData } from "../flush/unwritten_data.ts";
 import type { FlushWriter } from "../flush/writer.ts";
 import { TENANT_UNITS, type WorkMeter } from "../meters/work_meter.ts";
+import type { CacheMisses } from "../misses/cache_misses.ts";
 import { PageStore } from "../pages/page_store.ts";
 import { TreeCursor } from "../pages/tree.ts";
 import type { AppliedState } from "../redis_operations.ts";
@@ -34,6 +35,7 @@ export interface OpenStateOptions extends FlushScheduleOptions {
   readonly flushWriter: FlushWriter | undefined;
   readonly spill: SpillFile | undefined;
   readonly work: WorkMeter;
+  readonly misses: CacheMisses;
   readonly indexMax: () => number;
   readonly sideTables: readonly SideTable[];
   readonly changes: ChangeRecorder | undefined;
@@ -68,7 +70,7 @@ export class OpenState implements KeyspaceContext {
     const { flushWriter: writer, cacheBytes, spill, sideTables } = this.#options = options;
     const remote = writer && { writer, recorder: RecordedDatabase.of(sql) };
     if (remote !== undefined) sql = remote.recorder;
-    this.tables = new StateTables(sql);
+    this.tables = new StateTables(sql, options.misses);
     const { applied, version } = this.tables.applied();
     this.applied = applied;
     this.work = options.work;

@@ -2,6 +2,7 @@ import { COMMAND_UNITS_MAX } from "../../constants.ts";
 import type { ChangeRecorder } from "../metadata/change_recorder.ts";
 import type { ShardTable } from "../metadata/shards.ts";
 import type { SideTable } from "../metadata/side_table.ts";
+import type { PageLoader } from "../misses/types.ts";
 import type { SpillFile } from "../cache/spill_file.ts";
 import type { Checkpointer } from "../flush/checkpointer.ts";
 import type { FlushLimits } from "../flush/schedule.ts";
@@ -28,6 +29,8 @@ export interface SqlRedisOperationsOptions extends WorkLimits, Partial<FlushLimi
   readonly hashSeed?: number;
   /** Limits the -wal file. The default is an InlineCheckpointer. */
   readonly checkpointer?: Checkpointer;
+  /** Loads pages beside the loop. Without it, each cache miss blocks. */
+  readonly loader?: PageLoader;
   /** Takes changed pages beyond the size of the cache. Without it they stay in memory. */
   readonly spill?: SpillFile;
   /** Other parts of the state, which the same transactions write. */

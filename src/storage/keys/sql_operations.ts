@@ -8,6 +8,7 @@ import type { Collections, CollectionType } from "../collections/types.ts";
 import { databaseId, isInternal, type TenantId } from "../databases.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import { TENANT_UNITS } from "../meters/work_meter.ts";
+import { hasChildren } from "../pages/page.ts";
 import {
   type KeyName,
   type KeyRecord,
@@ -122,6 +123,12 @@ export class SqlRedisOperations extends StateStore implements RedisOperations {
 
   prefetch(db: number, keys: readonly Bytes[]): void {
     this.state.keyspaces.find(db)?.prefetch(keys);
+  }
+
+  load(db: number, key: Bytes): boolean {
+    this.state.cache.trim();
+    const record = this.state.keyspaces.find(db)?.recordOf(key);
+    return record !== undefined && record.has(TREE) && hasChildren(record);
   }
 
   mset(db: number, pairs: readonly (readonly [Bytes, Bytes])[]): void {

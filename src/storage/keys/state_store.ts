@@ -12,6 +12,7 @@ import type { UnwrittenData } from "../flush/unwritten_data.ts";
 import { SettingsTable } from "../metadata/settings.ts";
 import type { ShardTable } from "../metadata/shards.ts";
 import { WorkMeter } from "../meters/work_meter.ts";
+import { CacheMisses } from "../misses/cache_misses.ts";
 import type { AppliedState } from "../redis_operations.ts";
 import type { SqlDatabase } from "../sqlite/types.ts";
 import { IndexStore } from "./index_store.ts";
@@ -40,6 +41,7 @@ export class StateStore {
   readonly raw: RawKeys = new RawKeys(() => this.state);
   /** Reports long commands while they run. */
   readonly work: WorkMeter;
+  readonly misses: CacheMisses;
   /** The error that stopped the last write to state.db. */
   readonly retry = new FlushRetry();
   /** The last entry that is durable in the log, which state.db must not get ahead of. */
@@ -55,6 +57,7 @@ export class StateStore {
     this.shards = options.shards ?? new SettingsTable().shards;
     const { stepsPerCheck, commandUnitsMax } = { ...WORK_LIMITS, ...options };
     this.work = new WorkMeter(stepsPerCheck, commandUnitsMax);
+    this.misses = new CacheMisses(options.loader);
     this.#checkpointer = options.checkpointer ?? new InlineCheckpointer(sql);
     this.state = this.#open(sql);
   }
@@ -75,6 +78,7 @@ export class StateStore {
       shards: this.shards,
       indexes: this.indexes,
       work: this.work,
+      misses: this.misses,
       indexMax: () => this.indexMax(),
     }, former);
   }
@@ -93,6 +97,11 @@ export class StateStore {
   /** The changes that wait to be written. The caller should slow down clients with many writes. */
   get unwritten(): UnwrittenData {
     return this.state.unwritten;
+  }
+
+  /** The connection to state.db. */
+  get sql(): SqlDatabase {
+    return this.state.tables.sql;
   }
 
   get labels(): LabelIndex {
@@ -157,12 +166,15 @@ export class StateStore {
     if (this.#isReplacing) return Infinity;
     const retryWaitMs = this.retry.waitMs(this.#options.now());
     if (retryWaitMs > 0) return retryWaitMs;
+    if (this.flusher.isLoading) return CHECKPOINT_WAIT_MS;
     if (this.flusher.isActive) return this.flusher.isWaiting ? CHECKPOINT_WAIT_MS : 0;
     // A transaction would make the -wal file grow during a checkpoint, so it starts only if there
     // are too many changes to wait.
     if (this.#checkpointer.isBusy && !this.unwritten.isMuch) return CHECKPOINT_WAIT_MS;
     const { hasGarbage, lacksChecksums, isSparse } = this.flusher;
-    const hasWork = hasGarbage || lacksChecksums || isSparse || this.state.cache.isSweeping;
+    // Moving pages reads them on the loop, and new data use the free ones anyway.
+    const shrinks = isSparse && (!this.misses.isSlow || this.state.tables.isDiskLow);
+    const hasWork = hasGarbage || lacksChecksums || shrinks || this.state.cache.isSweeping;
     return hasWork ? 0 : this.#dueWaitMs();
   }
 
@@ -211,6 +223,7 @@ export class StateStore {
   /** Sets the clock for the times when keys are used. `nowMs` is from a monotonic clock. */
   setClock(nowMs: number): void {
     this.state.cache.nowS = START_S + Math.floor(nowMs / 1000);
+    this.misses.tick(nowMs);
   }
 
   /** Writes all applied entries before it returns. If some are after `indexMax`, they follow later. */

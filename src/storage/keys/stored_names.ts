@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { SLOT_STRIDE } from "../row_ids.ts";
 import { StateTables } from "../flush/tables.ts";
+import { BackgroundReads } from "../misses/background_reads.ts";
 import { NameFilter } from "./name_filter.ts";
 
 /** After this many lookups that found nothing, a page of names is read: that takes less time. */
@@ -20,6 +21,7 @@ export class StoredNames {
   readonly #tables: StateTables;
   readonly #keyspace: { readonly slot: number; readonly keys: number };
   readonly #hashOf: (name: Bytes) => number;
+  readonly #reads: BackgroundReads;
   /** Undefined until it is worth it. */
   #filter: NameFilter | undefined;
   #isComplete: boolean;
@@ -34,6 +36,7 @@ export class StoredNames {
     this.#tables = tables;
     this.#keyspace = keyspace;
     this.#hashOf = hashOf;
+    this.#reads = new BackgroundReads(tables.misses);
     this.#isComplete = keyspace.keys === 0;
   }
 
@@ -56,7 +59,10 @@ export class StoredNames {
   /** SQL did not have a key that it might have had. */
   missed(): void {
     if (this.#isComplete || ++this.#lookups < LOOKUPS_PER_PAGE) return;
-    this.#lookups = 0;
+    if (this.#reads.run(() => this.#readPage())) this.#lookups = 0;
+  }
+
+  #readPage(): void {
     if (this.#filter === undefined) {
       this.#filter = new NameFilter(this.#keyspace.keys);
       this.#afterId = 0;

@@ -2,7 +2,7 @@ import { freeMemory } from "../../base/bytes.ts";
 import type { Cache } from "../cache/cache.ts";
 import { type CacheRecord, PAGE, SPILLED, STORED } from "../cache/record.ts";
 import { assertStored } from "../errors.ts";
-import { isWholePage, PAGE_BYTES } from "./page.ts";
+import { isWholePage, type PackedPage, PAGE_BYTES } from "./page.ts";
 
 /** Reads the pages of state.db. */
 export interface StoredPages {
@@ -10,6 +10,11 @@ export interface StoredPages {
   lastPageId(): number;
   /** Throws DamagedStateError unless the page is as this owner has written it. */
   page(id: number, owner: number): Uint8Array | undefined;
+  /**
+   * A hint that a leaf is read next. If that continues a series, the following ones may be loaded.
+   * `neighbor` returns the id of the leaf at a distance, if they have the same parent.
+   */
+  readAhead?(id: number, neighbor: (distance: number) => number | undefined): void;
 }
 
 /** The pages below the roots of all trees: in the cache, in the spill file, or in state.db. */
@@ -25,10 +30,16 @@ export class PageStore {
     this.#lastId = stored.lastPageId();
   }
 
-  /** A page of the tree with this root. It invalidates no pointer to another record. */
-  find(root: CacheRecord, id: number): CacheRecord {
+  /**
+   * A page of the tree with this root. It invalidates no pointer to another record. A search also
+   * passes the `parent`, and the number of the child there.
+   */
+  find(root: CacheRecord, id: number, parent?: PackedPage, child = 0): CacheRecord {
     const page = this.cache.findById(hashOfId(id), root.space, id, PAGE);
-    if (page === undefined) return this.#load(root, id);
+    if (page === undefined) {
+      if (parent?.level === 1) this.#readAhead(parent, child);
+      return this.#load(root, id);
+    }
     if (page.has(SPILLED)) {
       if (this.cache.isClean(page)) {
         this.cache.remove(page);
@@ -59,6 +70,13 @@ export class PageStore {
   delete(page: CacheRecord): void {
     this.cache.change(page);
     this.cache.delete(page);
+  }
+
+  #readAhead(parent: PackedPage, child: number): void {
+    this.#stored.readAhead?.(parent.tag(child), (distance) => {
+      const at = child + distance;
+      return at >= 0 && at < parent.count ? parent.tag(at) : undefined;
+    });
   }
 
   #load(root: CacheRecord, id: number): CacheRecord {

@@ -134,7 +134,8 @@ export class TreeCursor {
 
   #descend(depth: number, child: number): PackedPage {
     this.#children[depth] = child;
-    const record = this.#store.find(this.root, this.#path[depth].tag(child));
+    const parent = this.#path[depth];
+    const record = this.#store.find(this.root, parent.tag(child), parent, child);
     return this.#path[depth + 1].open(record);
   }
 

@@ -65,6 +65,7 @@ beforeEach(() => {
     leadership: () => leadership,
     complete: ({ session }, reply) => session.deliver(reply) !== false,
     giveUp: ({ session }, reply) => session.deliver(reply),
+    loadData() {},
     readWaiting: () => null,
     toLog: (pending) => {
       if (pending.command !== triedWrite && pending.session.pendingLog === 0) {

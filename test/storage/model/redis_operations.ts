@@ -30,6 +30,7 @@ import type {
   PageRequest,
   SearchRequest,
 } from "../../../src/storage/types.ts";
+import { CacheMisses } from "../../../src/storage/misses/cache_misses.ts";
 
 interface ModelKey {
   /** Increases with each new key of a database. SCAN's cursor is the last visited ID. */
@@ -92,6 +93,12 @@ export class ModelRedisOperations implements RedisOperations {
     bytes: () => 0,
     set() {},
   } as unknown as KeyUsage;
+
+  readonly misses = new CacheMisses();
+
+  load(): boolean {
+    return false;
+  }
 
   prefetch(): void {}
   reload(): void {}

@@ -1,0 +1,124 @@
+import type { Clock } from "../../base/clock.ts";
+import type { ErrorReply } from "../../resp/reply.ts";
+import { Attempt } from "../../storage/misses/cache_misses.ts";
+import type { RedisOperations } from "../../storage/redis_operations.ts";
+import { InnerSession } from "../clients/inner_session.ts";
+import type { Pending, Session } from "../clients/session.ts";
+import { loadData } from "./needed_data.ts";
+import { DISK_READ_TIMEOUT } from "../errors.ts";
+
+/** Beyond these limits, commands go to the log at once. Their entry then waits for the data. */
+const WAITING_MAX = 4096;
+const WAITING_BYTES_MAX = 4 * 1024 * 1024;
+/** An attempt with this many loads ends with its command, although more of the pipeline follows. */
+const SHARED_LOADS_MAX = 4096;
+
+/** The commands of one session, of which the first waits for the disk. */
+interface Waiting {
+  readonly commands: Pending[];
+  readonly attempt: Attempt;
+  /** When its loads began, on the monotonic clock. */
+  readonly sinceMs: number;
+}
+
+export interface ColdWritesOptions {
+  readonly ops: RedisOperations;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  /** Asks for a turn, in which `sendLoaded` is called. */
+  readonly schedule: () => void;
+  /** Takes a command for the log. */
+  readonly send: (pending: Pending) => void;
+  readonly giveUp: (pending: Pending, reply: ErrorReply) => void;
+}
+
+/**
+ * Commands for the log that wait for data from a slow disk, each in its own session. In the log,
+ * they would delay the commands of all other clients.
+ */
+export class ColdWrites {
+  readonly #options: ColdWritesOptions;
+  readonly #waiting = new Map<Session, Waiting>();
+  /** The sessions whose loads have ended. */
+  readonly #loaded = new Set<Session>();
+  #count = 0;
+  #bytes = 0;
+
+  constructor(options: ColdWritesOptions) {
+    this.#options = options;
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0;
+  }
+
+  /** Sends a command, once its data are loaded and the earlier ones of its session are sent. */
+  take(pending: Pending): void {
+    if (this.isEmpty && !this.#options.ops.misses.isSlow) return this.#options.send(pending);
+    this.#take(pending, undefined);
+  }
+
+  /** Sends the commands whose loads have ended. */
+  sendLoaded(): void {
+    if (this.#loaded.size === 0) return;
+    for (const session of this.#loaded) {
+      this.#loaded.delete(session);
+      const waiting = this.#waiting.get(session);
+      if (waiting === undefined || waiting.attempt.isWaiting) continue;
+      const { attempt } = waiting;
+      for (const [at, pending] of this.#end(session, waiting).entries()) {
+        this.#take(pending, at === 0 || attempt.size < SHARED_LOADS_MAX ? attempt : undefined);
+      }
+    }
+  }
+
+  /** Refuses the commands whose time is up, with the later ones of their session. */
+  abandonOverdue(nowMs: number): void {
+    for (const [session, waiting] of this.#waiting) {
+      const { commands } = waiting;
+      // Its earlier commands in the log are answered first.
+      if (commands[0].deadlineMs > nowMs || session.pendingLog > commands.length) continue;
+      for (const pending of this.#end(session, waiting)) {
+        this.#options.giveUp(pending, DISK_READ_TIMEOUT);
+      }
+    }
+  }
+
+  #take(pending: Pending, earlier: Attempt | undefined): void {
+    const { ops, clock, send } = this.#options;
+    const { session, command, bytes } = pending;
+    let waiting = this.#waiting.get(session);
+    // The node's own commands keep their order across sessions, and so do those that end a wait.
+    const mayWait = ops.misses.isSlow && !(session instanceof InnerSession) &&
+      command.waiting === undefined && this.#count < WAITING_MAX &&
+      this.#bytes + bytes <= WAITING_BYTES_MAX;
+    if (!mayWait) {
+      if (waiting !== undefined) this.#end(session, waiting).forEach(send);
+      return send(pending);
+    }
+    const attempt = waiting?.attempt ?? earlier ?? this.#attemptOf(session);
+    loadData(attempt, ops, pending, command);
+    if (waiting === undefined) {
+      if (!attempt.isWaiting) return send(pending);
+      this.#waiting.set(session, waiting = { commands: [], attempt, sinceMs: clock.monotonicMs() });
+    }
+    waiting.commands.push(pending);
+    this.#count++;
+    this.#bytes += bytes;
+  }
+
+  /** Ends the wait of a session, and returns its commands. */
+  #end(session: Session, { commands, sinceMs }: Waiting): readonly Pending[] {
+    this.#waiting.delete(session);
+    this.#count -= commands.length;
+    for (const { bytes } of commands) this.#bytes -= bytes;
+    this.#options.ops.misses.waitMs.observe(this.#options.clock.monotonicMs() - sinceMs);
+    return commands;
+  }
+
+  #attemptOf(session: Session): Attempt {
+    return new Attempt(this.#options.ops.misses, true, () => {
+      this.#loaded.add(session);
+      this.#options.schedule();
+    });
+  }
+}

@@ -1,0 +1,136 @@
+import type { Clock } from "../../base/clock.ts";
+import type { DataCommand } from "../../commands/command.ts";
+import type { ErrorReply } from "../../resp/reply.ts";
+import { Attempt } from "../../storage/misses/cache_misses.ts";
+import type { RedisOperations } from "../../storage/redis_operations.ts";
+import type { Pending, Session } from "../clients/session.ts";
+import { DISK_READ_TIMEOUT } from "../errors.ts";
+
+/** A read that has stopped this often blocks instead, as each run repeats the work of the last. */
+const STOPS_MAX = 64;
+/** An attempt with this many loads ends with its read, although more of the pipeline follows. */
+const SHARED_LOADS_MAX = 4096;
+
+/** The reads of one session, of which the first waits for the disk. */
+interface Waiting {
+  reads: Pending[];
+  attempt: Attempt;
+  /** The first read, and how often it has stopped while it ran. */
+  first: Pending;
+  stops: number;
+  /** When its loads began, on the monotonic clock. */
+  sinceMs: number;
+}
+
+export interface ColdReadsOptions {
+  readonly ops: RedisOperations;
+  readonly clock: Pick<Clock, "monotonicMs">;
+  /** Asks for a turn, in which `runLoaded` is called. */
+  readonly schedule: () => void;
+  /** Loads what the arguments of a read name. */
+  readonly loadData: (attempt: Attempt, pending: Pending) => void;
+  readonly giveUp: (pending: Pending, reply: ErrorReply) => void;
+}
+
+/** Reads that have reached their read point, and wait for data from a slow disk. */
+export class ColdReads {
+  readonly #options: ColdReadsOptions;
+  readonly #waiting = new Map<Session, Waiting>();
+  /** The sessions whose loads have ended. */
+  readonly #loaded = new Set<Session>();
+  /** The reads that `runLoaded` is running again. */
+  #again: Waiting | undefined;
+
+  constructor(options: ColdReadsOptions) {
+    this.#options = options;
+  }
+
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0;
+  }
+
+  /** The number of a session's reads that wait here. */
+  countOf(session: Session): number {
+    return this.isEmpty ? 0 : this.#waiting.get(session)?.reads.length ?? 0;
+  }
+
+  /** Takes a read if an earlier one of its session waits. Its data are loaded meanwhile. */
+  follows(pending: Pending): boolean {
+    const waiting = this.isEmpty ? undefined : this.#waiting.get(pending.session);
+    if (waiting === undefined) return false;
+    waiting.reads.push(pending);
+    this.#options.loadData(waiting.attempt, pending);
+    return true;
+  }
+
+  /** Calls `answer`. Returns false if the read waits instead, or has stopped and waits. */
+  run(pending: Pending, answer: () => void): boolean {
+    const { session, command } = pending;
+    const again = this.#again?.first.session === session ? this.#again : undefined;
+    const isAgain = again?.first === pending;
+    const isShared = again !== undefined && (isAgain || again.attempt.size < SHARED_LOADS_MAX);
+    const attempt = isShared ? again.attempt : this.#attemptOf(session);
+    let stops = isAgain ? again.stops : 0;
+    this.#options.loadData(attempt, pending);
+    if (!attempt.isWaiting) {
+      if (stops++ >= STOPS_MAX || !mayStop(command)) {
+        answer();
+        return true;
+      }
+      if (attempt.run(answer)) return true;
+    }
+    const sinceMs = this.#options.clock.monotonicMs();
+    this.#waiting.set(session, { reads: [pending], attempt, first: pending, stops, sinceMs });
+    return false;
+  }
+
+  /** Passes the reads of each session whose loads have ended to `run`. */
+  runLoaded(run: (reads: readonly Pending[]) => void): void {
+    if (this.#loaded.size === 0) return;
+    for (const session of this.#loaded) {
+      this.#loaded.delete(session);
+      const waiting = this.#waiting.get(session);
+      if (waiting === undefined || waiting.attempt.isWaiting) continue;
+      this.#end(session, waiting);
+      this.#again = waiting;
+      run(waiting.reads);
+      this.#again = undefined;
+    }
+  }
+
+  /** Drops the reads of clients that have gone, and refuses those whose loads take too long. */
+  abandonOverdue(nowMs: number): void {
+    for (const [session, waiting] of this.#waiting) {
+      const { reads, first: { startMs, deadlineMs }, sinceMs } = waiting;
+      // A write is carried out although its client has gone.
+      const isGone = session.closed && reads.every(({ command }) => command.tries === undefined);
+      if (!isGone && nowMs < sinceMs + deadlineMs - startMs) continue;
+      this.#end(session, waiting);
+      for (const pending of reads) {
+        session.readEnds();
+        if (!isGone) this.#options.giveUp(pending, DISK_READ_TIMEOUT);
+      }
+    }
+  }
+
+  #end(session: Session, { sinceMs }: Waiting): void {
+    this.#waiting.delete(session);
+    this.#options.ops.misses.waitMs.observe(this.#options.clock.monotonicMs() - sinceMs);
+  }
+
+  #attemptOf(session: Session): Attempt {
+    return new Attempt(this.#options.ops.misses, true, () => {
+      this.#loaded.add(session);
+      this.#options.schedule();
+    });
+  }
+}
+
+/**
+ * Whether a read may stop at any page. Scripts and transactions report their commands as they run
+ * them, and a read of all keys would repeat too much.
+ */
+function mayStop({ name, keys, findKeys, runsScript, waiting }: DataCommand): boolean {
+  if (runsScript || waiting !== undefined) return false;
+  return keys !== undefined || findKeys !== undefined || name === "scan";
+}

@@ -1,0 +1,38 @@
+import { Attempt, type CacheMisses } from "./cache_misses.ts";
+
+/** Reads that keep choosing other rows, as random ones do, block after this many rounds. */
+const ROUNDS_MAX = 64;
+
+/** The reads of one kind of background work. They leave the disk to clients first. */
+export class BackgroundReads {
+  readonly #misses: CacheMisses;
+  readonly #onLoaded: (() => void) | undefined;
+  #attempt: Attempt | undefined;
+
+  /** `onLoaded` is called when `run` is worth another call. */
+  constructor(misses: CacheMisses, onLoaded?: () => void) {
+    this.#misses = misses;
+    this.#onLoaded = onLoaded;
+  }
+
+  get isWaiting(): boolean {
+    return this.#attempt?.isWaiting === true;
+  }
+
+  /**
+   * Runs `reads`, on a slow disk as an attempt. Returns false if they are not complete: then call
+   * it again later.
+   */
+  run(reads: (attempt: Attempt | undefined) => void): boolean {
+    if (this.isWaiting) return false;
+    if (!this.#misses.isSlow || (this.#attempt?.rounds ?? 0) >= ROUNDS_MAX) {
+      this.#attempt = undefined;
+      reads(undefined);
+      return true;
+    }
+    const attempt = this.#attempt ??= new Attempt(this.#misses, false, this.#onLoaded);
+    attempt.run(() => reads(attempt));
+    if (!attempt.isWaiting) this.#attempt = undefined;
+    return !attempt.isWaiting;
+  }
+}

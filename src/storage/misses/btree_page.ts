@@ -1,0 +1,186 @@
+import { fromUint8Array } from "../../base/bytes.ts";
+import type { SeekValue } from "./types.ts";
+
+// https://sqlite.org/fileformat2.html, sections 1.6 and 2.1.
+const INDEX = 0x02;
+const TABLE = 0x05;
+const IS_LEAF = 0x08;
+/** The sizes of the values with the serial types up to 11. */
+const VALUE_BYTES: readonly number[] = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0];
+const REAL = 7;
+const FIRST_BLOB = 12;
+
+/** A column of a record: null also if it does not end on this page. */
+export type Column = SeekValue | null;
+
+/**
+ * Reads a page of one of SQLite's B-trees. A wrong page gives wrong results or throws, but no call
+ * runs for long.
+ */
+export class BtreePage {
+  readonly bytes: Uint8Array;
+  /** Whether several walks may use it, so that its memory is never used again. */
+  isShared = false;
+  readonly #view: DataView;
+  /** The position after the last number read. */
+  #at = 0;
+  /** The cell that `#open` has read: its row id, and the size and the local end of its record. */
+  #rowId: number | bigint = 0;
+  #recordBytes = 0;
+  #end = 0;
+
+  constructor(pageBytes: number) {
+    this.bytes = new Uint8Array(pageBytes);
+    this.#view = new DataView(this.bytes.buffer);
+  }
+
+  get isValid(): boolean {
+    const type = this.bytes[0] & ~IS_LEAF;
+    return type === INDEX || type === TABLE;
+  }
+
+  get isLeaf(): boolean {
+    return (this.bytes[0] & IS_LEAF) !== 0;
+  }
+
+  get isTable(): boolean {
+    return (this.bytes[0] & ~IS_LEAF) === TABLE;
+  }
+
+  /** The number of cells. An inner page has one child more. */
+  get count(): number {
+    return this.#view.getUint16(3);
+  }
+
+  /** For an overflow page: the next one, or 0. */
+  get next(): number {
+    return this.#view.getUint32(0);
+  }
+
+  /** The page before a cell, or the last child for `count`. */
+  child(cell: number): number {
+    return this.#view.getUint32(cell === this.count ? 8 : this.#cellAt(cell));
+  }
+
+  /** The first cell that is not before `key`, or `count`. */
+  search(key: readonly SeekValue[]): number {
+    let low = 0;
+    let high = this.count;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if (this.compare(middle, key) < 0) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  /** Compares a cell's row id, or the first columns of its index entry, with `key`. */
+  compare(cell: number, key: readonly SeekValue[]): number {
+    if (this.isTable) return compareNumbers(this.rowId(cell), key[0] as number | bigint);
+    this.#open(cell);
+    const start = this.#at;
+    let valueAt = start + Number(this.#varint());
+    for (let column = 0; column < key.length; column++) {
+      const type = Number(this.#varint());
+      const order = this.#compareValue(type, valueAt, key[column]);
+      if (order !== 0) return order;
+      valueAt += sizeOf(type);
+    }
+    return 0;
+  }
+
+  /** The row id of a table's cell. */
+  rowId(cell: number): number | bigint {
+    this.#open(cell);
+    return this.#rowId;
+  }
+
+  /** A column of a cell's record, as a copy. */
+  column(cell: number, column: number): Column {
+    this.#open(cell);
+    const start = this.#at;
+    let valueAt = start + Number(this.#varint());
+    for (let before = 0; before < column; before++) valueAt += sizeOf(Number(this.#varint()));
+    const type = Number(this.#varint());
+    const end = valueAt + sizeOf(type);
+    if (type === 0 || !(end <= this.#end)) return null;
+    if (type < FIRST_BLOB) return this.#number(type, valueAt);
+    const bytes = this.bytes.slice(valueAt, end);
+    return type % 2 === 0 ? bytes : fromUint8Array(bytes);
+  }
+
+  /** The first overflow page of a cell, and their number. Undefined if it has none. */
+  overflow(cell: number): { readonly first: number; readonly count: number } | undefined {
+    this.#open(cell);
+    const bytes = this.#recordBytes - (this.#end - this.#at);
+    if (bytes === 0) return undefined;
+    const count = Math.ceil(bytes / (this.bytes.length - 4));
+    return { first: this.#view.getUint32(this.#end), count };
+  }
+
+  #cellAt(cell: number): number {
+    return this.#view.getUint16((this.isLeaf ? 8 : 12) + 2 * cell);
+  }
+
+  /** Reads the head of a cell, up to its record. */
+  #open(cell: number): void {
+    const { isLeaf, isTable, bytes: { length } } = this;
+    this.#at = this.#cellAt(cell) + (isLeaf ? 0 : 4);
+    const bytes = this.#recordBytes = isTable && !isLeaf ? 0 : Number(this.#varint());
+    if (isTable) this.#rowId = this.#varint();
+    const localMax = isTable ? length - 35 : ((length - 12) * 64 / 255 | 0) - 23;
+    if (bytes <= localMax) return void (this.#end = this.#at + bytes);
+    const localMin = ((length - 12) * 32 / 255 | 0) - 23;
+    const local = localMin + (bytes - localMin) % (length - 4);
+    this.#end = this.#at + (local <= localMax ? local : localMin);
+  }
+
+  #varint(): number | bigint {
+    let value = 0;
+    for (let count = 0; count < 7; count++) {
+      const byte = this.bytes[this.#at++];
+      value = value * 128 + (byte & 0x7f);
+      if (byte < 0x80) return value;
+    }
+    const eighth = this.bytes[this.#at++];
+    const high = BigInt(value) << 7n | BigInt(eighth & 0x7f);
+    return eighth < 0x80 ? high : high << 8n | BigInt(this.bytes[this.#at++]);
+  }
+
+  #number(type: number, at: number): number | bigint {
+    if (type > REAL) return type - 8;
+    if (type === REAL) return this.#view.getFloat64(at);
+    if (VALUE_BYTES[type] === 8) return this.#view.getBigInt64(at);
+    let value = this.#view.getInt8(at);
+    for (let count = 1; count < VALUE_BYTES[type]; count++) {
+      value = value * 256 + this.bytes[at + count];
+    }
+    return value;
+  }
+
+  /** SQLite sorts NULL first, then numbers, texts and BLOBs. */
+  #compareValue(type: number, at: number, value: SeekValue): number {
+    const isNumber = typeof value === "number" || typeof value === "bigint";
+    if (type === 0 || (type < FIRST_BLOB && !isNumber)) return -1;
+    if (isNumber) return type < FIRST_BLOB ? compareNumbers(this.#number(type, at), value) : 1;
+    const isText = typeof value === "string";
+    if (isText !== (type % 2 === 1)) return isText ? 1 : -1;
+    const length = sizeOf(type);
+    const common = Math.min(length, value.length);
+    for (let i = 0; i < common; i++) {
+      // The rest of a long name is on other pages.
+      if (at + i >= this.#end) return 0;
+      const order = this.bytes[at + i] - (isText ? value.charCodeAt(i) : value[i]);
+      if (order !== 0) return order;
+    }
+    return length - value.length;
+  }
+}
+
+function sizeOf(type: number): number {
+  return type < FIRST_BLOB ? VALUE_BYTES[type] : Math.floor((type - FIRST_BLOB) / 2);
+}
+
+function compareNumbers(a: number | bigint, b: number | bigint): number {
+  return a < b ? -1 : Number(a > b);
+}

@@ -1,0 +1,150 @@
+import { Histogram, TIME_BOUNDS_MS } from "../../base/histogram.ts";
+import type { PageLoader, Seek } from "./types.ts";
+
+/** The loads that one attempt starts before it waits for them. */
+const ROUND_LOADS_MAX = 128;
+/**
+ * With this many loads in progress, each attempt starts only one. More pages could leave the file
+ * cache before they are used.
+ */
+const LOADS_MAX = 512;
+
+/** Ends a read that would have to wait for the disk. It has no stack: many are thrown. */
+export const NOT_LOADED: Error = new Error("The data are not in memory");
+
+/** The reads of state.db for what the cache lacks. See README.md in this folder. */
+export class CacheMisses {
+  /** How long clients have waited for loads, in milliseconds. */
+  readonly waitMs: Histogram = new Histogram(TIME_BOUNDS_MS);
+  /** The number of loads so far. */
+  loads = 0;
+  /** The attempt whose reads are running. */
+  current: Attempt | undefined;
+  readonly #loader: PageLoader | undefined;
+  /** The loads in progress, with the callbacks of the attempts that wait for each. */
+  readonly #loading = new Map<string, (() => void)[]>();
+
+  /** Without a loader, all reads block. */
+  constructor(loader?: PageLoader) {
+    this.#loader = loader;
+  }
+
+  /** Whether reads should be attempts. Otherwise they are faster on the loop. */
+  get isSlow(): boolean {
+    return this.#loader !== undefined && this.#loader.isSlow;
+  }
+
+  /** The number of loads in progress. */
+  get loading(): number {
+    return this.#loading.size;
+  }
+
+  /** Runs a statement that reads these entries. Within an attempt, it may throw NOT_LOADED. */
+  read<T>(seek: Seek, statement: () => T): T {
+    if (this.current?.load(seek) === false) throw NOT_LOADED;
+    const loader = this.#loader;
+    if (loader === undefined) return statement();
+    const begun = loader.beginRead();
+    const result = statement();
+    loader.endRead(begun, Math.abs(seek.count));
+    return result;
+  }
+
+  /** Starts a load, or joins the one with this id. */
+  start(id: string, seek: Seek, isUrgent: boolean, done: () => void): void {
+    const waiting = this.#loading.get(id);
+    if (waiting !== undefined) return void waiting.push(done);
+    const callbacks = [done];
+    this.#loading.set(id, callbacks);
+    this.loads++;
+    this.#loader!.load(seek, isUrgent, () => {
+      this.#loading.delete(id);
+      for (const callback of callbacks) callback();
+    });
+  }
+
+  tick(nowMs: number): void {
+    this.#loader?.tick(nowMs);
+  }
+}
+
+/**
+ * Reads that stop where they would wait for the disk, and are repeated when those pages are loaded.
+ * Each repetition is a round, and gets at least as far as the one before.
+ */
+export class Attempt {
+  /** The number of rounds that have waited for loads. */
+  rounds = 0;
+  readonly #misses: CacheMisses;
+  readonly #isUrgent: boolean;
+  readonly #onLoaded: (() => void) | undefined;
+  /** Whether each of its loads is done. */
+  #loads: Map<string, boolean> | undefined;
+  #started = 0;
+  #left = 0;
+
+  /** `isUrgent`: clients wait for it. `onLoaded` is called at the end of each round. */
+  constructor(misses: CacheMisses, isUrgent: boolean, onLoaded?: () => void) {
+    this.#misses = misses;
+    this.#isUrgent = isUrgent;
+    this.#onLoaded = onLoaded;
+  }
+
+  /** Whether loads are in progress. */
+  get isWaiting(): boolean {
+    return this.#left > 0;
+  }
+
+  /** Whether it starts no more loads in this round. */
+  get isFull(): boolean {
+    return this.#started >= (this.#misses.loading < LOADS_MAX ? ROUND_LOADS_MAX : 1);
+  }
+
+  /** The number of its loads in all rounds. */
+  get size(): number {
+    return this.#loads?.size ?? 0;
+  }
+
+  /** Runs `reads`, which must change no data. Returns false if they have stopped for a load. */
+  run(reads: () => void): boolean {
+    const misses = this.#misses;
+    const outer = misses.current;
+    misses.current = this;
+    try {
+      reads();
+      return true;
+    } catch (error) {
+      if (error !== NOT_LOADED) throw error;
+      return false;
+    } finally {
+      misses.current = outer;
+    }
+  }
+
+  /** Returns whether these entries are loaded. If not, the attempt is waiting afterwards. */
+  load(seek: Seek): boolean {
+    const id = idOf(seek);
+    const loads = this.#loads ??= new Map();
+    const isLoaded = loads.get(id);
+    if (isLoaded !== undefined || this.isFull) return isLoaded === true;
+    loads.set(id, false);
+    this.#started++;
+    this.#left++;
+    this.#misses.start(id, seek, this.#isUrgent, () => {
+      loads.set(id, true);
+      if (--this.#left > 0) return;
+      this.#started = 0;
+      this.rounds++;
+      this.#onLoaded?.();
+    });
+    return false;
+  }
+
+  hasLoaded(seek: Seek): boolean {
+    return this.#loads?.get(idOf(seek)) === true;
+  }
+}
+
+function idOf({ tree, count, from }: Seek): string {
+  return `${tree} ${count} ${from.join(" ")}`;
+}

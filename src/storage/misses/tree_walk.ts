@@ -1,0 +1,208 @@
+import type { BtreePage, Column } from "./btree_page.ts";
+import type { FilePages } from "./file_pages.ts";
+import type { Seek, SeekValue } from "./types.ts";
+
+/** SQLite's own limit. A page that changes while it is read could lead in a circle. */
+const DEPTH_MAX = 20;
+/** The leaves of a range that are read at once. */
+const LEAVES_AHEAD_MAX = 32;
+/** More than the overflow pages of the longest value in a row. */
+const OVERFLOW_PAGES_MAX = 1024;
+/** Columns of `keys`: see ../flush/schema.ts. */
+const [SLOT, KEY, DUE_AT_MS] = [1, 2, 7];
+
+/** An open state.db: its pages, and the first page of each table and index. */
+export interface Trees {
+  readonly pages: Pick<FilePages, "known" | "read" | "keep" | "release">;
+  readonly roots: ReadonlyMap<string, number>;
+}
+
+/** A walk, and all that it leads to. */
+interface Load extends Trees {
+  readonly isUrgent: boolean;
+  readonly done: () => void;
+  /** The walks and reads that have not ended. */
+  left: number;
+}
+
+/** An inner page on the way to the present leaf. */
+interface Level {
+  readonly page: BtreePage;
+  readonly parent: Level | undefined;
+  readonly depth: number;
+  child: number;
+  /** The number of the following children that are read already. */
+  ahead: number;
+}
+
+/**
+ * Reads the pages that SQLite will read for a seek, and then calls `done` in a later turn. It ends
+ * early at a page that makes no sense: the statement itself will read that, and report any damage.
+ */
+export function walk(
+  { pages, roots }: Trees,
+  seek: Seek,
+  isUrgent: boolean,
+  done: () => void,
+): void {
+  const load = { pages, roots, isUrgent, done, left: 1 };
+  new TreeWalk(load, seek, true).begin();
+  if (--load.left === 0) queueMicrotask(done);
+}
+
+/** It uses callbacks, as promises would double the garbage of a request. */
+class TreeWalk {
+  readonly #load: Load;
+  readonly #seek: Seek;
+  /** Whether an index entry leads on to its row. */
+  readonly #withRows: boolean;
+  readonly #step: number;
+  /** The entries that are still to be visited. */
+  #left: number;
+  /** The number of entries in the last leaf; 0 before the first. */
+  #leafEntries = 0;
+  #level: Level | undefined;
+  /** The page that is being read. */
+  #number = 0;
+  #isFound = false;
+
+  constructor(load: Load, seek: Seek, withRows: boolean) {
+    this.#load = load;
+    this.#seek = seek;
+    this.#withRows = withRows;
+    this.#step = seek.count < 0 ? -1 : 1;
+    this.#left = Math.abs(seek.count);
+  }
+
+  begin(): void {
+    this.#load.left++;
+    this.#descend(this.#load.roots.get(this.#seek.tree) ?? 0);
+  }
+
+  #descend(number: number): void {
+    const { pages, isUrgent } = this.#load;
+    const page = pages.known(number);
+    if (page !== undefined) return this.#enter(page);
+    this.#number = number;
+    pages.read(number, isUrgent, this.#onPage);
+  }
+
+  readonly #onPage = (page: BtreePage): void => {
+    if (page.isValid && !page.isLeaf) this.#load.pages.keep(this.#number, page);
+    this.#enter(page);
+  };
+
+  #enter(page: BtreePage): void {
+    let next: number | undefined;
+    try {
+      next = page.isValid ? this.#visit(page) : undefined;
+    } catch {
+      // An offset in the page is wrong.
+    }
+    if (next !== undefined) this.#descend(next);
+    else this.#end();
+  }
+
+  /** Returns the next page, if there is one. */
+  #visit(page: BtreePage): number | undefined {
+    const step = this.#step;
+    const parent = this.#level;
+    const { count } = page;
+    const at = this.#leafEntries === 0 ? page.search(this.#seek.from) : step > 0 ? 0 : count;
+    if (!page.isLeaf) {
+      const depth = (parent?.depth ?? 0) + 1;
+      this.#level = { page, parent, depth, child: at, ahead: 0 };
+      return depth > DEPTH_MAX ? undefined : page.child(at);
+    }
+    this.#leafEntries = Math.max(1, count);
+    for (let cell = step > 0 ? at : at - 1; cell >= 0 && cell < count; cell += step) {
+      if (this.#left > 0) this.#visitEntry(page, cell);
+      else break;
+    }
+    this.#load.pages.release(page);
+    // Only a root can be empty.
+    return count === 0 ? undefined : this.#nextChild(parent);
+  }
+
+  /** Moves on from a leaf below `parent`, unless the walk is complete. */
+  #nextChild(parent: Level | undefined): number | undefined {
+    for (let level = parent; level !== undefined && this.#left > 0; level = level.parent) {
+      const { page } = level;
+      const cell = this.#step > 0 ? level.child : level.child - 1;
+      if (cell < 0 || cell >= page.count) {
+        this.#load.pages.release(page);
+        this.#level = level.parent;
+        continue;
+      }
+      // An inner page of an index has entries too.
+      if (!page.isTable) this.#visitEntry(page, cell);
+      level.child += this.#step;
+      if (level === parent) this.#readAhead(level);
+      return page.child(level.child);
+    }
+    return undefined;
+  }
+
+  /** Brings the following leaves into the file cache, as many as the range will probably need. */
+  #readAhead(level: Level): void {
+    const count = Math.min(LEAVES_AHEAD_MAX, Math.ceil(this.#left / this.#leafEntries) - 1);
+    for (level.ahead = Math.max(0, level.ahead - 1); level.ahead < count; level.ahead++) {
+      const child = level.child + this.#step * (level.ahead + 1);
+      if (child < 0 || child > level.page.count) return;
+      this.#readChain(level.page.child(child), 1);
+    }
+  }
+
+  #visitEntry(page: BtreePage, cell: number): void {
+    const { tree, from, isDeletion } = this.#seek;
+    this.#left--;
+    const overflow = page.overflow(cell);
+    if (overflow !== undefined) {
+      this.#readChain(overflow.first, Math.min(overflow.count, OVERFLOW_PAGES_MAX));
+    }
+    if (page.isTable) {
+      if (isDeletion) this.#followRow((column) => page.column(cell, column), page.rowId(cell));
+    } else if (this.#withRows) {
+      this.#isFound ||= page.compare(cell, from) === 0;
+      const table = tree === "page_by_owner" ? "page" : "keys";
+      const rowId = page.column(cell, table === "page" ? 1 : 2);
+      if (rowId !== null) this.#follow({ tree: table, from: [rowId], count: 1, isDeletion });
+    }
+  }
+
+  /** Reads the index entries of a row of `keys`. */
+  #followRow(row: (column: number) => Column, rowId: SeekValue): void {
+    const [slot, key, dueAtMs] = [row(SLOT) ?? 0, row(KEY), row(DUE_AT_MS)];
+    if (key !== null) this.#follow({ tree: "keys_by_name", from: [slot, key], count: 1 }, false);
+    if (dueAtMs === null) return;
+    this.#follow({ tree: "keys_by_due", from: [slot, dueAtMs, rowId], count: 1 }, false);
+  }
+
+  #follow(seek: Seek, withRows = true): void {
+    new TreeWalk(this.#load, seek, withRows).begin();
+  }
+
+  /** Reads `count` pages, of which each names the next. */
+  #readChain(number: number, count: number): void {
+    const load = this.#load;
+    load.left++;
+    load.pages.read(number, load.isUrgent, (page) => {
+      if (count > 1 && page.next !== 0) this.#readChain(page.next, count - 1);
+      load.pages.release(page);
+      if (--load.left === 0) load.done();
+    });
+  }
+
+  #end(): void {
+    const load = this.#load;
+    for (let level = this.#level; level !== undefined; level = level.parent) {
+      load.pages.release(level.page);
+    }
+    const { tree, from, count } = this.#seek;
+    // The absence of a name is verified with the rows on both sides.
+    if (tree === "keys_by_name" && count === 1 && this.#withRows && !this.#isFound) {
+      this.#follow({ tree, from, count: -1 });
+    }
+    if (--load.left === 0) load.done();
+  }
+}

@@ -1,0 +1,196 @@
+import { afterAll, afterEach, expect } from "bun:test";
+import { cpSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import process from "node:process";
+import { testWhere, TURNS } from "../../machine.ts";
+import { TestCluster } from "../cluster/cluster.ts";
+import { cleanupAll, scratchDirectory, type Server, startBalsa, until } from "../harness.ts";
+import { type Decoded, RespClient, type RespError } from "../resp_client.ts";
+import { slowReads } from "./slow_reads.ts";
+
+const IS_POSSIBLE = process.platform === "linux" && process.arch === "x64";
+const test = testWhere(IS_POSSIBLE, "Linux on x86-64");
+const STALL = join(scratchDirectory(), "stall");
+const env = IS_POSSIBLE ? await slowReads({ readMs: 1, stall: STALL }) : {};
+
+afterAll(cleanupAll);
+afterEach(() => rmSync(STALL, { force: true }));
+
+const times = <T>(count: number, each: (at: number) => T) =>
+  Array.from({ length: count }, (_, at) => each(at));
+/** Each of these values has its own page. */
+const valueOf = (at: number) => `${at}`.padEnd(2500, ".");
+const STRINGS = times(600, (at) => ["SET", `k${at}`, valueOf(at)]);
+const element = (at: number) => `e${at}`.padEnd(100, ".");
+const COLLECTIONS = [
+  ["HSET", "hash", ...times(2000, (at) => [`f${at}`, element(at)]).flat()],
+  ["SADD", "set", ...times(1000, element)],
+  ["ZADD", "zset", ...times(1000, (at) => [`${at}`, element(at)]).flat()],
+  ["RPUSH", "list", ...times(1000, element)],
+  ["JSON.SET", "json", "$", JSON.stringify(times(1000, element))],
+  ["BF.MADD", "bloom", ...times(5000, (at) => `${at}`)],
+  ["ARSET", "array", "0", ...times(1000, element)],
+  ["SETRANGE", "long", "1200000", "end"],
+  ...times(500, (at) => ["XADD", "stream", `${at + 1}-0`, "f", element(at)]),
+  ...times(300, (at) => ["VADD", "vectors", "VALUES", "2", `${at}`, "7", element(at)]),
+];
+const READS = [
+  ["GET", "k300"],
+  ["GET", "missing"],
+  ["MGET", ...times(40, (at) => `k${310 + at}`)],
+  ["HGETALL", "hash"],
+  ["SMISMEMBER", "set", element(5), element(900), "none"],
+  ["ZRANGE", "zset", "100", "700", "REV", "WITHSCORES"],
+  ["LRANGE", "list", "0", "-1"],
+  ["JSON.GET", "json", "$[990]"],
+  ["BF.MEXISTS", "bloom", "17", "4000"],
+  ["ARGET", "array", "500"],
+  ["GETRANGE", "long", "1199999", "-1"],
+  ["XRANGE", "stream", "100", "400"],
+  ["VSIM", "vectors", "VALUES", "2", "1", "1", "COUNT", "1"],
+  ["SCAN", "0", "COUNT", "200"],
+  ["EVAL_RO", "return redis.call('GET', KEYS[1])", "1", "k360"],
+];
+
+let seed: { data: string; replies: Decoded[] } | undefined;
+/** A new copy of a data directory with these keys, and the replies to READS. */
+async function seeded() {
+  if (seed === undefined) {
+    const data = join(scratchDirectory(), "data");
+    const server = await startBalsa({ data });
+    const client = await RespClient.open(server.port);
+    await client.pipeline([...STRINGS, ...COLLECTIONS]);
+    seed = { data, replies: await client.pipeline(READS) };
+    await server.stop();
+  }
+  const data = join(scratchDirectory(), "data");
+  cpSync(seed.data, data, { recursive: true });
+  return { data, replies: seed.replies };
+}
+
+async function metric({ httpPort }: Server, name: string) {
+  const text = await (await fetch(`http://127.0.0.1:${httpPort}/metrics`)).text();
+  return Number(new RegExp(`^balsa_${name} (\\S+)`, "m").exec(text)![1]);
+}
+
+/** Reads keys until the node has noticed that its disk is slow. */
+async function findSlow(client: RespClient) {
+  for (let at = 0; at < 30; at++) expect(await client.command("GET", `k${at}`)).toBe(valueOf(at));
+}
+
+/** Sends a pipeline on a connection of its own. */
+async function send({ port }: Server, ...commands: string[][]) {
+  const client = await RespClient.open(port);
+  const sent = { client, isAnswered: false, replies: client.pipeline(commands) };
+  sent.replies.then(() => sent.isAnswered = true, () => {});
+  return sent;
+}
+
+const untilStalled = (count: number) =>
+  until(() => statSync(STALL).size >= count, `${count} reads`);
+
+for (const { runtime, isMissing, title } of TURNS) {
+  const onRuntime = IS_POSSIBLE && isMissing ? test.skip : test;
+  onRuntime(`cached keys are served while others wait for the disk: ${title}`, async () => {
+    const { data, replies } = await seeded();
+    const server = await startBalsa({ data, env, runtime, args: ["--request-timeout", "100s"] });
+    const hot = await RespClient.open(server.port);
+    await findSlow(hot);
+    // These have their keys in the cache, and not their pages.
+    await hot.command("EXISTS", "hash", "zset", "list");
+
+    writeFileSync(STALL, "");
+    const reads = await Promise.all(READS.map((read) => send(server, read)));
+    const pipeline = await send(server, ["GET", "k400"], ["GET", "k1"], ["PING"], [
+      "GET",
+      "k401",
+    ]);
+    const writes = await send(
+      server,
+      ["APPEND", "k410", "a"],
+      ["APPEND", "k3", "b"],
+      ["APPEND", "k410", "c"],
+      ["STRLEN", "k410"],
+    );
+    const http = fetch(`http://127.0.0.1:${server.httpPort}/get/k402`);
+    await untilStalled(3);
+    expect(await hot.pipeline([["GET", "k2"], ["APPEND", "k2", "x"]])).toEqual([
+      valueOf(2),
+      2501,
+    ]);
+    expect([...reads, pipeline, writes].filter(({ isAnswered }) => isAnswered)).toEqual([]);
+
+    rmSync(STALL);
+    expect(await writes.replies).toEqual([2501, 2501, 2502, 2502]);
+    expect(await pipeline.replies).toEqual([valueOf(400), valueOf(1), "PONG", valueOf(401)]);
+    expect(await (await http).json()).toEqual({ result: valueOf(402) });
+    for (const [at, read] of reads.entries()) expect(await read.replies).toEqual([replies[at]]);
+    expect(await metric(server, "disk_read_wait_seconds_count")).toBeGreaterThan(READS.length);
+    expect(await server.stop()).toMatchObject({ code: 0 });
+  });
+}
+
+test("a command that waits for the disk times out, and its connection goes on", async () => {
+  const server = await startBalsa({ ...await seeded(), env, args: ["--request-timeout", "1s"] });
+  const client = await RespClient.open(server.port);
+  await findSlow(client);
+  writeFileSync(STALL, "");
+  const gone = await send(server, ["GET", "k300"]);
+  await untilStalled(1);
+  gone.client.close();
+  const writes = await send(server, ["APPEND", "k400", "x"], ["APPEND", "k1", "x"]);
+  const reads = await client.pipeline([["GET", "k400"], ["GET", "k1"]]);
+  for (const reply of [...reads, ...await writes.replies]) {
+    expect((reply as RespError).text).toStartWith("TRYAGAIN The disk");
+  }
+  expect(await client.command("GET", "k1")).toBe(valueOf(1));
+  expect(await metric(server, "disk_read_wait_seconds_count")).toBeGreaterThan(1);
+  rmSync(STALL);
+  expect(await client.command("GET", "k400")).toBe(valueOf(400));
+  expect(await server.stop()).toMatchObject({ code: 0 });
+});
+
+test("a replay loads its keys in parallel, and ends before the node listens", async () => {
+  const { data } = await seeded();
+  const first = await startBalsa({ data });
+  const client = await RespClient.open(first.port);
+  for (let at = 0; at < 30; at++) await client.command("APPEND", `k${at}`, "x");
+  await client.pipeline([
+    ...times(100, (at) => ["APPEND", `k${100 + at}`, "x"]),
+    ["ZADD", "zset", "900.5", element(3)],
+  ]);
+  await first.kill9();
+
+  const second = await startBalsa({ data, env });
+  expect(await metric(second, "disk_loads_total")).toBeGreaterThan(50);
+  const again = await RespClient.open(second.port);
+  await again.command("CLIENT", "CONSISTENCY", "STALE");
+  expect(await again.pipeline([["STRLEN", "k199"], ["ZRANK", "zset", element(3)]]))
+    .toEqual([2501, 900]);
+  await second.kill9();
+});
+
+test("a follower whose reads hang stays in the cluster, and then catches up", async () => {
+  const cluster = await TestCluster.start({ env });
+  const leader = await cluster.leader();
+  const writer = await RespClient.open(leader.port);
+  await writer.pipeline(STRINGS);
+  const [follower] = await cluster.followers();
+  await until(async () => await follower.command("EXISTS", "k599") === 1, "the keys");
+  await follower.stop();
+  follower.start();
+  await until(async () => await follower.command("PING").catch(() => {}) === "PONG", "its start");
+  const reader = await RespClient.open(follower.port);
+  await findSlow(reader);
+  await reader.command("CLIENT", "CONSISTENCY", "STALE");
+
+  writeFileSync(STALL, "");
+  await writer.pipeline(times(100, (at) => ["APPEND", `k${100 + at}`, "x"]));
+  await untilStalled(1);
+  await writer.command("SET", "last", "1");
+  expect(await writer.command("WAIT", "2", "0")).toBe(2);
+  expect(await reader.command("GET", "k1")).toBe(valueOf(1));
+  rmSync(STALL);
+  expect(await follower.command("STRLEN", "k199")).toBe(2501);
+  await cluster.kill();
+});
