@@ -32,6 +32,7 @@ import {
   turnLogBack,
   turnMajorityBack,
 } from "./losses.ts";
+import { hasSlowReads } from "./nodes/page_loader.ts";
 
 export type { SimulationOptions, SimulationResult };
 
@@ -140,6 +141,7 @@ class Simulation {
       this.#world.runs.get(run)?.lastActiveMs ?? Infinity;
     this.#world.selection = options.selection;
     this.#world.evicts = seed % SEQUENCES_EVERY === 1;
+    this.#world.hasSlowReads = hasSlowReads(seed);
     this.#world.areClocksFair = this.#areClocksFair;
     this.#world.time.distanceMs = this.#rules.regionMs;
     this.#world.time.drift = this.#areClocksFair ? 0.045 : DRIFT_MAX;

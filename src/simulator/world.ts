@@ -66,6 +66,7 @@ export class World {
   readonly runs: Map<string, Process> = new Map();
   /** Whether the free databases have limits, beyond which their keys are evicted. */
   evicts = false;
+  hasSlowReads = false;
   /** Whether all clocks run evenly enough for leases to hold. */
   areClocksFair = true;
   /** The newest version of the state machine that each node, by its id, has ever known. */

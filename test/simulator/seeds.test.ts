@@ -44,6 +44,7 @@ test("fixed seeds hold", async () => {
   });
   expect(failure).toBeUndefined();
   expect(totals.counts.acknowledged).toBeGreaterThan(10 * SEEDS);
+  expect(totals.coverage["slow reads"]).toBeGreaterThan(0);
 }, SLOW_MS);
 
 test("slots move between shards under faults, in the same way for the same seed", async () => {

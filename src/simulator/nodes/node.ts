@@ -24,6 +24,7 @@ import { watch } from "../observe.ts";
 import { DEFECT_KEY } from "../workload/commands.ts";
 import type { Timeline } from "../oracle/timelines.ts";
 import type { World } from "../world.ts";
+import { SimPageLoader, SLOW_CACHE_BYTES } from "./page_loader.ts";
 
 export interface SimNodeOptions {
   readonly number: number;
@@ -91,6 +92,7 @@ export class SimNode {
   #hasRepaired = false;
   #isStopping = false;
   #isClosing = false;
+  #hasReplayed = false;
 
   constructor(options: SimNodeOptions) {
     const { number, seed, world, real, isOnFiles } = options;
@@ -127,14 +129,15 @@ export class SimNode {
     return this.process?.isAlive === true;
   }
 
-  /** The server, while it runs. */
+  /** The server, while it runs. Like a real node, it listens after the replay of its log. */
   get server(): Server | undefined {
-    return this.isUp && !this.#isClosing ? this.core?.server : undefined;
+    this.#hasReplayed ||= this.group?.isReplaying === false;
+    return this.#hasReplayed && this.group ? this.core?.server : undefined;
   }
 
   /** The Raft group, while the server runs. */
   get group(): RaftGroup | undefined {
-    return this.server && this.core?.group;
+    return this.isUp && !this.#isClosing ? this.core?.server && this.core.group : undefined;
   }
 
   get id(): number {
@@ -255,9 +258,15 @@ export class SimNode {
 
   #boot(process: Process): void {
     const { world, rules } = this.#options;
+    const { path, outside } = this.machine.storageOptions(process);
+    const loader = world.hasSlowReads
+      ? new SimPageLoader(process, this.#random.nextUint32(), () => world.count("slow reads"))
+      : undefined;
+    this.#hasReplayed = false;
     const storage = openNodeStorage(this.machine.driver, {
-      ...this.machine.storageOptions(process),
-      cacheBytes: rules.cacheBytes,
+      path,
+      outside: { ...outside!, pageLoader: () => loader },
+      cacheBytes: loader ? Math.min(rules.cacheBytes, SLOW_CACHE_BYTES) : rules.cacheBytes,
       workLimits: rules.workLimits,
       flushLimits: rules.flushLimits,
       changesBytes: rules.changesBytes,

@@ -17,6 +17,7 @@ import { simConfig } from "../nodes/config.ts";
 import { MemoryMachine } from "../nodes/machine.ts";
 import { NO_NAMES } from "../nodes/names.ts";
 import { PEER_PORT, plantDefect, PLANTED } from "../nodes/node.ts";
+import { SimPageLoader } from "../nodes/page_loader.ts";
 import { dump } from "../nodes/sqlite.ts";
 import { Process, ProcessDied } from "../process.ts";
 import type { ShardWorld } from "./shard_world.ts";
@@ -145,9 +146,14 @@ export class ShardMachine {
     const world = this.#world;
     const { rules } = world;
     const disk = this.#disk;
+    const { path, outside } = disk.storageOptions(process);
+    const loader = world.hasSlowReads
+      ? new SimPageLoader(process, world.random.nextUint32(), () => world.count("slow reads"))
+      : undefined;
     const storage = openNodeStorage(disk.driver, {
       ...rules,
-      ...disk.storageOptions(process),
+      path,
+      outside: { ...outside!, pageLoader: () => loader },
       workLimits: {},
     });
     plantDefect(storage);

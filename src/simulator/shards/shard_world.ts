@@ -7,6 +7,7 @@ import type { Violation } from "../oracle/oracle.ts";
 import { Scheduler } from "../scheduler.ts";
 import { Trace } from "../trace.ts";
 import type { ShardMachine } from "./shard_machine.ts";
+import { hasSlowReads } from "../nodes/page_loader.ts";
 
 /** Several Raft groups on one simulated network. */
 export class ShardWorld {
@@ -26,10 +27,12 @@ export class ShardWorld {
 
   /** Whether the clients of shards with several voters have `memory` durability. */
   hasMemory: boolean;
+  readonly hasSlowReads: boolean;
 
   constructor({ seed, real, isTraced = false }: SimulationOptions) {
     const random = this.random = new Prng(Math.imul(seed, 0x9e3779b1) ^ 0x27d4eb2f);
     this.hasMemory = seed % 2 === 0;
+    this.hasSlowReads = hasSlowReads(seed);
     const rules = nodeRules(random, 150 + random.below(150));
     this.rules = {
       ...rules,

@@ -1,0 +1,72 @@
+import { Prng } from "../../base/prng.ts";
+import type { PageLoader, Seek } from "../../storage/misses/types.ts";
+import type { Process } from "../process.ts";
+
+/** Seeds take turns in runs of this length: the second has slow reads. */
+const SEEDS_IN_TURN = 256;
+/** With slow reads, the cache is so small that many lookups miss. */
+export const SLOW_CACHE_BYTES = 2000;
+const LOAD_MS_MAX = 6;
+/** A load hangs this rarely, and up to this long. */
+const HANG_SHARE = 0.002;
+const HANG_MS_MAX = 1500;
+/** How likely the disk becomes slow at a read on the loop, and fast again at a load. */
+const SLOWS_SHARE = 0.3;
+const RECOVERS_SHARE = 0.005;
+
+export function hasSlowReads(seed: number): boolean {
+  return Math.floor(seed / SEEDS_IN_TURN) % 2 === 1;
+}
+
+/** The simulated counterpart of FileLoader: a load only takes time, as one that fails does too. */
+export class SimPageLoader implements PageLoader {
+  readonly #process: Process;
+  readonly #random: Prng;
+  readonly #onLoad: () => void;
+  #isSlow: boolean;
+  #loads = 0;
+  #stopped: PromiseWithResolvers<void> | undefined;
+
+  constructor(process: Process, seed: number, onLoad: () => void) {
+    this.#process = process;
+    this.#random = new Prng(seed);
+    this.#onLoad = onLoad;
+    this.#isSlow = this.#random.next() < 0.5;
+  }
+
+  get isSlow(): boolean {
+    return this.#isSlow && this.#stopped === undefined;
+  }
+
+  beginRead(): number {
+    return 0;
+  }
+
+  endRead(): void {
+    this.#isSlow ||= this.#random.next() < SLOWS_SHARE;
+  }
+
+  load(_seek: Seek, _isUrgent: boolean, done: () => void): void {
+    const random = this.#random;
+    const msMax = random.next() < HANG_SHARE ? HANG_MS_MAX : LOAD_MS_MAX;
+    this.#loads++;
+    this.#onLoad();
+    this.#process.clock.after(random.next() * msMax, () => {
+      if (random.next() < RECOVERS_SHARE) this.#isSlow = false;
+      if (--this.#loads === 0) this.#stopped?.resolve();
+      done();
+    });
+  }
+
+  tick(): void {}
+
+  stop(): Promise<void> {
+    this.#stopped ??= Promise.withResolvers();
+    if (this.#loads === 0) this.#stopped.resolve();
+    return this.#stopped.promise;
+  }
+
+  close(): void {
+    this.#stopped = undefined;
+  }
+}
