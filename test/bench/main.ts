@@ -33,14 +33,13 @@ import { SHARD_BENCHMARKS } from "./shards.ts";
 import { benchSmallMachine } from "./small_machine.ts";
 import type { Side } from "./report.ts";
 import { benchStart } from "./start.ts";
-import { benchSteady } from "./steady/steady.ts";
+import { benchBeyondMemory, benchSteady } from "./steady/steady.ts";
 import { benchStalls } from "./stalls.ts";
 import { benchSlowDisk } from "./slow_disk.ts";
 import { benchScaling } from "./scaling.ts";
 import { benchDataTypes } from "./data_types.ts";
 import { benchSearch } from "./search.ts";
 import { benchTls } from "./tls.ts";
-import { benchUncached } from "./uncached.ts";
 
 const ROUNDS = 3;
 const CLIENTS = 50;
@@ -53,6 +52,8 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 
 --steady [--nodes 3] [--keys N] [--rate N] [--seconds N] [--plot FILE]: latency at a fixed rate
 
+--steady --read-ms N [--limit-mb 256]: the same with data beyond memory, beside $KVROCKS
+
 --overview [--quick]: the main tables of docs/performance.md, in about nine minutes
 
 --durability [--quick]: only its tables of both durability levels, beside appendfsync everysec
@@ -61,7 +62,7 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 
 Instead of these: --streams, --scripts, --mixes [--nodes 3], --http, --tls, --growth, --ceiling,
 --costs, --large-keys, --start, --slow-disk, --small-machine, --million, --backups, --files,
---failover, --uncached, --scaling, --bulk, --search, --types, --shards [writes|move|large-key].
+--failover, --scaling, --bulk, --search, --types, --shards [writes|move|large-key].
 BALSA_RUNTIME=deno|binary|node measures another runtime; test/bench/README.md has the details.`;
 
 /** The subject of the table. */
@@ -248,7 +249,7 @@ async function main(): Promise<void> {
       stalls: { type: "boolean", default: false },
       backups: { type: "boolean", default: false },
       files: { type: "boolean", default: false },
-      uncached: { type: "boolean", default: false },
+      "read-ms": { type: "string" },
       scaling: { type: "boolean", default: false },
       search: { type: "boolean", default: false },
       types: { type: "boolean", default: false },
@@ -276,7 +277,10 @@ async function main(): Promise<void> {
   if (values.steady) {
     const [nodes, keys, rate] = [values.nodes, values.keys, values.rate].map(Number);
     const seconds = Number(values.seconds ?? (values.quick ? 5 : 60));
-    return console.log(await benchSteady({ nodes, keys, rate, seconds, plotPath: values.plot }));
+    const options = { nodes, keys, rate, seconds, plotPath: values.plot };
+    if (values["read-ms"] === undefined) return console.log(await benchSteady(options));
+    const [readMs, limitMb] = [values["read-ms"], values["limit-mb"]].map(Number);
+    return console.log(await benchBeyondMemory(options, readMs, limitMb));
   }
   if (values.overview || values.durability) {
     const effort = values.quick ? { rounds: 1, scale: 0.2 } : { rounds: ROUNDS, scale: 1 };
@@ -328,7 +332,6 @@ async function main(): Promise<void> {
     console.log(`\n${await benchFiles(values.quick ? 0.2 : 1)}`);
     return;
   }
-  if (values.uncached) return console.log(`\n${await benchUncached()}`);
   if (values.shards) {
     for (const [name, run] of Object.entries(SHARD_BENCHMARKS)) {
       if (positionals.length > 0 && !positionals.includes(name)) continue;

@@ -1,9 +1,13 @@
-import { writeFileSync } from "node:fs";
+import { rmdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { scratchDirectory } from "../../system/harness.ts";
+import { slowReads } from "../../system/disks/slow_reads.ts";
+import { scratchDirectory, startBalsa } from "../../system/harness.ts";
 import { drive, request } from "../driver.ts";
 import { capture } from "../load.ts";
+import { makeGroup } from "../memory_group.ts";
+import { type Side, startKvrocks } from "../other_servers.ts";
 import {
   deployBalsa,
   type Deployment,
@@ -17,6 +21,8 @@ import { percentileOf, plot } from "./plot.ts";
 const FSYNC_MS = 2;
 const VALUE = "x".repeat(330);
 const MEMORY = ["--durability", "memory", "--consistency", "lease"];
+/** Kvrocks gets the cache that Balsa has in 256 MB, and two write buffers of that size. */
+const KVROCKS_MB = 16;
 const HEAD = ["read p50", "p99", "p99.9", "write p50", "p99", "% of a core"];
 
 export interface SteadyOptions {
@@ -30,34 +36,73 @@ export interface SteadyOptions {
   readonly plotPath: string | undefined;
 }
 
+/** A name, and how to start it. */
+type Contender = readonly [string, () => Promise<Deployment>];
+
 /** Latency at a fixed rate, of both durability levels and of Redis in turn. Resolves to the table. */
 export async function benchSteady(options: SteadyOptions): Promise<string> {
-  const { nodes, plotPath } = options;
+  const { nodes } = options;
   const env = await slowDisk(FSYNC_MS);
-  const program = join(scratchDirectory(), "traffic");
-  const source = fileURLToPath(import.meta.resolve("./traffic.c"));
-  await capture("cc", ["-O2", "-o", program, source, "-lm"]);
-  const sides = [
+  return await compare("Redis", options, [
     ["Balsa, memory and lease", () => deployBalsa(nodes, { env, args: MEMORY })],
     ["Redis, everysec", () => deployRedis(nodes, { env, appendfsync: "everysec" })],
     ["Balsa, defaults", () => deployBalsa(nodes, { env })],
-  ] as const;
+  ]);
+}
+
+/** The same for one node beside Kvrocks, with slow reads and a limit that includes the file cache. */
+export async function benchBeyondMemory(
+  options: SteadyOptions,
+  readMs: number,
+  limitMb: number,
+): Promise<string> {
+  const { KVROCKS } = process.env;
+  if (!KVROCKS) throw new Error("Set KVROCKS to its executable");
+  if (options.nodes !== 1) throw new Error("--read-ms measures one node: leave out --nodes");
+  const env = await slowReads({ readMs, fsyncMs: FSYNC_MS });
+  const limited = (start: (wrapper: readonly string[]) => Promise<Side>) => async () => {
+    const group = makeGroup(limitMb);
+    if (group === undefined) throw new Error("Cannot create a memory cgroup: run this as root");
+    const { port, pid, kill9 } = await start(group.wrapper);
+    const stop = () => kill9().then(() => rmdirSync(group.path));
+    return { port: () => Promise.resolve(port), pids: [pid], stop };
+  };
+  const args = ["--durability", "memory"];
+  const settings = [`rocksdb.write_buffer_size ${KVROCKS_MB}`, "rocksdb.max_write_buffer_number 2"];
+  return await compare("Kvrocks", options, [
+    ["Balsa, memory", limited((wrapper) => startBalsa({ http: false, env, args, wrapper }))],
+    [
+      "Kvrocks",
+      limited((wrapper) => startKvrocks(KVROCKS, KVROCKS_MB, { settings, wrapper, env })),
+    ],
+  ]);
+}
+
+/** The second side is the `reference` of the ratios. */
+async function compare(
+  reference: string,
+  options: SteadyOptions,
+  sides: readonly Contender[],
+): Promise<string> {
+  const program = join(scratchDirectory(), "traffic");
+  const source = fileURLToPath(import.meta.resolve("./traffic.c"));
+  await capture("cc", ["-O2", "-o", program, source, "-lm"]);
   const results = [];
   for (const [name, deploy] of sides) {
     const deployment = await deploy();
     results.push({ name, ...await measure(deployment, program, options) });
     await deployment.stop();
   }
-  if (plotPath !== undefined) writeFileSync(plotPath, plot(results));
-  const redis = results[1].cells;
+  if (options.plotPath !== undefined) writeFileSync(options.plotPath, plot(results));
+  const base = results[1].cells;
   const rows = results.map(({ name, cells }) => [
     name,
     ...cells.map((value, at) =>
       value.toPrecision(value < 100 ? 2 : 3) +
-      (cells === redis ? "" : ` (${(value / redis[at]).toFixed(1)})`)
+      (cells === base ? "" : ` (${(value / base[at]).toFixed(1)})`)
     ),
   ]);
-  return table(["ms (ratio to Redis)", ...HEAD], rows);
+  return table([`ms (ratio to ${reference})`, ...HEAD], rows);
 }
 
 async function measure(deployment: Deployment, program: string, options: SteadyOptions) {
