@@ -13,7 +13,7 @@ type OpenTrees = Trees & { readonly pages: FilePages };
 /** The PageLoader for a real state.db. It opens the files at its first load. */
 export class FileLoader implements PageLoader {
   readonly #sql: () => SqlDatabase;
-  readonly #pace: ReadPace;
+  readonly #pace = new ReadPace();
   #trees: OpenTrees | undefined;
   #forgottenMs = 0;
   #loads = 0;
@@ -21,9 +21,8 @@ export class FileLoader implements PageLoader {
   #stopped: PromiseWithResolvers<void> | undefined;
 
   /** `sql` returns the open connection to state.db. */
-  constructor(sql: () => SqlDatabase, pace: ReadPace = new ReadPace()) {
+  constructor(sql: () => SqlDatabase) {
     this.#sql = sql;
-    this.#pace = pace;
   }
 
   get isSlow(): boolean {
