@@ -84,9 +84,21 @@ async function upgrade(node: ClusterNode): Promise<void> {
   expect(node.output).toMatch(/cannot go back[^]*state.db is converted/);
 }
 
-/** The data of the first database. Hashes and sets are sorted, as their order may change. */
+/** The data of the first database, with all times of day by one offset of the wall clock. */
 async function viewOf(port: number): Promise<Record<string, Decoded[]>> {
   const client = await RespClient.open(port);
+  const timeOfDay = async () => orThrow(await client.command("PEXPIRETIME", "empty"));
+  for (;;) {
+    const before = await timeOfDay();
+    const view = await readAll(client);
+    if (await timeOfDay() !== before) continue;
+    client.close();
+    return view;
+  }
+}
+
+/** Hashes and sets are sorted, as their order may change. */
+async function readAll(client: RespClient): Promise<Record<string, Decoded[]>> {
   const view: Record<string, Decoded[]> = {};
   for (const key of await client.command("KEYS", "*") as string[]) {
     const type = String(await client.command("TYPE", key));
@@ -94,13 +106,12 @@ async function viewOf(port: number): Promise<Record<string, Decoded[]>> {
     if (type === "stream") view[key] = view[key].map(withoutLaterFields);
     if (type === "hash" || type === "set") (view[key][0] as string[]).sort();
   }
-  client.close();
   return view;
 }
 
 /**
- * Expects equal views. Expiries were given as durations, so their times of day move when a new
- * leader, whose log time may be up to half a second off, follows its wall clock.
+ * Expects equal views. Expiries and the times of consumer groups are log time, so their times of
+ * day all move when a new leader, whose log time may be half a second off, follows its wall clock.
  */
 function expectSameData(view: Record<string, Decoded[]>, expected: typeof view): void {
   const latest = (of: typeof view) =>
@@ -116,7 +127,7 @@ function expectSameData(view: Record<string, Decoded[]>, expected: typeof view):
 }
 
 function isTime(reply: unknown): reply is number {
-  return typeof reply === "number" && reply > Date.now();
+  return typeof reply === "number" && reply > Date.now() - TIMEOUT_MS;
 }
 
 /** The fields of XINFO STREAM that all streams have from version 6 of the state machine on. */
