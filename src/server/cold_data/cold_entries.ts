@@ -9,8 +9,6 @@ import { expiryShare } from "../state_machine/expiry.ts";
 
 /** While an entry waits, the data of this many later commands are loaded too. */
 const COMMANDS_AHEAD_MAX = 1024;
-/** An attempt with this many loads ends with its entry. */
-const SHARED_LOADS_MAX = 4096;
 /** The keys that expire within this time are loaded in the background, up to this number. */
 const EXPIRY_AHEAD_MS = 1000;
 const EXPIRY_AHEAD_KEYS = 512;
@@ -43,7 +41,7 @@ export class ColdEntries {
     if (attempt.isWaiting) return this.isPaused = true;
     if (misses.isSlow) this.#load(attempt, entries[at]);
     if (!attempt.isWaiting) {
-      if (at === entries.length - 1 || attempt.size >= SHARED_LOADS_MAX) this.#attempt = undefined;
+      if (at === entries.length - 1 || !attempt.isReusable) this.#attempt = undefined;
       return false;
     }
     for (let left = COMMANDS_AHEAD_MAX; left > 0 && ++at < entries.length && !attempt.isFull;) {

@@ -10,8 +10,6 @@ import { DISK_READ_TIMEOUT } from "../errors.ts";
 /** Beyond these limits, commands go to the log at once. Their entry then waits for the data. */
 const WAITING_MAX = 4096;
 const WAITING_BYTES_MAX = 4 * 1024 * 1024;
-/** An attempt with this many loads ends with its command, although more of the pipeline follows. */
-const SHARED_LOADS_MAX = 4096;
 
 /** The commands of one session, of which the first waits for the disk. */
 interface Waiting {
@@ -66,7 +64,7 @@ export class ColdWrites {
       if (waiting === undefined || waiting.attempt.isWaiting) continue;
       const { attempt } = waiting;
       for (const [at, pending] of this.#end(session, waiting).entries()) {
-        this.#take(pending, at === 0 || attempt.size < SHARED_LOADS_MAX ? attempt : undefined);
+        this.#take(pending, at === 0 || attempt.isReusable ? attempt : undefined);
       }
     }
   }

@@ -8,8 +8,6 @@ import { DISK_READ_TIMEOUT } from "../errors.ts";
 
 /** A read that has stopped this often blocks instead, as each run repeats the work of the last. */
 const STOPS_MAX = 64;
-/** An attempt with this many loads ends with its read, although more of the pipeline follows. */
-const SHARED_LOADS_MAX = 4096;
 
 /** The reads of one session, of which the first waits for the disk. */
 interface Waiting {
@@ -68,7 +66,7 @@ export class ColdReads {
     const { session, command } = pending;
     const again = this.#again?.first.session === session ? this.#again : undefined;
     const isAgain = again?.first === pending;
-    const isShared = again !== undefined && (isAgain || again.attempt.size < SHARED_LOADS_MAX);
+    const isShared = again !== undefined && (isAgain || again.attempt.isReusable);
     const attempt = isShared ? again.attempt : this.#attemptOf(session);
     let stops = isAgain ? again.stops : 0;
     this.#options.loadData(attempt, pending);

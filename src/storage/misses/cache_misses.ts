@@ -8,6 +8,8 @@ const ROUND_LOADS_MAX = 128;
  * cache before they are used.
  */
 const LOADS_MAX = 512;
+/** An attempt remembers its loads, so after this many it is not used for further commands. */
+const SHARED_LOADS_MAX = 4096;
 
 /** Ends a read that would have to wait for the disk. It has no stack: many are thrown. */
 export const NOT_LOADED: Error = new Error("The data are not in memory");
@@ -103,6 +105,11 @@ export class Attempt {
   /** The number of its loads in all rounds. */
   get size(): number {
     return this.#loads?.size ?? 0;
+  }
+
+  /** Whether the next command of a pipeline or entry may use it too. */
+  get isReusable(): boolean {
+    return this.size < SHARED_LOADS_MAX;
   }
 
   /** Runs `reads`, which must change no data. Returns false if they have stopped for a load. */
