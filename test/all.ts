@@ -17,8 +17,21 @@ const QUICK = join(ROOT, "test/quick.toml");
 const TIMINGS = join(ROOT, "test/timings.json");
 /** Many tests wait for timers, so more files run at a time than CI has processors. */
 const CONCURRENCY = 3;
+/**
+ * These only compute, and no result of theirs depends on real time. They run beside the others at
+ * a low priority, so they use the processors while those wait, and delay none of their servers.
+ */
+const BACKGROUND = [
+  "test/simulator/{coverage,seeds}.test.ts",
+  "test/model/**",
+  "test/checker/check.test.ts",
+  "test/server/state_machine/{memory,work}_limit.test.ts",
+  "test/storage/redis_operations_fuzz.test.ts",
+].map((pattern) => new Bun.Glob(pattern));
+const TEST_TIMEOUT_MS = 120_000;
 /** A file that runs this long hangs where no test's timeout applies. It is killed, and fails. */
 const HANG_TIMEOUT_MS = 15 * 60_000;
+const BACKGROUND_TIMEOUT_MS = 30 * 60_000;
 /** Faster files are not recorded in test/timings.json. */
 const RECORDED_MS_MIN = 5000;
 const SLOWEST_SHOWN = 15;
@@ -28,8 +41,8 @@ const { values, positionals } = parseArgs({
   options: { rest: { type: "boolean" }, "update-timings": { type: "boolean" } },
 });
 const recorded = new Map<string, number>(Object.entries(JSON.parse(readFileSync(TIMINGS, "utf8"))));
-const queue = selectFiles();
-if (queue.length === 0) {
+const files = selectFiles();
+if (files.length === 0) {
   console.error(`No test file has ${positionals.join(" or ")} in its path`);
   process.exit(2);
 }
@@ -45,9 +58,13 @@ const environment = {
 const total: Counts = { pass: 0, skip: 0, fail: 0 };
 const durations = new Map<string, number>();
 
-await Promise.all(Array.from({ length: CONCURRENCY }, async () => {
-  for (let file = queue.shift(); file !== undefined; file = queue.shift()) await run(file);
-}));
+const background = files.filter(isBackground);
+const others = files.filter((file) => !isBackground(file));
+
+await Promise.all([
+  runEach(() => background.shift()),
+  ...Array.from({ length: CONCURRENCY }, () => runEach(() => others.shift() ?? background.shift())),
+]);
 console.log("\nslowest files");
 for (const [file, ms] of slowestFirst(durations).slice(0, SLOWEST_SHOWN)) {
   console.log(`${seconds(ms).padStart(7)}  ${file}`);
@@ -69,6 +86,10 @@ function selectFiles(): string[] {
     .sort((a, b) => (recorded.get(b) ?? 0) - (recorded.get(a) ?? 0));
 }
 
+function isBackground(file: string): boolean {
+  return BACKGROUND.some((glob) => glob.match(file));
+}
+
 /** Most servers run as an executable, which starts in a third of the time. */
 function makeExecutable(name: string, ...flags: readonly string[]): string {
   const { status, stderr } = spawnSync("./compile.sh", ["--with", "bun", ...flags], { cwd: ROOT });
@@ -85,15 +106,22 @@ function makePackage(): string {
   return folder;
 }
 
+async function runEach(next: () => string | undefined): Promise<void> {
+  for (let file = next(); file !== undefined; file = next()) await run(file);
+}
+
 /** Runs one file, adds its counts to the total, and prints what failed or was skipped. */
 async function run(file: string): Promise<void> {
   const startMs = performance.now();
-  const words = ["test", "--no-orphans", "--timeout", "120000", `./${file}`];
-  const child = Bun.spawn([process.execPath, ...words], {
+  const [priority, testMs, fileMs] = isBackground(file)
+    ? [["nice", "-n", "10"], BACKGROUND_TIMEOUT_MS, BACKGROUND_TIMEOUT_MS]
+    : [[], TEST_TIMEOUT_MS, HANG_TIMEOUT_MS];
+  const words = ["test", "--no-orphans", "--timeout", `${testMs}`, `./${file}`];
+  const child = Bun.spawn([...priority, process.execPath, ...words], {
     cwd: ROOT,
     env: environment,
     stdio: ["ignore", "pipe", "pipe"],
-    timeout: HANG_TIMEOUT_MS,
+    timeout: fileMs,
     killSignal: "SIGKILL",
   });
   const streams = [child.stdout, child.stderr].map((stream) => new Response(stream).text());

@@ -299,7 +299,7 @@ test("sixty operations at a time on one key are decided", () => {
       expect(checkKey(changed)).toMatchObject({ kind: "violation" });
     }
   }
-}, 300_000);
+});
 
 test("many outcomes that are unknown do not multiply", () => {
   for (const model of ["register", "counter", "append", "list"] as const) {

@@ -154,7 +154,7 @@ test("a command that does too much is undone on every node", () => {
     expect([name, replies[0]]).toEqual([name, TOO_MUCH]);
   }
   expect(nodes.map(databasesOf)).toEqual(before);
-}, 60_000);
+});
 
 test("the writes of a transaction count together", () => {
   const nodes = openTwo(LOWERED);
@@ -191,7 +191,7 @@ test("ordinary commands are far from the limit", () => {
     expect(apply([nodes[0]], argv)).toEqual([null]);
     expect(spent).toBeLessThan(COMMAND_UNITS_MAX / 1000);
   }
-}, 60_000);
+});
 
 test("an entry with many costly commands ends", () => {
   const nodes = openTwo(LOWERED);
@@ -229,5 +229,5 @@ for (let seed = 1; seed <= Number(process.env.FUZZ_SEEDS ?? 2); seed++) {
         else if (chance < 0.3) storage.ops.flushStep(1);
       }
     }
-  }, 60_000);
+  });
 }
