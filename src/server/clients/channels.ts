@@ -1,31 +1,23 @@
 import { PUBLISH_BYTES_MAX } from "../../constants.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { Clock, Timer } from "../../base/clock.ts";
+import type { Clock } from "../../base/clock.ts";
 import { globMatches } from "../../commands/glob.ts";
 import type { ChannelSpace } from "../../commands/pubsub/view.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import type { PeerMessages, PeerRun } from "../peer_link.ts";
+import { Announcements } from "./announcements.ts";
 import { CHANNEL_SPACES, PubSub, type PubSubRelay, type Subscriber } from "./pubsub.ts";
 import type { Deliveries } from "./deliveries.ts";
 import { ALL_SPACES } from "./missed_messages.ts";
 import type { PublishFlow } from "./publish_flow.ts";
 import { SentMessages } from "./sent_messages.ts";
 
-/** After this time a subscription is confirmed to its client, even if some node did not answer. */
-const ANNOUNCE_MS_MAX = 500;
 /** Names per frame when all subscriptions are sent over a new connection. */
 const NAMES_PER_FRAME = 10_000;
 
 /** The number of subscribers of each name on another node, by `spaceWord`. */
 type RemoteCounts = Map<string, Map<Bytes, number>>;
-
-interface Announcement {
-  /** The nodes that have not answered yet. */
-  readonly waitsFor: Set<NodeId>;
-  readonly settle: () => void;
-  readonly timer: Timer;
-}
 
 export interface ChannelsOptions {
   readonly peers: PeerMessages;
@@ -43,8 +35,9 @@ export interface ChannelsOptions {
  * Each node knows the subscriptions on the others. So PUBLISH counts all receivers at once, and a
  * message goes only to nodes with subscribers. Messages between nodes: `reset` (a new connection:
  * only the subscriptions that follow count), `counts ID space name count …` (answered by
- * `known ID`), `publish space channel payload`, `missed word …` (see MissedMessages). A `counts`
- * without names asks a node to confirm the messages before it.
+ * `known ID [ms since a message was not forwarded]`), `publish space channel payload`,
+ * `missed word …` (see MissedMessages). A `counts` without names asks a node to confirm the messages
+ * before it.
  */
 export class Channels {
   /** The tenants that have used pub/sub on this node. */
@@ -59,7 +52,7 @@ export class Channels {
   readonly #nodes = new Map<NodeId, RemoteCounts>();
   /** The nodes whose subscriptions may not have come yet, and the request whose answer follows them. */
   readonly #unknown = new Map<NodeId, { readonly id: string; readonly sinceMs: number }>();
-  readonly #announcements = new Map<string, Announcement>();
+  readonly #announcements: Announcements;
   #lastId = 0;
 
   constructor({ peers, clock, deliveries, flow, onMissed }: ChannelsOptions) {
@@ -68,6 +61,7 @@ export class Channels {
     this.#onMissed = onMissed;
     this.#peers = peers;
     this.#clock = clock;
+    this.#announcements = new Announcements(clock);
     peers.on("publish", (_from, [, word, channel, payload]) => {
       const [space, tenant = DEFAULT_TENANT] = word.split(" ");
       if (space !== "channel" && space !== "shard") return;
@@ -77,16 +71,19 @@ export class Channels {
     peers.on("counts", (from, words) => {
       const counts = this.#nodes.get(from);
       if (counts !== undefined) setCounts(counts, words);
-      if (words[1] !== "") peers.send(from, ["known", words[1]]);
+      if (words[1] === "") return;
+      const skippedMs = this.#sent.get(from)?.skippedMs;
+      const ago = skippedMs === undefined ? [] : [Math.floor(clock.monotonicMs() - skippedMs)];
+      peers.send(from, ["known", words[1]].concat(ago.map(String)));
     });
-    peers.on("known", (from, [, id]) => {
+    peers.on("known", (from, [, id, skippedAgoMs = Infinity]) => {
       const unknown = this.#unknown.get(from);
       if (unknown?.id === id) {
         this.#unknown.delete(from);
         // Until now, the connection could have ended before the node heard of them.
         this.#sent.get(from)?.missed.reported(unknown.sinceMs);
       }
-      this.#known(id, from);
+      this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs)));
       this.#sent.get(from)?.confirmed(id);
     });
     peers.on("missed", (_from, words) => this.#closeMissing(words.slice(1)));
@@ -120,6 +117,10 @@ export class Channels {
         subscribers.add(each);
       }
     }
+    this.#close(subscribers);
+  }
+
+  #close(subscribers: ReadonlySet<Subscriber>): void {
     for (const subscriber of subscribers) subscriber.missed?.();
     if (subscribers.size > 0) this.#onMissed(subscribers.size);
   }
@@ -144,7 +145,8 @@ export class Channels {
     const remote = (space: ChannelSpace) =>
       [...this.#nodes.values()].flatMap((counts) => counts.get(spaceWord(tenant, space)) ?? []);
     return {
-      announce: (space, names) => this.#announce(tenant, space, names),
+      announce: (space, names) => this.#announce(tenant, space, names, true),
+      withdraw: (space, names) => void this.#announce(tenant, space, names, false),
       publish: (space, channel, payload) => this.#publish(tenant, space, channel, payload),
       count: (space, name) => remote(space).reduce((sum, each) => sum + (each.get(name) ?? 0), 0),
       *names(space) {
@@ -189,25 +191,22 @@ export class Channels {
     this.#sent.get(node)?.disconnected();
     this.#nodes.delete(node);
     this.#unknown.delete(node);
-    for (const id of this.#announcements.keys()) this.#known(id, node);
+    this.#announcements.disconnected(node);
   }
 
   #announce(
     tenant: TenantId,
     space: ChannelSpace,
     names: readonly Bytes[],
+    isNew: boolean,
   ): Promise<void> | undefined {
     if (this.#nodes.size === 0) return undefined;
-    const id = String(++this.#lastId);
-    const waitsFor = new Set<NodeId>();
-    for (const node of this.#nodes.keys()) {
-      if (this.#sendCounts(node, id, tenant, space, names)) waitsFor.add(node);
-    }
-    if (waitsFor.size === 0) return undefined;
-    return new Promise((settle) => {
-      const timer = this.#clock.after(ANNOUNCE_MS_MAX, () => this.#settle(id));
-      this.#announcements.set(id, { waitsFor, settle, timer });
-    });
+    const id = ++this.#lastId;
+    const nodes = [...this.#nodes.keys()].filter((node) =>
+      this.#sendCounts(node, String(id), tenant, space, names)
+    );
+    if (nodes.length === 0 || !isNew) return undefined;
+    return this.#announcements.add(id, { hub: this.of(tenant), space, names }, nodes);
   }
 
   #publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): number {
@@ -217,7 +216,10 @@ export class Channels {
     for (const [node, sent] of this.#sent) {
       const counts = this.#nodes.get(node);
       const there = counts === undefined ? undefined : receiversOf(counts, tenant, space, channel);
-      if (there === 0 && !this.#unknown.has(node)) continue;
+      if (there === 0 && !this.#unknown.has(node)) {
+        sent.skippedMs = this.#clock.monotonicMs();
+        continue;
+      }
       const words = ["publish", spaceWord(tenant, space), channel, payload];
       if (there !== undefined && this.#peers.send(node, words)) {
         receivers += there;
@@ -240,19 +242,6 @@ export class Channels {
       words.push(spaceWord(tenant, space), name, String(hub?.countHere(space, name) ?? 0));
     }
     return this.#peers.send(node, words);
-  }
-
-  #known(id: string, node: NodeId): void {
-    const announcement = this.#announcements.get(id);
-    announcement?.waitsFor.delete(node);
-    if (announcement?.waitsFor.size === 0) this.#settle(id);
-  }
-
-  #settle(id: string): void {
-    const announcement = this.#announcements.get(id);
-    this.#announcements.delete(id);
-    announcement?.timer.cancel();
-    announcement?.settle();
   }
 }
 

@@ -31,10 +31,12 @@ interface Listener extends Subscriber {
 /** Passes this node's subscriptions and messages on to the other nodes. */
 export interface PubSubRelay {
   /**
-   * Reports to other nodes how many subscribers these names have on this node. Settles when they
+   * Reports to other nodes that these names have a new subscriber on this node. Settles when they
    * know; undefined if there are no other nodes.
    */
   announce(space: ChannelSpace, names: readonly Bytes[]): Promise<void> | undefined;
+  /** Reports that they have lost one. */
+  withdraw(space: ChannelSpace, names: readonly Bytes[]): void;
   /** Sends a message to the other nodes with subscribers. Returns the number of subscribers. */
   publish(space: "channel" | "shard", channel: Bytes, payload: Bytes): number;
   /** The number of subscribers of a name on other nodes. */
@@ -50,6 +52,7 @@ const OF_THE_NODE = /^([+-][a-z-]+|__redis__:invalidate)$/;
 
 const NO_RELAY: PubSubRelay = {
   announce: () => undefined,
+  withdraw: () => {},
   publish: () => 0,
   count: () => 0,
   names: () => [],
@@ -97,6 +100,13 @@ export class PubSub {
       for (const [name, set] of this.#spaces[of]) if (isMeant(name)) sets.push(set);
     }
     return sets.flatMap((set) => [...set ?? []]).filter(({ sinceMs }) => sinceMs <= atMs);
+  }
+
+  /** The subscribers of these names since `atMs` or earlier, except for the node's own channels. */
+  subscribersAt(atMs: number, space: ChannelSpace, names: readonly Bytes[]): Subscriber[] {
+    return names.filter((name) => !OF_THE_NODE.test(name))
+      .flatMap((name) => [...this.#spaces[space].get(name) ?? []])
+      .filter(({ sinceMs }) => sinceMs <= atMs);
   }
 
   /** Returns an empty subscription. `changed` is called with the number of its channels. */
@@ -179,7 +189,7 @@ export class PubSub {
       subscribers?.delete(subscriber);
       if (subscribers?.size === 0) this.#spaces[space].delete(name);
     }
-    if (names.length > 0) this.relay.announce(space, names);
+    if (names.length > 0) this.relay.withdraw(space, names);
   }
 }
 

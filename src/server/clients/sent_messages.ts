@@ -23,6 +23,8 @@ export interface SentMessagesOptions {
 /** The messages to another member that it has not confirmed, and those that it has missed. */
 export class SentMessages {
   readonly missed: MissedMessages = new MissedMessages();
+  /** When a message was last not sent, as no subscriber on that member was known. */
+  skippedMs: number | undefined;
   readonly #options: SentMessagesOptions;
   /** By the id of the request for their confirmation. */
   readonly #asked = new Map<string, Batch>();

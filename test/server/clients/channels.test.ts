@@ -1,12 +1,33 @@
 import { expect, test } from "bun:test";
+import type { ChannelSpace } from "../../../src/commands/pubsub/view.ts";
 import { Channels, type ChannelsOptions } from "../../../src/server/clients/channels.ts";
 import type { MessageHandler } from "../../../src/server/peer_link.ts";
 import { FakeClock } from "../fakes.ts";
 
+/** Its timers run in `advance`, at their time. */
+class ManualClock extends FakeClock {
+  readonly #timers = new Set<{ readonly atMs: number; readonly run: () => void }>();
+
+  override after(delayMs: number, run: () => void) {
+    const timer = { atMs: this.nowMs + delayMs, run };
+    this.#timers.add(timer);
+    return { cancel: () => void this.#timers.delete(timer) };
+  }
+
+  advance(ms: number): void {
+    for (const endMs = this.nowMs + ms; this.nowMs < endMs;) {
+      this.nowMs++;
+      for (const timer of this.#timers) {
+        if (timer.atMs <= this.nowMs && this.#timers.delete(timer)) timer.run();
+      }
+    }
+  }
+}
+
 function withPeer() {
   const handlers = new Map<string, MessageHandler>();
   const sent: (readonly string[])[] = [];
-  const clock = new FakeClock();
+  const clock = new ManualClock();
   const channels = new Channels({
     peers: {
       on: (name, handler) => void handlers.set(name, handler),
@@ -22,7 +43,7 @@ function withPeer() {
   /** The names of the messages to the peer that an action causes. */
   const sends = (action: () => void) => {
     const before = sent.length;
-    clock.nowMs++;
+    clock.advance(1);
     action();
     return sent.slice(before).map(([name]) => name);
   };
@@ -30,8 +51,30 @@ function withPeer() {
     connect: () => sends(() => channels.connected({ nodeId: 2, incarnation: 1, knows: 9 })),
     disconnect: () => channels.disconnected(2),
     publish: () => sends(() => channels.of(0).publish("channel", "news", "1")),
-    confirm: () =>
-      handlers.get("known")!(2, ["known", sent.findLast(([name]) => name === "counts")![1]]),
+    /** `skipped`: how long ago the peer last published a message that it did not forward. */
+    confirm: (...skipped: string[]) =>
+      handlers.get("known")!(2, [
+        "known",
+        sent.findLast(([name]) => name === "counts")![1],
+        ...skipped,
+      ]),
+    /** This node's answer when the peer asks for a confirmation. */
+    answer() {
+      handlers.get("counts")!(2, ["counts", "7"]);
+      return sent.at(-1);
+    },
+    subscribe(space: ChannelSpace, name: string) {
+      const subscriber = {
+        isClosed: false,
+        receive() {},
+        missed: () => subscriber.isClosed = true,
+      };
+      const subscription = channels.of(0).open(subscriber);
+      subscription.add(space, name);
+      void subscription.announced();
+      return subscriber;
+    },
+    clock,
   };
 }
 
@@ -54,4 +97,43 @@ test("missed messages are reported until the peer confirms that", () => {
   confirm();
   disconnect();
   expect(connect()).not.toContain("missed");
+});
+
+test("a node says when it last published a message that it did not forward", () => {
+  const { connect, publish, confirm, answer, clock } = withPeer();
+  connect();
+  confirm();
+  expect(answer()).toEqual(["known", "7"]);
+  publish();
+  clock.advance(40);
+  expect(answer()).toEqual(["known", "7", "40"]);
+});
+
+for (const space of ["channel", "pattern", "shard"] as const) {
+  test(`a subscriber is closed if a slow peer published before it knew: ${space}`, () => {
+    const { connect, confirm, subscribe, clock } = withPeer();
+    connect();
+    const known = subscribe(space, "other");
+    confirm("0");
+    const early = subscribe(space, "early");
+    clock.advance(800);
+    // That was before the client had its confirmation.
+    confirm("400");
+    const late = subscribe(space, "late");
+    clock.advance(800);
+    confirm("200");
+    expect([known, early, late].map(({ isClosed }) => isClosed)).toEqual([false, false, true]);
+  });
+}
+
+test("a peer that was cut off before it knew of a subscriber is asked when it is back", () => {
+  const { connect, disconnect, confirm, subscribe, clock } = withPeer();
+  connect();
+  confirm();
+  const subscriber = subscribe("channel", "news");
+  disconnect();
+  clock.advance(5000);
+  connect();
+  confirm("4000");
+  expect(subscriber.isClosed).toBe(true);
 });
