@@ -1,9 +1,10 @@
 import { afterAll, afterEach, expect } from "bun:test";
-import { cpSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { testWhere, TURNS } from "../../machine.ts";
 import { TestCluster } from "../cluster/cluster.ts";
+import { edit } from "../damage/support.ts";
 import { cleanupAll, scratchDirectory, type Server, startBalsa, until } from "../harness.ts";
 import { type Decoded, RespClient, type RespError } from "../resp_client.ts";
 import { slowReads } from "./slow_reads.ts";
@@ -149,6 +150,34 @@ test("a command that waits for the disk times out, and its connection goes on", 
   expect(await client.command("GET", "k400")).toBe(valueOf(400));
   expect(await server.stop()).toMatchObject({ code: 0 });
 });
+
+const DAMAGE = {
+  "a bad checksum": (data: string) =>
+    edit(data, "state.db", "UPDATE keys SET checksum = checksum + 1 WHERE key = 'k400'"),
+  "a page of other bytes": (data: string) => {
+    const path = join(data, "state.db");
+    const file = readFileSync(path);
+    const page = Math.floor(file.indexOf(valueOf(400)) / 4096);
+    // It keeps the type of the page, so that a load goes on to its cells.
+    writeFileSync(path, file.fill(0xa7, page * 4096 + 1, (page + 1) * 4096), { flag: "r+" });
+  },
+};
+
+for (const [name, damage] of Object.entries(DAMAGE)) {
+  test(`${name} behind a load stops the node, as it does on a fast disk`, async () => {
+    const { data } = await seeded();
+    const server = await startBalsa({ data, env, args: ["--verify-interval", "0"] });
+    damage(data);
+    await findSlow(await RespClient.open(server.port));
+    writeFileSync(STALL, "");
+    const read = await send(server, ["GET", "k400"]);
+    await untilStalled(1);
+    rmSync(STALL);
+    await expect(read.replies).rejects.toThrow();
+    expect(await server.exited).toMatchObject({ code: 1 });
+    expect(server.output()).toMatch(/state\.db.* is (damaged|malformed).*balsa restore/);
+  });
+}
 
 test("a replay loads its keys in parallel, and ends before the node listens", async () => {
   const { data } = await seeded();
