@@ -137,7 +137,8 @@ const SERVED: readonly (readonly [readonly string[], string])[] = [
 testInGroup("in 256 MB, each command runs or is refused, and the node starts again", async () => {
   const group = makeGroup(256)!;
   const start = (data?: string) => startBalsa({ data, http: false, wrapper: group.wrapper });
-  let server: Server = await startBalsa({ http: false });
+  // With the default cache, the fill would write the pages of the collections many times.
+  let server: Server = await startBalsa({ http: false, args: ["--cache-mb", "1024"] });
   try {
     await fill(await RespClient.open(server.port));
     await server.stop();
