@@ -215,7 +215,7 @@ export const SINCE = {
   sparseCompaction: 9,
   /** Scripts call commands by the names of `rename-command`. */
   renamedCommands: 9,
-  /** An entry deletes expired keys in proportion to the time since the last one. */
+  /** An entry deletes expired keys in proportion to the time since the last one, or defers that. */
   pacedExpiry: 9,
   /** XCFGSET refuses the names of JavaScript's own properties, such as `constructor`. */
   streamParameterNames: 9,

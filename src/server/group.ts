@@ -65,6 +65,7 @@ import { ApplySlices } from "./state_machine/apply_slices.ts";
 import { ColdEntries } from "./cold_data/cold_entries.ts";
 import { type LogPosition, StateMachine } from "./state_machine/state_machine.ts";
 import type { TurnScheduler } from "./turn_scheduler.ts";
+import { ColdExpiry } from "./cold_data/cold_expiry.ts";
 import type { ColdWrites } from "./cold_data/cold_writes.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
 import { Writes } from "./writes/writes.ts";
@@ -97,6 +98,7 @@ export class RaftGroup {
   readonly writes: Writes;
   /** Takes the commands of this node's clients for the log. */
   readonly coldWrites: ColdWrites;
+  readonly coldExpiry: ColdExpiry;
   readonly coldEntries: ColdEntries;
   readonly reads: Reads;
   readonly versions: StateVersions;
@@ -171,6 +173,7 @@ export class RaftGroup {
     this.memory = buildMemory(this, options);
     const writes = this.writes = buildWrites(this, options, prng);
     this.coldWrites = buildColdWrites(this, options);
+    this.coldExpiry = new ColdExpiry(ops);
     this.coldEntries = new ColdEntries(ops, identity.nodeId, schedule);
     this.versions = buildVersions(this, options);
     this.memoryBudget = buildMemoryBudget(this, options);
@@ -329,6 +332,11 @@ export class RaftGroup {
     // A node that cannot write its log cannot apply it either, and so would never answer.
     if (this.disk.isLogFull) return DISK_FULL;
     return this.writes.refusal(request, this.memoryBudget.bytes);
+  }
+
+  /** The number of this node's commands that wait for the log or for the disk. */
+  get backlog(): number {
+    return this.writes.outbox.length + this.coldWrites.count + this.reads.coldCount;
   }
 
   /** Whether entries of the log from before the start wait for their data from the disk. */

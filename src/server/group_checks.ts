@@ -75,7 +75,7 @@ export class GroupChecks {
     const { isLeader } = group.leadership;
     group.source.tick(nowMs);
     group.dataLimits.peak(nowMs);
-    group.coldEntries.loadExpiring(nowMs);
+    group.coldExpiry.tick(nowMs, () => time.nowMs());
     leaderWork.checkDataLimits();
     const expiryMs = isLeader && group.expiresActively && !metadata.source.isFollowing
       ? Math.min(ops.nextExpiryMs(), nextForgettingMs(metadata))
@@ -88,7 +88,8 @@ export class GroupChecks {
     if (!isLeader || group.isStopping || group.disk.isLogFull) return nowMs + PROMPT_CHECK_MS;
     const isBehind = expiryMs <= ops.applied.logTimeMs && ops.shards.paused === undefined;
     // The entries of clients delete expired keys too.
-    if (!isBehind || time.nowMs() - ops.applied.logTimeMs >= EXPIRY_STEP_MS) {
+    const isStepDue = time.nowMs() - ops.applied.logTimeMs >= EXPIRY_STEP_MS;
+    if (!isBehind || (isStepDue && !group.coldExpiry.isLoading)) {
       group.writes.proposeTick();
       scheduler.schedule();
     }

@@ -4,7 +4,7 @@ import type { DataCommand, RunnableCommand } from "../commands/command.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import { type RenamedCommands, withOriginalName } from "../commands/renamed.ts";
 import { resolve, unknownCommand } from "../commands/table.ts";
-import { PIPELINE_DEPTH_MAX } from "../constants.ts";
+import { BACKLOG_MAX, BACKLOG_PIPELINE_DEPTH_MAX, PIPELINE_DEPTH_MAX } from "../constants.ts";
 import { isReplica } from "../raft/membership.ts";
 import { ErrorReply, type Reply } from "../resp/reply.ts";
 import { SINCE } from "../state_versions.ts";
@@ -26,7 +26,10 @@ import { type ClientRequest, requestOf, withArguments } from "./clients/request.
 export interface ServerOptions extends Omit<AdmissionOptions, "dispatch"> {
   readonly group:
     & AdmissionOptions["group"]
-    & Pick<RaftGroup, "identity" | "levels" | "reads" | "coldWrites" | "position" | "refusal">;
+    & Pick<
+      RaftGroup,
+      "identity" | "levels" | "reads" | "coldWrites" | "position" | "refusal" | "backlog"
+    >;
   readonly connections: Connections;
   readonly renamedCommands?: RenamedCommands;
   /** The view of this node for local commands. */
@@ -160,9 +163,11 @@ export class Server {
   /** As `execute`, for a data command that needs no admission checks. */
   submit(request: ClientRequest<DataCommand>): boolean {
     const { session, argv } = request;
-    const { reads } = this.#group;
+    const { reads, coldWrites } = this.#group;
     const { share } = this.admission;
     if (session.localRunning) return false;
+    const isDeep = session.pendingLog + session.pendingReads >= BACKLOG_PIPELINE_DEPTH_MAX;
+    if (isDeep && this.#group.backlog >= BACKLOG_MAX) return false;
     this.#options.deadlines.noteActivity();
     share.seen(session);
     // A command that may block holds back all later ones, and would delay the replies to earlier
@@ -186,7 +191,7 @@ export class Server {
       return true;
     }
     if (session.pendingReads > 0 && !reads.logTried(session)) return false;
-    if (session.isLogFull || share.isTakenBy(session)) return false;
+    if (session.isLogFull || coldWrites.isFull(session) || share.isTakenBy(session)) return false;
     const refusal = this.#group.refusal(request);
     if (refusal !== undefined) return this.answers.reject(session, command, refusal);
     this.answers.begin(session, command, argv);

@@ -1,4 +1,5 @@
 import type { Clock } from "../../base/clock.ts";
+import { SESSION_LOG_BYTES_MAX } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
@@ -7,13 +8,13 @@ import type { Pending, Session } from "../clients/session.ts";
 import { loadData } from "./needed_data.ts";
 import { DISK_READ_TIMEOUT } from "../errors.ts";
 
-/** Beyond these limits, commands go to the log at once. Their entry then waits for the data. */
-const WAITING_MAX = 4096;
+/** Beyond this size of all waiting commands, further ones go to the log, and their entry waits. */
 const WAITING_BYTES_MAX = 4 * 1024 * 1024;
 
 /** The commands of one session, of which the first waits for the disk. */
 interface Waiting {
   readonly commands: Pending[];
+  bytes: number;
   readonly attempt: Attempt;
   /** When its loads began, on the monotonic clock. */
   readonly sinceMs: number;
@@ -34,11 +35,12 @@ export interface ColdWritesOptions {
  * they would delay the commands of all other clients.
  */
 export class ColdWrites {
+  /** The number of waiting commands. */
+  count = 0;
   readonly #options: ColdWritesOptions;
   readonly #waiting = new Map<Session, Waiting>();
   /** The sessions whose loads have ended. */
   readonly #loaded = new Set<Session>();
-  #count = 0;
   #bytes = 0;
 
   constructor(options: ColdWritesOptions) {
@@ -47,6 +49,11 @@ export class ColdWrites {
 
   get isEmpty(): boolean {
     return this.#waiting.size === 0;
+  }
+
+  /** Whether a session's next command must wait until the earlier ones are answered. */
+  isFull(session: Session): boolean {
+    return !this.isEmpty && (this.#waiting.get(session)?.bytes ?? 0) >= SESSION_LOG_BYTES_MAX;
   }
 
   /** Sends a command, once its data are loaded and the earlier ones of its session are sent. */
@@ -85,9 +92,8 @@ export class ColdWrites {
     const { ops, clock, send } = this.#options;
     const { session, command, bytes } = pending;
     let waiting = this.#waiting.get(session);
-    // The node's own commands keep their order across sessions, and so do those that end a wait.
+    // The node's own commands keep their order across sessions.
     const mayWait = ops.misses.isSlow && !(session instanceof InnerSession) &&
-      command.waiting === undefined && this.#count < WAITING_MAX &&
       this.#bytes + bytes <= WAITING_BYTES_MAX;
     if (!mayWait) {
       if (waiting !== undefined) this.#end(session, waiting).forEach(send);
@@ -97,18 +103,20 @@ export class ColdWrites {
     loadData(attempt, ops, pending, command);
     if (waiting === undefined) {
       if (!attempt.isWaiting) return send(pending);
-      this.#waiting.set(session, waiting = { commands: [], attempt, sinceMs: clock.monotonicMs() });
+      waiting = { commands: [], bytes: 0, attempt, sinceMs: clock.monotonicMs() };
+      this.#waiting.set(session, waiting);
     }
     waiting.commands.push(pending);
-    this.#count++;
+    waiting.bytes += bytes;
+    this.count++;
     this.#bytes += bytes;
   }
 
   /** Ends the wait of a session, and returns its commands. */
-  #end(session: Session, { commands, sinceMs }: Waiting): readonly Pending[] {
+  #end(session: Session, { commands, bytes, sinceMs }: Waiting): readonly Pending[] {
     this.#waiting.delete(session);
-    this.#count -= commands.length;
-    for (const { bytes } of commands) this.#bytes -= bytes;
+    this.count -= commands.length;
+    this.#bytes -= bytes;
     this.#options.ops.misses.waitMs.observe(this.#options.clock.monotonicMs() - sinceMs);
     return commands;
   }

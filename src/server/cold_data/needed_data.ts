@@ -47,12 +47,17 @@ function loadCommand(
   command: DataCommand,
 ): void {
   if (command.name === "idempotent") return loadData(attempt, ops, { db, argv: argv.slice(3) });
-  const keys = command.runsScript ? argv.slice(3, 3 + Number(argv[2])) : keysOf(command, argv);
+  const keys = namedKeys(command, argv);
   const elementReads = ELEMENT_READS.get(command.name);
   for (let at = 0; at < keys.length; at++) {
     if (!loadKey(attempt, ops, db, keys[at]) || elementReads === undefined) continue;
     elementReads({ ops, db, key: keys[at], argv }, (read) => run(attempt, read));
   }
+}
+
+function namedKeys(command: DataCommand, argv: readonly Bytes[]): readonly Bytes[] {
+  if (command.runsScript) return argv.slice(3, 3 + Number(argv[2]));
+  return command.name === "watch" ? argv.slice(1) : keysOf(command, argv);
 }
 
 /** Returns whether the key is in the cache now, and has pages besides. */

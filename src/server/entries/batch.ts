@@ -53,6 +53,8 @@ export interface Batch {
   readonly wallAheadMs?: number;
   /** Seeds all random numbers in the entry; unsigned 32 bits. */
   readonly seed: number;
+  /** The keys that are due are still being read from the leader's disk. Only in format 3. */
+  readonly defersExpiry?: boolean;
   readonly segments: readonly Segment[];
 }
 
@@ -61,8 +63,8 @@ export class BatchFormatError extends Error {
   override name = "BatchFormatError";
 }
 
-/** The format of entries that version 1 of the state machine does not know: its release stops. */
-const FORMAT_NEWEST = 2;
+/** A release stops at an entry of a later format, so each needs a version of the state machine. */
+const FORMAT_NEWEST = 3;
 const BATCH_HEADER_BYTES = 14;
 const WALL_BYTES = 8;
 const SEGMENT_HEADER_BYTES = 24;
@@ -114,14 +116,14 @@ export function segmentBytes(segment: EntrySegment): number {
 }
 
 /**
- * Encodes a batch: `format u8, time f64, seed u32, segments u8`, in format 2 `wallAhead f64`, then
- * the segments.
+ * Encodes a batch: `format u8, time f64, seed u32, segments u8`, from format 2 on `wallAhead f64`,
+ * then the segments. Format 3 is format 2 with `defersExpiry`.
  */
 export function encodeBatch(
   timeMs: number,
   seed: number,
   segments: readonly EntrySegment[],
-  wallAheadMs?: number,
+  { wallAheadMs, defersExpiry }: Pick<Batch, "wallAheadMs" | "defersExpiry"> = {},
 ): Uint8Array {
   if (segments.length > SEGMENTS_MAX) {
     throw new BatchFormatError(`Cannot put ${segments.length} segments into one entry`);
@@ -130,7 +132,7 @@ export function encodeBatch(
   let bytes = BATCH_HEADER_BYTES + (isFirst ? 0 : WALL_BYTES);
   for (const segment of segments) bytes += segmentBytes(segment);
   const out = new ByteWriter(bytes);
-  out.uint8(isFirst ? 1 : FORMAT_NEWEST);
+  out.uint8(isFirst ? 1 : defersExpiry ? 3 : 2);
   out.double(timeMs);
   out.uint32(seed);
   out.uint8(segments.length);
@@ -166,12 +168,12 @@ export function batchTime(data: Uint8Array): BatchTime {
 /** Decodes the batch in an entry's data; throws BatchFormatError. */
 export function decodeBatch(data: Uint8Array): Batch {
   const reader = new Reader(data);
-  const { timeMs, wallAheadMs, seed, segmentCount } = readHeader(reader);
+  const { timeMs, wallAheadMs, seed, defersExpiry, segmentCount } = readHeader(reader);
   let left = segmentCount;
   const segments: Segment[] = [];
   for (; left > 0; left--) segments.push(readSegment(reader));
   reader.end();
-  return { timeMs, wallAheadMs, seed, segments };
+  return { timeMs, wallAheadMs, seed, defersExpiry, segments };
 }
 
 function readHeader(reader: Reader): Omit<Batch, "segments"> & { readonly segmentCount: number } {
@@ -185,7 +187,7 @@ function readHeader(reader: Reader): Omit<Batch, "segments"> & { readonly segmen
   const seed = reader.uint32();
   const segmentCount = reader.uint8();
   const wallAheadMs = format === 1 ? undefined : reader.double();
-  return { timeMs, wallAheadMs, seed, segmentCount };
+  return { timeMs, wallAheadMs, seed, defersExpiry: format === 3 || undefined, segmentCount };
 }
 
 /** Decodes a single segment, as a peer sends it; throws BatchFormatError. */

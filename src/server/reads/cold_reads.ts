@@ -32,6 +32,8 @@ export interface ColdReadsOptions {
 
 /** Reads that have reached their read point, and wait for data from a slow disk. */
 export class ColdReads {
+  /** The number of waiting reads. */
+  count = 0;
   readonly #options: ColdReadsOptions;
   readonly #waiting = new Map<Session, Waiting>();
   /** The sessions whose loads have ended. */
@@ -57,6 +59,7 @@ export class ColdReads {
     const waiting = this.isEmpty ? undefined : this.#waiting.get(pending.session);
     if (waiting === undefined) return false;
     waiting.reads.push(pending);
+    this.count++;
     this.#options.loadData(waiting.attempt, pending);
     return true;
   }
@@ -79,6 +82,7 @@ export class ColdReads {
     }
     const sinceMs = this.#options.clock.monotonicMs();
     this.#waiting.set(session, { reads: [pending], attempt, first: pending, stops, sinceMs });
+    this.count++;
     return false;
   }
 
@@ -111,8 +115,9 @@ export class ColdReads {
     }
   }
 
-  #end(session: Session, { sinceMs }: Waiting): void {
+  #end(session: Session, { reads, sinceMs }: Waiting): void {
     this.#waiting.delete(session);
+    this.count -= reads.length;
     this.#options.ops.misses.waitMs.observe(this.#options.clock.monotonicMs() - sinceMs);
   }
 

@@ -15,17 +15,20 @@ const BACKLOG_MS = 5 * 60_000;
 
 /**
  * How many expired keys an entry deletes. The closer entries follow each other, the less each
- * delays its clients. `context` has the entry's time, and `ops.applied` that of the one before.
+ * delays its clients. `logTimeMs` is the entry's time, and `ops.applied` has that of the one before.
  */
-export function expiryLimit({ ops, logTimeMs, version }: DataContext, batch: Batch): number {
-  if (version < SINCE.pacedExpiry || logTimeMs - ops.nextExpiryMs() >= BACKLOG_MS) return KEYS_MAX;
-  return expiryShare(logTimeMs - ops.applied.logTimeMs, batch);
-}
-
-/** The same without a backlog, for an entry that comes `elapsedMs` after the one before. */
-export function expiryShare(elapsedMs: number, batch: Batch): number {
-  let keys = KEYS_PER_MS * elapsedMs;
-  for (const { commands } of batch.segments) keys += KEYS_PER_COMMAND * commands.length;
+export function expiryLimit(
+  { ops, logTimeMs, version }: Pick<DataContext, "ops" | "logTimeMs" | "version">,
+  { segments, defersExpiry }: Pick<Batch, "segments" | "defersExpiry">,
+): number {
+  if (version < SINCE.pacedExpiry) return KEYS_MAX;
+  const hasBacklog = logTimeMs - ops.nextExpiryMs() >= BACKLOG_MS;
+  let keys = 0;
+  for (const { commands } of segments) keys += KEYS_PER_COMMAND * commands.length;
+  // Writes must not add keys faster than they are deleted, even if they then wait for the disk.
+  if (defersExpiry) return hasBacklog ? Math.min(KEYS_MAX, keys) : 0;
+  if (hasBacklog) return KEYS_MAX;
+  keys += KEYS_PER_MS * (logTimeMs - ops.applied.logTimeMs);
   return Math.max(1, Math.min(KEYS_MAX, keys));
 }
 
@@ -40,7 +43,7 @@ export function deleteExpired(
 ): { readonly keys: number; readonly fields: number } {
   const { ops, logTimeMs } = context;
   // A source sends the deletion of its expired keys.
-  if (context.isReplica) return { keys: 0, fields: 0 };
+  if (context.isReplica || limit === 0) return { keys: 0, fields: 0 };
   let [keys, fields] = [0, 0];
   let left = limit;
   for (const { db, key } of ops.expired(logTimeMs, limit)) {

@@ -54,6 +54,8 @@ export interface WritesOptions {
   readonly advance: () => void;
   /** Whether nothing new may go into the log for now. */
   readonly isHeldBack: () => boolean;
+  /** Whether an entry with this time and these commands leaves expired keys to a later one. */
+  readonly defersExpiry: (timeMs: number, segments: readonly Segment[]) => boolean;
   /** Whether the disk has space for commands of this size that are not in the log yet. */
   readonly hasSpaceFor: (bytes: number) => boolean;
   /** Asks for another turn of the loop, in which `send` is called. */
@@ -477,8 +479,9 @@ export class Writes {
     const timeMs = time.exactNowMs();
     const wallAheadMs = isFirst ? undefined : time.offsetMs();
     const seed = prng.nextUint32();
-    const batch: Batch = { timeMs, wallAheadMs, seed, segments };
-    const proposed = raft.propose(encodeBatch(timeMs, seed, encoded, wallAheadMs), batch, inMemory);
+    const defersExpiry = this.#options.defersExpiry(timeMs, segments);
+    const batch: Batch = { timeMs, wallAheadMs, seed, defersExpiry, segments };
+    const proposed = raft.propose(encodeBatch(timeMs, seed, encoded, batch), batch, inMemory);
     if (!proposed.ok) return false;
     this.#proposedIndex = proposed.index;
     if (!isFirst && ops.applied.version < SINCE.elapsedLogTime) this.#raisingIndex = proposed.index;

@@ -34,6 +34,10 @@ test("a batch comes back as it was", () => {
   const data = encodeBatch(timeMs, 2 ** 32 - 1, segments.map(encodeSegment));
   expect(decodeBatch(data)).toEqual({ timeMs, seed: 2 ** 32 - 1, segments });
   expect(decodeBatch(encodeBatch(0, 0, []))).toEqual({ timeMs: 0, seed: 0, segments: [] });
+  for (const header of [{ wallAheadMs: 5 }, { wallAheadMs: 5, defersExpiry: true }]) {
+    const batch = decodeBatch(encodeBatch(timeMs, 1, segments, header));
+    expect(batch).toEqual({ timeMs, seed: 1, segments, ...header });
+  }
 });
 
 test("a segment comes back as it was, also from the middle of a buffer", () => {
@@ -69,8 +73,8 @@ test("bytes that are cut off, too many or of another format are refused", () => 
   }
   expect(() => decodeBatch(Buffer.concat([data, Buffer.alloc(1)]))).toThrow("1 bytes too many");
   const newer = Buffer.from(data);
-  newer[0] = 3;
-  expect(() => decodeBatch(newer)).toThrow("format 3, only up to 2");
+  newer[0] = 4;
+  expect(() => decodeBatch(newer)).toThrow("format 4, only up to 3");
   expect(() => encodeBatch(0, 0, Array(256).fill(""))).toThrow("256 segments");
 });
 

@@ -158,7 +158,7 @@ test.each([[8, [256, 256, 256, 232]], [9, [16, 4, 256, 256]]])(
     ops.setApplied({ ...ops.applied, version, logTimeMs: 999 });
     const deleted = (timeMs: number, ...segments: Segment[]) => {
       const before = machine.expiredKeys;
-      const data = encodeBatch(timeMs, 7, segments.map(encodeSegment), 0);
+      const data = encodeBatch(timeMs, 7, segments.map(encodeSegment), { wallAheadMs: 0 });
       machine.apply({ index: ops.applied.index + 1, term: 1, kind: "normal", data } as Entry);
       return machine.expiredKeys - before;
     };

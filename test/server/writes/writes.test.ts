@@ -60,6 +60,7 @@ beforeEach(() => {
     leadership: () => leadership,
     advance: () => {},
     isLogSlow: () => isLogSlow,
+    defersExpiry: () => false,
     isHeldBack: () => isHeldBack,
     hasSpaceFor: () => true,
     schedule: () => turns++,

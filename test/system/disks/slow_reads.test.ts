@@ -2,10 +2,11 @@ import { afterAll, afterEach, expect } from "bun:test";
 import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { BACKLOG_MAX } from "../../../src/constants.ts";
 import { testWhere, TURNS } from "../../machine.ts";
 import { TestCluster } from "../cluster/cluster.ts";
 import { edit } from "../damage/support.ts";
-import { cleanupAll, scratchDirectory, type Server, startBalsa, until } from "../harness.ts";
+import { cleanupAll, scratchDirectory, type Server, sleep, startBalsa, until } from "../harness.ts";
 import { type Decoded, RespClient, type RespError } from "../resp_client.ts";
 import { slowReads } from "./slow_reads.ts";
 
@@ -28,6 +29,7 @@ const COLLECTIONS = [
   ["SADD", "set", ...times(1000, element)],
   ["ZADD", "zset", ...times(1000, (at) => [`${at}`, element(at)]).flat()],
   ["RPUSH", "list", ...times(1000, element)],
+  ["RPUSH", "queue", "job", "next job"],
   ["JSON.SET", "json", "$", JSON.stringify(times(1000, element))],
   ["BF.MADD", "bloom", ...times(5000, (at) => `${at}`)],
   ["ARSET", "array", "0", ...times(1000, element)],
@@ -51,6 +53,7 @@ const READS = [
   ["VSIM", "vectors", "VALUES", "2", "1", "1", "COUNT", "1"],
   ["SCAN", "0", "COUNT", "200"],
   ["EVAL_RO", "return redis.call('GET', KEYS[1])", "1", "k360"],
+  ["WATCH", "k370", "k371"],
 ];
 
 let seed: { data: string; replies: Decoded[] } | undefined;
@@ -113,16 +116,18 @@ for (const { runtime, isMissing, title } of TURNS) {
       ["APPEND", "k410", "c"],
       ["STRLEN", "k410"],
     );
+    const pop = await send(server, ["BLPOP", "no queue", "queue", "0"]);
     const http = fetch(`http://127.0.0.1:${server.httpPort}/get/k402`);
     await untilStalled(3);
     expect(await hot.pipeline([["GET", "k2"], ["APPEND", "k2", "x"]])).toEqual([
       valueOf(2),
       2501,
     ]);
-    expect([...reads, pipeline, writes].filter(({ isAnswered }) => isAnswered)).toEqual([]);
+    expect([...reads, pipeline, writes, pop].filter(({ isAnswered }) => isAnswered)).toEqual([]);
 
     rmSync(STALL);
     expect(await writes.replies).toEqual([2501, 2501, 2502, 2502]);
+    expect(await pop.replies).toEqual([["queue", "job"]]);
     expect(await pipeline.replies).toEqual([valueOf(400), valueOf(1), "PONG", valueOf(401)]);
     expect(await (await http).json()).toEqual({ result: valueOf(402) });
     for (const [at, read] of reads.entries()) expect(await read.replies).toEqual([replies[at]]);
@@ -149,6 +154,47 @@ test("a command that waits for the disk times out, and its connection goes on", 
   rmSync(STALL);
   expect(await client.command("GET", "k400")).toBe(valueOf(400));
   expect(await server.stop()).toMatchObject({ code: 0 });
+});
+
+test("many long pipelines that wait for the disk are not all taken in", async () => {
+  const server = await startBalsa({ ...await seeded(), env, args: ["--request-timeout", "100s"] });
+  const hot = await RespClient.open(server.port);
+  await findSlow(hot);
+  writeFileSync(STALL, "");
+  const sent = [];
+  for (const command of [["STRLEN", "k400"], ["APPEND", "k401", ""], ["STRLEN", "k402"]]) {
+    for (let n = 0; n < 2; n++) sent.push(await send(server, ...times(4000, () => command)));
+  }
+  const begun = async () => {
+    const list = String(await hot.command("CLIENT", "LIST"));
+    const counts = list.matchAll(/cmd=(?:strlen|append) .*avg-pipeline-len-sum=(\d+)/g);
+    return [...counts].map(([, count]) => Number(count));
+  };
+  await until(async () => (await begun()).length === sent.length, "the pipelines");
+  expect(await hot.pipeline(times(100, () => ["APPEND", "k1", ""]))).toEqual(Array(100).fill(2500));
+  expect((await begun()).reduce((sum, count) => sum + count)).toBeLessThan(BACKLOG_MAX + 200);
+  rmSync(STALL);
+  for (const { replies } of sent) expect(await replies).toEqual(Array(4000).fill(2500));
+  await server.kill9();
+});
+
+test("keys on the disk expire without delaying a client", async () => {
+  const { data } = await seeded();
+  const first = await startBalsa({ data });
+  const writer = await RespClient.open(first.port);
+  const size = Number(await writer.command("DBSIZE"));
+  await writer.pipeline(times(300, (at) => ["EXPIRE", `k${300 + at}`, "4"]));
+  const dueMs = performance.now() + 4000;
+  await first.stop();
+  const server = await startBalsa({ data, env });
+  const hot = await RespClient.open(server.port);
+  await findSlow(hot);
+  writeFileSync(STALL, "");
+  await sleep(Math.max(0, dueMs + 200 - performance.now()));
+  expect(await hot.pipeline([["SET", "k1", "x"], ["GET", "k1"]])).toEqual(["OK", "x"]);
+  rmSync(STALL);
+  await until(async () => await hot.command("DBSIZE") === size - 300, "the expiry");
+  await server.kill9();
 });
 
 const DAMAGE = {
