@@ -26,26 +26,37 @@ export function callC(
   types: readonly CType[],
   calls: readonly (readonly number[])[],
 ): number[] {
+  const opened = openC(name, types);
+  if (opened === undefined) return [];
+  const results = calls.map((args) =>
+    opened.call(...args.map((value, at) => types[at] === "u64" ? BigInt(value) : value))
+  );
+  opened.close();
+  return results;
+}
+
+/** A function of the C library that stays loaded until `close`. */
+export interface CFunction {
+  readonly call: (...args: (number | bigint)[]) => number;
+  close(): void;
+}
+
+/** As `callC`, for a function that is called often. Undefined where that calls nothing. */
+export function openC(name: string, types: readonly CType[]): CFunction | undefined {
   const ffi = process.platform === "linux" ? findFfi() : undefined;
-  if (ffi === undefined) return [];
+  if (ffi === undefined) return undefined;
   const signature = RUNTIME_NAME === "bun"
     ? { args: types, returns: "i32" }
     : { parameters: types, result: "i32" };
   for (const path of C_LIBRARIES) {
     try {
       const library = ffi.dlopen(path, { [name]: signature });
-      const results = calls.map((args) =>
-        library.symbols[name](
-          ...args.map((value, at) => types[at] === "u64" ? BigInt(value) : value),
-        )
-      );
-      library.close();
-      return results;
+      return { call: library.symbols[name], close: () => library.close() };
     } catch {
       // The library has another name, or no such function.
     }
   }
-  return [];
+  return undefined;
 }
 
 /** The address of memory, for `callC`. 0 where that calls nothing. */

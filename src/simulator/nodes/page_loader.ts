@@ -2,6 +2,8 @@ import { Prng } from "../../base/prng.ts";
 import type { PageLoader, Seek } from "../../storage/misses/types.ts";
 import type { Process } from "../process.ts";
 
+/** The share of loads that the file cache serves. */
+const CACHED_SHARE = 0.25;
 /** Seeds take turns in runs of this length: the second has slow reads. */
 const SEEDS_IN_TURN = 256;
 /** With slow reads, the cache is so small that many lookups miss. */
@@ -46,8 +48,9 @@ export class SimPageLoader implements PageLoader {
     this.#isSlow ||= this.#random.next() < SLOWS_SHARE;
   }
 
-  load(_seek: Seek, _isUrgent: boolean, done: () => void): void {
+  load(_seek: Seek, _isUrgent: boolean, done: () => void): boolean {
     const random = this.#random;
+    if (random.next() < CACHED_SHARE) return true;
     const msMax = random.next() < HANG_SHARE ? HANG_MS_MAX : LOAD_MS_MAX;
     this.#loads++;
     this.#onLoad();
@@ -56,6 +59,7 @@ export class SimPageLoader implements PageLoader {
       if (--this.#loads === 0) this.#stopped?.resolve();
       done();
     });
+    return false;
   }
 
   tick(): void {}

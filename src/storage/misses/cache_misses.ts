@@ -18,7 +18,7 @@ export const NOT_LOADED: Error = new Error("The data are not in memory");
 export class CacheMisses {
   /** How long clients have waited for loads, in milliseconds. */
   readonly waitMs: Histogram = new Histogram(TIME_BOUNDS_MS);
-  /** The number of loads so far. */
+  /** The number of loads so far that have waited for the disk. */
   loads = 0;
   /** The attempt whose reads are running. */
   current: Attempt | undefined;
@@ -52,17 +52,20 @@ export class CacheMisses {
     return result;
   }
 
-  /** Starts a load, or joins the one with this id. */
-  start(id: string, seek: Seek, isUrgent: boolean, done: () => void): void {
+  /** Starts a load, or joins the one with this id. Returns false if none is needed. */
+  start(id: string, seek: Seek, isUrgent: boolean, done: () => void): boolean {
     const waiting = this.#loading.get(id);
-    if (waiting !== undefined) return void waiting.push(done);
+    waiting?.push(done);
+    if (waiting !== undefined) return true;
     const callbacks = [done];
-    this.#loading.set(id, callbacks);
-    this.loads++;
-    this.#loader!.load(seek, isUrgent, () => {
+    const isLoaded = this.#loader!.load(seek, isUrgent, () => {
       this.#loading.delete(id);
       for (const callback of callbacks) callback();
     });
+    if (isLoaded) return false;
+    this.#loading.set(id, callbacks);
+    this.loads++;
+    return true;
   }
 
   tick(nowMs: number): void {
@@ -134,16 +137,17 @@ export class Attempt {
     const loads = this.#loads ??= new Map();
     const isLoaded = loads.get(id);
     if (isLoaded !== undefined || this.isFull) return isLoaded === true;
-    loads.set(id, false);
-    this.#started++;
-    this.#left++;
-    this.#misses.start(id, seek, this.#isUrgent, () => {
+    const isStarted = this.#misses.start(id, seek, this.#isUrgent, () => {
       loads.set(id, true);
       if (--this.#left > 0) return;
       this.#started = 0;
       this.rounds++;
       this.#onLoaded?.();
     });
+    loads.set(id, !isStarted);
+    if (!isStarted) return true;
+    this.#started++;
+    this.#left++;
     return false;
   }
 

@@ -37,16 +37,16 @@ export class FileLoader implements PageLoader {
     this.#pace.blocked(performance.now() - begun, rows);
   }
 
-  load(seek: Seek, isUrgent: boolean, done: () => void): void {
-    this.#loads++;
+  load(seek: Seek, isUrgent: boolean, done: () => void): boolean {
+    this.#pace.loaded();
     const ended = () => {
-      this.#pace.loaded();
       if (--this.#loads === 0) this.#stopped?.resolve();
       done();
     };
     const trees = this.#refreshed();
-    if (trees === undefined) queueMicrotask(ended);
-    else walk(trees, seek, isUrgent, ended);
+    if (trees === undefined || walk(trees, seek, isUrgent, ended)) return true;
+    this.#loads++;
+    return false;
   }
 
   /** Undefined if the files cannot be read: the statement will block, and report an error. */

@@ -1,5 +1,5 @@
 import { closeSync, openSync, read } from "node:fs";
-import { FILE_READS_MAX, SHARES_DESCRIPTORS } from "../../runtime/file_reads.ts";
+import { CachedReads, FILE_READS_MAX, SHARES_DESCRIPTORS } from "../../runtime/file_reads.ts";
 import { BtreePage } from "./btree_page.ts";
 import { WalIndex } from "./wal_index.ts";
 
@@ -26,6 +26,7 @@ export type OnPage = (page: BtreePage) => void;
 export class FilePages {
   readonly #path: string;
   readonly #pageBytes: number;
+  readonly #cached: CachedReads;
   readonly #open: number[] = [];
   /** The descriptors of each file, which reads use in turn. */
   readonly #database: number[] = [];
@@ -44,6 +45,7 @@ export class FilePages {
   constructor(path: string, pageBytes: number) {
     this.#path = path;
     this.#pageBytes = pageBytes;
+    this.#cached = new CachedReads(pageBytes);
   }
 
   /** Call it before a series of reads that must see the last commit. */
@@ -64,6 +66,21 @@ export class FilePages {
     if (kept === undefined || this.#nowMs - kept.usedMs > USED_MS_MAX) return undefined;
     kept.usedMs = this.#nowMs;
     return kept.page;
+  }
+
+  /** A page that the file cache has. Pass it to `keep` or `release`. */
+  cached(number: number): BtreePage | undefined {
+    const frame = this.#index!.frameOf(number);
+    let bytes: Uint8Array | undefined;
+    try {
+      bytes = this.#cached.read(this.#descriptor(frame, 0), this.#position(number, frame));
+    } catch {
+      // The file cannot be opened.
+    }
+    if (bytes === undefined) return undefined;
+    const page = this.#newPage();
+    page.bytes.set(bytes);
+    return page;
   }
 
   /** Reads a page, and calls `onPage` in a later turn. Pass the page to `keep` or `release` then. */
@@ -88,6 +105,7 @@ export class FilePages {
   /** No read may be in progress. */
   close(): void {
     for (const fd of this.#open.splice(0)) closeSync(fd);
+    this.#cached.close();
   }
 
   #mayBegin(isUrgent: boolean): boolean {
@@ -97,19 +115,15 @@ export class FilePages {
   }
 
   #begin(number: number, isUrgent: boolean, onPage: OnPage): void {
-    const page = this.#free.pop() ?? new BtreePage(this.#pageBytes);
+    const page = this.#newPage();
     const { bytes } = page;
     const frame = this.#index!.frameOf(number);
-    const position = frame === 0
-      ? (number - 1) * bytes.length
-      : WAL_HEADER_BYTES + frame * FRAME_HEADER_BYTES + (frame - 1) * bytes.length;
-    const descriptors = frame === 0 ? this.#database : this.#wal;
+    const position = this.#position(number, frame);
     if (isUrgent) this.#urgentReads++;
     else this.#backgroundReads++;
     try {
       const at = SHARES_DESCRIPTORS ? 0 : this.#turn = (this.#turn + 1) % FILE_READS_MAX;
-      const fd = descriptors[at] ??= this.#openFile(frame === 0 ? "" : "-wal");
-      read(fd, bytes, 0, bytes.length, position, (error, count) => {
+      read(this.#descriptor(frame, at), bytes, 0, bytes.length, position, (error, count) => {
         this.#ended(page, !error && count === bytes.length, isUrgent, onPage);
       });
     } catch {
@@ -132,6 +146,21 @@ export class FilePages {
       const [number, onPage] = queue.shift()!;
       this.#begin(number, isUrgent, onPage);
     }
+  }
+
+  #newPage(): BtreePage {
+    return this.#free.pop() ?? new BtreePage(this.#pageBytes);
+  }
+
+  /** `frame`: that of the page in the -wal file, or 0. */
+  #position(number: number, frame: number): number {
+    if (frame === 0) return (number - 1) * this.#pageBytes;
+    return WAL_HEADER_BYTES + frame * FRAME_HEADER_BYTES + (frame - 1) * this.#pageBytes;
+  }
+
+  #descriptor(frame: number, at: number): number {
+    const descriptors = frame === 0 ? this.#database : this.#wal;
+    return descriptors[at] ??= this.#openFile(frame === 0 ? "" : "-wal");
   }
 
   #openFile(suffix: string): number {

@@ -40,7 +40,7 @@ export class ReadPace {
     this.#beginPeriod();
   }
 
-  /** A load has ended. Its duration says little, as it includes the delay of the loop. */
+  /** Counts a load. Its duration says little, as it includes the delay of the loop. */
   loaded(): void {
     this.#loads++;
   }

@@ -1,5 +1,5 @@
 import type { BtreePage, Column } from "./btree_page.ts";
-import type { FilePages } from "./file_pages.ts";
+import type { FilePages, OnPage } from "./file_pages.ts";
 import type { Seek, SeekValue } from "./types.ts";
 
 /** SQLite's own limit. A page that changes while it is read could lead in a circle. */
@@ -8,12 +8,14 @@ const DEPTH_MAX = 20;
 const LEAVES_AHEAD_MAX = 32;
 /** More than the overflow pages of the longest value in a row. */
 const OVERFLOW_PAGES_MAX = 1024;
+/** The pages that a load takes from the file cache on the loop. Each also deepens the stack. */
+const CACHED_PAGES_MAX = 32;
 /** Columns of `keys`: see ../flush/schema.ts. */
 const [SLOT, KEY, DUE_AT_MS] = [1, 2, 7];
 
 /** An open state.db: its pages, and the first page of each table and index. */
 export interface Trees {
-  readonly pages: Pick<FilePages, "known" | "read" | "keep" | "release">;
+  readonly pages: Pick<FilePages, "known" | "cached" | "read" | "keep" | "release">;
   readonly roots: ReadonlyMap<string, number>;
 }
 
@@ -23,6 +25,8 @@ interface Load extends Trees {
   readonly done: () => void;
   /** The walks and reads that have not ended. */
   left: number;
+  /** The pages that it may still take from the file cache. */
+  cachedLeft: number;
 }
 
 /** An inner page on the way to the present leaf. */
@@ -36,18 +40,26 @@ interface Level {
 }
 
 /**
- * Reads the pages that SQLite will read for a seek, and then calls `done` in a later turn. It ends
- * early at a page that makes no sense: the statement itself will read that, and report any damage.
+ * Reads the pages that SQLite will read for a seek. Returns true if the file cache has them all, or
+ * else calls `done` in a later turn. It ends early at a page that makes no sense: the statement
+ * itself will read that, and report any damage.
  */
 export function walk(
   { pages, roots }: Trees,
   seek: Seek,
   isUrgent: boolean,
   done: () => void,
-): void {
-  const load = { pages, roots, isUrgent, done, left: 1 };
+): boolean {
+  const load = { pages, roots, isUrgent, done, left: 1, cachedLeft: CACHED_PAGES_MAX };
   new TreeWalk(load, seek, true).begin();
-  if (--load.left === 0) queueMicrotask(done);
+  return --load.left === 0;
+}
+
+/** Calls `onPage` at once if the file cache has the page. */
+function read(load: Load, number: number, onPage: OnPage): void {
+  const page = load.cachedLeft-- > 0 ? load.pages.cached(number) : undefined;
+  if (page === undefined) load.pages.read(number, load.isUrgent, onPage);
+  else onPage(page);
 }
 
 /** It uses callbacks, as promises would double the garbage of a request. */
@@ -80,11 +92,10 @@ class TreeWalk {
   }
 
   #descend(number: number): void {
-    const { pages, isUrgent } = this.#load;
-    const page = pages.known(number);
+    const page = this.#load.pages.known(number);
     if (page !== undefined) return this.#enter(page);
     this.#number = number;
-    pages.read(number, isUrgent, this.#onPage);
+    read(this.#load, number, this.#onPage);
   }
 
   readonly #onPage = (page: BtreePage): void => {
@@ -186,7 +197,7 @@ class TreeWalk {
   #readChain(number: number, count: number): void {
     const load = this.#load;
     load.left++;
-    load.pages.read(number, load.isUrgent, (page) => {
+    read(load, number, (page) => {
       if (count > 1 && page.next !== 0) this.#readChain(page.next, count - 1);
       load.pages.release(page);
       if (--load.left === 0) load.done();

@@ -21,8 +21,11 @@ export interface PageLoader {
   /** Measures a read on the loop: pass the result of `beginRead` to `endRead`. */
   beginRead(): number;
   endRead(begun: number, rows: number): void;
-  /** Calls `done` in a later turn, also after a failure. Urgent loads come before all others. */
-  load(seek: Seek, isUrgent: boolean, done: () => void): void;
+  /**
+   * Returns true if there is nothing to wait for. Otherwise it calls `done` in a later turn, also
+   * after a failure. Urgent loads come before all others.
+   */
+  load(seek: Seek, isUrgent: boolean, done: () => void): boolean;
   /** Call it about once a second, with a monotonic time. */
   tick(nowMs: number): void;
   /** Resolves when no load is in progress. `isSlow` is false from now until `close`. */

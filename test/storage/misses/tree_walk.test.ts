@@ -6,6 +6,7 @@ import { uncopiedFrames } from "../../../src/storage/flush/checkpoint.ts";
 import { StateTables } from "../../../src/storage/flush/tables.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { CacheMisses } from "../../../src/storage/misses/cache_misses.ts";
+import type { BtreePage } from "../../../src/storage/misses/btree_page.ts";
 import { FilePages } from "../../../src/storage/misses/file_pages.ts";
 import { type Trees, walk } from "../../../src/storage/misses/tree_walk.ts";
 import type { Seek } from "../../../src/storage/misses/types.ts";
@@ -60,20 +61,28 @@ afterAll(async () => {
 /** The pages that a walk reads, by their number. `change` gets each before the walk does. */
 async function walked(seek: Seek, change = (_bytes: Uint8Array) => {}) {
   const loaded = new Map<number, Uint8Array>();
+  const observe = (number: number, page: BtreePage) => {
+    change(page.bytes);
+    loaded.set(number, page.bytes.slice());
+    return page;
+  };
   const observed: Trees["pages"] = {
+    // The file cache lacks every third page.
+    cached(number) {
+      const page = number % 3 === 0 ? undefined : pages.cached(number);
+      return page && observe(number, page);
+    },
     known: (number) => pages.known(number),
     keep: (number, page) => pages.keep(number, page),
     release: (page) => pages.release(page),
     read: (number, isUrgent, onPage) =>
-      pages.read(number, isUrgent, (page) => {
-        change(page.bytes);
-        loaded.set(number, page.bytes.slice());
-        onPage(page);
-      }),
+      pages.read(number, isUrgent, (page) => onPage(observe(number, page))),
   };
   pages.refresh(0);
   pages.forget();
-  await new Promise<void>((done) => walk({ pages: observed, roots }, seek, !seek.isDeletion, done));
+  await new Promise<void>((done) => {
+    if (walk({ pages: observed, roots }, seek, !seek.isDeletion, done)) done();
+  });
   return loaded;
 }
 

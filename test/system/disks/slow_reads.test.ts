@@ -172,7 +172,8 @@ test("many long pipelines that wait for the disk are not all taken in", async ()
   };
   await until(async () => (await begun()).length === sent.length, "the pipelines");
   expect(await hot.pipeline(times(100, () => ["APPEND", "k1", ""]))).toEqual(Array(100).fill(2500));
-  expect((await begun()).reduce((sum, count) => sum + count)).toBeLessThan(BACKLOG_MAX + 200);
+  const total = (await begun()).reduce((sum, count) => sum + count);
+  expect(total).toBeLessThan(BACKLOG_MAX + 200);
   rmSync(STALL);
   for (const { replies } of sent) expect(await replies).toEqual(Array(4000).fill(2500));
   await server.kill9();
