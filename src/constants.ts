@@ -120,9 +120,6 @@ export const REPLY_STRING_BYTES = 56;
 export const INPUT_HIGH_WATER_BYTES = 256 * 1024;
 /** The most unanswered requests of one connection; then reading from it pauses. */
 export const PIPELINE_DEPTH_MAX = 4096;
-/** While so many commands of a node wait for the log or the disk, the depth below applies instead. */
-export const BACKLOG_MAX = 8192;
-export const BACKLOG_PIPELINE_DEPTH_MAX = 16;
 
 // --- replies remembered by idempotency key -----------------------------------------------------
 /** Memory for remembered replies. When it is full, new keys are refused until some expire. */

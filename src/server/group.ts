@@ -334,11 +334,6 @@ export class RaftGroup {
     return this.writes.refusal(request, this.memoryBudget.bytes);
   }
 
-  /** The number of this node's commands that wait for the log or for the disk. */
-  get backlog(): number {
-    return this.writes.outbox.length + this.coldWrites.count + this.reads.coldCount;
-  }
-
   /** Whether entries of the log from before the start wait for their data from the disk. */
   get isReplaying(): boolean {
     return this.coldEntries.isPaused && this.ops.applied.index < this.#slices.replayedIndex;

@@ -4,12 +4,13 @@ import type { DataCommand, RunnableCommand } from "../commands/command.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import { type RenamedCommands, withOriginalName } from "../commands/renamed.ts";
 import { resolve, unknownCommand } from "../commands/table.ts";
-import { BACKLOG_MAX, BACKLOG_PIPELINE_DEPTH_MAX, PIPELINE_DEPTH_MAX } from "../constants.ts";
+import { PIPELINE_DEPTH_MAX } from "../constants.ts";
 import { isReplica } from "../raft/membership.ts";
 import { ErrorReply, type Reply } from "../resp/reply.ts";
 import { SINCE } from "../state_versions.ts";
 import { damageOf } from "../storage/errors.ts";
 import { Admission, type AdmissionOptions } from "./admission/admission.ts";
+import { Backlog } from "./admission/backlog.ts";
 import { InnerSession, type Submit } from "./clients/inner_session.ts";
 import { makePending, type Pending, type Session } from "./clients/session.ts";
 import type { Watchers } from "./clients/watches.ts";
@@ -26,10 +27,7 @@ import { type ClientRequest, requestOf, withArguments } from "./clients/request.
 export interface ServerOptions extends Omit<AdmissionOptions, "dispatch"> {
   readonly group:
     & AdmissionOptions["group"]
-    & Pick<
-      RaftGroup,
-      "identity" | "levels" | "reads" | "coldWrites" | "position" | "refusal" | "backlog"
-    >;
+    & Pick<RaftGroup, "identity" | "levels" | "reads" | "coldWrites" | "position" | "refusal">;
   readonly connections: Connections;
   readonly renamedCommands?: RenamedCommands;
   /** The view of this node for local commands. */
@@ -54,6 +52,7 @@ export class Server {
   readonly #options: ServerOptions;
   readonly #connections: Connections;
   readonly #group: ServerOptions["group"];
+  readonly #backlog = new Backlog();
 
   constructor(options: ServerOptions) {
     const { connections } = this.#options = options;
@@ -165,9 +164,7 @@ export class Server {
     const { session, argv } = request;
     const { reads, coldWrites } = this.#group;
     const { share } = this.admission;
-    if (session.localRunning) return false;
-    const isDeep = session.pendingLog + session.pendingReads >= BACKLOG_PIPELINE_DEPTH_MAX;
-    if (isDeep && this.#group.backlog >= BACKLOG_MAX) return false;
+    if (session.localRunning || this.#backlog.holdsBack(session)) return false;
     this.#options.deadlines.noteActivity();
     share.seen(session);
     // A command that may block holds back all later ones, and would delay the replies to earlier

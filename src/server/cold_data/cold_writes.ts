@@ -35,8 +35,6 @@ export interface ColdWritesOptions {
  * they would delay the commands of all other clients.
  */
 export class ColdWrites {
-  /** The number of waiting commands. */
-  count = 0;
   readonly #options: ColdWritesOptions;
   readonly #waiting = new Map<Session, Waiting>();
   /** The sessions whose loads have ended. */
@@ -108,14 +106,12 @@ export class ColdWrites {
     }
     waiting.commands.push(pending);
     waiting.bytes += bytes;
-    this.count++;
     this.#bytes += bytes;
   }
 
   /** Ends the wait of a session, and returns its commands. */
   #end(session: Session, { commands, bytes, sinceMs }: Waiting): readonly Pending[] {
     this.#waiting.delete(session);
-    this.count -= commands.length;
     this.#bytes -= bytes;
     this.#options.ops.misses.waitMs.observe(this.#options.clock.monotonicMs() - sinceMs);
     return commands;

@@ -32,8 +32,6 @@ export interface ColdReadsOptions {
 
 /** Reads that have reached their read point, and wait for data from a slow disk. */
 export class ColdReads {
-  /** The number of waiting reads. */
-  count = 0;
   readonly #options: ColdReadsOptions;
   readonly #waiting = new Map<Session, Waiting>();
   /** The sessions whose loads have ended. */
@@ -59,7 +57,6 @@ export class ColdReads {
     const waiting = this.isEmpty ? undefined : this.#waiting.get(pending.session);
     if (waiting === undefined) return false;
     waiting.reads.push(pending);
-    this.count++;
     this.#options.loadData(waiting.attempt, pending);
     return true;
   }
@@ -82,7 +79,6 @@ export class ColdReads {
     }
     const sinceMs = this.#options.clock.monotonicMs();
     this.#waiting.set(session, { reads: [pending], attempt, first: pending, stops, sinceMs });
-    this.count++;
     return false;
   }
 
@@ -115,9 +111,8 @@ export class ColdReads {
     }
   }
 
-  #end(session: Session, { reads, sinceMs }: Waiting): void {
+  #end(session: Session, { sinceMs }: Waiting): void {
     this.#waiting.delete(session);
-    this.count -= reads.length;
     this.#options.ops.misses.waitMs.observe(this.#options.clock.monotonicMs() - sinceMs);
   }
 

@@ -157,11 +157,6 @@ export class Reads {
       this.#waitingReads.isEmpty && this.#cold.isEmpty;
   }
 
-  /** The number of reads that wait for the disk. */
-  get coldCount(): number {
-    return this.#cold.count;
-  }
-
   add(pending: Pending): void {
     if (ageMaxMs(pending.session.consistency) !== undefined) {
       pending.deadlineMs = Math.min(pending.deadlineMs, pending.startMs + STALE_WAIT_MS);

@@ -1,0 +1,26 @@
+import type { Session } from "../clients/session.ts";
+
+/** A session may always have so many commands in progress. Beyond that, they are admitted by steps. */
+const STEP = 16;
+/** The commands of all longer pipelines together. Each takes about a kilobyte. */
+export const BACKLOG_MAX = 8192;
+
+/** Bounds the commands in progress on a node whose log or disk does not keep up with its clients. */
+export class Backlog {
+  /** The sessions that had a long pipeline at the last check. */
+  readonly #long = new Set<Session>();
+
+  /** Whether a session's next command must wait until its earlier ones are answered. */
+  holdsBack(session: Session): boolean {
+    const own = session.pendingLog + session.pendingReads;
+    if (own === 0 || own % STEP !== 0) return false;
+    let total = 0;
+    for (const each of this.#long.add(session)) {
+      // A client that does not read its replies holds up only itself.
+      const count = each.pendingLog + each.pendingReads - each.deferredReads.length;
+      if (count < STEP) this.#long.delete(each);
+      else if ((total += count) >= BACKLOG_MAX) return true;
+    }
+    return false;
+  }
+}
