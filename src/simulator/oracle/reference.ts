@@ -135,15 +135,13 @@ export class Reference {
       this.#keepPieces(memberIds(decodeConfiguration(entry.data)));
     }
     if (entry.kind !== "normal") return;
-    const { timeMs, wallAheadMs, segments } = decodeBatch(entry.data);
+    const { timeMs, wallAheadMs, defersExpiry, segments } = decodeBatch(entry.data);
     if (!this.#isSecond || wallAheadMs !== undefined) {
       this.#logTimeMs = Math.max(this.#logTimeMs, Math.floor(timeMs));
     }
     // The entry that raises the version is the first of its format.
     this.#isSecond ||= wallAheadMs !== undefined;
-    for (const [key, atMs] of this.#expiring) {
-      if (atMs <= this.#logTimeMs) this.#put(key, undefined);
-    }
+    if (!defersExpiry) { for (const key of this.#expiring.keys()) this.#expire(key); }
     for (const { node, incarnation, firstSequence, commands } of segments) {
       let seen = this.#seen.get(node);
       if (seen !== undefined && incarnation < seen.incarnation) continue;
@@ -490,7 +488,13 @@ export class Reference {
     return old === undefined ? "nil" : `$${old}`;
   }
 
+  #expire(key: string): void {
+    if ((this.#expiring.get(key) ?? NO_EXPIRY) <= this.#logTimeMs) this.#put(key, undefined);
+  }
+
+  /** In an entry that defers the expiry, a command deletes the expired keys that it meets. */
   #get(key: string): Bytes | undefined {
+    this.#expire(key);
     const versions = this.#versions.get(key);
     return versions?.[versions.length - 1].value;
   }
