@@ -233,7 +233,8 @@ export class RaftGroup {
 
   /** Whether this node can serve writes now, and if not, why. */
   readiness(): Readiness {
-    return readinessOf(this, this.#stopping);
+    const { hasPendingSettings } = this.#leaderWork;
+    return readinessOf(this, { isStopping: this.#stopping, hasPendingSettings });
   }
 
   /** The log position of the command that was applied last, also while its reply is given. */

@@ -64,6 +64,10 @@ export class LeaderWork {
     return true;
   }
 
+  get hasPendingSettings(): boolean {
+    return this.#settings.isPending;
+  }
+
   get evictionMs(): number {
     return this.#evictor.workedMs;
   }

@@ -20,18 +20,27 @@ export interface LeaderSettingsOptions extends Pick<StateVersionsOptions, "write
 export class LeaderSettings {
   readonly #options: LeaderSettingsOptions;
   #due: (readonly [since: number, name: Bytes, value: Bytes])[] = [];
+  /** The number of databases that this leader was started with. 0 on other nodes. */
+  #databases = 0;
 
   constructor(options: LeaderSettingsOptions) {
     this.#options = options;
   }
 
+  /** Whether SELECT still refuses databases that this leader is about to add. */
+  get isPending(): boolean {
+    const { settings, versions } = this.#options;
+    return this.#databases > settings.databaseCount && versions.upcoming >= SINCE.tenants;
+  }
+
   roleChanged(isLeader: boolean): void {
     const { config, settings, renamedCommands } = this.#options;
     this.#due = [];
+    this.#databases = isLeader ? config.number("databases") : 0;
     if (!isLeader) return;
-    const [databases, renamed] = [config.number("databases"), renamedText(renamedCommands)];
-    if (databases > settings.databaseCount) {
-      this.#due.push([SINCE.tenants, DATABASES_IN_EFFECT, String(databases)]);
+    const renamed = renamedText(renamedCommands);
+    if (this.#databases > settings.databaseCount) {
+      this.#due.push([SINCE.tenants, DATABASES_IN_EFFECT, String(this.#databases)]);
     }
     if (renamed !== "" || settings.find(RENAMED_IN_EFFECT)) {
       this.#due.push([SINCE.renamedCommands, RENAMED_IN_EFFECT, renamed]);

@@ -15,6 +15,13 @@ interface Sources {
   readonly disk: Pick<DiskSpace, "isFull" | "takesData">;
 }
 
+interface Phase {
+  readonly isStopping: boolean;
+  /** Whether settings of this node's start are in the log, but not yet applied. */
+  readonly hasPendingSettings: boolean;
+}
+
+const APPLYING = "applying the log";
 const NO_SPACE = "disk full";
 const AWAITS_VOTERS = "no leader: waiting for a voter that may have the last memory writes";
 
@@ -23,16 +30,17 @@ export function hasStarted({ ready, reason }: Readiness): boolean {
   return ready || reason === NO_SPACE;
 }
 
-export function readinessOf(group: Sources, isStopping: boolean): Readiness {
-  const reason = obstacle(group, isStopping);
+export function readinessOf(group: Sources, phase: Phase): Readiness {
+  const reason = obstacle(group, phase);
   return { ready: reason === "", reason };
 }
 
-function obstacle(group: Sources, isStopping: boolean): string {
+function obstacle(group: Sources, { isStopping, hasPendingSettings }: Phase): string {
   if (isStopping) return "stopping";
   const { applied, awaitsVoters } = group.raft.status();
   if (group.leadership.leader === 0) return awaitsVoters ? AWAITS_VOTERS : "no leader";
   // Under load, a healthy node is often behind its commit index for a moment.
-  if (applied === 0) return "applying the log";
-  return group.disk.isFull || !group.disk.takesData ? NO_SPACE : "";
+  if (applied === 0) return APPLYING;
+  if (group.disk.isFull || !group.disk.takesData) return NO_SPACE;
+  return hasPendingSettings ? APPLYING : "";
 }
