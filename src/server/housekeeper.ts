@@ -57,8 +57,8 @@ export class Housekeeper {
   #economyCheckedMs = 0;
   /** The time of the last check for idleness, and the uses of keys until then. */
   #lastCheck = { ms: 0, uses: 0 };
-  /** The uses of keys until the last step, and when a step last saw new ones. */
-  #steppedUses = 0;
+  /** The uses of keys until the last step or check, and when there last were new ones. */
+  #seenUses = 0;
   #usedMs = -Infinity;
   /** The number of consecutive quiet periods. A node that has just started has garbage. */
   #quietPeriods = RELEASE_AFTER_PERIODS - 1;
@@ -76,10 +76,11 @@ export class Housekeeper {
 
   /** Starts the work that is due. Returns the next deadline. */
   tick(nowMs: number): number {
-    const { storage: { ops }, users } = this.#options;
+    const { storage: { ops, scans }, users } = this.#options;
     ops.setClock(nowMs);
     if (nowMs - this.#purgeCheckedMs >= PURGE_CHECK_MS) {
       this.#purgeCheckedMs = nowMs;
+      scans.setPace(this.#isGentle(nowMs));
       this.#keepSpace(nowMs).catch((error) => {
         if (this.#stopped) return;
         if (!isDiskFull(error)) return this.#options.fatal(error);
@@ -139,7 +140,7 @@ export class Housekeeper {
     try {
       const { budgetMs, pauseMs } = PACES[this.#pace(startMs)];
       const more = ops.flushStep(budgetMs);
-      this.#steppedUses = this.#uses;
+      this.#seenUses = this.#uses;
       this.workedMs += clock.monotonicMs() - startMs;
       if (ops.retry.isStuck !== this.#isDiskFull) {
         this.#isDiskFull = ops.retry.isStuck;
@@ -159,11 +160,16 @@ export class Housekeeper {
   }
 
   #pace(nowMs: number): keyof typeof PACES {
-    const { storage: { ops: { unwritten } }, users } = this.#options;
+    const { unwritten } = this.#options.storage.ops;
     if (unwritten.isMuch) return "backlog";
-    if (this.#uses !== this.#steppedUses) this.#usedMs = nowMs;
-    const isPressing = unwritten.isPilingUp || users.diskState() !== "ample";
-    return isPressing || nowMs - this.#usedMs >= ACTIVE_MS ? "brisk" : "gentle";
+    return this.#isGentle(nowMs) && !unwritten.isPilingUp ? "gentle" : "brisk";
+  }
+
+  /** Whether clients use keys, and the disk has the space for work that takes longer. */
+  #isGentle(nowMs: number): boolean {
+    if (this.#uses !== this.#seenUses) this.#usedMs = nowMs;
+    this.#seenUses = this.#uses;
+    return nowMs - this.#usedMs < ACTIVE_MS && this.#options.users.diskState() === "ample";
   }
 
   async #keepSpace(nowMs: number): Promise<void> {

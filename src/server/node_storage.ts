@@ -272,7 +272,7 @@ function assemble(
   const { disk, clock, logger, loader } = outside;
   const { log, ops, snapshots, faults } = open;
   const task = { statePath, driver: driver.name };
-  const scans = new StateScans({ ops, clock, task, run: outside.scanState });
+  const scans = new StateScans({ ops, log, clock, task, run: outside.scanState });
   const rdb = new RdbFiles({
     ops,
     clock,

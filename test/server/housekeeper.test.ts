@@ -23,9 +23,15 @@ test("memory is released once nobody has used keys for some time, and after a st
     timers.push(run);
     return { cancel: () => {} };
   };
+  const paces = new Map<number, boolean>();
   const log = { endBytes: 0 };
   const housekeeper = new Housekeeper({
-    storage: { ops, log, metadata: { search: new SearchCatalog() } },
+    storage: {
+      ops,
+      log,
+      scans: { setPace: (has) => paces.set(nowMs, has) },
+      metadata: { search: new SearchCatalog() },
+    },
     clock: { ...SYSTEM_CLOCK, after },
     purger: { run: () => Promise.resolve(), isTidy: true },
     users: { diskState: () => "ample" },
@@ -47,6 +53,8 @@ test("memory is released once nobody has used keys for some time, and after a st
   });
   run(120_000);
   expect(givenBack).toEqual([5000, 100_000]);
+  // Scans yield only while keys are used.
+  expect([9000, 30_000, 70_000].map((ms) => paces.get(ms))).toEqual([false, true, false]);
   for (let i = 0; i < 100; i++) expect(ops.getBinary(0, `k${i}`)).toBe("59000");
   // A few uses, as those of a program that watches the node, keep nothing awake.
   run(180_000, () => void ops.find(0, "k1"));

@@ -4,9 +4,18 @@ import type { ScanResult } from "./scan.ts";
 import { ScanControl, type ScanTask } from "./task.ts";
 
 const POLL_MS = 5;
+/** A scan keeps the -wal file and often the log from being reused, so writes end its pauses. */
+export const YIELDING_LOG_BYTES: number = 32 * 1024 * 1024;
+
+interface RunningScan {
+  readonly ended: Promise<unknown>;
+  /** The end of the log at its start. */
+  readonly logBytes: number;
+}
 
 export interface StateScansOptions {
   readonly ops: Pick<SqlRedisOperations, "applied" | "durable" | "flusher" | "flushAndHold">;
+  readonly log: { readonly endBytes: number };
   readonly clock: Clock;
   readonly task: Pick<ScanTask, "statePath" | "driver">;
   readonly run: (task: ScanTask) => Promise<ScanResult>;
@@ -15,7 +24,7 @@ export interface StateScansOptions {
 /** Verifies the state.db of a running node on other threads. Damage rejects with its error. */
 export class StateScans {
   readonly #options: StateScansOptions;
-  readonly #running = new Map<ScanControl, Promise<unknown>>();
+  readonly #running = new Map<ScanControl, RunningScan>();
 
   constructor(options: StateScansOptions) {
     this.#options = options;
@@ -34,10 +43,17 @@ export class StateScans {
     return this.#track(control, this.#digest(control, bytesPerSecond, release).finally(release));
   }
 
+  /** Makes the running scans yield to active clients, until their writes pile up. */
+  setPace(hasClients: boolean): void {
+    for (const [control, { logBytes }] of this.#running) {
+      control.yields = hasClients && this.#options.log.endBytes - logBytes < YIELDING_LOG_BYTES;
+    }
+  }
+
   /** Ends all scans, before state.db is closed or replaced. */
   async stop(): Promise<void> {
     for (const control of this.#running.keys()) control.stop();
-    await Promise.allSettled(this.#running.values());
+    await Promise.allSettled([...this.#running.values()].map(({ ended }) => ended));
   }
 
   async #digest(
@@ -59,7 +75,7 @@ export class StateScans {
   }
 
   #track<T>(control: ScanControl, scan: Promise<T>): Promise<T> {
-    this.#running.set(control, scan);
+    this.#running.set(control, { ended: scan, logBytes: this.#options.log.endBytes });
     return scan.finally(() => this.#running.delete(control));
   }
 }

@@ -21,15 +21,21 @@ export type ScanAnswer = ScanResult | { readonly code: string; readonly message:
 const STOPPED = 0;
 const BEGUN = 1;
 const PERCENT = 2;
-/** A scan reports its progress, and pauses or stops, after this many bytes. */
-const STEP_BYTES = 64 * 1024;
+const YIELDS = 3;
+/** A scan reports its progress, and pauses or stops, after this time. */
+const STEP_MS = 0.25;
+/**
+ * A scan that yields to clients pauses this many times as long as a step. A low priority is
+ * not enough: the cores of a small VM are often two threads of one physical core.
+ */
+const PAUSE_FACTOR = 3;
 
 /** What a scan and the loop share. */
 export class ScanControl {
   readonly memory: SharedArrayBuffer;
   readonly #words: Int32Array;
 
-  constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(12)) {
+  constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(16)) {
     this.memory = memory;
     this.#words = new Int32Array(memory);
   }
@@ -45,6 +51,15 @@ export class ScanControl {
 
   get percent(): number {
     return Atomics.load(this.#words, PERCENT);
+  }
+
+  /** Whether the scan leaves most of the time to clients. */
+  get yields(): boolean {
+    return Atomics.load(this.#words, YIELDS) !== 0;
+  }
+
+  set yields(yields: boolean) {
+    Atomics.store(this.#words, YIELDS, Number(yields));
   }
 
   stop(): void {
@@ -71,11 +86,15 @@ export function scanNow(driver: SqliteDriver, task: ScanTask): ScanResult {
     const total = Number(readPragma(sql, "page_count")) * Number(readPragma(sql, "page_size"));
     control.advance(0);
     if (bytesPerSecond === Infinity) checkStructure(sql, "quick_check");
-    let [read, reported] = [0, 0];
+    let [read, reported, stepStartMs] = [0, 0, performance.now()];
     const onRead = (bytes: number): void => {
-      if ((read += bytes) - reported < STEP_BYTES) return;
-      control.advance(read / total, 1000 * (read - reported) / bytesPerSecond);
+      read += bytes;
+      const workedMs = performance.now() - stepStartMs;
+      if (workedMs < STEP_MS) return;
+      const rateMs = 1000 * (read - reported) / bytesPerSecond;
+      control.advance(read / total, Math.max(rateMs, control.yields ? PAUSE_FACTOR * STEP_MS : 0));
       reported = read;
+      stepStartMs = performance.now();
     };
     return scanState(sql, { withDigest, onRead });
   } finally {
