@@ -10,6 +10,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
+import { memoryDirectory } from "./memory_directory.ts";
 import { type Counts, countsOf, linesToShow } from "./report.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url).href);
@@ -27,6 +28,17 @@ const BACKGROUND = [
   "test/checker/check.test.ts",
   "test/server/state_machine/{memory,work}_limit.test.ts",
   "test/storage/redis_operations_fuzz.test.ts",
+].map((pattern) => new Bun.Glob(pattern));
+/**
+ * These depend on a real disk: its fsyncs, its file cache, mounts, or limits on memory. The others
+ * keep their files in memory, which saves a seventh of the processor time. A killed process leaves
+ * the same files there as on a disk.
+ */
+const ON_DISK = [
+  "test/chaos/**",
+  "test/{runtime,storage}/**",
+  "test/system/{deploy,disks}/**",
+  "test/system/commands/{memory_limit,small_container,stalls}.test.ts",
 ].map((pattern) => new Bun.Glob(pattern));
 const TEST_TIMEOUT_MS = 120_000;
 /** A file that runs this long hangs where no test's timeout applies. It is killed, and fails. */
@@ -55,6 +67,7 @@ const environment = {
   BALSA_TEST_BINARY: process.env.BALSA_TEST_BINARY ?? makeExecutable("test-balsa", "--for-tests"),
   BALSA_TEST_PACKAGE: process.env.BALSA_TEST_PACKAGE ?? makePackage(),
 };
+const inMemory = { ...environment, TMPDIR: memoryDirectory() ?? process.env.TMPDIR };
 const total: Counts = { pass: 0, skip: 0, fail: 0 };
 const durations = new Map<string, number>();
 
@@ -119,7 +132,7 @@ async function run(file: string): Promise<void> {
   const words = ["test", "--no-orphans", "--timeout", `${testMs}`, `./${file}`];
   const child = Bun.spawn([...priority, process.execPath, ...words], {
     cwd: ROOT,
-    env: environment,
+    env: ON_DISK.some((glob) => glob.match(file)) ? environment : inMemory,
     stdio: ["ignore", "pipe", "pipe"],
     timeout: fileMs,
     killSignal: "SIGKILL",

@@ -12,6 +12,9 @@ afterAll(cleanupAll);
 
 test("a node with slow fsyncs is not ready before its --databases are in effect", async () => {
   const env = await slowReads({ readMs: 0, fsyncMs: 100 });
-  const { port } = await startBalsa({ args: ["--databases", "300", "--log-writer", "worker"], env });
+  const { port } = await startBalsa({
+    args: ["--databases", "300", "--log-writer", "worker"],
+    env,
+  });
   await expectReplies(await RespClient.open(port), [["select 299", "OK"]]);
 });
