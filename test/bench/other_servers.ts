@@ -1,13 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import {
-  freePort,
-  isFree,
-  launch,
-  scratchDirectory,
-  type Server,
-  until,
-} from "../system/harness.ts";
+import { freePort, launch, scratchDirectory, type Server, until } from "../system/harness.ts";
+import { RespClient } from "../system/resp_client.ts";
 
 export type Side = Pick<Server, "port" | "pid" | "kill9">;
 
@@ -28,6 +22,9 @@ export async function startKvrocks(
   const lines = [`dir ${directory}`, `port ${port}`, `rocksdb.block_cache_size ${cacheMb}`];
   writeFileSync(file, [...lines, ...settings, ""].join("\n"));
   const { server } = launch([...wrapper, program, "-c", file], "", env);
-  await until(async () => !await isFree(port), `${program} to listen`);
+  // A probe that listens on the port could take it just when the server wants it.
+  const connects = () =>
+    RespClient.open(port).then((client) => (client.close(), true), () => false);
+  await until(connects, `${program} to listen`);
   return { port, pid: server.pid, kill9: () => server.kill9() };
 }
