@@ -29,7 +29,7 @@ test("memory is released once nobody has used keys for some time, and after a st
     storage: {
       ops,
       log,
-      scans: { setPace: (has) => paces.set(nowMs, has) },
+      scans: { setPace: (has: boolean) => paces.set(nowMs, has) },
       metadata: { search: new SearchCatalog() },
     },
     clock: { ...SYSTEM_CLOCK, after },
