@@ -10,7 +10,7 @@ export interface LeaderSettingsOptions extends Pick<StateVersionsOptions, "write
   readonly config: Pick<ConfigStore, "number">;
   readonly renamedCommands?: RenamedCommands;
   readonly settings: SettingsTable;
-  readonly versions: Pick<StateVersions, "upcoming">;
+  readonly versions: Pick<StateVersions, "upcoming" | "attainable">;
 }
 
 /**
@@ -30,7 +30,7 @@ export class LeaderSettings {
   /** Whether SELECT still refuses databases that this leader is about to add. */
   get isPending(): boolean {
     const { settings, versions } = this.#options;
-    return this.#databases > settings.databaseCount && versions.upcoming >= SINCE.tenants;
+    return this.#databases > settings.databaseCount && versions.attainable >= SINCE.tenants;
   }
 
   roleChanged(isLeader: boolean): void {

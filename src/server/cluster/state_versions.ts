@@ -87,6 +87,11 @@ export class StateVersions {
     return Math.max(this.current, this.#raisedTo);
   }
 
+  /** Like `upcoming`, with a raise that this leader is about to propose. */
+  get attainable(): number {
+    return this.#isLeader ? Math.max(this.upcoming, this.#knownByAll()) : this.current;
+  }
+
   /** The newest version that a member knows; undefined while it is not connected. */
   knownBy(node: NodeId): number | undefined {
     return node === this.#options.identity.nodeId ? this.newest : this.#known.get(node);
