@@ -1,13 +1,10 @@
 import type { Clock } from "../../base/clock.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
-import { Attempt } from "../../storage/misses/cache_misses.ts";
+import { Attempt, STOPS_MAX } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import { DISK_READ_TIMEOUT } from "../errors.ts";
-
-/** A read that has stopped this often blocks instead, as each run repeats the work of the last. */
-const STOPS_MAX = 64;
 
 /** The reads of one session, of which the first waits for the disk. */
 interface Waiting {

@@ -22,6 +22,8 @@ import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
 import { InnerSession, type Submit } from "../clients/inner_session.ts";
 import type { Session } from "../clients/session.ts";
+import { ColdTask } from "../cold_data/cold_task.ts";
+import { DISK_READ_TIMEOUT } from "../errors.ts";
 
 /** How long all long reads together may block the loop at a time. */
 const SLICE_MS = 4;
@@ -65,6 +67,8 @@ interface Running {
   /** The identity of the database when the task began. */
   database?: object;
   heldBytes: number;
+  /** Set once a read of one key has run on a slow disk. */
+  cold?: ColdTask;
 }
 
 /**
@@ -205,7 +209,8 @@ export class LongReads implements SearchView {
       const isOutdated = running.task !== undefined && running.database !== database;
       running.database = database;
       running.task ??= this.#start(running);
-      const step = isOutdated ? running.task.throw(new Outdated()) : running.task.next();
+      const step = isOutdated ? running.task.throw(new Outdated()) : this.#next(running);
+      if (step === undefined) return undefined;
       if (step.done) return step.value;
       if (step.value === "idle") this.#options.clock.after(IDLE_MS, () => this.#add(running));
       else this.#add(running);
@@ -216,6 +221,23 @@ export class LongReads implements SearchView {
       running.task = this.#start(running);
       this.#add(running);
     }
+    return undefined;
+  }
+
+  /** Undefined if the task has stopped for a slow disk: it starts over when its pages are loaded. */
+  #next(running: Running): ReturnType<Task<Reply>["next"]> | undefined {
+    const { ops: { misses }, clock } = this.#options;
+    const task = running.task!;
+    // A search of an index would repeat too much.
+    if (running.read.key === undefined || !misses.isSlow) return task.next();
+    running.cold ??= new ColdTask(misses, clock, running.deadlineMs, (isLoaded) => {
+      if (isLoaded) this.#add(running);
+      else running.resolve(DISK_READ_TIMEOUT);
+    });
+    const step = running.cold.run(() => task.next());
+    if (step !== undefined) return step;
+    this.#end(running);
+    running.task = undefined;
     return undefined;
   }
 

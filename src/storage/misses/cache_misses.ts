@@ -11,6 +11,9 @@ const LOADS_MAX = 512;
 /** An attempt remembers its loads, so after this many it is not used for further commands. */
 const SHARED_LOADS_MAX = 4096;
 
+/** A read that has stopped this often blocks instead, as each run repeats the work of the last. */
+export const STOPS_MAX = 64;
+
 /** Ends a read that would have to wait for the disk. It has no stack: many are thrown. */
 export const NOT_LOADED: Error = new Error("The data are not in memory");
 

@@ -85,7 +85,7 @@ async function findSlow(client: RespClient) {
 /** Sends a pipeline on a connection of its own. */
 async function send({ port }: Server, ...commands: string[][]) {
   const client = await RespClient.open(port);
-  const sent = { client, isAnswered: false, replies: client.pipeline(commands) };
+  const sent = { client, commands, isAnswered: false, replies: client.pipeline(commands) };
   sent.replies.then(() => sent.isAnswered = true, () => {});
   return sent;
 }
@@ -123,7 +123,8 @@ for (const { runtime, isMissing, title } of TURNS) {
       valueOf(2),
       2501,
     ]);
-    expect([...reads, pipeline, writes, pop].filter(({ isAnswered }) => isAnswered)).toEqual([]);
+    const answered = [...reads, pipeline, writes, pop].filter(({ isAnswered }) => isAnswered);
+    expect(answered.map(({ commands }) => commands)).toEqual([]);
 
     rmSync(STALL);
     expect(await writes.replies).toEqual([2501, 2501, 2502, 2502]);
@@ -145,8 +146,9 @@ test("a command that waits for the disk times out, and its connection goes on", 
   await untilStalled(1);
   gone.client.close();
   const writes = await send(server, ["APPEND", "k400", "x"], ["APPEND", "k1", "x"]);
+  const search = await send(server, ["VSIM", "vectors", "ELE", element(1)]);
   const reads = await client.pipeline([["GET", "k400"], ["GET", "k1"]]);
-  for (const reply of [...reads, ...await writes.replies]) {
+  for (const reply of [...reads, ...await writes.replies, ...await search.replies]) {
     expect((reply as RespError).text).toStartWith("TRYAGAIN The disk");
   }
   expect(await client.command("GET", "k1")).toBe(valueOf(1));
