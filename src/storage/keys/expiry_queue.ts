@@ -1,5 +1,6 @@
 import type { CacheRecord } from "../cache/record.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
+import type { ExpiryPosition } from "./expiry_window.ts";
 
 /** An entry has four children. */
 const CHILD_BITS = 2;
@@ -38,6 +39,11 @@ export class ExpiryQueue {
       this.push(entries[at], entries[at + 1], entries[at + 2]);
     }
     other.#size = 0;
+  }
+
+  /** A position that no key is before. Undefined when there is none. It looks up no record. */
+  get bound(): ExpiryPosition | undefined {
+    return this.#size === 0 ? undefined : { dueAtMs: this.#entries[0], id: this.#entries[1] };
   }
 
   /** The earliest key. Undefined when there is none. */

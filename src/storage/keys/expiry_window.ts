@@ -3,9 +3,15 @@ import type { StateTables, StoredExpiry } from "../flush/tables.ts";
 
 const ROWS_PER_READ = 64;
 
+/** A place in the order of expiry. */
+export type ExpiryPosition = Pick<StoredExpiry, "dueAtMs" | "id">;
+
+/** The position before all keys. */
+export const FIRST_POSITION: ExpiryPosition = { dueAtMs: -Infinity, id: 1 };
+
 /**
  * The stored keys of a slot that expire, earliest first, read in portions. Keys with a newer record
- * in memory are skipped until the next `reset`.
+ * in memory are skipped.
  */
 export class ExpiryWindow {
   readonly #tables: StateTables;
@@ -14,19 +20,29 @@ export class ExpiryWindow {
   readonly #isOverlaid: (key: Bytes) => boolean;
   #rows: StoredExpiry[] = [];
   #head = 0;
-  #complete = false;
+  /** Where the next read begins. Undefined when all rows are read. */
+  #unread: ExpiryPosition | undefined;
 
-  constructor(tables: StateTables, slot: number, isOverlaid: (key: Bytes) => boolean) {
+  /** All stored keys before `from` must be overlaid; without it, all of them. */
+  constructor(
+    tables: StateTables,
+    slot: number,
+    isOverlaid: (key: Bytes) => boolean,
+    from: ExpiryPosition | undefined,
+  ) {
+    this.#unread = from;
     this.#tables = tables;
     this.#slot = slot;
     this.#isOverlaid = isOverlaid;
   }
 
-  /** Called when the rows in SQL changed. `empty` means that none of them expires. */
-  reset(empty: boolean): void {
-    this.#rows = [];
-    this.#head = 0;
-    this.#complete = empty;
+  /**
+   * The window for the time after a flush, none of whose keys expires before `flushed`. It does not
+   * return to the keys that were skipped: during a mass expiry, these are tens of thousands.
+   */
+  afterFlush(flushed: ExpiryPosition | undefined, isOverlaid = this.#isOverlaid): ExpiryWindow {
+    const from = earlier(this.#rows.at(this.#head) ?? this.#unread, flushed);
+    return new ExpiryWindow(this.#tables, this.#slot, isOverlaid, from);
   }
 
   /** The earliest key. Undefined when there is none. */
@@ -60,18 +76,19 @@ export class ExpiryWindow {
   }
 
   #readMore(): boolean {
-    if (this.#complete) return false;
-    const last = this.#rows.at(-1);
-    const more = this.#tables.expiries(
-      this.#slot,
-      last?.dueAtMs ?? -Infinity,
-      last?.id ?? 0,
-      ROWS_PER_READ,
-    );
-    if (more.length < ROWS_PER_READ) this.#complete = true;
+    if (this.#unread === undefined) return false;
+    const { dueAtMs, id } = this.#unread;
+    const more = this.#tables.expiries(this.#slot, dueAtMs, id - 1, ROWS_PER_READ);
+    const last = more.at(ROWS_PER_READ - 1);
+    this.#unread = last && { dueAtMs: last.dueAtMs, id: last.id + 1 };
     if (more.length === 0) return false;
     this.#rows = this.#rows.slice(this.#head).concat(more);
     this.#head = 0;
     return true;
   }
+}
+
+function earlier(a?: ExpiryPosition, b?: ExpiryPosition): ExpiryPosition | undefined {
+  if (a === undefined || b === undefined) return a ?? b;
+  return (a.dueAtMs - b.dueAtMs || a.id - b.id) < 0 ? a : b;
 }

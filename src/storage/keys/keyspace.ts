@@ -16,7 +16,7 @@ import { TIME_SERIES } from "../time_series/series.ts";
 import type { KeyType } from "../types.ts";
 import { type CachedKeys, CreatedKeys } from "./created_keys.ts";
 import { ExpiryQueue } from "./expiry_queue.ts";
-import { ExpiryWindow } from "./expiry_window.ts";
+import { ExpiryWindow, FIRST_POSITION } from "./expiry_window.ts";
 import { KeyPages } from "./key_pages.ts";
 import { USES_OF_NEW_KEY } from "./key_use.ts";
 import type { Ledger } from "./ledger.ts";
@@ -80,7 +80,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   /** The expiries of dirty keys, and of frozen ones. `#window` has all others. */
   #expiries: ExpiryQueue;
   #frozenExpiries: ExpiryQueue;
-  readonly #window: ExpiryWindow;
+  #window: ExpiryWindow;
   /** The keys that have no record. */
   readonly #stored: StoredNames;
   /** The last lookup, as of a number of moves in the cache: a command repeats it several times. */
@@ -109,8 +109,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.#window = new ExpiryWindow(tables, row.slot, (key) => {
       const record = this.peek(key);
       return record !== undefined && !cache.isClean(record);
-    });
-    this.#window.reset(row.due === 0);
+    }, row.due === 0 ? undefined : FIRST_POSITION);
     this.#stored = new StoredNames(tables, this, (name) => hashOf(name, this.#seed));
   }
 
@@ -444,15 +443,16 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   /** Reads the rows that `nextExpiryMs` will read after `committed`. SQL has the flush already. */
   readNextExpiry(): void {
+    if (this.due === 0) return;
     const isDirty = (key: Bytes) => this.peek(key)?.generation === this.#cache.generation;
-    void new ExpiryWindow(this.context.tables, this.slot, isDirty).top;
+    void this.#window.afterFlush(this.#frozenExpiries.bound, isDirty).top;
   }
 
-  /** The flush is committed. `due` of its keys expire or have elements that do. */
-  committed(due: number): void {
+  /** The flush is committed. */
+  committed(): void {
     this.created.committed();
     this.pages.committed();
+    this.#window = this.#window.afterFlush(this.#frozenExpiries.bound);
     this.#frozenExpiries = new ExpiryQueue(this.#findById);
-    this.#window.reset(due === 0);
   }
 }

@@ -193,10 +193,9 @@ export class Keyspaces {
   /** A flush begins. Returns what it writes of the databases. */
   freeze(): Pick<FrozenState, "databases" | "spaces" | "purges" | "readNext" | "committed"> {
     const databases = new Map<number, StoredDatabase | undefined>();
-    const frozen: (readonly [Keyspace, due: number])[] = [];
+    const frozen = [...this.#byDatabase.values()];
     for (const [db, keyspace] of this.#byDatabase) {
       keyspace.freeze();
-      frozen.push([keyspace, keyspace.due]);
       const { row } = keyspace;
       const stored = this.#stored.get(db) ?? { ...EMPTY_DATABASE, slot: row.slot };
       const fields = Object.keys(row) as (keyof StoredDatabase)[];
@@ -204,10 +203,10 @@ export class Keyspaces {
     }
     for (const db of this.#stored.keys()) if (!this.find(db)) databases.set(db, undefined);
     const readNext = (run: (read: () => void) => void) => {
-      for (const [keyspace, due] of frozen) if (due > 0) run(() => keyspace.readNextExpiry());
+      for (const keyspace of frozen) run(() => keyspace.readNextExpiry());
     };
     const committed = () => {
-      for (const [keyspace, due] of frozen) keyspace.committed(due);
+      for (const keyspace of frozen) keyspace.committed();
       for (const [db, row] of databases) {
         if (row === undefined) this.#stored.delete(db);
         else this.#stored.set(db, row);

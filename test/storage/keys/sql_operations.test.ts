@@ -1,4 +1,4 @@
-import { afterAll, expect, test } from "bun:test";
+import { afterAll, expect, spyOn, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -558,6 +558,41 @@ test("stored keys are due behind one that was deleted since", () => {
   ops.del(0, "b");
   applied();
   expect(ops.expired(600, 10).map(({ key }) => key)).toEqual(["a", "c"]);
+  void ops.close();
+});
+
+test("after a flush, the keys that have expired during it are not read again", () => {
+  const { clock, ops, applied } = make(1e9);
+  for (let i = 0; i < 5000; i++) ops.set(0, `k${i}`, "v", 500 + i);
+  applied();
+  ops.reload();
+  for (let i = 0; i < 5000; i++) ops.set(0, `other${i}`, "v", NO_EXPIRY);
+  ops.set(0, "flushed", "v", 3000);
+  applied();
+  ops.flushWaitMs();
+  Object.assign(clock, { nowMs: 5000, stepMs: 1 });
+  expect(ops.flushStep(0)).toBe(true);
+  for (let i = 0; i < 2000; i++) ops.del(0, `k${i}`);
+  applied();
+  const reads = spyOn(ops.misses, "read");
+  while (ops.flusher.isActive) ops.flushStep(0);
+  ops.del(0, "k2000");
+  applied();
+  expect(ops.nextExpiryMs()).toBe(2501);
+  expect(reads.mock.calls.filter(([{ tree }]) => tree === "keys_by_due")).toHaveLength(1);
+  expect(ops.expired(3000, 1000).slice(-2)).toMatchObject([{ key: "k2500" }, { key: "flushed" }]);
+  void ops.close();
+});
+
+test("a flushed key is due before the stored ones that were read already", () => {
+  const { ops, applied } = make(1e6);
+  ops.set(0, "late", "v", 900);
+  applied();
+  ops.reload();
+  ops.set(0, "early", "v", 500);
+  applied();
+  ops.flushAll();
+  expect(ops.expired(1000, 10).map(({ key }) => key)).toEqual(["early", "late"]);
   void ops.close();
 });
 
