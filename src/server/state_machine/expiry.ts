@@ -8,8 +8,10 @@ import { expireHidden } from "../shards/target_steps.ts";
 /** The most keys and fields that one entry deletes. */
 const KEYS_MAX = 256;
 /** Its share of them: for each millisecond since the last entry, and for each of its commands. */
-const KEYS_PER_MS = 16;
+const KEYS_PER_MS = 4;
 const KEYS_PER_COMMAND = 2;
+/** An entry without commands comes in a gap between writes, and takes a larger share. */
+const IDLE_KEYS_PER_MS = 16;
 /** While a key is overdue by this much, keys expire faster than these shares delete them. */
 const BACKLOG_MS = 5 * 60_000;
 
@@ -28,7 +30,7 @@ export function expiryLimit(
   // Writes must not add keys faster than they are deleted, even if they then wait for the disk.
   if (defersExpiry) return hasBacklog ? Math.min(KEYS_MAX, keys) : 0;
   if (hasBacklog) return KEYS_MAX;
-  keys += KEYS_PER_MS * (logTimeMs - ops.applied.logTimeMs);
+  keys += (keys === 0 ? IDLE_KEYS_PER_MS : KEYS_PER_MS) * (logTimeMs - ops.applied.logTimeMs);
   return Math.max(1, Math.min(KEYS_MAX, keys));
 }
 
