@@ -188,6 +188,13 @@ test("a node that is cut off makes a backup of what is synced, and reports the d
   await cluster.kill();
 });
 
+/** Returns the first line of the answer. Empty lines come before it while the server prepares it. */
+async function psync(client: RespClient, id: string, offset: string): Promise<string> {
+  await client.send(encodeCommand(["PSYNC", id, offset]));
+  await until(() => client.unread.includes("\r\n"), "the answer");
+  return client.unread.trimStart().split("\r\n")[0];
+}
+
 testWith("redis-cli")("writes wait for disks only while a Redis replica is there", async () => {
   const { port } = await startBalsa({ args: [...MEMORY, "--repl-ping-replica-period", "1"] });
   const isPath = (path: string) => async () =>
@@ -202,13 +209,13 @@ testWith("redis-cli")("writes wait for disks only while a Redis replica is there
   expect(await isPath("memory")()).toBe(true);
 
   const replica = await RespClient.open(port);
-  const [, id, offset] = String(await replica.command("PSYNC", "?", "-1")).split(" ");
+  const [, id, offset] = (await psync(replica, "?", "-1")).split(" ");
   expect(await isPath("disk")()).toBe(true);
   replica.close();
   await until(isPath("memory"), "the memory path");
   await ask(port, "SET", "k", "while away");
   const again = await RespClient.open(port);
-  expect(await again.command("PSYNC", id, String(Number(offset) + 1))).toBe(`CONTINUE ${id}`);
+  expect(await psync(again, id, String(Number(offset) + 1))).toBe(`+CONTINUE ${id}`);
   expect(await isPath("disk")()).toBe(true);
   await until(() => again.unread.includes("while away"), "the missed write");
   expect(await field(port, "sync_partial_ok")).toBe(1);

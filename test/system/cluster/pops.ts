@@ -46,8 +46,9 @@ export async function hold(port: number, ...pops: string[][]): Promise<() => voi
   const slot = /\{.*\}/.exec(pops[0].join())?.[0] ?? "";
   // The zeros before the last byte are neither in the log nor stored.
   await ask(port, "SETRANGE", `${slot}large`, `${LARGE_BYTES - 1}`, "x");
-  const before = await field(port, "held_elements");
+  // The release of an earlier pop would hide these.
+  await untilField(port, "held_elements", 0);
   const reset = await popUnread(port, ["GETDEL", `${slot}large`], ...pops);
-  await until(async () => await field(port, "held_elements") > before, "held elements");
+  await until(async () => await field(port, "held_elements") > 0, "held elements");
   return reset;
 }
