@@ -22,8 +22,10 @@ export interface KeySample {
   readonly bytes: number;
 }
 
-/** The rows that are read at a time for samples. */
-const ROWS = 256;
+/** The rows that are read at a time for samples, and the fewest that a sample is drawn from. */
+const ROWS = 64;
+/** The keys or ids that are looked at when the random draws have failed. */
+const SEARCHED_MAX = 256;
 /** Keys with an expiry are looked up in the order of their expiry if fewer than this have one. */
 const EXPIRING_SHARE_MIN = 1 / 16;
 /** The attempts to find a key with an expiry among all. */
@@ -31,7 +33,7 @@ const ATTEMPTS = 64;
 
 /**
  * Draws random keys of one keyspace. Keys in memory are drawn there. All others are read in the
- * order of their rows, a few hundred at a time and round after round: a random row id would favor
+ * order of their rows, a few dozen at a time and round after round: a random row id would favor
  * keys that stand alone among deleted ones.
  */
 export class KeySampler {
@@ -83,7 +85,7 @@ export class KeySampler {
   #drawAny(random: () => number): KeySample | undefined {
     const keyspace = this.#keyspace;
     if (random() * keyspace.keys < keyspace.resident) return this.#drawCached(random);
-    if (this.#rows.length < ROWS / 4) this.#readRows();
+    if (this.#rows.length < ROWS) this.#readRows();
     const row = takeRandom(this.#rows, random);
     // It may have been read, changed or deleted since.
     return row === undefined || keyspace.peek(row.key) !== undefined
@@ -101,7 +103,7 @@ export class KeySampler {
     }
     // Nearly all records are pages or belong to other databases: take a key by its id.
     const before = 2 + Math.floor(random() * created.lastId);
-    const [found] = pages.down({ before, count: 1, gapsMax: ROWS }).found;
+    const [found] = pages.down({ before, count: 1, gapsMax: SEARCHED_MAX }).found;
     return found && this.#find(found.key);
   }
 
@@ -113,7 +115,7 @@ export class KeySampler {
   }
 
   #drawExpiring(random: () => number): KeySample | undefined {
-    if (this.#expiring.length < ROWS / 4) {
+    if (this.#expiring.length < ROWS) {
       const rows = this.#tables.expiries(this.#keyspace.slot, this.#afterMs, this.#afterId, ROWS);
       const last = rows.length < ROWS ? undefined : rows[rows.length - 1];
       this.#afterMs = last?.dueAtMs ?? -Infinity;
@@ -128,7 +130,7 @@ export class KeySampler {
       if (sample !== undefined && sample.expireAtMs !== NO_EXPIRY) return sample;
     }
     // All such keys may be newer than the last flush.
-    const earliest = this.earliest(ROWS);
+    const earliest = this.earliest(SEARCHED_MAX);
     return earliest[Math.floor(random() * earliest.length)];
   }
 

@@ -1,4 +1,4 @@
-import { afterAll, expect, test } from "bun:test";
+import { afterAll, expect, spyOn, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -120,6 +120,23 @@ test("draw finds all keys about equally often, in memory or not", () => {
       expect(drawn.size).toBe(expected);
       expect(Math.max(...drawn.values())).toBeLessThan(100);
     }
+    void ops.close();
+  }
+});
+
+test("someExpiries reads no rows while the cache has keys that expire, and else few", () => {
+  for (const [cacheBytes, readsMax] of [[500_000, 0], [0, 1]]) {
+    const { ops, applied } = open(newPath(), cacheBytes);
+    expect(ops.usage.someExpiries(0)).toEqual([]);
+    for (let i = 0; i < 10_000; i++) ops.set(0, `key${i}`, "x", i % 2 ? NO_EXPIRY : 1e12 + i);
+    applied();
+    ops.flushAll();
+    while (ops.flushStep(1));
+    const reads = spyOn(ops.misses, "read");
+    const times = ops.usage.someExpiries(0);
+    expect(times).toHaveLength(20);
+    for (const time of times) expect(time).toBeWithin(1e12, 1e12 + 10_000);
+    expect(reads.mock.calls.length).toBeLessThanOrEqual(readsMax);
     void ops.close();
   }
 });
