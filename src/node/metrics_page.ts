@@ -1,42 +1,41 @@
 import type { Metric } from "prom-client";
 import type { Histogram } from "../base/histogram.ts";
 import { FAMILIES, type MetricSources, type Sample } from "./metric_families.ts";
+import { nextTurn } from "../runtime/next_turn.ts";
+
+/** The lines that are formatted in one turn of the loop. A page has some hundreds. */
+const LINES_PER_TURN = 32;
 
 /** The text of GET /metrics, in the form that Prometheus scrapes. */
 export class MetricsPage {
   readonly #sources: () => MetricSources | undefined;
-  #registry: Promise<{ metrics(): Promise<string>; readonly contentType: string }> | undefined;
 
   /** `sources` returns undefined while this node is in no cluster; the page is then empty. */
   constructor(sources: () => MetricSources | undefined) {
     this.#sources = sources;
   }
 
+  /** All values are of one moment. The first request loads prom-client. */
   async render(): Promise<{ readonly text: string; readonly contentType: string }> {
-    this.#registry ??= this.#makeRegistry();
-    const registry = await this.#registry;
-    return { text: await registry.metrics(), contentType: registry.contentType };
-  }
-
-  /** The first request loads prom-client. */
-  async #makeRegistry() {
-    const { Registry } = (await import("prom-client")).default;
-    const registry = new Registry();
-    for (const { name, help, type, read } of FAMILIES) {
-      // The server counts the metrics itself, so the registry only reads them.
-      const metric = {
-        name,
-        help,
-        type,
-        get: () => {
-          const sources = this.#sources();
-          const samples = sources === undefined ? [] : read(sources);
-          return Promise.resolve({ name, help, type, values: samples.flatMap(valuesOf(name)) });
-        },
-      };
-      registry.registerMetric(metric as unknown as Metric);
+    const registry = new (await import("prom-client")).default.Registry();
+    const sources = this.#sources();
+    const families = FAMILIES.map(({ name, help, type, read }) => {
+      const samples = sources === undefined ? [] : read(sources);
+      return { name, help, type, values: samples.flatMap(valuesOf(name)) };
+    });
+    const texts: string[] = [];
+    let lines = LINES_PER_TURN;
+    for (const family of families) {
+      if (lines >= LINES_PER_TURN) {
+        await new Promise<void>((resolve) => nextTurn(resolve));
+        lines = 0;
+      }
+      // The server counts the metrics itself, so the registry only formats them.
+      registry.registerMetric({ ...family, get: () => family } as unknown as Metric);
+      texts.push(await registry.getSingleMetricAsString(family.name));
+      lines += family.values.length;
     }
-    return registry;
+    return { text: `${texts.join("\n\n")}\n`, contentType: registry.contentType };
   }
 }
 
