@@ -142,6 +142,8 @@ export class RaftDriver {
    */
   syncAll(isLast = false): void {
     this.#mayFillDisk = isLast;
+    // An entry that the core still holds would make a clean stop count as a crash.
+    if (isLast) this.advance();
     for (let isRetry = isLast; this.#unwritten.length > 0; isRetry = false) {
       if (this.#isFull && !isRetry) break;
       this.#writeAtMs = -Infinity;

@@ -8,7 +8,7 @@ import type { KeyUse } from "./key_use.ts";
 import type { Keyspace } from "./keyspace.ts";
 import type { OpenState } from "./open_state.ts";
 
-/** The keys for an estimate of the expiry, about as many as in Redis, and the attempts to draw them. */
+/** The keys for an estimate of the expiry, as many as in Redis, and the attempts to draw them. */
 const EXPIRY_SAMPLES = 20;
 const EXPIRY_DRAWS = 400;
 
@@ -63,8 +63,8 @@ export class KeyUsage {
   }
 
   /**
-   * The expiry times of some keys: of random ones in the cache, or else the earliest. To draw stored
-   * keys would take too long for INFO.
+   * The expiry times of some keys: of random ones in the cache, or else the earliest. To draw
+   * stored keys would take too long for INFO.
    */
   someExpiries(db: number): number[] {
     const { keyspaces, cache } = this.#state();

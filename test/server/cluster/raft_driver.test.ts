@@ -76,6 +76,7 @@ beforeEach(() => {
       end = written;
       return false;
     },
+    settle: () => void (ended = end && "durable"),
     poll() {
       if (ended === undefined) return;
       const [outcome, written] = [ended, end];
@@ -261,4 +262,11 @@ test("the lag is the time of writes on another thread, without the pauses of thi
     finish("durable");
   }
   expect(driver.lag.ms).toBe(2125);
+});
+
+test("the last sync before a stop includes entries that were received in the same turn", () => {
+  const entries = [{ index: 1, term: 1, kind: "normal", data: new Uint8Array(1) }] as const;
+  readies.push({ ...NOTHING, entries, persistToken: { sequence: 1 } as never, mayDelay: true });
+  driver.syncAll(true);
+  expect(events).toEqual(["append 1/1", "persisted 1"]);
 });
