@@ -41,6 +41,10 @@ test("keys that clients read on followers stay, and all nodes have the same data
     const sizes = await Promise.all(clients.map((each) => each.command("DBSIZE")));
     return new Set(sizes).size === 1 && Number(sizes[0]) < 1000;
   }, "the same number of keys");
+  // The leader may still be freeing space ahead, which a stopping follower would miss.
+  await writer.command("CONFIG", "SET", "maxmemory", "0");
+  await writer.command("SET", "last", "1");
+  await cluster.converged();
   for (const client of clients) client.close();
   await cluster.stop();
   expect(equalStates(cluster.nodes)).toBeDefined();
