@@ -17,7 +17,7 @@
 /** The version of release 0.1.0. */
 export const STATE_VERSION_FIRST: number = 1;
 /** The newest version that this release knows. Since 0.3.0, each release adds one version. */
-export const STATE_VERSION_NEWEST: number = 9;
+export const STATE_VERSION_NEWEST: number = 10;
 
 /** Each change of behaviour, with the version that introduced it. */
 export const SINCE = {
@@ -221,4 +221,9 @@ export const SINCE = {
   streamParameterNames: 9,
   /** In a JSONPath, the two escapes of a surrogate pair stand for one character. */
   surrogatesInPaths: 9,
+
+  // Version 10, in release 0.6.0.
+
+  /** The leader refuses the batches that a node made before it knew that it had been away. */
+  fencedBatches: 10,
 } as const;
