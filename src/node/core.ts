@@ -302,6 +302,7 @@ export class NodeCore {
       }),
       blockedSnapshot: () => this.cluster.snapshots.missingSpace,
       outdatedPeers: () => this.cluster.snapshots.outdatedPeers,
+      wrongAddresses: () => this.cluster.wrongAddresses,
       finding: () => this.#verifier?.finding,
       repairs: DAMAGE_HISTORY.read(storage.disk, storage.directory.path)?.repairs ?? [],
       certificate,

@@ -247,6 +247,7 @@ export class Node implements RunningServer {
     const { tls, sourceTls } = this.#config;
     if (tls !== undefined) this.#certificates = this.#certificateFiles(tls);
     if (sourceTls !== undefined) this.#sourceTls = readSourceTls(sourceTls);
+    this.#core.cluster.checkAddresses();
     await this.#core.cluster.listen();
     if (this.#storage.log.identity === undefined) {
       if (this.#config.join.length === 0) {
@@ -258,6 +259,8 @@ export class Node implements RunningServer {
       }
     }
     this.#run();
+    await this.#core.cluster.lookForOtherCluster();
+    if (this.#stopping !== undefined) return await this.stopped;
     // Clients may have seen these entries, such as the deletion of a user.
     while (this.#core.group?.isReplaying && !this.#hasFailed) {
       await sleep(clock, 5);
@@ -327,6 +330,7 @@ export class Node implements RunningServer {
       connections: this.#descriptors.forHttp(),
       limits: this.#limits,
     }, httpPorts);
+    this.#http.separated(this.#core.server?.admission.separationGate.separation);
   }
 
   get #otherHosts(): OtherHosts {
@@ -525,6 +529,7 @@ export class Node implements RunningServer {
       loop,
       deadlines: this.#core.deadlines,
       isNodeRemoved: () => this.#core.cluster.isRemoved,
+      hasFoundOtherCluster: () => this.#core.cluster.hasFoundOtherCluster,
       logger: this.#logger,
       onChange: (separation) => this.#http?.separated(separation),
     });

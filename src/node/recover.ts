@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { existsSync, rmSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../base/assert.ts";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
@@ -12,9 +12,9 @@ import { loadSqlite } from "../storage/sqlite/load.ts";
 import type { SqliteDriverName } from "../storage/sqlite/types.ts";
 import { StorageFormatError } from "../storage/errors.ts";
 import { lastConfiguration } from "../storage/log/configuration.ts";
+import { SYSTEM_ENTROPY } from "../base/entropy.ts";
+import { recordRecovery } from "./peers/founding.ts";
 
-/** The record of the founding: the founders of the old cluster no longer matter. */
-const FOUNDING_FILE = "founding.json";
 const CACHE_BYTES = 16 * 1024 * 1024;
 
 /** What is known on a node that has lost its cluster. */
@@ -86,7 +86,7 @@ export class Recovery {
     // Comes before this node can elect itself: other nodes of the old cluster may elect a leader,
     // too.
     log.setIdentity({ ...log.identity, clusterId });
-    rmSync(join(directory.path, FOUNDING_FILE), { force: true });
+    recordRecovery(this.#storage, SYSTEM_ENTROPY);
     MEMBERSHIP.remove(disk, directory.path);
     directory.sync();
     const index = log.lastIndex + 1;

@@ -11,11 +11,12 @@ export interface SeparationOptions {
   readonly deadlines: Deadlines;
   readonly logger: Logger;
   readonly isNodeRemoved: () => boolean;
+  readonly hasFoundOtherCluster: () => boolean;
   /** Called with each change; undefined: the node is part of its cluster again. */
   readonly onChange: (separation: Separation | undefined) => void;
 }
 
-/** Sends waiting clients elsewhere while this node is isolated, or it or its shard is removed. */
+/** Sends waiting clients elsewhere while this node is isolated, removed or in the wrong cluster. */
 export function watchSeparation(options: SeparationOptions): void {
   const { logger, loop: { group, server, connections, shards: { table } } } = options;
   const { separationGate: gate, gates } = server.admission;
@@ -23,6 +24,7 @@ export function watchSeparation(options: SeparationOptions): void {
   const separationAt = (nowMs: number): Separation | undefined => {
     const isIsolated = isolation.check(nowMs, group.raft.status());
     if (options.isNodeRemoved()) return "node_removed";
+    if (options.hasFoundOtherCluster()) return "not_joined";
     if (table.isSharded && !isInRoster(table.state, table.state.self)) return "shard_removed";
     return isIsolated ? "isolated" : undefined;
   };
@@ -34,7 +36,7 @@ export function watchSeparation(options: SeparationOptions): void {
         logger.info("the majority is reachable again");
       }
       gate.separation = separation;
-      group.isIsolated = separation === "isolated";
+      group.isIsolated = separation === "isolated" || separation === "not_joined";
       gates.review();
       options.onChange(separation);
     }

@@ -187,15 +187,22 @@ export class Peers {
     return this.#members.get(to)?.connection?.send(type, payload) ?? false;
   }
 
-  /** Opens a separate connection to an address. Rejects with the reason if that fails. */
+  /**
+   * Opens a separate connection to an address. Rejects with the reason if that fails. With
+   * `isAnonymous`, this node names no cluster, so that a node of any cluster with its secret answers.
+   */
   open(
     address: string,
-    to: { readonly nodeId: number; readonly purpose: Purpose },
+    to: { readonly nodeId: number; readonly purpose: Purpose; readonly isAnonymous?: boolean },
     handler: FrameHandler,
   ): Promise<PeerConnection> {
     return new Promise((resolve, reject) => {
       this.#dial(address, to, {
         ...this.#connectionOptions(),
+        ...to.isAnonymous && {
+          local: () => ({ ...this.#options.local(), clusterId: "", nodeId: 0 }),
+          refuse: () => undefined,
+        },
         established: (connection) => {
           this.#handlers.set(connection, handler);
           resolve(connection);

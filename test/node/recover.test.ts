@@ -72,7 +72,7 @@ test("the node is a new cluster's only member, and all of its log is committed",
   const clusterId = await recover();
   expect(clusterId).toMatch(/^[0-9a-f]{32}$/);
   expect(clusterId).not.toBe(OLD_CLUSTER);
-  expect(existsSync(join(directory, "founding.json"))).toBe(false);
+  expect((await Bun.file(join(directory, "founding.json")).json()).roster).toEqual([]);
   const storage = open();
   const { log } = storage;
   expect(log.identity).toMatchObject({ clusterId, nodeId: 2 });

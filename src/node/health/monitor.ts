@@ -67,6 +67,7 @@ export interface HealthMonitorOptions {
   readonly finding: () => string | undefined;
   readonly repairs: DamageHistory["repairs"];
   readonly outdatedPeers: () => NodeId[];
+  readonly wrongAddresses: () => NodeFacts["wrongAddresses"];
   readonly certificate: () => CertificateFacts | undefined;
   readonly consolePorts?: () => ConsolePorts | undefined;
   readonly shardProblems?: () => HealthFacts["shardProblems"];
@@ -235,6 +236,7 @@ export class HealthMonitor {
       repairs:
         this.#options.repairs.filter(({ atMs }) => group.wallMs() - atMs < REPAIRS_MS).length,
       outdatedPeers: this.#options.outdatedPeers(),
+      wrongAddresses: this.#options.wrongAddresses(),
       exceededLimits: dataLimits.of(DEFAULT_TENANT).filter((limit) =>
         dataLimits.refusesWrites(limit)
       )

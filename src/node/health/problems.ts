@@ -36,6 +36,7 @@ export const SEVERITIES = {
   shard_unchecked: "warning",
   member_down: "warning",
   member_lagging: "warning",
+  address_unreachable: "warning",
   two_voters: "warning",
   upgrade_incomplete: "warning",
   upgrade_required: "warning",
@@ -95,6 +96,7 @@ export function problemsOf(facts: HealthFacts): readonly Problem[] {
   const checks = [
     quorum,
     members,
+    addresses,
     damage,
     losses,
     versions,
@@ -161,7 +163,8 @@ function* quorum(facts: HealthFacts): Problems {
     yield problem(
       "not_joined",
       `node ${nodeId} is ${facts.whyNotJoined}`,
-      "To join, start it with an empty --data. To keep its data, remove --join.",
+      "To join, start it with an empty --data. To keep its data, remove --join, or " +
+        "empty the --data of the other nodes, which then join it.",
       nodeId,
     );
   }
@@ -202,6 +205,24 @@ function* members(facts: HealthFacts): Problems {
         id,
       );
     }
+  }
+}
+
+function* addresses(facts: HealthFacts): Problems {
+  // A read replica needs only the leader, and may be kept from the other members.
+  const findings = reports(facts).filter(([{ role }]) => role !== "replica")
+    .flatMap(([{ id }, own]) => own.wrongAddresses?.map((each) => ({ ...each, by: id })) ?? []);
+  for (const member of facts.status.members) {
+    const found = findings.find(({ node }) => node === member.id);
+    if (found === undefined || isDown(member, facts)) continue;
+    yield problem(
+      "address_unreachable",
+      `node ${found.by} does not reach node ${member.id} at its address ${found.address}: ` +
+        found.reason,
+      "Restart it with its own address in --advertise and a --host that listens there, " +
+        "or open its peer port in the firewall.",
+      member.id,
+    );
   }
 }
 

@@ -11,6 +11,7 @@ export const REPAIRS_MS = 30 * 86_400_000;
 const number = v.pipe(v.number(), v.finite());
 const optionalNumber = v.optional(number);
 const optionalSpace = v.optional(v.object({ freeBytes: number, neededBytes: number }));
+const WrongAddressSchema = v.object({ node: number, address: v.string(), reason: v.string() });
 
 /** What only the node itself knows. */
 const NodeFactsSchema = v.object({
@@ -28,6 +29,8 @@ const NodeFactsSchema = v.object({
   blockedSnapshot: optionalSpace,
   /** The nodes that need a snapshot from this one, and whose release cannot read it. */
   outdatedPeers: v.optional(v.array(number)),
+  /** The connected members that this node does not reach at their address. */
+  wrongAddresses: v.optional(v.array(WrongAddressSchema)),
   /** The limits that refuse writes: that of a database, or without `db` that of `maxmemory`. */
   exceededLimits: v.array(v.object({ db: optionalNumber, maxBytes: number })),
   /** `min-replicas-to-write`; absent unless it refuses writes. */
@@ -75,6 +78,7 @@ const VerdictSchema = v.object({
 const ReportSchema = v.object({ facts: NodeFactsSchema, verdict: v.optional(VerdictSchema) });
 
 export type NodeFacts = v.InferOutput<typeof NodeFactsSchema>;
+export type WrongAddress = v.InferOutput<typeof WrongAddressSchema>;
 export type CertificateFacts = Pick<NodeFacts, keyof NodeFacts & `certificate${string}`>;
 export type ConsolePorts = NonNullable<NodeFacts["consolePorts"]>;
 /** What a node sends to all others, as JSON. Only the leader adds a verdict. */

@@ -17,8 +17,10 @@ import { FRAME } from "../../transport/frame.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import { type FrameHandler, Peers } from "../../transport/peers.ts";
 import { Copies } from "../backups/copies.ts";
+import type { WrongAddress } from "../health/report.ts";
 import type { Outside } from "../outside.ts";
 import { type SnapshotCounts, Snapshots } from "../snapshot_transfer/snapshots.ts";
+import { AddressCheck } from "./address_check.ts";
 import { PeerAdmission } from "./admission.ts";
 import { askLeader, RequestAnswers } from "./answers.ts";
 import { ClientPorts } from "./client_ports.ts";
@@ -30,6 +32,7 @@ import { JoinTargets } from "./join_targets.ts";
 import { ClusterLink } from "./link.ts";
 import { Members } from "./members.ts";
 import { PeerMemory } from "./memory.ts";
+import { OtherCluster } from "./other_cluster.ts";
 import { PeerTimes } from "./peer_times.ts";
 import { answerRequests, PeerRequests } from "./requests.ts";
 import { PeerRouter } from "./router.ts";
@@ -100,6 +103,8 @@ export class ClusterNode {
   #group: RaftGroup | undefined;
   readonly clientPorts: ClientPorts;
   #cluster: Cluster | undefined;
+  #addressCheck: AddressCheck | undefined;
+  #otherCluster: OtherCluster | undefined;
 
   constructor(options: ClusterNodeOptions) {
     const { config, logger, storage, outside } = options;
@@ -205,6 +210,7 @@ export class ClusterNode {
       disconnected: (nodeId) => {
         this.#isPeerLost = true;
         this.#times.disconnected(nodeId);
+        this.#addressCheck?.disconnected(nodeId);
         this.#deadlines.review();
       },
     });
@@ -245,7 +251,54 @@ export class ClusterNode {
 
   /** Resolves once this node has an identity. */
   async findIdentity(): Promise<void> {
-    await this.#makeFounding().run();
+    const founding = this.#makeFounding();
+    if (this.#addressCheck && this.#config.join.length > 0) await founding.awaitOwnAddress();
+    await founding.run();
+  }
+
+  /** From now on, checks that advertised addresses lead to their nodes. Call it before `listen`. */
+  checkAddresses(): void {
+    this.#addressCheck = new AddressCheck(this.#requests, this.#outside.clock);
+  }
+
+  /** The connected members whose address does not lead to them. */
+  get wrongAddresses(): WrongAddress[] {
+    return this.#addressCheck?.wrong ?? [];
+  }
+
+  /**
+   * Begins to look for another cluster at --join, if this running node has started its own alone.
+   * Resolves when clients may be served. A recovered node is alone by the operator's decision.
+   */
+  async lookForOtherCluster(): Promise<void> {
+    if (this.#group === undefined || !this.#expectsOthers) return;
+    const { hasFoundedAlone, isRestored } = this.#makeFounding();
+    if (!hasFoundedAlone && !isRestored) return;
+    this.#otherCluster = new OtherCluster({
+      clusterId: this.#group.identity.clusterId,
+      targets: this.#targets,
+      requests: this.#requests,
+      clock: this.#outside.clock,
+      isAlone: () => !this.hasOthers,
+      onFound: () => {
+        this.#notJoinedLoggedMs = -Infinity;
+        this.#deadlines.review();
+      },
+    });
+    await this.#otherCluster.start();
+    // The review comes first, which closes the gate for writes.
+    if (this.hasFoundOtherCluster) await sleep(this.#outside.clock, PROMPT_CHECK_MS);
+  }
+
+  /** Whether this node is alone, and has found another cluster where its own should be. */
+  get hasFoundOtherCluster(): boolean {
+    return this.#otherCluster?.address !== undefined;
+  }
+
+  /** Whether this node is alone, although --join names others. */
+  get #expectsOthers(): boolean {
+    const { join, bootstrapExpect } = this.#config;
+    return bootstrapExpect !== 1 && !this.hasOthers && join.some((each) => each !== this.address);
   }
 
   /** Connects a Raft group that has started to run. */
@@ -277,13 +330,14 @@ export class ClusterNode {
    * alone in a cluster of its own.
    */
   get whyNotJoined(): string | undefined {
-    const { join, bootstrapExpect } = this.#config;
-    const others = join.filter((address) => address !== this.address);
-    if (others.length === 0 || bootstrapExpect === 1 || this.#members.others.size > 0) {
-      return undefined;
+    if (!this.#expectsOthers) return undefined;
+    const others = this.#config.join.filter((address) => address !== this.address);
+    const alone = `alone in a cluster of its own, it has NOT joined ${others.join()}`;
+    const found = this.#otherCluster?.address;
+    if (found !== undefined) {
+      return `${alone}, and refuses writes, as ${found} is in another cluster`;
     }
-    if (!this.#makeFounding().hasFoundedAlone) return undefined;
-    return `alone in a cluster of its own, it has NOT joined ${others.join()}`;
+    return this.#makeFounding().hasFoundedAlone ? alone : undefined;
   }
 
   #reportJoin(nowMs: number): void {
@@ -339,6 +393,8 @@ export class ClusterNode {
 
   stop(): void {
     this.#founding?.stop();
+    this.#addressCheck?.stop();
+    this.#otherCluster?.stop();
     this.#copies.stop();
     this.#donor?.stop();
     this.#members.stop();
@@ -373,6 +429,7 @@ export class ClusterNode {
       mayBeNew: (nodeId) => this.#admission.mayBeNew(nodeId),
       connected: (peer) => {
         this.#members.accepted(this.#admission.identity().nodeId);
+        this.#addressCheck?.connected(peer.nodeId, peer.address);
         this.router.connected(peer);
       },
       disconnected: (nodeId) => this.router.disconnected(nodeId),
@@ -410,6 +467,8 @@ export class ClusterNode {
       isConnected: (node) => this.#peers.isConnected(node),
       isSecure: (node) => this.#peers.isSecure(node),
       addressOf: (node) => this.#peers.addressOf(node),
+      isReached: (node) => this.#addressCheck?.isReached(node) ?? true,
+      ownAddress: () => this.address,
       ask: (leader, target, request) =>
         askLeader(this.#requests, this.#peers.addressOf(leader) ?? target, request),
       snapshot: () => this.snapshots.take(),

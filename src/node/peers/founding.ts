@@ -18,7 +18,7 @@ const address = v.pipe(v.string(), v.maxLength(300));
 const FounderSchema = v.strictObject({ bootId: hex32, address });
 const RecordSchema = v.strictObject({
   bootId: hex32,
-  /** The founders of the cluster, by boot id; null before the founding. */
+  /** The founders of the cluster, by boot id; null before the founding, empty after a recovery. */
   roster: v.nullable(v.array(FounderSchema)),
   /** The founders that this node has promised itself to: see founding_pact.ts. */
   promised: v.optional(v.array(FounderSchema)),
@@ -72,6 +72,7 @@ type Record_ = v.InferOutput<typeof RecordSchema>;
 const FOUNDING = "founding";
 const RECORD_FILE = "founding.json";
 const RETRY_MS = 250;
+const OWN_ADDRESS_MS = 1000;
 /** A node that still looks for its cluster logs why: soon at first, then at longer intervals. */
 const FIRST_NOTICE_MS = 3_000;
 const NOTICE_MS = 30_000;
@@ -79,6 +80,10 @@ const NOTICE_MS = 30_000;
 const NOT_A_PEER = /^(a frame of|the handshake took too long|the connection was closed)/;
 const PEER_PORT_HINT = "is this a client port? --join takes the peer port, by default the RESP " +
   "port + 10000";
+const HOST_HINT = "is it running, with --host 0.0.0.0? By default a node listens on 127.0.0.1 only";
+const EXPECT_HINT = "no node has a cluster to join: to bootstrap one, start each with " +
+  "--bootstrap-expect N, the number of nodes";
+const ADVERTISE_HINT = "give each node its own address in --advertise";
 
 export interface FoundingOptions {
   readonly storage: NodeStorage;
@@ -152,6 +157,26 @@ export class Founding {
     return this.#options.storage.log.identity !== undefined && this.#record.roster?.length === 1;
   }
 
+  /** Whether this node is the first of a cluster that a restore or an import has made. */
+  get isRestored(): boolean {
+    return this.#options.storage.log.identity?.nodeId === 1 && this.#record.roster === null;
+  }
+
+  /** Resolves once no other node answers at this node's address, which it would then replace. */
+  async awaitOwnAddress(): Promise<void> {
+    const { requests, address, clock } = this.#options;
+    while (!this.#stopped) {
+      // Behind NAT, a node may not reach its own address.
+      const asked = requests.ask(address, { kind: "standing" });
+      const answer = await Promise.race([asked, sleep(clock, OWN_ADDRESS_MS)]);
+      if (!v.is(StandingSchema, answer)) return;
+      if (answer.state === "fresh" && answer.bootId === this.#record.bootId) return;
+      const what = `another node answers at this node's address: ${ADVERTISE_HINT}`;
+      this.#repeated.log("warn", what, { address });
+      await sleep(clock, OWN_ADDRESS_MS);
+    }
+  }
+
   stop(): void {
     this.#stopped = true;
   }
@@ -183,14 +208,38 @@ export class Founding {
     const promised = (this.#record.promised ?? []).map(({ address }) => address);
     const locations = [...new Set([...targets.known, ...promised])];
     const answers = await Promise.all(locations.map((location) => this.#ask(location)));
+    const isTaken = answers[locations.indexOf(this.#options.address)]?.state === "member";
     for (const [i, standing] of answers.entries()) {
       if (standing?.state !== "member") continue;
       const mine = standing.roster?.some(({ bootId }) => bootId === this.#record.bootId);
       if (mine === true && standing.roster !== null) this.#found(standing.roster);
-      else if (promised.length > 0 || !(await this.#join(locations[i]))) continue;
+      else if (isTaken || promised.length > 0 || !(await this.#join(locations[i]))) continue;
       return true;
     }
+    const obstacle = isTaken
+      ? `a member has this node's address: ${ADVERTISE_HINT}`
+      : this.#wrongSetting(answers);
+    if (obstacle !== undefined) {
+      this.#hindrances.set(FOUNDING, obstacle);
+      return false;
+    }
+    this.#hindrances.delete(FOUNDING);
     return this.#isByPact ? this.#foundByPact(locations, answers) : this.#foundTogether(answers);
+  }
+
+  /** The setting that keeps the nodes which have answered from founding a cluster. */
+  #wrongSetting(answers: readonly (Standing | undefined)[]): string | undefined {
+    const { address, bootstrapExpect, replica } = this.#options;
+    const owners = new Map([[address, this.#record.bootId]]);
+    for (const standing of answers) {
+      if (standing?.state === "member") return undefined;
+      if (standing === undefined) continue;
+      if ((owners.get(standing.address) ?? standing.bootId) !== standing.bootId) {
+        return `two nodes have the address ${standing.address}: ${ADVERTISE_HINT}`;
+      }
+      owners.set(standing.address, standing.bootId);
+    }
+    return bootstrapExpect === 0 && !replica && answers.some(Boolean) ? EXPECT_HINT : undefined;
   }
 
   /** Takes the next step towards founding a cluster with those that DNS names. */
@@ -215,7 +264,6 @@ export class Founding {
       quietMs: targets.quietMs,
       nowMs: clock.monotonicMs(),
     });
-    this.#hindrances.delete(FOUNDING);
     if (step.kind === "wait") this.#hindrances.set(FOUNDING, step.why);
     if (step.kind === "promise") {
       this.#record = { ...this.#record, promised: [...step.founders] };
@@ -237,11 +285,7 @@ export class Founding {
 
   async #ask(target: string): Promise<Standing | undefined> {
     const answer = await this.#options.requests.ask(target, { kind: "standing" }, {
-      failed: (reason) =>
-        this.#hindrances.set(
-          target,
-          NOT_A_PEER.test(reason) ? `${reason} (${PEER_PORT_HINT})` : reason,
-        ),
+      failed: (reason) => this.#hindrances.set(target, withHint(reason)),
     });
     const parsed = v.safeParse(StandingSchema, answer);
     if (!parsed.success) return undefined;
@@ -292,6 +336,12 @@ export class Founding {
       opinions.push(standing.seen.join());
     }
     this.#seen = seen;
+    if (seen.size !== expected) {
+      this.#hindrances.set(
+        FOUNDING,
+        `--bootstrap-expect is ${expected}, nodes found: ${seen.size}`,
+      );
+    }
     const own = [...seen.keys()].sort().join();
     if (seen.size !== expected || opinions.length < expected) {
       // A node that is in its own list has answered itself. Otherwise this node's opinion is added.
@@ -356,10 +406,23 @@ export class Founding {
   }
 
   #writeRecord(): void {
-    const { directory, disk } = this.#options.storage;
-    const text = JSON.stringify(this.#record) + "\n";
-    writeFileDurably(disk, join(directory.path, RECORD_FILE), Buffer.from(text));
+    writeRecord(this.#options.storage, this.#record);
   }
+}
+
+/** Records that a node's cluster comes from a recovery, and so has no founders. */
+export function recordRecovery(storage: NodeStorage, entropy: Entropy): void {
+  writeRecord(storage, { bootId: randomHex(entropy, 16), roster: [] });
+}
+
+function writeRecord({ directory, disk }: NodeStorage, record: Record_): void {
+  const text = JSON.stringify(record) + "\n";
+  writeFileDurably(disk, join(directory.path, RECORD_FILE), Buffer.from(text));
+}
+
+function withHint(reason: string): string {
+  if (NOT_A_PEER.test(reason)) return `${reason} (${PEER_PORT_HINT})`;
+  return /ECONNREFUSED|connection refused/i.test(reason) ? `${reason} (${HOST_HINT})` : reason;
 }
 
 function hindranceOf(standing: Standing, ownBootId: string): string {

@@ -12,8 +12,10 @@ const ANSWER_TIMEOUT_MS = 15_000;
 /** Why a member refuses a node of another cluster. */
 export const OTHER_CLUSTER = "it belongs to another cluster";
 
-/** Further callbacks for the sender of a request. */
-export interface AskHooks {
+/** The options of a request. */
+export interface AskOptions {
+  /** Whether a member of another cluster may answer too. */
+  readonly isAnonymous?: boolean;
   /** Called with the reason why there is no answer. */
   readonly failed?: (reason: string) => void;
   /** Called with the id of the node that listens there; 0: it is in no cluster yet. */
@@ -49,18 +51,18 @@ export class PeerRequests {
   }
 
   /** The answer to `request` from the node at `address`; undefined if there is none. */
-  async ask(address: string, request: unknown, hooks: AskHooks = {}): Promise<unknown> {
+  async ask(address: string, request: unknown, options: AskOptions = {}): Promise<unknown> {
     try {
-      return await this.#ask(address, request, hooks);
+      return await this.#ask(address, request, options);
     } catch (error) {
       const reason = messageOf(error);
       this.#logger.debug("no answer", { address, reason });
-      hooks.failed?.(reason);
+      options.failed?.(reason);
       return undefined;
     }
   }
 
-  #ask(address: string, request: unknown, { met }: AskHooks): Promise<unknown> {
+  #ask(address: string, request: unknown, { met, isAnonymous }: AskOptions): Promise<unknown> {
     return new Promise((resolve, reject) => {
       let connection: PeerConnection | undefined;
       const timer = this.#clock.after(ANSWER_TIMEOUT_MS, () => {
@@ -79,7 +81,8 @@ export class PeerRequests {
           reject(new Error(reason === "" ? "closed without an answer" : reason));
         },
       };
-      this.#peers().open(address, { nodeId: 0, purpose: "request" }, handler).then((opened) => {
+      const to = { nodeId: 0, purpose: "request", isAnonymous } as const;
+      this.#peers().open(address, to, handler).then((opened) => {
         connection = opened;
         met?.(opened.remote.nodeId);
         opened.send(FRAME.request, Buffer.from(JSON.stringify(request)));

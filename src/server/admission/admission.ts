@@ -50,7 +50,7 @@ export class Admission {
   readonly gates: Gates;
   /** CLIENT PAUSE. Clients resume at the end of the turn, after the reply to CLIENT UNPAUSE. */
   readonly pause: ClientPause;
-  readonly separationGate: SeparationGate = new SeparationGate();
+  readonly separationGate: SeparationGate;
   readonly replicaLimit: ReplicaLimit;
   readonly share: FairShare;
   readonly pacing: Pacing;
@@ -65,6 +65,7 @@ export class Admission {
     const { raft, ops, scripting, versions, disk, writes } = group;
     const common = { ...options, raft, ops, scripting, versions, disk, writes, waiting };
     this.pause = new ClientPause(scripting, waiting, gatesChanged);
+    this.separationGate = new SeparationGate(scripting);
     this.replicaLimit = new ReplicaLimit(scripting, options.limits);
     this.share = new FairShare(common);
     this.pacing = answers.pacing = new Pacing(common);

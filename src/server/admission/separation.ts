@@ -4,34 +4,45 @@ import { withoutUser } from "../entries/run_as.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import type { Session } from "../clients/session.ts";
 import type { Gate } from "./gates.ts";
+import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
+import { mayWrite } from "./replica_limit.ts";
 
 /** Why a node gets nothing from its cluster. An isolated node has not heard from a leader. */
-export type Separation = "node_removed" | "shard_removed" | "isolated";
+export type Separation = "node_removed" | "shard_removed" | "isolated" | "not_joined";
 
 export const SEPARATION_TEXTS: Readonly<Record<Separation, string>> = {
   node_removed: "This node was removed from its cluster: connect to another node",
   shard_removed: "This shard was removed from its cluster: connect to another node",
   isolated: "This node cannot reach a majority: connect to another node",
+  not_joined: "This node has not joined the cluster of its --join: balsa status has the remedy",
 };
 
 const LISTENING = /^([ps]?subscribe|p?sync)$/;
 
-/** Refuses what would wait for ever, and messages that could reach nobody. */
+/** Refuses what would wait for ever, messages that reach nobody, and a second master's writes. */
 export class SeparationGate implements Gate {
   separation: Separation | undefined;
+  readonly #scripting: ScriptSurroundings;
+
+  constructor(scripting: ScriptSurroundings) {
+    this.#scripting = scripting;
+  }
 
   get isActive(): boolean {
     return this.separation !== undefined;
   }
 
-  refusal({ session, command, argv }: ClientRequest): ErrorReply | undefined {
+  refusal(request: ClientRequest): ErrorReply | undefined {
+    const { session, command, argv } = request;
     const separation = this.separation!;
     if (separation === "isolated" && session.hasChosenStale) return undefined;
     const { name } = command;
-    const isRefused = command.path === "local"
+    const needsOthers = command.path === "local"
       ? LISTENING.test(name) || (name === "monitor" && separation !== "isolated") ||
         (name.endsWith("publish") && separation !== "shard_removed")
       : command.waiting?.mayWait(withoutUser(argv));
+    const isRefused = needsOthers ||
+      (separation === "not_joined" && mayWrite(this.#scripting, request));
     return isRefused ? new ErrorReply(`CLUSTERDOWN ${SEPARATION_TEXTS[separation]}`) : undefined;
   }
 

@@ -51,6 +51,9 @@ export interface ClusterOptions {
   readonly isSecure: (id: NodeId) => boolean;
   /** The address that a connected member gives as its own. */
   readonly addressOf: (id: NodeId) => string | undefined;
+  /** Whether a connected member has answered at that address. */
+  readonly isReached: (id: NodeId) => boolean;
+  readonly ownAddress: () => string;
   /** Sends a request to the leader; rejects if that cannot be reached. */
   readonly ask: (
     leader: NodeId,
@@ -330,7 +333,9 @@ export class Cluster implements ClusterView {
       const isLearner = learners.includes(id);
       // An older id may belong to the lost node, over a connection that is not closed yet.
       const isSuccessor = (other: NodeId) =>
-        other > id ? this.#isThere(other) : isLearner && this.#isHeardAfter(sinceMs, other, peers);
+        other > id
+          ? this.#mayReplace(other)
+          : isLearner && this.#isHeardAfter(sinceMs, other, peers);
       const successor = (isLearner ? members : voters).find((other) =>
         other !== id && addresses[other] === addresses[id] && isSuccessor(other)
       );
@@ -339,6 +344,20 @@ export class Cluster implements ClusterView {
       return true;
     }
     return false;
+  }
+
+  /** Whether a member has joined later, and is at its address. Otherwise that was only copied. */
+  #mayReplace(id: NodeId): boolean {
+    const { identity, isConnected, isReached } = this.#options;
+    return id > JOINED_ID_BASE && (id === identity.nodeId || isConnected(id) && isReached(id));
+  }
+
+  /** Whether another running member gives this address as its own. */
+  #isTaken(id: NodeId, address: string, { addresses }: Configuration): boolean {
+    const { identity, addressOf, ownAddress } = this.#options;
+    return Object.keys(addresses).map(Number).some((other) =>
+      other !== id && (other === identity.nodeId ? ownAddress() : addressOf(other)) === address
+    );
   }
 
   /** Whether this leader has heard from a member well after `sinceMs`. */
@@ -375,8 +394,10 @@ export class Cluster implements ClusterView {
     if (request.kind === "transfer" || request.kind === "prefer") {
       return await this.#transfer(request.id, deadlineMs);
     }
-    if (request.kind === "set_address" && !this.#isAt(request.id, request.address)) {
-      return { ok: false, error: NOT_CONNECTED };
+    if (request.kind === "set_address") {
+      const { id, address } = request;
+      if (this.#isTaken(id, address, status.configuration)) return { ok: false, error: TAKEN };
+      if (!this.#isAt(id, address)) return { ok: false, error: NOT_CONNECTED };
     }
     const admission = this.#admissions.find(request, status);
     // The id comes from the index of the entry that admits the node, so no id is ever given twice.
@@ -460,6 +481,7 @@ function isInEffect(change: MembershipChange, configuration: Configuration): boo
 
 const TOO_EARLY_FOR_REPLICAS =
   `replicas need version ${SINCE.readReplicas} of the data: upgrade all nodes of the cluster first`;
+const TAKEN = "another member has that address: give each node its own in --advertise";
 const NOT_CONNECTED = "the leader has not reached it at that address yet";
 /** Nodes compare this text with the answers of other releases, so it must not change. */
 export const UNCONFIRMED = "not confirmed in time: it may still take effect";
@@ -478,6 +500,7 @@ const RETRIED = new Set([
   TEXTS.change_pending,
   TEXTS.no_own_term_commit,
   NOT_CONNECTED,
+  TAKEN,
 ]);
 
 /** Nodes compare this text with the answers of other releases, so it must not change. */

@@ -30,7 +30,9 @@ export function roleOf(
   >,
 ): RoleView {
   const { configuration, peers, applied } = group.raft.status();
-  const { isLeader, leader } = group.leadership;
+  // A node that has found another cluster in the place of its own leads nobody.
+  const isApart = group.isIsolated && group.leadership.isLeader && peers.length === 0;
+  const { isLeader, leader } = isApart ? { isLeader: false, leader: 0 } : group.leadership;
   const { table: source } = group.source;
   if (source.isFollowing) {
     const { host, port, link, offset } = source.state;

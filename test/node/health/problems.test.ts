@@ -111,6 +111,15 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
     "not_a_member@1 no_leader health_unknown@1",
   ],
   ["removed, and with its last leader", factsOf(THREE, { isRemoved: true }), "not_a_member@1"],
+  [
+    "a wrong address",
+    factsOf([
+      { own: { wrongAddresses: [{ node: 2, address: "a:1", reason: "refused" }] } },
+      {},
+      {},
+    ]),
+    "address_unreachable@2",
+  ],
   ["not joined", factsOf([{}], { whyNotJoined: "alone" }), "not_joined@1"],
   ["wrong data", third({ ...DOWN, divergedAt: 7 }), "digest_mismatch@3 member_down@3"],
   ["damage without a good copy", third({ own: { damage: "a", repairs: 1 } }), "data_damaged@3"],

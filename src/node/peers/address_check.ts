@@ -1,0 +1,72 @@
+import type { Clock, Timer } from "../../base/clock.ts";
+import type { NodeId } from "../../raft/types.ts";
+import type { WrongAddress } from "../health/report.ts";
+import type { PeerRequests } from "./requests.ts";
+
+const RETRY_MS = 1000;
+/** A single failure may only mean that the member is stopping. */
+const FAILURES_MIN = 2;
+
+interface Check {
+  readonly address: string;
+  isReached: boolean;
+  failures: number;
+  reason: string;
+  retry?: Timer;
+}
+
+/**
+ * Checks once for each connection that a member's address leads to it. The connection does not show
+ * that, as the member may have opened it. Snapshots and clients need the address.
+ */
+export class AddressCheck {
+  readonly #requests: Pick<PeerRequests, "ask">;
+  readonly #clock: Clock;
+  readonly #checks = new Map<NodeId, Check>();
+
+  constructor(requests: Pick<PeerRequests, "ask">, clock: Clock) {
+    this.#requests = requests;
+    this.#clock = clock;
+  }
+
+  /** The connected members whose address does not lead to them. */
+  get wrong(): WrongAddress[] {
+    return [...this.#checks]
+      .filter(([, { isReached, failures }]) => !isReached && failures >= FAILURES_MIN)
+      .map(([node, { address, reason }]) => ({ node, address, reason }));
+  }
+
+  /** Whether a connected member has answered at its address. */
+  isReached(node: NodeId): boolean {
+    return this.#checks.get(node)?.isReached === true;
+  }
+
+  connected(nodeId: NodeId, address: string): void {
+    this.disconnected(nodeId);
+    const check = { address, isReached: false, failures: 0, reason: "" };
+    this.#checks.set(nodeId, check);
+    void this.#ask(nodeId, check);
+  }
+
+  disconnected(node: NodeId): void {
+    this.#checks.get(node)?.retry?.cancel();
+    this.#checks.delete(node);
+  }
+
+  stop(): void {
+    for (const node of this.#checks.keys()) this.disconnected(node);
+  }
+
+  async #ask(node: NodeId, check: Check): Promise<void> {
+    await this.#requests.ask(check.address, { kind: "standing" }, {
+      met: (id) => {
+        check.isReached = id === node;
+        check.reason = `${id === 0 ? "a node without a cluster" : `node ${id}`} answers there`;
+      },
+      failed: (reason) => check.reason = reason,
+    });
+    if (check.isReached || this.#checks.get(node) !== check) return;
+    check.failures++;
+    check.retry = this.#clock.after(RETRY_MS, () => void this.#ask(node, check));
+  }
+}
