@@ -19,7 +19,7 @@ import { Tenants } from "./pages/tenants.tsx";
 import { Usage } from "./pages/usage.tsx";
 import { Users } from "./pages/users.tsx";
 import { Pending } from "./parts.tsx";
-import { needsToken, offlineSince } from "./server.ts";
+import { needsToken, offlineSince, PREFIX } from "./server.ts";
 import { isTenant, readSession, type Session, session, signOut } from "./session.ts";
 import { useShared } from "./shared.ts";
 import { SignIn } from "./sign_in.tsx";
@@ -66,7 +66,7 @@ export function App() {
       </button>
       <nav class="pages" aria-label="Pages">
         <a class="brand" href={`#${pages[0][0]}`}>
-          <img src="/console/icon.svg" alt="" width="24" height="24" />
+          <img src={`${PREFIX}/console/icon.svg`} alt="" width="24" height="24" />
           <span>Balsa</span>
         </a>
         <div class="links">

@@ -27,8 +27,11 @@ export async function buildConsole(): Promise<{ bytes: number; inputs: readonly 
     "utf8",
   );
   const style = charts + readFileSync(join(HERE, "style.css"), "utf8");
+  // Its addresses are relative, as a proxy may serve the node below a path.
+  const page = readFileSync(join(HERE, "index.html"), "utf8");
   const sources: readonly (readonly [path: string, type: string, text: string])[] = [
-    ["/console", "text/html; charset=utf-8", readFileSync(join(HERE, "index.html"), "utf8")],
+    ["/console", "text/html; charset=utf-8", page.replaceAll('="./', '="./console/')],
+    ["/console/", "text/html; charset=utf-8", page],
     ["/console/main.js", "text/javascript; charset=utf-8", script],
     ["/console/style.css", "text/css; charset=utf-8", style],
     ["/console/icon.svg", "image/svg+xml", readFileSync(join(HERE, "icon.svg"), "utf8")],

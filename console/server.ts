@@ -9,7 +9,10 @@ import { Shared } from "./shared.ts";
 
 export type { Argv };
 
-const TOKEN = "balsa.token";
+/** The path below which a proxy serves this node, as "/kv"; "" without one. */
+export const PREFIX: string = globalThis.location?.pathname.replace(/\/console\/?$/, "") ?? "";
+/** Other clusters may be served below other paths of the same origin. */
+const TOKEN = `balsa.token${PREFIX}`;
 /** What a proxy answers when its node does not. */
 const GATEWAY_ERRORS = [502, 504];
 
@@ -30,7 +33,8 @@ export function setToken(token: string): void {
 
 function headers(more: Record<string, string> = {}): Record<string, string> {
   const token = sessionStorage.getItem(TOKEN) ?? "";
-  return token === "" ? more : { ...more, "Authorization": `Bearer ${encode(token)}` };
+  const all = { ...more, "Balsa-Console": "1" };
+  return token === "" ? all : { ...all, "Authorization": `Bearer ${encode(token)}` };
 }
 
 function offline(): OfflineError {
@@ -42,7 +46,7 @@ function offline(): OfflineError {
 export async function ask(path: string, init: RequestInit = {}): Promise<Response> {
   let response;
   try {
-    response = await fetch(path, {
+    response = await fetch(location.origin + PREFIX + path, {
       ...init,
       headers: headers(init.headers as Record<string, string>),
     });

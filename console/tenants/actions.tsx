@@ -5,7 +5,7 @@ import { messageOf } from "../hooks.ts";
 import { notify } from "../keys/commit.tsx";
 import { Copyable } from "../parts.tsx";
 import { ReplyError } from "../reply.ts";
-import { sendJson } from "../server.ts";
+import { PREFIX, sendJson } from "../server.ts";
 import { exactSize } from "./format.ts";
 
 const POLICIES = [
@@ -115,7 +115,8 @@ export function remove({ name, keys }: TenantReport): Promise<void> {
 }
 
 function showCredentials({ name, url, token }: TenantCredentials): void {
-  const variables = `UPSTASH_REDIS_REST_URL=${location.origin}\nUPSTASH_REDIS_REST_TOKEN=${token}`;
+  const variables =
+    `UPSTASH_REDIS_REST_URL=${location.origin}${PREFIX}\nUPSTASH_REDIS_REST_TOKEN=${token}`;
   void askUser({
     title: `Credentials of ${name}`,
     text: "Copy them now. They are not shown again.",

@@ -29,12 +29,14 @@ import { HttpCommands } from "./http/commands.ts";
 import { type HttpEnv, isRefusal, Refused } from "./http/context.ts";
 import { CorsPolicy } from "./http/cors.ts";
 import { HttpCounts } from "./http/counts.ts";
+import { PATH_EXAMPLES } from "./http/examples.ts";
 import { fromResponse, targetOf, toRequest } from "./http/fetch_adapter.ts";
 import {
   authenticate,
   cors,
   errors,
   headLength,
+  nameConsole,
   nodeHeaders,
   preflight,
   rawRequest,
@@ -157,6 +159,7 @@ export class HttpApp {
     hono.use(nodeHeaders(responses));
     this.#mount(probeRoutes(executor));
     hono.use(preflight(this.#cors, (path) => this.#methodsOf(path)));
+    if (options.console !== undefined) hono.get("/", nameConsole);
     hono.use(authenticate(senders, executor));
     this.#mount(monitoringRoutes(executor, senders, this.#cluster));
     this.#mount(backupRoutes(parts));
@@ -165,7 +168,7 @@ export class HttpApp {
     const waitingCharsMax = () => options.subscriberBytesMax?.() || OUTPUT_LIMIT_BYTES;
     this.#mount(eventRoutes({ ...parts, waitingCharsMax }));
     this.#mount(consoleApiRoutes({ ...parts, services: options.console }));
-    this.#mount(jsonCommandRoutes(this.#requests));
+    this.#mount(jsonCommandRoutes(this.#requests, options.console !== undefined));
     this.#mount(pathCommandRoutes(this.#requests));
   }
 
@@ -224,9 +227,10 @@ export class HttpApp {
       const methods = ROUTE_METHODS.filter(has).join(", ").replace("GET", "GET, HEAD");
       const allow = `${methods}, OPTIONS`;
       this.#methods.set(path, allow);
+      const hint = path === "/*" ? `. ${PATH_EXAMPLES}` : "";
       this.hono.all(path, (c) => {
         const text = `ERR method ${c.get("incoming").method} is not allowed here, use ${allow}`;
-        throw new Refused(new HttpProblem(405, text, { allow }));
+        throw new Refused(new HttpProblem(405, text + hint, { allow }));
       });
     }
   }

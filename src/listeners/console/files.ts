@@ -23,7 +23,8 @@ const SECURITY: Readonly<Record<string, Bytes>> = {
   "Referrer-Policy": "no-referrer",
   "Cross-Origin-Opener-Policy": "same-origin",
 };
-const NOT_BUILT = "The console is not built: run npm run build, and start again.\n";
+const NOT_BUILT =
+  "The console is not built: run npm run build or deno task build, and start again.\n";
 const STOPPED = "The console has stopped after an error: see balsa status, and restart the node.\n";
 
 /** Serves the files of the console. They hold no data, so they ask for no token. */
@@ -45,7 +46,9 @@ export class ConsoleFiles {
   }
 
   async #answer(c: Context): Promise<Response> {
-    const { method, path } = c.req;
+    const { method } = c.req;
+    // The page's addresses are relative, so it differs with a trailing slash, which routes ignore.
+    const path = new URL(c.req.url).pathname === "/console/" ? "/console/" : c.req.path;
     if (method !== "GET" && method !== "HEAD") {
       c.header("Allow", "GET, HEAD");
       return plain(c, 405, "Method Not Allowed\n");

@@ -42,7 +42,7 @@ export function backupRoutes(options: BackupRoutesOptions): Hono<HttpEnv> {
       if (!copy.ok) throw new Refused(new HttpProblem(503, `ERR no backup: ${copy.error}`));
       const body = backupBody(
         copies,
-        copy.id,
+        copy,
         (bytes) => counts.bytesOut += bytes,
         () => senders.backupRefusal(c.get("sender").accessNow()) === undefined,
       );

@@ -7,6 +7,7 @@ import type { BodyReader } from "./body.ts";
 import type { HttpCommands } from "./commands.ts";
 import { type HttpEnv, isRefusal, Refused, send } from "./context.ts";
 import { emptyBodyProblem, trailingSlashesProblem } from "./empty_arguments.ts";
+import { withPathExamples } from "./examples.ts";
 import { parseCommand, parsePipeline } from "./json.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
 import type { HttpResponse } from "./protocol/response.ts";
@@ -29,10 +30,13 @@ export interface CommandRequestsOptions {
 }
 
 /** `POST /`, `POST /pipeline` and `POST /multi-exec`. */
-export function jsonCommandRoutes(requests: CommandRequests): Hono<HttpEnv> {
+export function jsonCommandRoutes(requests: CommandRequests, hasConsole: boolean): Hono<HttpEnv> {
+  const atRoot = hasConsole
+    ? new HttpProblem(404, `${NO_COMMAND.text}. The web console is at /console`)
+    : NO_COMMAND;
   return new Hono<HttpEnv>()
     .use("/", async (c, next) => {
-      if (c.req.method === "GET" || c.req.method === "HEAD") throw new Refused(NO_COMMAND);
+      if (c.req.method === "GET" || c.req.method === "HEAD") throw new Refused(atRoot);
       await next();
     })
     .on("POST", [...JSON_PATHS], async (c) => {
@@ -67,14 +71,14 @@ export class CommandRequests {
     if (slashes !== undefined) return responses.refusal(slashes);
     if (request.method !== "POST" && request.method !== "PUT") {
       pushAll(argv, options);
-      return commands.one(argv, sender);
+      return commands.one(argv, sender, withPathExamples);
     }
     return this.#withBody(request, sender, (body, current) => {
       const problem = body.length === 0 ? emptyBodyProblem(request, argv, options) : undefined;
       if (problem !== undefined) return responses.refusal(problem);
       if (body.length > 0) argv.push(fromUint8Array(body));
       pushAll(argv, options);
-      return commands.one(argv, current);
+      return commands.one(argv, current, withPathExamples);
     });
   }
 

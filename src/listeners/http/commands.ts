@@ -20,10 +20,11 @@ export class HttpCommands {
     this.#responses = responses;
   }
 
-  /** Runs one command. */
+  /** Runs one command. `explain` may add to its error. */
   one(
     argv: readonly Bytes[],
     sender: Sender,
+    explain?: (reply: Reply, argv: readonly Bytes[]) => Reply,
   ): HttpResponse | Promise<HttpResponse> {
     const { requestOptions, access } = sender;
     const refused = refusal(argv, access);
@@ -31,7 +32,13 @@ export class HttpCommands {
     const command = withIdempotency(argv, requestOptions, "");
     return this.#executor.execute([command], how(sender)).then((
       { replies, position },
-    ) => this.#responses.reply(replies[0], requestOptions.format, position));
+    ) =>
+      this.#responses.reply(
+        explain?.(replies[0], argv) ?? replies[0],
+        requestOptions.format,
+        position,
+      )
+    );
   }
 
   /** Runs one command for a route that makes its own response. */

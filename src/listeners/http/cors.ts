@@ -74,8 +74,19 @@ export class CorsPolicy {
 }
 
 function isOwnOrigin(origin: string, headers: HttpRequest["headers"]): boolean {
-  const host = headers.get("host");
+  const host = pageHost(headers) ?? headers.get("host");
   return host !== null && (origin === `http://${host}` || origin === `https://${host}`);
+}
+
+/**
+ * The host of a page that has asked its own origin, which a proxy may have replaced in `Host`.
+ * Browsers say so only over HTTPS and on localhost, so the console adds a header. A page of another
+ * origin can send that only after a preflight, which is refused.
+ */
+export function pageHost(headers: HttpRequest["headers"]): Bytes | undefined {
+  const site = headers.get("sec-fetch-site");
+  const isOwn = site === null ? headers.get("balsa-console") !== null : site === "same-origin";
+  return isOwn ? headers.get("origin")?.replace(/^https?:\/\//, "") : undefined;
 }
 
 const PREFLIGHT_MAX_AGE_S = 7200;

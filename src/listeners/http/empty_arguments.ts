@@ -7,19 +7,20 @@ import { HttpProblem } from "./types.ts";
 /**
  * Returns an error if an argument was probably meant to be in the body, but the body is empty.
  * Without the argument, the command would do something else. `path` and `query` hold the arguments
- * so far. Clients that deliberately send no body have no Content-Type header, or use JSON.
+ * so far. A command that is complete in its path runs: many clients give an empty POST a type.
  */
 export function emptyBodyProblem(
   { method, headers, body }: HttpRequest,
   path: readonly Bytes[],
   query: readonly Bytes[],
 ): HttpProblem | undefined {
+  if (isComplete(path)) return undefined;
   const type = headers.get("content-type");
   const isSent = method === "PUT" || body.length === "chunked" ||
     type !== null && !type.includes("json");
   const isArgument = isSent && isComplete([...path, "", ...query]);
   // `/set/key?NX` would set the key to the value "NX".
-  const isReplaced = query.length > 0 && !isComplete(path) && isComplete([...path, ...query]);
+  const isReplaced = query.length > 0 && isComplete([...path, ...query]);
   return isArgument || isReplaced ? EMPTY_BODY : undefined;
 }
 

@@ -55,10 +55,12 @@ export function toResponse({ status, headers, body }: HttpResponse, method: stri
     },
     cancel: () => body.cancel(),
   }, { highWaterMark: 0 });
-  return new Response(stream, { status, headers: { ...headers, "Transfer-Encoding": "chunked" } });
+  const framing: Record<string, Bytes> = { "Transfer-Encoding": "chunked" };
+  if (body.bytes !== undefined) framing["Content-Length"] = String(body.bytes);
+  return new Response(stream, { status, headers: { ...headers, ...framing } });
 }
 
-/** Whether the length of a body is unknown. Hono's own streaming helpers mark that the same way. */
+/** Whether a body is sent in pieces. Hono's own streaming helpers mark that the same way. */
 export function isStreamed({ headers }: Response): boolean {
   return headers.has("transfer-encoding");
 }
@@ -76,13 +78,15 @@ export async function fromResponse(response: Response): Promise<HttpResponse> {
     return new HttpResponse(status, headers, fromUint8Array(bytes));
   }
   const reader = body.getReader();
+  const { "Content-Length": length, ...unframed } = headers;
   const stream: BodyStream = {
+    bytes: length === undefined ? undefined : Number(length),
     isEndless: headers["Content-Type"] === EVENT_STREAM_TYPE,
     next: () => reader.read().then(({ value }) => value && fromUint8Array(value)),
     // Cancelling a stream that has failed rejects with its error, which `next` has reported.
     cancel: () => void reader.cancel().catch(() => {}),
   };
-  return new HttpResponse(status, headers, stream);
+  return new HttpResponse(status, unframed, stream);
 }
 
 function bytesOf(bytes: Bytes): Uint8Array<ArrayBuffer> {

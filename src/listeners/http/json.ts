@@ -5,6 +5,7 @@ import { decodeText } from "../../base/decode_text.ts";
 import { closingQuote, jsonProblem } from "../../base/json_text.ts";
 import { HttpProblem } from "./types.ts";
 import { messageOf } from "../../base/errors.ts";
+import { JSON_EXAMPLES } from "./examples.ts";
 
 /** Parses a command from a body such as `["SET","key",1]`. */
 export function parseCommand(body: Buffer): Bytes[] | HttpProblem {
@@ -34,7 +35,8 @@ function parseBody<Parsed>(
     return quick(JSON.parse(text)) ?? slow(JSON.parse(text, keepNumberText as Reviver));
   } catch (error) {
     const isLocated = error instanceof SyntaxError && text.length <= LOCATED_LENGTH_MAX;
-    return refuse(isLocated ? jsonProblem(text) : messageOf(error));
+    const hint = /^\s*[^\s[]/.test(text) ? `. ${JSON_EXAMPLES}` : "";
+    return refuse((isLocated ? jsonProblem(text) : messageOf(error)) + hint);
   }
 }
 
@@ -106,7 +108,8 @@ function argumentBytes(argument: Argument): Bytes {
  */
 function schemaProblem(issue: v.BaseIssue<unknown>): HttpProblem {
   const where = (issue.path ?? []).map((item) => `[${String(item.key)}]`).join("");
-  return new HttpProblem(400, `ERR ${issue.message}${where === "" ? "" : ` at ${where}`}`);
+  const hint = issue.type === "array" ? `. ${JSON_EXAMPLES}` : "";
+  return new HttpProblem(400, `ERR ${issue.message}${where === "" ? "" : ` at ${where}`}${hint}`);
 }
 
 function argumentProblem(input: unknown): string {

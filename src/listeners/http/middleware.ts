@@ -73,6 +73,13 @@ export function authenticate(
   };
 }
 
+/** Tells a visitor without a token where to sign in. */
+export const nameConsole: Middleware = async (c, next) => {
+  await next();
+  if (!(c.error instanceof Refused) || c.res.status !== 401) return;
+  c.res = c.json({ error: `${c.error.refusal.text}. The web console is at /console` }, 401);
+};
+
 /** Refuses the tokens of tenants. */
 export const refuseTenants: Middleware = async (c, next) => {
   const { traits } = senderTenant(c.get("sender").access);

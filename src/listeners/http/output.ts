@@ -48,6 +48,7 @@ export class HttpOutput {
     this.#onSent = onSent;
     let framing = `Date: ${date}\r\n`;
     if (typeof body === "string") framing += `Content-Length: ${body.length}\r\n`;
+    else if (body?.bytes !== undefined) framing += `Content-Length: ${body.bytes}\r\n`;
     else if (body !== undefined && !form.isOld) framing += "Transfer-Encoding: chunked\r\n";
     if (!form.staysOpen) framing += "Connection: close\r\n";
     else if (form.isOld) framing += "Connection: keep-alive\r\n";
@@ -59,7 +60,7 @@ export class HttpOutput {
       body.cancel();
     } else if (typeof body === "object") {
       this.#stream = body;
-      this.#inChunks = !form.isOld;
+      this.#inChunks = !form.isOld && body.bytes === undefined;
     }
     this.#proceed();
   }

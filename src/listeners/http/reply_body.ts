@@ -1,5 +1,5 @@
 import { utf8Encode } from "../../base/bytes.ts";
-import type { CopiesView } from "../../commands/server/cluster_view.ts";
+import type { CopiesView, CopyView } from "../../commands/server/cluster_view.ts";
 import type { BodyStream } from "./protocol/response.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { encodedBytes, memoryBytes, ReplySlices } from "../../resp/reply_slices.ts";
@@ -134,12 +134,13 @@ function* partsOf(slices: { next(bytes: number): string }): Parts {
  */
 export function backupBody(
   copies: CopiesView,
-  id: string,
+  { id, bytes }: CopyView,
   sent: (bytes: number) => void,
   isAllowed: () => boolean,
 ): BodyStream {
   let offset = 0;
   return {
+    bytes,
     next() {
       if (!isAllowed()) return Promise.reject(new Error("the permission was revoked"));
       const piece = copies.read(id, offset);

@@ -9,7 +9,7 @@ import {
   hasTenantToken,
   senderTenant,
 } from "./auth.ts";
-import type { CorsPolicy } from "./cors.ts";
+import { type CorsPolicy, pageHost } from "./cors.ts";
 import { HostNames } from "./host_names.ts";
 import { noPermission } from "./permissions.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
@@ -133,7 +133,7 @@ export class Senders {
     }
     const foreign = this.#cors.isForeign(headers)
       ? FOREIGN_ORIGIN
-      : this.#hostNames.allows(headers.get("host"))
+      : this.#hostNames.allows(pageHost(headers) ?? headers.get("host"))
       ? undefined
       : FOREIGN_HOST;
     return headers.derived = new ParsedHeaders(headers, foreign, clusterId, defaultConsistency);

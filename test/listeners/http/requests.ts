@@ -67,7 +67,7 @@ const BODIES: readonly RequestRow[] = [
   { method: "POST", target: "/incr/n", argv: ["incr", "n"] },
   { ...post("/set/foo", "chunk\xff"), chunked: true, argv: ["set", "foo", "chunk\xff"] },
   { ...post("/set/foo/", ""), chunked: true, status: 400, error: "the body is empty" },
-  { ...post("/lpush/l/x", ""), headers: TEXT, status: 400, error: "the body is empty" },
+  { ...post("/lpush/l/x", ""), headers: TEXT, argv: ["lpush", "l", "x"] },
   { ...post("/lpush/l/x", ""), argv: ["lpush", "l", "x"] },
   { ...post("/del/a", ""), headers: { "Content-Type": "application/json" }, argv: ["del", "a"] },
   { ...post("/publish/chat/hello", ""), headers: TEXT, argv: ["publish", "chat", "hello"] },

@@ -96,6 +96,18 @@ for (const { name, words, config } of PROXIES) {
       for (const reader of readers) reader.close();
     });
 
+    test.each(["backup", "rdb"])(
+      "a download as %s has a length, which shows a cut",
+      async (format) => {
+        const response = await fetch(`http://127.0.0.1:${port}/backup?format=${format}`);
+        const { byteLength } = await response.arrayBuffer();
+        expect([response.status, response.headers.get("content-length")]).toEqual([
+          200,
+          `${byteLength}`,
+        ]);
+      },
+    );
+
     test("requests on kept connections, long values and HEAD", async () => {
       const body = "x".repeat(900_000);
       expect((await ask(port, "/set/big", { method: "POST", body })).json)

@@ -12,6 +12,8 @@ export interface BodyStream {
    * counts as disconnecting.
    */
   readonly isEndless?: boolean;
+  /** The length of the body, if it is known. Over HTTP/1.0, nothing else shows that it was cut. */
+  readonly bytes?: number;
   /** The client has disconnected: `next` will not be called again. */
   cancel(): void;
 }
