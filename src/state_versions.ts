@@ -224,6 +224,8 @@ export const SINCE = {
 
   // Version 10, in release 0.6.0.
 
+  /** RESTORE takes a known type in a payload of a later version of the format. */
+  laterDumpVersions: 10,
   /** The leader refuses the batches that a node made before it knew that it had been away. */
   fencedBatches: 10,
 } as const;

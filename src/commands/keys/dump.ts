@@ -17,6 +17,7 @@ import {
   dumpVersionOf,
   FOOTER_BYTES,
   isKnownVersion,
+  isLaterVersion,
   VALKEY_VERSION_MIN,
   VERSION_EXPIRIES,
   withFooter,
@@ -167,9 +168,14 @@ function parseOptions(argv: readonly Bytes[]): RestoreOptions | ErrorReply {
   return options;
 }
 
-/** Whether a payload has a known version and a correct checksum, or zeros for none. */
+/** Whether a payload has a correct checksum. With a known version, it may be zeros for none. */
 export function hasRightFooter(context: DataContext, payload: Bytes): boolean {
-  if (payload.length < FOOTER_BYTES || !isKnownVersion(dumpVersionOf(payload))) return false;
+  if (payload.length < FOOTER_BYTES) return false;
+  const version = dumpVersionOf(payload);
+  if (isLaterVersion(version) && context.version >= SINCE.laterDumpVersions) {
+    return hasRightChecksum(context, payload);
+  }
+  if (!isKnownVersion(version)) return false;
   if (context.version < SINCE.uncheckedDumps) return legacyHasRightFooter(context, payload);
   return payload.endsWith("\0".repeat(8)) || hasRightChecksum(context, payload);
 }

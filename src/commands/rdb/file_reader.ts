@@ -1,7 +1,14 @@
 import { type Bytes, growBuffer, joinBuffers, sliceBytes, toBuffer } from "../../base/bytes.ts";
 import { ITEM_BYTES, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import { Crc64 } from "./crc64.ts";
-import { isKnownVersion, VALKEY_VERSION_MIN, VERSION, VERSION_EXPIRIES } from "./footer.ts";
+import {
+  isKnownVersion,
+  VALKEY_VERSION_MAX,
+  VALKEY_VERSION_MIN,
+  VERSION,
+  VERSION_EXPIRIES,
+  VERSION_MAX,
+} from "./footer.ts";
 import { BadDump, CutOff, Reader } from "./reader.ts";
 import { isModuleType } from "../module_types.ts";
 import { readModuleFormat, skipModuleData } from "./module.ts";
@@ -99,6 +106,8 @@ export class RdbFileReader {
   /** Where the held bytes begin in the file. */
   #offset = 0;
   #version = 0;
+  /** The file's version, if it is later than all known ones. It is read as the latest of those. */
+  #laterVersion: number | undefined;
   #maker: DumpMaker = "redis";
   #db = 0;
   #expireAtMs: number | undefined;
@@ -150,7 +159,7 @@ export class RdbFileReader {
     if (!this.#isEnded && this.#heldBytes > 0) yield* this.#read();
     if (this.#isEnded) return;
     const size = this.#offset + this.#heldBytes;
-    throw new RdbFileError(
+    throw this.#unreadable(
       size === 0 ? "the file is empty" : `the file is cut off at byte ${size}`,
     );
   }
@@ -181,13 +190,22 @@ export class RdbFileReader {
         if (error instanceof TooMuchMemory) throw new ValueTooLarge(this.#key);
         if (!(error instanceof BadDump)) throw error;
         const reason = error.message === "" ? "" : `: ${error.message}`;
-        throw new RdbFileError(`the file is damaged at byte ${this.#offset + at}${reason}`);
+        throw this.#unreadable(`the file is damaged at byte ${this.#offset + at}${reason}`);
       }
       at = reader.position;
       if (item !== undefined) yield item;
     }
     if (!this.#isEnded) addUpTo(at);
     this.#keep(bytes.subarray(at), at, neededBytes);
+  }
+
+  /** A new type or opcode cannot be told from damage. */
+  #unreadable(problem: string): RdbFileError {
+    if (this.#laterVersion === undefined) return new RdbFileError(problem);
+    return new RdbFileError(
+      `the file has version ${this.#laterVersion} of the format, and data that only a later ` +
+        `release of Balsa may read. Otherwise ${problem}`,
+    );
   }
 
   /** The held bytes, until the next call. */
@@ -212,7 +230,7 @@ export class RdbFileReader {
     const retryBytes = Math.min(2 * rest.length, usefulBytes, VALUE_BYTES_MAX);
     this.#neededBytes = Math.max(neededBytes, retryBytes);
     if (neededBytes > VALUE_BYTES_MAX) {
-      throw new RdbFileError(
+      throw this.#unreadable(
         `the file is damaged at byte ${this.#offset}, or has a value of more than 500 MiB there`,
       );
     }
@@ -235,11 +253,13 @@ export class RdbFileReader {
       throw new RdbFileError("this is not an RDB file: it does not begin with REDIS");
     }
     const version = Number(match[1] ?? match[2]);
-    if (version === 0 || !isKnownVersion(version)) {
+    if (version === 0) {
       throw new RdbFileError(`the file has version ${version} of the format, which is not known`);
     }
-    this.#version = version;
-    this.#maker = version >= VALKEY_VERSION_MIN ? "valkey" : "redis";
+    const latest = match[1] === undefined ? VALKEY_VERSION_MAX : VERSION_MAX;
+    if (!isKnownVersion(version)) this.#laterVersion = version;
+    this.#version = isKnownVersion(version) ? version : latest;
+    this.#maker = this.#version >= VALKEY_VERSION_MIN ? "valkey" : "redis";
   }
 
   #readItem(reader: Reader): RdbItem | undefined {

@@ -12,16 +12,21 @@ export const VERSION_EXPIRIES = 12;
 export const VERSION_PRODUCERS = 13;
 export const VERSION_RELEASED = 14;
 /** The newest version of Redis. Valkey 9 and later use separate numbers. */
-const VERSION_MAX = 15;
+export const VERSION_MAX = 15;
 export const VALKEY_VERSION_MIN = 80;
-const VALKEY_VERSION_MAX = 82;
+export const VALKEY_VERSION_MAX = 82;
 /** The size of the version and the checksum, which follow the value. */
 export const FOOTER_BYTES = 10;
 
-/** Whether values of this version can be read. */
+/** Whether all types of this version are known. */
 export function isKnownVersion(version: number): boolean {
   return version <= VERSION_MAX ||
     (version >= VALKEY_VERSION_MIN && version <= VALKEY_VERSION_MAX);
+}
+
+/** Whether a payload's version may be that of a later release of Redis or Valkey. */
+export function isLaterVersion(version: number): boolean {
+  return !isKnownVersion(version) && version < 100;
 }
 
 /** Adds the version and the checksum that RESTORE expects to a content, or to its parts. */

@@ -11,6 +11,7 @@ import { needsNewerVersion, writeValue } from "../../../src/commands/rdb/write.t
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { LocalRunner } from "../local_runner.ts";
 import { bulkStrings, RedisReference, type ReferenceConnection } from "../redis_reference.ts";
+import { withFooter } from "../../../src/commands/rdb/footer.ts";
 
 const INTEGERS: Bytes[] = [
   ..."0 1 -1 63 64 127 128 -128 -129 255 4095 4096 -4096 -4097 32767 32768 65535 -32769".split(" "),
@@ -358,6 +359,17 @@ test("RESTORE of newer forms is refused until all nodes read them", () => {
     "+OK\r\n",
     "-ERR DUMP payload version or checksum are wrong\r\n",
   ]);
+});
+
+test("RESTORE takes a known type of a later format with its checksum, from version 10 on", () => {
+  const runner = new LocalRunner(Date.now());
+  const restore = (payload: Bytes) => runner.exec(["RESTORE", "k", "0", payload], 2);
+  runner.context.version = 9;
+  expect(restore(withFooter("\x00\x01v", 16))).toContain("version or checksum");
+  runner.context.version = 10;
+  expect(restore(`\x00\x01v\x10\x00${"\0".repeat(8)}`)).toContain("version or checksum");
+  expect(restore(withFooter("\x63\x01v", 16))).toBe("-ERR Bad data format\r\n");
+  expect(restore(withFooter("\x00\x01v", 16))).toBe("+OK\r\n");
 });
 
 test("RESTORE takes a checksum of zero for none, from version 6 on", () => {

@@ -124,7 +124,12 @@ describe("an RDB file", () => {
 
   const REFUSED: readonly (readonly [string, Bytes, string])[] = [
     ["other bytes", "hello, world", "this is not an RDB file: it does not begin with REDIS"],
-    ["a newer version", raw("", "REDIS0099"), "the file has version 99 of the format"],
+    [
+      "a new type of a later version",
+      raw("\x63\x01a\x01b", "REDIS0099"),
+      "the file has version 99 of the format",
+    ],
+    ["a later version with a wrong checksum", "REDIS0016\xff12345678", "checksum is wrong"],
     ["an unknown type", raw("\x63\x01a\x01b"), "damaged at byte 9: 99 is not a known value type"],
     ["an endless value", raw("\x00\x01a\x81\x00\x00\xff\x00\x00\x00\x00\x00"), "more than 500 MiB"],
     ["what follows it", raw("") + "*1\r\n", "more follows the end of the data at byte 18"],
@@ -132,6 +137,12 @@ describe("an RDB file", () => {
   for (const [name, file, message] of REFUSED) {
     test(`refuses ${name}`, () => expect(read(file).error).toContain(message));
   }
+
+  test("of a later version gives values that this release restores", () => {
+    const { items, error } = read(raw(`\x1b\x01s${stream(27)}`, "REDIS0016"));
+    expect([items, error]).toMatchObject([[{ type: "stream", version: 15 }], undefined]);
+    expect(read(raw("\x00\x01a\x01b", "VALKEY083")).items).toMatchObject([{ key: "a" }]);
+  });
 
   test("may hold hints, data of modules and metadata of keys", () => {
     // The name of RedisGraph's graphs: 9 characters of 6 bits, and its version in 10.
