@@ -81,10 +81,18 @@ fi
 
 # The program's own packages, and the compiler when the system has none.
 if [ ! -d node_modules/valibot ]; then
-  command -v npm >/dev/null || fail "node_modules is missing and there is no npm to fill it"
-  npm install --no-audit --no-fund >&2
+  if command -v npm >/dev/null; then
+    npm install --no-audit --no-fund >&2
+  elif installer=$(command -v deno || command -v bun); then
+    "$installer" install >&2
+  else
+    fail "node_modules is missing and there is no npm, deno or bun to fill it"
+  fi
 fi
-if [ -x "node_modules/.bin/$with" ]; then
+# The deno in node_modules/.bin may be a script for Node.js.
+if [ "$with" = deno ] && [ -x node_modules/deno/deno ]; then
+  compiler=$PWD/node_modules/deno/deno
+elif [ -x "node_modules/.bin/$with" ]; then
   compiler=$PWD/node_modules/.bin/$with
 else
   compiler=$(command -v "$with") || fail "no $with in node_modules/.bin or PATH: run npm install"
@@ -110,7 +118,9 @@ compile_with_bun() {
 }
 
 compile_with_deno() {
+  # A compiled program ignores DENO_V8_FLAGS, which src/runtime/garbage.ts sets otherwise.
   if ! (cd "$bundle" && "$compiler" compile --allow-all --no-check --quiet ${2:+--target "$2"} \
+    --v8-flags=--heap-growing-percent=30 \
     --include package --output "$1" package/balsa.js) 2>"$work/errors"; then
     cat "$work/errors" >&2
     if grep -qi 'denort\|base binary' "$work/errors"; then
@@ -132,6 +142,9 @@ make_executable() {
     # It must run where there is no node_modules.
     (cd "$work" && "./$1" version) || fail "the executable does not run"
   fi
+  case "$with ${2:-$(uname)}" in
+    bun\ *[Dd]arwin*) echo "compile.sh: to serve on macOS, it needs: brew install sqlite" >&2 ;;
+  esac
   mv -f "$work/$1" "${output:-dist/$1}"
   echo "${output:-dist/$1}"
 }

@@ -29,3 +29,20 @@ jobs:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
       - run: bash .ci/run
+
+  macos:
+    runs-on: macos-15
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+      # Bun would use Apple's SQLite, which is too old.
+      - run: brew install sqlite
+      - run: npm ci
+      - run: npm test
+      - run: ./compile.sh --with bun && npm run release-check -- --executable dist/balsa
+      - run: ./compile.sh --with deno && npm run release-check -- --executable dist/balsa

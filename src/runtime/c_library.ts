@@ -3,6 +3,9 @@ import { RUNTIME_NAME } from "./runtime.ts";
 
 /** The C library of most systems, and of those with musl. */
 const C_LIBRARIES = ["libc.so.6", "libc.so"];
+const MACOS_LIBRARY = "/usr/lib/libSystem.B.dylib";
+/** The functions that are called on macOS too. The others get constants of Linux. */
+const ON_MACOS = ["getrlimit", "setrlimit"];
 
 type CType = "u64" | "i32";
 
@@ -43,12 +46,13 @@ export interface CFunction {
 
 /** As `callC`, for a function that is called often. Undefined where that calls nothing. */
 export function openC(name: string, types: readonly CType[]): CFunction | undefined {
-  const ffi = process.platform === "linux" ? findFfi() : undefined;
+  const isMacos = process.platform === "darwin" && ON_MACOS.includes(name);
+  const ffi = process.platform === "linux" || isMacos ? findFfi() : undefined;
   if (ffi === undefined) return undefined;
   const signature = RUNTIME_NAME === "bun"
     ? { args: types, returns: "i32" }
     : { parameters: types, result: "i32" };
-  for (const path of C_LIBRARIES) {
+  for (const path of isMacos ? [MACOS_LIBRARY] : C_LIBRARIES) {
     try {
       const library = ffi.dlopen(path, { [name]: signature });
       return { call: library.symbols[name], close: () => library.close() };

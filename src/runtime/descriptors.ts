@@ -1,11 +1,27 @@
 import { spawnSync } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
+import { addressOf, callC } from "./c_library.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 
 /** As Redis's default of tcp-backlog. */
 const BACKLOG = 511;
 const DENO_BACKLOG_DIVISOR = 12;
+const RLIMIT_NOFILE = process.platform === "darwin" ? 8 : 7;
+/** Linux's default for the highest limit. */
+const DESCRIPTORS_MAX = 1n << 20n;
+
+/** Raises the soft limit as far as the system allows. A compiled Deno program does not itself. */
+export function raiseDescriptorLimit(): void {
+  const limits = new BigUint64Array(new ArrayBuffer(16));
+  const call = (name: string) =>
+    callC(name, ["i32", "u64"], [[RLIMIT_NOFILE, addressOf(limits)]])[0] === 0;
+  if (!call("getrlimit")) return;
+  const [soft, hard] = limits;
+  // macOS reports no hard limit, but refuses a soft one above its own maximum.
+  limits[0] = hard < DESCRIPTORS_MAX ? hard : DESCRIPTORS_MAX;
+  while (limits[0] > soft && !call("setrlimit")) limits[0] /= 2n;
+}
 
 /** How many file descriptors this process may have open; Infinity if there is no known limit. */
 export function descriptorLimit(): number {
@@ -13,7 +29,7 @@ export function descriptorLimit(): number {
   return Number(limitText()) || Infinity;
 }
 
-/** Each runtime raises the soft limit at its start, so this is the limit that remains. */
+/** The soft limit is raised at the start, so this is the limit that remains. */
 function limitText(): string | undefined {
   try {
     return process.platform === "linux"

@@ -12,7 +12,7 @@ export interface SelfCommand {
 export function selfCommand(): SelfCommand {
   const program = process.execPath;
   const script = process.argv[1];
-  if (isCompiled(script)) return { program, args: [] };
+  if (isBunExecutable() || isDenoExecutable()) return { program, args: [] };
   if (RUNTIME_NAME === "deno") return { program, args: ["run", "--allow-all", "--quiet", script] };
   // The child inherits what this process has loaded, and must not load what was left out for it.
   const flags = RUNTIME_NAME === "bun" ? ["--no-env-file"] : [];
@@ -30,8 +30,8 @@ export function isBunExecutable(): boolean {
   return RUNTIME_NAME === "bun" && BUN_ROOT.test(process.argv[1] ?? "");
 }
 
-function isCompiled(script: string): boolean {
-  if (RUNTIME_NAME === "bun") return BUN_ROOT.test(script);
+/** Whether this program is an executable made by `deno compile`. */
+export function isDenoExecutable(): boolean {
   const { Deno } = globalThis as { Deno?: { build?: { standalone?: boolean } } };
   return Deno?.build?.standalone === true;
 }

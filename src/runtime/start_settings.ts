@@ -7,6 +7,8 @@ import { addressOf, callC } from "./c_library.ts";
 import { FILE_READS_MAX } from "./file_reads.ts";
 import { bunHeapOptions, DENO_HEAP_OPTIONS } from "./garbage.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
+import { raiseDescriptorLimit } from "./descriptors.ts";
+import { isDenoExecutable } from "./self_command.ts";
 
 type Variables = Readonly<Record<string, string>>;
 
@@ -31,6 +33,7 @@ const held: ArrayBufferView[] = [];
  * and where the process cannot be replaced.
  */
 export function applyStartSettings(isServer: boolean): void {
+  if (isServer && isDenoExecutable()) raiseDescriptorLimit();
   if (process.platform !== "linux") return;
   try {
     const { env } = process;
@@ -61,7 +64,11 @@ function variablesFor(isServer: boolean): Variables {
   if (RUNTIME_NAME === "bun") return isServer && !isProfiled ? bunServerVariables() : {};
   if (RUNTIME_NAME !== "deno") return {};
   const isLimited = (process.constrainedMemory() || Infinity) < totalmem();
-  return { ...isServer ? DENO_HEAP_OPTIONS : {}, ...isLimited ? DENO_LIMITED : {} };
+  // An executable ignores the variable, and has the options compiled in.
+  return {
+    ...isServer && !isDenoExecutable() ? DENO_HEAP_OPTIONS : {},
+    ...isLimited ? DENO_LIMITED : {},
+  };
 }
 
 function replaceProcess(env: Readonly<Record<string, string | undefined>>): void {

@@ -15,6 +15,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { DENO_HEAP_OPTIONS } from "../../src/runtime/garbage.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url).href);
 
@@ -105,6 +106,7 @@ describe("compile.sh", () => {
       expect(made).toMatchObject({ status: 0, stdout: "dist/balsa\n" });
       const program = readFileSync(join(tree, "dist/balsa"));
       expect(program.includes("state_worker.js")).toBe(true);
+      expect(program.includes(`"${DENO_HEAP_OPTIONS.DENO_V8_FLAGS}"]`)).toBe(true);
       expect(program.includes("ioredis")).toBe(false);
       const sum = createHash("sha256").update(program).digest("hex");
       expect(readFileSync(join(tree, "dist/SHA256SUMS"), "utf8")).toBe(`${sum}  balsa\n`);
@@ -112,4 +114,9 @@ describe("compile.sh", () => {
       rmSync(tree, { recursive: true });
     }
   }, 180_000);
+});
+
+test("a direct deno compile includes the file of each thread", () => {
+  const { compile } = JSON.parse(readFileSync(join(ROOT, "deno.json"), "utf8"));
+  expect(compile.include).toEqual([...new Bun.Glob("src/**/*_worker.ts").scanSync(ROOT)].sort());
 });

@@ -1,4 +1,5 @@
 import { expect } from "bun:test";
+import { getPriority } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { testWhere } from "../machine.ts";
@@ -17,7 +18,7 @@ function after(nice: number): number {
 testWhere(process.platform !== "win32", "Unix")(
   "lowerPriority: behind others of the same start",
   () => {
-    const own = Number(Bun.spawnSync(["nice"]).stdout.toString());
+    const own = getPriority();
     expect(after(0)).toBe(Math.min(own + 10, 19));
     expect(after(3)).toBe(Math.min(own + 13, 19));
     expect(after(15)).toBe(19);

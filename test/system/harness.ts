@@ -133,12 +133,12 @@ export async function anyPort(): Promise<string> {
   return process.env.BALSA_TEST_PORTS === undefined ? "0" : String(await freePort());
 }
 
-/** Whether nothing listens on this port of 127.0.0.1. */
-export function isFree(port: number): Promise<boolean> {
+/** Whether a server can listen on this port. */
+export function isFree(port: number, host: string = "127.0.0.1"): Promise<boolean> {
   return new Promise((resolveFree) => {
     const server = createServer();
     server.on("error", () => resolveFree(false));
-    server.listen(port, "127.0.0.1", () => server.close(() => resolveFree(true)));
+    server.listen(port, host, () => server.close(() => resolveFree(true)));
   });
 }
 

@@ -9,6 +9,7 @@ import { isSqliteNewEnough, SQLITE_VERSION_MIN } from "../../runtime/sqlite_vers
 import { openBun } from "./bun.ts";
 import { type NativeDatabase, openNative } from "./native.ts";
 import { type SqliteDriver, type SqliteDriverName, type SqlValue } from "./types.ts";
+import { isBunExecutable } from "../../runtime/self_command.ts";
 
 /**
  * Loads an SQLite driver: the named one, or by default bun:sqlite on Bun, node:sqlite on Deno, and
@@ -47,8 +48,12 @@ export function checkSqliteVersion(
 ): void {
   if (isSqliteNewEnough(version)) return;
   const isApples = platform === "darwin" && driver === "bun:sqlite";
+  // An executable cannot continue on another runtime.
+  const otherwise = isBunExecutable()
+    ? "build with ./compile.sh --with deno"
+    : "install Deno or a new Node.js";
   const advice = isApples
-    ? 'Bun takes that of macOS: run "brew install sqlite", or install Deno or a new Node.js.'
+    ? `Bun takes that of macOS: run "brew install sqlite", or ${otherwise}.`
     : "Update the runtime or the package.";
   throw new SqliteTooOldError(
     `Cannot use ${driver}: its SQLite is ${version}, and one older than ${SQLITE_VERSION_MIN} ` +

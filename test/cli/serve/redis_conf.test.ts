@@ -2,8 +2,9 @@ import { afterAll, expect, test } from "bun:test";
 import { existsSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
-import { cleanupAll, scratchDirectory, startBalsa, until } from "../../system/harness.ts";
+import { cleanupAll, isFree, scratchDirectory, startBalsa, until } from "../../system/harness.ts";
 import { RespClient, textOf } from "../../system/resp_client.ts";
+import { testWhere } from "../../machine.ts";
 
 afterAll(cleanupAll);
 
@@ -55,17 +56,26 @@ function ask(path: string, request: string): Promise<string> {
   });
 }
 
-test("each address of bind takes clients, and an empty file is a redis.conf", async () => {
-  const file = join(scratchDirectory(), "redis.conf");
-  writeFileSync(file, "");
-  const server = await startBalsa({ args: ["--config", file, "--bind", "127.0.0.1 127.0.0.2"] });
-  const client = await RespClient.open(server.port, "127.0.0.2");
-  expect(await client.command("CONFIG", "GET", "bind")).toEqual(["bind", "127.0.0.1 127.0.0.2"]);
-  client.close();
-  expect((await fetch(`http://127.0.0.2:${server.httpPort}/ping`)).status).toBe(200);
-  await expect(RespClient.open(server.port, "127.0.0.3")).rejects.toThrow();
-  expect(await server.stop()).toMatchObject({ code: 0 });
-}, 180_000);
+// macOS has only 127.0.0.1, unless an alias is added.
+const withSecondAddress = testWhere(await isFree(0, "127.0.0.2"), "the address 127.0.0.2");
+
+withSecondAddress(
+  "each address of bind takes clients, and an empty file is a redis.conf",
+  async () => {
+    const file = join(scratchDirectory(), "redis.conf");
+    writeFileSync(file, "");
+    const server = await startBalsa({ args: ["--config", file, "--bind", "127.0.0.1 127.0.0.2"] });
+    const client = await RespClient.open(server.port, "127.0.0.2");
+    expect(await client.command("CONFIG", "GET", "bind")).toEqual(["bind", "127.0.0.1 127.0.0.2"]);
+    client.close();
+    expect((await fetch(`http://127.0.0.2:${server.httpPort}/ping`)).status).toBe(200);
+    if (process.platform === "linux") {
+      await expect(RespClient.open(server.port, "127.0.0.3")).rejects.toThrow();
+    }
+    expect(await server.stop()).toMatchObject({ code: 0 });
+  },
+  180_000,
+);
 
 test("a disabled or renamed command has no other way in, until a start without it", async () => {
   const [data, file] = [scratchDirectory(), join(scratchDirectory(), "redis.conf")];
