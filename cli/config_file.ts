@@ -1,9 +1,18 @@
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, resolve } from "node:path";
 import { decodeText } from "../src/base/decode_text.ts";
 import { messageOf } from "../src/base/errors.ts";
 import { parseJsonText } from "../src/base/json_text.ts";
 import { checkedValue } from "./checked_value.ts";
 import type { FlagTable } from "./flag.ts";
-import { DirectiveError, directivesOf, isDirectives, settingsOf } from "./directives.ts";
+import {
+  type Directive,
+  DirectiveError,
+  directivesOf,
+  filesOf,
+  isDirectives,
+  settingsOf,
+} from "./directives.ts";
 import { nearest } from "./nearest.ts";
 import { UsageError } from "./usage_error.ts";
 
@@ -36,6 +45,23 @@ export function readConfigFile(
     settings[name] = checkedValue(table[name], value, where);
   }
   return settings;
+}
+
+/** The directives of `--include PATTERN`. Throws DirectiveError or UsageError. */
+export function includedDirectives(table: FlagTable, pattern: string): readonly Directive[] {
+  const readText = (path: string) => decodeFile(path, (path) => readFileSync(path), "--include");
+  return filesOf(pattern).flatMap((path) => {
+    const text = readText(path);
+    // Only this check can name the file and line of a wrong setting.
+    readDirectives(table, path, text, readText, () => {});
+    return directivesOf(path, text, readText);
+  });
+}
+
+/** Finds a file that a configuration names: from the working directory, as Redis, or beside it. */
+export function locate(path: string, configPath: string): string {
+  const beside = resolve(dirname(configPath), path);
+  return path !== "" && !existsSync(path) && existsSync(beside) ? beside : path;
 }
 
 /** Detects a Windows path with single backslashes: in JSON, "C:\new" contains a line break. */
@@ -83,12 +109,16 @@ function unknownName(table: FlagTable, name: string, problem: string): UsageErro
   return new UsageError(`${problem} "${name}" (${hint})`);
 }
 
-function decodeFile(path: string, readFile: (path: string) => Uint8Array): string {
+function decodeFile(
+  path: string,
+  readFile: (path: string) => Uint8Array,
+  flag = "--config",
+): string {
   let content;
   try {
     content = readFile(path);
   } catch (error) {
-    throw new UsageError(`--config: cannot read ${path}: ${messageOf(error)}`);
+    throw new UsageError(`${flag}: cannot read ${path}: ${messageOf(error)}`);
   }
   try {
     return decodeText(content);

@@ -80,7 +80,7 @@ function includedFiles(path: string, included: string): readonly string[] {
 }
 
 /** The files of an `include`: with a pattern as name, those that match, by name. */
-function filesOf(path: string): readonly string[] {
+export function filesOf(path: string): readonly string[] {
   if (!/[*?[]/.test(basename(path))) return [path];
   try {
     return readdirSync(dirname(path)).filter((name) =>
@@ -224,7 +224,7 @@ function nameOf(line: string): string | undefined {
 }
 
 /** Formats a value for a redis.conf, with quotes where needed. */
-function written(value: string): string {
+export function written(value: string): string {
   const words = splitInline(utf8Encode(value))?.map(utf8Decode);
   if (value !== "" && words?.join(" ") === value) return value;
   const escaped = value.replace(/[\\"]/g, "\\$&").replaceAll("\n", "\\n").replaceAll("\r", "\\r")

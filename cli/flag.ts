@@ -17,6 +17,8 @@ export interface Flag<T> {
   readonly isCumulative?: boolean;
   /** Errors never show the value. */
   readonly secret?: boolean;
+  /** It names a file, which may be beside the configuration file that has the setting. */
+  readonly isFile?: boolean;
   /** The configuration file may not contain it. */
   readonly notInFile?: boolean;
   /** The environment may not contain it. */

@@ -1,6 +1,6 @@
 import { maxOf } from "../src/base/arrays.ts";
 import { checkedValue } from "./checked_value.ts";
-import { readConfigFile } from "./config_file.ts";
+import { locate, readConfigFile } from "./config_file.ts";
 import type { Flag, FlagTable } from "./flag.ts";
 import { parseTokens } from "./parse_tokens.ts";
 import { isOfService } from "./service_variables.ts";
@@ -86,7 +86,9 @@ export function parseCommandLine<const T extends FlagTable>(
       if (each === undefined) continue;
       if (isOverridden && flag.isCumulative) settings[name] = `${file[each]}\n${settings[name]}`;
       if (isOverridden) continue;
-      settings[name] = file[each];
+      settings[name] = flag.isFile
+        ? locate(String(file[each]), String(settings.config))
+        : file[each];
       if (warnings.has(each)) differences.push(warnings.get(each)!);
     }
   }

@@ -17,6 +17,7 @@ import { dataDirectoryIn, importDirectoryIn } from "./serve/volume.ts";
 import { UsageError } from "./usage_error.ts";
 import * as kinds from "./value_kinds.ts";
 import { messageOf } from "../src/base/errors.ts";
+import { NOT_STARTED } from "../src/server/errors.ts";
 
 const FLAGS = {
   data: SERVE_FLAGS.data,
@@ -37,21 +38,22 @@ const TIMEOUT_MS = 10_000;
 const PAUSE_MS = 200;
 
 interface Health {
-  readonly state: "serving" | "loading" | "silent" | "ended";
+  readonly state: "serving" | "loading" | "joining" | "silent" | "ended";
   readonly reason?: string;
 }
 
 /**
- * `balsa healthcheck`. Returns 0 if the node on this machine is a member that answers clients, or
- * makes progress in loading its data, and else 1.
+ * `balsa healthcheck`. Returns 0 if the node on this machine is a member that answers clients,
+ * waits for its peers or makes progress in loading its data, and else 1.
  */
 export async function healthcheck(args: readonly string[]): Promise<number> {
   const { settings, help, positionals } = parseCommandLine(FLAGS, { args });
   if (help) {
     console.log(
       "Usage: balsa healthcheck [FLAGS]\n\nExits with 0 if the node on this machine answers " +
-        "clients, or is still\nimporting or converting its data. A removed node is unhealthy.\n" +
-        "Needs no password. Finds the ports\nin the node's data directory, or else in " +
+        "clients, waits for its peers,\nor is still importing or converting its data. A removed " +
+        "node is unhealthy.\nNeeds no password. Finds the ports in the node's data directory, or " +
+        "else in\n" +
         `the settings of balsa serve.\n\n${flagHelp(FLAGS)}`,
     );
     return 0;
@@ -74,7 +76,7 @@ export async function healthcheck(args: readonly string[]): Promise<number> {
     console.error(`unhealthy: ${health.reason}`);
     return 1;
   }
-  console.log(health.state === "loading" ? `alive, but not ready: ${health.reason}` : "healthy");
+  console.log(health.state === "serving" ? "healthy" : `alive, but not ready: ${health.reason}`);
   return 0;
 }
 
@@ -100,7 +102,11 @@ async function examine(place: readonly string[], pid: number | undefined): Promi
     await Promise.race([probe(listeners), late]);
     return { state: "serving" };
   } catch (error) {
-    return { state: "silent", reason: messageOf(error) };
+    const reason = messageOf(error);
+    // Docker Swarm lists only healthy tasks in DNS, where the peers look for this node.
+    return reason === NOT_STARTED.text
+      ? { state: "joining", reason: "waiting for its peers" }
+      : { state: "silent", reason };
   }
 }
 

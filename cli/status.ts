@@ -4,7 +4,7 @@ import type { ClusterStatus } from "../src/commands/server/cluster_view.ts";
 import { hostPort } from "../src/runtime/listen_error.ts";
 import { STATUS_FLAGS } from "./admin/flags.ts";
 import { AnswerError, ClusterClient, type NodeAddress } from "./admin/cluster_client.ts";
-import { flagHelp, parseCommandLine } from "./flags.ts";
+import { flagHelp } from "./flags.ts";
 import { clientHost, parseAddress } from "./peer_address.ts";
 import { ConnectionError } from "./client/resp_client.ts";
 import { reportOf, reportText } from "./admin/status_report.ts";
@@ -13,6 +13,7 @@ import type { ShardStatus } from "../src/commands/shards_view.ts";
 import { within } from "./client/within.ts";
 import { shardedReport, shardedText } from "./shards/report.ts";
 import { ShardAdmin } from "./shards/shard_admin.ts";
+import { parseClientCommandLine } from "./client_command_line.ts";
 
 /** The default distance between a node's RESP port and its peer port. */
 const PEER_PORT_OFFSET = 10_000;
@@ -23,7 +24,7 @@ const GUESS_MS = 1000;
  * for any problem.
  */
 export async function status(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(STATUS_FLAGS, {
+  const { settings, positionals, help } = await parseClientCommandLine(STATUS_FLAGS, {
     args,
     environment: process.env,
     mixed: true,

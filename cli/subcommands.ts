@@ -2,7 +2,7 @@ import { basename } from "node:path";
 import process from "node:process";
 import { nearest } from "./nearest.ts";
 import { envFileWarnings } from "./env_files.ts";
-import { isConfigPath } from "./serve/redis_arguments.ts";
+import { isConfigPath } from "./serve/config_path.ts";
 import { UsageError } from "./usage_error.ts";
 
 /** A command `balsa NAME`. Its module is loaded when it runs, to keep the start fast. */
@@ -36,6 +36,10 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
   dev: {
     summary: "run a local cluster, with one process per node",
     run: async (args) => (await import("./dev/dev.ts")).dev(args),
+  },
+  init: {
+    summary: "write the settings, secrets and certificates for a new cluster",
+    run: async (args) => (await import("./init/init.ts")).init(args),
   },
   cli: {
     summary: "send one command to a node, or open a prompt",

@@ -7,13 +7,14 @@ import { AnswerError, ClusterClient, type NodeAddress } from "./admin/cluster_cl
 import { VERIFY_FLAGS } from "./admin/flags.ts";
 import { ConnectionError } from "./client/resp_client.ts";
 import { Progress } from "./data/progress.ts";
-import { flagHelp, parseCommandLine } from "./flags.ts";
+import { flagHelp } from "./flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
 import { UsageError } from "./usage_error.ts";
 import { withSqlite } from "./with_sqlite.ts";
 import type { PeerAddress } from "./peer_address.ts";
 import { ShardAdmin } from "./shards/shard_admin.ts";
 import { type Verified, verifyShards } from "./shards/verify_shards.ts";
+import { parseClientCommandLine } from "./client_command_line.ts";
 
 const POLL_MS = 100;
 /** How long the node may show no verification, or be away for its repair. */
@@ -27,7 +28,7 @@ const SUMMARIES = {
 
 /** `balsa verify`. Returns the exit code: 0 only if everything was verified and is intact. */
 export async function verify(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(VERIFY_FLAGS, {
+  const { settings, positionals, help } = await parseClientCommandLine(VERIFY_FLAGS, {
     args,
     environment: process.env,
   });

@@ -4,10 +4,11 @@ import type { ClusterStatus, MemberView } from "../../src/commands/server/cluste
 import { TWO_VOTERS } from "../../src/node/health/problems.ts";
 import { ADMIN_FLAGS, REMOVE_FLAGS } from "./flags.ts";
 import { AnswerError, ClusterClient } from "./cluster_client.ts";
-import { flagHelp, parseCommandLine } from "../flags.ts";
+import { flagHelp } from "../flags.ts";
 import { parseAddress } from "../peer_address.ts";
 import { ConnectionError } from "../client/resp_client.ts";
 import { UsageError } from "../usage_error.ts";
+import { parseClientCommandLine } from "../client_command_line.ts";
 
 /** The result of a task: fields for --json, lines for the terminal. */
 interface Outcome {
@@ -87,7 +88,7 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
 /** `balsa add`, `remove`, `transfer`, `snapshot` and `clear`. Returns the exit code. */
 export async function admin(name: TaskName, args: readonly string[]): Promise<number> {
   const task = TASKS[name];
-  const { settings, positionals, help } = parseCommandLine(task.flags ?? ADMIN_FLAGS, {
+  const { settings, positionals, help } = await parseClientCommandLine(task.flags ?? ADMIN_FLAGS, {
     args,
     environment: process.env,
     mixed: true,

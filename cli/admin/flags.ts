@@ -10,6 +10,7 @@ export const ADMIN_FLAGS = {
   port: CLI_FLAGS.port,
   password: CLI_FLAGS.password,
   user: CLI_FLAGS.user,
+  config: CLI_FLAGS.config,
   ...TLS_FLAGS,
   json: {
     kind: kinds.toggle(),

@@ -9,13 +9,14 @@ import { replacementLine, restoredShardsText } from "./next_steps.ts";
 import { restoreKeys } from "./restore_keys.ts";
 import { restoreSource, sourceOf } from "./source.ts";
 import { withSqlite } from "../with_sqlite.ts";
+import { parseClientCommandLine } from "../client_command_line.ts";
 
 type RestoreSettings = Settings<typeof RESTORE_FLAGS>;
 type Source = ReturnType<typeof sourceOf>;
 
 /** `balsa restore FROM`. Returns the exit code. */
 export async function restore(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(RESTORE_FLAGS, {
+  const { settings, positionals, help } = await parseClientCommandLine(RESTORE_FLAGS, {
     args,
     environment: process.env,
     mixed: true,

@@ -8,7 +8,7 @@ import * as kinds from "../value_kinds.ts";
 import { CertificateFolder, type Owner } from "./folder.ts";
 
 /** Some clients reject certificates with a longer validity. */
-const DAYS_DEFAULT = 825;
+export const DAYS_DEFAULT = 825;
 const DAYS_MAX = 3650;
 /** The certificate for clients that need one. */
 const CLIENT: Owner = { name: "client", hosts: [] };
@@ -48,7 +48,7 @@ export async function certs(args: readonly string[]): Promise<number> {
   }
   const { out, renew, days } = settings;
   if (out === undefined) throw new UsageError("certs needs --out DIR");
-  const named = [...settings.host ?? [], ...positionals.map(ownerOf)];
+  const named = [...settings.host ?? [], ...positionals.map((each) => ownerOf(each))];
   const folder = new CertificateFolder(out, Date.now());
   const owners = renew ? toRenew(folder, named) : toMake(folder, named);
   const isNew = !folder.hasAuthority;
@@ -118,16 +118,17 @@ function toRenew(folder: CertificateFolder, named: readonly Owner[]): readonly O
   });
 }
 
-function ownerOf(text: string): Owner {
+/** The owner of a certificate for "NAME,ADDRESS". Throws a UsageError that names `flag`. */
+export function ownerOf(text: string, flag: string = "--host"): Owner {
   const names = text.split(",").map((name) => name.trim().replace(/^\[(.*)\]$/, "$1"));
   const wrong = names.find((name) => isIP(name) === 0 && !(NAME.test(name) && name.length < 254));
   if (wrong !== undefined) {
-    throw new UsageError(`--host: ${JSON.stringify(wrong)} is not a host name or an IP address`);
+    throw new UsageError(`${flag}: ${JSON.stringify(wrong)} is not a host name or an IP address`);
   }
   // Windows does not allow ":" or "*" in file names.
   const name = names[0].replaceAll(":", "-").replace("*", "any");
   if (name === "ca") {
-    throw new UsageError("--host: the name ca is reserved for the CA: put another name first");
+    throw new UsageError(`${flag}: the name ca is reserved for the CA: put another name first`);
   }
   return { name, hosts: [...new Set([...names, ...OWN_MACHINE])] };
 }
@@ -138,7 +139,7 @@ function hosts(): kinds.ValueKind<readonly Owner[]> {
     fromText: (text) => text,
     schema: v.pipe(
       v.string("must be text"),
-      v.transform((text) => text.trim().split(/\s+/).map(ownerOf)),
+      v.transform((text) => text.trim().split(/\s+/).map((each) => ownerOf(each))),
     ),
   };
 }

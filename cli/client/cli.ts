@@ -5,7 +5,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { type Bytes, fromUint8Array } from "../../src/base/bytes.ts";
 import { CLI_FLAGS } from "./flags.ts";
-import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import { flagHelp, type Settings } from "../flags.ts";
 import { REDIS_VERSION } from "../../src/constants.ts";
 import { isLoopback } from "../peer_address.ts";
 import { versionText } from "../version.ts";
@@ -20,6 +20,7 @@ import { UsageError } from "../usage_error.ts";
 import { CliSession, type OutputFormat, type SessionOptions } from "./session.ts";
 import { streamAsUtf8 } from "../../src/base/decode_text.ts";
 import { splitInline } from "../../src/resp/inline.ts";
+import { parseClientCommandLine } from "../client_command_line.ts";
 
 /** redis-cli exits with 0 after an error reply, unless it is given -e, and redirects only with -c. */
 const REDIS_CLI_FLAGS = {
@@ -33,7 +34,7 @@ const REDIS_CLI_FLAGS = {
  * program was called by that name, and behaves as scripts expect of it.
  */
 export async function cli(args: readonly string[], isRedisCli = false): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(
+  const { settings, positionals, help } = await parseClientCommandLine(
     isRedisCli ? REDIS_CLI_FLAGS : CLI_FLAGS,
     { args, environment: process.env, takesAnyValue: isRedisCli },
   );

@@ -27,6 +27,11 @@ export const CLI_FLAGS = {
     secret: true,
     notInEnvironment: true,
   },
+  config: {
+    kind: kinds.name("FILE"),
+    help: "take the port, password and TLS files from a node's configuration",
+    notInEnvironment: true,
+  },
   ...TLS_FLAGS,
   sni: { kind: kinds.name("HOST"), help: "server name for TLS", notInEnvironment: true },
   "follow-redirects": {

@@ -14,6 +14,7 @@ export const SERVER_FLAGS = {
   pass: CLI_FLAGS.pass,
   user: CLI_FLAGS.user,
   uri: { ...CLI_FLAGS.uri, help: "the server as redis[s]://[[USER:]PASSWORD@]HOST[:PORT]" },
+  config: CLI_FLAGS.config,
   ...TLS_FLAGS,
 } as const satisfies FlagTable;
 

@@ -3,12 +3,13 @@ import { lowerPriority } from "../../src/runtime/priority.ts";
 import { CopyError } from "./read_copy.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { connectTo, serverAddress } from "../client/server_address.ts";
-import { parseCommandLine, type Settings } from "../flags.ts";
+import { type Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { RefusedError } from "./dumper.ts";
 import { type EXPORT_FLAGS, SERVER_FLAGS } from "./flags.ts";
 import { Progress } from "./progress.ts";
 import { type GrowingFile, writeWhole } from "./write_whole.ts";
+import { parseClientCommandLine } from "../client_command_line.ts";
 
 export type SaveSettings = Settings<typeof SERVER_FLAGS> & Partial<Settings<typeof EXPORT_FLAGS>>;
 
@@ -39,7 +40,7 @@ export async function saveToFile<Summary>(
   >,
   args: readonly string[],
 ): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(flags, {
+  const { settings, positionals, help } = await parseClientCommandLine(flags, {
     args,
     environment: process.env,
     mixed: true,

@@ -5,7 +5,7 @@ import process from "node:process";
 import { RdbFileError } from "../../src/commands/rdb/file_reader.ts";
 import { withSqlite } from "../with_sqlite.ts";
 import type { ServerAddress } from "../client/server_address.ts";
-import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import { flagHelp, type Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { IMPORT_FLAGS } from "../data/flags.ts";
 import { Progress } from "../data/progress.ts";
@@ -14,13 +14,14 @@ import { refuseStaleLog, StaleLogError } from "./stale_log.ts";
 import { keyCount, Tally } from "../data/tally.ts";
 import { Selection, transfer } from "./transfer.ts";
 import { messageOf } from "../../src/base/errors.ts";
+import { parseClientCommandLine } from "../client_command_line.ts";
 
 type ImportSettings = Settings<typeof IMPORT_FLAGS>;
 type Driver = ImportSettings["sqlite-driver"];
 
 /** `balsa import FILE|DIR`. Returns the exit code: 1 when something was left out. */
 export async function importData(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(IMPORT_FLAGS, {
+  const { settings, positionals, help } = await parseClientCommandLine(IMPORT_FLAGS, {
     args,
     environment: process.env,
     mixed: true,

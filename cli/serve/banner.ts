@@ -6,6 +6,9 @@ import { hostPort } from "../../src/runtime/listen_error.ts";
 /** The line printed when the node accepts connections. */
 export const READY_TEXT = "balsa is ready to accept connections";
 
+/** The start of a line that every node prints once it listens. */
+export const PEERS_TEXT = "peers on";
+
 /** The line before it, which Testcontainers and scripts for Redis wait for. */
 export const REDIS_READY_TEXT = "* Ready to accept connections tcp";
 
@@ -32,7 +35,7 @@ export function listenerLines(
   const socket = config.parameters?.unixsocket;
   if (socket) lines.push(`Unix socket at ${utf8Decode(socket)}`);
   const { host, port } = server.peerAddress;
-  lines.push(`peers on ${hostPort(host, port)}`);
+  lines.push(`${PEERS_TEXT} ${hostPort(host, port)}`);
   const web = http ?? https;
   if (config.hasConsole && web !== undefined) {
     const scheme = web === http ? "http" : "https";

@@ -4,7 +4,7 @@ import { SQLITE_DRIVER_FLAG } from "../sqlite_driver_flag.ts";
 import * as kinds from "../value_kinds.ts";
 
 /** More voters make a cluster slower, not safer. */
-const VOTERS_MAX = 9;
+export const VOTERS_MAX = 9;
 
 /**
  * The flags of `balsa serve`. The parser, help, environment variables and file keys all use this
@@ -168,11 +168,16 @@ export const SERVE_FLAGS = {
   },
   "tls-port": { kind: kinds.port(), help: "RESP port with TLS", defaultText: "off" },
   "https-port": { kind: kinds.port(), help: "HTTPS port", defaultText: "off" },
-  "tls-cert-file": { kind: kinds.text("FILE"), help: "TLS certificate (PEM)" },
-  "tls-key-file": { kind: kinds.text("FILE"), help: "private key of the certificate (PEM)" },
+  "tls-cert-file": { kind: kinds.text("FILE"), help: "TLS certificate (PEM)", isFile: true },
+  "tls-key-file": {
+    kind: kinds.text("FILE"),
+    help: "private key of the certificate (PEM)",
+    isFile: true,
+  },
   "tls-ca-cert-file": {
     kind: kinds.text("FILE"),
     help: "CA certificates to verify clients and nodes (PEM)",
+    isFile: true,
   },
   "tls-auth-clients": {
     kind: kinds.choice("yes", "no", "optional"),
@@ -248,6 +253,7 @@ export const SERVE_FLAGS = {
   "backup-key-file": {
     kind: kinds.name("FILE"),
     help: "encrypt backups with the first key in this file",
+    isFile: true,
   },
   "sqlite-driver": SQLITE_DRIVER_FLAG,
   "log-writer": {

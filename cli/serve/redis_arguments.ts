@@ -1,5 +1,12 @@
-import { DirectiveError, isSpecialDirective, settingsOf } from "../directives.ts";
+import { type Directive, DirectiveError, isSpecialDirective, settingsOf } from "../directives.ts";
 import { UsageError } from "../usage_error.ts";
+import { includedDirectives } from "../config_file.ts";
+import { withAliases } from "../flags.ts";
+import { isConfigPath } from "./config_path.ts";
+import { SERVE_FLAGS } from "./flags.ts";
+import { PARAMETER_FLAGS } from "./parameter_flags.ts";
+
+const FLAGS = withAliases({ ...SERVE_FLAGS, ...PARAMETER_FLAGS });
 
 /** Redis's parameters whose values have several words. */
 const SEVERAL_WORDS = new Set([
@@ -19,21 +26,18 @@ export interface RedisArguments {
   readonly differences: readonly string[];
 }
 
-/** Whether an argument names a configuration file, and is not a mistyped command. */
-export function isConfigPath(word: string): boolean {
-  return word === "-" || (!word.startsWith("-") && /[/\\]|\.(conf|json)$/.test(word));
-}
-
 /**
- * Converts the forms that redis-server takes: a file as the first argument, `--save 60 1`, and a
- * flag with its value in one argument. Other arguments stay as they are. Throws UsageError.
+ * Converts the forms that redis-server takes: a file as the first argument, `--save 60 1`,
+ * `--include FILE`, and a flag with its value in one argument. Other arguments stay as they are.
+ * Throws UsageError.
  */
 export function redisArguments(given: readonly string[], isRedisServer: boolean): RedisArguments {
   const [first = "--"] = given;
   const hasFile = isConfigPath(first) || (isRedisServer && !first.startsWith("-"));
   const words = given.slice(hasFile ? 1 : 0).flatMap(splitFlag);
   const args: string[] = [];
-  const directives = [];
+  const directives: Directive[] = [];
+  const lastInclude = words.findLastIndex((word) => word.toLowerCase() === "--include");
   for (let at = 0; at < words.length; at++) {
     const name = words[at].startsWith("--") ? words[at].slice(2).toLowerCase() : "";
     let end = at + 1;
@@ -47,13 +51,21 @@ export function redisArguments(given: readonly string[], isRedisServer: boolean)
         .map((word) => name === "rename-command" && /^(""|'')$/.test(word) ? "" : word);
       directives.push({ name, words: split, where: "the command line" });
       at = end - 1;
-    } else if (ANY_TEXT.has(name) && values.length > 0) {
+    } else if (name === "include" && values.length !== 1) {
+      throw new UsageError("--include takes one file: repeat it for several");
+    } else if (
+      (ANY_TEXT.has(name) || at <= lastInclude && /^[\w-]+$/.test(name)) && values.length > 0
+    ) {
+      // An included file overrides the flags before it.
       directives.push({ name, words: [words[++at]], where: "the command line" });
     } else args.push(/^[\w-]+$/.test(name) ? `--${name}` : words[at]);
   }
   try {
     const differences: string[] = [];
-    const settings = settingsOf(directives, (warning) => differences.push(warning));
+    const all = directives.flatMap((each) =>
+      each.name === "include" ? includedDirectives(FLAGS, each.words[0]) : each
+    );
+    const settings = settingsOf(all, (warning) => differences.push(warning));
     const flags = [...settings].map(([name, { value, difference }]) => {
       if (difference !== undefined) differences.push(difference);
       return `--${name}=${value}`;
@@ -68,6 +80,6 @@ export function redisArguments(given: readonly string[], isRedisServer: boolean)
 
 /** Splits "--requirepass x", which is a common item in the command of a Compose file. */
 function splitFlag(word: string): string[] {
-  const match = /^(--[\w-]+)\s+(.*)$/s.exec(word);
+  const match = /^(--[\w-]+)\s+(.*)$/s.exec(word) ?? /^(--include)=(.*)$/s.exec(word);
   return match === null ? [word] : [match[1], match[2].replace(/^(["'])(.*)\1$/s, "$2")];
 }

@@ -1,40 +1,19 @@
 import { readFileSync } from "node:fs";
-import { resolve } from "node:path";
 import process from "node:process";
 import { stackOf } from "../../src/base/errors.ts";
 import { selfCommand } from "../../src/runtime/self_command.ts";
-import type { OtherHost, ServeConfig } from "../../src/server/config.ts";
+import type { ServeConfig } from "../../src/server/config.ts";
 import { describeUnknown, unknownVariables } from "../environment.ts";
 import { groupedFlagHelp, parseCommandLine } from "../flags.ts";
-import { allAddresses } from "./all_addresses.ts";
 import { recordVolume } from "./image_volume.ts";
-import { boundAddresses } from "./bind.ts";
-import { renamedCommands } from "./renamed_commands.ts";
-import { serveConfig, unusedTlsFiles } from "./config.ts";
 import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "./flags.ts";
-import { rewriteConfigFile } from "./rewrite_file.ts";
-import {
-  CHANGEABLE,
-  DESCRIBED_PARAMETERS,
-  givenParameters,
-  PARAMETER_FLAGS,
-} from "./parameter_flags.ts";
-import { settingsWithoutEffect } from "./without_effect.ts";
+import { CHANGEABLE, DESCRIBED_PARAMETERS, PARAMETER_FLAGS } from "./parameter_flags.ts";
 import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
-import { noEffectWarning } from "../../src/commands/config/types.ts";
 import { stopRequested } from "./stop_signals.ts";
-import { recordMembership } from "./removal.ts";
-import { isLoopback } from "../peer_address.ts";
+import { type ConfiguredNode, configureNode } from "./configure_node.ts";
 import { redisArguments } from "./redis_arguments.ts";
-import { dumpPlace, reportUnloaded } from "./redis_files.ts";
-import { examineVolume, type Volume } from "./volume.ts";
+import { reportUnloaded } from "./redis_files.ts";
 import { REDIS_VERSION } from "../../src/constants.ts";
-import {
-  allowsEmptyPassword,
-  bitnamiWarnings,
-  disabledCommands,
-  redisPassword,
-} from "../redis_environment.ts";
 import { versionText } from "../version.ts";
 import { UsageError } from "../usage_error.ts";
 import { messageOf } from "../../src/base/errors.ts";
@@ -101,79 +80,25 @@ async function serveWith(
         "start without --jitless and BUN_JSC_useWasm=0",
     );
   }
-  const file = line.file === "-" ? undefined : settings.config;
   const all: Readonly<Record<string, unknown>> = settings;
   if (isRedisServer && all.daemonize === "yes" && line.file !== "-") {
     return await (await import("./daemonize.ts")).daemonize(args);
   }
-  const parameters = givenParameters(settings);
-  // In Redis, this admits remote clients without a password.
-  const insecure = settings.insecure || parameters["protected-mode"] === "no" ||
-    allowsEmptyPassword(process.env);
-  const inherited = settings.password === undefined ? redisPassword(process.env) : undefined;
-  const password = settings.password ?? inherited?.password;
-  const volume = examineVolume(settings.data, settings, isVolume || line.file !== undefined);
-  const isSocketOnly = isRedisServer && settings.port === 0 && !settings["tls-port"] &&
-    Boolean(parameters.unixsocket);
-  const hasPorts = !isSocketOnly || settings["http-port"];
-  const { main, others } = boundAddresses(hasPorts ? settings.host : SERVE_FLAGS.host.default);
-  const host = main === "*" ? await allAddresses() : main;
-  const isRemote = (each: OtherHost) => !isLoopback(each.host);
-  const declared = settings.user || parameters["aclfile"]
-    ? await (await import("./users.ts")).configuredUsers({
-      lines: settings.user,
-      parameters,
-      directory: volume.path,
-      password,
-      needsPassword: !insecure &&
-        (!isLoopback(host) || (Boolean(password) && others.some(isRemote))),
-    })
-    : { users: new Map(), password, warnings: [] };
-  const withoutEffect = settingsWithoutEffect(settings);
-  const warnings = bitnamiWarnings(process.env);
-  // As Redis's protected mode, which accepts only local clients without a password.
-  const isProtected = insecure ||
-    (declared.password && (settings.token !== "" || settings["http-port"] === 0));
-  const otherHosts = others.filter((each) => isProtected || !isRemote(each));
-  for (const { host } of others.filter((each) => !otherHosts.includes(each))) {
-    warnings.push(`bind ${host} has no effect without a password or protected-mode no`);
-  }
-  const renames = [
-    ...settings["rename-command"]?.split("\n") ?? [],
-    ...disabledCommands(process.env),
-  ];
-  const config: ServeConfig = {
-    ...serveConfig({
-      ...settings,
-      ...(isRedisServer || line.file !== undefined) && unusedTlsFiles(settings, warnings),
-      host,
-      insecure,
-      password: declared.password,
-      data: volume.dataDirectory,
-    }),
-    ...(isSocketOnly && { port: "off" }),
-    otherHosts,
-    renamedCommands: renamedCommands(renames, (warning) => warnings.push(warning)),
-    dumpPlace: dumpPlace(volume),
-    declaredUsers: declared,
-    onMembership: (isMember) => recordMembership(volume.dataDirectory, isMember),
-    program: selfCommand(),
-    parameters,
-    withoutEffect,
-    ...(file === undefined ? {} : { configFile: resolve(file) }),
-    rewriteFile: file === undefined ? undefined : rewriteConfigFile.bind(undefined, file),
-  };
+  const { config: common, ...start } = await configureNode(settings, {
+    environment: process.env,
+    isRedisServer,
+    isVolume,
+    redisFile: line.file,
+  });
+  const config = { ...common, program: selfCommand() };
   return await run(config, {
     command: [isRedisServer ? "redis-server" : "serve", ...args],
-    volume,
-    passwordVariable: inherited?.variable,
+    ...start,
     warnings: [
       ...unknown,
       ...line.differences,
       ...differences,
-      ...warnings,
-      ...declared.warnings,
-      ...withoutEffect.map(noEffectWarning),
+      ...start.warnings,
       ...config.backup?.url.startsWith("s3://") ? await awsWarnings() : [],
     ],
   });
@@ -229,13 +154,9 @@ function wrapped(words: readonly string[]): string[] {
 }
 
 /** What a start needs besides the node's configuration. */
-interface Start {
+interface Start extends Omit<ConfiguredNode, "config"> {
   /** The arguments that repeat this start on another runtime. */
   readonly command: readonly string[];
-  readonly volume: Volume;
-  /** The variable of a Redis image that gave the password. */
-  readonly passwordVariable: string | undefined;
-  readonly warnings: readonly string[];
 }
 
 async function run(config: ServeConfig, start: Start): Promise<number> {

@@ -21,6 +21,7 @@ import {
 } from "./actions.ts";
 import { ShardAdmin } from "./shard_admin.ts";
 import { add } from "./add.ts";
+import { parseClientCommandLine } from "../client_command_line.ts";
 
 interface Action {
   readonly operand?: "HOST:PORT" | "SHARD";
@@ -110,7 +111,11 @@ export async function shard(args: readonly string[]): Promise<number> {
   if (action === undefined) {
     throw new UsageError(`usage: balsa shard ${Object.keys(ACTIONS).join("|")} [FLAGS]`);
   }
-  const { settings } = parseCommandLine(flags, { args, environment: process.env, mixed: true });
+  const { settings } = await parseClientCommandLine(flags, {
+    args,
+    environment: process.env,
+    mixed: true,
+  });
   checkUsage(word, operands, settings);
   const address = serverAddress(settings);
   let admin: ShardAdmin | undefined;

@@ -12,6 +12,7 @@ import { callTenant } from "./admin_client.ts";
 import { credentialLines, issueCredentials, warnIfUnprotected } from "./credentials.ts";
 import { LIMIT_FLAGS, option, TENANT_FLAGS } from "./flags.ts";
 import { listTenantsOfShards } from "./shard_usage.ts";
+import { parseClientCommandLine } from "../client_command_line.ts";
 
 type Options = Readonly<Record<string, unknown>>;
 
@@ -98,7 +99,7 @@ export async function tenant(args: readonly string[]): Promise<number> {
   if (action === undefined) {
     throw new UsageError(`usage: balsa tenant ${Object.keys(ACTIONS).join("|")} [NAME] [FLAGS]`);
   }
-  const { settings } = parseCommandLine({ ...action.flags, ...TENANT_FLAGS }, {
+  const { settings } = await parseClientCommandLine({ ...action.flags, ...TENANT_FLAGS }, {
     args,
     environment: process.env,
     mixed: true,

@@ -1,0 +1,77 @@
+import { readFileSync } from "node:fs";
+import type { FlagTable } from "./flag.ts";
+import {
+  parseCommandLine,
+  type ParsedCommandLine,
+  type Settings,
+  type SettingSources,
+} from "./flags.ts";
+import { parseTokens } from "./parse_tokens.ts";
+import type { SERVE_FLAGS } from "./serve/flags.ts";
+
+type NodeSettings = Settings<typeof SERVE_FLAGS>;
+type GivenFlags = ReadonlyMap<string, string | undefined>;
+
+/** The variables that say how to connect to a node. */
+const LISTENER_VARIABLE = /^BALSA_(HOST|PORT|TLS_.*)$/;
+
+/**
+ * As `parseCommandLine`, for a command that connects to a node. Its defaults are the node's own
+ * settings: the variables that it inherits, as in `docker exec`, and the file of --config.
+ */
+export async function parseClientCommandLine<const T extends FlagTable>(
+  table: T,
+  sources: SettingSources,
+): Promise<ParsedCommandLine<T>> {
+  const { args, mixed, takesAnyValue, environment = {} } = sources;
+  const { values: given, help } = parseTokens(table, args, mixed, takesAnyValue);
+  const { BALSA_HOST = "", BALSA_PORT, ...others } = environment;
+  const differs = environment.BALSA_TLS_PORT || BALSA_PORT === "0" || /[, ]/.test(BALSA_HOST);
+  if (help || !(differs || given.has("config"))) return parseCommandLine(table, sources);
+  const node = await nodeSettings(given.get("config"), environment);
+  const defaults: Record<string, unknown> = {
+    host: node.host,
+    port: node.port || undefined,
+    password: node.password,
+    // In `balsa restore`, --key is a pattern.
+    ...usesTlsPort(node, given) && tlsDefaults(node, "cert-key" in table ? "cert-key" : "key"),
+  };
+  const flags = Object.entries(table)
+    .map(([name, flag]) => [name, { ...flag, default: defaults[name] ?? flag.default }]);
+  return parseCommandLine(Object.fromEntries(flags) as T, { ...sources, environment: others });
+}
+
+async function nodeSettings(
+  file: string | undefined,
+  environment: Readonly<Record<string, string | undefined>>,
+): Promise<NodeSettings> {
+  const { SERVE_FLAGS } = await import("./serve/flags.ts");
+  const { PARAMETER_FLAGS } = await import("./serve/parameter_flags.ts");
+  const { boundAddresses } = await import("./serve/bind.ts");
+  const variables = Object.entries(environment).filter(([name]) => LISTENER_VARIABLE.test(name));
+  const { settings } = parseCommandLine({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, {
+    args: file === undefined ? [] : [`--config=${file}`],
+    environment: Object.fromEntries(variables),
+    readFile: (path) => readFileSync(path),
+  });
+  return { ...settings, host: boundAddresses(settings.host).main };
+}
+
+function usesTlsPort(node: NodeSettings, given: GivenFlags): boolean {
+  if (!node["tls-port"] || given.has("uri") || given.has("socket")) return false;
+  if (!given.has("port")) return node.port === 0 || given.has("tls");
+  // A host with a port may be an unrelated server.
+  const isOwn = given.has("config") || !given.has("host");
+  return isOwn && Number(given.get("port")) === node["tls-port"];
+}
+
+function tlsDefaults(node: NodeSettings, keyFlag: string): Record<string, unknown> {
+  const cacert = node["tls-ca-cert-file"];
+  const needsCertificate = cacert !== undefined && (node["tls-auth-clients"] ?? "yes") === "yes";
+  return {
+    tls: true,
+    port: node["tls-port"],
+    cacert,
+    ...needsCertificate && { cert: node["tls-cert-file"], [keyFlag]: node["tls-key-file"] },
+  };
+}

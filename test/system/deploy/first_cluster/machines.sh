@@ -1,0 +1,48 @@
+# Sourced in new network, mount and PID namespaces. Makes three machines, each with its own network
+# and system folders, and the commands that reach them. $HOME is a scratch directory.
+here=$(dirname "${BASH_SOURCE[0]}")
+ip link set lo up
+ip link add switch type bridge
+ip addr add 10.0.0.254/24 dev switch
+ip link set switch up
+mkdir "$HOME/share" "$HOME/machines"
+mount -t tmpfs tmpfs "$HOME/machines"
+
+for n in 1 2 3; do
+  machine=$HOME/machines/10.0.0.$n
+  mkdir -p "$machine"/{home,etc/systemd/system,etc/cron.d}
+  cp -a /etc/{passwd,group,login.defs,alternatives} "$machine/etc"
+  mkfifo "$machine/started"
+  unshare --net --mount bash -ec '
+    for folder in /usr/local/bin /var /mnt; do mount -t tmpfs -o mode=755 tmpfs $folder; done
+    mount --bind "$0/etc" /etc
+    mkdir /mnt/backups
+    mount --bind "$HOME/share" /mnt/backups
+    install "$1/systemctl" /usr/local/bin/
+    ln -s /usr/bin/env /usr/local/bin/sudo
+    echo $$
+    exec sleep infinity' "$machine" "$here" >"$machine/started" &
+  read -r pid <"$machine/started"
+  echo "$pid" >"$machine/pid"
+  ip link add "port$n" type veth peer name eth0 netns "$pid"
+  ip link set "port$n" master switch up
+  nsenter -t "$pid" --net sh -ec "ip addr add 10.0.0.$n/24 dev eth0; ip link set eth0 up; ip link set lo up"
+done
+
+ssh() {
+  local machine=$HOME/machines/$1
+  nsenter -t "$(cat "$machine/pid")" --net --mount \
+    env -i -C "$machine/home" PATH=/usr/local/bin:/usr/sbin:/usr/bin sh -c "${*:2}"
+}
+
+scp() {
+  local target=${!#}
+  cp "${@:1:$#-1}" "$HOME/machines/${target%%:*}/home/${target#*:}"
+}
+
+# The webhook prints what it receives.
+"$BUN" -e 'Bun.serve({
+  hostname: "10.0.0.254",
+  port: 80,
+  fetch: async (request) => new Response(`alert: ${JSON.stringify(await request.text())}\n`),
+})' &
