@@ -3,40 +3,53 @@ import { join } from "node:path";
 import { maxOf } from "../../src/base/arrays.ts";
 import { ClusterProcess } from "./cluster_process.ts";
 import { addressOf, dataDirectory, randomToken } from "./node.ts";
+import { flagTextsOf, invocationOf } from "./settings.ts";
 import type { BalsaCluster, StartCluster } from "./types.ts";
 
 const NODES_DEFAULT = 3;
 const NODES_MAX = 9;
 const POLL_MS = 20;
 const LEADER_WAIT_MS = 15_000;
+/** A node may be paused while it is asked. */
+const ANSWER_MS = 1000;
+/** The settings that differ between the nodes, or that lead them to each other. */
+const PER_NODE = [
+  ...["host", "port", "http-port", "peer-port", "tls-port", "https-port", "sentinel-port"],
+  ...["unixsocket", "advertise", "join", "bootstrap-expect"],
+];
 
 /** Starts a cluster on this machine, with a process for each node. */
 export const startCluster: StartCluster = async (options = {}) => {
-  const count = options.nodes ?? NODES_DEFAULT;
+  const { nodes: asked, log, ...settings } = options;
+  const count = asked ?? NODES_DEFAULT;
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX) {
     throw new RangeError(`nodes: ${count} is not a whole number from 1 to ${NODES_MAX}`);
   }
-  const data = await dataDirectory(options.data);
-  const token = options.token ?? randomToken();
+  const texts = flagTextsOf(settings, PER_NODE);
+  const data = await dataDirectory(texts.data);
+  const token = texts.token ?? randomToken();
   const ports = await freePorts(count * 3);
   const secret = randomToken();
   const processes = Array.from({ length: count }, (_, i) => {
     const [port, httpPort, peerPort] = ports.slice(i * 3);
     const peers = ports.filter((_, at) => at % 3 === 2).map((each) => `127.0.0.1:${each}`);
-    const flags: Record<string, string | number> = {
+    const invocation = invocationOf({
+      "cluster-secret": secret,
+      ...texts,
+      token,
       data: join(data.path, String(i)),
-      port,
-      "http-port": httpPort,
-      "peer-port": peerPort,
-    };
-    if (count > 1) Object.assign(flags, { join: peers.join(","), "bootstrap-expect": count });
-    const secrets = { token, password: options.password ?? "", "cluster-secret": secret };
-    return new ClusterProcess(flags, secrets, options.log);
+      port: `${port}`,
+      "http-port": `${httpPort}`,
+      "peer-port": `${peerPort}`,
+      ...count > 1 && { join: peers.join(","), "bootstrap-expect": `${count}` },
+    });
+    return new ClusterProcess(invocation, log);
   });
   const nodes = processes.map((_, i) => {
     const [port, httpPort] = ports.slice(i * 3);
-    return addressOf({ port, httpPort }, options.password, token);
+    return addressOf({ host: "127.0.0.1", port, httpPort, password: texts.password }, token);
   });
+  const hasMajority = () => processes.filter((each) => each.isRunning).length * 2 > count;
   let isClosed = false;
   const close = async () => {
     isClosed = true;
@@ -51,8 +64,13 @@ export const startCluster: StartCluster = async (options = {}) => {
     restart: async (node) => {
       const found = processAt(processes, node);
       if (isClosed) throw new Error("The cluster is closed");
-      await found.start();
+      const ready = found.start().then(() => true);
+      while (!await Promise.race([ready, sleep(POLL_MS)])) {
+        if (found.isListening && !(found.isRunning && hasMajority())) return;
+      }
     },
+    pause: async (node) => await processAt(processes, node).pause(),
+    resume: async (node) => await processAt(processes, node).resume(),
     close,
     [Symbol.asyncDispose]: close,
   };
@@ -96,7 +114,10 @@ async function sleep(delayMs: number): Promise<void> {
 async function ledTerm({ httpUrl, token }: BalsaCluster["nodes"][number]): Promise<number> {
   try {
     const headers = { Authorization: `Bearer ${token}` };
-    const response = await fetch(`${httpUrl}/cluster`, { headers });
+    const response = await fetch(`${httpUrl}/cluster`, {
+      headers,
+      signal: AbortSignal.timeout(ANSWER_MS),
+    });
     const { role, term } = await response.json() as { role?: string; term?: number };
     return role === "leader" ? term ?? 0 : 0;
   } catch {

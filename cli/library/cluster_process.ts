@@ -3,10 +3,10 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { RUNTIME_NAME } from "../../src/runtime/runtime.ts";
 import { BUN_WITHOUT_FILES } from "../../src/runtime/self_command.ts";
-import { environmentName } from "../flags.ts";
 import { REDIS_VARIABLE } from "../redis_environment.ts";
-import { READY_TEXT } from "../serve/banner.ts";
+import { PEERS_TEXT, READY_TEXT } from "../serve/banner.ts";
 import { STOP_AT_STDIN_END } from "../serve/stop_signals.ts";
+import type { Invocation } from "./settings.ts";
 
 /** The number of log lines that an error quotes. */
 const QUOTED_LINES = 5;
@@ -18,27 +18,30 @@ export class ClusterProcess {
   readonly #log: ((line: string) => void) | undefined;
   #child: ChildProcess | undefined;
   #ended: Promise<unknown> = Promise.resolve();
+  #ready: Promise<void> = Promise.resolve();
+  #isListening = false;
+  #isPaused = false;
 
-  /** `secrets` are passed in the environment, so that other users of the machine can't see them. */
-  constructor(
-    flags: Readonly<Record<string, string | number>>,
-    secrets: Readonly<Record<string, string>>,
-    log?: (line: string) => void,
-  ) {
-    this.#args = Object.entries(flags).map(([name, value]) => `--${name}=${value}`);
-    this.#environment = Object.fromEntries(
-      Object.entries(secrets).map(([name, value]) => [environmentName(name), value]),
-    );
+  constructor({ args, environment }: Invocation, log?: (line: string) => void) {
+    this.#args = args;
+    this.#environment = environment;
     this.#log = log;
   }
 
+  /** Whether the process exists, and is not paused. */
   get isRunning(): boolean {
-    return this.#child !== undefined;
+    return this.#child !== undefined && !this.#isPaused;
+  }
+
+  get isListening(): boolean {
+    return this.#child !== undefined && this.#isListening;
   }
 
   /** Resolves when the node is ready. Rejects with the last log lines if it ends before that. */
   start(): Promise<void> {
-    if (this.#child !== undefined) return Promise.resolve();
+    this.resume();
+    if (this.#child !== undefined) return this.#ready;
+    this.#isListening = false;
     const [program, ...args] = programOf();
     const child = spawn(program, [...args, "serve", ...this.#args], {
       env: { ...hostEnvironment(), ...this.#environment, [STOP_AT_STDIN_END]: "1" },
@@ -46,12 +49,13 @@ export class ClusterProcess {
     });
     this.#child = child;
     child.stdin.on("error", () => {}); // the process may have ended already
-    return new Promise((resolve, reject) => {
+    return this.#ready = new Promise((resolve, reject) => {
       const lines: string[] = [];
       const take = (text: string) => {
         for (const line of text.split("\n").filter((each) => each !== "")) {
           lines.push(line);
           this.#log?.(line);
+          if (line.startsWith(PEERS_TEXT)) this.#isListening = true;
           if (line === READY_TEXT) resolve();
         }
         lines.splice(0, lines.length - QUOTED_LINES);
@@ -70,6 +74,24 @@ export class ClusterProcess {
     });
   }
 
+  /** Freezes the process. Its connections stay open. */
+  pause(): void {
+    if (process.platform === "win32") throw new Error("Windows cannot pause a process: use kill");
+    if (this.#child === undefined) throw new Error("The node is not running: restart it first");
+    if (this.#isPaused) return;
+    this.#isPaused = true;
+    this.#child.kill("SIGSTOP");
+    // A frozen process would not notice the end of this one.
+    process.on("exit", this.resume);
+  }
+
+  readonly resume = (): void => {
+    if (!this.#isPaused) return;
+    this.#isPaused = false;
+    this.#child?.kill("SIGCONT");
+    process.off("exit", this.resume);
+  };
+
   /** Kills the node. */
   async kill(): Promise<void> {
     this.#child?.kill("SIGKILL");
@@ -78,6 +100,7 @@ export class ClusterProcess {
 
   /** Asks the node to stop and waits until it has ended. */
   async stop(): Promise<void> {
+    this.resume();
     this.#child?.stdin?.end();
     await this.#ended;
   }

@@ -4,22 +4,34 @@ import { join, resolve } from "node:path";
 import { randomBytes } from "node:crypto";
 import { URL } from "node:url";
 import { Worker } from "node:worker_threads";
-import type { NodeReport, NodeTask } from "./node_worker.ts";
+import type { NodeAccess, NodeReport, NodeTask } from "./node_worker.ts";
 import type { BalsaAddress, StartBalsa } from "./types.ts";
+import { hostPort } from "../../src/runtime/listen_error.ts";
+import { flagTextsOf, invocationOf } from "./settings.ts";
 
 /** The package has it as JavaScript. */
 const WORKER = import.meta.url.endsWith(".ts") ? "./node_worker.ts" : "./node_worker.js";
 
 /** Starts a node in a thread. Resolves when it is ready, and rejects when it cannot start. */
 export const startBalsa: StartBalsa = async (options = {}) => {
-  const { password, log, token = randomToken(), port = 0, httpPort = 0 } = options;
-  const data = await dataDirectory(options.data);
-  const isLogged = log !== undefined;
-  const workerData: NodeTask = { data: data.path, port, httpPort, password, token, isLogged };
+  const { log, ...settings } = options;
+  const texts = flagTextsOf(settings);
+  const { token = randomToken() } = texts;
+  const data = await dataDirectory(texts.data);
+  const invocation = invocationOf({
+    port: "0",
+    "peer-port": "0",
+    ...texts,
+    "http-port": Number(texts["http-port"]) ? texts["http-port"] : "auto",
+    data: data.path,
+    token,
+  });
+  const workerData: NodeTask = { ...invocation, isLogged: log !== undefined };
   // The host's flags, such as --input-type or a test runner's loader, are not for the node.
   const worker = new Worker(new URL(WORKER, import.meta.url), { workerData, execArgv: [] });
-  const ready = Promise.withResolvers<{ readonly port: number; readonly httpPort: number }>();
+  const ready = Promise.withResolvers<NodeAccess>();
   const ended = Promise.withResolvers<void>();
+  let paused: { readonly lock: Int32Array; readonly begun: PromiseWithResolvers<void> } | undefined;
   const end = (error: Error) => {
     ready.reject(error);
     ended.resolve();
@@ -27,6 +39,7 @@ export const startBalsa: StartBalsa = async (options = {}) => {
   worker.on("message", (report: NodeReport) => {
     if (report.kind === "log") log?.(report.line);
     else if (report.kind === "ready") ready.resolve(report);
+    else if (report.kind === "paused") paused?.begun.resolve();
     else if (report.kind === "stopped") ended.resolve();
     else end(Object.assign(new Error(report.message), { name: report.name, code: report.code }));
   });
@@ -36,16 +49,33 @@ export const startBalsa: StartBalsa = async (options = {}) => {
   });
   worker.on("exit", () => end(new Error("The node ended before it was ready")));
   let closing: Promise<void> | undefined;
+  const pause = async () => {
+    if (closing !== undefined) throw new Error("The node is closed");
+    if (paused === undefined) {
+      paused = { lock: new Int32Array(new SharedArrayBuffer(4)), begun: Promise.withResolvers() };
+      worker.postMessage(paused.lock.buffer);
+    }
+    await Promise.race([paused.begun.promise, ended.promise]);
+  };
+  const resume = async () => {
+    if (paused === undefined) return;
+    const { lock, begun } = paused;
+    await Promise.race([begun.promise, ended.promise]);
+    paused = undefined;
+    Atomics.store(lock, 0, 1);
+    Atomics.notify(lock, 0);
+  };
   const close = () =>
     closing ??= (async () => {
+      await resume();
       worker.postMessage("stop");
       await ended.promise;
       await worker.terminate();
       await data.remove();
     })();
   try {
-    const address = addressOf(await ready.promise, password, token);
-    return { ...address, close, [Symbol.asyncDispose]: close };
+    const address = addressOf(await ready.promise, token);
+    return { ...address, pause, resume, close, [Symbol.asyncDispose]: close };
   } catch (error) {
     await close();
     throw error;
@@ -59,14 +89,12 @@ export function randomToken(): string {
 
 /** Returns the address of a node on this machine. */
 export function addressOf(
-  { port, httpPort }: { readonly port: number; readonly httpPort: number },
-  password: string | undefined,
+  { host, port, httpPort, password }: NodeAccess,
   token: string,
 ): BalsaAddress {
-  const host = "127.0.0.1";
   const user = password ? `:${encodeURIComponent(password)}@` : "";
-  const httpUrl = `http://${host}:${httpPort}`;
-  return { url: `redis://${user}${host}:${port}`, host, port, httpUrl, token };
+  const httpUrl = `http://${hostPort(host, httpPort)}`;
+  return { url: `redis://${user}${hostPort(host, port)}`, host, port, httpUrl, token };
 }
 
 /** Returns the requested directory, or creates a temporary one that `remove` deletes. */

@@ -1,27 +1,33 @@
 // The thread of `startBalsa`. It has its own timers and clock, which the host's tests do not fake.
+import { readFileSync } from "node:fs";
 import { parentPort, workerData } from "node:worker_threads";
-import type { Logger } from "../../src/base/log.ts";
-import { SYSTEM } from "../../src/node/outside.ts";
 import { startServer } from "../../src/node/start.ts";
-import { formatTextLine } from "../../src/server/log.ts";
+import { createLogger } from "../../src/server/log.ts";
 import { parseCommandLine } from "../flags.ts";
-import { serveConfig } from "../serve/config.ts";
+import { clientHost } from "../peer_address.ts";
+import { configureNode } from "../serve/configure_node.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
+import { PARAMETER_FLAGS } from "../serve/parameter_flags.ts";
+import type { Invocation } from "./settings.ts";
 
 /** The settings of the node. */
-export interface NodeTask {
-  readonly data: string;
+export interface NodeTask extends Invocation {
+  readonly isLogged: boolean;
+}
+
+/** Where a node accepts clients. */
+export interface NodeAccess {
+  readonly host: string;
   readonly port: number;
   readonly httpPort: number;
   readonly password: string | undefined;
-  readonly token: string;
-  readonly isLogged: boolean;
 }
 
 /** What the thread reports. After "stopped" or "failed" it has nothing open. */
 export type NodeReport =
   | { readonly kind: "log"; readonly line: string }
-  | { readonly kind: "ready"; readonly port: number; readonly httpPort: number }
+  | ({ readonly kind: "ready" } & NodeAccess)
+  | { readonly kind: "paused" }
   | { readonly kind: "stopped" }
   | {
     readonly kind: "failed";
@@ -32,8 +38,14 @@ export type NodeReport =
 
 const port = parentPort!;
 const report = (message: NodeReport) => port.postMessage(message);
-/** Any message asks the node to stop. */
-const stopRequested = new Promise((resolve) => port.on("message", resolve));
+/** A message is "stop", or a shared number: the node then pauses until that is no longer 0. */
+const stopRequested = new Promise<void>((resolve) => {
+  port.on("message", (message: "stop" | SharedArrayBuffer) => {
+    if (message === "stop") return resolve();
+    report({ kind: "paused" });
+    Atomics.wait(new Int32Array(message), 0, 0);
+  });
+});
 
 run(workerData).then(
   () => report({ kind: "stopped" }),
@@ -42,30 +54,34 @@ run(workerData).then(
 
 async function run(task: NodeTask): Promise<void> {
   // Environment variables of the host process are not settings of the node.
-  const { settings } = parseCommandLine(SERVE_FLAGS, { args: [] });
-  const config = serveConfig({
-    ...settings,
-    data: task.data,
-    port: task.port,
-    "http-port": task.httpPort || "auto",
-    "peer-port": 0,
-    password: task.password,
-    token: task.token,
+  const { args, environment } = task;
+  const { settings, differences } = parseCommandLine({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, {
+    args,
+    environment,
+    readFile: (path) => readFileSync(path),
   });
-  const server = await startServer(config, loggerOf(task));
+  const { config, volume, warnings } = await configureNode(settings, { environment });
+  if (volume.toImport !== undefined) {
+    throw new Error(`${volume.path} has the data of a redis-server: load them with balsa import`);
+  }
+  const logger = createLogger({
+    level: task.isLogged ? config.logLevel : "none",
+    format: config.logFormat,
+    write: (line) => report({ kind: "log", line }),
+  });
+  for (const line of [...differences, ...warnings]) logger.warn(line);
+  const server = await startServer(config, logger);
   try {
     await server.ready;
-    report({ kind: "ready", port: server.respAddress.port, httpPort: server.httpAddress!.port });
+    report({
+      kind: "ready",
+      host: clientHost(config.host),
+      password: config.password,
+      port: server.respAddress.port,
+      httpPort: server.httpAddress!.port,
+    });
     await stopRequested;
   } finally {
     await server.stop();
   }
-}
-
-function loggerOf({ isLogged }: NodeTask): Logger {
-  const log = (level: string): Logger["info"] => (message, fields = {}) => {
-    if (!isLogged) return;
-    report({ kind: "log", line: formatTextLine(level, message, fields, SYSTEM.clock.wallMs()) });
-  };
-  return { debug: () => {}, info: log("info"), warn: log("warn"), error: log("error") };
 }

@@ -1,17 +1,28 @@
-/** The settings of a node. All are optional. */
-export interface BalsaOptions {
+/** The settings of a node or a cluster. All are optional. */
+export interface ServerOptions {
   /** The data directory. Default: a temporary directory, which `close` removes. */
   readonly data?: string;
-  /** The port for Redis clients. Default: a free port. */
-  readonly port?: number;
-  /** The port for HTTP. Default: a free port. */
-  readonly httpPort?: number;
   /** The password for Redis clients. Default: none. */
   readonly password?: string;
   /** The token for HTTP clients. Default: a random token. */
   readonly token?: string;
   /** Receives each log line. Default: no logging. */
   readonly log?: (line: string) => void;
+  /** Whether a write is acknowledged after the fsync, or before it. Default: "disk". */
+  readonly durability?: "disk" | "memory";
+  /**
+   * Any other flag of `balsa serve`, as `maxmemoryPolicy` or `"maxmemory-policy"`: text, a number,
+   * a boolean or a list.
+   */
+  readonly [setting: string]: unknown;
+}
+
+/** The settings of a node. All are optional. */
+export interface BalsaOptions extends ServerOptions {
+  /** The port for Redis clients. Default: a free port. */
+  readonly port?: number;
+  /** The port for HTTP. Default: a free port. */
+  readonly httpPort?: number;
 }
 
 /** The addresses of a node. */
@@ -28,13 +39,17 @@ export interface BalsaAddress {
 
 /** A node in this process. */
 export interface Balsa extends BalsaAddress {
+  /** Freezes the node: its connections stay open, and nothing is answered. */
+  pause(): Promise<void>;
+  /** Lets a paused node continue. */
+  resume(): Promise<void>;
   /** Stops the node and removes its temporary data. */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** The settings of a cluster. All are optional. */
-export interface ClusterOptions extends Pick<BalsaOptions, "data" | "password" | "token" | "log"> {
+export interface ClusterOptions extends ServerOptions {
   /** The number of nodes, 1 to 9. Default: 3. */
   readonly nodes?: number;
 }
@@ -49,8 +64,12 @@ export interface BalsaCluster {
   leader(): Promise<number>;
   /** Kills a node without a shutdown, as a power failure would. Resolves when it has ended. */
   kill(node: number): Promise<void>;
-  /** Restarts a node with its data. Resolves when it is ready. */
+  /** Restarts a node with its data. Resolves when it is ready, or without a majority, listens. */
   restart(node: number): Promise<void>;
+  /** Freezes a node: its connections stay open, and nothing is answered. Not on Windows. */
+  pause(node: number): Promise<void>;
+  /** Lets a paused node continue. */
+  resume(node: number): Promise<void>;
   /** Stops all nodes and removes their temporary data. */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;

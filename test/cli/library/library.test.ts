@@ -1,9 +1,40 @@
-import { expect, test } from "bun:test";
+import { expect, spyOn, test } from "bun:test";
 import { existsSync } from "node:fs";
 import { Redis as Upstash } from "@upstash/redis";
 import { Redis } from "ioredis";
 import { createClient } from "redis";
-import { startBalsa, startCluster } from "../../../cli/library/index.ts";
+import { type BalsaAddress, startBalsa, startCluster } from "../../../cli/library/index.ts";
+
+const rest = ({ httpUrl, token }: BalsaAddress) => new Upstash({ url: httpUrl, token });
+
+test("startBalsa takes the server's settings, and warns of others", async () => {
+  using warn = spyOn(console, "warn").mockImplementation(() => {});
+  await using balsa = await startBalsa({
+    durability: "memory",
+    maxmemoryPolicy: "allkeys-lru",
+    requirepass: "secret",
+    user: ["app on >x ~* +get"],
+    console: false,
+    maxMemory: "1gb",
+  });
+  expect(warn.mock.calls).toEqual([[expect.stringContaining("did you mean maxmemory?")]]);
+  const client = new Redis(balsa.url);
+  expect(await client.config("GET", "durability")).toContain("memory");
+  expect(await client.config("GET", "maxmemory-policy")).toContain("allkeys-lru");
+  expect(await client.acl("USERS")).toContain("app");
+  client.disconnect();
+  await expect(startBalsa({ cacheMb: "much" })).rejects.toThrow('cacheMb: "much"');
+});
+
+test("a paused node answers when it resumes, and can be closed", async () => {
+  await using balsa = await startBalsa();
+  await balsa.pause();
+  const reply = rest(balsa).ping();
+  expect(await Promise.race([reply, Bun.sleep(200)])).toBeUndefined();
+  await balsa.resume();
+  expect(await reply).toBe("PONG");
+  await balsa.pause();
+});
 
 test("startBalsa runs a node in this process for each client", async () => {
   const signals = process.listenerCount("SIGTERM");
@@ -63,7 +94,7 @@ test("startCluster refuses numbers of nodes that make no cluster", async () => {
 });
 
 test("startCluster serves through the loss of its leader", async () => {
-  await using cluster = await startCluster();
+  await using cluster = await startCluster({ maxmemory: "1gb" });
   const leader = await cluster.leader();
   const other = new Redis(cluster.nodes[(leader + 1) % 3].url);
   expect(await other.incr("counter")).toBe(1);
@@ -73,8 +104,21 @@ test("startCluster serves through the loss of its leader", async () => {
   await cluster.restart(leader);
   const back = new Redis(cluster.nodes[leader].url);
   expect(await back.get("counter")).toBe("2");
+  expect(await back.config("GET", "maxmemory")).toEqual(["maxmemory", `${2 ** 30}`]);
   back.disconnect();
   other.disconnect();
+
+  const frozen = await cluster.leader();
+  await cluster.pause(frozen);
+  expect(await cluster.leader()).not.toBe(frozen);
+  await cluster.resume(frozen);
+  expect(await rest(cluster.nodes[frozen]).get("counter")).toBe(2);
+
+  for (const node of [0, 1, 2]) await cluster.kill(node);
+  for (const node of [0, 1]) await cluster.restart(node);
+  expect(await rest(cluster.nodes[1]).get("counter")).toBe(2);
+  await expect(cluster.pause(2)).rejects.toThrow("not running");
+  await cluster.pause(0);
   await expect(cluster.kill(3)).rejects.toThrow("There is no node 3");
   await cluster.close();
   await expect(cluster.restart(0)).rejects.toThrow("The cluster is closed");
