@@ -86,6 +86,11 @@ export const SNAPSHOT_IDLE_MS = 600_000;
 // --- consensus ---------------------------------------------------------------------------------
 /** How long a command waits for a leader or its commit before it is answered with an error. */
 export const REQUEST_TIMEOUT_MS = 10_000;
+/** A node that is silent for this long, or for an election timeout if that is longer, is away. */
+export const AWAY_MS = 1000;
+/** After this long without a leader, or three election timeouts, a node lets its clients go. */
+export const ISOLATED_MS = 4000;
+export const ISOLATED_TIMEOUTS = 3;
 /** How soon a node notices a change that requests wait for, and one for its background work. */
 export const PROMPT_CHECK_MS = 10;
 export const BACKGROUND_CHECK_MS = 100;

@@ -75,6 +75,7 @@ export function serveConfig(given: Settings<typeof SERVE_FLAGS>): ServeConfig {
     feedFrom: feedFrom(settings),
     clusterSecrets: clusterSecrets(settings),
     requestTimeoutMs: settings["request-timeout"],
+    drainMs: settings.drain,
     backup: backupConfig(settings),
   };
   refuseReadonlyToken(config);

@@ -97,6 +97,11 @@ export const SERVE_FLAGS = {
     defaultText: "10s",
     help: "how long a command waits for a leader or its commit",
   },
+  drain: {
+    kind: kinds.duration(0),
+    default: 0,
+    help: "after SIGTERM, fail /ready but go on serving for this long",
+  },
   password: {
     kind: kinds.text("TEXT"),
     help: "password for RESP clients",
@@ -288,6 +293,7 @@ export const SERVE_FLAG_GROUPS: Readonly<Record<string, readonly (keyof typeof S
     "maxclients",
     "timeout",
     "request-timeout",
+    "drain",
     "always-master",
     "sentinel-name",
     "sentinel-port",

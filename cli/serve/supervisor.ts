@@ -43,7 +43,7 @@ export class Supervisor {
     void signalled.then((reason) => {
       logger.info("stopping", { reason });
       this.#stop.abort();
-      void this.#server?.stop();
+      void this.#server?.stop(config.drainMs);
     });
     await this.#start(config);
     if (this.#server === undefined) return;

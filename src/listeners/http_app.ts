@@ -9,7 +9,7 @@ import { consoleApiRoutes, type ConsoleServices } from "./console/api.ts";
 import type { ConsoleFiles } from "./console/files.ts";
 import { restoreRoutes } from "./console/restore_routes.ts";
 import type { KeyRestores } from "./console/restore_types.ts";
-import type { Separation } from "../server/admission/separation.ts";
+import { isTemporary, type Separation } from "../server/admission/separation.ts";
 import { asksForStale } from "./http/request_options.ts";
 import { eventRoutes, streamRouteOf } from "./event_streams/routes.ts";
 import { EventStreams } from "./event_streams/streams.ts";
@@ -118,8 +118,8 @@ export class HttpApp {
   readonly #cluster: ClusterWatch;
   /** The methods of each path that has a route of its own, for the header Allow. */
   readonly #methods = new Map<string, string>();
-  /** Set during a stop. Called when no request is left. */
-  #onQuiet: (() => void) | undefined;
+  /** Called when no request is left. Empty until a stop. */
+  readonly #onQuiet: (() => void)[] = [];
   #isIsolated = false;
 
   constructor(executor: HttpExecutor, options: HttpOptions) {
@@ -183,7 +183,11 @@ export class HttpApp {
     if (!(response instanceof Promise)) return this.#counted(response);
     this.counts.inProgress++;
     const finish = (settled: HttpResponse) => {
-      if (--this.counts.inProgress === 0) this.#onQuiet?.();
+      if (--this.counts.inProgress === 0) {
+        while (this.#onQuiet.length > 0) {
+          this.#onQuiet.pop()!();
+        }
+      }
       return this.#counted(settled);
     };
     return response.then(
@@ -197,7 +201,7 @@ export class HttpApp {
     this.#streams.close();
     this.#cluster.stop();
     if (this.counts.inProgress === 0) return Promise.resolve();
-    return new Promise((resolve) => this.#onQuiet = resolve);
+    return new Promise((resolve) => this.#onQuiet.push(resolve));
   }
 
   /** Ends the streams that the current users, tenants and passwords do not allow. */
@@ -207,7 +211,7 @@ export class HttpApp {
 
   /** Ends the event streams of a node that is isolated or removed, and refuses new ones. */
   separated(separation: Separation | undefined): void {
-    this.#isIsolated = separation === "isolated";
+    this.#isIsolated = isTemporary(separation);
     this.#streams.separated(separation);
   }
 

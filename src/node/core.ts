@@ -332,8 +332,11 @@ export class NodeCore {
     });
     ops.indexMax = () => raft.durableIndex;
     const { link, router, snapshots, clientPorts } = this.cluster;
-    // A long command does not count as lag, as the peers hear from this node meanwhile.
-    const onSent = (nowMs: number) => this.group?.driver.lag.running(nowMs, this.deadlines.wakeMs);
+    // A long command is no lag and no absence, as the peers hear from this node meanwhile.
+    const onSent = (nowMs: number) => {
+      this.group?.driver.lag.running(nowMs, this.deadlines.wakeMs);
+      this.group?.absence.working(nowMs);
+    };
     const signs = new SignsOfLife({ raft, link, clock, onSent });
     ops.work.listener = () => {
       signs.give();

@@ -1,8 +1,6 @@
 import type { RaftStatus } from "../raft/types.ts";
+import { ISOLATED_MS, ISOLATED_TIMEOUTS } from "../constants.ts";
 
-/** A node is isolated after this long without a leader, or this many election timeouts. */
-const SILENCE_MS = 4000;
-const SILENCE_TIMEOUTS = 3;
 /** Checks are at most this far apart, unless the process has not run. */
 const CHECK_MS_MAX = 1100;
 
@@ -31,7 +29,7 @@ export class Isolation {
     // A leader without a majority steps down by itself.
     this.dueMs = isLeader
       ? Infinity
-      : this.#silentSinceMs + Math.max(SILENCE_MS, SILENCE_TIMEOUTS * baseTimeoutMs);
+      : this.#silentSinceMs + Math.max(ISOLATED_MS, ISOLATED_TIMEOUTS * baseTimeoutMs);
     return nowMs >= this.dueMs;
   }
 }

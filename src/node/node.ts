@@ -33,7 +33,6 @@ import { hasStarted } from "../server/cluster/readiness.ts";
 import type { Server } from "../server/server.ts";
 import { Settings } from "../server/settings.ts";
 import { damageOf } from "../storage/errors.ts";
-import type { SqliteDriver } from "../storage/sqlite/types.ts";
 import { ANNOUNCE_PARAMETER, announcementOf } from "./announcement.ts";
 import { openBackups } from "./backups/open_store.ts";
 import { CertificateFiles, readSourceTls } from "./certificate_files.ts";
@@ -51,11 +50,16 @@ import { SYSTEM, systemFor } from "./outside.ts";
 import { watchSeparation } from "./separation.ts";
 import { watchRole } from "./role_changes.ts";
 import { Stalls } from "../server/monitoring/stalls.ts";
+import { lostFileError, type OpenFiles } from "../storage/open_files.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
 const STOP_GRACE_MS = 5000;
+/** After that, how long it waits for the release of their popped elements. */
+const RELEASE_MS = 500;
 /** How long a stopping leader waits for another node to take over. */
 const HANDOVER_MS = 2000;
+/** How long other shards need to turn to another node, and to learn of delivered pops. */
+const OTHER_SHARDS_MS = 300;
 const HISTORY = "metrics history";
 
 const { clock } = SYSTEM;
@@ -68,7 +72,7 @@ export class Node implements RunningServer {
   isUnused = false;
   readonly #config: ServeConfig;
   readonly #logger: Logger;
-  readonly #driver: SqliteDriver;
+  readonly #files: OpenFiles;
   readonly #storage: NodeStorage;
   readonly #core: NodeCore;
   readonly #parameters: ConfigStore;
@@ -111,10 +115,10 @@ export class Node implements RunningServer {
   #settleReady!: { resolve: () => void; reject: (error: unknown) => void };
   #settleStopped!: { resolve: () => void; reject: (error: unknown) => void };
 
-  constructor(config: ServeConfig, logger: Logger, driver: SqliteDriver, storage: NodeStorage) {
+  constructor(config: ServeConfig, logger: Logger, files: OpenFiles, storage: NodeStorage) {
     this.#config = config;
     this.#logger = logger;
-    this.#driver = driver;
+    this.#files = files;
     this.#storage = storage;
     this.#parameters = new ConfigStore(
       {
@@ -283,8 +287,8 @@ export class Node implements RunningServer {
     }
   }
 
-  stop(): Promise<void> {
-    this.#stopping ??= this.#stop().then(
+  stop(drainMs = 0): Promise<void> {
+    this.#stopping ??= this.#stop(drainMs).then(
       () => this.#settleStopped.resolve(),
       (error) => this.#settleStopped.reject(error),
     );
@@ -314,7 +318,7 @@ export class Node implements RunningServer {
       core: this.#core,
       logger: this.#logger,
       storage: this.#storage,
-      sqliteVersion: this.#driver.version,
+      sqliteVersion: this.#files.driver.version,
       startedMs: this.#startedMs,
       loopDelayMs: this.#loopDelayMs,
       stalls: this.#stalls.totals,
@@ -404,26 +408,56 @@ export class Node implements RunningServer {
     this.#addTasks(this.#core.server!, this.#core.group!);
   }
 
-  async #stop(): Promise<void> {
+  /** Fails /ready and gives up leadership, while the node goes on serving for `drainMs`. */
+  async #drain(group: RaftGroup, drainMs: number): Promise<void> {
+    group.isDraining = true;
+    const endMs = clock.monotonicMs() + drainMs;
+    const handOver = () => group.leadership.isLeader && this.#core.cluster.handOver(HANDOVER_MS);
+    this.#core.backup?.beginStop();
+    this.#core.deadlines.review();
+    await handOver();
+    if (drainMs === 0) return;
+    await sleep(clock, Math.max(0, endMs - clock.monotonicMs()));
+    // Another node that stops may have handed it back.
+    await handOver();
+  }
+
+  /** Answers the requests that were received, and closes each connection after them. */
+  async #finishClients(): Promise<void> {
     const { group, connections } = this.#core;
-    for (const listener of this.#respListeners) listener.stopAccepting();
-    this.#certificates?.stop();
+    const listeners = this.#respListeners;
+    let deadlineMs = clock.monotonicMs() + STOP_GRACE_MS;
+    const until = async (isDone: () => boolean): Promise<void> => {
+      while (!isDone() && clock.monotonicMs() < deadlineMs) await sleep(clock, 5);
+    };
+    for (const listener of listeners) listener.stopAccepting();
+    this.#router.isStopping = true;
     const httpStopped = this.#http?.stop();
-    if (group !== undefined && connections !== undefined) {
-      this.#core.backup?.beginStop();
-      this.#core.deadlines.review();
-      if (group.leadership.isLeader) await this.#core.cluster.handOver(HANDOVER_MS);
-      group.beginStop();
-      const deadlineMs = clock.monotonicMs() + STOP_GRACE_MS;
-      const isBusy = () => !connections.isIdle || group.durableIndex < group.ops.applied.index;
-      while (isBusy() && clock.monotonicMs() < deadlineMs) await sleep(clock, 5);
-    }
+    // A TLS handshake may end later.
+    await until(() => {
+      for (const listener of listeners) listener.finishAll();
+      return listeners.every(({ isFinished }) => isFinished);
+    });
+    await httpStopped;
+    await sleep(clock, group?.ops.shards.isSharded ? OTHER_SHARDS_MS : 5);
+    for (const listener of listeners) listener.closeAll();
+    if (group === undefined || connections === undefined) return;
+    group.beginStop();
+    deadlineMs = Math.max(deadlineMs, clock.monotonicMs() + RELEASE_MS);
+    await until(() =>
+      connections.pops.isEmpty && !group.writes.hasClients &&
+      group.durableIndex >= group.ops.applied.index
+    );
+  }
+
+  async #stop(drainMs: number): Promise<void> {
+    const { group, connections } = this.#core;
+    if (group !== undefined) await this.#drain(group, drainMs);
+    this.#certificates?.stop();
+    await this.#finishClients();
     connections?.migrations.stop();
     group?.source.stop();
-    for (const listener of this.#respListeners) listener.closeAll(false);
-    await httpStopped;
-    await sleep(clock, 5);
-    for (const listener of this.#respListeners) listener.closeAll(true);
+    if (!this.#hasFailed) this.#checkFiles();
     await this.#core.backup?.finish();
     const unsynced = this.#hasFailed || group === undefined ? 0 : this.#syncLog(group);
     this.#core.stop();
@@ -436,6 +470,13 @@ export class Node implements RunningServer {
     );
   }
 
+  /** Throws if files of the data directory were deleted or replaced. */
+  #checkFiles(): void {
+    const { log, directory } = this.#storage;
+    const lost = this.#files.findLost() ?? (log.isOverwritten ? directory.path : undefined);
+    if (lost !== undefined) throw lostFileError(lost);
+  }
+
   /** Returns the number of acknowledged entries that even the reserve has no space for. */
   #syncLog(group: RaftGroup): number {
     if (group.syncLog() === 0) return 0;
@@ -446,6 +487,7 @@ export class Node implements RunningServer {
   #addTasks(server: Server, group: RaftGroup): void {
     const { deadlines, services } = this.#core;
     deadlines.add((nowMs) => {
+      this.#checkFiles();
       this.#heavy.forgetIfFlushed();
       this.#settings.reportNotInForce(nowMs);
       services.run(HISTORY, () => this.#recordHistory(server, group, nowMs));
@@ -488,6 +530,9 @@ export class Node implements RunningServer {
   fail(error: unknown): void {
     if (this.#hasFailed) return;
     this.#hasFailed = true;
+    // Other work may fail for a deleted file before the next check finds it.
+    const lost = damageOf(error) === undefined ? this.#files.findLost() : undefined;
+    if (lost !== undefined) error = lostFileError(lost);
     this.#core.deadlines.stop();
     const reject = (): void => {
       this.#settleReady.reject(error);
@@ -506,7 +551,7 @@ export class Node implements RunningServer {
     const disconnect = (): Promise<void> | undefined => {
       for (const listener of this.#respListeners) {
         listener.stopAccepting();
-        listener.closeAll(true);
+        listener.closeAll();
       }
       return this.#http?.cut();
     };
@@ -585,7 +630,7 @@ export class Node implements RunningServer {
       parameters: this.#parameters,
       config: this.#config,
       log: this.#storage.log,
-      sqlite: this.#driver,
+      sqlite: this.#files.driver,
       respPort: this.respAddress.port,
       httpPorts: () => ({ httpPort: this.httpAddress?.port, httpsPort: this.httpsAddress?.port }),
       tenantCount: () => this.#storage.metadata.tenants.size,

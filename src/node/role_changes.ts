@@ -27,8 +27,7 @@ export function watchRole({ group, connections }: Loop, deadlines: Deadlines): v
     for (const session of [...connections.sessions.values()]) {
       if ((session.reportedRole ?? role) === role || session.hasChosenStale) continue;
       session.reportedRole = undefined;
-      // A blocked client must not take an element in the meantime.
-      session.close(session.blocked !== undefined);
+      session.finish();
       closing.push(session);
       closeMs = nowMs + GRACE_MS;
     }

@@ -1,7 +1,7 @@
 import type { Deadlines } from "../base/deadlines.ts";
 import type { Logger } from "../base/log.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
-import type { Separation } from "../server/admission/separation.ts";
+import { isTemporary, type Separation } from "../server/admission/separation.ts";
 import type { Loop } from "../server/loop.ts";
 import { isInRoster } from "../storage/metadata/shard_state.ts";
 import { Isolation } from "./isolation.ts";
@@ -16,7 +16,7 @@ export interface SeparationOptions {
   readonly onChange: (separation: Separation | undefined) => void;
 }
 
-/** Sends waiting clients elsewhere while this node is isolated, removed or in the wrong cluster. */
+/** Sends waiting clients elsewhere while this node is separated from its cluster. */
 export function watchSeparation(options: SeparationOptions): void {
   const { logger, loop: { group, server, connections, shards: { table } } } = options;
   const { separationGate: gate, gates } = server.admission;
@@ -26,6 +26,7 @@ export function watchSeparation(options: SeparationOptions): void {
     if (options.isNodeRemoved()) return "node_removed";
     if (options.hasFoundOtherCluster()) return "not_joined";
     if (table.isSharded && !isInRoster(table.state, table.state.self)) return "shard_removed";
+    if (group.diskStall.isStalled) return "disk_stalled";
     return isIsolated ? "isolated" : undefined;
   };
   options.deadlines.add((nowMs) => {
@@ -36,7 +37,7 @@ export function watchSeparation(options: SeparationOptions): void {
         logger.info("the majority is reachable again");
       }
       gate.separation = separation;
-      group.isIsolated = separation === "isolated" || separation === "not_joined";
+      group.isIsolated = isTemporary(separation) || separation === "not_joined";
       gates.review();
       options.onChange(separation);
     }

@@ -15,6 +15,7 @@ import { CertificateFiles } from "./certificate_files.ts";
 import { Node } from "./node.ts";
 import { SYSTEM, systemFor } from "./outside.ts";
 import { configToRejoin, repair, type RepairOptions } from "./repair/repair.ts";
+import { OpenFiles } from "../storage/open_files.ts";
 
 export { type Damage, damageOf };
 
@@ -77,14 +78,15 @@ async function start(
   const { dataDirectory: path, cacheBytes, changesBytes, logWriter } = config;
   const logCacheBytes = cacheBytes * LOG_CACHE_SHARE;
   const options = { path, cacheBytes, changesBytes, logWriter, logCacheBytes, logger };
-  let storage = openNodeStorage(driver, options);
+  const files = new OpenFiles(driver, path);
+  let storage = openNodeStorage(files.driver, options);
   if (isToJoin(config, storage)) {
     logger.info("this node has no data: resetting it to join the cluster", {
       join: config.join.join(),
     });
     await storage.close();
     clearDataDirectory(path);
-    storage = openNodeStorage(driver, options);
+    storage = openNodeStorage(files.driver, options);
   }
   const type = networkFileSystemOf(path);
   if (type !== undefined) {
@@ -96,7 +98,7 @@ async function start(
   }
   // ACL rules are checked while log entries are applied, when there is no time to load the catalog.
   await loadCatalog(commands);
-  const node = new Node(configToRejoin(config, storage), logger, driver, storage);
+  const node = new Node(configToRejoin(config, storage), logger, files, storage);
   try {
     await node.start();
   } catch (error) {

@@ -1,7 +1,7 @@
 import { becomeFollower } from "./follower.ts";
 import { becomeLeader } from "./leader.ts";
 import { isSoleVoter, isVoter, voteResult } from "./quorum.ts";
-import { judgeMajority } from "./recovery.ts";
+import { judgeMajority, preVoteRefused } from "./recovery.ts";
 import type { RaftState } from "./state.ts";
 import type { NodeId, VoteResponse } from "./types.ts";
 
@@ -109,8 +109,7 @@ function electionDecided(state: RaftState): boolean {
 export function stepVoteResponse(state: RaftState, message: VoteResponse): void {
   if (message.preVote !== (state.role === "pre_candidate")) return;
   if (state.votes.has(message.from)) return;
-  // That voter has a later log, and can be reached: it is the one to elect (V5).
-  if (message.preVote && !message.granted) state.waitingSinceMs = undefined;
+  if (message.preVote && !message.granted) preVoteRefused(state, message.from);
   countVote(state, message.from, message.granted, message.mayHaveForgotten === true);
   electionDecided(state);
 }

@@ -28,6 +28,7 @@ const NO_DATA = new Uint8Array(0);
  */
 export function becomeLeader(state: RaftState, mayLackEntries: boolean): void {
   state.waitingSinceMs = undefined;
+  state.refusedSinceMs.clear();
   state.role = "leader";
   state.leader = state.id;
   state.votes.clear();

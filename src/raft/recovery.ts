@@ -1,8 +1,8 @@
 import { assert } from "../base/assert.ts";
 import type { Leadership } from "./leadership.ts";
-import { isVoter } from "./quorum.ts";
+import { isVoter, voteResult } from "./quorum.ts";
 import type { RaftState } from "./state.ts";
-import type { Entry, RecoveryRequest, RecoveryResponse } from "./types.ts";
+import type { Entry, NodeId, RecoveryRequest, RecoveryResponse } from "./types.ts";
 
 // What follows a crash with unsynced entries. The rules have the numbers of docs/protocol.md.
 
@@ -49,10 +49,27 @@ export function judgeMajority(state: RaftState): "complete" | "best" | "pending"
   if (voters.every((id) => votes.get(id) === true)) return "best";
   const silentMs = state.nowMs - state.majorityMs;
   const wasAway = state.role === "pre_candidate" && silentMs > AWAY_TIMEOUTS * state.baseTimeoutMs;
+  if (wasAway) state.refusedSinceMs.clear();
   if (wasAway || state.waitingSinceMs === undefined) state.waitingSinceMs = state.nowMs;
   state.majorityMs = state.nowMs;
   const waitMs = state.options.recoveryWaitMs ?? 0;
   return state.nowMs - state.waitingSinceMs >= waitMs ? "best" : "pending";
+}
+
+/**
+ * That voter has a later log, so it is the one to elect, and the wait of V5 begins again. Unless
+ * the two are a majority, it may reach none itself: its refusals then count only for the length of
+ * one wait.
+ */
+export function preVoteRefused(state: RaftState, voter: NodeId): void {
+  if (state.waitingSinceMs === undefined) return;
+  const sinceMs = state.refusedSinceMs.get(voter) ?? state.nowMs;
+  state.refusedSinceMs.set(voter, sinceMs);
+  const areMajority =
+    voteResult(state.configuration, new Map([[state.id, true], [voter, true]])) === "won";
+  if (areMajority || state.nowMs - sinceMs <= (state.options.recoveryWaitMs ?? 0)) {
+    state.waitingSinceMs = undefined;
+  }
 }
 
 /** Call it after a message of the leader: asks for the end of its log, or ends the recovery (R2). */

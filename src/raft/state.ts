@@ -79,6 +79,8 @@ export class RaftState {
   readonly forgetfulVoters = new Set<NodeId>();
   /** Since when a majority of such voters has waited for the others. */
   waitingSinceMs: number | undefined;
+  /** When each voter first restarted that wait by a refusal. */
+  readonly refusedSinceMs = new Map<NodeId, number>();
   /** When that majority last answered. */
   majorityMs = -Infinity;
   /** Set while this node may have forgotten entries. */
@@ -242,6 +244,7 @@ export class RaftState {
     this.leader = from;
     this.heard = true;
     this.waitingSinceMs = undefined;
+    if (this.refusedSinceMs.size > 0) this.refusedSinceMs.clear();
     this.timerStartMs = this.nowMs;
     this.#holdMs = this.options.electionTimeoutMs;
     this.#lostTimeoutMs = Infinity;

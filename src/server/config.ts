@@ -164,6 +164,8 @@ export interface ServeConfig {
   readonly clusterSecrets: readonly string[];
   /** How long a command waits for a leader, or for its commit. */
   readonly requestTimeoutMs: number;
+  /** How long the node goes on serving after a signal to stop; 0 if absent. */
+  readonly drainMs?: number;
   /** The settings of this start that have no effect. */
   readonly withoutEffect?: readonly IneffectiveSetting[];
   /** Absent without backups. */
@@ -198,8 +200,8 @@ export interface RunningServer {
   readonly ready: Promise<void>;
   /** Reads the TLS certificate files again, and logs the outcome. */
   reloadCertificates(): void;
-  /** Finishes the commands in progress and closes the databases. */
-  stop(): Promise<void>;
+  /** Serves for `drainMs` more, finishes the commands in progress and closes the databases. */
+  stop(drainMs?: number): Promise<void>;
   /** Stops the node for an error. After damage, it closes all files before `stopped` rejects. */
   fail(error: unknown): void;
   /** Resolves when the node has stopped, by SHUTDOWN or stop(); rejects if it failed. */

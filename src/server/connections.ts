@@ -225,18 +225,6 @@ export class Connections {
     }, BACKGROUND_CHECK_MS);
   }
 
-  /**
-   * Whether no command is in progress, except blocked ones and SHUTDOWN, which waits for this,
-   * and no popped element awaits its delivery.
-   */
-  get isIdle(): boolean {
-    for (const session of this.sessions.values()) {
-      const isStopper = session.localRunning && session.lastCommand === "shutdown";
-      if (!session.idle && !isStopper && session.blocked === undefined) return false;
-    }
-    return this.pops.isEmpty;
-  }
-
   /** A snapshot has replaced the state, so any key may have changed. */
   snapshotInstalled(): void {
     this.blocking.snapshotInstalled();

@@ -33,6 +33,14 @@ export const BEHIND_FOR_SPACE = new ErrorReply(
 export const DISK_READ_TIMEOUT = new ErrorReply(
   "TRYAGAIN The disk did not return the data in time: the command was not carried out",
 );
+export const WITHDRAWN = new ErrorReply(
+  "CLUSTERDOWN This node was unreachable, and the client may have given up: " +
+    "the command was not carried out",
+);
+export const POP_UNDONE = err(
+  "The client has ended its side of the connection, so the elements stay in their key: " +
+    "keep it open until the reply",
+);
 export const STOPPING = new ErrorReply(
   "SHUTDOWN The server is stopping, the command was not carried out",
 );

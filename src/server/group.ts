@@ -4,7 +4,7 @@ import type { PopDelivery } from "../commands/config/pop_delivery.ts";
 import type { Notifier } from "../commands/data_context.ts";
 import type { ScriptSurroundings } from "../commands/scripting/surroundings.ts";
 import type { DurabilityStatus } from "../commands/server/cluster_view.ts";
-import { PROMPT_CHECK_MS } from "../constants.ts";
+import { AWAY_MS, BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../constants.ts";
 import type {
   Configuration,
   Entry,
@@ -40,6 +40,7 @@ import { UseReports } from "./eviction/use_reports.ts";
 import { GroupChecks } from "./group_checks.ts";
 import type { GroupClients } from "./group_clients.ts";
 import {
+  buildAbsence,
   buildColdWrites,
   buildDisk,
   buildMachine,
@@ -69,6 +70,10 @@ import { ColdExpiry } from "./cold_data/cold_expiry.ts";
 import type { ColdWrites } from "./cold_data/cold_writes.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
 import { Writes } from "./writes/writes.ts";
+import { Fences } from "./writes/fences.ts";
+import { DiskStall } from "./disk/disk_stall.ts";
+import { memberIds } from "../raft/membership.ts";
+import type { Absence } from "./clients/absence.ts";
 
 export interface RaftGroupOptions extends GroupOptions {
   readonly identity: Identity;
@@ -96,6 +101,9 @@ export class RaftGroup {
   /** Receives the messages of other nodes. */
   readonly peers: GroupPeers;
   readonly writes: Writes;
+  readonly absence: Absence;
+  readonly fences: Fences;
+  readonly diskStall: DiskStall;
   /** Takes the commands of this node's clients for the log. */
   readonly coldWrites: ColdWrites;
   readonly coldExpiry: ColdExpiry;
@@ -126,8 +134,10 @@ export class RaftGroup {
   readonly runStep: GroupClients["runStep"];
   /** DEBUG SET-ACTIVE-EXPIRE: whether the leader deletes expired keys that no client reads. */
   expiresActively = true;
-  /** Set while no leader has reached this node for some seconds. Requests then time out sooner. */
+  /** Set while this node has no leader, or its disk stalls. Requests then time out sooner. */
   isIsolated = false;
+  /** Set from the start of a planned stop. The node serves, but is not ready, and does not lead. */
+  isDraining = false;
   readonly #leaderWork: LeaderWork;
   readonly #options: RaftGroupOptions;
   readonly #scheduler: TurnScheduler;
@@ -141,6 +151,9 @@ export class RaftGroup {
   #configuration: Configuration;
   #role: Role = "follower";
   #stopping = false;
+  /** When the presence of the nodes was last checked, and when a transfer last began. */
+  #presenceMs = -Infinity;
+  #transferMs = -Infinity;
   #afterEntry: { readonly index: number; readonly run: () => void } | undefined;
 
   constructor(options: RaftGroupOptions) {
@@ -171,6 +184,9 @@ export class RaftGroup {
     this.disk = buildDisk(this, options);
     this.levels = new DefaultLevels(config, metadata.tenants);
     this.memory = buildMemory(this, options);
+    this.absence = buildAbsence(this, options);
+    this.fences = new Fences(options.peers, () => this.absence.reported(clock.monotonicMs()));
+    this.diskStall = new DiskStall(this, options);
     const writes = this.writes = buildWrites(this, options, prng);
     this.coldWrites = buildColdWrites(this, options);
     this.coldExpiry = new ColdExpiry(ops);
@@ -234,7 +250,7 @@ export class RaftGroup {
   /** Whether this node can serve writes now, and if not, why. */
   readiness(): Readiness {
     const { hasPendingSettings } = this.#leaderWork;
-    return readinessOf(this, { isStopping: this.#stopping, hasPendingSettings });
+    return readinessOf(this, { isStopping: this.#stopping || this.isDraining, hasPendingSettings });
   }
 
   /** The log position of the command that was applied last, also while its reply is given. */
@@ -273,6 +289,11 @@ export class RaftGroup {
       isAllowed && this.isMemoryPath;
     const unsyncedMs = Math.round(this.driver.unsyncedMs);
     return { level, path: isInMemory ? "memory" : "disk", unsyncedMs };
+  }
+
+  /** Whether the cluster has another member, or another shard. */
+  get hasOtherNodes(): boolean {
+    return memberIds(this.raft.configuration).length > 1 || this.ops.shards.isSharded;
   }
 
   /** This node's role in the Raft group. */
@@ -386,6 +407,19 @@ export class RaftGroup {
   #tickRaft(nowMs: number): void {
     this.time.running(nowMs);
     this.driver.tick(nowMs, this.#deadlines.wakeMs - PROMPT_CHECK_MS);
+    this.#checkPresence(nowMs);
+  }
+
+  /** Finds out whether this node or, on the leader, another one is away. */
+  #checkPresence(nowMs: number): void {
+    this.absence.running(nowMs);
+    if (nowMs - this.#presenceMs < BACKGROUND_CHECK_MS && !this.absence.isAway) return;
+    this.#presenceMs = nowMs;
+    const status = this.raft.status();
+    const follows = this.ops.applied.term === status.term && !this.diskStall.isStalled;
+    const contactMs = status.role === "leader" ? nowMs : follows ? status.contactMs : -Infinity;
+    this.absence.check(nowMs, contactMs, status.baseTimeoutMs);
+    this.fences.check(nowMs, status);
   }
 
   /** A loop turn ends: sends the reads and writes that were gathered, and applies entries. */
@@ -397,7 +431,8 @@ export class RaftGroup {
     this.reads.runLoaded();
     this.coldWrites.sendLoaded();
     this.reads.start();
-    if (!this.#leadership.isLeader || this.#leaderWork.propose()) this.writes.send();
+    const maySend = !this.#leadership.isLeader || this.#leaderWork.propose();
+    if (maySend && !this.absence.isAway) this.writes.send();
     this.driver.advance();
     this.memory.advanced();
     this.#deadlines.move(this.#raftTask, this.driver.dueMs);
@@ -443,6 +478,9 @@ export class RaftGroup {
   #roleChanged(change: RoleChange): void {
     const { role, term, leader } = change;
     const isLeader = role === "leader";
+    const nowMs = this.monotonicMs();
+    const isDeposed = this.#leadership.isLeader && !isLeader && nowMs - this.#transferMs > AWAY_MS;
+    if (isDeposed) this.absence.reported(nowMs);
     this.#leadership = { isLeader, term, leader };
     this.#role = role;
     this.writes.leaderChanged();
@@ -504,6 +542,7 @@ export class RaftGroup {
   transferLeader(to: NodeId): Refusal | undefined {
     this.raft.tick(this.monotonicMs());
     const refusal = this.raft.transferLeader(to);
+    if (refusal === undefined) this.#transferMs = this.monotonicMs();
     this.#scheduler.schedule();
     return refusal;
   }

@@ -48,6 +48,7 @@ export class GroupChecks {
     deadlines.add((nowMs) => this.#checkData(nowMs), PROMPT_CHECK_MS);
     deadlines.add((nowMs) => this.#exchangeReports(nowMs), BACKGROUND_CHECK_MS);
     deadlines.add((nowMs) => group.drops.check(nowMs), BACKGROUND_CHECK_MS);
+    deadlines.add((nowMs) => group.diskStall.check(nowMs), BACKGROUND_CHECK_MS);
   }
 
   /** Ends the requests whose time is up, and retries those that wait. */

@@ -22,6 +22,8 @@ export interface GroupClients extends
   isEvictionAwaited(): boolean;
   /** Counts bytes received from the Redis server that the cluster follows. */
   countSourceBytes(bytes: number): void;
+  /** More is known about an absence of this node. */
+  absenceChanged(): void;
   /** The node begins to apply entries. */
   entriesBegin(): void;
   /** It has applied them. `bytes` is their size. */
@@ -55,6 +57,7 @@ export function groupClientsOf(loop: Loop, runStep: RunStep): GroupClients {
     countForTenant: (tenant, event) => loop.tenants.count(tenant, event),
     tenantWorked: (tenant, units) => loop.tenants.worked(tenant, units),
     isEvictionAwaited: () => loop.server.admission.isEvictionAwaited,
+    absenceChanged: () => loop.server.admission.absenceChanged(),
     entriesBegin: () => loop.server.admission.entriesBegin(),
     applied: (session) => loop.server.admission.commandApplied(session),
     entriesApplied: (bytes) => {

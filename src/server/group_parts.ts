@@ -13,6 +13,7 @@ import { ColdWrites } from "./cold_data/cold_writes.ts";
 import { MemoryBudget } from "./writes/memory_budget.ts";
 import { Writes, type WritesOptions } from "./writes/writes.ts";
 import { loadData } from "./cold_data/needed_data.ts";
+import { Absence } from "./clients/absence.ts";
 
 // What each part of a Raft group needs. A part may take the parts that `RaftGroup` builds before it,
 // and reaches later ones through callbacks.
@@ -46,6 +47,22 @@ export function buildMemory(group: RaftGroup, options: RaftGroupOptions): Memory
   });
 }
 
+export function buildAbsence(group: RaftGroup, options: RaftGroupOptions): Absence {
+  const { clock, deadlines, logger, clients, scheduler } = options;
+  return new Absence({
+    clock,
+    deadlines,
+    logger,
+    onChange: clients.absenceChanged,
+    onReturn: () => {
+      const commands = group.writes.withdraw();
+      if (commands > 0) logger.warn("withdrew commands of clients that have left", { commands });
+      if (group.fences.confirm()) group.writes.outbox.resend();
+      scheduler.schedule();
+    },
+  });
+}
+
 export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: Prng): Writes {
   const { raft, ops, clock, time, link, identity, pieceBytes, scheduler, clients, unwritten } =
     options;
@@ -63,6 +80,7 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
     leadership: () => group.leadership,
     schedule: () => scheduler.schedule(),
     advance: () => group.driver.advance(),
+    withdraws: (pending) => group.absence.withdraws(pending) && group.hasOtherNodes,
     isLogSlow: () => group.driver.isLogSlow,
     defersExpiry: (timeMs, segments) => group.coldExpiry.defers(timeMs, segments),
     hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
@@ -73,8 +91,9 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
 }
 
 export function buildColdWrites({ writes }: RaftGroup, options: RaftGroupOptions): ColdWrites {
-  const { ops, clock, scheduler } = options;
+  const { ops, clock, scheduler, requestTimeoutMs } = options;
   return new ColdWrites({
+    requestTimeoutMs,
     ops,
     clock,
     schedule: () => scheduler.schedule(),

@@ -50,6 +50,7 @@ export class GroupPeers {
   /** Handles commands of another node's clients, for this node as the leader of `term`. */
   receiveForward(from: NodeId, term: number, segment: Uint8Array, inMemory = false): void {
     this.#deadlines.noteActivity();
+    if (!this.#group.fences.admits(from)) return;
     this.#group.writes.receive(from, term, segment, inMemory);
     this.#scheduler.schedule();
   }
@@ -73,10 +74,11 @@ export class GroupPeers {
     this.#group.disk.connected(peer);
     this.#digests.connected(nodeId);
     this.#group.useReports.connected(peer);
+    this.#group.fences.connected(peer);
     this.#group.drops.connected(nodeId, incarnation);
     this.#scheduler.schedule();
     if (peer.nodeId !== this.#group.leadership.leader) return;
-    this.#group.writes.outbox.resend();
+    this.#group.writes.resend();
     this.#group.reads.leaderChanged();
   }
 

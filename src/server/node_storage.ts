@@ -23,7 +23,7 @@ import type { LogWriter } from "../storage/log/types.ts";
 import { logWitnessFile } from "../storage/log/witness.ts";
 import { FileLoader } from "../storage/misses/file_loader.ts";
 import type { PageLoader } from "../storage/misses/types.ts";
-import { DAMAGE_HISTORY } from "../storage/repair_records.ts";
+import { DAMAGE_HISTORY, MEMBERSHIP } from "../storage/repair_records.ts";
 import {
   asStateDamage,
   checkLog,
@@ -182,6 +182,7 @@ function open(
       salt: outside.logSalt,
       reserve,
       witness: logWitnessFile(disk, directory.path),
+      hadWitness: MEMBERSHIP.read(disk, directory.path) !== undefined,
       isChecked: true,
     });
     const { identity } = log;

@@ -36,6 +36,7 @@ export interface GroupOptions {
   /** Seeds the random numbers of the log entries; unsigned 32 bits. */
   readonly seed: number;
   readonly link: PeerLink;
+  readonly peers: PeerMessages;
   /** Sends and receives snapshots, in a cluster. */
   readonly snapshots?: SnapshotService;
   /** The ports of the members. Nodes of the first release do not report theirs. */
@@ -63,7 +64,6 @@ export interface GroupOptions {
 export interface LoopOptions extends GroupOptions {
   /** Follows `config`. */
   readonly limits: Limits;
-  readonly peers: PeerMessages;
   readonly shardLinks: ShardLinks;
   readonly flags: ShardFlags;
   /** Where other nodes reach this one. After a move, the configuration has it only later. */

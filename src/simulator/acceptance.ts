@@ -8,6 +8,7 @@ import type { SimNode } from "./nodes/node.ts";
 import type { Workload } from "./clients/workload.ts";
 import { outvoteLostWrite } from "./verification.ts";
 import type { World } from "./world.ts";
+import { type AbsenceKind, ABSENCES, leaveNode } from "./absences.ts";
 
 export interface AcceptanceOptions {
   readonly world: World;
@@ -66,6 +67,7 @@ export class Acceptance {
     if (!await this.#handOverAmidWrites()) return;
     if (this.#takes("waiting clients", 0.5) && !await this.#waitOn()) return;
     if (this.#takes("lost leader", 0.5) && !await this.#loseLeader()) return;
+    for (const kind of ABSENCES) if (this.#takes(kind, 0.15) && !await this.#leave(kind)) return;
     if (this.#takes("replaced node", 0.25) && !await this.#replace()) return;
     if (this.#takes("full disks", 0.25) && !await this.#fillDisks()) return;
     if (this.#takes("new member", 0.5) && !await this.#join()) return;
@@ -93,6 +95,15 @@ export class Acceptance {
     const node = this.#any();
     if (node === undefined || node.isDamaged || this.#voters.length < 3) return true;
     return await outvoteLostWrite(this.#options, node) && await this.#allVote();
+  }
+
+  async #leave(kind: AbsenceKind): Promise<boolean> {
+    const { within, isConverged } = this.#options;
+    await within(LIMIT_MS, isConverged);
+    const voters = this.#voters.flatMap((id) => this.#nodeOf(id) ?? []);
+    if (voters.length < 3) return true;
+    const nodes = [...new Set([this.#any()!, ...voters])];
+    return await leaveNode(this.#options, kind, nodes) && await this.#allVote();
   }
 
   /** It comes last, as the nodes remember slow disks and processors for a while. */

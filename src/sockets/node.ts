@@ -1,6 +1,6 @@
 import { connect, createServer, type Server, type ServerOpts, type Socket } from "node:net";
 import { listenBacklog } from "../runtime/descriptors.ts";
-import type { ListenOptions, SocketListener, StreamSocket } from "./types.ts";
+import type { ListenOptions, SocketListener } from "./types.ts";
 
 /** Listens with node:net, which all runtimes have. Only its sockets can be handed to TLS. */
 export function listenWithNode(
@@ -42,17 +42,4 @@ export function bind(
       });
     });
   });
-}
-
-/** The part of a net.Socket on Node.js and Deno that asks the system for the other end. */
-interface WithHandle {
-  readonly _handle?: { getpeername?(address: object): number } | null;
-}
-
-/**
- * Whether the other end has reset a connection. Node.js and Deno report that only while they read,
- * so not after the end of the input. Bun always reports it, as `close`.
- */
-export function wasReset(socket: StreamSocket): boolean {
-  return ((socket as WithHandle)._handle?.getpeername?.({}) ?? 0) < 0;
 }

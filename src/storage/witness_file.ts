@@ -10,13 +10,16 @@ const FILE_BYTES = 512;
 /**
  * A small record that says how far a database has got, so that a loss shows which the database
  * itself cannot. It is overwritten in place. It may be behind, but never
- * ahead. A missing or damaged one proves nothing.
+ * ahead. A missing or damaged one proves no loss.
  */
 export class WitnessFile<T> {
   readonly #disk: Disk;
   readonly #path: string;
   readonly #bytes = Buffer.alloc(FILE_BYTES);
   #fd: number | undefined;
+  readonly #found = Buffer.alloc(FILE_BYTES);
+  /** Whether the file is open, and the last write has succeeded. */
+  #isWritten = false;
 
   constructor(disk: Disk, path: string) {
     this.#disk = disk;
@@ -28,12 +31,26 @@ export class WitnessFile<T> {
     return readRecord(this.#disk, this.#path);
   }
 
+  /** Whether the file has anything in it, valid or not. */
+  get hasContent(): boolean {
+    return (this.#disk.size(this.#path) ?? 0) > 0;
+  }
+
+  /** Whether the file has another valid value than the one that this process has written last. */
+  get isReplaced(): boolean {
+    if (!this.#isWritten) return false;
+    this.#disk.read(this.#fd as number, this.#found, 0, FILE_BYTES, 0);
+    return !this.#found.equals(this.#bytes) && this.read() !== undefined;
+  }
+
   /** Writes a value without an fsync. Returns false if there is no space or no file descriptor. */
   write(value: T): boolean {
+    this.#isWritten = false;
     try {
       this.#bytes.fill(" ", this.#bytes.write(recordText(value), "latin1"));
-      return this.#disk.write(this.#fd ?? this.#open(), this.#bytes, 0, FILE_BYTES, 0) ===
-        FILE_BYTES;
+      return this.#isWritten =
+        this.#disk.write(this.#fd ?? this.#open(), this.#bytes, 0, FILE_BYTES, 0) ===
+          FILE_BYTES;
     } catch (error) {
       if (isDiskFull(error) || lacksDescriptors(error)) return false;
       throw error;
@@ -56,12 +73,15 @@ export class WitnessFile<T> {
   close(): void {
     if (this.#fd !== undefined) this.#disk.close(this.#fd);
     this.#fd = undefined;
+    this.#isWritten = false;
   }
 
   #open(): number {
     const isThere = this.#disk.size(this.#path) === FILE_BYTES;
-    this.#fd = this.#disk.open(this.#path, isThere ? "r+" : "w");
-    if (!isThere) this.#disk.syncDirectory(dirname(this.#path));
-    return this.#fd;
+    if (!isThere) {
+      this.#disk.close(this.#disk.open(this.#path, "w"));
+      this.#disk.syncDirectory(dirname(this.#path));
+    }
+    return this.#fd = this.#disk.open(this.#path, "r+");
   }
 }

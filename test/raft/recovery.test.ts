@@ -64,6 +64,13 @@ test("V5: the wait does not end while a voter with a later log answers", () => {
   expect(asks(5 * WAIT_MS, { 2: FORGETFUL, 3: { granted: false } })).toBe("waits");
 });
 
+test("V5: a voter with a later log that reaches no majority delays the election only once", () => {
+  const { asks } = crashed({ voters: [1, 2, 3, 4, 5] });
+  const answers = { 2: FORGETFUL, 3: FORGETFUL, 4: { granted: false } };
+  expect(asks(1.8 * WAIT_MS, answers)).toBe("waits");
+  expect(asks(WAIT_MS, answers)).toBe("leads with the mark");
+});
+
 test("R2: a node says in its votes that it may have forgotten, until it has its leader's log", () => {
   const { node } = crashed();
   const saysSo = () => {

@@ -157,6 +157,8 @@ export function pendingOf(
     deadlineMs,
     wasSent: false,
     isAbandoned: false,
+    isWithdrawn: false,
+    isPutBack: false,
     look: undefined,
   };
 }

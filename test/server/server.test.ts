@@ -55,7 +55,15 @@ beforeEach(() => {
   const hardState = { term: 1, votedFor: 0, commit: 0 };
   const raft: Partial<RaftCore> = {
     status: () =>
-      ({ id: 1, leader: 0, term: 1, commit: 0, applied: 0, configuration: MEMBERS }) as Partial<
+      ({
+        id: 1,
+        leader: 0,
+        term: 1,
+        commit: 0,
+        applied: 0,
+        peers: [],
+        configuration: MEMBERS,
+      }) as Partial<
         RaftStatus
       > as RaftStatus,
     nextTickMs: () => Infinity,
@@ -242,7 +250,7 @@ test("a stop does not wait for the SHUTDOWN that asked for it", () => {
   session.receive(Buffer.from("SHUTDOWN\r\n"));
   run();
   expect(session.localRunning).toBe(true);
-  expect(loop.connections.isIdle).toBe(true);
+  expect(loop.group.writes.isIdle && loop.group.reads.isIdle).toBe(true);
 });
 
 test("nothing is kept of what follows a protocol error that waits for its turn", () => {
@@ -261,7 +269,7 @@ test("a connection goes on after an EXEC that is refused", () => {
   session.receive(Buffer.from("EXEC\r\nPING\r\n"));
   run();
   expect(written).toMatch(/^\+OK\r\n\+QUEUED\r\n\+QUEUED\r\n-EXECABORT [^\r]*\r\n\+PONG\r\n$/);
-  expect(loop.connections.isIdle).toBe(true);
+  expect(loop.group.writes.isIdle && loop.group.reads.isIdle).toBe(true);
 });
 
 test("a snapshot that has what was given up before lets nothing overtake a wait", () => {

@@ -4,7 +4,7 @@ import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 
 // The runs of CI. Each has a fixed part of the faults and of the acceptance test, so that a change
 // to the program does not change what they reach. The remainders of the seed choose the rest: the
-// level of durability, tenants, evictions, publishers and the last fault.
+// level of durability, tenants, evictions, publishers, slow reads and the last fault.
 
 const SLOW_MS = 600_000;
 const PARTS = 5;
@@ -26,9 +26,9 @@ const ON_DISKS: readonly Run[] = [
   [44, 3, 4],
   [40, 4, 4],
   [14, 0, 4],
-  [49, 1, 4],
+  [469, 1, 4],
   [9, 2, 5],
-  [39, 3, 3],
+  [459, 3, 3],
   [35, 2, 4],
 ];
 const SHARD_SEEDS = [2, 4];
@@ -63,6 +63,9 @@ const OUTCOMES = [
   "repair: joining as a new member",
   "slots released",
   "replies from memory",
+  "clients that gave up",
+  "stalled disks noticed",
+  "slow reads",
 ];
 
 const real = await loadSqlite();

@@ -27,6 +27,9 @@ auth:
   password: ""
   clusterSecret: ""
 
+# A stopping pod goes on serving for this long, while Services cease to send it new connections.
+drainSeconds: 5
+
 # Flags of balsa serve, such as { maxmemory: 1gb, maxmemory-policy: allkeys-lru }.
 config: {}
 extraEnv: []

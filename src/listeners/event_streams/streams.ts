@@ -1,5 +1,9 @@
 import { ErrorReply } from "../../resp/reply.ts";
-import { type Separation, SEPARATION_TEXTS } from "../../server/admission/separation.ts";
+import {
+  isTemporary,
+  type Separation,
+  SEPARATION_TEXTS,
+} from "../../server/admission/separation.ts";
 import type { ClientTenant } from "../../server/clients/client_tenant.ts";
 import type { TenantId } from "../../server/tenants/ids.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
@@ -102,7 +106,7 @@ export class EventStreams {
   }
 
   #refusal({ hasChosenStale }: StreamClient): string | undefined {
-    if (this.#separation === "isolated" && hasChosenStale) return undefined;
+    if (isTemporary(this.#separation) && hasChosenStale) return undefined;
     return this.#separation && SEPARATION_TEXTS[this.#separation];
   }
 

@@ -14,7 +14,6 @@ import { Watches } from "../../server/clients/watches.ts";
 import { SHARD_ADDED } from "../../server/shards/request_route.ts";
 import type { ExecuteOptions, Outcome, Position } from "./types.ts";
 import type { Server } from "../../server/server.ts";
-import type { PopReceiver } from "../../server/clients/unconfirmed_pops.ts";
 
 /** Longer replies are held one by one, so that a value that several clients read counts once. */
 const SINGLE_BYTES_MIN = 4096;
@@ -41,7 +40,6 @@ export class BatchSession extends Session {
   readonly #onUsersChanged: () => void;
   readonly #readsVersions: boolean;
   readonly #takesRedirects: boolean;
-  readonly #popReceiver: ExecuteOptions["popReceiver"];
   /** The first redirection. It is also the reply of all commands that have not begun. */
   #redirection: ErrorReply | undefined;
   #next = 0;
@@ -68,7 +66,7 @@ export class BatchSession extends Session {
     this.protocol = 3;
     this.#readsVersions = options.readsVersions ?? false;
     this.#takesRedirects = options.takesRedirects ?? false;
-    this.#popReceiver = options.popReceiver;
+    this.connection = options.connection;
     if (options.watched !== undefined && options.watched.length > 0) {
       this.watches = new Watches(server.watchers);
       this.watches.add(options.watched);
@@ -102,7 +100,7 @@ export class BatchSession extends Session {
     if (this.#readBytes > OUTPUT_HIGH_WATER_BYTES) this.#pause();
     if (refusal !== undefined) {
       metrics.countRejected(undefined, refusal);
-      this.#popReceiver?.().replyLost();
+      this.connection?.popReceiver()?.replyLost();
       return this.deliver(refusal);
     }
     this.#replies.push(this.#hold(reply, bytes));
@@ -140,10 +138,6 @@ export class BatchSession extends Session {
 
   override redirected(moved: ErrorReply): ErrorReply {
     return this.#redirection ??= this.#takesRedirects ? moved : SHARD_ADDED;
-  }
-
-  override popReceiver(): PopReceiver | undefined {
-    return this.#popReceiver?.();
   }
 
   override resume(): void {

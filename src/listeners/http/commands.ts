@@ -111,7 +111,7 @@ function refusal(argv: readonly Bytes[], access: Access): ErrorReply | undefined
 
 /** Returns the options for running the commands of a request. */
 function how(
-  { requestOptions: { consistency, durability, db }, access, accessNow, popReceiver }: Sender,
+  { requestOptions: { consistency, durability, db }, access, accessNow, connection }: Sender,
 ): ExecuteOptions {
   const tenant = senderTenant(access);
   const user = userOf(access);
@@ -122,7 +122,7 @@ function how(
     tenant,
     user,
     userNow: () => userOf(accessNow()),
-    popReceiver,
+    connection,
   };
 }
 

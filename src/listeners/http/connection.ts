@@ -11,8 +11,8 @@ import { errorJson } from "./reply.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
-import { wasReset } from "../../sockets/node.ts";
 import type { ConnectedRequest } from "./types.ts";
+import type { ClientConnection } from "../../server/clients/session.ts";
 
 /** Answers a request. It neither throws nor rejects. */
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
@@ -33,7 +33,8 @@ export interface HttpSurroundings {
 export type Waiting = "request" | "head" | "answer" | "reader" | "end";
 
 /** A client of the HTTP listener. Its requests are answered one after the other. */
-export class HttpConnection {
+export class HttpConnection implements ClientConnection {
+  readonly createdAtMs: number = SYSTEM_CLOCK.monotonicMs();
   /** The number of timeout checks since the connection made progress. The server increases it. */
   looks = 0;
   readonly #socket: StreamSocket;
@@ -55,6 +56,8 @@ export class HttpConnection {
   #isClosed = false;
   /** Undefined until the first pop whose elements are held. */
   #pops: UnconfirmedPops | undefined;
+  /** The number of responses that the socket has been given in full. */
+  #responses = 0;
 
   constructor(socket: StreamSocket, surroundings: HttpSurroundings) {
     this.#socket = socket;
@@ -66,6 +69,10 @@ export class HttpConnection {
     this.#output = new HttpOutput(socket, surroundings.scheduler);
   }
 
+  get hasEnded(): boolean {
+    return this.#inputEnded;
+  }
+
   get waitsFor(): Waiting {
     if (this.#isClosed) return "end";
     if (this.#output.isBehind || this.#isClosing) return "reader";
@@ -75,7 +82,6 @@ export class HttpConnection {
 
   /** Handles bytes from the socket. */
   receive(chunk: Buffer): void {
-    this.#pops?.heard();
     // Drop what arrives after the server has closed its side. Unread data would reset the
     // connection, and the client could lose the response.
     if (this.#isClosing) return;
@@ -88,7 +94,6 @@ export class HttpConnection {
   /** The client has closed its side. Its requests are still answered, but streams end. */
   endReceived(): void {
     this.#inputEnded = true;
-    this.#pops?.ended();
     this.#reader.end();
     if (this.#output.isEndless) this.#socket.destroy();
     else this.#work();
@@ -109,7 +114,7 @@ export class HttpConnection {
   /** The socket is closed. */
   gone(): void {
     this.#isClosing = this.#inputEnded = true;
-    this.#pops?.closed();
+    this.#pops?.closed(this.#responses + (this.#output.awaitsOnlySocket ? 1 : 0));
     this.#reader.end();
     this.#output.cancel();
   }
@@ -133,7 +138,7 @@ export class HttpConnection {
       if (request === undefined) break;
       this.#request = request;
       this.looks = 0;
-      request.popReceiver = this.#popReceiver;
+      request.connection = this;
       const answer = this.#surroundings.answer(request);
       if (answer instanceof Promise) answer.then(this.#onSettled);
       else this.#answer(request, answer);
@@ -177,22 +182,19 @@ export class HttpConnection {
     this.looks = 0;
     const form = { isHead: method === "HEAD", isOld, staysOpen };
     if (form.isHead || response.status !== 200) this.#pops?.replyLost();
+    else this.#pops?.queued(this.#responses + 1);
     this.#output.send(response, this.#surroundings.date(), form, this.#onSent);
   }
 
-  readonly #popReceiver = (): PopReceiver => {
-    return this.#pops ??= new UnconfirmedPops({
-      clock: SYSTEM_CLOCK,
-      hasEnded: () => this.#inputEnded,
-      wasReset: () => wasReset(this.#socket),
-      onEmpty: () => {
-        if (this.#isClosing) this.#socket.end();
-      },
-    });
-  };
+  popReceiver(): PopReceiver {
+    return this.#pops ??= new UnconfirmedPops(
+      SYSTEM_CLOCK,
+      () => this.#socket.writableLength === 0 ? this.#responses : 0,
+    );
+  }
 
   #sent(): void {
-    this.#pops?.sent();
+    this.#responses++;
     this.#request = undefined;
     this.looks = 0;
     if (this.#isLast || this.#surroundings.isStopping()) this.#end();
@@ -204,7 +206,7 @@ export class HttpConnection {
     if (this.#isClosing) return;
     this.#isClosing = true;
     this.#readOn();
-    if (this.#pops?.isEmpty !== false) this.#socket.end();
+    this.#socket.end();
   }
 
   /** Stops reading from a client while many of its received bytes wait. */

@@ -37,6 +37,11 @@ export class HttpOutput {
     return this.#queue.bytes > 0 || this.#socket.writableLength > 0;
   }
 
+  /** Whether the socket has all of the current response, and has not drained yet. */
+  get awaitsOnlySocket(): boolean {
+    return this.#onSent !== undefined && this.#stream === undefined && this.#queue.bytes === 0;
+  }
+
   /** Whether the current response only ends when the client disconnects. */
   get isEndless(): boolean {
     return this.#stream?.isEndless === true;

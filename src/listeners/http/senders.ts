@@ -28,7 +28,7 @@ export interface Sender {
   readonly access: Access;
   /** The permissions at the time of the call, for whatever happens later. */
   readonly accessNow: () => Access;
-  readonly popReceiver?: ConnectedRequest["popReceiver"];
+  readonly connection?: ConnectedRequest["connection"];
 }
 
 export interface SendersOptions {
@@ -57,7 +57,7 @@ export class Senders {
   }
 
   /** Checks the credentials, the origin and the headers of a request. */
-  identify({ headers, popReceiver }: ConnectedRequest, query: Bytes): Sender | Refusal {
+  identify({ headers, connection }: ConnectedRequest, query: Bytes): Sender | Refusal {
     const { clusterId, isSharded } = this.#executor.state();
     const parsed = this.#parsed(headers, clusterId);
     let accessNow = () => this.#authorizer.accessOf(parsed.authorization, queryToken(query));
@@ -81,7 +81,7 @@ export class Senders {
     if (typeof number !== "number") return number;
     const db = databaseId(tenant.id, number);
     if (db !== requestOptions.db) requestOptions = { ...requestOptions, db };
-    return this.#selectRefusal(access, db) ?? { requestOptions, access, accessNow, popReceiver };
+    return this.#selectRefusal(access, db) ?? { requestOptions, access, accessNow, connection };
   }
 
   /** As `identify`, but also accepts a tenant's token that another node has just issued. */

@@ -18,6 +18,7 @@ import {
   type Waiting,
 } from "./connection.ts";
 import { errorJson } from "./reply.ts";
+import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 
 /** The time limit for each state of a connection, in milliseconds. */
 export type HttpTimeouts = Readonly<Record<Exclude<Waiting, "answer">, number>>;
@@ -47,6 +48,8 @@ const TIMEOUTS: HttpTimeouts = {
 const CHECK_MS_MAX = 1000;
 /** How long pending requests may take after stop(). */
 const STOP_GRACE_MS = 5_000;
+/** How long a stop waits for a request that a recently active client may be sending. */
+const LAST_REQUEST_MS = 200;
 const TOO_MANY_BODY = errorJson("ERR too many connections, try again later");
 const TOO_MANY = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/json\r\n" +
   `Content-Length: ${TOO_MANY_BODY.length}\r\nConnection: close\r\n\r\n${TOO_MANY_BODY}`;
@@ -102,17 +105,26 @@ export class HttpServer {
    * Stops accepting connections and waits for pending requests, until `enough` settles or for at
    * most 5 s. Then closes the remaining connections, mostly streams.
    */
-  async stop(enough?: Promise<unknown>): Promise<void> {
+  async stop(enough?: () => Promise<unknown>): Promise<void> {
     this.#isStopping = true;
     const closed = new Promise<void>((resolve) => this.#net.close(() => resolve()));
+    for (const connection of this.#connections) if (connection.looks > 1) connection.endIfIdle();
+    await Promise.race([closed, sleep(SYSTEM_CLOCK, LAST_REQUEST_MS)]);
     for (const connection of this.#connections) connection.endIfIdle();
     let timer: ReturnType<typeof setTimeout> | undefined;
     const timeout = new Promise<void>((resolve) => timer = setTimeout(resolve, STOP_GRACE_MS));
-    await Promise.race([closed, timeout, ...enough === undefined ? [] : [enough]]).catch(() => {});
+    await Promise.race([closed, timeout, ...enough === undefined ? [] : [enough()]]).catch(
+      () => {},
+    );
     clearTimeout(timer);
-    for (const connection of this.#connections) connection.cut();
+    this.cutAll();
     await closed;
     this.#connections.stop();
+  }
+
+  /** Closes all connections at once. */
+  cutAll(): void {
+    for (const connection of this.#connections) connection.cut();
   }
 
   async #listen(): Promise<void> {

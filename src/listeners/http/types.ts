@@ -13,12 +13,12 @@ import type { ChangeFeed, Positions } from "../../server/monitoring/change_feed.
 import type { ClientTenant } from "../../server/clients/client_tenant.ts";
 import type { TenantId } from "../../server/tenants/ids.ts";
 import type { TenantReport } from "./tenant_types.ts";
-import type { PopReceiver } from "../../server/clients/unconfirmed_pops.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
+import type { ClientConnection } from "../../server/clients/session.ts";
 
-/** A request, with its connection's part in the delivery of popped elements if it has one. */
+/** A request, with its connection if it has one. */
 export interface ConnectedRequest extends HttpRequest {
-  popReceiver?: () => PopReceiver;
+  connection?: ClientConnection;
 }
 
 /** How the commands of a request are run. */
@@ -43,8 +43,8 @@ export interface ExecuteOptions {
   readonly readsVersions?: boolean;
   /** Whether the caller sends commands with a `Moved` reply to their shard. */
   readonly takesRedirects?: boolean;
-  /** Follows the replies with held elements to the client. */
-  readonly popReceiver?: () => PopReceiver;
+  /** Absent for the node's own commands. */
+  readonly connection?: ClientConnection;
 }
 
 /** A position in the log. */

@@ -88,9 +88,21 @@ export class RespListener {
     this.#net.close();
   }
 
-  /** Closes every connection, after its pending replies or (`now`) at once. */
-  closeAll(now: boolean): void {
-    for (const session of this.#sessions) session.close(now);
+  /** Closes each connection once the requests that it has received are answered. */
+  finishAll(): void {
+    for (const session of this.#sessions) session.finish();
+  }
+
+  /** Whether all connections have ended, except that of SHUTDOWN, which waits for the stop. */
+  get isFinished(): boolean {
+    return [...this.#sessions].every((session) =>
+      session.isFinished || (session.localRunning && session.lastCommand === "shutdown")
+    );
+  }
+
+  /** Closes every connection at once. */
+  closeAll(): void {
+    for (const session of this.#sessions) session.close(true);
   }
 }
 

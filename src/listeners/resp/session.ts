@@ -16,7 +16,11 @@ import type { OutputLimit } from "../../commands/config/types.ts";
 import { isSentinelCommand } from "../../commands/discovery/sentinel_port.ts";
 import { unknownCommand } from "../../commands/table.ts";
 import type { Limits } from "../../server/limits.ts";
-import { Session, type SessionOptions } from "../../server/clients/session.ts";
+import {
+  type ClientConnection,
+  Session,
+  type SessionOptions,
+} from "../../server/clients/session.ts";
 import { NO_SPACE_NOW, type OnNoSpace } from "../../server/clients/unread_replies.ts";
 import type { Server } from "../../server/server.ts";
 import { OutputQueue } from "../output_queue.ts";
@@ -26,7 +30,6 @@ import { ModeProbe } from "./mode_probe.ts";
 import { TurnOutput } from "./turn_output.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
-import { wasReset } from "../../sockets/node.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
@@ -45,7 +48,7 @@ interface ListenerOptions {
 }
 
 /** A RESP client. */
-export class RespSession extends Session {
+export class RespSession extends Session implements ClientConnection {
   readonly isSentinel: boolean;
   readonly #server: Server;
   readonly #socket: StreamSocket;
@@ -64,8 +67,8 @@ export class RespSession extends Session {
   /** The server has closed its side of the connection. */
   #isEnded = false;
   #discardedBytes = 0;
-  /** The client was disconnected because it left too much output unread. */
-  #isCutOff = false;
+  /** The server has destroyed the socket, which reports that later. */
+  #isAborted = false;
   /** Since when the unread output has exceeded the soft limit; Infinity: it does not exceed it. */
   #overSoftSinceMs = Infinity;
   /** The unread bytes of long replies at the last check, and since when they have not changed. */
@@ -75,8 +78,6 @@ export class RespSession extends Session {
   #exhausted = true;
   /** Undefined until the first pop whose elements are held. */
   #pops: UnconfirmedPops | undefined;
-  /** The socket is destroyed as soon as those are settled. */
-  #isAborting = false;
 
   constructor(
     server: Server,
@@ -86,10 +87,20 @@ export class RespSession extends Session {
   ) {
     super(options);
     this.isSentinel = isSentinel;
+    this.connection = this;
     this.#server = server;
     this.#socket = socket;
     this.#limits = limits;
     this.#queue = new OutputQueue(socket, scheduler, () => this.#proceed());
+  }
+
+  get hasEnded(): boolean {
+    return this.inputEnded || this.closed || this.#isAborted;
+  }
+
+  /** Whether the system has all output, up to the end of the server's side. */
+  get isFinished(): boolean {
+    return this.#isEnded && this.outputBufferBytes === 0;
   }
 
   get isProbingMode(): boolean {
@@ -110,9 +121,8 @@ export class RespSession extends Session {
 
   /** Handles bytes from the socket. Their memory is given back if all of them are decoded. */
   receive(chunk: Buffer): void {
-    this.#pops?.heard();
     if (this.#isEnded) return this.#discard(chunk.length);
-    if (this.#closing || this.#protocolError !== undefined) return;
+    if (this.#closing || this.isFinishing || this.#protocolError !== undefined) return;
     this.#decoder.bulkBytesMax = this.#limits.bulkBytesMax;
     this.#decoder.requestBytesMax = this.#limits.requestBytesMax;
     this.#server.metrics.bytesIn += chunk.length;
@@ -130,7 +140,6 @@ export class RespSession extends Session {
   /** The client has closed its side. Requests that it sent before are still answered. */
   endReceived(): void {
     this.inputEnded = true;
-    this.#pops?.ended();
     // A blocked client can't be served any more.
     if (this.blocked !== undefined) return this.close(true);
     this.#work();
@@ -145,7 +154,6 @@ export class RespSession extends Session {
 
   /** Continues after the client has read some of its output. */
   #proceed(): void {
-    this.#noteSent();
     if (this.closed || this.outputBlocked) return;
     this.#server.resumeReads(this);
     this.#work();
@@ -156,17 +164,23 @@ export class RespSession extends Session {
   gone(): void {
     this.closed = true;
     this.#closing = true;
-    this.#pops?.closed();
+    this.#dropOutput();
     this.release();
-    this.#turn.clear();
-    this.#queue.clear();
     this.#held = undefined;
     this.dropDeferred();
   }
 
+  #dropOutput(): void {
+    this.#pops?.closed(this.traffic.bytesOut - this.#queue.bytes);
+    this.#pops = undefined;
+    this.#turn.clear();
+    this.#queue.clear();
+  }
+
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
-    if (this.closed || this.#isCutOff) return true;
+    if (this.closed || this.#isAborted) return true;
     if (!this.#turn.add(reply, this.protocol)) return this.#deliverLong(reply, onNoSpace);
+    this.#pops?.queued(this.traffic.bytesOut + this.#turn.bytes);
     if (this.#turn.bytes > OUTPUT_CHUNK_BYTES) this.#send();
     return true;
   }
@@ -183,7 +197,7 @@ export class RespSession extends Session {
       return this.deliver(refusal);
     }
     this.#send();
-    if (this.#isCutOff) return true;
+    if (this.#isAborted) return true;
     const bytes = encodedBytes(reply, this.protocol);
     metrics.bytesOut += bytes;
     this.traffic.bytesOut += bytes;
@@ -191,6 +205,7 @@ export class RespSession extends Session {
     // Pushes are not requested by the client, so the limits for text apply to them.
     if (reply instanceof PushReply) this.#queue.push(encodeReply(reply, this.protocol));
     else this.#queue.pushReply(answers.unread.take(reply, heldBytes), this.protocol, bytes);
+    this.#pops?.queued(this.traffic.bytesOut);
     this.#checkOutput(bytes);
     return true;
   }
@@ -203,21 +218,14 @@ export class RespSession extends Session {
 
   override flush(): void {
     this.#send();
-    this.#noteSent();
     this.#endIfDone();
   }
 
-  override popReceiver(): PopReceiver {
-    return this.#pops ??= new UnconfirmedPops({
-      clock: SYSTEM_CLOCK,
-      hasEnded: () => this.inputEnded || this.#isCutOff,
-      wasReset: () => wasReset(this.#socket),
-      onEmpty: () => this.#isAborting ? this.#socket.destroy() : this.#endIfDone(),
-    });
-  }
-
-  #noteSent(): void {
-    if (this.#pops !== undefined && this.outputBufferBytes === 0) this.#pops.sent();
+  popReceiver(): PopReceiver {
+    return this.#pops ??= new UnconfirmedPops(
+      SYSTEM_CLOCK,
+      () => this.traffic.bytesOut - this.#queue.bytes - this.#socket.writableLength,
+    );
   }
 
   override resume(): void {
@@ -227,9 +235,9 @@ export class RespSession extends Session {
   override close(now = false): void {
     this.#closing = true;
     if (!now) return this.#server.answers.touch(this);
-    this.#isAborting = this.inputEnded && this.#pops?.isEmpty === false;
-    if (this.#isAborting) this.release();
-    else this.#socket.destroy();
+    this.#isAborted = true;
+    this.#dropOutput();
+    this.#socket.destroy();
   }
 
   override dismiss(now: boolean): void {
@@ -261,19 +269,21 @@ export class RespSession extends Session {
       this.close();
     }
     this.#throttle();
-    if (this.inputEnded) this.#endIfDone();
+    if (this.inputEnded || this.isFinishing) this.#endIfDone();
   }
 
   /** Closes the server's side when everything is answered and no more requests will follow. */
   #endIfDone(): void {
     // A request that has not begun does not run after `close`.
     if (this.closed || !this.idle || (this.#held !== undefined && !this.#closing)) return;
-    if (this.inputEnded && this.#exhausted && this.#protocolError === undefined) {
+    if (
+      (this.inputEnded || this.isFinishing) && this.#exhausted && this.#protocolError === undefined
+    ) {
       this.#closing = true;
     }
     if (!this.#closing) return;
     this.#send();
-    if (this.#queue.bytes > 0 || this.#pops?.isEmpty === false) return;
+    if (this.#queue.bytes > 0) return;
     this.#socket.end();
     this.#isEnded = true;
     // For the rest of the server the client is gone, even if it keeps its side open.
@@ -310,7 +320,8 @@ export class RespSession extends Session {
   #throttle(): void {
     if (this.closed) return;
     const stopped = this.#held !== undefined || !this.authenticated || this.outputBlocked;
-    const pause = stopped && this.#decoder.heldBytes > INPUT_HIGH_WATER_BYTES;
+    const pause = stopped && this.#decoder.heldBytes > INPUT_HIGH_WATER_BYTES &&
+      !this.#server.admission.absenceGate.readsAhead(this);
     if (pause === this.#paused) return;
     this.#paused = pause;
     if (pause) this.#socket.pause();
@@ -374,11 +385,7 @@ export class RespSession extends Session {
 
   /** Drops the output and closes the connection, as the client left too much unread. */
   #cutOff(): void {
-    if (!this.#isCutOff) this.#server.metrics.largeOutputs++;
-    this.#isCutOff = true;
-    this.#pops?.closed();
-    this.#turn.clear();
-    this.#queue.clear();
+    if (!this.#isAborted) this.#server.metrics.largeOutputs++;
     this.close(true);
   }
 }

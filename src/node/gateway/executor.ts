@@ -101,7 +101,7 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
       watched: options?.watched,
       readsVersions: options?.readsVersions,
       takesRedirects: options?.takesRedirects,
-      popReceiver: options?.popReceiver,
+      connection: options?.connection,
     }).run();
   };
 }

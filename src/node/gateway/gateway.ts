@@ -136,7 +136,7 @@ export class HttpGateway {
           scheduler,
           connections,
           answer: app.answer,
-          dismisses: app.dismisses,
+          dismisses: (request) => core.group?.isDraining || app.dismisses(request),
         }),
       );
     }
@@ -167,7 +167,8 @@ export class HttpGateway {
    * that does not read the rest of its stream is disconnected.
    */
   stop(): Promise<void> {
-    const sent = this.#app.stop().then(() => sleep(SYSTEM_CLOCK, ANSWER_SENT_MS));
+    void this.#app.stop();
+    const sent = () => this.#app.stop().then(() => sleep(SYSTEM_CLOCK, ANSWER_SENT_MS));
     const restored = this.#readers.map((reader) => reader?.stop());
     return Promise.all([...restored, ...this.#servers.map((server) => server.stop(sent))])
       .then(() => {});
@@ -175,7 +176,8 @@ export class HttpGateway {
 
   /** Like `stop`, but closes all connections without waiting for their responses. */
   async cut(): Promise<void> {
-    const closed = this.#servers.map((server) => server.stop(Promise.resolve()));
+    const closed = this.#servers.map((server) => server.stop());
+    for (const server of this.#servers) server.cutAll();
     void this.#app.stop();
     await Promise.all([...closed, ...this.#readers.map((reader) => reader?.stop())]);
   }

@@ -37,6 +37,9 @@ export interface HealthMonitorOptions {
     | "dataLimits"
     | "digestDiffers"
     | "disk"
+    | "diskStall"
+    | "drops"
+    | "memory"
     | "identity"
     | "isMemoryPath"
     | "leadership"
@@ -207,7 +210,10 @@ export class HealthMonitor {
     // A leader that has just begun reports 0 for both.
     const isKnown = index !== undefined && index + ageMs > 0;
     if (isKnown && from === group.leadership.leader) this.#options.onBackupIndex(index);
-    const { applied, digest, commandMemoryBytes } = report.facts;
+    const { applied, digest, commandMemoryBytes, isDiskStalled } = report.facts;
+    group.diskStall.reported(from, applied);
+    if (isDiskStalled) group.drops.stalled.add(from);
+    else group.drops.stalled.delete(from);
     if (commandMemoryBytes !== undefined) {
       group.memoryBudget.reported(from, commandMemoryBytes);
     }
@@ -227,10 +233,11 @@ export class HealthMonitor {
 
   #ownFacts(): NodeFacts {
     const { group, replicaLimit, services, backup, certificate } = this.#options;
-    const { ops, dataLimits, replicas: { problem } } = group;
+    const { memory: { durableState }, dataLimits, replicas: { problem } } = group;
     return {
-      applied: ops.applied.index,
-      digest: ops.applied.digest,
+      applied: durableState.index,
+      digest: durableState.digest,
+      isDiskStalled: group.diskStall.isStalled || undefined,
       ...this.#space,
       damage: this.#options.finding(),
       repairs:

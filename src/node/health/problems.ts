@@ -43,6 +43,7 @@ export const SEVERITIES = {
   repeated_damage: "warning",
   writes_possibly_lost: "warning",
   disk_full: "warning",
+  disk_stalled: "warning",
   disk_space_low: "warning",
   snapshot_blocked: "warning",
   backup_flags_differ: "warning",
@@ -179,7 +180,7 @@ function* members(facts: HealthFacts): Problems {
   if (isRemoved(facts)) return;
   for (const member of facts.status.members) {
     const { id, isConnected } = member;
-    const { isLagging, divergedAt } = facts.members.get(id) ?? {};
+    const { own, isLagging, divergedAt } = facts.members.get(id) ?? {};
     if (divergedAt !== undefined) {
       yield problem(
         "digest_mismatch",
@@ -188,7 +189,14 @@ function* members(facts: HealthFacts): Problems {
         id,
       );
     }
-    if (isDown(member, facts)) {
+    if (own?.isDiskStalled) {
+      yield problem(
+        "disk_stalled",
+        `the disk of ${nameOf(member)} does not respond: its clients are sent to other nodes`,
+        "Check its volume. The node serves again when its disk responds.",
+        id,
+      );
+    } else if (isDown(member, facts)) {
       // A removal needs a majority. Without one, `no_majority` has the remedy.
       const ifLost = hasMajority(facts) ? ` If it is lost for good, run balsa remove ${id}.` : "";
       yield problem(

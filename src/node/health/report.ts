@@ -15,12 +15,15 @@ const WrongAddressSchema = v.object({ node: number, address: v.string(), reason:
 
 /** What only the node itself knows. */
 const NodeFactsSchema = v.object({
+  /** An applied entry that is committed on disks, and the digest after it. */
   applied: number,
   digest: number,
   /** Damage that the node could not repair. */
   damage: v.optional(v.string()),
   /** The number of its recent repairs. */
   repairs: optionalNumber,
+  /** Whether it has waited for its disk for seconds, while others went on. */
+  isDiskStalled: v.optional(v.boolean()),
   /** Absent unless free space is low. */
   lowSpace: optionalSpace,
   /** Absent unless a snapshot would not fit beside the node's own data. */

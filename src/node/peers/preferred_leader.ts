@@ -2,7 +2,10 @@ import type { Logger } from "../../base/log.ts";
 import type { ClusterView } from "../../commands/server/cluster_view.ts";
 import type { RaftGroup } from "../../server/group.ts";
 
-type Group = Pick<RaftGroup, "disk" | "identity" | "leadership" | "raft">;
+type Group = Pick<
+  RaftGroup,
+  "disk" | "diskStall" | "isDraining" | "identity" | "leadership" | "raft"
+>;
 
 /** A node asks to lead when it has been healthy for this long. */
 const CALM_MS = 3000;
@@ -56,7 +59,8 @@ export class PreferredLeader {
   }
 }
 
-function isHealthy({ raft, disk }: Group): boolean {
+function isHealthy({ raft, disk, diskStall, isDraining }: Group): boolean {
+  if (isDraining || diskStall.isStalled) return false;
   const { configuration: { voters }, id, leader, commit, applied } = raft.status();
   return leader !== 0 && voters.includes(id) && commit - applied <= LAG_MAX && !disk.isFull;
 }

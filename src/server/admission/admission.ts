@@ -20,6 +20,7 @@ import type { Connections } from "../connections.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import { type Gate, Gates } from "./gates.ts";
 import { versionGate } from "./version_gate.ts";
+import { AbsenceGate } from "./absence_gate.ts";
 
 export interface AdmissionOptions {
   readonly connections: Pick<
@@ -28,7 +29,17 @@ export interface AdmissionOptions {
   >;
   readonly group: Pick<
     RaftGroup,
-    "raft" | "ops" | "scripting" | "versions" | "source" | "disk" | "dataLimits" | "writes"
+    | "raft"
+    | "ops"
+    | "scripting"
+    | "versions"
+    | "source"
+    | "disk"
+    | "dataLimits"
+    | "writes"
+    | "absence"
+    | "hasOtherNodes"
+    | "coldWrites"
   >;
   readonly shardGate: Gate;
   readonly clock: Clock;
@@ -51,6 +62,7 @@ export class Admission {
   /** CLIENT PAUSE. Clients resume at the end of the turn, after the reply to CLIENT UNPAUSE. */
   readonly pause: ClientPause;
   readonly separationGate: SeparationGate;
+  readonly absenceGate: AbsenceGate;
   readonly replicaLimit: ReplicaLimit;
   readonly share: FairShare;
   readonly pacing: Pacing;
@@ -64,8 +76,18 @@ export class Admission {
     const { answers, waiting } = connections;
     const { raft, ops, scripting, versions, disk, writes } = group;
     const common = { ...options, raft, ops, scripting, versions, disk, writes, waiting };
-    this.pause = new ClientPause(scripting, waiting, gatesChanged);
+    this.pause = new ClientPause(scripting, waiting, () => {
+      group.coldWrites.pause(this.pause.isActive);
+      gatesChanged();
+    });
     this.separationGate = new SeparationGate(scripting);
+    const hasOtherNodes = () => group.hasOtherNodes;
+    this.absenceGate = new AbsenceGate({
+      absence: group.absence,
+      scripting,
+      waiting,
+      hasOtherNodes,
+    });
     this.replicaLimit = new ReplicaLimit(scripting, options.limits);
     this.share = new FairShare(common);
     this.pacing = answers.pacing = new Pacing(common);
@@ -76,6 +98,7 @@ export class Admission {
       options.shardGate, // MOVED, CROSSSLOT
       versionGate(versions, answers), // not all nodes know the command
       subscriberGate(connections), // RESP2 subscriber mode
+      this.absenceGate, // its client may have left
       this.separationGate, // it would wait for ever
       this.replicaLimit, // min-replicas-to-write
       group.source, // the cluster is a replica
@@ -93,8 +116,9 @@ export class Admission {
    * sends it again when it is resumed. The first check that fails decides the error.
    */
   admit(sent: ClientRequest): boolean {
-    const { connections: { access, answers }, deadlines, dispatch } = this.#options;
+    const { connections: { access, answers }, group, deadlines, dispatch } = this.#options;
     const { session, command } = sent;
+    group.absence.running(answers.turnMs());
     deadlines.noteActivity();
 
     if (!session.authenticated && !(command.path === "local" && command.noAuth === true)) {
@@ -128,6 +152,12 @@ export class Admission {
   /** Whether a client's command waits for an eviction. */
   get isEvictionAwaited(): boolean {
     return this.#options.connections.waiting.count(this.#memoryLimit) > 0;
+  }
+
+  /** More is known about an absence of this node, or about its clients of that time. */
+  absenceChanged(): void {
+    this.gates.review();
+    this.#options.connections.waiting.release(this.absenceGate);
   }
 
   /** The node begins to apply entries. */

@@ -8,13 +8,24 @@ import type { ScriptSurroundings } from "../../commands/scripting/surroundings.t
 import { mayWrite } from "./replica_limit.ts";
 
 /** Why a node gets nothing from its cluster. An isolated node has not heard from a leader. */
-export type Separation = "node_removed" | "shard_removed" | "isolated" | "not_joined";
+export type Separation =
+  | "node_removed"
+  | "shard_removed"
+  | "isolated"
+  | "not_joined"
+  | "disk_stalled";
+
+/** Whether the node may be back at any moment, and still has data for stale reads. */
+export function isTemporary(separation: Separation | undefined): boolean {
+  return separation === "isolated" || separation === "disk_stalled";
+}
 
 export const SEPARATION_TEXTS: Readonly<Record<Separation, string>> = {
   node_removed: "This node was removed from its cluster: connect to another node",
   shard_removed: "This shard was removed from its cluster: connect to another node",
   isolated: "This node cannot reach a majority: connect to another node",
   not_joined: "This node has not joined the cluster of its --join: balsa status has the remedy",
+  disk_stalled: "The disk of this node does not respond: connect to another node",
 };
 
 const LISTENING = /^([ps]?subscribe|p?sync)$/;
@@ -35,10 +46,10 @@ export class SeparationGate implements Gate {
   refusal(request: ClientRequest): ErrorReply | undefined {
     const { session, command, argv } = request;
     const separation = this.separation!;
-    if (separation === "isolated" && session.hasChosenStale) return undefined;
+    if (isTemporary(separation) && session.hasChosenStale) return undefined;
     const { name } = command;
     const needsOthers = command.path === "local"
-      ? LISTENING.test(name) || (name === "monitor" && separation !== "isolated") ||
+      ? LISTENING.test(name) || (name === "monitor" && !isTemporary(separation)) ||
         (name.endsWith("publish") && separation !== "shard_removed")
       : command.waiting?.mayWait(withoutUser(argv));
     const isRefused = needsOthers ||
@@ -61,14 +72,14 @@ export class SeparationGate implements Gate {
   }
 
   #dismisses(session: Session): boolean {
-    return this.separation === "isolated" && !session.hasChosenStale;
+    return isTemporary(this.separation) && !session.hasChosenStale;
   }
 
   /** Whether the session waits for messages or data that it cannot get here. */
   strands(session: Session): boolean {
     const waits = session.type !== "normal" || session.tracking !== undefined ||
       session.blocked !== undefined;
-    if (this.separation === "isolated") return waits && !session.hasChosenStale;
+    if (isTemporary(this.separation)) return waits && !session.hasChosenStale;
     return this.isActive && (waits || session.monitor !== undefined);
   }
 }

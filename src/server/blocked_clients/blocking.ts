@@ -7,9 +7,9 @@ import type { DataContext } from "../../commands/data_context.ts";
 import { ErrorReply, NIL_ARRAY, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import type { Answers } from "../clients/answers.ts";
-import { OUTCOME_UNKNOWN } from "../errors.ts";
+import { OUTCOME_UNKNOWN, STOPPING } from "../errors.ts";
 import { isUndecided } from "../reads/reads.ts";
-import type { Pending, Session } from "../clients/session.ts";
+import type { Ending, Pending, Session } from "../clients/session.ts";
 import type { Touches } from "../clients/touches.ts";
 import { withoutUser, withUser } from "../entries/run_as.ts";
 import { type Attempt, commandOf, type Waiter, Waiters } from "./waiters.ts";
@@ -24,10 +24,14 @@ import { withArguments } from "../clients/request.ts";
 import type { PopDelivery } from "../../commands/config/pop_delivery.ts";
 import type { OwnPops } from "../pops/own_pops.ts";
 
-/** Why a client is no longer blocked. */
-export type Ending = "timeout" | "error" | "gone";
-
 const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+/** The reply of an unblocked client. STOPPING is not sent: the connection closes instead. */
+const REPLIES: Readonly<Record<Ending, Reply>> = {
+  timeout: NIL_ARRAY,
+  error: UNBLOCKED,
+  gone: NIL_ARRAY,
+  close: STOPPING,
+};
 
 /** A longer timer overflows, and fires at once. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -175,7 +179,7 @@ export class Blocking implements LocalBlocking {
     // The outcome of the release decides.
     const ending = client?.isReleasing ? undefined : client?.endings.shift();
     if (client === undefined || ending === undefined) return;
-    if (found) this.#leaveLog(sequence, ending.kind === "error" ? UNBLOCKED : NIL_ARRAY);
+    if (found) this.#leaveLog(sequence, REPLIES[ending.kind]);
     ending.settle(found);
   }
 
@@ -285,6 +289,7 @@ export class Blocking implements LocalBlocking {
       db,
       deadlineMs: 0,
       wasSent: false,
+      isWithdrawn: false,
       // Its reply is ignored, and it is sent again until it is applied.
       isAbandoned: true,
     });
@@ -314,7 +319,7 @@ export class Blocking implements LocalBlocking {
       keys: [...new Set(served.keys)],
     });
     this.#block(client, served.timeoutMs, (kind) => {
-      this.#leaveReading(position, kind === "error" ? UNBLOCKED : NIL_ARRAY);
+      this.#leaveReading(position, REPLIES[kind]);
     });
     return undefined;
   }
@@ -369,6 +374,7 @@ export class Blocking implements LocalBlocking {
     };
     if (timeoutMs > 0) this.#plan(client, timeoutMs, end);
     if (session.inputEnded) session.close(true);
+    else if (session.isFinishing) end("close");
   }
 
   #plan(client: BlockedClient, timeoutMs: number, end: (kind: Ending) => void): void {
@@ -387,7 +393,8 @@ export class Blocking implements LocalBlocking {
     client.isOver = true;
     session.blocked = undefined;
     this.#lift(session);
-    this.#options.answers.complete(client.pending, reply, 0);
+    if (reply === STOPPING) session.close();
+    else this.#options.answers.complete(client.pending, reply, 0);
   }
 
   #lift(session: Session): void {

@@ -5,6 +5,7 @@ import { dropWords, OTHER_NODES } from "./waiting_commands.ts";
 import type { Waiters } from "./waiters.ts";
 import type { Writes } from "../writes/writes.ts";
 import type { HeldPops } from "../pops/held_pops.ts";
+import { AWAY_MS } from "../../constants.ts";
 
 export interface WaiterDropsOptions {
   readonly raft: RaftCore;
@@ -14,8 +15,6 @@ export interface WaiterDropsOptions {
   readonly schedule: () => void;
 }
 
-/** A node is silent after this long without a message, or after an election timeout if longer. */
-const SILENT_MS = 1000;
 /** A second check confirms the silence, as the leader's own loop may have been stalled. */
 const CHECK_MS = 100;
 
@@ -26,6 +25,8 @@ const CHECK_MS = 100;
  * restarted. If such a node is still running, it blocks its clients again, in their old positions.
  */
 export class WaiterDrops {
+  /** The nodes that report a stalled disk. They answer heartbeats, but no client. */
+  readonly stalled: Set<NodeId> = new Set();
   readonly #options: WaiterDropsOptions;
   readonly #waiters: Waiters;
   /** Connected nodes, and the incarnation of each. */
@@ -55,6 +56,7 @@ export class WaiterDrops {
 
   disconnected(node: NodeId, isLeader: boolean): void {
     this.#connected.delete(node);
+    this.stalled.delete(node);
     if (!isLeader) return;
     this.#options.writes.peerGone(node);
     if (this.#mayHaveWaiters) this.#due.set(node, Infinity);
@@ -101,7 +103,7 @@ export class WaiterDrops {
       const peer = peers.find(({ id }) => id === node);
       const living = this.#livingRun(node, peer, nowMs);
       if (incarnation < living) this.#suspects.set(node, living);
-      else if (peer !== undefined) dueMs = Math.min(dueMs, peer.heardMs + SILENT_MS);
+      else if (peer !== undefined) dueMs = Math.min(dueMs, peer.heardMs + AWAY_MS);
     }
     for (const [node, living] of this.#suspects) {
       if (before.get(node) === living) this.#due.set(node, living);
@@ -115,8 +117,8 @@ export class WaiterDrops {
   #livingRun(node: NodeId, peer: PeerStatus | undefined, nowMs: number): number {
     const { nodeId, incarnation } = this.#options.identity;
     if (node === nodeId) return incarnation;
-    const isSilent = peer === undefined || (!peer.active && nowMs - peer.heardMs >= SILENT_MS);
-    return isSilent ? Infinity : this.#connected.get(node) ?? Infinity;
+    const isSilent = peer === undefined || (!peer.active && nowMs - peer.heardMs >= AWAY_MS);
+    return isSilent || this.stalled.has(node) ? Infinity : this.#connected.get(node) ?? Infinity;
   }
 
   /** Proposes the drops that are due. Returns false if it must try again before anything else. */

@@ -3,13 +3,15 @@ import type { ClusterView } from "../../commands/server/cluster_view.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { holdersHere } from "../cluster/log_holders.ts";
 import type { RaftGroup } from "../group.ts";
-import type { Session } from "../clients/session.ts";
+import type { Ending, Session } from "../clients/session.ts";
 import type { WaitAofArguments } from "../../commands/local_context.ts";
 
 const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 /** Pause between checks on this leader, and between requests to another leader. */
 const POLL_MS = 10;
 const ASK_MS = 50;
+/** The longest wait on a connection that is about to close. */
+const FINISHING_MS = 500;
 
 export interface ReplicaWaitOptions {
   readonly group: Pick<RaftGroup, "durableIndex" | "leadership" | "ops" | "raft">;
@@ -38,10 +40,11 @@ export async function waitForReplicas(
   const known = holdersHere(group, index);
   const isReached = (count: number) => count >= wanted && (!onDisk || group.durableIndex >= index);
   if (isReached(known) || isInTransaction) return known;
-  const endMs = timeoutMs === 0 ? Infinity : clock.monotonicMs() + timeoutMs;
-  let ended: "timeout" | "error" | "gone" | undefined;
+  let endMs = timeoutMs === 0 ? Infinity : clock.monotonicMs() + timeoutMs;
+  let ended: Ending | undefined;
   session.blocked = {
     end: (kind) => {
+      if (kind === "close") return Promise.resolve(false);
       const isFirst = ended === undefined;
       ended ??= kind;
       return Promise.resolve(isFirst);
@@ -64,6 +67,7 @@ export async function waitForReplicas(
         // A leader out of reach answers late or never, but the client's timeout still counts.
         await Promise.race([asking, nap(ASK_MS)]);
       }
+      if (session.isFinishing) endMs = Math.min(endMs, clock.monotonicMs() + FINISHING_MS);
       if (ended === "error") return UNBLOCKED;
       const isOver = ended !== undefined || clock.monotonicMs() >= endMs;
       if (isReached(count) || isOver) return count;

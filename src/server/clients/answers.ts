@@ -12,6 +12,7 @@ import { withoutUser } from "../entries/run_as.ts";
 import type { Pending, Session } from "./session.ts";
 import { type OnNoSpace, UnreadReplies } from "./unread_replies.ts";
 import { OwnMessages } from "./own_messages.ts";
+import { POP_UNDONE, WITHDRAWN } from "../errors.ts";
 
 const CALLS_PER_CLOCK_READ = 16;
 
@@ -121,9 +122,9 @@ export class Answers {
     if (session.replyMode === "skip") session.replyMode = "on";
     if (isEarly && command.runsInTurn) {
       const bytes = argv.reduce((sum, word) => sum + word.length, 0);
-      session.runLater(() => {
-        if (session.tenant.isValid) this.#run(session, command, argv, isSkipped, deliverNow);
-        else deliverNow(session, TENANT_REMOVED);
+      session.runLater((refusal = session.tenant.isValid ? undefined : TENANT_REMOVED) => {
+        if (refusal === undefined) this.#run(session, command, argv, isSkipped, deliverNow);
+        else deliverNow(session, refusal);
       }, bytes);
     } else this.#run(session, command, argv, isSkipped, deliver);
     return true;
@@ -229,13 +230,14 @@ export class Answers {
     if (pending.restriction !== session.restriction && pending.command.path === "read") {
       reply = this.#options.revoked(pending) ?? reply;
     }
+    if (pending.isPutBack) reply = POP_UNDONE;
     if (reply instanceof Moved) reply = this.#options.redirect(session, reply);
     const isHeard = !pending.silent && !session.localRunning;
     if (isHeard && session.deliver(reply, onNoSpace) === false) return false;
     const waiting = session.answered();
     for (let i = 0; i < waiting.length; i++) {
       const next = waiting[i];
-      if (typeof next === "function") next();
+      if (typeof next === "function") next(reply === WITHDRAWN ? WITHDRAWN : undefined);
       else session.deliver(next);
     }
     this.touch(session);

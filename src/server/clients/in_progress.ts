@@ -1,9 +1,10 @@
 import { assert } from "../../base/assert.ts";
 import { PIPELINE_DEPTH_MAX, SESSION_LOG_BYTES_MAX } from "../../constants.ts";
-import type { Reply } from "../../resp/reply.ts";
+import type { ErrorReply, Reply } from "../../resp/reply.ts";
 
-/** A reply, or a local command that gives one. */
-type Ready = Reply | (() => void);
+/** Runs a local command and gives its reply, or gives `refusal` instead. */
+type Later = (refusal?: ErrorReply) => void;
+type Ready = Reply | Later;
 
 /** What must wait until `after` replies to earlier commands have been delivered. */
 interface ReadyReply {
@@ -99,7 +100,7 @@ export class InProgress<T> {
   }
 
   /** Takes a local command to run after those in progress, of which there must be some. */
-  runLater(run: () => void, bytes: number): void {
+  runLater(run: Later, bytes: number): void {
     this.#readyBytes += bytes;
     assert(this.answerLater(run), "a command waits only for others");
   }

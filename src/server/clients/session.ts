@@ -26,6 +26,16 @@ import type { PopReceiver } from "./unconfirmed_pops.ts";
 
 const NO_FIELDSETS: Fieldsets = new Map();
 
+/** The connection on which a client waits. Over HTTP, it carries one session after the other. */
+export interface ClientConnection {
+  /** On the monotonic clock. */
+  readonly createdAtMs: number;
+  /** Whether it is closed, or the client has ended its side. */
+  readonly hasEnded: boolean;
+  /** Follows the replies with held elements to the client; undefined if they are final. */
+  popReceiver(): PopReceiver | undefined;
+}
+
 /** One client: its settings, and its commands in progress. Listeners extend it to send replies. */
 export abstract class Session extends InProgress<Pending> implements ClientView {
   readonly id: number;
@@ -96,6 +106,10 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   inputEnded = false;
   /** The connection is gone: replies go nowhere. */
   closed = false;
+  /** Undefined for the node's own commands. */
+  connection: ClientConnection | undefined;
+  /** The connection closes when the requests that it has received are answered. */
+  isFinishing = false;
 
   /** The levels that the client has chosen. */
   #consistency: Consistency | undefined;
@@ -134,10 +148,6 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   abstract deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean | void;
   /** Sends raw bytes to a replica. Only RESP connections support this. */
   sendBytes(_bytes: Bytes): void {}
-  /** Follows the replies with held elements to the client; undefined without a connection. */
-  popReceiver(): PopReceiver | undefined {
-    return undefined;
-  }
   /** No command is in progress any more: a refused one may be tried again. */
   abstract resume(): void;
   /** The loop turn ends: sends the delivered replies. */
@@ -148,6 +158,14 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
    * the replies in progress. A session without a connection goes on.
    */
   dismiss(_now: boolean): void {}
+
+  /** Closes the connection between two commands. A blocked command is cancelled, or answered. */
+  finish(): void {
+    if (this.isFinishing) return;
+    this.isFinishing = true;
+    void this.blocked?.end("close");
+    this.resume();
+  }
 
   /** The owner of the selected database. A session without a client has not entered it. */
   get tenantId(): TenantId {
@@ -252,10 +270,13 @@ export interface SessionOptions {
   readonly restriction?: () => User | undefined;
 }
 
+/** Why a client is unblocked. After `close` it gets no reply, and its connection closes. */
+export type Ending = "timeout" | "error" | "gone" | "close";
+
 /** What a session has while its client is blocked. */
 export interface Blocked {
   /** Unblocks the client. Resolves to false if it was served before. */
-  end(kind: "timeout" | "error" | "gone"): Promise<boolean>;
+  end(kind: Ending): Promise<boolean>;
 }
 
 /** A data command in progress, whose session waits for the reply. */
@@ -277,6 +298,10 @@ export interface Pending extends ClientRequest<DataCommand> {
   wasSent: boolean;
   /** The command has timed out, so its outcome is ignored. */
   isAbandoned: boolean;
+  /** An empty command is sent in its place from now on. Whichever reaches the log first counts. */
+  isWithdrawn: boolean;
+  /** It was a pop whose elements are put back, so the client must not get them. */
+  isPutBack: boolean;
   /** Only for a write that is tried as a read. */
   look: Look | undefined;
 }
@@ -310,6 +335,8 @@ export function makePending(
     deadlineMs,
     wasSent: false,
     isAbandoned: false,
+    isWithdrawn: false,
+    isPutBack: false,
     look: undefined,
   };
 }

@@ -123,6 +123,11 @@ export class RaftDriver {
     return this.#unwritten.length > 0;
   }
 
+  /** Whether another thread is writing the log. */
+  get isWriting(): boolean {
+    return this.#inProgress > 0;
+  }
+
   /** When the next tick is due. */
   get dueMs(): number {
     const dueMs = this.raft.nextTickMs();

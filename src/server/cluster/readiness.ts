@@ -1,6 +1,7 @@
 import type { RaftCore } from "../../raft/types.ts";
 import type { DiskSpace } from "../disk/disk_space.ts";
 import type { Leadership } from "./leadership.ts";
+import type { DiskStall } from "../disk/disk_stall.ts";
 
 /** Whether a node can serve writes, and if not, why. */
 export interface Readiness {
@@ -13,6 +14,7 @@ interface Sources {
   readonly leadership: Leadership;
   readonly raft: Pick<RaftCore, "status">;
   readonly disk: Pick<DiskSpace, "isFull" | "takesData">;
+  readonly diskStall: Pick<DiskStall, "isStalled">;
 }
 
 interface Phase {
@@ -37,6 +39,7 @@ export function readinessOf(group: Sources, phase: Phase): Readiness {
 
 function obstacle(group: Sources, { isStopping, hasPendingSettings }: Phase): string {
   if (isStopping) return "stopping";
+  if (group.diskStall.isStalled) return "the disk does not respond";
   const { applied, awaitsVoters } = group.raft.status();
   if (group.leadership.leader === 0) return awaitsVoters ? AWAITS_VOTERS : "no leader";
   // Under load, a healthy node is often behind its commit index for a moment.

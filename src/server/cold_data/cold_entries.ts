@@ -13,6 +13,8 @@ const COMMANDS_AHEAD_MAX = 1024;
 export class ColdEntries {
   /** Whether an entry waits, until `resumes` returns true. */
   isPaused = false;
+  /** How often the data that an entry waited for have come. */
+  loads = 0;
   readonly #ops: RedisOperations;
   readonly #node: NodeId;
   readonly #schedule: () => void;
@@ -45,6 +47,7 @@ export class ColdEntries {
   /** Whether the entry that has waited may be tried again now. */
   resumes(): boolean {
     if (!this.isPaused || this.#attempt?.isWaiting) return false;
+    this.loads++;
     this.isPaused = false;
     return true;
   }

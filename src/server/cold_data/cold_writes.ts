@@ -7,6 +7,7 @@ import { InnerSession } from "../clients/inner_session.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import { loadData } from "./needed_data.ts";
 import { DISK_READ_TIMEOUT } from "../errors.ts";
+import { decodeTransaction, EXEC_NAME } from "../writes/transaction_entry.ts";
 
 /** Beyond this size of all waiting commands, further ones go to the log, and their entry waits. */
 const WAITING_BYTES_MAX = 4 * 1024 * 1024;
@@ -23,6 +24,7 @@ interface Waiting {
 export interface ColdWritesOptions {
   readonly ops: RedisOperations;
   readonly clock: Pick<Clock, "monotonicMs">;
+  readonly requestTimeoutMs: number;
   /** Asks for a turn, in which `sendLoaded` is called. */
   readonly schedule: () => void;
   /** Takes a command for the log. */
@@ -40,6 +42,8 @@ export class ColdWrites {
   /** The sessions whose loads have ended. */
   readonly #loaded = new Set<Session>();
   #bytes = 0;
+  /** During CLIENT PAUSE: the sessions whose writes were waiting when it began. */
+  readonly #paused = new Set<Session>();
 
   constructor(options: ColdWritesOptions) {
     this.#options = options;
@@ -51,7 +55,9 @@ export class ColdWrites {
 
   /** Whether a session's next command must wait until the earlier ones are answered. */
   isFull(session: Session): boolean {
-    return !this.isEmpty && (this.#waiting.get(session)?.bytes ?? 0) >= SESSION_LOG_BYTES_MAX;
+    if (this.isEmpty) return false;
+    return this.#paused.has(session) ||
+      (this.#waiting.get(session)?.bytes ?? 0) >= SESSION_LOG_BYTES_MAX;
   }
 
   /** Sends a command, once its data are loaded and the earlier ones of its session are sent. */
@@ -60,13 +66,28 @@ export class ColdWrites {
     this.#take(pending, undefined);
   }
 
+  /** CLIENT PAUSE begins or ends. It also holds the writes that wait here, which do not time out. */
+  pause(isPaused: boolean): void {
+    const { clock, requestTimeoutMs, schedule } = this.#options;
+    for (const [session, { commands }] of this.#waiting) {
+      if (isPaused) {
+        const writes = commands.some(({ command }) => (command.tries ?? command).path === "write");
+        if (writes) this.#paused.add(session);
+      } else if (this.#paused.delete(session)) {
+        for (const each of commands) each.deadlineMs = clock.monotonicMs() + requestTimeoutMs;
+        this.#loaded.add(session);
+        schedule();
+      }
+    }
+  }
+
   /** Sends the commands whose loads have ended. */
   sendLoaded(): void {
     if (this.#loaded.size === 0) return;
     for (const session of this.#loaded) {
       this.#loaded.delete(session);
       const waiting = this.#waiting.get(session);
-      if (waiting === undefined || waiting.attempt.isWaiting) continue;
+      if (waiting === undefined || waiting.attempt.isWaiting || this.#paused.has(session)) continue;
       const { attempt } = waiting;
       for (const [at, pending] of this.#end(session, waiting).entries()) {
         this.#take(pending, at === 0 || attempt.isReusable ? attempt : undefined);
@@ -78,6 +99,7 @@ export class ColdWrites {
   abandonOverdue(nowMs: number): void {
     for (const [session, waiting] of this.#waiting) {
       const { commands } = waiting;
+      if (this.#paused.has(session)) continue;
       // Its earlier commands in the log are answered first.
       if (commands[0].deadlineMs > nowMs || session.pendingLog > commands.length) continue;
       for (const pending of this.#end(session, waiting)) {
@@ -92,7 +114,7 @@ export class ColdWrites {
     let waiting = this.#waiting.get(session);
     // The node's own commands keep their order across sessions.
     const mayWait = ops.misses.isSlow && !(session instanceof InnerSession) &&
-      this.#bytes + bytes <= WAITING_BYTES_MAX;
+      this.#bytes + bytes <= WAITING_BYTES_MAX && !watchesMissingKey(pending);
     if (!mayWait) {
       if (waiting !== undefined) this.#end(session, waiting).forEach(send);
       return send(pending);
@@ -112,6 +134,7 @@ export class ColdWrites {
   /** Ends the wait of a session, and returns its commands. */
   #end(session: Session, { commands, bytes, sinceMs }: Waiting): readonly Pending[] {
     this.#waiting.delete(session);
+    this.#paused.delete(session);
     this.#bytes -= bytes;
     this.#options.ops.misses.waitMs.observe(this.#options.clock.monotonicMs() - sinceMs);
     return commands;
@@ -123,4 +146,10 @@ export class ColdWrites {
       this.#options.schedule();
     });
   }
+}
+
+/** Versions would not show that such a key was created and deleted while its EXEC waited. */
+function watchesMissingKey({ argv }: Pending): boolean {
+  return argv[0] === EXEC_NAME &&
+    decodeTransaction(argv).watched.some(({ db, version }) => db >= 0 && version === 0);
 }

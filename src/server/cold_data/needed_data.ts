@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
-import { keysOf } from "../../commands/table.ts";
+import { keysOf, resolve } from "../../commands/table.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { damageOf } from "../../storage/errors.ts";
 import type { Attempt } from "../../storage/misses/cache_misses.ts";
@@ -17,6 +17,19 @@ import { withoutUser } from "../entries/run_as.ts";
  * is loaded for the attempt, which then waits. `command`: by default, that of the log for `argv`.
  */
 export function loadData(
+  attempt: Attempt,
+  ops: RedisOperations,
+  logged: BatchCommand,
+  command?: DataCommand,
+): void {
+  try {
+    loadLogged(attempt, ops, logged, command);
+  } catch (error) {
+    rethrowDamage(error);
+  }
+}
+
+function loadLogged(
   attempt: Attempt,
   ops: RedisOperations,
   { db, argv }: BatchCommand,
@@ -46,7 +59,14 @@ function loadCommand(
   { db, argv }: BatchCommand,
   command: DataCommand,
 ): void {
-  if (command.name === "idempotent") return loadData(attempt, ops, { db, argv: argv.slice(3) });
+  if (command.name === "idempotent") {
+    // These words are a client's, and nothing has checked them yet.
+    const inner = resolve(argv.slice(3));
+    if (inner instanceof ErrorReply || inner.path !== "write" || inner.name === command.name) {
+      return;
+    }
+    return loadCommand(attempt, ops, { db, argv: argv.slice(3) }, inner);
+  }
   const keys = namedKeys(command, argv);
   const elementReads = ELEMENT_READS.get(command.name);
   for (let at = 0; at < keys.length; at++) {
@@ -72,7 +92,11 @@ function run(attempt: Attempt, read: () => void): void {
   try {
     attempt.run(read);
   } catch (error) {
-    // The command will meet any other error itself, and answer or undo it.
-    if (damageOf(error) !== undefined) throw error;
+    rethrowDamage(error);
   }
+}
+
+/** The command will meet any other error itself, and answer or undo it. */
+function rethrowDamage(error: unknown): void {
+  if (damageOf(error) !== undefined) throw error;
 }

@@ -37,7 +37,7 @@ export class HeldPops implements HeldView {
   /** The number and the size of the held elements. */
   elements = 0;
   bytes = 0;
-  /** By `runId`, and then by sequence. */
+  /** By `runId`, and then by sequence. No inner map is empty, and each row is also in `table`. */
   readonly #runs = new Map<string, Map<number, Row>>();
   readonly #bytesByDatabase = new Map<number, number>();
 
@@ -126,6 +126,8 @@ export class HeldPops implements HeldView {
     this.elements += sign * elementsOf(hold);
     this.bytes += sign * bytes;
     const inDatabase = this.bytesIn(hold.db) + sign * bytes;
+    assert(inDatabase >= 0 && this.elements >= 0, "a hold is uncounted as it was counted");
+    assert(this.isEmpty === (this.bytes === 0), "only holds are counted");
     if (inDatabase === 0) this.#bytesByDatabase.delete(hold.db);
     else this.#bytesByDatabase.set(hold.db, inDatabase);
   }

@@ -6,6 +6,7 @@ import type { Identity } from "../../storage/log/types.ts";
 import type { Pending } from "../clients/session.ts";
 import type { HeldPops } from "./held_pops.ts";
 import { type LocalPops, PUT_BACK_NAME, RELEASE_NAME } from "./pop_commands.ts";
+import { assert } from "../../base/assert.ts";
 
 /** Releases and put-backs that no client waits for are gathered this long. */
 const GATHER_MS = 50;
@@ -36,6 +37,7 @@ export class OwnPops implements LocalPops {
   readonly node: number;
   readonly incarnation: number;
   readonly #options: OwnPopsOptions;
+  /** By sequence, from a pop's reply or release until the command that ends its hold is applied. */
   readonly #pops = new Map<number, OwnPop>();
   #due: OwnPop[] = [];
   #timer: Timer | undefined;
@@ -51,14 +53,15 @@ export class OwnPops implements LocalPops {
   }
 
   replies(sequence: number, client: Pending | undefined): void {
-    if (client === undefined || client.isAbandoned || client.session.closed) {
-      return this.putBack(sequence);
-    }
+    if (client === undefined || client.isAbandoned) return this.putBack(sequence);
+    // A client that wants no reply, or has no connection, has all that it can get.
+    const connection = client.silent ? undefined : client.session.connection;
+    client.isPutBack = connection?.hasEnded === true;
+    if (client.isPutBack) return this.putBack(sequence);
     const pop = this.#add(sequence, client.inMemory);
     const settle = (isDelivered: boolean): void =>
       this.#endSoon(pop, isDelivered ? RELEASE_NAME : PUT_BACK_NAME);
-    // A client that wants no reply, or has no connection, has all that it can get.
-    const receiver = client.silent ? undefined : client.session.popReceiver();
+    const receiver = connection?.popReceiver();
     if (receiver === undefined) settle(true);
     else receiver.add(settle);
   }
@@ -101,6 +104,7 @@ export class OwnPops implements LocalPops {
   }
 
   #endSoon(pop: OwnPop, ending: Bytes): void {
+    assert((pop.ending ?? ending) === ending, "a pop is released or put back, never both");
     pop.ending = ending;
     this.#due.push(pop);
     this.#timer ??= this.#options.clock.after(GATHER_MS, () => this.#sendDue());

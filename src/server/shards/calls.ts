@@ -4,6 +4,7 @@ import { err, ErrorReply, OK, type Reply, unknownOutcome } from "../../resp/repl
 import { packReply, unpackReply } from "../../resp/reply_pack.ts";
 import type { ShardId, ShardNodes } from "../../storage/metadata/shard_state.ts";
 import type { ShardTable } from "../../storage/metadata/shards.ts";
+import { STOPPING } from "../errors.ts";
 
 /** A request between shards has no answer. */
 export class LinkError extends Error {
@@ -102,8 +103,18 @@ export class ShardCalls {
   }
 
   /** Resolves when `reaches` is true, or the attempt has failed. */
-  async connect(shard: ShardId, address: string): Promise<void> {
-    await this.#links.request({ shard, address }, ["ping"], CONNECT_TIMEOUT_MS).catch((error) => {
+  connect(shard: ShardId, address: string): Promise<void> {
+    return this.notify(shard, address, ["ping"], CONNECT_TIMEOUT_MS);
+  }
+
+  /** Sends a request to one node. Resolves when it is answered, or has failed. */
+  async notify(
+    shard: ShardId,
+    address: string,
+    words: readonly Bytes[],
+    timeoutMs: number = CALL_TIMEOUT_MS,
+  ): Promise<void> {
+    await this.#links.request({ shard, address }, words, timeoutMs).catch((error) => {
       if (!(error instanceof LinkError)) throw error;
     });
   }
@@ -132,7 +143,10 @@ export class ShardCalls {
     let reason = "no address is known";
     for (const [at, address] of addresses.entries()) {
       try {
-        return unpackReply(await this.#links.request({ shard, address }, words, timeoutMs));
+        const reply = unpackReply(await this.#links.request({ shard, address }, words, timeoutMs));
+        const isStopping = reply instanceof ErrorReply && reply.text === STOPPING.text;
+        if (!isStopping || at === addresses.length - 1) return reply;
+        this.prefer(shard, addresses[at + 1]);
       } catch (error) {
         if (!(error instanceof LinkError)) throw error;
         this.prefer(shard, addresses[(at + 1) % addresses.length]);

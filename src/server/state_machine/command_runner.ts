@@ -10,7 +10,7 @@ import type { Pending, Session } from "../clients/session.ts";
 import { digestReply } from "../cluster/digest.ts";
 import type { BatchCommand, Origin, Run, Segment } from "../entries/batch.ts";
 import { withoutUser } from "../entries/run_as.ts";
-import { NOT_DONE } from "../errors.ts";
+import { NOT_DONE, WITHDRAWN } from "../errors.ts";
 import type { Metadata } from "../metadata.ts";
 import { CallTimer } from "../metrics/call_timer.ts";
 import { PopCommands } from "../pops/pop_commands.ts";
@@ -80,8 +80,10 @@ export class CommandRunner {
       ? this.#steps.earlierClient(progress) ?? this.#local.settle(sequence)
       : undefined;
     const logged = this.#pieces.complete(segment.node, segment.commands[at], pending?.argv);
-    if (logged === undefined && pending !== undefined) this.#giveUp(pending, NOT_DONE);
-    if (logged === undefined || logged.argv.length === 0) return;
+    if (logged === undefined || logged.argv.length === 0) {
+      if (pending !== undefined) this.#giveUp(pending, pending.isWithdrawn ? WITHDRAWN : NOT_DONE);
+      return;
+    }
 
     const failure = this.#refusals.before(logged, earlierFailure);
     const isForClient = failure === undefined && !this.#steps.mustRunWithoutClient(progress);
@@ -223,7 +225,7 @@ export class CommandRunner {
     return this.#metadata.changes.recorder.listener !== undefined;
   }
 
-  /** Answers a command without a reply of its own: it threw, or its node's pieces were dropped. */
+  /** Answers a command without a reply of its own: it threw, was withdrawn, or lost its pieces. */
   #giveUp(pending: Pending, reply: Reply): void {
     if (pending.isAbandoned) return;
     pending.session.onGiveUp?.();

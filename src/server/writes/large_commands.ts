@@ -33,6 +33,10 @@ export class LargeCommands {
     return this.#waiting.length === 0;
   }
 
+  get commands(): Pending[] {
+    return this.#waiting.map(({ pending }) => pending);
+  }
+
   /** Whether a command of this size is large. */
   isLarge(bytes: number): boolean {
     return bytes > 2 * this.#pieceBytes;

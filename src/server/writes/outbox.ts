@@ -65,7 +65,12 @@ export class Outbox {
     assert(end > start, "there is something unsent");
     this.#unsent = end;
     const firstSequence = this.#headSequence + start - this.#head;
-    return { firstSequence, commands: this.#items.slice(start, end) as Pending[] };
+    const commands = this.#items.slice(start, end) as Pending[];
+    for (let at = 0; at < commands.length; at++) {
+      const item = commands[at];
+      if ((item.piece?.whole ?? item).isWithdrawn) commands[at] = blankOf(item);
+    }
+    return { firstSequence, commands };
   }
 
   /** Undoes the last `takeUnsent`, whose commands were refused. */
@@ -85,7 +90,7 @@ export class Outbox {
    */
   blank(at: number): void {
     const pending = this.#at(at);
-    const blank = withArguments(pending, pending.piece === undefined ? [] : [PIECE_NAME]);
+    const blank = blankOf(pending);
     this.byTenant.add(pending.db, blank.bytes - pending.bytes);
     this.#items[at] = blank;
   }
@@ -141,4 +146,9 @@ export class Outbox {
     this.#unsent -= this.#head;
     this.#head = 0;
   }
+}
+
+/** A command that does nothing. In place of a piece, it drops the earlier ones. */
+function blankOf(pending: Pending): Pending {
+  return withArguments(pending, pending.piece === undefined ? [] : [PIECE_NAME]);
 }

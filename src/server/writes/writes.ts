@@ -62,6 +62,8 @@ export interface WritesOptions {
   readonly schedule: () => void;
   /** Answers with an error. An abandoned command may get it again: its session has moved on. */
   readonly giveUp: (pending: Pending, reply: ErrorReply) => void;
+  /** Whether a command must not be sent, as its client may have left while this node was away. */
+  readonly withdraws: (pending: Pending) => boolean;
   /** Whether a command that a snapshot covers is still blocked there. */
   readonly stillWaits: (sequence: number, pending: Pending) => boolean;
   /** Size of the pieces of a large command; has a default. */
@@ -132,6 +134,14 @@ export class Writes {
     return this.outbox.length === 0 && this.large.isEmpty;
   }
 
+  /** Whether a command of a client is not applied yet, even if that client has closed. */
+  get hasClients(): boolean {
+    for (const { pending } of this.outbox.held()) {
+      if (!pending.isAbandoned && pending.session.connection !== undefined) return true;
+    }
+    return !this.large.isEmpty;
+  }
+
   /** Whether commands wait to be sent. */
   get hasUnsent(): boolean {
     return this.outbox.hasUnsent || !this.large.isEmpty;
@@ -161,11 +171,30 @@ export class Writes {
   /** Takes a command of a client of this node. */
   take(pending: Pending): void {
     const { session, bytes } = pending;
+    pending.isWithdrawn = this.#options.withdraws(pending);
     this.#gathering.took(session.writeHabit, pending.startMs);
     // Later commands of the connection wait after a large one, even reads that went to the log.
     session.loggedTakes(bytes, this.large.isLarge(bytes));
     if (!session.largeInProgress) return this.#push(pending);
     this.large.push(pending);
+  }
+
+  /** Withdraws the commands whose clients may have left. Returns their number. */
+  withdraw(): number {
+    const held = [...this.outbox.held()].map(({ pending }) => pending.piece?.whole ?? pending);
+    let count = 0;
+    for (const pending of held.concat(this.large.commands)) {
+      if (pending.isWithdrawn || !this.#options.withdraws(pending)) continue;
+      pending.isWithdrawn = true;
+      count++;
+    }
+    return count;
+  }
+
+  /** Sends all commands again that are not applied, and still wanted. */
+  resend(): void {
+    this.withdraw();
+    this.outbox.resend();
   }
 
   /** Sends the unsent commands: into the log on the leader, otherwise to the leader. */
@@ -337,7 +366,7 @@ export class Writes {
   /** The leader or the term has changed: all commands that are not applied yet go to the leader. */
   leaderChanged(): void {
     this.#proposedIndex = 0;
-    this.outbox.resend();
+    this.resend();
     this.#foreign = [];
     this.#foreignBytes = 0;
     this.#expected.clear();
@@ -376,7 +405,7 @@ export class Writes {
     const { isLeader } = this.#options.leadership();
     if (isLeader || this.outbox.length === 0 || nowMs - this.#progressMs < RESEND_AFTER_MS) return;
     this.#progressMs = nowMs;
-    this.outbox.resend();
+    this.resend();
   }
 
   /** The error for a command that was never sent: there was no leader, or no space on this one. */

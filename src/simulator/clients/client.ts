@@ -14,7 +14,7 @@ import {
   Status,
   TransactionReply,
 } from "../../resp/reply.ts";
-import { Session } from "../../server/clients/session.ts";
+import { type ClientConnection, Session } from "../../server/clients/session.ts";
 import { tenantOf } from "../../storage/databases.ts";
 import type { Change } from "../../storage/metadata/changes.ts";
 import { COMMANDS_MAX, endOf, poppedBy, type Position } from "../oracle/reference.ts";
@@ -239,7 +239,7 @@ const INVALIDATION_CHECKS = 3;
 const GOLDEN_RATIO = 1.618;
 
 /** One connection of a client to a process. */
-class SimSession extends Session {
+class SimSession extends Session implements ClientConnection {
   readonly queryBufferBytes = 0;
   readonly outputBufferBytes = 0;
   outputBlocked = false;
@@ -268,6 +268,11 @@ class SimSession extends Session {
   /** The client has closed the connection, whether or not its node knows. */
   #isGone = false;
   #pops: UnconfirmedPops | undefined;
+  /** The number of replies that the node has given, and of those that it has written. */
+  #replies = 0;
+  #written = 0;
+  /** The popped elements in the others. */
+  #unwrittenPops: (() => void)[] = [];
   /** The run of its node, as `runOf` names it. */
   readonly #run: string;
   readonly #nodeId: number;
@@ -283,7 +288,7 @@ class SimSession extends Session {
     super({
       levels: hasDefaults ? node.server!.levels : undefined,
       id: world.nextSession(),
-      nowMs: process.clock.wallMs(),
+      nowMs: process.clock.monotonicMs(),
       remoteAddress: "client",
       localAddress: node.name,
       passwordRequired: () => false,
@@ -291,6 +296,7 @@ class SimSession extends Session {
     this.#world = world;
     this.#workload = workload;
     this.node = node;
+    this.connection = this;
     this.#nodeId = node.id;
     this.process = process;
     const { nodeId, incarnation } = node.group!.identity;
@@ -329,7 +335,6 @@ class SimSession extends Session {
   }
 
   send(operations: readonly Operation[]): void {
-    this.#pops?.heard();
     this.#world.unanswered.add(this);
     if (this.operations.length === 0) this.#oldestMs = this.#world.scheduler.nowMs;
     for (const operation of operations) {
@@ -351,20 +356,19 @@ class SimSession extends Session {
     const notice = () =>
       this.process.enter(() => {
         this.closed = true;
-        this.#pops?.closed();
+        this.#pops?.closed(this.#written);
         this.release();
       });
     if (lateMs === 0) notice();
     else this.#world.scheduler.after(lateMs, notice);
   }
 
-  override popReceiver(): PopReceiver {
-    return this.#pops ??= new UnconfirmedPops({
-      clock: this.process.clock,
-      hasEnded: () => false,
-      wasReset: () => this.#isGone,
-      onEmpty() {},
-    });
+  get hasEnded(): boolean {
+    return this.closed;
+  }
+
+  popReceiver(): PopReceiver {
+    return this.#pops ??= new UnconfirmedPops(this.process.clock, () => this.#written);
   }
 
   /** The client caches what it reads, and is notified when that changes. */
@@ -423,6 +427,7 @@ class SimSession extends Session {
   }
 
   deliver(reply: Reply): void {
+    if (!this.closed) this.#pops?.queued(++this.#replies);
     this.#world.oracle.on(this.node.timeline, () => this.#deliver(reply));
   }
 
@@ -435,13 +440,18 @@ class SimSession extends Session {
       this.#world.oracle.violate("a reply for a request", `${replyText(reply)} answers nothing`);
       return;
     }
-    if (this.closed || this.#isGone) return;
+    if (this.closed) return;
     const { pops } = this.#world.oracle.reference;
     const isFollowed = !operation.isPart && !isFree(operation.db);
     const element = isFollowed ? poppedBy(operation.argv, replyText(reply)) : undefined;
     if (element !== undefined) {
-      pops.received(element, this.#run, this.node.group?.position.index ?? 0);
+      const index = this.node.group?.position.index ?? 0;
+      const received = () => pops.received(element, this.#run, index);
+      // A client that closes just as its reply is written loses the element.
+      if (this.#isGone) this.#unwrittenPops.push(received);
+      else received();
     }
+    if (this.#isGone) return;
     this.#workload.translate(operation);
     if (operation.argv[0] === "WATCH") {
       // The WATCH may still take place, and it is unknown what it would watch.
@@ -533,12 +543,14 @@ class SimSession extends Session {
   }
 
   flush(): void {
-    this.#pops?.sent();
+    if (this.closed) return;
+    this.#written = this.#replies;
+    for (const received of this.#unwrittenPops.splice(0)) received();
   }
 
   close(): void {
     this.closed = true;
-    this.#pops?.closed();
+    this.#pops?.closed(this.#written);
     this.onClose();
   }
 

@@ -47,9 +47,9 @@ export class ProposalInvariants {
   constructor(options: ProposalInvariantsOptions) {
     this.#options = options;
     const { group } = options;
-    const { raft, peers } = group;
-    const receive = peers.receiveForward.bind(peers);
-    peers.receiveForward = (from, term, segment, inMemory) => {
+    const { raft, peers, writes } = group;
+    const receive = writes.receive.bind(writes);
+    writes.receive = (from, term, segment, inMemory) => {
       this.#enter(raft.status().term);
       if (term === this.#term) this.#receive(from, decodeSegment(segment));
       receive(from, term, segment, inMemory);

@@ -25,6 +25,7 @@ import { DEFECT_KEY } from "../workload/commands.ts";
 import type { Timeline } from "../oracle/timelines.ts";
 import type { World } from "../world.ts";
 import { SimPageLoader, SLOW_CACHE_BYTES } from "./page_loader.ts";
+import { sleep } from "../../base/clock.ts";
 
 export interface SimNodeOptions {
   readonly number: number;
@@ -45,6 +46,7 @@ export const SETTLES = "settles";
 const SILENCE_MS_MIN = 2000;
 /** Time for work in progress when a process is asked to stop. */
 const STOP_MS_MAX = 50;
+const HANDOVER_MS = 2000;
 const LIMITS = "2:maxmemory=3000,policy=allkeys-lru 3:maxmemory=2000,policy=allkeys-random";
 const STOPPED = "stopped";
 const LOG_FILE = /^log.*\.db$/;
@@ -198,6 +200,18 @@ export class SimNode {
     this.core = undefined;
     this.storage = undefined;
     world.crashed(this);
+  }
+
+  /** A planned stop: hands over leadership, and closes connections between two commands. */
+  async drain(): Promise<void> {
+    const { process, core, group } = this;
+    if (process === undefined || core === undefined || group === undefined) return;
+    const { sessions, pops } = core.connections!;
+    group.isDraining = true;
+    await core.cluster.handOver(HANDOVER_MS);
+    for (const session of [...sessions.values()]) session.finish();
+    while (sessions.size > 0 || !pops.isEmpty) await sleep(process.clock, 5);
+    this.stop();
   }
 
   /** Ends the process as its operator would: it writes and closes everything. */

@@ -55,6 +55,8 @@ export interface RaftLogOptions {
   readonly reserve?: DiskReserve;
   /** Takes the end of the log after each commit. */
   readonly witness?: WitnessFile<LogWitness>;
+  /** Whether an earlier run has written that file. The first releases had none. */
+  readonly hadWitness?: boolean;
   /** The salt for the checksums if the log is new; by default a random one. */
   readonly salt?: number;
   /** Opens an existing log only to check and read it. End it with `abandon`. */
@@ -118,7 +120,6 @@ export class RaftLog implements LogStore {
       salt: options.salt,
     });
     this.#witness = options.witness;
-    this.#hasUnsynced = this.#witness?.read()?.hasUnsynced === true;
     try {
       this.#snapshot = this.#meta.snapshot;
       readingFile(this.#rotation.active.path, () => this.#load());
@@ -126,6 +127,11 @@ export class RaftLog implements LogStore {
       this.#rotation.close();
       throw error;
     }
+    // Without its record, a node cannot know that it remembers (docs/protocol.md, R1).
+    const record = this.#witness?.read();
+    this.#hasUnsynced = record === undefined
+      ? this.#identity !== undefined && (this.#witness?.hasContent || options.hadWitness === true)
+      : record.hasUnsynced === true;
   }
 
   get metrics(): LogCommits["metrics"] {
@@ -160,6 +166,11 @@ export class RaftLog implements LogStore {
       ? stored
       : { starts: [[start, term]], lastIndex: start };
     return extendHistory(known, this, Math.min(index, this.#lastIndex));
+  }
+
+  /** Whether a copy was written over the directory's files. It keeps their inodes. */
+  get isOverwritten(): boolean {
+    return this.#witness?.isReplaced === true;
   }
 
   get hasUnsynced(): boolean {

@@ -182,6 +182,6 @@ describe("HttpExecutor", () => {
     if (answer !== undefined) expect(answer.status).toBe(413);
     expect(executed).toBe(0);
     expect(pulled).toBeLessThan(1000 * BODY_BYTES_MAX);
-    await server.stop(sleep(100));
+    await server.stop(() => sleep(100));
   });
 });

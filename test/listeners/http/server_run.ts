@@ -42,7 +42,7 @@ async function main(): Promise<Record<string, unknown>> {
   // A pending request is answered during the stop. A stream is closed after the grace period.
   const status = fetch(`${base}/held`).then((response) => response.status);
   await new Promise((resolve) => setTimeout(resolve, 100));
-  const stopped = server.stop(new Promise((resolve) => setTimeout(resolve, 600)));
+  const stopped = server.stop(() => new Promise((resolve) => setTimeout(resolve, 600)));
   await new Promise((resolve) => setTimeout(resolve, 50));
   release();
   checks.inFlight = await status;

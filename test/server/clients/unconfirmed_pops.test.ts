@@ -3,47 +3,48 @@ import { UnconfirmedPops } from "../../../src/server/clients/unconfirmed_pops.ts
 
 function connection() {
   const timers: (() => void)[] = [];
-  const state = { wasReset: false, settled: {} as Record<string, boolean> };
-  const pops = new UnconfirmedPops({
-    clock: { after: (_, run) => (timers.push(run), { cancel() {} }) },
-    hasEnded: () => false,
-    wasReset: () => state.wasReset,
-    onEmpty() {},
-  });
-  return {
-    pops,
-    state,
-    add: (name: string) => pops.add((isDelivered) => state.settled[name] = isDelivered),
-    check(times: number) {
-      for (let done = 0; done < times; done++) timers.shift()?.();
-    },
+  const state = { written: 0, settled: {} as Record<string, boolean> };
+  const after = (_: number, run: () => void) => (timers.push(run), { cancel() {} });
+  const pops = new UnconfirmedPops({ after }, () => state.written);
+  const pop = (name: string, end?: number) => {
+    pops.add((isDelivered) => state.settled[name] = isDelivered);
+    if (end !== undefined) pops.queued(end);
   };
+  const wait = () => timers.splice(0).forEach((run) => run());
+  return { pops, state, timers, pop, wait };
 }
 
-test("a reply is delivered after ten quiet checks, or after two that follow input", () => {
-  const { pops, state, add, check } = connection();
-  add("followed");
-  pops.sent();
-  pops.heard();
-  add("quiet");
-  pops.sent();
-  add("unsent");
-  check(1);
+test("a reply is delivered a whole interval after it was written, whatever follows it", () => {
+  const { state, timers, pop, wait } = connection();
+  pop("a", 10);
+  pop("b", 20);
+  state.written = 15;
+  wait();
   expect(state.settled).toEqual({});
-  check(8);
-  expect(state.settled).toEqual({ followed: true });
-  check(100);
-  expect(state.settled).toEqual({ followed: true, quiet: true });
+  for (let i = 0; i < 5; i++) wait();
+  expect(state.settled).toEqual({ a: true });
+  state.written = 20;
+  wait();
+  wait();
+  expect([state.settled, timers]).toEqual([{ a: true, b: true }, []]);
 });
 
-test("a reset puts back what was sent, even if input has crossed the reply", () => {
-  const { pops, state, add, check } = connection();
-  add("sent");
-  pops.sent();
-  pops.heard();
-  add("unsent");
-  state.wasReset = true;
-  check(2);
-  expect(state.settled).toEqual({ sent: false, unsent: false });
-  expect(pops.isEmpty).toBe(true);
+test("the end of a connection undoes only the pops whose replies were not written in full", () => {
+  const { pops, state, pop, wait } = connection();
+  pop("a", 10);
+  pop("b", 20);
+  pop("c");
+  pops.closed(19);
+  expect(state.settled).toEqual({ b: false, c: false });
+  wait();
+  wait();
+  expect(state.settled).toEqual({ a: true, b: false, c: false });
+});
+
+test("a reply that an error replaces undoes its own pop alone", () => {
+  const { pops, state, pop } = connection();
+  pop("a", 10);
+  pop("b");
+  pops.replyLost();
+  expect(state.settled).toEqual({ b: false });
 });

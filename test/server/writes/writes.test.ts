@@ -64,6 +64,7 @@ beforeEach(() => {
     isHeldBack: () => isHeldBack,
     hasSpaceFor: () => true,
     schedule: () => turns++,
+    withdraws: () => false,
     stillWaits: () => false,
     giveUp: ({ session }, reply) => session.deliver(reply),
   });

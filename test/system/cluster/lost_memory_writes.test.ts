@@ -1,30 +1,16 @@
 import { afterEach, expect, test } from "bun:test";
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { capture } from "../../bench/load.ts";
 import { balsa, problemsAt, whole } from "../damage/support.ts";
-import { cleanupAll, scratchDirectory, sleep, startBalsa, until } from "../harness.ts";
+import { cleanupAll, sleep, startBalsa, until } from "../harness.ts";
 import { ask, SseReader } from "../http_client.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
+import { release, stallable } from "./stalled_log.ts";
 
 afterEach(cleanupAll);
 
 const args = ["--durability", "memory"];
-
-async function stallable() {
-  const library = join(scratchDirectory(), "stalled_log.so");
-  const source = fileURLToPath(import.meta.resolve("./stalled_log.c"));
-  await capture("cc", ["-shared", "-fPIC", "-o", library, source]);
-  return { LD_PRELOAD: library };
-}
-
-function release(nodes: readonly { data: string }[]): void {
-  for (const { data } of nodes) {
-    for (const name of ["stall", "stalled"]) rmSync(join(data, name), { force: true });
-  }
-}
 
 /**
  * Has a write acknowledged that is in no file of these nodes, as their logs are amid the fsync of
@@ -144,4 +130,50 @@ test("after each loss, lost positions are refused and the others stay valid", as
   reader.close();
   const info = await (await RespClient.open(server.port)).command("INFO", "persistence");
   expect(Number(/rdb_changes_since_last_save:(\d+)/.exec(`${info}`)![1])).toBeLessThan(1000);
+});
+
+test("a sync record that is damaged or missing does not hide a loss", async () => {
+  const env = await stallable();
+  for (const damage of [(path: string) => writeFileSync(path, Buffer.alloc(512)), rmSync]) {
+    const server = await startBalsa({ args, env });
+    await writeUnsynced(server.port, [server]);
+    await server.kill9();
+    release([server]);
+    damage(join(server.data, "witness"));
+    const { httpPort } = await startBalsa({ data: server.data });
+    expect(JSON.stringify((await ask(httpPort, "/cluster")).json)).toContain(
+      "writes_possibly_lost",
+    );
+  }
+});
+
+test("a disk write that changes nothing is not answered from unsynced data", async () => {
+  const server = await startBalsa({ args, env: await stallable() });
+  const client = await RespClient.open(server.port);
+  await client.command("CLIENT", "DURABILITY", "disk");
+  await writeUnsynced(server.port, [server]);
+  const reply = client.command("SETNX", "n", "0");
+  expect(await Promise.race([reply, sleep(500).then(() => "waits")])).toBe("waits");
+  release([server]);
+  expect(await reply).toBe(0);
+});
+
+test("a survivor with lost writes causes no digest_mismatch", async () => {
+  const { cluster, leader, followers: [other, survivor] } = await start();
+  await writeUnsynced(leader.port, cluster.nodes);
+  await restart([leader, other]);
+  await counted(leader);
+  for (let i = 0; i < 30; i++) await leader.command("INCR", "later");
+  const seen = new Set<string>();
+  const look = async () => {
+    for (const node of [leader, other]) for (const code of await problemsAt(node)) seen.add(code);
+  };
+  await sleep(1200);
+  await look();
+  release([survivor]);
+  let isWhole = false;
+  const returned = whole(cluster).then(() => isWhole = true);
+  await until(() => look().then(() => isWhole), "the survivor's return");
+  await returned;
+  expect([...seen]).not.toContain("digest_mismatch");
 });

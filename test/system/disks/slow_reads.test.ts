@@ -9,6 +9,9 @@ import { edit } from "../damage/support.ts";
 import { cleanupAll, scratchDirectory, type Server, sleep, startBalsa, until } from "../harness.ts";
 import { type Decoded, RespClient, type RespError } from "../resp_client.ts";
 import { slowReads } from "./slow_reads.ts";
+import { Generator } from "../../compat/generator.ts";
+import { testSeed } from "../../seeds.ts";
+import { ON_EVERY_FORM } from "../../released/workload.ts";
 
 const IS_POSSIBLE = process.platform === "linux" && process.arch === "x64";
 const test = testWhere(IS_POSSIBLE, "Linux on x86-64");
@@ -270,5 +273,64 @@ test("a follower whose reads hang stays in the cluster, and then catches up", as
   expect(await reader.command("GET", "k1")).toBe(valueOf(1));
   rmSync(STALL);
   expect(await follower.command("STRLEN", "k199")).toBe(2501);
+  await cluster.kill();
+});
+
+test("a write that waits for the disk obeys CLIENT PAUSE and WATCH", async () => {
+  const server = await startBalsa({ data: (await seeded()).data, env });
+  const hot = await RespClient.open(server.port);
+  await findSlow(hot);
+  writeFileSync(STALL, "");
+  const write = await send(server, ["APPEND", "k410", "a"]);
+  await untilStalled(1);
+  await hot.command("CLIENT", "PAUSE", "60000", "WRITE");
+  rmSync(STALL);
+  await sleep(200);
+  expect([await hot.command("STRLEN", "k410"), write.isAnswered]).toEqual([2500, false]);
+  await hot.command("CLIENT", "UNPAUSE");
+  expect(await write.replies).toEqual([2501]);
+
+  await write.client.command("WATCH", "absent");
+  writeFileSync(STALL, "");
+  const exec = write.client.pipeline([["MULTI"], ["APPEND", "k500", "a"], ["GET", "k1"], ["EXEC"]]);
+  await untilStalled(1);
+  const changed = hot.pipeline([["SET", "absent", "1"], ["DEL", "absent"], ["SET", "k1", "later"]]);
+  await sleep(200);
+  rmSync(STALL);
+  await changed;
+  // The transaction comes before these changes.
+  expect((await exec)[3]).toEqual([2501, valueOf(1)]);
+});
+
+test("no random command stops a node whose reads are slow", async () => {
+  const seed = testSeed(5);
+  const cluster = await TestCluster.start({ env });
+  const [leader, cold] = await cluster.leaderFirst();
+  await (await cold.client()).pipeline(STRINGS);
+  const generator = new Generator(seed, ON_EVERY_FORM, Date.now());
+  const names = ["full", "as", "counts", "exec", "evict", "piece", "release", "settings"].map((
+    name,
+  ) => `\0${name}`);
+  const odd = () =>
+    generator.pick([...names, "IDEMPOTENT", "Infinity", "1e99", "-1", "write", "GET"]);
+  const next = (at: number) => {
+    const argv = generator.chance(25)
+      ? [generator.pick(names), ...times(at % 5, odd)]
+      : [...generator.next()];
+    const sent = generator.chance(50) ? ["IDEMPOTENT", `${at}`, "1", ...argv] : argv;
+    return generator.chance(20) ? [["MULTI"], sent, ["EXEC"]] : [sent];
+  };
+  for (const node of [leader, cold, leader, cold]) {
+    // This empties the cache.
+    expect(await cold.command("DEBUG", "RELOAD")).toBe("OK");
+    await findSlow(await cold.client());
+    await (await node.client()).pipeline([["SELECT", "1"], ...times(400, next).flat(), [
+      "SELECT",
+      "0",
+    ]]);
+    await cluster.converged();
+    expect([seed, cluster.nodes.every(({ isRunning }) => isRunning)]).toEqual([seed, true]);
+  }
+  expect((await cold.info("stats"))!.total_command_defects).toBe("0");
   await cluster.kill();
 });

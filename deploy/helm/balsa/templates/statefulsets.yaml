@@ -36,7 +36,7 @@ spec:
     spec: {{- include "balsa.pod" . | nindent 6 }}
       serviceAccountName: {{ $name }}
       priorityClassName: {{ .Values.priorityClassName | quote }}
-      terminationGracePeriodSeconds: 30
+      terminationGracePeriodSeconds: {{ add 30 .Values.drainSeconds }}
       affinity: {{ toJson .Values.affinity }}
       topologySpreadConstraints:
         {{- range .Values.spread.topologyKeys }}
@@ -53,6 +53,7 @@ spec:
           args:
             - serve
             - {{ ternary "--always-master" "--replica" $isVoter }}
+            - --drain={{ .Values.drainSeconds | default 0 }}
             {{- if .Values.sentinel.enabled }}
             - --sentinel-port=26379
             {{- end }}

@@ -19,6 +19,7 @@ import type { SlotRun } from "../../../storage/metadata/shard_state.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
 import { BatchPops, type RelayedPops } from "./relayed_pops.ts";
+import type { ClientConnection } from "../../../server/clients/session.ts";
 
 export type Argv = readonly Bytes[];
 
@@ -88,12 +89,14 @@ export async function runBatch(core: NodeCore, batch: Batch): Promise<Answer> {
 }
 
 /** The words of the call for a batch. */
-export function encodeBatch({ commands, options: { tenant, ...options }, ...rest }: Batch): Argv {
+export function encodeBatch(
+  { commands, options: { tenant, connection, ...options }, ...rest }: Batch,
+): Argv {
   const login = tenant.name !== ""
     ? { tenant: tenant.id, name: tenant.name, credential: tenant.credential }
     : undefined;
   const lengths = commands.map(({ length }) => length);
-  const settlesPops = options.popReceiver !== undefined;
+  const settlesPops = connection !== undefined;
   const head: BatchHead = { options: { ...options, login }, ...rest, lengths, settlesPops };
   return [BATCH_CALL, toJson(head)].concat(commands.flat());
 }
@@ -105,8 +108,17 @@ function decodeBatch(core: NodeCore, words: Argv, pops: BatchPops): Batch {
   let at = 2;
   const commands = lengths.map((length) => words.slice(at, at += length));
   const tenant = login === undefined ? DEFAULT_CLIENT_TENANT : core.tenants!.withLogin(login);
-  const popReceiver = settlesPops ? () => pops : undefined;
-  return { ...rest, commands, options: { ...options, tenant, popReceiver } };
+  const { absence } = core.group!;
+  const createdAtMs = core.group!.monotonicMs();
+  const connection: ClientConnection = {
+    createdAtMs,
+    // The client is at another node, so only the length of an absence says that it may have left.
+    get hasEnded() {
+      return absence.wasLong && absence.precedesReturn(createdAtMs);
+    },
+    popReceiver: () => settlesPops ? pops : undefined,
+  };
+  return { ...rest, commands, options: { ...options, tenant, connection } };
 }
 
 /** Answers the call of another shard. */

@@ -27,6 +27,8 @@ import {
 import { DEFAULT_CLIENT_TENANT } from "../../../server/clients/client_tenant.ts";
 import { senderRefusal } from "../users.ts";
 import { SETTLE_CALL } from "./relayed_pops.ts";
+import type { DataCommand } from "../../../commands/command.ts";
+import { POP_UNDONE, WITHDRAWN } from "../../../server/errors.ts";
 
 const PAUSE_MS_MAX = 20;
 /** A shard's own timeout comes first, as its error says more. */
@@ -95,18 +97,35 @@ export class ShardedRequest {
       ? await runBatch(this.#core, batch)
       : await this.#call(shard, batch);
     this.runs = withClaims(this.runs, answer.runs);
-    const { ticket } = answer;
-    if (ticket !== undefined) {
-      this.#options.popReceiver!().add((isDelivered) =>
-        void this.#core.shards?.calls.call(shard, [SETTLE_CALL, ticket, isDelivered ? "1" : "0"])
-      );
+    return answer.ticket === undefined ? answer : this.#followPops(shard, commands, answer);
+  }
+
+  /** Reports to a shard whether the elements that it holds for an answer are delivered. */
+  #followPops(shard: ShardId, commands: readonly Argv[], answer: Answer): Answer {
+    const { calls } = this.#core.shards!;
+    const settle = (isDelivered: boolean): void => {
+      const words = [SETTLE_CALL, answer.ticket!, isDelivered ? "1" : "0"];
+      // The node that has answered may no longer be the first to be asked.
+      for (const address of calls.addressesOf(shard)) void calls.notify(shard, address, words);
+    };
+    const connection = this.#options.connection!;
+    if (!connection.hasEnded) {
+      connection.popReceiver()!.add(settle);
+      return answer;
     }
-    return answer;
+    settle(false);
+    const isPop = (argv: Argv) => (resolve(argv) as DataCommand).putBack !== undefined;
+    return {
+      ...answer,
+      replies: answer.replies.map((reply, at) => isPop(commands[at]) ? POP_UNDONE : reply),
+    };
   }
 
   async #call(shard: ShardId, batch: Batch): Promise<Answer> {
     const timeoutMs = this.#timeoutMs + TRANSIT_MS;
-    const reply = this.#failed.get(shard) ??
+    const { connection } = this.#options;
+    const hasLeft = connection !== undefined && await this.#core.group!.absence.hasLeft(connection);
+    const reply = (hasLeft ? WITHDRAWN : this.#failed.get(shard)) ??
       await this.#core.shards!.calls.call(shard, encodeBatch(batch), { timeoutMs });
     if (!(reply instanceof ErrorReply)) return decodeAnswer(reply);
     const code = reply.text.includes("too long for another shard") ? "ERR " : "CLUSTERDOWN ";

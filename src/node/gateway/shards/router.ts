@@ -17,6 +17,7 @@ import { ShardedRequest, unwrap } from "./request.ts";
 import { scan, withOwnCursor } from "./scan.ts";
 import { RelayedPops, SETTLE_CALL } from "./relayed_pops.ts";
 import { resolve } from "../../../commands/table.ts";
+import { STOPPING } from "../../../server/errors.ts";
 
 const NOT_IN_TRANSACTION = new ErrorReply(
   "CROSSSLOT A command for all shards cannot be part of a transaction: send it by itself",
@@ -27,6 +28,8 @@ type Plan = KeyedCommand | "here" | (() => Promise<Reply>);
 
 /** Sends the commands of HTTP requests to their shards. See README.md. */
 export class ShardRouter {
+  /** While it is set, other shards send their batches to another node. */
+  isStopping = false;
   readonly #core: NodeCore;
   readonly #config: Pick<ConfigStore, "check">;
   readonly #timeoutMs: number;
@@ -44,7 +47,10 @@ export class ShardRouter {
   serve(): void {
     const { calls } = this.#core.shards!;
     const relayed = new RelayedPops();
-    calls.on(BATCH_CALL, (words) => answerBatch(this.#core, words, relayed));
+    calls.on(
+      BATCH_CALL,
+      (words) => this.isStopping ? STOPPING : answerBatch(this.#core, words, relayed),
+    );
     calls.on(SETTLE_CALL, (words) => relayed.answer(words));
   }
 

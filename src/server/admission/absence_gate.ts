@@ -1,0 +1,65 @@
+import type { ClientRequest } from "../clients/request.ts";
+import { WITHDRAWN } from "../errors.ts";
+import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
+import { mayWrite } from "./replica_limit.ts";
+import type { Session } from "../clients/session.ts";
+import type { Gate, Refusal } from "./gates.ts";
+import type { WaitQueue } from "../clients/wait_queue.ts";
+import type { Absence } from "../clients/absence.ts";
+
+/** The input that all undecided clients together may buffer, so that their ends are seen. */
+const READ_AHEAD_BYTES_MAX = 16 * 1024 * 1024;
+
+/** Local commands that change more than their connection, and do not count as writes. */
+const ADMINISTRATIVE: ReadonlySet<string> = new Set([
+  "config|set acl|setuser acl|deluser acl|load client|kill client|pause migrate replicaof slaveof",
+  "tenant|add tenant|set tenant|rotate tenant|revoke tenant|remove tenant|replace",
+  "failover sentinel|failover raft.transfer_leader",
+].flatMap((names) => names.split(" ")));
+
+export interface AbsenceGateOptions {
+  readonly absence: Pick<Absence, "isRecent" | "presenceOf">;
+  readonly scripting: ScriptSurroundings;
+  readonly waiting: WaitQueue;
+  /** Whether a client could have gone to another node. */
+  readonly hasOtherNodes: () => boolean;
+}
+
+/** After an absence, runs a write from an earlier connection only if its client still waits. */
+export class AbsenceGate implements Gate {
+  readonly #options: AbsenceGateOptions;
+
+  constructor(options: AbsenceGateOptions) {
+    this.#options = options;
+  }
+
+  get isActive(): boolean {
+    return this.#options.absence.isRecent;
+  }
+
+  refusal(request: ClientRequest): Refusal {
+    const { absence, waiting } = this.#options;
+    const { session } = request;
+    const presence = session.connection ? absence.presenceOf(session.connection) : "waits";
+    if (presence === "waits" || !this.#mayHarm(request)) return undefined;
+    if (presence === "left") return WITHDRAWN;
+    waiting.add(this, session);
+    return "undecided";
+  }
+
+  /** Whether a session that waits should go on reading from its socket. */
+  readsAhead(session: Session): boolean {
+    const { waiting } = this.#options;
+    return waiting.has(this, session) &&
+      waiting.sessions(this).reduce((sum, each) => sum + each.queryBufferBytes, 0) <
+        READ_AHEAD_BYTES_MAX;
+  }
+
+  /** On a single node no later write exists, but a pop would lose its element. */
+  #mayHarm(request: ClientRequest): boolean {
+    const { scripting, hasOtherNodes } = this.#options;
+    const { command } = request;
+    if (!hasOtherNodes()) return command.path === "write" && command.putBack !== undefined;
+    return mayWrite(scripting, request) || ADMINISTRATIVE.has(command.name);
+  }
+}

@@ -1,0 +1,193 @@
+import type { ClientConnection, Pending } from "./session.ts";
+import { AWAY_MS, ISOLATED_MS, ISOLATED_TIMEOUTS } from "../../constants.ts";
+import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import type { Deadlines } from "../../base/deadlines.ts";
+import type { Logger } from "../../base/log.ts";
+
+/** Steps are counted instead of time, since sockets are read between two of them. */
+const STEP_MS = 25;
+/** The end of a connection follows its last data within this many steps. */
+const END_STEPS = 4;
+/** The accept queue is empty after this many. */
+const ACCEPT_STEPS = 10;
+/** TCP retransmits at intervals that double, up to this. */
+const RETRANSMIT_MS_MAX = 120_000;
+
+/** What is known of the client of a connection. */
+export type Presence = "waits" | "left" | "undecided";
+
+export interface AbsenceOptions {
+  readonly clock: Clock;
+  readonly deadlines: Pick<Deadlines, "wakeMs">;
+  readonly logger: Logger;
+  /** Called when `isAway`, `isRecent` or a result of `presenceOf` may have changed. */
+  readonly onChange: () => void;
+  /** Called when the node is back, before it sends commands again. */
+  readonly onReturn: () => void;
+}
+
+/**
+ * Notices that this node was away: frozen, cut off, or behind its leader. Its clients may then have
+ * repeated their commands elsewhere, and gone on (docs/protocol.md, A1 to A4).
+ */
+export class Absence {
+  /** Whether the last absence was so long that the end of a connection may come much later. */
+  wasLong = false;
+  readonly #options: AbsenceOptions;
+  /** A `returning` node has a leader again, and reads its sockets to their ends. */
+  #state: "present" | "away" | "returning" = "present";
+  /** When the process last ran, and when the node last took part in its group. */
+  #ranMs = Infinity;
+  #presentMs: number | undefined;
+  /** When it was last in a long command. */
+  #workedMs = -Infinity;
+  /** When the last absence began and ended, and from which length on one is long. */
+  #leftMs = -Infinity;
+  #returnedMs = -Infinity;
+  #longMs = ISOLATED_MS;
+  /** The connections that were accepted up to then may have input of clients that have left … */
+  #acceptedMs = -Infinity;
+  /** … which arrives until then. */
+  #recentUntilMs = -Infinity;
+  /** Those of them that have sent something since, and the step at which each is decided. */
+  #decisions = new WeakMap<ClientConnection, Presence>();
+  #undecided: { readonly connection: ClientConnection; readonly step: number }[] = [];
+  #step = 0;
+  #returnStep = 0;
+  #acceptStep = 0;
+  #timer: Timer | undefined;
+
+  constructor(options: AbsenceOptions) {
+    this.#options = options;
+  }
+
+  /** Whether the node must send no commands. */
+  get isAway(): boolean {
+    return this.#state !== "present";
+  }
+
+  /** Whether input from the time of an absence may still arrive. */
+  get isRecent(): boolean {
+    return this.#timer !== undefined || this.#ranMs < this.#recentUntilMs;
+  }
+
+  /** The process runs. Call it before a request is admitted, and at each tick. */
+  running(nowMs: number): void {
+    const ranMs = this.#ranMs;
+    this.#ranMs = nowMs;
+    // An idle node sleeps.
+    if (nowMs - Math.max(ranMs, this.#options.deadlines.wakeMs) < AWAY_MS) return;
+    this.#acceptStep = this.#step + ACCEPT_STEPS;
+    this.#acceptedMs = Infinity;
+    this.#beginReturn(ranMs, nowMs);
+  }
+
+  /** Call it regularly during a long command. All nodes run that, so it is no absence. */
+  working(nowMs: number): void {
+    this.running(nowMs);
+    this.#workedMs = nowMs;
+    if (this.#state !== "away") this.#presentMs = nowMs;
+  }
+
+  /** `contactMs`: when the node last led, or heard from a leader that it can send commands to. */
+  check(nowMs: number, contactMs: number, baseTimeoutMs: number): void {
+    const limitMs = Math.max(AWAY_MS, baseTimeoutMs);
+    const lastMs = this.#presentMs ?? nowMs;
+    this.#longMs = Math.max(ISOLATED_MS, ISOLATED_TIMEOUTS * baseTimeoutMs);
+    if (nowMs - contactMs >= limitMs) {
+      this.#presentMs = lastMs;
+      if (nowMs - lastMs >= limitMs) this.#state = "away";
+      return;
+    }
+    this.#presentMs = Math.max(lastMs, contactMs);
+    if (this.#state === "away") this.#beginReturn(lastMs, nowMs);
+  }
+
+  /** Other nodes have gone on without this one. */
+  reported(nowMs: number): void {
+    if (this.#state !== "away") this.#beginReturn(nowMs - AWAY_MS, nowMs);
+  }
+
+  /** Whether a connection that was accepted at this time may be from before the return. */
+  precedesReturn(createdAtMs: number): boolean {
+    return createdAtMs <= this.#acceptedMs && this.isRecent;
+  }
+
+  /** Judges a connection that has sent a request. `onChange` follows when that is decided. */
+  presenceOf(connection: ClientConnection): Presence {
+    if (!this.precedesReturn(connection.createdAtMs)) return "waits";
+    const known = this.#decisions.get(connection);
+    if (known === "waits") return known;
+    if (connection.hasEnded) return "left";
+    if (known === undefined) {
+      this.#decisions.set(connection, "undecided");
+      this.#undecided.push({ connection, step: this.#step + END_STEPS });
+      this.#plan();
+    }
+    return "undecided";
+  }
+
+  /** As `presenceOf`, for a request that passes no admission. It waits for the decision. */
+  async hasLeft(connection: ClientConnection): Promise<boolean> {
+    const { clock } = this.#options;
+    this.running(clock.monotonicMs());
+    while (this.presenceOf(connection) === "undecided") await sleep(clock, STEP_MS);
+    return this.presenceOf(connection) === "left";
+  }
+
+  /** Whether a command is so late that its client may have gone on without it. */
+  withdraws({ session: { connection }, startMs, isAbandoned }: Pending): boolean {
+    // It may also have waited for a disk, or for a leader that has dropped its batch.
+    const isLate = startMs < this.#returnedMs ||
+      this.#ranMs - Math.max(startMs, this.#workedMs) >= AWAY_MS;
+    if (!isLate || connection === undefined || isAbandoned) return false;
+    return connection.hasEnded || (this.wasLong && this.#returnedMs - startMs >= this.#longMs);
+  }
+
+  #beginReturn(leftMs: number, nowMs: number): void {
+    // One absence is often noticed in several ways.
+    this.#leftMs = leftMs <= this.#returnedMs && this.isAway
+      ? Math.min(leftMs, this.#leftMs)
+      : leftMs;
+    const awayMs = nowMs - this.#leftMs;
+    this.wasLong = awayMs >= this.#longMs;
+    this.#state = "returning";
+    this.#returnedMs = nowMs;
+    this.#returnStep = this.#step + END_STEPS;
+    this.#acceptedMs = Math.max(this.#acceptedMs, nowMs);
+    this.#recentUntilMs = Math.max(
+      this.#recentUntilMs,
+      nowMs + Math.min(2 * awayMs, RETRANSMIT_MS_MAX),
+    );
+    this.#decisions = new WeakMap();
+    this.#undecided = [];
+    this.#plan();
+    this.#options.onChange();
+  }
+
+  #plan(): void {
+    this.#timer ??= this.#options.clock.after(STEP_MS, () => this.#takeStep());
+  }
+
+  #takeStep(): void {
+    const { clock, logger, onChange, onReturn } = this.#options;
+    const nowMs = clock.monotonicMs();
+    this.running(nowMs);
+    this.#timer = undefined;
+    const step = ++this.#step;
+    if (step === this.#acceptStep) this.#acceptedMs = nowMs;
+    const count = this.#undecided.findLastIndex((each) => each.step <= step) + 1;
+    for (const { connection } of this.#undecided.splice(0, count)) {
+      this.#decisions.set(connection, connection.hasEnded ? "left" : "waits");
+    }
+    if (step === this.#returnStep && this.#state === "returning") {
+      this.#state = "present";
+      logger.debug("this node is back", { awayMs: Math.round(this.#returnedMs - this.#leftMs) });
+      onReturn();
+    }
+    const lastStep = Math.max(this.#returnStep, this.#acceptStep);
+    // A request learns its decision before the absence ceases to be recent.
+    if (step < lastStep || this.#undecided.length + count > 0) this.#plan();
+    onChange();
+  }
+}

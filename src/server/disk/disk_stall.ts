@@ -1,0 +1,68 @@
+import type { GroupOptions } from "../options.ts";
+import { isVoter } from "../../raft/quorum.ts";
+import type { NodeId } from "../../raft/types.ts";
+import type { RaftGroup } from "../group.ts";
+
+/** A disk stalls after this long without progress, or an election timeout if that is longer. */
+const STALL_MS = 3000;
+const CHECK_MS = 250;
+
+type Group = Pick<
+  RaftGroup,
+  "raft" | "driver" | "coldEntries" | "durableIndex" | "transferLeader"
+>;
+
+/**
+ * Notices that this node waits for its disk while other voters go on, and gives up leadership then.
+ * Election timeouts follow the delays of the other nodes, so equally slow disks do not count.
+ */
+export class DiskStall {
+  isStalled = false;
+  readonly #group: Group;
+  readonly #options: Pick<GroupOptions, "logger" | "deadlines">;
+  /** The last entry that another voter is known to have stored and applied. */
+  #othersIndex = 0;
+  /** Changes whenever the awaited write or read ends. */
+  #progress = 0;
+  /** Checks are counted instead of time: a pause of the process is no delay of the disk. */
+  #checks = 0;
+  #checkMs = -Infinity;
+
+  constructor(group: Group, options: Pick<GroupOptions, "logger" | "deadlines">) {
+    this.#group = group;
+    this.#options = options;
+  }
+
+  /** Another node has stored and applied the entries up to this one. */
+  reported(node: NodeId, index: number): void {
+    if (!isVoter(this.#group.raft.configuration, node)) return;
+    this.#othersIndex = Math.max(this.#othersIndex, index);
+  }
+
+  /** Returns when to check again. */
+  check(nowMs: number): number {
+    if (nowMs < this.#checkMs) return this.#checks > 0 ? this.#checkMs : Infinity;
+    this.#checkMs = nowMs + CHECK_MS;
+    const { raft, driver, coldEntries, durableIndex } = this.#group;
+    const { persistedIndex, durableCommit, baseTimeoutMs, role } = raft.status();
+    const awaitsRead = coldEntries.isPaused && this.#othersIndex > durableIndex;
+    const awaitsWrite = driver.isWriting &&
+      Math.max(durableCommit, this.#othersIndex) > persistedIndex;
+    const progress = awaitsRead ? durableIndex + coldEntries.loads : persistedIndex;
+    if (progress !== this.#progress) this.#checks = 0;
+    this.#progress = progress;
+    this.#checks = awaitsRead || awaitsWrite ? this.#checks + 1 : 0;
+    this.#set(this.#checks * CHECK_MS > Math.max(STALL_MS, baseTimeoutMs));
+    if (this.isStalled && role === "leader") this.#group.transferLeader(0);
+    return this.#checks > 0 ? this.#checkMs : Infinity;
+  }
+
+  #set(isStalled: boolean): void {
+    if (isStalled === this.isStalled) return;
+    const { logger, deadlines } = this.#options;
+    this.isStalled = isStalled;
+    if (isStalled) logger.error("the disk does not respond: clients are sent to other nodes");
+    else logger.info("the disk responds again");
+    deadlines.review();
+  }
+}

@@ -1,0 +1,98 @@
+import { SINCE } from "../../state_versions.ts";
+import type { PeerMessages, PeerRun } from "../peer_link.ts";
+import type { NodeId, RaftStatus } from "../../raft/types.ts";
+import { AWAY_MS, RAFT_DEFAULTS } from "../../constants.ts";
+import type { Bytes } from "../../base/bytes.ts";
+
+/** `FENCE, number`, from a leader: it refuses the receiver's batches until that confirms. */
+const FENCE = "fence";
+/** `CONFIRM, number`: all later batches on this connection were made after the return. */
+const CONFIRM = "fence-confirm";
+/** A longer time between two checks was a pause of the leader itself. */
+const CHECK_MS_MAX = 2 * RAFT_DEFAULTS.heartbeatMs;
+
+/** What a leader knows of a node that can be fenced. */
+interface Follower {
+  /** When it was last heard from, and for how long the leader has run since. */
+  heardMs: number;
+  silentMs: number;
+  /** The number of its unconfirmed fence; 0: none. */
+  fence: number;
+  /** The last fence that has refused a batch, and how many in a row have. */
+  refusedBy: number;
+  refusals: number;
+}
+
+/**
+ * Makes a leader refuse the batches of a node that was away, until that node has withdrawn the
+ * commands of clients that have left (docs/protocol.md, A2). A connection keeps its messages in
+ * order, so batches need no mark.
+ */
+export class Fences {
+  readonly #peers: Pick<PeerMessages, "send">;
+  readonly #followers = new Map<NodeId, Follower>();
+  /** The fences against this node that it has not confirmed, by their senders. */
+  readonly #received = new Map<NodeId, Bytes>();
+  #count = 0;
+  #checkedMs = 0;
+
+  /** `onFenced` is called when a leader has fenced this node. */
+  constructor(peers: Pick<PeerMessages, "on" | "send">, onFenced: () => void) {
+    this.#peers = peers;
+    peers.on(FENCE, (from, [, number = ""]) => {
+      this.#received.set(from, number);
+      onFenced();
+    });
+    peers.on(CONFIRM, (from, [, number]) => {
+      const follower = this.#followers.get(from);
+      if (follower?.fence === Number(number)) follower.fence = 0;
+    });
+  }
+
+  connected({ nodeId, knows }: PeerRun): void {
+    const known = this.#followers.get(nodeId);
+    if (knows < SINCE.fencedBatches) this.#followers.delete(nodeId);
+    else if (known === undefined) {
+      this.#followers.set(nodeId, { heardMs: 0, silentMs: 0, fence: 0, refusedBy: 0, refusals: 0 });
+    } else if (known.fence !== 0) this.#peers.send(nodeId, [FENCE, String(known.fence)]);
+  }
+
+  /** Fences the nodes that are silent. Only a leader has `peers`. */
+  check(
+    nowMs: number,
+    { peers, baseTimeoutMs }: Pick<RaftStatus, "peers" | "baseTimeoutMs">,
+  ): void {
+    const ranMs = Math.min(nowMs - this.#checkedMs, CHECK_MS_MAX);
+    this.#checkedMs = nowMs;
+    for (const { id, heardMs } of peers) {
+      const follower = this.#followers.get(id);
+      if (follower === undefined) continue;
+      const beforeMs = follower.silentMs;
+      follower.silentMs = heardMs === follower.heardMs ? beforeMs + ranMs : 0;
+      follower.heardMs = heardMs;
+      // On a slow link, the batch itself may cause the silence, each time that it is sent.
+      const limitMs = Math.max(AWAY_MS, baseTimeoutMs) * 2 ** follower.refusals;
+      if (beforeMs >= limitMs || follower.silentMs < limitMs) continue;
+      follower.fence = ++this.#count;
+      this.#peers.send(id, [FENCE, String(follower.fence)]);
+    }
+  }
+
+  /** Whether a batch that has just come from this node may go into the log. */
+  admits(node: NodeId): boolean {
+    const follower = this.#followers.get(node);
+    if (follower === undefined) return true;
+    if (follower.fence === 0) follower.refusals = 0;
+    else if (follower.refusedBy !== follower.fence) follower.refusals++;
+    follower.refusedBy = follower.fence;
+    return follower.fence === 0;
+  }
+
+  /** This node has withdrawn its commands. Returns whether a leader may have refused batches. */
+  confirm(): boolean {
+    const wasFenced = this.#received.size > 0;
+    for (const [leader, number] of this.#received) this.#peers.send(leader, [CONFIRM, number]);
+    this.#received.clear();
+    return wasFenced;
+  }
+}

@@ -1,0 +1,80 @@
+import type { AcceptanceOptions } from "./acceptance.ts";
+import { ImpatientClient } from "./clients/impatient.ts";
+import type { SimNode } from "./nodes/node.ts";
+
+const LIMIT_MS = 60_000;
+/** Longer than the time after which a node counts as away, also on a slow clock. */
+const TIMEOUT_MS = 2000;
+/** A returning node sends again what it has within this time. */
+const RETURN_MS = 2500;
+
+/** The ways in which one node ceases to serve. */
+export const ABSENCES = ["frozen node", "cut-off node", "hung disk", "planned stop"] as const;
+export type AbsenceKind = typeof ABSENCES[number];
+
+/** Makes a node cease to serve. Returns the function that ends the fault. */
+export function beginAbsence(
+  { world }: AcceptanceOptions,
+  kind: AbsenceKind,
+  node: SimNode,
+): () => void {
+  const process = node.process!;
+  world.note(`${node.name}: ${kind}`);
+  if (kind === "planned stop") {
+    process.enter(() => void node.drain());
+    return () => {};
+  }
+  if (kind === "cut-off node") {
+    for (const { name } of world.nodes) {
+      world.network.cut(node.name, name);
+      world.network.cut(name, node.name);
+    }
+    return () => world.network.heal();
+  }
+  if (kind === "hung disk" && hasLogThread(node)) {
+    node.machine.rules.stallMs = Infinity;
+    return () => node.machine.rules.stallMs = 0;
+  }
+  // A loop that waits for its own fsync is frozen.
+  process.block(world.scheduler.nowMs + LIMIT_MS);
+  return () => process.unblock();
+}
+
+function hasLogThread({ rules, machine }: SimNode): boolean {
+  return rules.logWriter === "worker" && !machine.isReal;
+}
+
+/** Clients leave the first of the voters while it does not serve. Returns false after a violation. */
+export async function leaveNode(
+  options: AcceptanceOptions,
+  kind: AbsenceKind,
+  nodes: readonly SimNode[],
+): Promise<boolean> {
+  const { world, random, within, stuck } = options;
+  const [node] = nodes;
+  const timeoutMs = Math.max(TIMEOUT_MS, 2 * world.baseTimeoutMs);
+  const clients = [0, 1].map(() => new ImpatientClient({ world, random, nodes, timeoutMs }));
+  const goOn = async (): Promise<void> => {
+    const targets = clients.map(({ acknowledged }) => acknowledged + 3);
+    const isSo = () => clients.every(({ acknowledged }, at) => acknowledged >= targets[at]);
+    if (!await within(LIMIT_MS, isSo)) stuck("clients go on at another node", kind);
+  };
+  await goOn();
+  const end = beginAbsence(options, kind, node);
+  await within(timeoutMs, () => false);
+  await goOn();
+  if (kind === "hung disk" && hasLogThread(node)) {
+    const { diskStall } = node.group!;
+    const givesWay = () => diskStall.isStalled && !node.group?.leadership.isLeader;
+    if (await within(LIMIT_MS, givesWay)) world.count("stalled disks noticed");
+    else stuck("a node with a hung disk gives way", node.name);
+  }
+  end();
+  await within(RETURN_MS, () => false);
+  await goOn();
+  for (const client of clients) client.isStopped = true;
+  // Some seeds have a request timeout that is shorter than a transfer.
+  const refusal = clients.flatMap(({ errors }) => errors).find((text) => /^SHUTDOWN/.test(text));
+  if (refusal !== undefined) world.oracle.violate("a planned stop sends no error", refusal);
+  return world.oracle.violation === undefined;
+}
