@@ -141,8 +141,6 @@ describeWith("chromium")("edits in the console", () => {
         await run(`HSET b:hash:${i}`, bytes, bytes);
         const reads = { string: ["GET"], list: ["LINDEX", "0"], hash: ["HGET", bytes] };
         for (const [type, [command, ...more]] of Object.entries(reads)) {
-          // The types have the same text field, so each gets half of the values.
-          if (bytes !== ALL_BYTES && (type === "string") === (i % 2 === 0)) continue;
           const key = `b:${type}:${i}`;
           await show(page, key);
           if (type === "string") await press(page, "Text");

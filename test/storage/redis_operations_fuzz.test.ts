@@ -21,7 +21,7 @@ const seeds = FUZZ_SEED !== undefined
   ? [Number(FUZZ_SEED)]
   : FUZZ_SEEDS !== undefined
   ? Array.from({ length: Number(FUZZ_SEEDS) }, (_, i) => i + 1)
-  : [1, 2, 10, 77, 80];
+  : [1, 2, 10, 3, 4, 77, 5, 6, 80];
 
 for (const seed of seeds) {
   test(`the model and the storage agree on random calls, seed ${seed}`, () => {

@@ -214,7 +214,7 @@ test("version 1 has no limit", () => {
   expect(apply([node], ["SADD", "s", ...names], ["SUNIONSTORE", "d", "s"])).toEqual([50, 50]);
 });
 
-for (let seed = 1; seed <= Number(process.env.FUZZ_SEEDS ?? 2); seed++) {
+for (let seed = 1; seed <= Number(process.env.FUZZ_SEEDS ?? 4); seed++) {
   test(`random commands do the same work on every node (seed ${seed})`, () => {
     const random = new Prng(seed);
     const nodes = [...openTwo(LOWERED), open(3, { commandUnitsMax: LOWERED })];

@@ -11,9 +11,7 @@ import { balsa, problemsAt, repairsOf, whole } from "./support.ts";
 afterEach(cleanupAll);
 
 const SEED = Number(process.env.DAMAGE_SEED ?? 1);
-const ROUNDS = Number(process.env.DAMAGE_ROUNDS ?? 8);
-/** A test continues for up to this many rounds, until some damage has had an effect. */
-const ROUNDS_MAX = 2 * ROUNDS;
+const ROUNDS = Number(process.env.DAMAGE_ROUNDS ?? 16);
 const BLOCK_BYTES = 4096;
 const numbers = (count: number) => Array.from({ length: count }, (_, n) => n);
 const READS = [
@@ -77,7 +75,7 @@ test("a single node gives no wrong value, or stops and names the file", async ()
   await node.stop();
   cpSync(node.data, stopped, { recursive: true });
   let refusals = 0;
-  for (let round = 0; round < (refusals > 0 ? ROUNDS : ROUNDS_MAX); round++) {
+  for (let round = 0; round < ROUNDS; round++) {
     await node.wipe();
     cpSync(round % 2 === 0 ? killed : stopped, node.data, { recursive: true });
     const what = damage(node.data, random);
@@ -107,9 +105,7 @@ test("a cluster gives no wrong value, loses no write, and repairs itself", async
   const cluster = await TestCluster.start();
   await fill(cluster.nodes[0]);
   const expected = await read(cluster.nodes[0]);
-  const hasRepaired = () => cluster.nodes.some((node) => repairsOf(node) > 0);
-  let round = 0;
-  for (; round < (hasRepaired() ? ROUNDS : ROUNDS_MAX); round++) {
+  for (let round = 0; round < ROUNDS; round++) {
     const node = cluster.nodes[random.below(3)];
     expected[READS.length - 1] = `${await node.command("INCR", "counter")}`;
     await (round % 2 === 0 ? node.kill9() : node.stop());
@@ -125,8 +121,8 @@ test("a cluster gives no wrong value, loses no write, and repairs itself", async
     }, what);
     expect(await read(node), what).toEqual(expected);
   }
-  expect(expected.at(-1)).toBe(`${20 + round}`);
-  expect(hasRepaired()).toBe(true);
+  expect(expected.at(-1)).toBe(`${20 + ROUNDS}`);
+  expect(cluster.nodes.some((node) => repairsOf(node) > 0)).toBe(true);
 }, 600_000);
 
 /** Zeroes or removes a file of the log or of state.db, or puts an older copy in its place. */
@@ -147,7 +143,7 @@ test(
     const random = new Prng(SEED);
     const cluster = await TestCluster.start();
     let count = 0;
-    for (let round = 0; round < ROUNDS / 2; round++) {
+    for (let round = 0; round < ROUNDS / 4; round++) {
       const first = random.below(3);
       const [intact, damaged, lagging] = [0, 1, 2].map((at) => cluster.nodes[(first + at) % 3]);
       await whole(cluster);

@@ -28,9 +28,9 @@ function nearest(index: string, field: string, count: number, to: readonly numbe
   return ["FT.SEARCH", index, `*=>[KNN ${count} @${field} $q]`, ...options];
 }
 
-test.each([["clustered", 0.7, ["COSINE"]], ["unclustered", 100, ["L2", "IP", "COSINE"]]])(
+test.each([["clustered", 0.7], ["unclustered", 100]])(
   "approximate search finds the nearest of %s vectors",
-  async (_, spread, metrics) => {
+  async (_, spread) => {
     const server = await startBalsa({ http: false });
     const client = await RespClient.open(server.port);
     const prng = new Prng(3);
@@ -39,7 +39,7 @@ test.each([["clustered", 0.7, ["COSINE"]], ["unclustered", 100, ["L2", "IP", "CO
     await client.pipeline(
       Array.from({ length: 6000 }, (_, n) => ["HSET", `${n}`, "v", blob(next())]),
     );
-    for (const metric of metrics) {
+    for (const metric of ["L2", "IP", "COSINE"]) {
       await client.command("FT.CREATE", metric, ...schema("v", metric));
       let found = 0;
       for (let round = 0; round < 20; round++) {
