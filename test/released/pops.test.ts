@@ -1,15 +1,16 @@
 import { afterAll, expect } from "bun:test";
-import { join } from "node:path";
+import { SINCE } from "../../src/state_versions.ts";
 import { orThrow, TestCluster } from "../system/cluster/cluster.ts";
 import { AT_LEAST_ONCE, hold, untilField } from "../system/cluster/pops.ts";
-import { bunPath, cleanupAll, until } from "../system/harness.ts";
+import { cleanupAll, until } from "../system/harness.ts";
 import { RespClient, RespError } from "../system/resp_client.ts";
-import { checkOut, testWithRelease } from "./release.ts";
+import { programOf, testWithRelease } from "./release.ts";
+import { releaseWith } from "./table.ts";
 
 afterAll(cleanupAll);
 
 testWithRelease("pops are held once every node of 0.4.0 is upgraded", async () => {
-  const program = [bunPath(), join(checkOut("aa61f42"), "cli/main.ts")];
+  const program = programOf(releaseWith(SINCE.heldPops - 1));
   const cluster = await TestCluster.start({ program });
   const { nodes } = cluster;
   const modeOf = async (node: typeof nodes[0]) => (await node.info("everything"))?.pop_delivery;

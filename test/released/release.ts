@@ -3,21 +3,25 @@ import { execFileSync, spawnSync } from "node:child_process";
 import { realpathSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { testWhere } from "../machine.ts";
-import { ROOT, scratchDirectory } from "../system/harness.ts";
+import { bunPath, ROOT, scratchDirectory } from "../system/harness.ts";
+import { FIRST_RELEASE, type Release } from "./table.ts";
 
-/** The last release that stored elements in rows. */
-export const RELEASE = "2f0abcb";
+export const hasRelease =
+  spawnSync("git", ["cat-file", "-e", FIRST_RELEASE.commit], { cwd: ROOT }).status === 0;
 
-export const hasRelease = spawnSync("git", ["cat-file", "-e", RELEASE], { cwd: ROOT }).status === 0;
-
-/** `test` for tests that run the release. */
+/** `test` for tests that run a release. */
 export const testWithRelease = testWhere(
   hasRelease,
-  `the commit ${RELEASE}: git fetch --unshallow`,
+  `the commit ${FIRST_RELEASE.commit}: git fetch --unshallow`,
 );
 
+/** The command that runs a release. */
+export function programOf({ commit }: Release): string[] {
+  return [bunPath(), join(checkOut(commit), "cli/main.ts")];
+}
+
 /** Extracts a commit into a temporary directory, and returns that. */
-export function checkOut(commit = RELEASE): string {
+export function checkOut(commit = FIRST_RELEASE.commit): string {
   const root = scratchDirectory();
   const archive = join(root, "source.tar");
   execFileSync("git", ["archive", "-o", archive, commit], { cwd: ROOT });

@@ -1,6 +1,6 @@
 import { afterAll, expect } from "bun:test";
 import { execFileSync } from "node:child_process";
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { EXACT_MS, RECORDED_MS } from "../../src/server/cluster/log_clock.ts";
 import { testWith } from "../machine.ts";
@@ -14,14 +14,15 @@ import {
   startBalsa,
 } from "../system/harness.ts";
 import { RespClient } from "../system/resp_client.ts";
+import { archivesOf, RELEASES, RELEASES_BETWEEN } from "./table.ts";
 import { viewOf } from "./view.ts";
 
 const FOLDER = join(ROOT, "test/released");
-/** The archives that are named after a release's commit. */
-const ARCHIVES = readdirSync(FOLDER).filter((name) => /^[0-9a-f]{7}-.*\.tar\./.test(name)).sort();
+/** An early build of 0.1.0, without backups. It stored all expiries as points in log time. */
+const EARLY_ARCHIVES = ["fbb69c4-stopped.tar.gz", "fbb69c4-killed.tar.gz"];
+const ARCHIVES = [...EARLY_ARCHIVES, ...RELEASES.flatMap(archivesOf)];
+const ONLY_READ = RELEASES_BETWEEN.flatMap(archivesOf).filter((name) => !name.includes("killed"));
 
-/** The release that stored all expiries as points in log time, as durations are stored today. */
-const FIRST_RELEASE = "fbb69c4";
 /**
  * How far a restart may move such a point: the errors of the stored clock, of the offset in the
  * log and of the system's uptime. An expiry that is stored as a time of day never moves.
@@ -50,7 +51,13 @@ async function dataOf(archive: string): Promise<string> {
   return data;
 }
 
-testWith("xz").each(ARCHIVES)(
+testWith("xz").each(ONLY_READ)("%s has the same data", async (name) => {
+  const server = await startBalsa({ data: await dataOf(name), http: false });
+  expect(await viewOf(server.port)).toEqual(expectedView(name));
+  await server.kill9();
+});
+
+testWith("xz").each(ARCHIVES.filter((name) => !ONLY_READ.includes(name)))(
   "%s has the same data, also after a write and a crash",
   async (name) => {
     const data = await dataOf(name);
@@ -62,7 +69,7 @@ testWith("xz").each(ARCHIVES)(
     await first.kill9();
 
     const second = await startBalsa({ data, http: false });
-    expect(await viewOf(second.port, name.startsWith(FIRST_RELEASE) ? RESTART_SHIFT_MS : 0))
+    expect(await viewOf(second.port, EARLY_ARCHIVES.includes(name) ? RESTART_SHIFT_MS : 0))
       .toEqual({ ...expectedView(name), "db 0: added": 'string -1 ["1"]' });
     expect((await second.stop()).code).toBe(0);
   },

@@ -1,25 +1,28 @@
 import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
+import { SINCE } from "../../src/state_versions.ts";
 import { convertState } from "../../src/storage/conversion/convert.ts";
 import { SLOT_STRIDE } from "../../src/storage/row_ids.ts";
 import { scanState } from "../../src/storage/verify/scan.ts";
 import { type Argv, Generator, GROUPS } from "../compat/generator.ts";
 import { MAKERS } from "../compat/makers.ts";
 import { crashImage } from "../storage/crash_image.ts";
+import { READS, WRITES } from "../system/commands/type_samples.ts";
 import { cleanupAll, scratchDirectory } from "../system/harness.ts";
-import { checkOut, RELEASE, testWithRelease } from "./release.ts";
+import { checkOut, testWithRelease } from "./release.ts";
 import { type Code, codeIn, CURRENT, linesOf, openFile, START_MS, State } from "./state.ts";
+import { LAST_RELEASE, releaseWith } from "./table.ts";
 import { everyForm, ON_EVERY_FORM, readsOf } from "./workload.ts";
 
 afterAll(cleanupAll);
 
 /** For longer runs, and for commits between releases. */
-const { BALSA_TEST_COMMIT = RELEASE, BALSA_TEST_VERSIONS = "1,4", BALSA_TEST_SEED = "1" } =
-  process.env;
-const VERSIONS = BALSA_TEST_VERSIONS.split(",").map(Number);
+const { BALSA_TEST_COMMIT, BALSA_TEST_VERSIONS, BALSA_TEST_SEED = "1" } = process.env;
+const VERSIONS = BALSA_TEST_VERSIONS?.split(",").map(Number) ??
+  Array.from({ length: LAST_RELEASE.stateVersion }, (_, at) => at + 1);
 const COMMANDS = Number(process.env.BALSA_TEST_COMMANDS ?? 500);
 
-let released: Promise<Code> | undefined;
+const codeByCommit = new Map<string, Code>();
 
 /**
  * What maxmemory counts, and the next insertion numbers. Each node numbers its slots and the groups
@@ -81,6 +84,10 @@ class Comparison {
       if (!/^(select|hello|debug|wait)/i.test(argv[0])) this.apply(argv);
       if (count % 250 === 249) await this.convert();
     }
+    await this.close();
+  }
+
+  async close(): Promise<void> {
     for (const state of [this.#old, this.#current, this.#converted]) await state?.ops.close();
   }
 }
@@ -94,11 +101,13 @@ function digestOf(path: string): number {
 
 /** Each version gets other commands. */
 function seedOf(version: number): number {
-  return Number(BALSA_TEST_SEED) + VERSIONS.indexOf(version);
+  return Number(BALSA_TEST_SEED) + version - 1;
 }
 
 async function compare(version: number): Promise<Comparison> {
-  return new Comparison(await (released ??= codeIn(checkOut(BALSA_TEST_COMMIT))), version);
+  const commit = BALSA_TEST_COMMIT ?? releaseWith(version).commit;
+  if (!codeByCommit.has(commit)) codeByCommit.set(commit, await codeIn(checkOut(commit)));
+  return new Comparison(codeByCommit.get(commit)!, version);
 }
 
 testWithRelease.each(VERSIONS)(
@@ -108,6 +117,18 @@ testWithRelease.each(VERSIONS)(
     for (const argv of everyForm(1300)) comparison.apply(argv);
     await comparison.convert();
     await comparison.run(new Generator(seedOf(version), ON_EVERY_FORM, START_MS));
+  },
+);
+
+testWithRelease.each(VERSIONS.filter((version) => version >= SINCE.timeSeries))(
+  "version %d: a sample of each type gives the release's replies and key versions",
+  async (version) => {
+    const comparison = await compare(version);
+    for (const argv of [...WRITES, ...READS]) {
+      // These two need the threads of a node.
+      if (argv[1].includes("}small") && !/^(VSIM|VRANGE)$/.test(argv[0])) comparison.apply(argv);
+    }
+    await comparison.close();
   },
 );
 

@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { Prng } from "../../src/base/prng.ts";
@@ -18,9 +19,13 @@ export const START_MS = Date.UTC(2030, 0, 1);
 const DRIVER = await loadSqlite();
 
 export async function codeIn(root: string): Promise<Code> {
-  const storage = await import(join(root, "src/storage/keys/cached_operations.ts"));
   const { LocalRunner } = await import(join(root, "test/commands/local_runner.ts"));
-  return { SqlRedisOperations: storage.CachedRedisOperations, LocalRunner };
+  const path = join(root, "src/storage/keys/sql_operations.ts");
+  // The class had another name in 0.1.0.
+  const SqlRedisOperations = existsSync(path)
+    ? (await import(path)).SqlRedisOperations
+    : (await import(join(root, "src/storage/keys/cached_operations.ts"))).CachedRedisOperations;
+  return { SqlRedisOperations, LocalRunner };
 }
 
 export function openFile(path: string): SqlDatabase {

@@ -1,8 +1,9 @@
 import { afterAll, expect } from "bun:test";
 import { join } from "node:path";
 import { maxOf } from "../../src/base/arrays.ts";
-import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
+import { SINCE, STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 import { Generator } from "../compat/generator.ts";
+import { MAKERS } from "../compat/makers.ts";
 import {
   type ClusterNode,
   type ClusterOptions,
@@ -13,7 +14,6 @@ import { balsa } from "../system/damage/support.ts";
 import {
   anyPort,
   balsaCommand,
-  bunPath,
   cleanupAll,
   DEFAULT_RUNTIME,
   freePort,
@@ -25,7 +25,9 @@ import {
   until,
 } from "../system/harness.ts";
 import { type Decoded, RespClient, RespError } from "../system/resp_client.ts";
-import { checkOut, testWithRelease } from "./release.ts";
+import { TestShards } from "../system/shards/sharded.ts";
+import { programOf, testWithRelease } from "./release.ts";
+import { FIRST_RELEASE, LAST_RELEASE, type Release, RELEASES, RELEASES_BETWEEN } from "./table.ts";
 import { everyForm, ON_EVERY_FORM, readsOf } from "./workload.ts";
 
 afterAll(cleanupAll);
@@ -34,13 +36,16 @@ const TIMEOUT_MS = 300_000;
 const SLOW_PAUSE_MS = 100;
 const SMALL_LOG = { BALSA_TEST_LOG_BYTES: String(256 * 1024) };
 
-/** Starts three nodes of the release, with values of every form. */
-async function releasedCluster(options: ClusterOptions): Promise<TestCluster> {
-  const program = [bunPath(), join(checkOut(), "cli/main.ts")];
-  const cluster = await TestCluster.start({ ...options, program });
+/** Starts three nodes of a release, by default with values of every form. */
+async function releasedCluster(
+  release: Release,
+  options: ClusterOptions,
+  values = everyForm(1300),
+): Promise<TestCluster> {
+  const cluster = await TestCluster.start({ ...options, program: programOf(release) });
   const leader = await cluster.leader();
-  await until(async () => await versionOf(leader) === 4, "the version of the release");
-  (await (await leader.client()).pipeline(everyForm(1300))).forEach(orThrow);
+  await untilVersion(leader, release.stateVersion);
+  (await (await leader.client()).pipeline(values)).forEach(orThrow);
   return cluster;
 }
 
@@ -48,9 +53,11 @@ async function statusOf(node: ClusterNode): Promise<Decoded[]> {
   return orThrow(await node.command("RAFT.CLUSTER", "STATUS")) as Decoded[];
 }
 
-async function versionOf(node: ClusterNode): Promise<Decoded> {
-  const status = await statusOf(node);
-  return status[status.indexOf("version") + 1];
+function untilVersion(node: ClusterNode, version: number): Promise<void> {
+  return until(async () => {
+    const status = await statusOf(node);
+    return status[status.indexOf("version") + 1] === version;
+  }, `version ${version} of the state machine`);
 }
 
 async function backedUpIndex(node: ClusterNode): Promise<number> {
@@ -76,12 +83,13 @@ async function expectRestored(
   await restored.stop();
 }
 
-async function upgrade(node: ClusterNode): Promise<void> {
+async function upgrade(node: ClusterNode, from: Release): Promise<void> {
   if (node.isRunning) expect(await node.stop()).toBe(0);
   node.program = undefined;
   node.start();
   await node.ready();
-  expect(node.output).toMatch(/cannot go back[^]*state.db is converted/);
+  const isConverted = /cannot go back[^]*state.db is converted/.test(node.output);
+  expect(isConverted, node.output).toBe(from.stateVersion < SINCE.rowChecksums);
 }
 
 /** The data of the first database, with all times of day by one offset of the wall clock. */
@@ -221,16 +229,18 @@ class Load {
   }
 }
 
-testWithRelease("a cluster of the release is upgraded node by node under writes", async () => {
+const testAtFullSize = testWithRelease.each([FIRST_RELEASE, LAST_RELEASE]);
+
+testAtFullSize("$name is upgraded node by node under writes and backups", async (release) => {
   const backups = `file://${scratchDirectory()}`;
-  const cluster = await releasedCluster({ args: ["--backup-to", backups] });
+  const cluster = await releasedCluster(release, { args: ["--backup-to", backups] });
   const generator = new Generator(1, ON_EVERY_FORM, 0);
   let load = new Load(cluster.nodes, generator);
   let [committed, aborted] = [0, 0];
   for (const node of cluster.nodes) {
     await load.more();
     await load.avoid(node);
-    await upgrade(node);
+    await upgrade(node, release);
     await load.avoid(undefined);
     await load.more();
     await cluster.lead(node);
@@ -240,8 +250,7 @@ testWithRelease("a cluster of the release is upgraded node by node under writes"
     committed += load.counts.committed;
     aborted += load.counts.aborted;
     const isLast = node === cluster.nodes.at(-1);
-    const version = isLast ? STATE_VERSION_NEWEST : 4;
-    await until(async () => await versionOf(node) === version, `version ${version}`);
+    await untilVersion(node, isLast ? STATE_VERSION_NEWEST : release.stateVersion);
     await expectAgreement(cluster);
     expect(await node.command("GET", "committed")).toBe(`${committed}`);
     const index = (await node.info())!.raft_applied;
@@ -260,6 +269,26 @@ testWithRelease("a cluster of the release is upgraded node by node under writes"
   await cluster.stop();
 }, TIMEOUT_MS);
 
+testWithRelease.each([...RELEASES_BETWEEN])("$name is upgraded under writes", async (release) => {
+  const small = everyForm(5).filter((argv) => !argv.some((word) => /^long:|^[a-z]+:1$/.test(word)));
+  const cluster = await releasedCluster(release, {}, small);
+  const load = new Load(cluster.nodes, new Generator(1, MAKERS.set, 0));
+  for (const node of cluster.nodes) {
+    await load.avoid(node);
+    await upgrade(node, release);
+    await load.avoid(undefined);
+    await load.more();
+    await cluster.lead(node);
+    await load.more();
+  }
+  await load.stop();
+  expect(load.failures).toEqual([]);
+  await untilVersion(cluster.nodes[0], STATE_VERSION_NEWEST);
+  await expectAgreement(cluster);
+  expect(await cluster.nodes[0].command("GET", "committed")).toBe(`${load.counts.committed}`);
+  await cluster.kill();
+}, TIMEOUT_MS);
+
 /** Stops a node, and purges the entries that it lacks from the logs of the others. */
 async function leaveBehind(cluster: TestCluster, node: ClusterNode): Promise<void> {
   await node.stop();
@@ -274,11 +303,11 @@ async function leaveBehind(cluster: TestCluster, node: ClusterNode): Promise<voi
   await until(isPurged, "the log to be purged", undefined, SLOW_PAUSE_MS);
 }
 
-testWithRelease("snapshots go from the release to this one, and never back", async () => {
-  const cluster = await releasedCluster({ env: SMALL_LOG });
+testWithRelease("snapshots go from 0.1.0 to this release, and never back", async () => {
+  const cluster = await releasedCluster(FIRST_RELEASE, { env: SMALL_LOG });
   const [oldLeader, upgraded, behind] = await cluster.leaderFirst();
   await leaveBehind(cluster, upgraded);
-  await upgrade(upgraded);
+  await upgrade(upgraded, FIRST_RELEASE);
   await until(() => /converted[^]*converted[^]*snapshot installed/.test(upgraded.output), "it");
   await expectAgreement(cluster);
 
@@ -293,7 +322,7 @@ testWithRelease("snapshots go from the release to this one, and never back", asy
   expect(await behind.stop()).toBe(0);
   oldLeader.start();
   expect(behind.output).not.toMatch(/snapshot (received|installed)/);
-  await upgrade(behind);
+  await upgrade(behind, FIRST_RELEASE);
   await until(async () => !await isReported(), "the end of the problem");
   await expectAgreement(cluster);
 
@@ -304,9 +333,38 @@ testWithRelease("snapshots go from the release to this one, and never back", asy
   await cluster.stop();
 }, TIMEOUT_MS);
 
-testWithRelease("0.3.0 refuses its directory once this release has opened it", async () => {
+const WITH_SHARDS = RELEASES.filter(({ stateVersion }) => stateVersion >= SINCE.shards);
+
+testWithRelease.each(WITH_SHARDS)(
+  "killed shards of $name are upgraded in turn",
+  async (release) => {
+    const shards = await TestShards.separate(2, { program: programOf(release) });
+    const keys = Array.from({ length: 100 }, (_, at) => `k${at}`);
+    const expectKeys = async () => {
+      await shards.settled();
+      for (const key of keys) expect(await shards.command("GET", key)).toBe(key);
+    };
+    orThrow(await shards.node(0).command("MSET", ...keys.flatMap((key) => [key, key])));
+    await shards.join();
+    await shards.spread();
+    for (const node of shards.nodes) {
+      await node.kill9();
+      await upgrade(node, release);
+      await untilVersion(node, STATE_VERSION_NEWEST);
+      await expectKeys();
+    }
+    await shards.move(1, 0, 8192, 12_000);
+    await expectKeys();
+    await shards.kill();
+  },
+  TIMEOUT_MS,
+);
+
+const OLDER = RELEASES.filter(({ stateVersion }) => stateVersion < STATE_VERSION_NEWEST);
+
+testWithRelease.each(OLDER)("$name refuses a directory after its upgrade", async (from) => {
   const data = join(scratchDirectory(), "data");
-  const serve = [bunPath(), join(checkOut("dcc3877"), "cli/main.ts"), "serve", "--data", data];
+  const serve = [...programOf(from), "serve", "--data", data];
   serve.push("--port", await anyPort(), "--http-port", "0", "--peer-port", `${await freePort()}`);
   const release = launch(serve, data, {});
   await release.waitFor(/ready to accept connections/);
