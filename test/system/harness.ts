@@ -53,7 +53,11 @@ export interface Server {
 /** The default runtime of the system tests: BALSA_RUNTIME, or else Bun. */
 export const DEFAULT_RUNTIME = asRuntime(process.env.BALSA_RUNTIME ?? "bun");
 
-const START_TIMEOUT_MS = 120_000;
+/** Less than the two minutes of a test, whose own timeout does not say what it waited for. */
+const WAIT_TIMEOUT_MS = 100_000;
+/** A longer wait is printed, as its test may have less time left than the wait. */
+const LONG_WAIT_MS = 15_000;
+const RUN_TIMEOUT_MS = 120_000;
 const STOP_TIMEOUT_MS = 30_000;
 
 /** Emptied for child processes, or each server would look for settings with similar names. */
@@ -261,7 +265,7 @@ export function hasProgram(name: string): boolean {
 export async function runToEnd(
   words: readonly string[],
   input = "",
-  timeoutMs = START_TIMEOUT_MS,
+  timeoutMs = RUN_TIMEOUT_MS,
 ): Promise<Exit & { readonly output: string }> {
   const running = launch(words, "", {}, input);
   const timer = setTimeout(() => running.kill(), timeoutMs);
@@ -359,7 +363,7 @@ export function launch(
         clearTimeout(timer);
         reject(new Error(`${words.join(" ")}: ${why}\n${text}`));
       };
-      const timer = setTimeout(() => fail("not ready in time"), START_TIMEOUT_MS);
+      const timer = setTimeout(() => fail("not ready in time"), WAIT_TIMEOUT_MS);
       const check = (): void => {
         if (pattern.test(text)) {
           listeners.delete(check);
@@ -395,12 +399,17 @@ export function sleep(milliseconds: number): Promise<void> {
 export async function until(
   probe: () => boolean | Promise<boolean>,
   what: string,
-  timeoutMs = 120_000,
+  timeoutMs = WAIT_TIMEOUT_MS,
   intervalMs = 20,
 ): Promise<void> {
   const end = Date.now() + timeoutMs;
-  while (!(await probe())) {
-    if (Date.now() > end) throw new Error(`Waited ${timeoutMs} ms in vain for: ${what}`);
-    await sleep(intervalMs);
+  const notice = setTimeout(() => console.error(`Still waiting for: ${what}`), LONG_WAIT_MS);
+  try {
+    while (!(await probe())) {
+      if (Date.now() > end) throw new Error(`Timed out after ${timeoutMs} ms waiting for: ${what}`);
+      await sleep(intervalMs);
+    }
+  } finally {
+    clearTimeout(notice);
   }
 }

@@ -365,11 +365,12 @@ export class TestCluster {
     timeoutMs: number,
     intervalMs?: number,
   ): Promise<void> {
+    const text = typeof what === "string" ? () => what : what;
     try {
-      await until(probe, "", timeoutMs, intervalMs);
+      await until(probe, text(), timeoutMs, intervalMs);
     } catch {
-      const text = typeof what === "string" ? what : what();
-      throw new Error(`Waited ${timeoutMs} ms in vain for ${text}\n${this.output.slice(-8000)}`);
+      const log = this.output.slice(-8000);
+      throw new Error(`Timed out after ${timeoutMs} ms waiting for: ${text()}\n${log}`);
     }
   }
 }

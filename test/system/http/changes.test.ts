@@ -26,6 +26,8 @@ function changes(reader: SseReader): string[] {
 
 for (const { runtime, isMissing, title } of TURNS) {
   describe.skipIf(isMissing)(`GET /changes on ${title}`, () => {
+    // Only sockets and memory depend on the runtime.
+    const testOnce = runtime === TURNS[0].runtime ? test : () => {};
     let server: Server;
     const readers: SseReader[] = [];
     const run = (...argv: unknown[]) => command(server.httpPort, argv);
@@ -84,7 +86,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       expect(reader.head).toInclude("upstash-sync-token: ");
     });
 
-    test("a key that has expired is reported", async () => {
+    testOnce("a key that has expired is reported", async () => {
       const reader = read(`?since=${await here()}&prefix=dies`);
       await run("SET", "dies", "x", "PX", "20");
       await until(() => reader.events.length === 2, "its end");
@@ -103,7 +105,22 @@ for (const { runtime, isMissing, title } of TURNS) {
       expect(Buffer.from(events[1].keyBase64, "base64").toString("latin1")).toBe("user:\xff");
     });
 
-    test("who resumes by any id has neither gap nor double", async () => {
+    // This precedes the large writes, whose freed memory would hide that of the streams.
+    test("two hundred open streams cost little", async () => {
+      const bytesBefore = residentBytes(server.pid);
+      const streams = Array.from({ length: 200 }, () => read(`?prefix=nothing`));
+      await until(() => streams.every(({ status }) => status === 200), "the streams");
+      const secondsWhenOpen = cpuSeconds(server.pid);
+      await sleep(1000);
+      expect(cpuSeconds(server.pid) - secondsWhenOpen).toBeLessThan(0.5);
+      const resp = await RespClient.open(server.port);
+      for (let i = 0; i < 200; i++) await resp.command("SET", "watched", String(i));
+      resp.close();
+      expect(residentBytes(server.pid) - bytesBefore).toBeLessThan(50e6);
+      for (const stream of streams) stream.close();
+    });
+
+    testOnce("who resumes by any id has neither gap nor double", async () => {
       const since = await here();
       const whole = read(`?since=${since}`);
       for (let i = 0; i < 20; i++) {
@@ -121,7 +138,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       }
     });
 
-    test("many readers, at any time, have the same", async () => {
+    testOnce("many readers, at any time, have the same", async () => {
       const since = await here();
       const early = Array.from({ length: 10 }, () => read(`?since=${since}`));
       const resp = await RespClient.open(server.port);
@@ -135,7 +152,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       for (const reader of all) reader.close();
     });
 
-    test("what is too old is 410, with the oldest index; an invalid index is 400", async () => {
+    testOnce("what is too old is 410, with the oldest index; an invalid index is 400", async () => {
       const resp = await RespClient.open(server.port);
       for (let round = 0; round < 40; round++) {
         const pairs = Array.from({ length: 1000 }, (_, i) => [`key-with-a-long-name-${i}`, "x"]);
@@ -223,19 +240,6 @@ for (const { runtime, isMissing, title } of TURNS) {
       const { error } = JSON.parse(last[1].slice("data: ".length));
       expect(error).toMatch(/^too slow: (the changes before index \d+ are gone|nothing was read)/);
       expect(grown).toBeLessThan(700e6);
-    });
-
-    test("two hundred open streams cost little", async () => {
-      const streams = Array.from({ length: 200 }, () => read(`?prefix=nothing`));
-      await until(() => streams.every(({ status }) => status === 200), "the streams");
-      const before = { bytes: residentBytes(server.pid), seconds: cpuSeconds(server.pid) };
-      await sleep(1000);
-      expect(cpuSeconds(server.pid) - before.seconds).toBeLessThan(0.5);
-      const resp = await RespClient.open(server.port);
-      for (let i = 0; i < 200; i++) await resp.command("SET", "watched", String(i));
-      resp.close();
-      expect(residentBytes(server.pid) - before.bytes).toBeLessThan(50e6);
-      for (const stream of streams) stream.close();
     });
 
     test("a stop ends the streams and does not wait for them", async () => {
