@@ -1,6 +1,7 @@
 // Builds the package and an executable, installs each in an empty folder, and uses them as people
 // do: a SET over RESP and over HTTP, the library, and data of earlier releases.
-// Usage: npm run release-check [-- --executable FILE]
+// Usage: npm run release-check [-- --built | --executable FILE]
+//   --built        checks dist/package and dist/balsa without building them again
 //   --executable   checks only this file; needs no node_modules, and runs on macOS and Windows too
 import { type ChildProcess, execFileSync, spawn, spawnSync } from "node:child_process";
 import {
@@ -22,6 +23,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { messageOf } from "../src/base/errors.ts";
+import { RELEASES_BETWEEN } from "../test/released/table.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url).href);
 const SCRATCH = mkdtempSync(join(tmpdir(), "balsa-release-"));
@@ -40,11 +42,14 @@ interface Way {
 
 let failed = 0;
 try {
-  const { executable } = parseArgs({ options: { executable: { type: "string" } } }).values;
+  const { built, executable } = parseArgs({
+    options: { built: { type: "boolean" }, executable: { type: "string" } },
+  }).values;
+  if (!built && executable === undefined) build();
   const installed = executable === undefined ? installPackage() : undefined;
   const ways = [
     ...(installed === undefined ? [] : packageWays(installed)),
-    executableWay(executable),
+    executableWay(executable ?? join(ROOT, "dist/balsa")),
   ];
   if (installed !== undefined) {
     await check("the package has the files that its README links to", () => hasLinked(installed));
@@ -62,7 +67,9 @@ try {
   const released = join(ROOT, "test/released");
   const archives = readdirSync(released).filter((name) => name.includes(".tar."));
   for (const name of archives.filter((each) => !each.includes("backup"))) {
-    for (const way of ways) {
+    // Runtimes differ in their SQLite, so each opens the oldest and the newest data.
+    const isBetween = RELEASES_BETWEEN.some(({ commit }) => name.startsWith(commit));
+    for (const way of isBetween ? ways.slice(-1) : ways) {
       await check(`${way.name}: opens ${name}`, () => serves(way, join(released, name)));
     }
   }
@@ -82,11 +89,15 @@ async function check(name: string, run: () => void | Promise<void>): Promise<voi
   }
 }
 
+function build(): void {
+  execFileSync("npm", ["run", "--silent", "build"], { cwd: ROOT, stdio: "inherit" });
+  execFileSync(join(ROOT, "compile.sh"), ["--with", "bun"], { cwd: ROOT, stdio: "ignore" });
+}
+
 /** Packs the package, and installs it in an empty folder; returns that. */
 function installPackage(): string {
   const folder = join(SCRATCH, "package");
   mkdirSync(folder);
-  execFileSync("npm", ["run", "--silent", "build"], { cwd: ROOT, stdio: "inherit" });
   const pack = ["pack", "--silent", "--ignore-scripts", "--pack-destination", folder];
   const archive = execFileSync("npm", pack, { cwd: ROOT, encoding: "utf8" }).trim();
   writeFileSync(join(folder, "package.json"), '{"private":true}');
@@ -138,15 +149,12 @@ function runsWithBunx(cwd: string): void {
   execFileSync(bun, args, { cwd, env, stdio: "pipe" });
 }
 
-/** Installs the given executable, or else one that is built with Bun. */
-function executableWay(given: string | undefined): Way {
+/** Installs the given executable. */
+function executableWay(given: string): Way {
   const cwd = join(SCRATCH, "executable");
   mkdirSync(cwd);
-  if (given === undefined) {
-    execFileSync(join(ROOT, "compile.sh"), ["--with", "bun"], { cwd: ROOT, stdio: "ignore" });
-  }
   const path = join(cwd, process.platform === "win32" ? "balsa.exe" : "balsa");
-  copyFileSync(given ?? join(ROOT, "dist/balsa"), path);
+  copyFileSync(given, path);
   chmodSync(path, 0o755);
   return { name: "executable", command: [path], cwd };
 }

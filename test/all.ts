@@ -1,8 +1,9 @@
 // Runs each test file once, in a process of its own, with servers on every runtime. Ends with the
 // slowest files and with counts in the format of `bun test`.
-// Usage: bun test/all.ts [--rest] [--update-timings] [PATH…]
+// Usage: bun test/all.ts [--quick COMMAND] [--check COMMAND]… [--update-timings] [PATH…]
 //   PATH               only the files whose path contains it
-//   --rest             only the files that `npm test` leaves out (test/quick.toml)
+//   --quick COMMAND    leaves the quick tests (test/quick.toml) to this command, `npm test`
+//   --check COMMAND    adds a command that must succeed, which counts as one test
 //   --update-timings   records the duration of each file in test/timings.json
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -11,24 +12,38 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { memoryDirectory } from "./memory_directory.ts";
-import { type Counts, countsOf, linesToShow } from "./report.ts";
+import { type Queued, runQueue } from "./queue.ts";
+import { type Counts, countsOf, endOfFailures, linesToShow } from "./report.ts";
+import { LATE_OPTIMIZATION } from "./system/tuning.ts";
 
 const ROOT = fileURLToPath(new URL("..", import.meta.url).href);
 const QUICK = join(ROOT, "test/quick.toml");
 const TIMINGS = join(ROOT, "test/timings.json");
 /** Many tests wait for timers, so more files run at a time than CI has processors. */
-const CONCURRENCY = 3;
+const PLACES = 3;
+/** The value of `--parallel` in `npm test`. */
+const QUICK_PLACES = 2;
 /**
  * These only compute, and no result of theirs depends on real time. They run beside the others at
  * a low priority, so they use the processors while those wait, and delay none of their servers.
  */
-const BACKGROUND = [
+const COMPUTING = [
   "test/simulator/{coverage,seeds}.test.ts",
   "test/model/**",
   "test/checker/check.test.ts",
   "test/server/state_machine/{memory,work}_limit.test.ts",
   "test/storage/redis_operations_fuzz.test.ts",
-].map((pattern) => new Bun.Glob(pattern));
+  "test/released/{conversion,same_results}.test.ts",
+];
+/** These mostly wait, for timeouts or slowed disks. */
+const WAITING = [
+  "test/listeners/http/unread.test.ts",
+  "test/system/applications/failover.test.ts",
+  "test/system/client_faults/short.test.ts",
+  "test/system/clients/{descriptors,wall_clock}.test.ts",
+  "test/system/cluster/{isolation,memory_requests,replicas}.test.ts",
+  "test/system/http/changes.test.ts",
+];
 /**
  * These depend on a real disk: its fsyncs, its file cache, mounts, or limits on memory. The others
  * keep their files in memory, which saves a seventh of the processor time. A killed process leaves
@@ -39,18 +54,32 @@ const ON_DISK = [
   "test/{runtime,storage}/**",
   "test/system/{deploy,disks}/**",
   "test/system/commands/{memory_limit,small_container,stalls}.test.ts",
-].map((pattern) => new Bun.Glob(pattern));
+];
 const TEST_TIMEOUT_MS = 120_000;
 /** A file that runs this long hangs where no test's timeout applies. It is killed, and fails. */
 const HANG_TIMEOUT_MS = 15 * 60_000;
-const BACKGROUND_TIMEOUT_MS = 30 * 60_000;
+/** The same for commands, and for files that get only the spare processor time. */
+const LONG_TIMEOUT_MS = 30 * 60_000;
 /** Faster files are not recorded in test/timings.json. */
 const RECORDED_MS_MIN = 5000;
 const SLOWEST_SHOWN = 15;
 
+/** A test file, or a command of `--quick` or `--check`. */
+interface Job extends Queued {
+  readonly name: string;
+  readonly command: readonly string[];
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly timeoutMs: number;
+  counts(output: string, exitCode: number): Counts;
+}
+
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { rest: { type: "boolean" }, "update-timings": { type: "boolean" } },
+  options: {
+    quick: { type: "string" },
+    check: { type: "string", multiple: true },
+    "update-timings": { type: "boolean" },
+  },
 });
 const recorded = new Map<string, number>(Object.entries(JSON.parse(readFileSync(TIMINGS, "utf8"))));
 const files = selectFiles();
@@ -59,6 +88,7 @@ if (files.length === 0) {
   process.exit(2);
 }
 const environment = {
+  ...LATE_OPTIMIZATION,
   ...process.env,
   NO_COLOR: "1",
   BALSA_TEST_ALL: "1",
@@ -68,20 +98,21 @@ const environment = {
   BALSA_TEST_PACKAGE: process.env.BALSA_TEST_PACKAGE ?? makePackage(),
 };
 const inMemory = { ...environment, TMPDIR: memoryDirectory() ?? process.env.TMPDIR };
+let totalCpuMs = 0;
 const total: Counts = { pass: 0, skip: 0, fail: 0 };
 const durations = new Map<string, number>();
 
-const background = files.filter(isBackground);
-const others = files.filter((file) => !isBackground(file));
-
-await Promise.all([
-  runEach(() => background.shift()),
-  ...Array.from({ length: CONCURRENCY }, () => runEach(() => others.shift() ?? background.shift())),
-]);
+const jobs = [
+  ...values.quick === undefined ? [] : [quickJob(values.quick)],
+  ...(values.check ?? []).map(checkJob),
+  ...files.map(fileJob),
+];
+await runQueue(jobs, PLACES, run);
 console.log("\nslowest files");
 for (const [file, ms] of slowestFirst(durations).slice(0, SLOWEST_SHOWN)) {
   console.log(`${seconds(ms).padStart(7)}  ${file}`);
 }
+console.log(`\nall: ${seconds(performance.now())}, processor ${seconds(totalCpuMs)}`);
 console.log(`\n ${total.pass} pass\n ${total.skip} skip\n ${total.fail} fail`);
 if (values["update-timings"]) writeTimings();
 process.exitCode = total.fail === 0 ? 0 : 1;
@@ -91,16 +122,50 @@ function selectFiles(): string[] {
   const quick = Bun.TOML.parse(readFileSync(QUICK, "utf8")) as {
     test: { pathIgnorePatterns: string[] };
   };
-  const rest = quick.test.pathIgnorePatterns.map((pattern) => new Bun.Glob(pattern));
   return [...new Bun.Glob("test/**/*.test.ts").scanSync(ROOT)]
-    .filter((file) => !values.rest || rest.some((glob) => glob.match(file)))
+    .filter((file) => values.quick === undefined || isIn(quick.test.pathIgnorePatterns, file))
     .filter((file) => positionals.length === 0 || positionals.some((part) => file.includes(part)))
     .sort()
     .sort((a, b) => (recorded.get(b) ?? 0) - (recorded.get(a) ?? 0));
 }
 
-function isBackground(file: string): boolean {
-  return BACKGROUND.some((glob) => glob.match(file));
+function isIn(patterns: readonly string[], file: string): boolean {
+  return patterns.some((pattern) => new Bun.Glob(pattern).match(file));
+}
+
+function fileJob(file: string): Job {
+  const computes = isIn(COMPUTING, file);
+  const testMs = computes ? LONG_TIMEOUT_MS : TEST_TIMEOUT_MS;
+  const command = [process.execPath, "test", "--no-orphans", "--timeout", `${testMs}`, `./${file}`];
+  return {
+    name: file,
+    load: computes ? "computes" : isIn(WAITING, file) ? "waits" : "mixed",
+    places: 1,
+    command: computes ? ["nice", "-n", "10", ...command] : command,
+    env: isIn(ON_DISK, file) ? environment : inMemory,
+    timeoutMs: computes ? LONG_TIMEOUT_MS : HANG_TIMEOUT_MS,
+    counts: countsOf,
+  };
+}
+
+function quickJob(line: string): Job {
+  return { ...checkJob(line), places: QUICK_PLACES, env: environment, counts: countsOf };
+}
+
+function checkJob(line: string): Job {
+  return {
+    name: line,
+    load: "mixed",
+    places: 1,
+    command: ["sh", "-c", `exec ${line}`],
+    env: process.env,
+    timeoutMs: LONG_TIMEOUT_MS,
+    counts: (_, exitCode) => ({
+      pass: Number(exitCode === 0),
+      skip: 0,
+      fail: Number(exitCode !== 0),
+    }),
+  };
 }
 
 /** Most servers run as an executable, which starts in a third of the time. */
@@ -119,38 +184,36 @@ function makePackage(): string {
   return folder;
 }
 
-async function runEach(next: () => string | undefined): Promise<void> {
-  for (let file = next(); file !== undefined; file = next()) await run(file);
-}
-
-/** Runs one file, adds its counts to the total, and prints what failed or was skipped. */
-async function run(file: string): Promise<void> {
+/** Runs a job and adds its counts to the total. Prints each failure at once, and skips at the end. */
+async function run(job: Job): Promise<void> {
   const startMs = performance.now();
-  const [priority, testMs, fileMs] = isBackground(file)
-    ? [["nice", "-n", "10"], BACKGROUND_TIMEOUT_MS, BACKGROUND_TIMEOUT_MS]
-    : [[], TEST_TIMEOUT_MS, HANG_TIMEOUT_MS];
-  const words = ["test", "--no-orphans", "--timeout", `${testMs}`, `./${file}`];
-  const child = Bun.spawn([...priority, process.execPath, ...words], {
+  const child = Bun.spawn(["sh", "-c", 'exec "$@" 2>&1', "sh", ...job.command], {
     cwd: ROOT,
-    env: ON_DISK.some((glob) => glob.match(file)) ? environment : inMemory,
-    stdio: ["ignore", "pipe", "pipe"],
-    timeout: fileMs,
+    env: job.env,
+    stdio: ["ignore", "pipe", "inherit"],
+    timeout: job.timeoutMs,
     killSignal: "SIGKILL",
   });
-  const streams = [child.stdout, child.stderr].map((stream) => new Response(stream).text());
-  const output = (await Promise.all(streams)).join("");
-  const status = await child.exited;
+  let unshown = "";
+  for await (const text of child.stdout.pipeThrough(new TextDecoderStream())) {
+    unshown += text;
+    const end = endOfFailures(unshown);
+    if (end === 0) continue;
+    console.log([`in ${job.name}:`, ...linesToShow(unshown.slice(0, end), { fail: 1 })].join("\n"));
+    unshown = unshown.slice(end);
+  }
+  const counts = job.counts(unshown, await child.exited);
   const ms = performance.now() - startMs;
-  const counts = countsOf(output, status);
   total.pass += counts.pass;
   total.skip += counts.skip;
   total.fail += counts.fail;
-  durations.set(file, ms);
+  durations.set(job.name, ms);
   const signal = child.signalCode === null ? "" : `, ended by ${child.signalCode}`;
   const cpuMs = Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1000;
+  totalCpuMs += cpuMs;
   const times = `${seconds(ms)}, processor ${seconds(cpuMs)}`;
-  console.log(`${counts.fail === 0 ? "ok    " : "FAILED"} ${file} (${times}${signal})`);
-  for (const line of linesToShow(output, counts)) console.log(line);
+  console.log(`${counts.fail === 0 ? "ok    " : "FAILED"} ${job.name} (${times}${signal})`);
+  for (const line of linesToShow(unshown, counts)) console.log(line);
 }
 
 function slowestFirst(timings: ReadonlyMap<string, number>): [string, number][] {

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { countsOf, linesToShow } from "./report.ts";
+import { countsOf, endOfFailures, linesToShow } from "./report.ts";
 import { cleanupAll, ROOT, scratchDirectory } from "./system/harness.ts";
 
 afterAll(cleanupAll);
@@ -31,6 +31,12 @@ test("a skipped test is counted, and printed once with its reason", () => {
     "(skip) two 1 (skipped without a GPU)",
     expect.stringMatching(/^\(skip\) three \(skipped without SeaweedFS in \$WEED.* > inner$/),
   ]);
+});
+
+test("a failure is complete with the line that names its test", () => {
+  const failure = "(pass) a\nerror: no\n(fail) b\n";
+  const outputs = ["(pass) a\n", failure.trimEnd(), `${failure}(pass) c\n`];
+  expect(outputs.map(endOfFailures)).toEqual([0, 0, failure.length]);
 });
 
 test.each([

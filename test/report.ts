@@ -20,10 +20,18 @@ export function countsOf(output: string, exitCode: number): Counts {
   };
 }
 
+/** Returns where the last complete report of a failed test ends; 0 if there is none. */
+export function endOfFailures(output: string): number {
+  const start = `\n${output}`.lastIndexOf("\n(fail) ");
+  return start < 0 ? 0 : output.indexOf("\n", start) + 1;
+}
+
 /** Returns the skipped tests and drawn seeds of a good run, and all but the passes of a bad one. */
-export function linesToShow(output: string, counts: Counts): string[] {
+export function linesToShow(output: string, counts: Pick<Counts, "fail">): string[] {
   // Bun repeats the skipped tests before its summary.
   const lines = output.replace(/^\d+ tests? skipped:\n(\(skip\).*\n)*/m, "").split("\n");
-  const shown = counts.fail === 0 ? /^(\(skip\)|\(todo\)|BALSA_SEED=)/ : /^(?!\(pass\))./;
+  const shown = counts.fail === 0
+    ? /^(\(skip\)|\(todo\)|BALSA_SEED=)/
+    : /^(?!\(pass\)|\S+\.test\.ts:$)./;
   return lines.filter((line) => shown.test(line));
 }

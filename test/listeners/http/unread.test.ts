@@ -38,7 +38,7 @@ function readSlowly(port: number): Socket {
 const hasProc = existsSync("/proc/net/tcp");
 
 for (const { script: [command, ...args], isMissing, title } of SCRIPT_TURNS) {
-  test.skipIf(isMissing || !hasProc)(
+  test.concurrent.skipIf(isMissing || !hasProc)(
     `HttpServer on ${title}${
       hasProc ? "" : " (skipped without /proc)"
     } cuts who takes nothing of an answer, and nobody who is slow`,
