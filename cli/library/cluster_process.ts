@@ -80,7 +80,7 @@ export class ClusterProcess {
     if (this.#child === undefined) throw new Error("The node is not running: restart it first");
     if (this.#isPaused) return;
     this.#isPaused = true;
-    this.#child.kill("SIGSTOP");
+    this.#signal("SIGSTOP");
     // A frozen process would not notice the end of this one.
     process.on("exit", this.resume);
   }
@@ -88,13 +88,13 @@ export class ClusterProcess {
   readonly resume = (): void => {
     if (!this.#isPaused) return;
     this.#isPaused = false;
-    this.#child?.kill("SIGCONT");
+    this.#signal("SIGCONT");
     process.off("exit", this.resume);
   };
 
   /** Kills the node. */
   async kill(): Promise<void> {
-    this.#child?.kill("SIGKILL");
+    this.#signal("SIGKILL");
     await this.#ended;
   }
 
@@ -103,6 +103,15 @@ export class ClusterProcess {
     this.resume();
     this.#child?.stdin?.end();
     await this.#ended;
+  }
+
+  /** On Deno, a child's own `kill` sends only the first signal. */
+  #signal(name: NodeJS.Signals): void {
+    try {
+      if (this.#child?.pid !== undefined) process.kill(this.#child.pid, name);
+    } catch (error) {
+      if ((error as { code?: string }).code !== "ESRCH") throw error;
+    }
   }
 }
 

@@ -4,6 +4,8 @@ import { Redis as Upstash } from "@upstash/redis";
 import { Redis } from "ioredis";
 import { createClient } from "redis";
 import { type BalsaAddress, startBalsa, startCluster } from "../../../cli/library/index.ts";
+import { SCRIPT_TURNS } from "../../machine.ts";
+import { runToEnd } from "../../system/harness.ts";
 
 const rest = ({ httpUrl, token }: BalsaAddress) => new Upstash({ url: httpUrl, token });
 
@@ -123,3 +125,10 @@ test("startCluster serves through the loss of its leader", async () => {
   await cluster.close();
   await expect(cluster.restart(0)).rejects.toThrow("The cluster is closed");
 });
+
+for (const { script, isMissing, title } of SCRIPT_TURNS) {
+  test.skipIf(isMissing)(`a paused process resumes, and can be killed, on ${title}`, async () => {
+    expect(await runToEnd([...script, "test/cli/library/pause_run.ts"]))
+      .toMatchObject({ code: 0, output: expect.stringContaining("leader 0") });
+  });
+}
