@@ -14,6 +14,7 @@ import { tlsOptions, type TlsSettings } from "../client/tls_flags.ts";
 import { clientHost } from "../peer_address.ts";
 import { RespClient } from "../client/resp_client.ts";
 import { type Fields, fieldsOf } from "../client/reply_fields.ts";
+import { NOT_STARTED } from "../../src/server/errors.ts";
 
 export const PASSWORD_REMEDY = "Pass the password with -a, or set BALSA_PASSWORD.";
 
@@ -56,6 +57,9 @@ export class ClusterClient {
     const reply = await this.connection.call(...argv);
     if (!(reply instanceof ErrorReply)) return reply;
     const text = utf8Decode(reply.text);
+    if (text === NOT_STARTED.text) {
+      throw new AnswerError(`${text}: start the other nodes. If they run, its log has the reason`);
+    }
     throw new AnswerError(text.startsWith("NOAUTH ") ? `${text} ${PASSWORD_REMEDY}` : text);
   }
 
