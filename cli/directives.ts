@@ -146,8 +146,9 @@ export function settingsOf(
       continue;
     }
     if (name === "bind") {
-      // Alone, "*" is the value of --host for IPv4 and IPv6.
-      const value = words.join(" ").replace(/^\*$/, "0.0.0.0") || "127.0.0.1";
+      // Alone, "*" and "::" are values of --host for IPv4 and IPv6.
+      const value = words.join(" ").replace(/^\*$/, "0.0.0.0").replace(/^::$/, "::*") ||
+        "127.0.0.1";
       settings.set(name, { value, where });
       continue;
     }

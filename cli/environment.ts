@@ -1,4 +1,4 @@
-import { environmentName, withAliases } from "./flags.ts";
+import { environmentName, variablesOf } from "./flags.ts";
 import { nearest } from "./nearest.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
 import { PARAMETER_FLAGS } from "./serve/parameter_flags.ts";
@@ -20,9 +20,7 @@ export interface UnknownVariable {
  * Returns the unknown variables. Without a warning, a misspelt setting would be ignored silently.
  */
 export function unknownVariables(environment: Environment): UnknownVariable[] {
-  const names = Object.keys(withAliases({ ...SERVE_FLAGS, ...PARAMETER_FLAGS })).map(
-    environmentName,
-  );
+  const names = variablesOf({ ...SERVE_FLAGS, ...PARAMETER_FLAGS });
   const found: UnknownVariable[] = [];
   for (const [name, value] of Object.entries(environment)) {
     const upper = name.toUpperCase();

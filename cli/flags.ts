@@ -5,6 +5,7 @@ import type { Flag, FlagTable } from "./flag.ts";
 import { parseTokens } from "./parse_tokens.ts";
 import { isOfService } from "./service_variables.ts";
 import type { ValueKind } from "./value_kinds.ts";
+import { readSecret } from "./secret_file.ts";
 
 type ValueOf<F> = F extends { kind: ValueKind<infer T> } ? T : never;
 
@@ -70,6 +71,9 @@ export function parseCommandLine<const T extends FlagTable>(
       settings[name] = checkedValue(flag, values.get(given) ?? "true", `--${given}`);
     } else if (variable !== undefined && !flag.notInEnvironment) {
       settings[name] = checkedValue(flag, environment[variable], variable);
+    } else {
+      const named = fileVariables(name, flag).find((each) => environment[each]);
+      if (named) settings[name] = checkedValue(flag, readSecret(named, environment[named]!), named);
     }
   }
   if (typeof settings.config === "string" && sources.readFile !== undefined) {
@@ -94,6 +98,20 @@ export function parseCommandLine<const T extends FlagTable>(
   }
   for (const [name, flag] of Object.entries(table)) settings[name] ??= flag.default;
   return { settings: settings as Settings<T>, positionals, help, differences };
+}
+
+/** The variables that name a file with the value of a secret flag, as BALSA_PASSWORD_FILE. */
+function fileVariables(name: string, flag: Flag<unknown>): readonly string[] {
+  if (!flag.secret || flag.notInEnvironment) return [];
+  return namesOf(name, flag).map((each) => `${environmentName(each)}_FILE`);
+}
+
+/** The names of all environment variables of a table. */
+export function variablesOf(table: FlagTable): string[] {
+  return Object.entries(table).flatMap(([name, flag]) => [
+    ...namesOf(name, flag).map(environmentName),
+    ...fileVariables(name, flag),
+  ]);
 }
 
 function isSetting(name: string, value = ""): boolean {

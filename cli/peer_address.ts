@@ -41,12 +41,4 @@ export function hostOf(address: string): string {
   return bareHost(address.replace(/:\d+$/, ""));
 }
 
-/** Whether the address is only reachable from this machine: 127.0.0.0/8, ::1, localhost. */
-export function isLoopback(host: string): boolean {
-  const name = host.toLowerCase();
-  if (name === "localhost") return true;
-  if (isIP(name) === 4) return name.startsWith("127.");
-  if (isIP(name) !== 6) return false;
-  if (name.startsWith("::ffff:127.")) return true;
-  return /^[0:]*:0*1$/.test(name);
-}
+export { isLoopback } from "../src/runtime/addresses.ts";

@@ -228,4 +228,10 @@ export const SINCE = {
   laterDumpVersions: 10,
   /** The leader refuses the batches that a node made before it knew that it had been away. */
   fencedBatches: 10,
+  /** ACL SETUSER default without a rule for passwords leaves each node's `--password` in force. */
+  keptNodePassword: 10,
+  /** A change of an index needs its user's permission for the keys of that index. */
+  indexPermissions: 10,
+  /** A user without FLUSHALL and FLUSHDB may not call SFLUSH, unless a rule names it. */
+  flushPermissions: 10,
 } as const;

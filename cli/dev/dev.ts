@@ -8,6 +8,7 @@ import { flagHelp, parseCommandLine } from "../flags.ts";
 import { stopRequested } from "../serve/stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
 import { joinShards } from "./shards.ts";
+import { hideSecrets } from "../process_list.ts";
 
 /** How long the nodes may take to shut down. */
 const STOP_MS = 15_000;
@@ -15,6 +16,7 @@ const RESTART_MS = 1000;
 
 /** `balsa dev`: runs a cluster on this machine until it is stopped. Returns the exit code. */
 export async function dev(args: readonly string[]): Promise<number> {
+  for (const warning of hideSecrets(DEV_FLAGS, args)) console.error(`balsa: ${warning}`);
   const { settings, positionals, help } = parseCommandLine(DEV_FLAGS, {
     args,
     environment: process.env,

@@ -10,6 +10,8 @@ export interface BoundAddresses {
   /** The one for other nodes, and in messages. "*" is all addresses. */
   readonly main: string;
   readonly others: readonly OtherHost[];
+  /** Set if "::" stands for IPv6 alone, as in Redis. Only `--host ::` takes IPv4 too. */
+  readonly isIpv6Only?: true;
 }
 
 /**
@@ -28,8 +30,15 @@ export function boundAddresses(text: string): BoundAddresses {
     };
   });
   const has = (wanted: string) => all.some(({ host }) => host === wanted);
-  // A socket on "::" takes IPv4 too.
-  if (has(ANY)) return { main: has(ANY_IPV4) ? "*" : ANY, others: [] };
+  if (has(ANY) && has(ANY_IPV4)) return { main: "*", others: [] };
+  if (bareHost(text) === ANY) return { main: ANY, others: [] };
+  if (has(ANY)) {
+    const kept = all.filter(({ host }, at) =>
+      (host === ANY || !host.includes(":")) && all.findIndex((each) => each.host === host) === at
+    );
+    const first = kept.find((each) => !each.isOptional) ?? kept[0];
+    return { main: first.host, others: kept.filter((each) => each !== first), isIpv6Only: true };
+  }
   const main = has(ANY_IPV4) ? ANY_IPV4 : (all.find((each) => !each.isOptional) ?? all[0]).host;
   const others = all.filter(({ host }, at) =>
     host !== main && (main !== ANY_IPV4 || host.includes(":")) &&

@@ -10,6 +10,8 @@ import { hostOf, isLoopback, parseAddress } from "../peer_address.ts";
 import { UsageError } from "../usage_error.ts";
 import { backupConfig } from "./backup_config.ts";
 import { boundAddresses } from "./bind.ts";
+import { tlsPolicy } from "./restrictions.ts";
+import { parseNetwork } from "../../src/runtime/addresses.ts";
 
 const PORT_MAX = 65_535;
 const PEER_PORT_OFFSET = 10_000;
@@ -28,11 +30,17 @@ const REPLIES_SHARE = 1 / 8;
 const REPLIES_MB_MIN = 64;
 
 /** Converts the settings to the server's configuration. Throws UsageError if they conflict. */
-export function serveConfig(given: Settings<typeof SERVE_FLAGS>): ServeConfig {
+export function serveConfig(
+  given: Settings<typeof SERVE_FLAGS>,
+  warn: (warning: string) => void = () => {},
+): ServeConfig {
   const settings = { ...given, host: boundAddresses(given.host).main };
   const { password } = settings;
   refuseOpenDoor(settings);
   const tls = tlsConfig(settings);
+  const policy = tls || followsByTls(settings)
+    ? tlsPolicy(givenParameters(settings), warn)
+    : undefined;
   const port = clearPort(settings.port, tls);
   const config: ServeConfig = {
     dataDirectory: resolve(settings.data),
@@ -40,11 +48,16 @@ export function serveConfig(given: Settings<typeof SERVE_FLAGS>): ServeConfig {
     port,
     httpPort: httpPort(settings["http-port"]),
     peerPort: settings["peer-port"] ?? defaultPeerPort(port === "off" ? tls!.port : port),
-    tls,
-    sourceTls: tls === undefined && followsByTls(settings) ? sourceTls(settings) : undefined,
+    tls: tls && { ...tls, policy },
+    sourceTls: tls === undefined && followsByTls(settings)
+      ? { ...sourceTls(settings), policy }
+      : undefined,
     password: password ?? "",
     token: settings.token ?? password ?? "",
     readonlyToken: settings["readonly-token"] ?? "",
+    metricsToken: settings["metrics-token"] || undefined,
+    isInsecure: settings.insecure,
+    trustedProxies: trustedProxies(settings["trusted-proxies"]),
     corsOrigin: settings["cors-origin"] ?? "",
     sentinelName: settings["sentinel-name"] ?? "",
     sentinelPort: settings["sentinel-port"] || undefined,
@@ -79,6 +92,7 @@ export function serveConfig(given: Settings<typeof SERVE_FLAGS>): ServeConfig {
     backup: backupConfig(settings),
   };
   refuseReadonlyToken(config);
+  refuseMetricsToken(config);
   refuseSamePort(config);
   refuseWrongCluster(config);
   return config;
@@ -308,6 +322,24 @@ function refuseReadonlyToken({ token, readonlyToken }: ServeConfig): void {
   if (readonlyToken === token) {
     throw new UsageError("--readonly-token and --token are the same");
   }
+}
+
+function refuseMetricsToken({ metricsToken, password, token, readonlyToken }: ServeConfig): void {
+  if (metricsToken === undefined || ![password, token, readonlyToken].includes(metricsToken)) {
+    return;
+  }
+  throw new UsageError("--metrics-token must differ from the password and the other tokens");
+}
+
+function trustedProxies(text: string | undefined): readonly string[] | undefined {
+  const networks = text?.match(/[^\s,]+/g) ?? undefined;
+  const wrong = networks?.find((network) => parseNetwork(network) === undefined);
+  if (wrong === undefined) return networks;
+  throw new UsageError(
+    `--trusted-proxies: ${
+      JSON.stringify(wrong)
+    } is not an IP address, or a network such as 10.0.0.0/8`,
+  );
 }
 
 function refuseSamePort(config: ServeConfig): void {

@@ -55,7 +55,9 @@ export async function configureNode(
   const isSocketOnly = isRedisServer && settings.port === 0 && !settings["tls-port"] &&
     Boolean(parameters.unixsocket);
   const hasPorts = !isSocketOnly || settings["http-port"];
-  const { main, others } = boundAddresses(hasPorts ? settings.host : SERVE_FLAGS.host.default);
+  const { main, others, isIpv6Only } = boundAddresses(
+    hasPorts ? settings.host : SERVE_FLAGS.host.default,
+  );
   const host = main === "*" ? await allAddresses() : main;
   const isRemote = (each: OtherHost) => !isLoopback(each.host);
   const declared = settings.user || parameters["aclfile"]
@@ -77,6 +79,9 @@ export async function configureNode(
   for (const { host } of others.filter((each) => !otherHosts.includes(each))) {
     warnings.push(`bind ${host} has no effect without a password or protected-mode no`);
   }
+  // With "::" among the later addresses, the advertised one need not be the first.
+  const isPeerElsewhere = settings["cluster-secret"] && settings.advertise &&
+    otherHosts.some((each) => each.host === "::") && hostOf(settings.advertise) !== host;
   const renames = [
     ...settings["rename-command"]?.split("\n") ?? [],
     ...disabledCommands(environment),
@@ -89,9 +94,11 @@ export async function configureNode(
       insecure,
       password: declared.password,
       data: volume.dataDirectory,
-    }),
+    }, (warning) => warnings.push(warning)),
     ...(isSocketOnly && { port: "off" }),
     otherHosts,
+    isIpv6Only,
+    ...isPeerElsewhere && { peerHost: await allAddresses() },
     renamedCommands: renamedCommands(renames, (warning) => warnings.push(warning)),
     dumpPlace: dumpPlace(volume),
     declaredUsers: declared,

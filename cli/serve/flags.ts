@@ -133,6 +133,15 @@ export const SERVE_FLAGS = {
     help: "token for read-only HTTP access",
     secret: true,
   },
+  "metrics-token": {
+    kind: kinds.text("TEXT"),
+    help: "token that can only read /metrics",
+    secret: true,
+  },
+  "trusted-proxies": {
+    kind: kinds.text("NETWORKS"),
+    help: "proxies whose X-Forwarded-For counts, comma-separated",
+  },
   "cors-origin": {
     kind: kinds.text("ORIGINS"),
     help: "allowed CORS origins, comma-separated; * = any",
@@ -299,8 +308,22 @@ export const SERVE_FLAG_GROUPS: Readonly<Record<string, readonly (keyof typeof S
     "sentinel-port",
     "sentinel-announce-port",
   ],
-  "HTTP and the console": ["http-port", "cors-origin", "http-host-names", "console"],
-  "Authentication": ["password", "user", "rename-command", "token", "readonly-token", "insecure"],
+  "HTTP and the console": [
+    "http-port",
+    "cors-origin",
+    "http-host-names",
+    "trusted-proxies",
+    "console",
+  ],
+  "Authentication": [
+    "password",
+    "user",
+    "rename-command",
+    "token",
+    "readonly-token",
+    "metrics-token",
+    "insecure",
+  ],
   "Cluster": [
     "peer-port",
     "advertise",

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import process from "node:process";
 import { CONFIG_PARAMETERS } from "../../src/commands/config/parameters.ts";
 import { readConfigFile } from "../config_file.ts";
-import { environmentName, withAliases } from "../flags.ts";
+import { variablesOf, withAliases } from "../flags.ts";
 import { parseTokens } from "../parse_tokens.ts";
 import { isOfService } from "../service_variables.ts";
 import { UsageError } from "../usage_error.ts";
@@ -33,7 +33,7 @@ const REDIS_NAMES: ReadonlySet<string> = new Set(
  */
 export function meansRedisServer(args: readonly string[]): boolean {
   if (/^(-v|--version)$/.test(args[0] ?? "")) return true;
-  if (Object.keys(FLAGS).map(environmentName).some(isSetByUser)) return false;
+  if (variablesOf(FLAGS).some(isSetByUser)) return false;
   try {
     const { args: flags, file } = redisArguments(args, false);
     if (file?.endsWith(".json")) return false;

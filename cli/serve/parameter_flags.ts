@@ -6,6 +6,7 @@ import { type ConfigParameter, fixed } from "../../src/commands/config/types.ts"
 import type { Flag } from "../flag.ts";
 import type { ValueKind } from "../value_kinds.ts";
 import { SERVE_FLAGS } from "./flags.ts";
+import { SECRET_PARAMETERS } from "../../src/commands/config/config.ts";
 
 /** Names that `balsa serve` already uses for its own flags. */
 const TAKEN = new Set(
@@ -40,7 +41,14 @@ export const PARAMETER_FLAGS: Readonly<Record<string, Flag<Bytes>>> = Object.fro
     const { placeholder = "VALUE", help = "as CONFIG SET takes it" } = DESCRIBED_PARAMETERS[name] ??
       {};
     const kind = { ...valueOf(parameter), placeholder };
-    return [name, { kind, help, defaultText, aliases, isRepeatable }];
+    return [name, {
+      kind,
+      help,
+      defaultText,
+      aliases,
+      isRepeatable,
+      secret: SECRET_PARAMETERS.test(name),
+    }];
   }),
 );
 

@@ -3,6 +3,13 @@ import type { RenamedCommands } from "../../src/commands/renamed.ts";
 import { findCommand } from "../../src/commands/table.ts";
 import { UsageError } from "../usage_error.ts";
 
+/** Commands that a redis.conf would not name, each with those whose work it can do. */
+const EQUIVALENTS: Readonly<Record<string, readonly string[]>> = {
+  sflush: ["flushall", "flushdb"],
+  scannames: ["keys", "scan"],
+  restorepart: ["restore"],
+};
+
 /**
  * Applies lines of the form "NAME NEW", or "NAME" to disable a command, in order. Undefined if they
  * change nothing. Throws UsageError.
@@ -29,6 +36,10 @@ export function renamedCommands(
       throw new UsageError(`rename-command ${name}: another command has the new name`);
     }
     renamed.set(newName, original);
+  }
+  for (const [name, others] of Object.entries(EQUIVALENTS)) {
+    const areGone = others.every((other) => originalOf(other) !== other);
+    if (areGone && !renamed.has(name)) renamed.set(name, "");
   }
   return renamed.size > 0 ? renamed : undefined;
 }

@@ -17,6 +17,8 @@ import { REDIS_VERSION } from "../../src/constants.ts";
 import { versionText } from "../version.ts";
 import { UsageError } from "../usage_error.ts";
 import { messageOf } from "../../src/base/errors.ts";
+import { unenforcedAmong } from "./restrictions.ts";
+import { hideSecrets } from "../process_list.ts";
 
 const HELP_WIDTH = 92;
 
@@ -58,6 +60,7 @@ async function serveWith(
   isRedisServer: boolean,
   isVolume: boolean,
 ): Promise<number> {
+  const visibleSecrets = hideSecrets({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, args);
   const line = redisArguments(args, isRedisServer);
   const { settings, positionals, help, differences } = parseCommandLine(
     { ...SERVE_FLAGS, ...PARAMETER_FLAGS },
@@ -96,6 +99,7 @@ async function serveWith(
     ...start,
     warnings: [
       ...unknown,
+      ...visibleSecrets,
       ...line.differences,
       ...differences,
       ...start.warnings,
@@ -139,7 +143,8 @@ export function serveHelp(): string {
     "Each flag but --user and --rename-command is also an environment variable (--http-port:",
     "BALSA_HTTP_PORT). Any flag can be a key in the --config file (a redis.conf, or JSON such as",
     '{"http-port": 8080}). Flags override the environment, which overrides the file. A FILE as the',
-    "first argument overrides the environment.",
+    "first argument overrides the environment. A secret can also come from a file, as with",
+    "BALSA_PASSWORD_FILE.",
   ].join("\n");
 }
 
@@ -169,7 +174,10 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
   const logger = createLogger({ level: config.logLevel, format: config.logFormat });
   for (const line of warnings) logger.warn(line);
   if (passwordVariable) logger.info(`using the password from ${passwordVariable}`);
-  const supervisor = new Supervisor(config, logger);
+  const supervisor = new Supervisor(
+    { ...config, unenforced: unenforcedAmong(warnings, config) },
+    logger,
+  );
   const crash = (error: unknown) => {
     if (supervisor.takes(error)) return;
     logger.error("stopped by an uncaught error", { error: stackOf(error) });

@@ -30,7 +30,7 @@ const DEPENDENT: readonly {
     reason: "--join has no DNS name to look up",
   },
   {
-    names: /^(token|readonly-token|cors-origin|http-host-names)$/,
+    names: /^(token|readonly-token|metrics-token|trusted-proxies|cors-origin|http-host-names)$/,
     isMet: (settings) => settings["http-port"] !== 0 || Boolean(settings["https-port"]),
     reason: "HTTP is off",
   },

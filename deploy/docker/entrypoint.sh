@@ -51,7 +51,10 @@ fi
 
 # Whether the user can read the files of the settings, and create the socket.
 has_access() {
-  values 'config|include|aclfile|tls-[a-z-]*-file' | while read -r file; do
+  {
+    values 'config|include|aclfile|tls-[a-z-]*-file'
+    env | sed -n 's/^BALSA_[A-Z_]*_FILE=//p'
+  } | while read -r file; do
     [ ! -e "$file" ] || as "$1" test -r "$file" || exit 1
   done || return 1
   socket=$(values unixsocket | tail -n 1)

@@ -7,6 +7,8 @@ export interface Logger {
   info(message: string, fields?: LogFields): void;
   warn(message: string, fields?: LogFields): void;
   error(message: string, fields?: LogFields): void;
+  /** For the audit log, which `setLevel` cannot silence. Absent: the other methods take its lines. */
+  readonly audit?: Pick<Logger, "info" | "warn">;
   /**
    * Drops lines below this level from now on; none: all lines. Absent if another part decides on
    * the level.

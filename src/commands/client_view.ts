@@ -5,6 +5,10 @@ import type { SubscriptionView } from "./pubsub/view.ts";
 
 /** What a connection command may read and change of its connection. Times are Unix milliseconds. */
 export interface ClientView {
+  /** Whether the client is beyond loopback. */
+  readonly isRemote?: boolean;
+  /** Whether it has sent an HTTP request with a read-only token. */
+  readonly hasReadOnlyToken?: boolean;
   readonly id: number;
   /** "127.0.0.1:50000", or "" when the connection is gone. */
   readonly remoteAddress: string;

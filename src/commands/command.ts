@@ -82,6 +82,8 @@ export interface DataCommand extends CommandBase {
   readonly isStep?: boolean;
   /** Runs a script or a function, whose calls are not known in advance. */
   readonly runsScript?: boolean;
+  /** The keys that it concerns depend on the state, so it checks its user when it runs. */
+  readonly checksUser?: boolean;
   /** Writes as much as it reads, however short the request is. */
   readonly copiesData?: "always" | "with STORE";
   /**
@@ -204,6 +206,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     redact: from.redact,
     noScript: from.noScript,
     runsScript: from.runsScript,
+    checksUser: from.checksUser,
     copiesData: from.copiesData,
     changesOnlyKeys: from.changesOnlyKeys ?? from.keys !== undefined,
     usesNodeLimits: from.usesNodeLimits,

@@ -177,12 +177,18 @@ export class DataContext {
   /** Whether there was no space for more data when the client called the running script. */
   isFull = false;
   /**
-   * The user that a script runs for, if ACL rules limit that user. `refused` receives each denial.
+   * The user of a script or of a command with `checksUser`, if ACL rules limit that user.
+   * `refused` receives each denial.
    */
   scriptUser: {
     readonly name: Bytes;
     readonly user: User;
     readonly refused?: (denial: Denial) => void;
+    /** Whether the user may write all keys with a prefix by this request. */
+    writesPrefix(
+      request: { command: DataCommand; argv: readonly Bytes[]; db: number },
+      prefix: Bytes,
+    ): boolean;
   } | undefined;
   /** What PUBSUB answers in the running script, if that is in the log. */
   subscribers: LoggedCounts | undefined;

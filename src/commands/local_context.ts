@@ -82,10 +82,14 @@ export interface NodeView {
   /** How many databases the client can select. */
   readonly databaseCount: number;
   /**
-   * Authenticates a client as a user; false when the password is wrong. `word`: the command it
-   * used.
+   * Authenticates a client as a user, or returns the error. `word`: the command it used.
    */
-  authenticate(client: ClientView, user: Bytes, password: Bytes, word: Bytes): boolean;
+  authenticate(
+    client: ClientView,
+    user: Bytes,
+    password: Bytes,
+    word: Bytes,
+  ): ErrorReply | undefined | Promise<ErrorReply | undefined>;
   /** Every open connection, ascending by id. */
   clients(): Iterable<ClientView>;
   client(id: number): ClientView | undefined;

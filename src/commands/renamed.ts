@@ -28,3 +28,8 @@ export function withOriginalName(
   const inner = renamed.get(argv[3].toLowerCase()) ?? argv[3];
   return inner === "" ? undefined : request.with(3, inner);
 }
+
+/** The names that no longer stand for a command, sorted. New names are left out: they are secret. */
+export function unavailableNames(renamed: RenamedCommands | undefined): Bytes[] {
+  return [...renamed ?? []].flatMap(([name, original]) => original === "" ? [name] : []).sort();
+}

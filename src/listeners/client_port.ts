@@ -1,9 +1,10 @@
 import { ListenError } from "../runtime/listen_error.ts";
 import { bind } from "../sockets/node.ts";
 import { closeAfter, listenTcp } from "../sockets/tcp.ts";
-import { createTlsServer } from "../sockets/tls.ts";
+import { contextOptions, createTlsServer } from "../sockets/tls.ts";
 import type { ListenOptions, SocketListener, StreamSocket, TlsMaterial } from "../sockets/types.ts";
 import type { ConnectionLimits } from "./connection_limit.ts";
+import { allIpv6Addresses } from "../runtime/addresses.ts";
 
 /** The idle time before the first TCP keepalive probe. */
 const KEEP_ALIVE_MS = 300_000;
@@ -23,7 +24,7 @@ export interface Admission {
 
 /** Where clients connect. With a certificate, they speak TLS. */
 export interface ClientPortOptions
-  extends Pick<ListenOptions, "host" | "port" | "path" | "failed"> {
+  extends Pick<ListenOptions, "host" | "port" | "path" | "ipv6Only" | "failed"> {
   readonly tls?: TlsMaterial;
   readonly otherHosts?: OtherHosts;
 }
@@ -31,6 +32,8 @@ export interface ClientPortOptions
 /** Further addresses with the same port. Those that the machine does not have are left out. */
 export interface OtherHosts {
   readonly hosts: readonly string[];
+  /** Whether "::", here or as the first address, takes no IPv4 clients. */
+  readonly isIpv6Only?: boolean;
   unavailable(host: string, error: ListenError): void;
 }
 
@@ -45,14 +48,18 @@ export async function openClientPort(
   { otherHosts, ...options }: ClientPortOptions,
   admission: Admission,
 ): Promise<ClientPort> {
-  const all = [await openAddress(options, admission)];
+  const [first, ...others] = options.path !== undefined
+    ? [{ host: options.host }]
+    : [options.host, ...otherHosts?.hosts ?? []]
+      .flatMap((host) => host === "::" && otherHosts?.isIpv6Only ? allIpv6Addresses() : [{ host }]);
+  const all = [await openAddress({ ...options, ...first }, admission)];
   const [{ port }] = all;
-  for (const host of options.path === undefined ? otherHosts?.hosts ?? [] : []) {
+  for (const other of others) {
     try {
-      all.push(await openAddress({ ...options, host, port }, admission));
+      all.push(await openAddress({ ...options, ...other, port }, admission));
     } catch (error) {
       if (error instanceof ListenError && error.code !== "EADDRINUSE") {
-        otherHosts!.unavailable(host, error);
+        otherHosts!.unavailable(other.host, error);
         continue;
       }
       for (const each of all) each.close();
@@ -136,6 +143,6 @@ async function listenSecurely(
   });
   return {
     ...await bind(server, options),
-    renew: ({ cert, key, ca }) => server.setSecureContext({ cert, key, ca }),
+    renew: (material) => server.setSecureContext(contextOptions(material)),
   };
 }

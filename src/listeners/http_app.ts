@@ -40,7 +40,6 @@ import {
   nodeHeaders,
   preflight,
   rawRequest,
-  refuseTenants,
 } from "./http/middleware.ts";
 import { monitoringRoutes, probeRoutes } from "./http/monitoring_routes.ts";
 import type { HttpRequest } from "./http/protocol/request_body.ts";
@@ -50,21 +49,8 @@ import { Senders } from "./http/senders.ts";
 import { tenantRouteOf, tenantRoutes } from "./http/tenant_routes.ts";
 import { type HttpExecutor, HttpProblem, INTERNAL_ERROR } from "./http/types.ts";
 import { OutputScheduler } from "./output_scheduler.ts";
+import { guardOf } from "./http/route_access.ts";
 
-/** The routes that confine a tenant's token to its tenant. All others refuse it. */
-const ROUTES_FOR_TENANTS: ReadonlySet<string> = new Set([
-  "/health",
-  "/ready",
-  "/*",
-  ...JSON_PATHS,
-  "/changes",
-  "/subscribe/:channels",
-  "/monitor",
-  "/console/api/commands",
-  "/console/api/versions",
-  "/console/api/edit",
-  "/console/api/session",
-]);
 const ROUTE_METHODS: readonly string[] = [...PATH_METHODS, "PATCH", "DELETE"];
 
 export interface HttpOptions {
@@ -72,6 +58,10 @@ export interface HttpOptions {
   readonly tokens: readonly string[];
   /** Tokens with read-only access. */
   readonly readonlyTokens?: readonly string[];
+  /** Tokens for /metrics alone. */
+  readonly metricsTokens?: readonly string[];
+  /** The addresses and networks of proxies whose X-Forwarded-For counts. */
+  readonly trustedProxies?: readonly string[];
   /** Longer request bodies are refused with 413 and not kept in memory. */
   readonly bodyBytesMax: number;
   /**
@@ -131,9 +121,15 @@ export class HttpApp {
     );
     const authorizer = new Authorizer(options, executor.users);
     this.#cors = new CorsPolicy(options.corsOrigin);
-    const hostNames = options.hostNames ?? [];
-    const senders = new Senders({ executor, authorizer, cors: this.#cors, hostNames });
-    const commands = new HttpCommands(executor, responses);
+    const { hostNames = [], trustedProxies } = options;
+    const senders = new Senders({
+      executor,
+      authorizer,
+      cors: this.#cors,
+      hostNames,
+      trustedProxies,
+    });
+    const commands = new HttpCommands(senders, responses);
     const bodies = new BodyReader({
       bytesMax: options.bodyBytesMax,
       timeoutMs: options.bodyTimeoutMs ?? HTTP_BODY_TIMEOUT_MS,
@@ -142,7 +138,7 @@ export class HttpApp {
       streamsMax: options.streamsMax ?? HTTP_STREAMS_MAX,
       heartbeatMs: options.heartbeatMs ?? HTTP_HEARTBEAT_MS,
     }, counts);
-    const parts = { executor, authorizer, senders, commands, bodies, streams, responses, counts };
+    const parts = { executor, senders, commands, bodies, streams, responses, counts };
     this.#executor = executor;
     this.#responses = responses;
     this.#senders = senders;
@@ -161,7 +157,7 @@ export class HttpApp {
     hono.use(preflight(this.#cors, (path) => this.#methodsOf(path)));
     if (options.console !== undefined) hono.get("/", nameConsole);
     hono.use(authenticate(senders, executor));
-    this.#mount(monitoringRoutes(executor, senders, this.#cluster));
+    this.#mount(monitoringRoutes(executor, this.#cluster));
     this.#mount(backupRoutes(parts));
     this.#mount(restoreRoutes({ ...parts, restores: options.restores }));
     this.#mount(tenantRoutes(parts));
@@ -223,7 +219,7 @@ export class HttpApp {
   #mount(routes: Hono<HttpEnv>): void {
     const byPath = Map.groupBy(routes.routes, (route) => route.path);
     for (const path of byPath.keys()) {
-      if (!ROUTES_FOR_TENANTS.has(path)) this.hono.use(path, refuseTenants);
+      this.hono.use(path, guardOf(path, this.#senders, this.#executor));
     }
     this.hono.route("/", routes);
     for (const [path, ofPath] of byPath) {

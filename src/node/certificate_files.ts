@@ -168,12 +168,13 @@ export function readSourceTls({ certFile, keyFile, caFile }: SourceTls): Partial
   }
 }
 
-function read({ certFile, keyFile, caFile, authClients }: TlsConfig): TlsMaterial {
+function read({ certFile, keyFile, caFile, authClients, policy }: TlsConfig): TlsMaterial {
   return {
     cert: readPem(certFile, "CERTIFICATE"),
     key: readPem(keyFile, "PRIVATE KEY"),
     ...(caFile === "" ? {} : { ca: readPem(caFile, "CERTIFICATE") }),
     authClients,
+    policy,
   };
 }
 

@@ -35,6 +35,7 @@ import type { Outside } from "./outside.ts";
 import { Verifier } from "./verify/verifier.ts";
 import { numbers } from "./peers/link.ts";
 import { sleep } from "../base/clock.ts";
+import { accessFacts } from "./health/access.ts";
 
 const BACKUPS = "backups";
 
@@ -68,7 +69,7 @@ export interface NodeCoreOptions {
 
 /** What the loop needs of the node's settings and listeners. */
 export interface RunOptions
-  extends Pick<LoopOptions, "config" | "limits" | "observer" | "sourceSetup"> {
+  extends Pick<LoopOptions, "config" | "limits" | "observer" | "audit" | "sourceSetup"> {
   /** Makes the view for local commands, before the loop runs. */
   view(loop: Loop): NodeView;
 }
@@ -307,6 +308,7 @@ export class NodeCore {
       repairs: DAMAGE_HISTORY.read(storage.disk, storage.directory.path)?.repairs ?? [],
       certificate,
       consolePorts,
+      access: () => accessFacts(this.#options.config, this.connections?.access),
       shardProblems: () => shards.problems(),
       whyNotJoined: () => this.cluster.whyNotJoined,
       isRemoved: () => this.cluster.isRemoved,
@@ -369,6 +371,7 @@ export class NodeCore {
       isStopped: () => this.#isStopped,
       requestTimeoutMs: config.requestTimeoutMs,
       renamedCommands: config.renamedCommands,
+      isInsecure: config.isInsecure,
       pieceBytes: this.#options.pieceBytes,
       commandMemoryBytes: config.commandMemoryBytes,
       stateVersion: this.#options.stateVersion,

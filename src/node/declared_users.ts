@@ -24,6 +24,7 @@ const RECORD = v.object({
   index: v.number(),
   rules: v.array(v.tuple([v.string(), v.string()])),
 });
+const BY_CONFIGURATION = { user: "(configuration)", address: "local" };
 const RETRY_MS = 1000;
 const PENDING = new ErrorReply("LOADING the users of this start are not in the log yet, try again");
 
@@ -83,6 +84,10 @@ export class DeclaredUsers {
       if (!(reply instanceof ErrorReply)) {
         this.#isPending = false;
         connections.access.anticipate(new Map());
+        if (changes.size > 0) {
+          const target = [...changes.keys()].join(",");
+          connections.answers.audit?.record("users changed", BY_CONFIGURATION, { target });
+        }
         this.#writeRecord(users);
         return this.#reportOverridden();
       }
@@ -114,8 +119,9 @@ export class DeclaredUsers {
     } catch (error) {
       return errQuoting(`Cannot save the ACL file: ${utf8Encode(messageOf(error))}`);
     }
-    // A default user with only the node's password is not in the state.
-    this.#writeRecord(new Map(users.filter(([name]) => metadata.users.find(name))));
+    // The node's password is not in the state.
+    const isStored = (user: User | undefined) => user !== undefined && !user.hasNodePassword;
+    this.#writeRecord(new Map(users.filter(([name]) => isStored(metadata.users.find(name)))));
     return OK;
   }
 

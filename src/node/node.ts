@@ -51,6 +51,7 @@ import { watchSeparation } from "./separation.ts";
 import { watchRole } from "./role_changes.ts";
 import { Stalls } from "../server/monitoring/stalls.ts";
 import { lostFileError, type OpenFiles } from "../storage/open_files.ts";
+import { AuditLog } from "../server/clients/audit_log.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
 const STOP_GRACE_MS = 5000;
@@ -83,6 +84,7 @@ export class Node implements RunningServer {
   readonly #dumps: Dumps;
   readonly #heavy: HeavyEntry;
   readonly #diagnostics: Diagnostics;
+  readonly #audit: AuditLog;
   readonly #startedMs = clock.wallMs();
   /** The start on the monotonic clock. */
   readonly #bornMs = clock.monotonicMs();
@@ -118,6 +120,7 @@ export class Node implements RunningServer {
   constructor(config: ServeConfig, logger: Logger, files: OpenFiles, storage: NodeStorage) {
     this.#config = config;
     this.#logger = logger;
+    this.#audit = new AuditLog(logger, clock);
     this.#files = files;
     this.#storage = storage;
     this.#parameters = new ConfigStore(
@@ -341,6 +344,7 @@ export class Node implements RunningServer {
     const { otherHosts = [] } = this.#config;
     return {
       hosts: otherHosts.map(({ host }) => host),
+      isIpv6Only: this.#config.isIpv6Only,
       unavailable: (host, { message }) => {
         const isExpected = otherHosts.some((each) => each.host === host && each.isOptional);
         this.#logger[isExpected ? "info" : "warn"](`an address of bind is left out: ${message}`);
@@ -395,12 +399,13 @@ export class Node implements RunningServer {
     this.#programBytes = runtimeBytes();
     const tls = () => {
       const { ca, cert, key } = this.#certificates?.material ?? this.#sourceTls;
-      return { ca, cert, key };
+      return { ca, cert, key, ...(this.#config.tls ?? this.#config.sourceTls)?.policy };
     };
     this.#core.run({
       config: this.#parameters,
       limits: this.#limits,
       observer: this.#diagnostics,
+      audit: this.#audit,
       sourceSetup: { initial: this.#config.replicaOf, tls, port: () => this.respAddress.port },
       view: (loop) => this.#view(loop),
     });
@@ -457,6 +462,7 @@ export class Node implements RunningServer {
     await this.#finishClients();
     connections?.migrations.stop();
     group?.source.stop();
+    this.#audit.stop();
     if (!this.#hasFailed) this.#checkFiles();
     await this.#core.backup?.finish();
     const unsynced = this.#hasFailed || group === undefined ? 0 : this.#syncLog(group);

@@ -6,6 +6,7 @@ import type { SelfCommand } from "../runtime/self_command.ts";
 import type { LogWriterMode } from "../storage/log/types.ts";
 import type { SqliteDriverName } from "../storage/sqlite/types.ts";
 import type { User } from "../storage/metadata/users.ts";
+import type { TlsPolicy } from "../base/tls_policy.ts";
 
 export type LogLevel = "debug" | "info" | "warn" | "error" | "none";
 export type LogFormat = "text" | "json";
@@ -24,10 +25,11 @@ export interface TlsConfig {
   readonly authClients: "no" | "optional" | "yes";
   /** Whether this node speaks TLS with other nodes: where possible, or always. */
   readonly peers: "off" | "optional" | "required";
+  readonly policy?: TlsPolicy;
 }
 
 /** The files for TLS with a server that is followed; "" without one. */
-export type SourceTls = Pick<TlsConfig, "certFile" | "keyFile" | "caFile">;
+export type SourceTls = Pick<TlsConfig, "certFile" | "keyFile" | "caFile" | "policy">;
 
 /** Keeps backups of this many periods. */
 export interface KeepRule {
@@ -76,6 +78,8 @@ export interface ServeConfig {
   readonly host: string;
   /** Further addresses for them. */
   readonly otherHosts?: readonly OtherHost[];
+  /** Whether "::" among those addresses takes no IPv4 clients. */
+  readonly isIpv6Only?: boolean;
   readonly renamedCommands?: RenamedCommands;
   /** Port for RESP, or "off" where there is one with TLS; 0 picks a free one. */
   readonly port: number | "off";
@@ -93,6 +97,14 @@ export interface ServeConfig {
   readonly token: string;
   /** Token for HTTP clients that may only read; "": there is none. */
   readonly readonlyToken: string;
+  /** Token that may only read /metrics. */
+  readonly metricsToken?: string;
+  /** Whether clients beyond loopback may get in without a password. */
+  readonly isInsecure?: boolean;
+  /** The addresses and networks of proxies whose X-Forwarded-For counts. */
+  readonly trustedProxies?: readonly string[];
+  /** Why settings that restrict access are not in force, for the health model. */
+  readonly unenforced?: readonly string[];
   /** Origins whose pages may use HTTP: "*", or origins separated by commas; "": none. */
   readonly corsOrigin: string;
   /** Whether HTTP has the console at /console. */

@@ -36,6 +36,8 @@ import type { Durability } from "../commands/client_view.ts";
 import { WAITING } from "./blocked_clients/waiting_commands.ts";
 import { requestOf } from "./clients/request.ts";
 import { OwnPops } from "./pops/own_pops.ts";
+import { Logins, type LoginsOptions } from "./clients/logins.ts";
+import { promisesToRead } from "./reads/script_reads.ts";
 
 export interface ConnectionsOptions extends
   Pick<
@@ -47,6 +49,9 @@ export interface ConnectionsOptions extends
     | "logger"
     | "peers"
     | "observer"
+    | "audit"
+    | "isInsecure"
+    | "renamedCommands"
     | "repliesBytes"
     | "requestTimeoutMs"
     | "fatal"
@@ -65,6 +70,7 @@ export interface ConnectionsOptions extends
 
   // What connections read from the Raft group.
   readonly versions: () => StateVersions;
+  readonly hasLease: LoginsOptions["hasLease"];
   readonly touches: Touches;
   readonly waiters: Waiters;
   /** The memory that a command may use, in bytes. */
@@ -89,6 +95,7 @@ export class Connections {
   readonly answers: Answers;
   readonly waiting: WaitQueue;
   readonly access: AccessControl;
+  readonly logins: Logins;
   readonly restTokens: RestTokens;
   readonly transactions: Transactions;
   readonly blocking: Blocking;
@@ -141,7 +148,18 @@ export class Connections {
       },
     });
 
+    const logins = this.logins = new Logins({
+      clock,
+      runStep,
+      hasLease: options.hasLease,
+      promisesToRead: (request) => promisesToRead(scripting, request),
+      resume: (session) => answers.touch(session),
+    });
     const access = this.access = new AccessControl({
+      logins,
+      isInsecure: options.isInsecure === true,
+      renamedCommands: options.renamedCommands,
+      debugCommand: config.text("enable-debug-command"),
       users,
       tenants,
       settings,

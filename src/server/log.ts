@@ -3,6 +3,8 @@ import { configureSync, getLogger, type LogRecord } from "@logtape/logtape";
 import type { LogFields, Logger } from "../base/log.ts";
 import type { LogFormat, LogLevel } from "./config.ts";
 
+const LEVELS: readonly LogLevel[] = ["debug", "info", "warn", "error", "none"];
+
 export interface LogOptions {
   readonly level: LogLevel;
   readonly format: LogFormat;
@@ -23,6 +25,13 @@ export function createLogger(options: LogOptions): Logger {
       sinks: { lines: (record) => write(format(record)) },
       loggers: [
         { category: "balsa", sinks: ["lines"], lowestLevel: lowestLevel(level) },
+        {
+          category: "audit",
+          sinks: ["lines"],
+          lowestLevel: lowestLevel(
+            LEVELS.find((each) => each === level || each === options.level)!,
+          ),
+        },
         { category: ["logtape", "meta"], sinks: ["lines"], lowestLevel: "error" },
       ],
     });
@@ -36,6 +45,7 @@ export function createLogger(options: LogOptions): Logger {
     warn: (message, fields) => logger.warn(plain(message), fields),
     error: (message, fields) => logger.error(plain(message), fields),
     setLevel,
+    audit: getLogger("audit"),
   };
 }
 

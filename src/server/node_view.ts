@@ -125,6 +125,7 @@ export class ServerNodeView implements NodeView {
       file: this.#options.aclFile,
       user: (name) => access.user(name),
       checkPassword: (...pair) => access.checkPassword(...pair),
+      trusts: (client) => access.trusts(client),
       restToken: (...pair) =>
         this.#options.connections.restTokens.issue(...pair, randomBytes(32).toString("hex")),
       log: { entries: access.log, reset: () => access.log = [] },
@@ -134,7 +135,12 @@ export class ServerNodeView implements NodeView {
     };
   }
 
-  authenticate(client: ClientView, user: Bytes, password: Bytes, word: Bytes): boolean {
+  authenticate(
+    client: ClientView,
+    user: Bytes,
+    password: Bytes,
+    word: Bytes,
+  ): ReturnType<NodeView["authenticate"]> {
     return this.#access.authenticate(client as Session, user, password, word);
   }
 

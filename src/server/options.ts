@@ -20,6 +20,7 @@ import type { LogClock } from "./cluster/log_clock.ts";
 import type { Metadata } from "./metadata.ts";
 import type { ShardLinks } from "./shards/calls.ts";
 import type { ShardFlags } from "./shards/settings.ts";
+import type { AuditLog } from "./clients/audit_log.ts";
 
 /** What the node gives its Raft group. */
 export interface GroupOptions {
@@ -71,6 +72,9 @@ export interface LoopOptions extends GroupOptions {
   /** The status of this node's Raft group. */
   readonly status: () => ClusterStatus;
   readonly observer?: CommandObserver;
+  readonly audit?: AuditLog;
+  /** See ServeConfig. */
+  readonly isInsecure?: boolean;
   /** The limit for the unread replies of all clients. */
   readonly repliesBytes: number;
   /** Calls `turn` once all sockets that are ready now have been read: see `nextTurn`. */

@@ -95,7 +95,7 @@ export class Server {
   execute(session: Session, sent: readonly Bytes[], takesNewNames = false): boolean {
     const { renamedCommands } = this.#options;
     const request = renamedCommands === undefined ? sent : withOriginalName(renamedCommands, sent);
-    if (request === undefined || (request[0] !== sent[0] && !takesNewNames)) {
+    if (request === undefined || (!takesNewNames && this.access.disabled(sent))) {
       return this.answers.unresolved(session, sent, unknownCommand(sent));
     }
     const command = resolve(request);

@@ -129,10 +129,13 @@ export class Settings {
     const atStart = config.text(PASSWORD);
     const user = storage.metadata.users.find(DEFAULT_USER_NAME);
     if (atStart === "" || user === undefined || this.#options.declaresDefaultUser) return;
-    if (user.passwords.includes(hashPassword(atStart))) return;
+    if (user.hasNodePassword || user.passwords.includes(hashPassword(atStart))) return;
     logger.warn(
-      "--password is ignored: CONFIG SET requirepass or ACL SETUSER has changed the default " +
-        "user's password",
+      user.noPass
+        ? "--password is ignored for clients that need none: the stored default user has the rule " +
+          "nopass. To require it of all clients, run CONFIG SET requirepass"
+        : "--password is ignored: CONFIG SET requirepass or ACL SETUSER has changed the default " +
+          "user's password",
     );
   }
 
@@ -281,7 +284,7 @@ export class Settings {
 
   #passwordOf(atStart: Bytes): Bytes {
     const user = this.#options.storage.metadata.users.find(DEFAULT_USER_NAME);
-    if (user === undefined) return atStart;
+    if (user === undefined || (user.hasNodePassword && atStart !== "")) return atStart;
     if (user.noPass || user.passwords.length === 0) return "";
     const known = [this.#password, atStart].find((word) =>
       user.passwords.includes(hashPassword(word))

@@ -390,8 +390,13 @@ class TransactionRun {
     const startMs = answers.monotonicMs();
     const reply = command.run({ client: this.#session, node: node(this.#session) }, argv);
     monitor(this.#session, command, argv);
-    if (!(reply instanceof Promise)) answers.ran(this.#session, command, argv, startMs, reply);
-    return reply;
+    const audited = (value: Reply) => {
+      answers.audit?.ran(this.#session, command, argv, value);
+      return value;
+    };
+    if (reply instanceof Promise) return reply.then(audited);
+    answers.ran(this.#session, command, argv, startMs, reply);
+    return audited(reply);
   }
 
   #runData(
@@ -413,6 +418,7 @@ class TransactionRun {
       : written.run(context, noted, argv);
     context.callObserver?.release();
     context.isLocal = isLocal;
+    this.#options.answers.audit?.ran(this.#session, command, argv, reply, db);
     this.#endedMs = this.#options.answers.ran(this.#session, command, argv, startMs, reply);
     return reply;
   }

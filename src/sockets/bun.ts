@@ -246,7 +246,9 @@ class BunServer implements SocketListener {
     const { host, port, path, keepAliveMs, allowHalfOpen, catchesExceptions } = options;
     const caught = ({ data }: BunSocket, error: unknown): void => data?.failed(error);
     this.#listener = bun().listen({
-      ...(path === undefined ? { hostname: host, port } : { unix: path }),
+      ...(path === undefined
+        ? { hostname: host, port, ipv6Only: options.ipv6Only === true }
+        : { unix: path }),
       allowHalfOpen,
       socket: {
         ...HANDLERS,

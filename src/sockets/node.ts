@@ -27,9 +27,9 @@ export function tcpOptions(
 /** Makes a server listen. Rejects with the system's error if it cannot. */
 export function bind(
   server: Server,
-  { host, port, path, failed }: ListenOptions,
+  { host, port, path, ipv6Only, failed }: ListenOptions,
 ): Promise<SocketListener> {
-  const at = path === undefined ? { host, port } : { path };
+  const at = path === undefined ? { host, port, ipv6Only } : { path };
   return new Promise((resolve, reject) => {
     server.once("error", reject);
     server.listen({ ...at, backlog: listenBacklog() }, () => {

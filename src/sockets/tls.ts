@@ -3,6 +3,7 @@ import {
   connect,
   type ConnectionOptions,
   createServer,
+  type SecureContextOptions,
   type Server,
   type TLSSocket,
 } from "node:tls";
@@ -35,8 +36,7 @@ export function createTlsServer(
   const handshakes = new Map<string, Secured>();
   const server = createServer({
     ...tcpOptions(keepAliveMs),
-    ...tls,
-    minVersion: MIN_VERSION,
+    ...contextOptions(tls),
     requestCert: tls.authClients !== "no",
     rejectUnauthorized: tls.authClients === "yes",
   }, (socket) => {
@@ -62,9 +62,14 @@ export function createTlsServer(
   return server;
 }
 
+/** The options for a server's context. A new certificate replaces all of them. */
+export function contextOptions({ cert, key, ca, policy }: TlsMaterial): SecureContextOptions {
+  return { cert, key, ca, minVersion: MIN_VERSION, ...policy };
+}
+
 /** Opens a TLS connection, which fails unless an authority has signed the server's certificate. */
 export function connectTls(options: ConnectionOptions, keepAliveMs: number): TLSSocket {
-  const socket = connect({ ...options, minVersion: MIN_VERSION, rejectUnauthorized: true });
+  const socket = connect({ minVersion: MIN_VERSION, ...options, rejectUnauthorized: true });
   return socket.setNoDelay(true).setKeepAlive(true, keepAliveMs);
 }
 

@@ -1,4 +1,5 @@
 import type { Buffer } from "node:buffer";
+import type { TlsPolicy } from "../base/tls_policy.ts";
 
 /** One end of a connection: the part of a net.Socket that Balsa uses. */
 export interface StreamSocket {
@@ -27,6 +28,8 @@ export interface StreamSocket {
 /** Where and how to listen. */
 export interface ListenOptions {
   readonly host: string;
+  /** Whether "::" takes no IPv4 clients. Deno ignores it. */
+  readonly ipv6Only?: boolean;
   /** 0 picks a free port. */
   readonly port: number;
   /** Listens on this Unix socket instead of a port. */
@@ -57,4 +60,5 @@ export interface TlsMaterial {
   /** The authorities that sign certificates of clients. */
   readonly ca?: Buffer;
   readonly authClients: "no" | "optional" | "yes";
+  readonly policy?: TlsPolicy;
 }

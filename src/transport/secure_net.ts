@@ -18,6 +18,7 @@ import {
   type TlsNeed,
   UNKNOWN_PEERS_MAX,
 } from "./net.ts";
+import type { TlsPolicy } from "../base/tls_policy.ts";
 
 /** The certificate that a node presents to the others. */
 export interface PeerCertificate {
@@ -26,6 +27,7 @@ export interface PeerCertificate {
   readonly key: Buffer;
   /** The authorities that sign the certificates of nodes. */
   readonly ca?: Buffer;
+  readonly policy?: TlsPolicy;
 }
 
 /** How long a connection may take until its first byte, or until TLS is set up. */
@@ -57,13 +59,17 @@ export function secureNet(
   };
 }
 
-function connectSecurely({ host, port }: HostPort, { cert, key, ca }: PeerCertificate): PeerSocket {
+function connectSecurely(
+  { host, port }: HostPort,
+  { cert, key, ca, policy }: PeerCertificate,
+): PeerSocket {
   const socket = connectTls({
     host,
     port,
     cert,
     key,
     ca,
+    ...policy,
     // Nodes move to other addresses, so host names are not checked. The cluster secret rules out a
     // man in the middle, as its proof covers the certificate: see handshake.ts.
     checkServerIdentity: () => undefined,

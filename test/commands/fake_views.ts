@@ -35,6 +35,7 @@ import { err, ErrorReply, OK, type PushReply, type Reply } from "../../src/resp/
 import { SlowLog } from "../../src/server/monitoring/slow_log.ts";
 import { SettingsTable } from "../../src/storage/metadata/settings.ts";
 import type { Durability } from "../../src/commands/client_view.ts";
+import { WRONG_PASSWORD } from "../../src/commands/connection/hello_auth_select.ts";
 
 export const NOW_US = 1_700_000_000_123_456;
 
@@ -225,6 +226,7 @@ export class FakeNode implements NodeView {
       names: ["default"],
       user,
       checkPassword: (...pair) => this.#checkPassword(...pair),
+      trusts: () => true,
       restToken: () => Promise.resolve("token"),
       log: { entries: [], reset: () => {} },
       randomHex: (digits) => "0".repeat(digits),
@@ -233,11 +235,11 @@ export class FakeNode implements NodeView {
     };
   }
 
-  authenticate(client: ClientView, user: Bytes, password: Bytes): boolean {
-    if (!this.#checkPassword(user, password)) return false;
+  authenticate(client: ClientView, user: Bytes, password: Bytes): ErrorReply | undefined {
+    if (!this.#checkPassword(user, password)) return WRONG_PASSWORD;
     client.authenticated = true;
     client.user = user;
-    return true;
+    return undefined;
   }
 
   #checkPassword(user: Bytes, password: Bytes): boolean {

@@ -9,6 +9,7 @@ import { hasDatabaseRule } from "./databases.ts";
 import {
   categoriesAt,
   defaultUser,
+  defaultUserAt,
   hashedRule,
   hasSpaces,
   mergeSelectors,
@@ -92,8 +93,9 @@ function change(
   const known = users.find(name);
   if (known === undefined && users.size >= USERS_MAX) return err("there are too many users");
   const knows = vocabularyAt(table, context.version);
-  let user: User = known ??
-    (isDefault ? defaultWith(argv[3]) : withRule(NEW_USER, argv[3], knows));
+  let user: User = isDefault
+    ? defaultUserAt(known, argv[3])
+    : known ?? withRule(NEW_USER, argv[3], knows);
   const given = argv.slice(4);
   const rules = mergeSelectors(given, context.version);
   if (typeof rules === "number") {
@@ -108,13 +110,14 @@ function change(
       return errQuoting(`Error in ACL SETUSER modifier '${quoted(rule)}': ${error.message}`);
     }
   }
-  users.set(name, user);
+  const hasNodePassword = isDefault && context.version >= SINCE.keptNodePassword &&
+    (known === undefined || known.hasNodePassword) && !rules.some(changesPasswords);
+  users.set(name, hasNodePassword ? { ...user, hasNodePassword } : user);
   return OK;
 }
 
-/** The default user with this password hash; "" for no password. */
-function defaultWith(hash: Bytes): User {
-  return { ...defaultUser(""), noPass: hash === "", passwords: hash === "" ? [] : [hash] };
+function changesPasswords(rule: Bytes): boolean {
+  return /^([<>#!]|(nopass|resetpass|reset)$)/i.test(rule);
 }
 
 /** ACL DELUSER username [username …] */

@@ -8,6 +8,7 @@ import type { RunnableCommand } from "../command.ts";
 import { findKeys, mayHaveKeys } from "../command_keys.ts";
 import type { FoundKey } from "../found_key.ts";
 import { globMatches } from "../glob.ts";
+import { SINCE, STATE_VERSION_NEWEST } from "../../state_versions.ts";
 
 /** From the least to the most specific. */
 const REASONS = ["database", "command", "key", "channel"];
@@ -27,7 +28,13 @@ export function denialOf(
   argv: readonly Bytes[],
   db: number,
   databaseCount: number,
+  version: number = STATE_VERSION_NEWEST,
 ): Denial | undefined {
+  if (command.name === "sflush" && version >= SINCE.flushPermissions) {
+    const selectors = user.selectors.filter((selector) => mayFlush(catalog, selector));
+    if (selectors.length === 0) return { reason: "command", object: command.name, at: 0 };
+    user = { ...user, selectors };
+  }
   let worst: Denial | undefined;
   for (const selector of user.selectors) {
     const denial = denialBy(catalog, selector, command, argv, db, databaseCount);
@@ -35,6 +42,12 @@ export function denialOf(
     if (worst === undefined || isMoreSpecific(denial, worst)) worst = denial;
   }
   return worst;
+}
+
+/** Rules written for Redis forbid flushes by these two names. */
+function mayFlush(catalog: Catalog, selector: Selector): boolean {
+  const { names } = commandsOf(catalog, selector);
+  return names.has("flushall") || names.has("flushdb") || selector.commands.includes("+sflush");
 }
 
 function isMoreSpecific(denial: Denial, than: Denial): boolean {
@@ -53,6 +66,23 @@ export function readsAllKeys(
   return user.selectors.some((selector) =>
     (selector.allKeys || selector.keys.some(({ pattern, read }) => pattern === "*" && read)) &&
     denialBy(catalog, selector, command, argv, db, DATABASES_MAX) === undefined
+  );
+}
+
+/** Whether a selector lets the user run the command, and write every key with this prefix. */
+export function writesPrefix(
+  catalog: Catalog,
+  { selectors }: User,
+  { command, argv, db }: { command: RunnableCommand; argv: readonly Bytes[]; db: number },
+  prefix: Bytes,
+): boolean {
+  const isOpenEnded = (pattern: Bytes) =>
+    pattern.replace(/\\.|\[(\\.|[^\]])*\]?/gs, "?").endsWith("*");
+  const covers = (pattern: Bytes) =>
+    pattern === "*" || (isOpenEnded(pattern) && globMatches(pattern, prefix));
+  return selectors.some((selector) =>
+    hasDatabase(selector, db) && allowsCommand(catalog, selector, command, argv) &&
+    (selector.allKeys || selector.keys.some(({ pattern, write }) => write && covers(pattern)))
   );
 }
 

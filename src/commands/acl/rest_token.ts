@@ -41,6 +41,8 @@ export function encodeRestToken({ kind, user, secret }: RestToken): Bytes {
 
 /** Decodes a token; undefined for any other text. */
 export function parseRestToken(token: Bytes): RestToken | undefined {
+  // Every HTTP request passes here. This is how "balsa" begins in base64.
+  if (!token.startsWith("YmFsc2")) return undefined;
   if (!isAscii(token) || !/^[\w-]+$/.test(token) || token.length % 4 === 1) return undefined;
   const text = atob(token.replaceAll("-", "+").replaceAll("_", "/"));
   const match = /^balsa(2?):(\d{1,9}):/.exec(text);

@@ -87,6 +87,17 @@ export function defaultUser(password: Bytes): User {
   };
 }
 
+/** The user with only the password of this hash; "" for no password. */
+export function withOnlyPassword({ hasNodePassword: _, ...user }: User, hash: Bytes): User {
+  return { ...user, noPass: hash === "", passwords: hash === "" ? [] : [hash] };
+}
+
+/** The default user on a node whose own password has this hash; "" if it has none. */
+export function defaultUserAt(stored: User | undefined, hash: Bytes): User {
+  if (stored !== undefined && !stored.hasNodePassword) return stored;
+  return withOnlyPassword(stored ?? defaultUser(""), hash || (stored?.passwords[0] ?? ""));
+}
+
 /**
  * Joins the arguments of each selector into one rule, as a selector may span several arguments.
  * Returns the index of an unclosed parenthesis if there is one. Selectors do not nest, so a second

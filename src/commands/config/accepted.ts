@@ -176,9 +176,6 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["key-memory-histograms", "no", yesNo(), UNCHANGEABLE],
     ["vset-force-single-threaded-execution", "no", yesNo()],
   ]),
-  ...because("DEBUG is a matter of ACLs, as in ACL SETUSER default -debug", [
-    ["enable-debug-command", "yes", text(), FIXED],
-  ]),
   ...because("clients log in with AUTH, not by the name in a certificate", [
     ["tls-auth-clients-user", "off", choice("off", "cn", "uri"), UNCHANGEABLE],
   ]),
@@ -196,12 +193,9 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["tls-client-cert-file", "", text(), UNCHANGEABLE],
     ["tls-client-key-file", "", text(), UNCHANGEABLE],
   ]),
-  ...because("TLS 1.2 and 1.3 are used, with the ciphers and session handling of the runtime", [
-    ["tls-ciphers", "", text(), UNCHANGEABLE],
-    ["tls-ciphersuites", "", text(), UNCHANGEABLE],
+  ...because("TLS has the key exchange, order of ciphers and session handling of the runtime", [
     ["tls-dh-params-file", "", text(), UNCHANGEABLE],
     ["tls-prefer-server-ciphers", "no", yesNo(), UNCHANGEABLE],
-    ["tls-protocols", "", text(), { alsoHonored: "TLSv1.2 TLSv1.3", ...UNCHANGEABLE }],
     ["tls-session-cache-size", "20480", integer(0n, INT_MAX)],
     ["tls-session-cache-timeout", "300", integer(0n, INT_MAX)],
     ["tls-session-caching", "yes", yesNo()],

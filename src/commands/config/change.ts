@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { OK, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { DATABASES_IN_EFFECT } from "../../storage/metadata/settings.ts";
-import { defaultUser } from "../acl/user.ts";
+import { defaultUser, withOnlyPassword } from "../acl/user.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { since } from "../since.ts";
@@ -68,5 +68,5 @@ function recordLoss(
 function setPassword({ users }: DataContext, hash: Bytes): void {
   assert(users !== undefined, "it runs where the state is changed");
   const user = users.find("default") ?? defaultUser("");
-  users.set("default", { ...user, noPass: hash === "", passwords: hash === "" ? [] : [hash] });
+  users.set("default", withOnlyPassword(user, hash));
 }

@@ -49,7 +49,8 @@ const HELP_LINES = [
   "    Rewrite the configuration file.",
 ];
 
-const SECRET_PARAMETERS =
+/** The parameters whose values are never shown. */
+export const SECRET_PARAMETERS: RegExp =
   /^(requirepass|(master|primary)(auth|user)|tls-(client-)?key-file-pass)$/i;
 
 function redact(argv: readonly Bytes[]): readonly Bytes[] {

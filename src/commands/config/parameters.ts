@@ -201,7 +201,8 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     name: "protected-mode",
     value: "yes",
     type: yesNo(),
-    whyNoEffect: (value, atStart) => value === atStart ? undefined : "only the start checks it",
+    whyNoEffect: (value, atStart) =>
+      value === atStart || value === "yes" ? undefined : "only a start can turn it off",
   },
   { name: "port", value: "6379", type: integer(0n, 65535n), immutable: "another value" },
   { name: "bind", value: "127.0.0.1", type: text(), immutable: "another value" },
@@ -237,6 +238,16 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
     value: "yes",
     type: choice("no", "yes", "optional"),
     immutable: "another value",
+  },
+  { name: "tls-protocols", value: "", type: text(), immutable: "after start" },
+  { name: "tls-ciphers", value: "", type: text(), immutable: "after start" },
+  { name: "tls-ciphersuites", value: "", type: text(), immutable: "after start" },
+  // Not Redis's default.
+  {
+    name: "enable-debug-command",
+    value: "yes",
+    type: choice("no", "yes", "local"),
+    immutable: "after start",
   },
   { name: "aclfile", value: "", type: text(), immutable: "after start" },
   { name: "unixsocket", value: "", type: text(), immutable: "after start" },

@@ -56,7 +56,8 @@ function echo(_context: LocalContext, argv: readonly Bytes[]): Reply {
 function auth(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   if (argv.length > 3) return SYNTAX_ERROR;
   if (argv.length === 3) return authenticate(context, [argv[1], argv[2]], argv[0], () => OK);
-  if (context.node.acl.user("default")!.noPass && !isTenantPassword(argv[1])) {
+  const { client, node: { acl } } = context;
+  if (acl.user("default")!.noPass && acl.trusts(client) && !isTenantPassword(argv[1])) {
     return NO_PASSWORD_CONFIGURED;
   }
   return authenticate(context, ["default", argv[1]], argv[0], () => OK);
@@ -71,10 +72,9 @@ function authenticate(
   word: Bytes,
   proceed: () => Reply,
 ): Reply | Promise<Reply> {
-  if (!isTenantPassword(password)) {
-    return node.authenticate(client, user, password, word) ? proceed() : WRONG_PASSWORD;
-  }
-  const done = node.tenants.login(client, user, password);
+  const done = isTenantPassword(password)
+    ? node.tenants.login(client, user, password)
+    : node.authenticate(client, user, password, word);
   return done instanceof Promise ? done.then((error) => error ?? proceed()) : done ?? proceed();
 }
 
@@ -141,8 +141,15 @@ function reset({ client }: LocalContext): Reply {
 }
 
 function redactHello(argv: readonly Bytes[]): readonly Bytes[] {
-  const at = argv.findIndex((each) => each.toLowerCase() === "auth");
-  return at < 0 ? argv : redactRange(argv, at + 1, at + 2);
+  let shown = argv;
+  for (let at = 1; at < argv.length; at++) {
+    const option = argv[at].toLowerCase();
+    if (option === "auth") shown = redactRange(shown, at + 1, at += 2);
+    else if (option === "setname") at++;
+    // After a mistake, any argument may be the password.
+    else if (at > 1) return redactRange(shown, at);
+  }
+  return shown;
 }
 
 /** SELECT index */

@@ -8,6 +8,7 @@ import type { LocalContext } from "../local_context.ts";
 import { failureReply } from "../server/cluster_failure.ts";
 import { type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
 import { replicasAmong } from "./sentinel_port.ts";
+import { redactRange } from "../redact.ts";
 
 const NO_SUCH_MASTER = err("No such master with that name");
 const NO_GOOD_REPLICA = new ErrorReply("NOGOODSLAVE No suitable replica to promote");
@@ -216,21 +217,24 @@ const refuse: LocalRun = () => SELF_MANAGED;
  * The commands of Redis Sentinel, answered from the members of this cluster. Every node acts as a
  * Sentinel on its own port, and the leader is the master.
  */
-export const sentinelCommand: Command = localContainer("sentinel", [
-  ["get-master-addr-by-name", 3, withLeader(masterAddress)],
-  ["masters", 2, withLeader(masters)],
-  ["master", 3, withLeader(master)],
-  ["replicas", 3, replicas],
-  ["slaves", 3, replicas],
-  ["sentinels", 3, sentinels],
-  ["ckquorum", 3, checkQuorum],
-  ["failover", 3, failover],
-  ["myid", 2, myId],
-  ["reset", 3, reset],
-  ["pending-scripts", 2, () => []],
-  ["flushconfig", 2, () => OK],
-  ["monitor", -2, refuse],
-  ["remove", -2, refuse],
-  ["set", -2, refuse],
-  ["help", 2, () => helpReply("SENTINEL", HELP)],
-]);
+export const sentinelCommand: Command = {
+  ...localContainer("sentinel", [
+    ["get-master-addr-by-name", 3, withLeader(masterAddress)],
+    ["masters", 2, withLeader(masters)],
+    ["master", 3, withLeader(master)],
+    ["replicas", 3, replicas],
+    ["slaves", 3, replicas],
+    ["sentinels", 3, sentinels],
+    ["ckquorum", 3, checkQuorum],
+    ["failover", 3, failover],
+    ["myid", 2, myId],
+    ["reset", 3, reset],
+    ["pending-scripts", 2, () => []],
+    ["flushconfig", 2, () => OK],
+    ["monitor", -2, refuse],
+    ["remove", -2, refuse],
+    ["set", -2, refuse],
+    ["help", 2, () => helpReply("SENTINEL", HELP)],
+  ]),
+  redact: (argv) => argv[1]?.toLowerCase() === "set" ? redactRange(argv, 4) : argv,
+};

@@ -36,6 +36,7 @@ import { scriptUnitsMax } from "./work.ts";
 import { introspect, mayIntrospect } from "./introspection.ts";
 import { onlyFrees } from "../tenants/metered.ts";
 import { legacyBlockRefusal, legacyTable } from "./legacy.ts";
+import { isForReadOnlyToken } from "../acl/read_only_token.ts";
 
 /** Finds commands and checks their arity. */
 export interface CommandTable {
@@ -192,7 +193,14 @@ export class ScriptCalls implements ScriptHost {
     const fits = this.version < SINCE.redis88Scripts ||
       this.#commands.arityFits(command.arity, argv.length);
     if (!fits) return "wrong arity";
-    return command.path === "container" || this.#denial(command, argv) === undefined;
+    return command.path === "container" ||
+      (this.#denial(command, argv) === undefined && !this.#exceedsToken(command, argv));
+  }
+
+  /** The script of a read-only token runs on one node alone. A header could select its database too. */
+  #exceedsToken(command: RunnableCommand, argv: readonly Bytes[]): boolean {
+    return this.#context.callObserver?.caller?.hasReadOnlyToken === true &&
+      command.name !== "select" && !isForReadOnlyToken(command, this.#commands.find(argv[0]));
   }
 
   #denial(command: RunnableCommand, argv: readonly Bytes[]): Denial | undefined {
@@ -201,7 +209,7 @@ export class ScriptCalls implements ScriptHost {
     const catalog = catalogNow();
     assert(catalog !== undefined, "the rules of users are loaded before anything runs");
     const { db, databaseCount } = this.#context;
-    return denialOf(catalog, scriptUser.user, command, argv, db, databaseCount);
+    return denialOf(catalog, scriptUser.user, command, argv, db, databaseCount, this.version);
   }
 
   log(level: number, text: Bytes): void {
@@ -299,6 +307,11 @@ export class ScriptCalls implements ScriptHost {
       return scriptDenialReply(denial, this.#context.scriptUser!.name, this.version);
     }
     if (this.#isReadOnly && countsAsWrite(command)) return READ_ONLY;
+    if (this.#exceedsToken(command, argv)) {
+      return new ErrorReply(
+        `NOPERM A read-only token has no permissions to run the '${command.name}' command`,
+      );
+    }
     const { isReplica, isFromSource, ops: { shards } } = this.#context;
     const elsewhere = this.#slots === undefined && shards.isSharded
       ? legacyCallRefusal(shards, command, argv)

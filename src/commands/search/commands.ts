@@ -23,6 +23,7 @@ import { ftSearch, ftTagvals } from "./search.ts";
 import { searchAggregate } from "./upstash/aggregate.ts";
 import * as manage from "./upstash/manage.ts";
 import { searchCount, searchQuery } from "./upstash/query.ts";
+import { indexRefusal } from "./permissions.ts";
 
 /** Defines a command that changes definitions. A cluster that follows a Redis may have indexes. */
 export function indexWrite(
@@ -31,9 +32,13 @@ export function indexWrite(
   run: DataRun,
   traits: DataTraits = {},
 ): DataCommand {
-  const answer: DataRun = (context, argv) => orRefusal(() => run(context, argv));
-  const all = { noScript: true, refusedOnReplica: false, ...traits };
-  return since(SINCE.search, writeCommand(name, arity, answer, all));
+  const answer: DataRun = (context, argv) =>
+    indexRefusal(context, command, argv) ?? orRefusal(() => run(context, argv));
+  // A new index changes no other, and its searches return only keys that their user may read.
+  const checksUser = !name.includes("create");
+  const all = { noScript: true, refusedOnReplica: false, checksUser, ...traits };
+  const command = since(SINCE.search, writeCommand(name, arity, answer, all));
+  return command;
 }
 
 /** Defines a command that reads an index. It runs in slices, or in a transaction as one step. */
@@ -119,6 +124,12 @@ const ENTRIES: readonly (readonly [DataCommand | LocalCommand, string])[] = [
 /** The commands of RediSearch and of Upstash's search. */
 export const searchCommands: readonly Command[] = ENTRIES.map(([command]) => command);
 
+/** As in Redis 8. SEARCH.DROP deletes the same indexes as FT.DROPINDEX. */
+function riskCategories(name: string): readonly string[] {
+  if (name === "ft._list") return ["@admin", "@slow"];
+  return /drop|tagvals/.test(name) ? ["@dangerous", "@slow"] : [];
+}
+
 export const searchDescriptions: Descriptions = Object.fromEntries(
   ENTRIES.map(([{ name, path, inMulti }, summary]): [string, Description] => [name, {
     summary,
@@ -130,6 +141,6 @@ export const searchDescriptions: Descriptions = Object.fromEntries(
     flags: path === "write"
       ? ["module", "noscript"]
       : ["readonly", "module", "noscript", ...inMulti === "refused" ? ["no_multi"] : []],
-    categories: ["@search", path === "write" ? "@write" : "@read"],
+    categories: ["@search", path === "write" ? "@write" : "@read", ...riskCategories(name)],
   }]),
 );

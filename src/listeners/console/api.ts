@@ -1,16 +1,14 @@
 import { Hono } from "hono";
 import * as v from "valibot";
 import { MODULE_TYPES } from "../../commands/module_types.ts";
-import { parseRestToken } from "../../commands/acl/rest_token.ts";
-import { ErrorReply, type MapReply, type Reply } from "../../resp/reply.ts";
+import { ErrorReply, type MapReply, type Reply, Status } from "../../resp/reply.ts";
 import { VERSION_NAME } from "../../server/clients/versions.ts";
 import { isDiagnostic, type PeerCommands } from "../../server/monitoring/peer_commands.ts";
-import { type Access, type Authorizer, bearerToken, isReader, senderTenant } from "../http/auth.ts";
+import { senderTenant } from "../http/auth.ts";
 import type { BodyReader } from "../http/body.ts";
 import type { HttpCommands } from "../http/commands.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
 import { jsonOf } from "../http/json.ts";
-import { noPermission, refusedToReaders } from "../http/permissions.ts";
 import type { HttpResponses } from "../http/response.ts";
 import type { Sender, Senders } from "../http/senders.ts";
 import { reportOf } from "../http/tenant_routes.ts";
@@ -31,7 +29,6 @@ import type {
 } from "./api_types.ts";
 import { type Configuration, configure } from "./configure.ts";
 import { edit, type EditOptions } from "./edit.ts";
-import { DEFAULT_USER_NAME } from "../../constants.ts";
 
 const BytesSchema = v.pipe(v.string(), v.check((text) => !/[\u0100-\uffff]/.test(text)));
 const ArgvSchema = v.pipe(v.array(BytesSchema), v.minLength(1));
@@ -93,7 +90,6 @@ export interface ConsoleApiOptions {
   readonly executor: HttpExecutor;
   readonly commands: HttpCommands;
   readonly responses: HttpResponses;
-  readonly authorizer: Authorizer;
   readonly senders: Senders;
   readonly bodies: BodyReader;
   /** Absent without a console. */
@@ -106,6 +102,12 @@ export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
   const api = new ConsoleApi(options);
   const app = new Hono<HttpEnv>().basePath("/console/api");
   const resp2 = (c: HttpContext, reply: Reply) => send(c, responses.reply(reply, "resp2"));
+
+  /** The sender of a change, with the permissions that the current users give it. */
+  async function confirmed(c: HttpContext): Promise<Sender> {
+    orRefuse(await senders.confirm(c.get("sender")));
+    return orRefuse(senders.renew(c.get("sender")));
+  }
 
   /** Adds a route whose body is JSON of a schema. */
   function post<Schema extends v.GenericSchema>(
@@ -137,18 +139,26 @@ export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
     return resp2(c, await api.versions(request, c.get("sender"), configuration));
   });
   post("/configure", ConfigureSchema, async (c, request, { configuration }) => {
-    return resp2(c, await configure(request, api.scopeOf(c.get("sender")), configuration));
+    const sender = await confirmed(c);
+    const reply = await configure(request, api.scopeOf(sender), configuration);
+    // A change of a user runs as a command, which has its own line.
+    const [container, , target] = request.command;
+    const isUnknown = reply instanceof ErrorReply && reply.text.startsWith("UNKNOWN ");
+    if (container === "CONFIG" && (reply instanceof Status || isUnknown)) {
+      const fields = { command: "CONFIG SET", error: isUnknown ? "UNKNOWN" : undefined, target };
+      options.executor.audit.record("settings changed", sender.client, fields);
+    }
+    return resp2(c, reply);
   });
   post("/edit", EditSchema, async (c, request) => {
-    return resp2(c, await edit(request, api.scopeOf(c.get("sender"))));
+    return resp2(c, await edit(request, api.scopeOf(await confirmed(c))));
   });
   post("/session", CommandsSchema, async (c, request) => {
-    const authorization = c.get("incoming").headers.get("authorization");
-    const session = api.session(request.commands, c.get("sender"), authorization);
+    const session = api.session(request.commands, c.get("sender"));
     return c.json(await api.withAllShards(session));
   });
   post("/nodes", NodesSchema, async (c, { command }, { peers }) => {
-    return resp2(c, await api.onAllNodes(command, c.get("sender").access, peers()));
+    return resp2(c, await api.onAllNodes(command, c.get("sender"), peers()));
   });
   post("/earlier-values", EarlierValuesSchema, (c, request, { earlierValues }) => {
     return c.json(orRefuse(api.earlier(request, c.get("sender"), earlierValues)));
@@ -158,34 +168,37 @@ export function consoleApiRoutes(options: ConsoleApiOptions): Hono<HttpEnv> {
 
 /** Answers the console's requests, within the permissions of their senders. */
 class ConsoleApi {
-  readonly #options: Pick<ConsoleApiOptions, "executor" | "authorizer" | "senders">;
+  readonly #options: Pick<ConsoleApiOptions, "executor" | "senders">;
 
   constructor(options: ConsoleApiOptions) {
     this.#options = options;
   }
 
   /** The sender's database, and how commands are checked and run in it. */
-  scopeOf({ access, requestOptions: { db, durability } }: Sender): EditOptions {
+  scopeOf(sender: Sender): EditOptions {
+    const { executor, senders } = this.#options;
+    const { access, client, requestOptions: { db, durability } } = sender;
     const tenant = senderTenant(access);
     return {
       db,
-      refusal: (argv) => this.#refusal(access, argv, db),
+      refusal: (argv) => senders.check(sender, argv, { db }),
       execute: (commands, how) =>
-        this.#options.executor.execute(commands, { ...how, tenant, durability }),
+        executor.execute(commands, { ...how, client, tenant, durability }),
     };
   }
 
-  /** Who the sender is, and which of `commands` are refused. `authorization` is the header. */
-  session(commands: readonly Argv[], sender: Sender, authorization: string | null): SessionInfo {
-    const { access } = sender;
-    const { refusal } = this.scopeOf(sender);
-    const refusals = commands.map((argv) => refusal(argv)?.text ?? null);
+  /** Who the sender is, and which of `commands` are refused. */
+  session(commands: readonly Argv[], sender: Sender): SessionInfo {
+    const { access, requestOptions: { db } } = sender;
+    const refusals = commands.map((argv) =>
+      this.#options.senders.refusal(access, argv, { db })?.text ?? null
+    );
     const moduleTypes = MODULE_TYPES
       .map(({ name, label, summaryCommand }) => ({ name, label, summaryCommand }));
     const databaseCount = this.#options.senders.databaseCount(access);
     const hasAll = typeof access === "string" || access.databases.length === databaseCount;
     const databases = hasAll ? undefined : access.databases;
-    const identity = this.#identity(access, authorization);
+    const identity = this.#identity(sender);
     return { ...identity, refusals, databaseCount, databases, moduleTypes };
   }
 
@@ -197,14 +210,6 @@ class ConsoleApi {
     return reply instanceof ErrorReply
       ? { ...session, usageError: reply.text }
       : { ...session, tenant: reportOf((reply as MapReply[])[0]) };
-  }
-
-  #refusal(access: Access, argv: Argv, db = 0): ErrorReply | undefined {
-    if (access === "all") return undefined;
-    if (access === "none") return noPermission(argv[0]);
-    if (access === "read") return refusedToReaders(argv);
-    return (isReader(access) ? refusedToReaders(argv) : undefined) ??
-      this.#options.executor.users.refusal(access, argv, db);
   }
 
   async versions(
@@ -228,31 +233,25 @@ class ConsoleApi {
   }
 
   #identity(
-    access: Access,
-    authorization: string | null,
+    { access, token, client: { user } }: Sender,
   ): Pick<SessionInfo, "kind" | "user" | "tenant"> {
-    const { executor: { users, tenants }, authorizer } = this.#options;
+    const { tenants } = this.#options.executor;
     const tenant = senderTenant(access);
     if (!tenant.traits.hasUsers) {
       return { kind: "tenant", user: "", tenant: tenants.report(tenant) };
     }
     if (access === "read") return { kind: "readonly_token", user: "" };
-    const token = bearerToken(authorization ?? "");
-    if (token !== "" && users.ofToken(token) !== "none") {
-      return { kind: "user", user: parseRestToken(token)?.user ?? DEFAULT_USER_NAME };
-    }
-    return authorizer.anonymous() === "none"
-      ? { kind: "token", user: "" }
-      : { kind: "anonymous", user: DEFAULT_USER_NAME };
+    if (token === "flag") return { kind: "token", user: "" };
+    return { kind: token === "none" ? "anonymous" : "user", user };
   }
 
   /** Returns each member's ID and its reply, or nil if it gave none. */
   async onAllNodes(
     command: Argv,
-    access: Access,
+    sender: Sender,
     peers: Pick<PeerCommands, "runOnAll"> | undefined,
   ): Promise<Reply> {
-    const refused = this.#refusal(access, command);
+    const refused = this.#options.senders.check(sender, command);
     if (refused !== undefined) return refused;
     const status = this.#options.executor.cluster();
     if (status === undefined || peers === undefined) throw new Refused(NO_CLUSTER);
@@ -263,11 +262,11 @@ class ConsoleApi {
 
   earlier(
     request: EarlierValuesRequest,
-    { access, requestOptions: { db } }: Sender,
+    sender: Sender,
     values: EarlierValues | undefined,
   ): EarlierValuesState | Refusal {
-    return this.#refusal(access, ["raft.backup"]) ??
-      this.#refusal(access, ["dump", request.key], db) ??
+    const { db } = sender.requestOptions;
+    return this.#options.senders.check(sender, ["dump", request.key], { db }) ??
       values?.find(request, db) ?? NO_BACKUPS;
   }
 }

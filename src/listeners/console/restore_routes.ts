@@ -2,12 +2,12 @@ import { Hono } from "hono";
 import { type Bytes, fromUint8Array, utf8Decode } from "../../base/bytes.ts";
 import { queryArguments } from "../http/arguments.ts";
 import type { Access } from "../http/auth.ts";
-import { mayBackUp } from "../http/backup_routes.ts";
 import type { BodyReader } from "../http/body.ts";
 import { type HttpEnv, orRefuse, Refused } from "../http/context.ts";
 import { type Senders, UNAUTHORIZED } from "../http/senders.ts";
-import { HttpProblem, NO_BACKUPS } from "../http/types.ts";
+import { type HttpExecutor, HttpProblem, NO_BACKUPS } from "../http/types.ts";
 import type { KeyRestores } from "./restore_types.ts";
+import { BACKUP_COMMAND } from "../http/route_access.ts";
 
 const FIND = "/backups/restore";
 const WRITE = "/backups/restore/write";
@@ -20,9 +20,17 @@ const PARAMETERS: Readonly<Record<string, readonly string[]>> = {
   [CANCEL]: ["id"],
 };
 
+/** Their lines in the audit log. */
+const EVENTS: Readonly<Record<string, string>> = {
+  [FIND]: "restore previewed",
+  [WRITE]: "restore started",
+  [CANCEL]: "restore cancelled",
+};
+
 export interface RestoreRoutesOptions {
   /** Absent where restores cannot run. */
   readonly restores: KeyRestores | undefined;
+  readonly executor: Pick<HttpExecutor, "audit">;
   readonly senders: Senders;
   readonly bodies: BodyReader;
 }
@@ -31,16 +39,19 @@ export interface RestoreRoutesOptions {
  * A restore of keys, for users who may make a backup and write keys. GET reports its state. POST
  * takes its parameters from the query or, as forms send them, from the body.
  */
-export function restoreRoutes({ restores, senders, bodies }: RestoreRoutesOptions): Hono<HttpEnv> {
+export function restoreRoutes(
+  { executor, restores, senders, bodies }: RestoreRoutesOptions,
+): Hono<HttpEnv> {
   return new Hono<HttpEnv>()
-    .get(FIND, mayBackUp(senders), (c) => c.json(orRefuse(restores ?? NO_BACKUPS).state))
-    .on("POST", [FIND, WRITE, CANCEL], mayBackUp(senders), async (c) => {
+    .get(FIND, (c) => c.json(orRefuse(restores ?? NO_BACKUPS).state))
+    .on("POST", [FIND, WRITE, CANCEL], async (c) => {
       const { incoming, target, sender } = c.var;
       const body = orRefuse(await bodies.read(incoming.body));
+      if (c.req.path === WRITE) orRefuse(await senders.confirm(sender));
       // A restore continues after the response.
       const access = (): Access => {
         const current = sender.accessNow();
-        return senders.backupRefusal(current) === undefined ? current : "none";
+        return senders.refusal(current, BACKUP_COMMAND) === undefined ? current : "none";
       };
       if (access() === "none") throw new Refused(UNAUTHORIZED);
       if (restores === undefined) throw new Refused(NO_BACKUPS);
@@ -50,6 +61,7 @@ export function restoreRoutes({ restores, senders, bodies }: RestoreRoutesOption
       );
       orRefuse(databaseProblem(given.get("db") ?? "", senders.databaseCount(sender.access)));
       orRefuse(ask(restores, page, given, access));
+      executor.audit.record(EVENTS[page], sender.client, { route: page });
       return c.json(restores.state);
     });
 }

@@ -1,7 +1,7 @@
 import { Hono } from "hono";
 import { databaseNumber, isInternal, tenantOf } from "../../server/tenants/ids.ts";
 import { pathArguments } from "../http/arguments.ts";
-import { type Access, isReader, senderTenant } from "../http/auth.ts";
+import { type Access, senderTenant } from "../http/auth.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
 import { EVENT_STREAM_TYPE } from "../http/fetch_adapter.ts";
 import { noPermission } from "../http/permissions.ts";
@@ -15,11 +15,12 @@ import { channelStream } from "./channel_stream.ts";
 import type { EventSource } from "./event_stream.ts";
 import { monitorStream } from "./monitor_stream.ts";
 import type { EventStreams } from "./streams.ts";
+import { ROUTE_ACCESS } from "../http/route_access.ts";
 
 export interface EventRoutesOptions {
   readonly executor: Pick<
     HttpExecutor,
-    "users" | "state" | "changes" | "pubsub" | "monitors"
+    "audit" | "users" | "state" | "changes" | "pubsub" | "monitors"
   >;
   readonly senders: Senders;
   readonly responses: HttpResponses;
@@ -58,7 +59,10 @@ function changes(c: HttpContext, options: EventRoutesOptions): Response {
     return typeof access === "string" ? "all" : executor.users.readableDatabases(access);
   };
   const readable = readableBy(sender.access);
-  if (readable !== "all" && readable.size === 0) throw new Refused(noPermission("changes"));
+  if (readable !== "all" && readable.size === 0) {
+    executor.audit.denied(sender.client, sender.access, ["scan", "0"], 0);
+    throw new Refused(noPermission("changes"));
+  }
   const sees = (db: number) =>
     tenantOf(db) === tenant && !isInternal(db) &&
     (readable === "all" || readable.has(databaseNumber(db)));
@@ -75,14 +79,13 @@ function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
   const { executor, senders, waitingCharsMax } = options;
   const { access, accessNow } = c.get("sender");
   const argv = orRefuse(pathArguments(c.get("target").path));
-  orRefuse(senders.refusal(access, argv));
-  const isAllowed = () => senders.refusal(accessNow(), argv) === undefined;
+  const isAllowed = () =>
+    senders.refusal(accessNow(), argv, ROUTE_ACCESS[c.req.path]) === undefined;
   const tenant = senderTenant(access).id;
   const [pubsub, monitors] = [executor.pubsub(tenant), executor.monitors];
   if (pubsub === undefined || monitors === undefined) throw new Refused(NOT_STARTED);
   const name = argv[0].toLowerCase();
   if (name === "monitor") {
-    if (isReader(access)) throw new Refused(noPermission(name));
     const make = (wake: () => void) => monitorStream(monitors, tenant, { wake, waitingCharsMax });
     return stream(c, options, make, isAllowed);
   }

@@ -2,6 +2,10 @@ import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { isTenantPassword } from "../../commands/tenants/passwords.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import { type ClientTenant, DEFAULT_CLIENT_TENANT } from "../../server/clients/client_tenant.ts";
+import type { HttpOrigin } from "./origins.ts";
+import type { Logins } from "../../server/clients/logins.ts";
+import { parseRestToken } from "../../commands/acl/rest_token.ts";
+import { DEFAULT_USER_NAME } from "../../constants.ts";
 
 /** A user whom ACL rules limit, or a tenant's client. */
 export interface UserAccess {
@@ -15,12 +19,44 @@ export interface UserAccess {
 /** The permissions of a request's sender. */
 export type Access = "all" | "read" | "none" | UserAccess;
 
+/** Who has sent a request. Shards send this to each other. */
+export interface HttpClient {
+  readonly origin: HttpOrigin;
+  /** An ACL user, or in parentheses the flag of a token. */
+  readonly user: Bytes;
+  readonly hasReadOnlyToken: boolean;
+}
+
+/** What the credentials of a request amount to. */
+export interface Login {
+  readonly access: Access;
+  /** As in HttpClient. For a wrong token, the user that it claims. */
+  readonly user: Bytes;
+  /** "stored": a token of a user or tenant, which a change on another node can revoke. */
+  readonly token: "none" | "flag" | "metrics" | "stored";
+}
+
+const FULL: Login = { access: "all", user: "(token)", token: "flag" };
+const READER: Login = { access: "read", user: "(readonly-token)", token: "flag" };
+const METRICS: Login = { access: "read", user: "(metrics-token)", token: "metrics" };
+
 /** The ACL users, for HTTP requests. */
 export interface HttpUsers {
   /** The permissions of requests without a token, on a node that has no tokens configured. */
-  anonymous(): Access;
+  anonymous(origin: HttpOrigin): Access;
+  /** The error with a remedy, if a request needs a token only because it is from beyond loopback. */
+  whyProtected(origin: HttpOrigin): ErrorReply | undefined;
   /** The permissions for a user's or tenant's token; "none" for an unknown token. */
-  ofToken(token: Bytes): Access;
+  ofToken(token: Bytes, origin: HttpOrigin): Access;
+  /** The error if `rename-command` has taken the name of a command. */
+  disabled(argv: readonly Bytes[]): ErrorReply | undefined;
+  /** Says whether the users are current; undefined while this node is in no cluster. */
+  readonly logins?: Pick<Logins, "areRecent" | "catchUp" | "beforeRefusal">;
+  /** The most that one of the commands changes through the leader. */
+  changeOf(
+    commands: readonly (readonly Bytes[])[],
+    tenant: ClientTenant,
+  ): "none" | "data" | "users";
   /** Returns the error if the user may not run the command in `db`. */
   refusal(access: UserAccess, argv: readonly Bytes[], db: number): ErrorReply | undefined;
   /** The numbers of the databases in which the user may list and read all keys. */
@@ -47,6 +83,8 @@ export interface Tokens {
   readonly tokens: readonly string[];
   /** Tokens with read-only access. */
   readonly readonlyTokens?: readonly string[];
+  /** Tokens for /metrics alone. */
+  readonly metricsTokens?: readonly string[];
 }
 
 /**
@@ -58,39 +96,47 @@ export interface Tokens {
 export class Authorizer {
   readonly #full: readonly Bytes[];
   readonly #readers: readonly Bytes[];
+  readonly #metrics: readonly Bytes[];
   readonly #users: HttpUsers;
 
-  constructor({ tokens, readonlyTokens = [] }: Tokens, users: HttpUsers) {
+  constructor({ tokens, readonlyTokens = [], metricsTokens = [] }: Tokens, users: HttpUsers) {
     this.#full = tokens.map(utf8Encode);
     this.#readers = readonlyTokens.map(utf8Encode);
+    this.#metrics = metricsTokens.map(utf8Encode);
     this.#users = users;
   }
 
   /** The permissions of requests without a token. */
-  anonymous(): Access {
-    return this.#full.length === 0 ? this.#users.anonymous() : "none";
+  anonymous(origin: HttpOrigin): Access {
+    return this.#full.length === 0 ? this.#users.anonymous(origin) : "none";
   }
 
-  accessOf(header: string | null, queryToken: Bytes | undefined): Access {
-    const known = queryToken === undefined ? this.#ofHeader(header) : this.#ofToken(queryToken);
-    return known ?? (hasTenantToken(header, queryToken) ? "none" : this.anonymous());
+  loginOf(header: string | null, queryToken: Bytes | undefined, origin: HttpOrigin): Login {
+    const login = queryToken === undefined
+      ? this.#ofHeader(header, origin)
+      : this.#ofToken(queryToken, origin);
+    if (login && (login.access !== "none" || hasTenantToken(header, queryToken))) return login;
+    const access = this.anonymous(origin);
+    return login && access === "none" ? login : { access, user: DEFAULT_USER_NAME, token: "none" };
   }
 
-  #ofHeader(header: string | null): Access | undefined {
+  #ofHeader(header: string | null, origin: HttpOrigin): Login | undefined {
     if (header === null) return undefined;
     const credential = bearerToken(header);
     // Runtimes decode headers as Latin-1 or as UTF-8, so both are tried.
     const asUtf8 = utf8Encode(credential);
-    return this.#ofToken(asUtf8) ??
-      (asUtf8 === credential ? undefined : this.#ofToken(credential));
+    const login = this.#ofToken(asUtf8, origin);
+    return login.access !== "none" || asUtf8 === credential
+      ? login
+      : this.#ofToken(credential, origin);
   }
 
-  #ofToken(candidate: Bytes): Access | undefined {
-    const isFull = matchesAny(candidate, this.#full);
-    if (matchesAny(candidate, this.#readers)) return isFull ? "all" : "read";
-    if (isFull) return "all";
-    const access = this.#users.ofToken(candidate);
-    return access === "none" ? undefined : access;
+  #ofToken(candidate: Bytes, origin: HttpOrigin): Login {
+    if (matchesAny(candidate, this.#full)) return FULL;
+    if (matchesAny(candidate, this.#readers)) return READER;
+    if (matchesAny(candidate, this.#metrics)) return METRICS;
+    const user = parseRestToken(candidate)?.user ?? DEFAULT_USER_NAME;
+    return { access: this.#users.ofToken(candidate, origin), user, token: "stored" };
   }
 }
 

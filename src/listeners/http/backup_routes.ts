@@ -1,4 +1,4 @@
-import { Hono, type MiddlewareHandler } from "hono";
+import { Hono } from "hono";
 import type { Bytes } from "../../base/bytes.ts";
 import type { CopyFormat } from "../../commands/server/cluster_view.ts";
 import { queryArguments } from "./arguments.ts";
@@ -8,20 +8,14 @@ import { backupBody } from "./reply_body.ts";
 import { BINARY_TYPE, type HttpResponses } from "./response.ts";
 import type { Senders } from "./senders.ts";
 import { type HttpExecutor, HttpProblem, NO_BACKUPS, NOT_STARTED, notWithShards } from "./types.ts";
+import { BACKUP_COMMAND } from "./route_access.ts";
+import { DATA_DOWNLOADED } from "../../server/clients/audited_commands.ts";
 
 export interface BackupRoutesOptions {
-  readonly executor: Pick<HttpExecutor, "execute" | "state" | "copies" | "backups">;
+  readonly executor: Pick<HttpExecutor, "audit" | "execute" | "state" | "copies" | "backups">;
   readonly senders: Senders;
   readonly responses: HttpResponses;
   readonly counts: HttpCounts;
-}
-
-/** Refuses senders who may not copy all data. */
-export function mayBackUp(senders: Senders): MiddlewareHandler<HttpEnv> {
-  return async (c, next) => {
-    orRefuse(senders.backupRefusal(c.get("sender").access));
-    await next();
-  };
 }
 
 /**
@@ -31,26 +25,29 @@ export function mayBackUp(senders: Senders): MiddlewareHandler<HttpEnv> {
 export function backupRoutes(options: BackupRoutesOptions): Hono<HttpEnv> {
   const { executor, senders, responses, counts } = options;
   return new Hono<HttpEnv>()
-    .get("/backup", mayBackUp(senders), async (c) => {
+    .get("/backup", async (c) => {
       const format = orRefuse(formatOf(c.get("target").query));
       if (executor.state().isSharded) throw new Refused(ONE_SHARD);
       if (c.req.method === "HEAD") return c.body(null, 200, { "Content-Type": BINARY_TYPE });
       // A node without a leader can still send its data.
       await executor.execute([["EXISTS", ""]]);
+      const sender = orRefuse(senders.renew(c.get("sender")));
+      orRefuse(senders.check(sender, BACKUP_COMMAND));
       const copies = orRefuse(executor.copies ?? NOT_STARTED);
       const copy = await copies.open(format);
       if (!copy.ok) throw new Refused(new HttpProblem(503, `ERR no backup: ${copy.error}`));
+      executor.audit.record(DATA_DOWNLOADED, sender.client, { route: "/backup", format });
       const body = backupBody(
         copies,
         copy,
         (bytes) => counts.bytesOut += bytes,
-        () => senders.backupRefusal(c.get("sender").accessNow()) === undefined,
+        () => senders.refusal(sender.accessNow(), BACKUP_COMMAND) === undefined,
       );
       const response = responses.stream(body, BINARY_TYPE, { index: copy.index, position: 0 });
       const disposition = `attachment; filename="balsa-${copy.index}.${format}"`;
       return send(c, response.with({ "Content-Disposition": disposition }));
     })
-    .get("/backups", mayBackUp(senders), async (c) => {
+    .get("/backups", async (c) => {
       const found = orRefuse(await executor.backups() ?? NO_BACKUPS);
       if ("json" in found) return sendJson(c, found.json);
       throw new Refused(new HttpProblem(503, `ERR the backups cannot be read: ${found.error}`));

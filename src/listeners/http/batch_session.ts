@@ -28,6 +28,7 @@ export type BatchOptions = SessionOptions & Omit<ExecuteOptions, "consistency">;
 /** A session without a connection. It runs a list of commands in order and collects the replies. */
 export class BatchSession extends Session {
   readonly takesBothProtocols = true;
+  readonly hasReadOnlyToken: boolean;
   readonly queryBufferBytes = 0;
   readonly outputBufferBytes = 0;
   /** As Upstash's servers answer. */
@@ -60,7 +61,9 @@ export class BatchSession extends Session {
     this.authenticated = true;
     this.db = options.db ?? 0;
     this.enter(options.tenant ?? DEFAULT_CLIENT_TENANT);
+    this.hasReadOnlyToken = options.client?.hasReadOnlyToken === true;
     let { user } = options;
+    this.sender = options.client?.user;
     this.#runAs(user);
     this.#onUsersChanged = () => this.#runAs(user ??= options.userNow?.());
     this.protocol = 3;

@@ -2,21 +2,20 @@ import type { Bytes } from "../../base/bytes.ts";
 import { resolve } from "../../commands/table.ts";
 import type { HttpResponse } from "./protocol/response.ts";
 import { ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
-import { type Access, isReader, senderTenant } from "./auth.ts";
+import { type Access, senderTenant } from "./auth.ts";
 import type { ReplyFormat, RequestOptions } from "./request_options.ts";
-import { refusedToReaders } from "./permissions.ts";
 import { refusedOverHttp } from "./refused.ts";
 import type { HttpResponses } from "./response.ts";
-import type { Sender } from "./senders.ts";
-import type { ExecuteOptions, HttpExecutor } from "./types.ts";
+import type { Sender, Senders } from "./senders.ts";
+import type { ExecuteOptions } from "./types.ts";
 
 /** Runs the commands of a request and creates the response. */
 export class HttpCommands {
-  readonly #executor: HttpExecutor;
+  readonly #senders: Senders;
   readonly #responses: HttpResponses;
 
-  constructor(executor: HttpExecutor, responses: HttpResponses) {
-    this.#executor = executor;
+  constructor(senders: Senders, responses: HttpResponses) {
+    this.#senders = senders;
     this.#responses = responses;
   }
 
@@ -26,11 +25,11 @@ export class HttpCommands {
     sender: Sender,
     explain?: (reply: Reply, argv: readonly Bytes[]) => Reply,
   ): HttpResponse | Promise<HttpResponse> {
-    const { requestOptions, access } = sender;
-    const refused = refusal(argv, access);
+    const { requestOptions } = sender;
+    const refused = this.#refusal(argv, sender);
     if (refused !== undefined) return this.#responses.reply(refused, requestOptions.format);
     const command = withIdempotency(argv, requestOptions, "");
-    return this.#executor.execute([command], how(sender)).then((
+    return this.#senders.execute(sender, [command], how(sender)).then((
       { replies, position },
     ) =>
       this.#responses.reply(
@@ -43,8 +42,8 @@ export class HttpCommands {
 
   /** Runs one command for a route that makes its own response. */
   async run(argv: readonly Bytes[], sender: Sender): Promise<Reply> {
-    return refusal(argv, sender.access) ??
-      (await this.#executor.execute([argv], how(sender))).replies[0];
+    return this.#refusal(argv, sender) ??
+      (await this.#senders.execute(sender, [argv], how(sender))).replies[0];
   }
 
   /** Runs several commands in order. A refused command gets an error in its place. */
@@ -52,17 +51,17 @@ export class HttpCommands {
     commands: readonly (readonly Bytes[])[],
     sender: Sender,
   ): Promise<HttpResponse> {
-    const { requestOptions, access } = sender;
+    const { requestOptions } = sender;
     const refused = new Map<number, ErrorReply>();
     const allowed: (readonly Bytes[])[] = [];
     for (let at = 0; at < commands.length; at++) {
-      const refusedNow = refusal(commands[at], access);
+      const refusedNow = this.#refusal(commands[at], sender);
       // Each command has its own key, derived from the request's key.
       if (refusedNow === undefined) {
         allowed.push(withIdempotency(commands[at], requestOptions, `\0${at}`));
       } else refused.set(at, refusedNow);
     }
-    return this.#executor.execute(allowed, how(sender)).then(
+    return this.#senders.execute(sender, allowed, how(sender)).then(
       ({ replies, position }) => {
         let next = 0;
         const all = refused.size === 0
@@ -84,18 +83,15 @@ export class HttpCommands {
       ? "json"
       : sender.requestOptions.format,
   ): Promise<HttpResponse> {
-    const { requestOptions, access } = sender;
+    const { requestOptions } = sender;
     for (const argv of commands) {
-      const refused = refusal(argv, access);
+      const refused = this.#refusal(argv, sender);
       if (refused !== undefined) return this.#responses.reply(refused, format);
     }
     // Each write has its own key. All are stored in one log entry, or none.
     const queue = commands.map((argv, at) => withIdempotency(argv, requestOptions, `\0${at}`));
     const batch = [["MULTI"], ...queue, ["EXEC"]];
-    const { replies, position } = await this.#executor.execute(
-      batch,
-      how(sender),
-    );
+    const { replies, position } = await this.#senders.execute(sender, batch, how(sender));
     const executed = replies[replies.length - 1];
     if (executed instanceof TransactionReply) {
       return this.#responses.batch(executed.replies, format, position);
@@ -103,19 +99,23 @@ export class HttpCommands {
     const cause = replies.find((reply) => reply instanceof ErrorReply) ?? executed;
     return this.#responses.reply(cause, format, position);
   }
-}
 
-function refusal(argv: readonly Bytes[], access: Access): ErrorReply | undefined {
-  return refusedOverHttp(argv) ?? (isReader(access) ? refusedToReaders(argv) : undefined);
+  /** The server checks everything but the limits of a read-only token. */
+  #refusal(argv: readonly Bytes[], sender: Sender): ErrorReply | undefined {
+    return refusedOverHttp(argv) ??
+      (sender.client.hasReadOnlyToken ? this.#senders.check(sender, argv) : undefined);
+  }
 }
 
 /** Returns the options for running the commands of a request. */
 function how(
-  { requestOptions: { consistency, durability, db }, access, accessNow, connection }: Sender,
+  { requestOptions: { consistency, durability, db }, client, access, accessNow, connection }:
+    Sender,
 ): ExecuteOptions {
   const tenant = senderTenant(access);
   const user = userOf(access);
   return {
+    client,
     consistency,
     durability,
     db,

@@ -13,6 +13,7 @@ import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
 import type { ConnectedRequest } from "./types.ts";
 import type { ClientConnection } from "../../server/clients/session.ts";
+import { type HttpOrigin, originOf } from "./origins.ts";
 
 /** Answers a request. It neither throws nor rejects. */
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
@@ -38,6 +39,7 @@ export class HttpConnection implements ClientConnection {
   /** The number of timeout checks since the connection made progress. The server increases it. */
   looks = 0;
   readonly #socket: StreamSocket;
+  readonly #origin: HttpOrigin;
   readonly #surroundings: HttpSurroundings;
   readonly #reader: RequestReader;
   readonly #output: HttpOutput;
@@ -61,6 +63,7 @@ export class HttpConnection implements ClientConnection {
 
   constructor(socket: StreamSocket, surroundings: HttpSurroundings) {
     this.#socket = socket;
+    this.#origin = originOf(socket);
     this.#surroundings = surroundings;
     this.#reader = new RequestReader((isAwaited) => {
       if (isAwaited) socket.write("HTTP/1.1 100 Continue\r\n\r\n");
@@ -138,6 +141,7 @@ export class HttpConnection implements ClientConnection {
       if (request === undefined) break;
       this.#request = request;
       this.looks = 0;
+      request.origin = this.#origin;
       request.connection = this;
       const answer = this.#surroundings.answer(request);
       if (answer instanceof Promise) answer.then(this.#onSettled);

@@ -1,12 +1,11 @@
 import type { ErrorHandler, MiddlewareHandler } from "hono";
 import { splitTarget } from "./arguments.ts";
-import { senderTenant } from "./auth.ts";
 import { type HttpEnv, orRefuse, Refused, send } from "./context.ts";
 import type { CorsPolicy } from "./cors.ts";
 import { fromRequest, isStreamed } from "./fetch_adapter.ts";
 import type { HttpResponses } from "./response.ts";
 import type { Senders } from "./senders.ts";
-import { type HttpExecutor, HttpProblem, INTERNAL_ERROR, NOT_FOR_TENANTS } from "./types.ts";
+import { type HttpExecutor, HttpProblem, INTERNAL_ERROR } from "./types.ts";
 
 type Middleware = MiddlewareHandler<HttpEnv>;
 
@@ -78,13 +77,6 @@ export const nameConsole: Middleware = async (c, next) => {
   await next();
   if (!(c.error instanceof Refused) || c.res.status !== 401) return;
   c.res = c.json({ error: `${c.error.refusal.text}. The web console is at /console` }, 401);
-};
-
-/** Refuses the tokens of tenants. */
-export const refuseTenants: Middleware = async (c, next) => {
-  const { traits } = senderTenant(c.get("sender").access);
-  if (!traits.administersNode) throw new Refused(NOT_FOR_TENANTS);
-  await next();
 };
 
 /** Answers a refusal with its status, and any other error with 500. */

@@ -1,7 +1,6 @@
-import { Hono, type MiddlewareHandler } from "hono";
+import { Hono } from "hono";
 import type { ClusterWatch } from "./cluster_watch.ts";
 import { type HttpEnv, orRefuse, Refused, sendJson } from "./context.ts";
-import type { Senders } from "./senders.ts";
 import { type HttpExecutor, HttpProblem, NO_CLUSTER } from "./types.ts";
 
 /** The probes, which need no token. */
@@ -17,15 +16,10 @@ export function probeRoutes(executor: Pick<HttpExecutor, "readiness">): Hono<Htt
 /** The state of the node and its cluster, for those who may run INFO. */
 export function monitoringRoutes(
   executor: Pick<HttpExecutor, "metrics" | "history" | "state" | "shards">,
-  senders: Senders,
   cluster: ClusterWatch,
 ): Hono<HttpEnv> {
-  const mayRunInfo: MiddlewareHandler<HttpEnv> = async (c, next) => {
-    orRefuse(senders.refusal(c.get("sender").access, ["info"]));
-    await next();
-  };
   return new Hono<HttpEnv>()
-    .get("/cluster", mayRunInfo, async (c) => {
+    .get("/cluster", async (c) => {
       const wait = c.req.query("wait") ?? "0";
       if (!/^\d{1,9}$/.test(wait)) throw new Refused(WRONG_WAIT);
       const status = orRefuse(
@@ -35,14 +29,13 @@ export function monitoringRoutes(
     })
     .get(
       "/shards",
-      mayRunInfo,
       async (c) => c.json(orRefuse(await executor.shards() ?? NO_CLUSTER)),
     )
-    .get("/metrics", mayRunInfo, async (c) => {
+    .get("/metrics", async (c) => {
       const { text, contentType } = await executor.metrics();
       return c.body(text, 200, { "Content-Type": contentType });
     })
-    .get("/history", mayRunInfo, (c) => {
+    .get("/history", (c) => {
       const since = c.req.query("since") ?? "0";
       if (!/^\d{1,15}(\.\d{1,9})?$/.test(since)) throw new Refused(WRONG_SINCE);
       return sendJson(c, executor.history(Number(since)));

@@ -1,6 +1,10 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { findCommand, resolve } from "../../commands/table.ts";
 import { ErrorReply } from "../../resp/reply.ts";
+import { isForReadOnlyToken } from "../../commands/acl/read_only_token.ts";
+
+/** The reply for a token that was valid only by outdated users. */
+export const TOKEN_REVOKED: ErrorReply = new ErrorReply("WRONGPASS invalid or missing auth token");
 
 /** Returns the error for a command that a read-only token may not use; undefined if it may. */
 export function refusedToReaders(argv: readonly Bytes[]): ErrorReply | undefined {
@@ -8,7 +12,7 @@ export function refusedToReaders(argv: readonly Bytes[]): ErrorReply | undefined
   // The command is invalid, and every client gets the same error for it later.
   if (command instanceof ErrorReply) return undefined;
   const [name] = command.name.split("|");
-  const isAllowed = findCommand(name)?.readOnlyToken ?? command.path === "read";
+  const isAllowed = isForReadOnlyToken(command, findCommand(name));
   return isAllowed ? undefined : noPermission(name);
 }
 

@@ -10,6 +10,7 @@ import type { HttpExecutor, HttpStatus, NodeState, Position, Refusal } from "./t
 import type { OutputScheduler } from "../output_scheduler.ts";
 import { areLong, isLong, replyBody } from "./reply_body.ts";
 import { syncToken } from "./sync_token.ts";
+import { TOKEN_REVOKED } from "./permissions.ts";
 
 const JSON_TYPE = "application/json";
 export const BINARY_TYPE = "application/octet-stream";
@@ -127,13 +128,13 @@ export class HttpResponses {
 
 /**
  * Returns 503 if the same command may succeed later or on another node, 429 above a tenant's
- * `max-rate`, 401 if the tenant is gone, and 400 for all other errors.
+ * `max-rate`, 401 if the tenant or token is gone, and 400 for all other errors.
  */
 function errorStatus(reply: ErrorReply): HttpStatus {
   // A refused EXEC gives its cause after EXECABORT.
   const cause = reply.text.replace(/^EXECABORT [^:]*: /, "");
   if (cause.startsWith(RATE_EXCEEDED)) return 429;
-  if (cause === TENANT_REMOVED.text) return 401;
+  if (cause === TENANT_REMOVED.text || cause === TOKEN_REVOKED.text) return 401;
   const space = reply.text.indexOf(" ");
   return UNAVAILABLE_CODES.has(space < 0 ? reply.text : reply.text.slice(0, space)) ? 503 : 400;
 }

@@ -7,11 +7,14 @@ import {
   type Authorizer,
   defaultDatabase,
   hasTenantToken,
+  type HttpClient,
+  isReader,
+  type Login,
   senderTenant,
 } from "./auth.ts";
 import { type CorsPolicy, pageHost } from "./cors.ts";
 import { HostNames } from "./host_names.ts";
-import { noPermission } from "./permissions.ts";
+import { noPermission, refusedToReaders, TOKEN_REVOKED } from "./permissions.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
 import {
   parseDatabase,
@@ -19,11 +22,21 @@ import {
   type RequestOptions,
   withoutPosition,
 } from "./request_options.ts";
-import { type ConnectedRequest, type HttpExecutor, HttpProblem, type Refusal } from "./types.ts";
+import {
+  type ConnectedRequest,
+  type ExecuteOptions,
+  type HttpExecutor,
+  HttpProblem,
+  type Outcome,
+  type Refusal,
+} from "./types.ts";
+import { type HttpOrigin, originOf, TrustedProxies } from "./origins.ts";
 
 /** The sender of a request, and the response format that it asks for. */
 export interface Sender {
   readonly requestOptions: RequestOptions;
+  readonly client: HttpClient;
+  readonly token: Login["token"];
   /** The permissions when the request began to run. */
   readonly access: Access;
   /** The permissions at the time of the call, for whatever happens later. */
@@ -31,15 +44,24 @@ export interface Sender {
   readonly connection?: ConnectedRequest["connection"];
 }
 
+/** How a command is checked. */
+export interface Scope {
+  /** The id of its database; 0 if absent. */
+  readonly db?: number;
+  /** Whether a read-only token may use this route, though not the command itself. */
+  readonly forReaders?: boolean;
+}
+
 export interface SendersOptions {
   readonly executor: Pick<
     HttpExecutor,
-    "state" | "defaultConsistency" | "users" | "tenants" | "databaseCount"
+    "execute" | "audit" | "state" | "defaultConsistency" | "users" | "tenants" | "databaseCount"
   >;
   readonly authorizer: Authorizer;
   readonly cors: CorsPolicy;
   /** Host names that are allowed without a token, in addition to private names. */
   readonly hostNames: readonly string[];
+  readonly trustedProxies?: readonly string[];
 }
 
 /** Determines who has sent a request, and what that sender may do. */
@@ -48,8 +70,10 @@ export class Senders {
   readonly #authorizer: Authorizer;
   readonly #cors: CorsPolicy;
   readonly #hostNames: HostNames;
+  readonly #proxies: TrustedProxies | undefined;
 
-  constructor({ executor, authorizer, cors, hostNames }: SendersOptions) {
+  constructor({ executor, authorizer, cors, hostNames, trustedProxies }: SendersOptions) {
+    this.#proxies = trustedProxies && new TrustedProxies(trustedProxies);
     this.#executor = executor;
     this.#authorizer = authorizer;
     this.#cors = cors;
@@ -57,11 +81,15 @@ export class Senders {
   }
 
   /** Checks the credentials, the origin and the headers of a request. */
-  identify({ headers, connection }: ConnectedRequest, query: Bytes): Sender | Refusal {
+  identify(request: ConnectedRequest, query: Bytes): Sender | Refusal {
+    const { headers, connection } = request;
     const { clusterId, isSharded } = this.#executor.state();
     const parsed = this.#parsed(headers, clusterId);
-    let accessNow = () => this.#authorizer.accessOf(parsed.authorization, queryToken(query));
-    const access = accessNow();
+    const origin = this.#originOf(request);
+    const logIn = () => this.#authorizer.loginOf(parsed.authorization, queryToken(query), origin);
+    let accessNow = () => logIn().access;
+    const { access, user, token } = logIn();
+    if (token === "metrics" && !/^\/metrics\/?(\?|$)/.test(request.target)) return ONLY_METRICS;
     if (access === "none") {
       return hasTenantToken(parsed.authorization, queryToken(query)) ? NO_TENANT : UNAUTHORIZED;
     }
@@ -69,7 +97,7 @@ export class Senders {
     if (!tenant.traits.hasUsers) {
       // After TENANT REPLACE the token is still valid, but for other databases.
       accessNow = () => tenant.isValid ? access : "none";
-    } else if (parsed.foreign !== undefined && this.#authorizer.anonymous() !== "none") {
+    } else if (parsed.foreign !== undefined && this.#authorizer.anonymous(origin) !== "none") {
       return parsed.foreign;
     }
     let { requestOptions } = parsed;
@@ -81,14 +109,80 @@ export class Senders {
     if (typeof number !== "number") return number;
     const db = databaseId(tenant.id, number);
     if (db !== requestOptions.db) requestOptions = { ...requestOptions, db };
-    return this.#selectRefusal(access, db) ?? { requestOptions, access, accessNow, connection };
+    const client = { origin, user, hasReadOnlyToken: isReader(access) };
+    return this.#selectRefusal(access, db) ??
+      { requestOptions, client, token, access, accessNow, connection };
   }
 
-  /** As `identify`, but also accepts a tenant's token that another node has just issued. */
+  /** As `identify`, but also accepts a token that another node has just issued, and logs a wrong one. */
   async identifyLatest(request: HttpRequest, query: Bytes): Promise<Sender | Refusal> {
-    const sender = this.identify(request, query);
-    if (sender !== NO_TENANT) return sender;
-    return await this.#executor.tenants.catchUp() ?? this.identify(request, query);
+    const { users, tenants, audit } = this.#executor;
+    let sender = this.identify(request, query);
+    if (sender !== NO_TENANT && sender !== UNAUTHORIZED) return sender;
+    const origin = this.#originOf(request);
+    const { user, token } = this.#authorizer.loginOf(
+      request.headers.get("authorization"),
+      queryToken(query),
+      origin,
+    );
+    if (token !== "none") {
+      const error =
+        await (sender === NO_TENANT ? tenants.catchUp() : users.logins?.beforeRefusal());
+      sender = error ?? this.identify(request, query);
+      if (sender !== NO_TENANT && sender !== UNAUTHORIZED) return sender;
+      audit.loginFailed({ origin, user, hasReadOnlyToken: false });
+    }
+    const reason = sender === UNAUTHORIZED ? users.whyProtected(origin) : undefined;
+    return reason === undefined ? sender : new HttpProblem(401, reason.text);
+  }
+
+  #originOf({ origin = NO_SOCKET, headers }: ConnectedRequest): HttpOrigin {
+    return this.#proxies?.clientOf(origin, headers.get("x-forwarded-for")) ?? origin;
+  }
+
+  /**
+   * Runs a sender's commands. Where the users may be behind, a change waits for them, and the token
+   * is checked again after anything else.
+   */
+  execute(
+    sender: Sender,
+    commands: readonly (readonly Bytes[])[],
+    options: ExecuteOptions,
+  ): Promise<Outcome> {
+    const run = () => this.#executor.execute(commands, options);
+    if (this.#isConfirmed(sender)) return run();
+    const refuse = (error: ErrorReply): Outcome => ({
+      replies: commands.map(() => error),
+      position: { index: this.#executor.state().index, position: 0 },
+    });
+    const change = this.#executor.users.changeOf(commands, senderTenant(sender.access));
+    if (change === "data" && sender.token === "none") return run();
+    if (change !== "none") {
+      return this.confirm(sender).then((error) => {
+        if (error !== undefined) return refuse(error);
+        return this.#executor.execute(commands, { ...options, user: options.userNow?.() });
+      });
+    }
+    return run().then((outcome) => {
+      const error = this.#revoked(sender);
+      return error === undefined ? outcome : refuse(error);
+    });
+  }
+
+  /** Waits until the users are current. Resolves to the error if that fails, or the token is revoked. */
+  async confirm(sender: Sender): Promise<ErrorReply | undefined> {
+    if (this.#isConfirmed(sender)) return undefined;
+    return await this.#executor.users.logins?.catchUp() ?? this.#revoked(sender);
+  }
+
+  #isConfirmed({ token }: Sender): boolean {
+    return token === "flag" || this.#executor.users.logins?.areRecent() !== false;
+  }
+
+  #revoked({ accessNow, client }: Sender): ErrorReply | undefined {
+    if (accessNow() !== "none") return undefined;
+    this.#executor.audit.loginFailed(client);
+    return TOKEN_REVOKED;
   }
 
   /** How many databases the sender's tenant has. */
@@ -103,22 +197,37 @@ export class Senders {
     return this.#selectRefusal(access, sender.requestOptions.db) ?? { ...sender, access };
   }
 
-  /** The error if ACL rules forbid a command that does not depend on the selected database. */
-  refusal(access: Access, argv: readonly Bytes[]): ErrorReply | undefined {
+  /** The error if a command is disabled, or the sender's token, tenant or user may not run it. */
+  refusal(
+    access: Access,
+    argv: readonly Bytes[],
+    { db = 0, forReaders }: Scope = {},
+  ): ErrorReply | undefined {
     if (access === "none") return noPermission(argv[0]);
-    return typeof access === "string" ? undefined : this.#executor.users.refusal(access, argv, 0);
+    const { users } = this.#executor;
+    return users.disabled(argv) ??
+      (isReader(access) && !forReaders ? refusedToReaders(argv) : undefined) ??
+      (typeof access === "string" ? undefined : users.refusal(access, argv, db));
   }
 
-  /** The error if the sender may not copy all data. */
-  backupRefusal(access: Access): ErrorReply | undefined {
-    return access === "read" ? noPermission("raft.backup") : this.refusal(access, ["raft.backup"]);
+  /** As `refusal`, for what a sender attempts: a missing permission is logged. */
+  check(
+    { access, client }: Sender,
+    argv: readonly Bytes[],
+    scope: Scope = {},
+  ): ErrorReply | undefined {
+    const refusal = this.refusal(access, argv, scope);
+    if (refusal?.text.startsWith("NOPERM")) {
+      this.#executor.audit.denied(client, access, argv, scope.db ?? 0);
+    }
+    return refusal;
   }
 
   /** Choosing a database needs the permission for SELECT. Each command is checked besides. */
   #selectRefusal(access: Access, db: number): ErrorReply | undefined {
     const number = databaseNumber(db);
     if (number === 0 || number === defaultDatabase(access)) return undefined;
-    return this.refusal(access, ["select", `${number}`]);
+    return this.refusal(access, ["select", `${number}`], { forReaders: true });
   }
 
   /** Returns what the headers report. A client's next request mostly has the same headers. */
@@ -140,7 +249,12 @@ export class Senders {
   }
 }
 
-export const UNAUTHORIZED = new HttpProblem(401, "WRONGPASS invalid or missing auth token");
+export const UNAUTHORIZED = new HttpProblem(401, TOKEN_REVOKED.text);
+const NO_SOCKET = originOf({});
+const ONLY_METRICS = new HttpProblem(
+  403,
+  "NOPERM The token of --metrics-token can only read /metrics",
+);
 const NO_TENANT = new HttpProblem(401, "WRONGPASS no tenant has this token");
 const FOREIGN_HOST = new HttpProblem(
   403,

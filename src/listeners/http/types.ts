@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { HttpUsers } from "./auth.ts";
+import type { Access, HttpClient, HttpUsers } from "./auth.ts";
 import type { ClusterStatus, CopiesView } from "../../commands/server/cluster_view.ts";
 import type { ShardsStatus } from "../../commands/shards_view.ts";
 import type { Consistency, Durability } from "../../commands/client_view.ts";
@@ -15,14 +15,19 @@ import type { TenantId } from "../../server/tenants/ids.ts";
 import type { TenantReport } from "./tenant_types.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
 import type { ClientConnection } from "../../server/clients/session.ts";
+import type { HttpOrigin } from "./origins.ts";
+import type { LogFields } from "../../base/log.ts";
 
 /** A request, with its connection if it has one. */
 export interface ConnectedRequest extends HttpRequest {
+  origin?: HttpOrigin;
   connection?: ClientConnection;
 }
 
 /** How the commands of a request are run. */
 export interface ExecuteOptions {
+  /** Absent for the node's own commands. */
+  readonly client?: HttpClient;
   /** The levels; when absent, those of the tenant or the cluster. */
   readonly consistency?: Consistency;
   readonly durability?: Durability;
@@ -100,6 +105,7 @@ export interface HttpExecutor {
   /** What can be restored, as the JSON of GET /backups; undefined if no backups are kept. */
   backups(): Promise<{ readonly json: string } | { readonly error: string }> | undefined;
   readonly users: HttpUsers;
+  readonly audit: HttpAudit;
   readonly tenants: HttpTenants;
   /** How many databases the default tenant has. */
   databaseCount(): number;
@@ -113,6 +119,14 @@ export interface HttpExecutor {
   readonly copies: CopiesView | undefined;
   /** The change feed; undefined while this node is in no cluster. */
   readonly changes: ChangeSource | undefined;
+}
+
+/** ACL LOG and the audit log, for what happens outside of commands. */
+export interface HttpAudit {
+  loginFailed(client: HttpClient): void;
+  /** A client was refused a command, or a route that stands for it. */
+  denied(client: HttpClient, access: Access, argv: readonly Bytes[], db: number): void;
+  record(event: string, client: HttpClient, fields: LogFields): void;
 }
 
 /** The tenants, for HTTP requests. */

@@ -2,7 +2,6 @@ import type { Buffer } from "node:buffer";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { MAXCLIENTS_REACHED } from "../../resp/errors.ts";
-import { hostPort } from "../../runtime/listen_error.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
 import type { Limits } from "../../server/limits.ts";
 import type { Server } from "../../server/server.ts";
@@ -12,6 +11,7 @@ import type { ConnectionLimits } from "../connection_limit.ts";
 import { OpenConnections } from "../open_connections.ts";
 import { OutputScheduler } from "../output_scheduler.ts";
 import { RespSession } from "./session.ts";
+import { addressOf, isLoopback } from "../../runtime/addresses.ts";
 
 export interface RespListenerOptions {
   readonly host: string;
@@ -122,6 +122,7 @@ function accept(
   const { limits } = options;
   if (server === undefined) return refuse(socket, `-${NOT_STARTED.text}\r\n`);
   server.metrics.connectionsReceived++;
+  const isRemote = options.path === undefined && !isLoopback(socket.remoteAddress ?? "");
   const session = new RespSession(server, socket, {
     id: options.nextSessionId(),
     nowMs: server.monotonicMs(),
@@ -132,13 +133,15 @@ function accept(
       ? addressOf(socket.localAddress, socket.localPort)
       : `${options.path}:0`,
     isSecure: options.tls !== undefined,
-    passwordRequired: () => server.access.passwordRequired,
+    isRemote,
+    passwordRequired: () => server.access.needsPassword({ isRemote }),
     restriction: () => server.access.restrictionOf("default"),
     defaultConsistency: server.defaultConsistency,
     levels: server.levels,
   }, options);
   sessions.add(session);
   server.sessions.set(session.id, session);
+  server.access.connected(session);
   if (options.path === undefined) socket.setKeepAlive(limits.keepAliveMs > 0, limits.keepAliveMs);
   socket.on("data", (chunk: Buffer) => session.receive(chunk));
   socket.on("drain", () => session.drained());
@@ -149,10 +152,4 @@ function accept(
     sessions.delete(session);
     server.sessions.delete(session.id);
   });
-}
-
-/** Formats an address as CLIENT LIST shows it. */
-function addressOf(host = "?", port = 0): string {
-  // Dual-stack sockets show IPv4 clients with the prefix ::ffff:.
-  return hostPort(host.replace(/^::ffff:(?=[\d.]+$)/, ""), port);
 }

@@ -228,6 +228,11 @@ export class RespSession extends Session implements ClientConnection {
     );
   }
 
+  override reset(): void {
+    super.reset();
+    this.#server.access.connected(this);
+  }
+
   override resume(): void {
     this.#work();
   }

@@ -14,6 +14,7 @@ import type { BackupOverview } from "../backups/overview.ts";
 import type { History } from "../../server/monitoring/history.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { MetricsPage } from "../metrics_page.ts";
+import { makeHttpAudit } from "./audit.ts";
 
 const JOINING: NodeState = { index: 0, node: 0, role: "joining", clusterId: "" };
 
@@ -56,6 +57,7 @@ export function makeHttpExecutor(
         (error) => ({ error: messageOf(error) }),
       ),
     users: makeHttpUsers(core, nodePassword),
+    audit: makeHttpAudit(core),
     tenants: makeHttpTenants(core),
     databaseCount,
     get unread() {
@@ -88,8 +90,10 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
     return new BatchSession(server, commands, {
       id: 0,
       nowMs: server.answers.nowMs,
-      remoteAddress: "",
-      localAddress: "",
+      client: options?.client,
+      remoteAddress: options?.client?.origin.address ?? "",
+      localAddress: options?.client?.origin.localAddress ?? "",
+      isRemote: options?.client?.origin.isRemote,
       passwordRequired: NEVER,
       defaultConsistency: options?.consistency,
       durability: options?.durability,
@@ -127,10 +131,10 @@ export async function readiness(core: NodeCore): Promise<Readiness> {
   if (leader !== nodeId && leaderView?.isConnected !== true) {
     return { ready: false, reason: `the leader, node ${leader}, cannot be reached` };
   }
-  const asked = executeOn(core)([["DBSIZE"]], { consistency: "linearizable" });
-  const read = asked.then(({ replies }) => replies[0]);
+  // Not by a command, which may be disabled.
+  const read = core.connections!.logins.catchUp().then((error) => error ?? "done");
   const reply = await within(READY_WAIT_MS, read);
-  if (typeof reply === "number") return { ready: true, reason: "" };
+  if (reply === "done") return { ready: true, reason: "" };
   if (reply instanceof ErrorReply) return { ready: false, reason: utf8Decode(reply.text) };
   const { index } = group.ops.applied;
   return { ready: false, reason: `index ${index} is applied, the leader is ahead or silent` };

@@ -109,6 +109,8 @@ export class HttpGateway {
       // password.
       tokens: token === "" || token === password ? [] : [token],
       readonlyTokens: readonlyToken === "" ? [] : [readonlyToken],
+      metricsTokens: config.metricsToken === undefined ? [] : [config.metricsToken],
+      trustedProxies: config.trustedProxies,
       corsOrigin: corsOrigin === "" ? undefined : corsOrigin,
       hostNames: [host, advertise.replace(/:\d+$/, ""), hostname(), ...httpHostNames],
       bodyBytesMax: Math.min(HTTP_BODY_BYTES_MAX, options.config.commandMemoryBytes ?? Infinity),

@@ -14,6 +14,8 @@ import { DEFAULT_CLIENT_TENANT } from "../../server/clients/client_tenant.ts";
 import type { User } from "../../storage/metadata/users.ts";
 import type { AccessControl } from "../../server/clients/access_control.ts";
 import type { NodeCore } from "../core.ts";
+import { NOT_AUTHENTICATED } from "../../server/errors.ts";
+import { changesUsers } from "../../server/clients/logins.ts";
 
 const TENANT_DATABASES = allDatabases(DATABASE_COUNT);
 /** No rule names this database, so only `alldbs` allows it. */
@@ -41,11 +43,27 @@ export function makeHttpUsers(
     return { tenant: DEFAULT_CLIENT_TENANT, user: name, databases: known.all };
   };
   return {
-    anonymous() {
-      const isRequired = access()?.passwordRequired ?? nodePassword !== "";
+    get logins() {
+      return core.connections?.logins;
+    },
+    changeOf(commands, { id: tenantId }) {
+      const calls = commands.flatMap((argv) => {
+        const command = resolve(argv);
+        return command instanceof ErrorReply ? [] : [{ session: { tenantId }, command, argv }];
+      });
+      if (calls.some(changesUsers)) return "users";
+      return calls.some((call) => core.connections?.logins.changesCluster(call)) ? "data" : "none";
+    },
+    disabled: (argv) => access()?.disabled(argv),
+    whyProtected(origin) {
+      const error = access()?.unauthenticated(origin);
+      return error === NOT_AUTHENTICATED ? undefined : error;
+    },
+    anonymous(origin) {
+      const isRequired = access()?.needsPassword(origin) ?? nodePassword !== "";
       return isRequired ? "none" : accessOf(DEFAULT_USER_NAME);
     },
-    ofToken(token) {
+    ofToken(token, origin) {
       const control = access();
       if (isTenantPassword(token)) {
         const tenant = core.tenants?.withPassword(token);
@@ -56,10 +74,10 @@ export function makeHttpUsers(
         if (password !== "" && equalInConstantTime(token, password) === 1) return "all";
       }
       if (control === undefined) return "none";
-      const user = core.connections?.restTokens.userOf(token);
+      const user = core.connections?.restTokens.userOf(token, origin);
       if (user !== undefined) return accessOf(user);
-      const isPassword = control.hasUsers && !control.user(DEFAULT_USER_NAME)!.noPass &&
-        control.checkPassword(DEFAULT_USER_NAME, token);
+      const isPassword = control.hasUsers && control.needsPassword(origin) &&
+        control.checkPassword(DEFAULT_USER_NAME, token, origin);
       return isPassword ? accessOf(DEFAULT_USER_NAME) : "none";
     },
     refusal: (sender, argv, db) => senderRefusal(access(), sender, argv, db),
@@ -79,7 +97,7 @@ export function senderRefusal(
   argv: readonly Bytes[],
   db: number,
 ): ErrorReply | undefined {
-  const command = resolve(argv);
+  const command = access?.disabled(argv) ?? resolve(argv);
   if (command instanceof ErrorReply) return command;
   if (user === undefined) return tenant.refusal(command, argv);
   return access?.refusal({ user, restriction: access.restrictionOf(user) }, command, argv, db)

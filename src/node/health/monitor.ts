@@ -23,6 +23,7 @@ import {
   REPORT_AGE_MS_MAX,
   REPORT_REPEAT_MS,
 } from "./report.ts";
+import type { AccessFacts } from "./access.ts";
 
 const SERVICE = "health reports";
 /** A member lags if it has not applied what was committed between one and two such periods ago. */
@@ -72,6 +73,7 @@ export interface HealthMonitorOptions {
   readonly outdatedPeers: () => NodeId[];
   readonly wrongAddresses: () => NodeFacts["wrongAddresses"];
   readonly certificate: () => CertificateFacts | undefined;
+  readonly access?: () => AccessFacts;
   readonly consolePorts?: () => ConsolePorts | undefined;
   readonly shardProblems?: () => HealthFacts["shardProblems"];
   readonly whyNotJoined: () => string | undefined;
@@ -250,6 +252,7 @@ export class HealthMonitor {
         .map(({ db, maxBytes }) => ({ db, maxBytes })),
       unmetReplicasMin: replicaLimit.isUnmet ? replicaLimit.min : undefined,
       ...certificate(),
+      ...this.#options.access?.(),
       ...this.#about(),
       backupPlace: backup()?.place,
       commandMemoryBytes: group.memoryBudget.ownBytes,

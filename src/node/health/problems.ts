@@ -50,6 +50,8 @@ export const SEVERITIES = {
   replicaof_syncing: "warning",
   certificate_expiring: "warning",
   certificate_rejected: "warning",
+  password_missing: "warning",
+  setting_not_enforced: "warning",
   service_stopped: "warning",
   health_unknown: "warning",
 } as const satisfies Readonly<Record<string, Problem["severity"]>>;
@@ -106,6 +108,7 @@ export function problemsOf(facts: HealthFacts): readonly Problem[] {
     backups,
     source,
     nodes,
+    access,
     unknowns,
   ];
   const all = checks.flatMap((check) => [...check(facts)]).concat(facts.shardProblems ?? []);
@@ -485,6 +488,29 @@ function* nodes(facts: HealthFacts): Problems {
         "service_stopped",
         `the service "${name}" of ${nameOf(member)} stopped after an error: ${error}`,
         "Restart the node. Its log has the details.",
+        member.id,
+      );
+    }
+  }
+}
+
+function* access(facts: HealthFacts): Problems {
+  for (const [member, { localOnlyUsers, unenforced }] of reports(facts)) {
+    if (localOnlyUsers !== undefined) {
+      yield problem(
+        "password_missing",
+        `${nameOf(member)} listens beyond loopback, where it refuses logins without a password, ` +
+          `but these users have none: ${localOnlyUsers.join(", ")}`,
+        "Run ACL SETUSER NAME >PASSWORD, or turn the user off. To allow anyone in, start the " +
+          "node with --insecure, and undo any CONFIG SET protected-mode yes.",
+        member.id,
+      );
+    }
+    if (unenforced !== undefined) {
+      yield problem(
+        "setting_not_enforced",
+        `${nameOf(member)} is less restricted than configured: ${unenforced.join("; ")}`,
+        "Restart the node with the alternative that is named, or without the setting.",
         member.id,
       );
     }

@@ -44,6 +44,10 @@ const NodeFactsSchema = v.object({
   certificateDefect: v.optional(v.string()),
   /** Why the node does not use the current content of its certificate files. */
   certificateRejection: v.optional(v.string()),
+  /** Some of the users without a password, whom the node refuses beyond loopback. */
+  localOnlyUsers: v.optional(v.array(v.string())),
+  /** Why settings that restrict access are not in force. */
+  unenforced: v.optional(v.array(v.string())),
   /** The location of `--backup-to`; absent without the flag. */
   backupPlace: v.optional(v.string()),
   /** The memory that the node can give a command, in bytes. */

@@ -9,7 +9,6 @@ import { FairShare } from "./fair_share.ts";
 import { ClientPause } from "./pause.ts";
 import type { Session } from "../clients/session.ts";
 import { subscriberGate } from "./subscriber_mode.ts";
-import { NOT_AUTHENTICATED } from "../errors.ts";
 import { MemoryLimit } from "./memory_limit.ts";
 import { DiskLimit } from "./disk_limit.ts";
 import { ReplicaLimit } from "./replica_limit.ts";
@@ -25,7 +24,7 @@ import { AbsenceGate } from "./absence_gate.ts";
 export interface AdmissionOptions {
   readonly connections: Pick<
     Connections,
-    "access" | "answers" | "waiting" | "channels" | "hasHadSubscriber"
+    "access" | "logins" | "answers" | "waiting" | "channels" | "hasHadSubscriber"
   >;
   readonly group: Pick<
     RaftGroup,
@@ -116,13 +115,13 @@ export class Admission {
    * sends it again when it is resumed. The first check that fails decides the error.
    */
   admit(sent: ClientRequest): boolean {
-    const { connections: { access, answers }, group, deadlines, dispatch } = this.#options;
+    const { connections: { access, answers, logins }, group, deadlines, dispatch } = this.#options;
     const { session, command } = sent;
     group.absence.running(answers.turnMs());
     deadlines.noteActivity();
 
     if (!session.authenticated && !(command.path === "local" && command.noAuth === true)) {
-      return answers.reject(session, command, NOT_AUTHENTICATED);
+      return answers.reject(session, command, access.unauthenticated(session));
     }
     const { tenant } = session;
     const request = tenant.permitted(sent, access);
@@ -130,7 +129,7 @@ export class Admission {
 
     const mayWrite = request.command.path !== "read";
     const refusal = this.gates.refusal(request) ??
-      (mayWrite ? this.#diskLimit.refusal(request) : undefined);
+      (mayWrite ? this.#diskLimit.refusal(request) ?? logins.refusal(request) : undefined);
     if (refusal === "undecided") return false;
     if (refusal !== undefined) {
       if (!answers.reject(session, request.command, refusal)) return false;

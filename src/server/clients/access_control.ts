@@ -11,11 +11,11 @@ import {
 } from "../../commands/acl/check.ts";
 import { type Denial, denialReply } from "../../commands/acl/denial.ts";
 import type { UserChanges } from "../../commands/acl/replace.ts";
-import { defaultUser, NEW_USER } from "../../commands/acl/user.ts";
+import { defaultUser, defaultUserAt, NEW_USER } from "../../commands/acl/user.ts";
 import type { AclLogEntry } from "../../commands/acl/log_view.ts";
 import { clientInfoLine } from "../../commands/connection/client_info.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
-import { resolve } from "../../commands/table.ts";
+import { resolve, unknownCommand } from "../../commands/table.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
 import type { TenantsTable } from "../../storage/metadata/tenants.ts";
@@ -25,6 +25,7 @@ import type { Answers } from "./answers.ts";
 import {
   asFull,
   asUser,
+  checksUser,
   COUNTS_NAME,
   FULL_NAME,
   runsScript,
@@ -35,11 +36,28 @@ import { DEFAULT_CLIENT_TENANT } from "./client_tenant.ts";
 import type { Pending, Session } from "./session.ts";
 import { type ClientRequest, requestOf } from "./request.ts";
 import { DEFAULT_USER_NAME } from "../../constants.ts";
+import type { Logins } from "./logins.ts";
+import { type RenamedCommands, withOriginalName } from "../../commands/renamed.ts";
+import { NOT_AUTHENTICATED } from "../errors.ts";
+import { WRONG_PASSWORD } from "../../commands/connection/hello_auth_select.ts";
+import type { ClientView } from "../../commands/client_view.ts";
+import { REDACTED } from "../../commands/redact.ts";
+import { isTenantPassword } from "../../commands/tenants/passwords.ts";
+import { parseRestToken } from "../../commands/acl/rest_token.ts";
+
+/** Where a client is. */
+export type Origin = Pick<ClientView, "isRemote">;
 
 export interface AccessControlOptions {
   readonly users: UsersTable;
   readonly tenants: Pick<TenantsTable, "listeners">;
-  readonly settings: Pick<SettingsTable, "databaseCount">;
+  readonly settings: Pick<SettingsTable, "databaseCount" | "find">;
+  readonly logins: Logins;
+  /** Whether the start allows clients beyond loopback without a password. */
+  readonly isInsecure: boolean;
+  readonly renamedCommands: RenamedCommands | undefined;
+  /** The value of `enable-debug-command`. */
+  readonly debugCommand: Bytes;
   readonly limits: Pick<Limits, "password" | "aclLogMax">;
   readonly answers: Answers;
   readonly clock: Clock;
@@ -68,8 +86,9 @@ export class AccessControl {
   #entries = 0;
   #anticipated: UserChanges = new Map();
   #isSilent = false;
+  #openUsers: readonly Bytes[] | undefined;
   readonly #options: AccessControlOptions;
-  #default: { readonly password: Bytes; readonly user: User } | undefined;
+  #default: { readonly password: Bytes; readonly stored?: User; readonly user: User } | undefined;
 
   constructor(options: AccessControlOptions) {
     this.#options = options;
@@ -88,7 +107,7 @@ export class AccessControl {
     if (!isSilent) this.#changed(undefined);
   }
 
-  /** The default user's password, unless ACL SETUSER has changed that user. */
+  /** The default user's password, unless a command has set others. */
   get nodePassword(): Bytes {
     return this.#options.limits.password;
   }
@@ -118,18 +137,61 @@ export class AccessControl {
     const user = this.#anticipated.has(name)
       ? this.#anticipated.get(name)
       : this.#options.users.find(name);
-    return user ?? (name === DEFAULT_USER_NAME ? this.#defaultUser() : undefined);
+    return name === DEFAULT_USER_NAME ? this.#defaultUser(user) : user;
   }
 
-  #defaultUser(): User {
+  #defaultUser(stored: User | undefined): User {
     const password = this.nodePassword;
-    if (this.#default?.password !== password) {
-      this.#default = { password, user: defaultUser(password) };
+    if (this.#default?.password !== password || this.#default.stored !== stored) {
+      const user = defaultUserAt(stored, password && hashPassword(password));
+      this.#default = { password, stored, user };
     }
-    return this.#default!.user;
+    return this.#default.user;
   }
 
-  /** Whether a connection must authenticate before anything else. */
+  /** Whether the rule `nopass` counts for a client. A stored setting can close a node, but not open it. */
+  trusts({ isRemote }: Origin): boolean {
+    const { isInsecure, settings } = this.#options;
+    return !isRemote || (isInsecure && settings.find("protected-mode") !== "yes");
+  }
+
+  /** The users whose rule `nopass` does not count beyond loopback. */
+  get localOnlyUsers(): readonly Bytes[] {
+    if (this.trusts({ isRemote: true })) return [];
+    return this.#openUsers ??= this.names.filter((name) => this.#isOpen(name));
+  }
+
+  #isOpen(name: Bytes): boolean {
+    const user = this.user(name);
+    return user !== undefined && user.isOn && user.noPass;
+  }
+
+  /** Whether a client must authenticate before anything else. */
+  needsPassword(client: Origin): boolean {
+    return this.passwordRequired || !this.trusts(client);
+  }
+
+  /** The error for a command of a client that has not authenticated. */
+  unauthenticated(client: Origin): ErrorReply {
+    return this.passwordRequired || this.trusts(client) ? NOT_AUTHENTICATED : PROTECTED;
+  }
+
+  /** A connection begins, or is reset. Without a password, that is a login as the default user. */
+  connected(session: Session): void {
+    if (!session.authenticated) return;
+    this.#options.logins.add(session, false, () => !this.passwordRequired);
+  }
+
+  /** The error if `rename-command` has taken the name of a request's command. */
+  disabled(argv: readonly Bytes[]): ErrorReply | undefined {
+    const { renamedCommands } = this.#options;
+    if (renamedCommands === undefined) return undefined;
+    const original = withOriginalName(renamedCommands, argv);
+    // The fourth word is the command within IDEMPOTENT.
+    return original?.[0] === argv[0] && original[3] === argv[3] ? undefined : unknownCommand(argv);
+  }
+
+  /** Whether even a local client must authenticate. */
   get passwordRequired(): boolean {
     if (!this.hasUsers) return this.nodePassword !== "";
     const { isOn, noPass } = this.user(DEFAULT_USER_NAME)!;
@@ -143,9 +205,13 @@ export class AccessControl {
     return isUnrestricted(user) ? undefined : user;
   }
 
-  checkPassword(name: Bytes, password: Bytes): boolean {
-    const user = this.user(name);
-    if (user?.isOn && user.noPass) return true;
+  /** Where `nopass` does not count, the default user has the node's password, and others have none. */
+  checkPassword(name: Bytes, password: Bytes, client: Origin = {}): boolean {
+    let user = this.user(name);
+    if (user?.isOn && user.noPass) {
+      if (this.trusts(client)) return true;
+      if (name === DEFAULT_USER_NAME) user = defaultUser(this.nodePassword);
+    }
     const given = Buffer.from(hashPassword(password));
     let isRight = false;
     for (const hash of user?.passwords ?? [DUMMY_HASH]) {
@@ -155,14 +221,29 @@ export class AccessControl {
   }
 
   /** AUTH and HELLO AUTH. `word`: the command name as the client wrote it. */
-  authenticate(session: Session, name: Bytes, password: Bytes, word: Bytes): boolean {
+  authenticate(
+    session: Session,
+    name: Bytes,
+    password: Bytes,
+    word: Bytes,
+  ): ErrorReply | undefined | Promise<ErrorReply | undefined> {
+    const logIn = () => this.#logIn(session, name, password);
+    if (logIn()) return undefined;
+    const refuse = () => {
+      this.note(session, { reason: "auth", object: word, username: name });
+      return this.#isOpen(name) && !this.trusts(session) ? LOCAL_ONLY : WRONG_PASSWORD;
+    };
+    return this.#options.logins.beforeRefusal()?.then(() => logIn() ? undefined : refuse()) ??
+      refuse();
+  }
+
+  #logIn(session: Session, name: Bytes, password: Bytes): boolean {
     // A default user without password accepts any, but a tenant's client has only mistyped its own.
     const isMistyped = session.tenant.credential !== undefined && name === DEFAULT_USER_NAME &&
-      !this.passwordRequired;
-    if (isMistyped || !this.checkPassword(name, password)) {
-      this.note(session, { reason: "auth", object: word, username: name });
-      return false;
-    }
+      !this.needsPassword(session);
+    const isValid = () => this.checkPassword(name, password, session);
+    if (isMistyped || !isValid()) return false;
+    this.#options.logins.add(session, true, isValid);
     session.authenticated = true;
     session.user = name;
     const before = session.restriction;
@@ -177,6 +258,9 @@ export class AccessControl {
    */
   checked(request: ClientRequest): ClientRequest | boolean {
     const { session, command, argv } = request;
+    if (command.name === "debug" && !this.#mayDebug(session)) {
+      return this.#options.answers.reject(session, command, NO_DEBUG);
+    }
     if (session.restriction === undefined) return request;
     const refused = this.refusal(session, command, argv, session.transaction?.db ?? session.db);
     if (refused === undefined) {
@@ -189,6 +273,11 @@ export class AccessControl {
     return true;
   }
 
+  #mayDebug({ isRemote }: Origin): boolean {
+    const { debugCommand } = this.#options;
+    return debugCommand === "yes" || (debugCommand === "local" && !isRemote);
+  }
+
   /** Returns a request as it runs for a restricted user: the calls of a script are checked too. */
   asUser(
     session: Session,
@@ -196,9 +285,17 @@ export class AccessControl {
     request: readonly Bytes[],
   ): readonly [RunnableCommand, readonly Bytes[]] {
     const argv = withoutUser(request);
-    if (command.path === "local" || !runsScript(command, argv)) return [command, request];
+    const isScript = runsScript(command, argv);
+    if (command.path === "local" || !(isScript || checksUser(command, argv))) {
+      return [command, request];
+    }
     const plain = argv === request ? command : resolve(argv) as typeof command;
-    const script = asUser(session, plain, argv, (denial) => this.note(session, denial, "lua"));
+    const script = asUser(
+      session,
+      plain,
+      argv,
+      (denial) => this.note(session, denial, isScript ? "lua" : undefined),
+    );
     const hasCounts = request[0] === COUNTS_NAME;
     const marked = request[hasCounts ? 2 : 0] === FULL_NAME ? asFull(...script) : script;
     return hasCounts ? withCounts(request[1], ...marked) : marked;
@@ -274,6 +371,7 @@ export class AccessControl {
     context: AclLogEntry["context"] = session.transaction === undefined ? "toplevel" : "multi",
   ): void {
     this.refused[reason]++;
+    this.#audit(session, reason, object, username);
     const { clock } = this.#options;
     const atMs = clock.wallMs();
     const clientInfo = clientInfoLine(session, clock.monotonicMs());
@@ -288,12 +386,38 @@ export class AccessControl {
     this.log.length = Math.min(this.log.length, this.#options.limits.aclLogMax);
   }
 
+  #audit(session: Session, reason: AclLogEntry["reason"], object: Bytes, name: Bytes): void {
+    const { audit } = this.#options.answers;
+    if (reason !== "auth") return audit?.denied(session, reason, object);
+    const isKnown = this.user(name) !== undefined;
+    audit?.loginFailed(session, isKnown ? name : () => this.#isSecret(name) ? REDACTED : name);
+  }
+
+  /** Whether a client has sent a password or token in place of a user's name. */
+  #isSecret(text: Bytes): boolean {
+    const hash = hashPassword(text);
+    return isTenantPassword(text) || parseRestToken(text) !== undefined ||
+      this.names.some((name) => this.user(name)!.passwords.includes(hash));
+  }
+
   #changed(name: Bytes | undefined): void {
+    this.#openUsers = undefined;
     if (this.#isSilent) return;
     for (const session of [...this.#options.sessions.values()]) {
-      if (name === undefined || session.user === name) this.#applyRules(session);
+      if (name !== undefined && session.user !== name) continue;
+      if (session.unconfirmedLogin?.isValid() === false) this.#revokeLogin(session);
+      else this.#applyRules(session);
     }
     for (const listener of this.listeners) listener();
+  }
+
+  /** Ends a session whose password may have been revoked before it logged in. */
+  #revokeLogin(session: Session): void {
+    this.note(session, { reason: "auth", object: "AUTH" });
+    session.unconfirmedLogin = undefined;
+    session.authenticated = false;
+    session.restriction = NOTHING;
+    this.#disconnect(session);
   }
 
   /** Gives a session its user's current rules. Closes it if it receives what they do not allow. */
@@ -332,6 +456,21 @@ export class AccessControl {
 /** The rules for a deleted user. */
 const NOTHING = NEW_USER;
 
+const OPEN_REMEDY =
+  "Set a password from the node's own machine, with ACL SETUSER NAME >PASSWORD, " +
+  "or start the node with --insecure.";
+const PROTECTED = new ErrorReply(
+  "NOAUTH Authentication required. The default user has no password, so clients beyond " +
+    `loopback need the node's --password. ${OPEN_REMEDY}`,
+);
+const LOCAL_ONLY = new ErrorReply(
+  `WRONGPASS The rule nopass does not count beyond loopback. ${OPEN_REMEDY}`,
+);
+const NO_DEBUG = err(
+  'DEBUG command not allowed. If the enable-debug-command option is set to "local", you can run ' +
+    "it from a local connection, otherwise you need to set this option in the configuration " +
+    "file, and then restart the server.",
+);
 const NOT_LOADED = new ErrorReply("LOADING the rules of users are being loaded, try again");
 
 const AT_EXEC = {

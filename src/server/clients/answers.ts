@@ -13,6 +13,7 @@ import type { Pending, Session } from "./session.ts";
 import { type OnNoSpace, UnreadReplies } from "./unread_replies.ts";
 import { OwnMessages } from "./own_messages.ts";
 import { POP_UNDONE, WITHDRAWN } from "../errors.ts";
+import type { AuditLog } from "./audit_log.ts";
 
 const CALLS_PER_CLOCK_READ = 16;
 
@@ -40,6 +41,7 @@ export interface AnswersOptions {
   /** The view of this node for local commands. */
   readonly node: (session: Session) => NodeView;
   readonly observer?: CommandObserver;
+  readonly audit?: AuditLog;
   /** Adds the address to a redirection. */
   readonly redirect: (session: Session, moved: Moved) => ErrorReply;
   /** The limit for the unread replies of all clients. */
@@ -53,6 +55,8 @@ export class Answers {
   readonly metrics = new Metrics();
   readonly unread = new UnreadReplies();
   readonly ownMessages = new OwnMessages();
+  /** Undefined in the simulator. */
+  readonly audit: AuditLog | undefined;
   /** Called with each command that begins; undefined while there is no listener. */
   onBegin:
     | ((session: Session, command: RunnableCommand, argv: readonly Bytes[]) => void)
@@ -67,6 +71,7 @@ export class Answers {
 
   constructor(options: AnswersOptions) {
     this.#options = options;
+    this.audit = options.audit;
     this.unread.bytesMax = options.repliesBytes;
   }
 
@@ -147,6 +152,7 @@ export class Answers {
     const finish = (value: Reply, latencyMs: number) => {
       this.metrics.countCall(command, ranMs, value, latencyMs);
       this.#report(session, command, argv, ranMs, value);
+      this.audit?.ran(session, command, argv, value);
       this.touch(session);
       // It may have left work for the Raft group, as CONFIG SET does.
       this.#options.schedule();
@@ -250,6 +256,9 @@ export class Answers {
     const latencyMs = Math.max(0, this.turnMs() - pending.startMs);
     this.metrics.countCall(command, durationMs, reply, latencyMs);
     this.#report(session, command, withoutUser(pending.argv), durationMs, reply);
+    if (command.path === "write") {
+      this.audit?.ran(session, command, pending.argv, reply, pending.db);
+    }
     return true;
   }
 

@@ -25,3 +25,8 @@ export function requestOf<Command extends RunnableCommand>(
 export function withArguments<T extends ClientRequest>(request: T, argv: readonly Bytes[]): T {
   return { ...request, argv, bytes: commandBytes(argv) };
 }
+
+/** A request, or a command that has not been submitted yet. */
+export interface Call extends Pick<ClientRequest, "command" | "argv"> {
+  readonly session: Pick<Session, "tenantId">;
+}

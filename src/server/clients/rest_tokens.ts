@@ -12,7 +12,7 @@ import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
 import { hashPassword } from "../../storage/metadata/users.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
-import type { AccessControl } from "./access_control.ts";
+import type { AccessControl, Origin } from "./access_control.ts";
 
 export interface RestTokensOptions {
   readonly access: AccessControl;
@@ -46,20 +46,20 @@ export class RestTokens {
   }
 
   /** The name of a valid token's user; undefined for any other text. */
-  userOf(text: Bytes): Bytes | undefined {
+  userOf(text: Bytes, client: Origin): Bytes | undefined {
     const token = parseRestToken(text);
     if (token === undefined) return undefined;
     const { kind, user, secret } = token;
     const isValid = kind === "plain"
-      ? this.#options.access.checkPassword(user, secret)
-      : this.#isSigned(user, Buffer.from(secret, "latin1"));
+      ? this.#options.access.checkPassword(user, secret, client)
+      : this.#isSigned(user, Buffer.from(secret, "latin1"), client);
     return isValid ? user : undefined;
   }
 
-  #isSigned(name: Bytes, given: Buffer): boolean {
+  #isSigned(name: Bytes, given: Buffer, client: Origin): boolean {
     const user = this.#options.access.user(name);
     if (user?.isOn !== true) return false;
-    if (user.noPass) return true;
+    if (user.noPass) return this.#options.access.trusts(client);
     const key = this.#options.settings.find(TOKEN_KEY_NAME);
     return key !== undefined && user.passwords.some((hash) => {
       const expected = Buffer.from(signature(key, name, hash));

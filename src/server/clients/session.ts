@@ -23,6 +23,7 @@ import type { Watches } from "./watches.ts";
 import type { DefaultLevels } from "./levels.ts";
 import type { ClientRequest } from "./request.ts";
 import type { PopReceiver } from "./unconfirmed_pops.ts";
+import type { UnconfirmedLogin } from "./logins.ts";
 
 const NO_FIELDSETS: Fieldsets = new Map();
 
@@ -43,6 +44,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   readonly remoteAddress: string;
   readonly localAddress: string;
   readonly isSecure: boolean;
+  readonly isRemote: boolean;
   type: ClientView["type"] = "normal";
   lastActiveMs: number;
   lastCommand = "NULL";
@@ -61,6 +63,10 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   protocol: 2 | 3 = 2;
   authenticated: boolean;
   user: Bytes = "default";
+  /** For an HTTP request: who it is in logs, which may be the token of a flag. */
+  sender: Bytes | undefined;
+  /** Set until this node knows that its users were current at the login. */
+  unconfirmedLogin: UnconfirmedLogin | undefined;
   /** The rules that restrict the user; undefined if it may do everything. */
   restriction: User | undefined;
   noEvict = false;
@@ -127,6 +133,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     this.remoteAddress = options.remoteAddress;
     this.localAddress = options.localAddress;
     this.isSecure = options.isSecure === true;
+    this.isRemote = options.isRemote === true;
     this.#defaultConsistency = options.defaultConsistency;
     this.#durability = options.durability;
     this.#levels = options.levels;
@@ -260,6 +267,8 @@ export interface SessionOptions {
   readonly localAddress: string;
   /** Whether the client speaks TLS; not if absent. */
   readonly isSecure?: boolean;
+  /** Whether the client is beyond loopback; not if absent. */
+  readonly isRemote?: boolean;
   readonly passwordRequired: () => boolean;
   /** The levels until the client sets others. They override `levels`. */
   readonly defaultConsistency?: Consistency;

@@ -23,6 +23,7 @@ import { Admissions } from "./admissions.ts";
 import { missingVoters, noMajorityText } from "./reachable_majority.ts";
 import { holdersHere } from "./log_holders.ts";
 import type { Reply } from "../../resp/reply.ts";
+import { writeAuditLine } from "../../base/audit_line.ts";
 
 export interface ClusterOptions {
   /** Begins a verification on this leader, and returns its index. */
@@ -341,6 +342,7 @@ export class Cluster implements ClusterView {
       );
       if (successor === undefined || !group.changeMembership({ kind: "remove", id }).ok) continue;
       logger.info("replaced by a new node at its address", { node: id, successor });
+      this.#audit("remove", id, addresses[id]);
       return true;
     }
     return false;
@@ -358,6 +360,16 @@ export class Cluster implements ClusterView {
     return Object.keys(addresses).map(Number).some((other) =>
       other !== id && (other === identity.nodeId ? ownAddress() : addressOf(other)) === address
     );
+  }
+
+  /** Records a change of members that a node at this address has caused. */
+  #audit(change: string, target: NodeId, address: string): void {
+    writeAuditLine(this.#options.logger, "info", "members changed", {
+      user: "(node)",
+      address,
+      change,
+      target,
+    });
   }
 
   /** Whether this leader has heard from a member well after `sinceMs`. */
@@ -416,6 +428,9 @@ export class Cluster implements ClusterView {
       return { ok: false, error: refusalText(proposed.reason, request, status.configuration) };
     }
     if (admission === undefined) this.#admissions.note(request, { ...proposed, id }, status);
+    if (admission === undefined && (request.kind === "join" || request.kind === "set_address")) {
+      this.#audit(change.kind, id, request.address);
+    }
     while (group.monotonicMs() < deadlineMs) {
       const { applied, configuration, configurationIndex } = group.raft.status();
       // After a change of leader, another entry than the proposed one may be there. The end of

@@ -7,10 +7,12 @@ import type { DataContext } from "../../commands/data_context.ts";
 import { findCommand, resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { User } from "../../storage/metadata/users.ts";
+import { catalogNow } from "../../commands/acl/catalog.ts";
+import { writesPrefix } from "../../commands/acl/check.ts";
 
 /**
  * `AS_NAME, user, word …`: a command of the log that every node checks against the user's rules.
- * It is a script of a restricted user, or (from version 5) a command that may block.
+ * It is a restricted user's script or change of an index, or a command that may block.
  */
 export const AS_NAME = "\0as";
 /** `FULL_NAME, word …`: a script, maybe with its user, from a node without space for more data. */
@@ -22,6 +24,12 @@ export const COUNTS_NAME = "\0counts";
 export function runsScript(command: RunnableCommand, argv: readonly Bytes[]): boolean {
   const inner = command.name === "idempotent" ? findCommand(argv[3] ?? "") : command;
   return (inner?.path === "write" || inner?.path === "read") && inner.runsScript === true;
+}
+
+/** Whether a request that is no script checks its user when it runs. */
+export function checksUser(command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  const inner = command.name === "idempotent" ? findCommand(argv[3] ?? "") : command;
+  return inner?.path === "write" && inner.checksUser === true;
 }
 
 /** The client's request alone, without the words that the log has before some scripts. */
@@ -144,9 +152,12 @@ function runFor(
   context: DataContext,
   command: DataCommand,
   argv: readonly Bytes[],
-  user: DataContext["scriptUser"],
+  sender: Omit<NonNullable<DataContext["scriptUser"]>, "writesPrefix">,
 ): Reply {
-  context.scriptUser = user;
+  context.scriptUser = {
+    ...sender,
+    writesPrefix: (request, prefix) => writesPrefix(catalogNow()!, sender.user, request, prefix),
+  };
   try {
     return command.run(context, argv);
   } finally {

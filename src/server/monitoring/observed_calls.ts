@@ -41,6 +41,7 @@ export class ObservedCalls implements CallOutlet {
     reply: Reply,
   ): void {
     this.#monitors.feedCalled(command, argv, db);
+    this.#answers.audit?.ran(this.caller as Session, command, argv, reply, db);
     this.#answers.calledByScript(this.caller as Session, command, argv, durationMs, reply);
   }
 

@@ -294,7 +294,7 @@ export class Reads {
   /** Whether a session may read this node's state as it is, by its consistency level. */
   isReadableNow(session: Session): boolean {
     if (session.pendingReads > this.#cold.countOf(session) || session.outputBlocked) return false;
-    const { raft, clock, leadership, schedule } = this.#options;
+    const { clock, schedule } = this.#options;
     const { consistency } = session;
     // The state before its admission is none that this node has ever served, and may be empty.
     if (consistency === "stale") return this.#options.ops.applied.index >= this.#options.admittedAt;
@@ -304,6 +304,12 @@ export class Reads {
       if (this.#age.isToRenew) schedule();
       return isRecent;
     }
+    return this.hasLease();
+  }
+
+  /** Whether this node leads, and knows without asking that its state is current. */
+  hasLease(): boolean {
+    const { raft, clock, leadership } = this.#options;
     if (!leadership().isLeader) return false;
     // The lease is as of the last tick, which may be long ago after a stall.
     raft.tick(clock.monotonicMs());

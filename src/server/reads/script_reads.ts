@@ -8,14 +8,11 @@ import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { nameOfScript } from "../../scripting/lua_module.ts";
 import { AS_NAME, withoutUser } from "../entries/run_as.ts";
-import type { ClientRequest } from "../clients/request.ts";
+import type { Call } from "../clients/request.ts";
 import type { Pending } from "../clients/session.ts";
 import type { UnreadReplies } from "../clients/unread_replies.ts";
 import { readWithin } from "./bounded_read.ts";
 import { CHANGES } from "./noops.ts";
-
-/** A request, or a command that a transaction has queued. */
-type Call = Omit<ClientRequest, "bytes">;
 
 /** Makes a read of a command that may write, if the request only reads: SORT. */
 export function asReader<C extends RunnableCommand>(command: C, request: readonly Bytes[]): C {

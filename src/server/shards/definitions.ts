@@ -5,6 +5,7 @@ import { DATABASES_IN_EFFECT } from "../../storage/metadata/settings.ts";
 import { userVersion } from "../clients/versions.ts";
 import type { ShardOptions } from "./options.ts";
 import type { Inheritance, SharedDefinitions } from "./roster_steps.ts";
+import { defaultUser, type User } from "../../commands/acl/user.ts";
 
 /** A new shard gets the newest scripts up to this size, loaded ones first. Clients load the rest. */
 const SCRIPT_BYTES_MAX = 4 * 1024 * 1024;
@@ -26,7 +27,7 @@ export function definitionDigests(
   { metadata: { users, libraries }, connections }: Sources,
 ): DefinitionDigests {
   const sum = (digests: readonly number[]) => digests.reduce((a, b) => (a + b) >>> 0, 0);
-  const ofUser = (name: Bytes) => crc32(`${name} ${userVersion(connections.access.user(name))}`);
+  const ofUser = (name: Bytes) => userDigest(name, connections.access.user(name));
   return {
     password: ofUser("default"),
     users: sum([...users.names].filter((name) => name !== "default").map(ofUser)),
@@ -37,14 +38,21 @@ export function definitionDigests(
   };
 }
 
+function userDigest(name: Bytes, user: User | undefined): number {
+  return crc32(`${name} ${userVersion(user)}`);
+}
+
 /** This shard's definitions, for one with these digests. */
 export function sharedDefinitions(sources: Sources, other: DefinitionDigests): SharedDefinitions {
   const { metadata: { users, libraries }, connections: { access } } = sources;
-  const names = new Set(users.names);
+  const shared = new Map([...users.names].map((name) => [name, users.find(name)!]));
+  const own = access.user("default")!;
   // Where both have the same --password, that flag stays in effect.
-  if (other.password !== definitionDigests(sources).password) names.add("default");
+  const isSame = [own, defaultUser(access.nodePassword)]
+    .some((user) => userDigest("default", user) === other.password);
+  if (!isSame) shared.set("default", own);
   return {
-    users: [...names].map((name) => [name, users.find(name) ?? access.user(name)!]),
+    users: [...shared],
     libraries: libraries.rows.map(([, code, tenant]) => [tenant, code]),
   };
 }

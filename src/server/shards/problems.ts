@@ -49,7 +49,7 @@ export function shardsDiffer(one: Compared, other: Compared): Problem[] {
     problems.push({
       code: "shard_flags_differ",
       severity: "warning",
-      message: `${both} flags for TLS or backups: ${flags}`,
+      message: `${both} flags for TLS, backups or disabled commands: ${flags}`,
       remedy: "restart the nodes of one of them, one at a time, with the flags of the other",
     });
   }

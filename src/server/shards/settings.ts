@@ -4,6 +4,7 @@ import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
 import type { ShardStatus } from "../../commands/shards_view.ts";
 import type { ServeConfig } from "../config.ts";
 import type { ShardOptions } from "./options.ts";
+import { unavailableNames } from "../../commands/renamed.ts";
 
 /** Parameters of CONFIG SET that change what a client gets for its keys. */
 const PARAMETERS = [
@@ -16,7 +17,7 @@ const PARAMETERS = [
 ];
 
 /** The flags of a node that concern shards. */
-export type ShardFlags = Pick<ServeConfig, "backup" | "tls" | "futureShard">;
+export type ShardFlags = Pick<ServeConfig, "backup" | "tls" | "futureShard" | "renamedCommands">;
 
 export interface ComparedSettings {
   /** By name. `balsa shard sync` copies them. */
@@ -28,7 +29,7 @@ export interface ComparedSettings {
 }
 
 export function comparedSettings(
-  { config, flags: { backup, tls } }: ShardOptions,
+  { config, flags: { backup, tls, renamedCommands } }: ShardOptions,
   status: ClusterStatus,
 ): ComparedSettings {
   const onOrOff = (port: number | "off" = "off") => port === "off" ? "off" : "on";
@@ -37,6 +38,8 @@ export function comparedSettings(
     backup: placeOf(status),
     flags: {
       "--tls-port": onOrOff(tls?.port),
+      "--rename-command": unavailableNames(renamedCommands).join(" "),
+      "--enable-debug-command": config.get("enable-debug-command")[0][1],
       "--tls-peers": tls?.peers ?? "off",
       ...onOrOff(tls?.port) === "on" && { "--tls-auth-clients": tls!.authClients },
       ...backup && { "--backup-key-file": backup.keys?.length ? "on" : "off" },

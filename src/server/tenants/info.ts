@@ -12,7 +12,7 @@ import type { TenantActivity } from "./activity.ts";
 export interface TenantInfoSources {
   readonly connections: Pick<
     Connections,
-    "access" | "answers" | "channels" | "deliveries" | "waiting"
+    "access" | "answers" | "channels" | "deliveries" | "logins" | "waiting"
   >;
   readonly group: Pick<
     RaftGroup,

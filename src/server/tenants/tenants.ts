@@ -99,7 +99,7 @@ export class Tenants implements TenantsView {
   }
 
   #enter(session: Session, user: Bytes, password: Bytes): ErrorReply | undefined {
-    const { access } = this.#options.connections;
+    const { access, logins } = this.#options.connections;
     const tenant = this.withPassword(password);
     if (tenant === undefined || (user !== "default" && user !== tenant.name)) {
       access.note(session, { reason: "auth", object: "AUTH", username: user });
@@ -114,6 +114,7 @@ export class Tenants implements TenantsView {
       return refusal;
     }
     session.enter(tenant);
+    logins.add(session, true, () => tenant.isValid);
     session.authenticated = true;
     session.user = "default";
     connections.add(session);

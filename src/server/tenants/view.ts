@@ -112,6 +112,7 @@ function aclOf(node: NodeView): AclView {
     newUserChannels: "resetchannels",
     log: { entries: [], reset: refused },
     checkPassword: refused,
+    trusts: () => false,
     restToken: refused,
   };
 }

@@ -51,10 +51,14 @@ export function fakeExecutor(ready: { reason: string }): HttpExecutor {
     metrics: () => Promise.resolve({ text: "up 1\n", contentType: "text/plain" }),
     users: {
       anonymous: () => "all",
+      whyProtected: () => undefined,
+      disabled: () => undefined,
+      changeOf: () => "none",
       ofToken: () => "none",
       refusal: () => undefined,
       readableDatabases: () => new Set(),
     },
+    audit: { loginFailed() {}, denied() {}, record() {} },
     tenants: {
       catchUp: () => Promise.resolve(undefined),
       report: () => undefined,

@@ -7,6 +7,7 @@ import { PubSub } from "../../../src/server/clients/pubsub.ts";
 import type { Monitors } from "../../../src/server/monitoring/monitors.ts";
 import { traitsOf } from "../../../src/storage/tenant_traits.ts";
 import { fakeExecutor } from "./fake_app.ts";
+import { guardOf, ROUTE_ACCESS } from "../../../src/listeners/http/route_access.ts";
 
 const TOKEN = `balsa_${"a".repeat(40)}`;
 const SHOP = {
@@ -73,4 +74,11 @@ test("a tenant leaves event streams for others", async () => {
   }
   await app.stop();
   expect(statuses).toEqual([200, 200, 503, 200, 200, 503]);
+});
+
+test("each route declares its commands, and no other can be mounted", () => {
+  expect(new Set(appOf().hono.routes.map(({ path }) => path))).toEqual(
+    new Set(Object.keys(ROUTE_ACCESS)),
+  );
+  expect(() => guardOf("/new", {} as never, {} as never)).toThrow("Cannot mount /new");
 });

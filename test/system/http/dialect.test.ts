@@ -167,7 +167,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       const lines = reader.events.slice(1).map(({ data }) => data);
       expect(lines.join()).not.toInclude("not to be seen");
       expect(lines[0]).toMatch(
-        /^\d+\.\d{6} \[0 0\.0\.0\.0:0\] "SET" "watched" "a\\n\\"\\xc3\\xbc"$/,
+        /^\d+\.\d{6} \[0 127\.0\.0\.1:\d+\] "SET" "watched" "a\\n\\"\\xc3\\xbc"$/,
       );
       expect(lines.at(-1)).toMatch(/^\d+\.\d{6} \[0 127\.0\.0\.1:\d+\] "GET" "watched"$/);
       reader.close();

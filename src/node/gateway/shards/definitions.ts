@@ -47,8 +47,8 @@ export async function define(
   const result = reply instanceof TransactionReply ? reply.replies[0] : reply;
   if (result === null || result instanceof NilArray || result instanceof ErrorReply) return reply;
   // Without the user, as the change may have revoked its permission.
-  const { db, tenant, durability } = request.options;
-  const options = { db, tenant, durability };
+  const { client, db, tenant, durability } = request.options;
+  const options = { client, db, tenant, durability };
   const answers = await Promise.all(others().map((id) => request.send(id, [shared], { options })));
   const error = firstError(answers.map(({ replies }) => replies[0]));
   if (error === undefined) return reply;

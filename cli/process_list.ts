@@ -1,0 +1,25 @@
+import { rewriteCommandLine } from "../src/runtime/command_line.ts";
+import type { FlagTable } from "./flag.ts";
+import { withAliases } from "./flags.ts";
+
+/** Removes the values of secret flags from the process list. Returns a warning if it cannot. */
+export function hideSecrets(table: FlagTable, args: readonly string[]): string[] {
+  const mask = (words: readonly string[]) => masked(withAliases(table), words);
+  if (mask(args).every((word, at) => word === args[at]) || rewriteCommandLine(mask)) return [];
+  return [
+    "secrets on the command line are visible in the process list: use a configuration file, " +
+    "or variables such as BALSA_PASSWORD_FILE",
+  ];
+}
+
+/** The words with an asterisk for each character of a secret. */
+function masked(flags: FlagTable, words: readonly string[]): string[] {
+  let isSecret = false;
+  let isValueNext = false;
+  return words.map((word) => {
+    const flag = isValueNext ? null : /^--([\w-]+)([=\s]|$)/.exec(word);
+    if (flag !== null) isSecret = flags[flag[1].toLowerCase()]?.secret === true;
+    isValueNext = isSecret && flag?.[2] === "";
+    return isSecret ? (flag?.[0] ?? "").padEnd(word.length, "*") : word;
+  });
+}

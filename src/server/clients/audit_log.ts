@@ -1,0 +1,152 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { Clock, Timer } from "../../base/clock.ts";
+import type { LogFields, Logger } from "../../base/log.ts";
+import type { RunnableCommand } from "../../commands/command.ts";
+import { resolve } from "../../commands/table.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { databaseNumber } from "../../storage/databases.ts";
+import { withoutUser } from "../entries/run_as.ts";
+import { AUDITED_COMMANDS, KEYS_RESTORED } from "./audited_commands.ts";
+import type { Session } from "./session.ts";
+import { writeAuditLine } from "../../base/audit_line.ts";
+
+/** The interval of the lines that count repeated events. */
+const SUMMARY_MS = 10_000;
+/** Further sources of repeated events are counted together. */
+const SOURCES_MAX = 100;
+const OTHERS: Actor = { user: "(others)", address: "(others)" };
+
+/** Who has caused an event. A user in parentheses is no ACL user. */
+export interface Actor {
+  readonly user: Bytes;
+  readonly address: string;
+  readonly tenant?: Bytes;
+}
+
+type Level = "info" | "warn";
+
+interface Repeated {
+  readonly level: Level;
+  readonly event: string;
+  readonly fields: LogFields;
+  /** How often it has happened since its last line. */
+  times: number;
+}
+
+/** Writes the category `audit` of the log: what this node's clients have changed, or were refused. */
+export class AuditLog {
+  readonly #logger: Logger;
+  readonly #clock: Pick<Clock, "after">;
+  readonly #repeated = new Map<string, Repeated>();
+  #timer: Timer | undefined;
+
+  constructor(logger: Logger, clock: Pick<Clock, "after">) {
+    this.#logger = logger;
+    this.#clock = clock;
+  }
+
+  /** Writes a line. Texts among the fields are Bytes. */
+  record(event: string, actor: Actor, fields: LogFields = {}): void {
+    writeAuditLine(this.#logger, "info", event, { ...actor, ...fields });
+  }
+
+  /** A command has ended. `db` is the id of its database. */
+  ran(
+    session: Session,
+    command: RunnableCommand,
+    argv: readonly Bytes[],
+    reply: Reply,
+    db = session.db,
+  ): void {
+    const { name } = command;
+    if (name === "idempotent") {
+      const words = withoutUser(argv).slice(3);
+      const inner = resolve(words);
+      if (inner instanceof ErrorReply || inner.name === name) return;
+      return this.ran(session, inner, words, reply, db);
+    }
+    const audited = AUDITED_COMMANDS.get(name);
+    // A session without an address runs the steps of something that has a line of its own.
+    if (audited === undefined || session.remoteAddress === "") return;
+    // The next bytes of a download.
+    if (name === "raft.backup" && typeof reply === "string") return;
+    const actor = actorOf(session);
+    const error = reply instanceof ErrorReply ? reply.text.split(" ", 1)[0] : undefined;
+    const fields = { command: name.replace("|", " ").toUpperCase(), error };
+    // The arguments of an invalid command may be in the wrong places.
+    if (error !== undefined && error !== "UNKNOWN") {
+      return this.#repeat("info", "command failed", actor, fields);
+    }
+    if (audited.event === KEYS_RESTORED) return this.#repeat("info", audited.event, actor, fields);
+    this.record(audited.event, actor, {
+      ...fields,
+      target: audited.target(withoutUser(argv)).join(",") || undefined,
+      db: name === "flushdb" || name === "sflush" ? databaseNumber(db) : undefined,
+    });
+  }
+
+  /** `user`: a function gives the name of an unknown user. Those of one host are counted together. */
+  loginFailed({ remoteAddress: address }: Session, user: Bytes | (() => Bytes)): void {
+    if (typeof user === "string") this.#repeat("warn", "login failed", { user, address });
+    else this.#repeat("warn", "login failed", { user: "(unknown)", address }, {}, user);
+  }
+
+  /** A user lacks a permission. The name of a key or channel is left out. */
+  denied(session: Session, reason: string, object: Bytes): void {
+    const command = reason === "command" ? object.replace("|", " ").toUpperCase() : undefined;
+    this.#repeat("info", "permission denied", actorOf(session), { reason, command });
+  }
+
+  /** Writes the counts that are still due. */
+  stop(): void {
+    this.#timer?.cancel();
+    this.#summarize();
+  }
+
+  /** Writes the first event of its kind from a host, and counts the next ones. */
+  #repeat(
+    level: Level,
+    event: string,
+    actor: Actor,
+    more: LogFields = {},
+    nameOf?: () => Bytes,
+  ): void {
+    let fields: LogFields = { ...actor, address: actor.address.replace(/:\d+$/, ""), ...more };
+    const key = () => event + JSON.stringify(fields);
+    if (this.#repeated.size >= SOURCES_MAX && !this.#repeated.has(key())) fields = { ...OTHERS };
+    const known = this.#repeated.get(key());
+    if (known !== undefined) return void known.times++;
+    this.#repeated.set(key(), { level, event, fields, times: 0 });
+    writeAuditLine(this.#logger, level, event, {
+      ...actor,
+      user: nameOf?.() ?? actor.user,
+      ...more,
+    });
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    this.#timer ??= this.#clock.after(SUMMARY_MS, () => {
+      this.#timer = undefined;
+      this.#summarize();
+      if (this.#repeated.size > 0) this.#schedule();
+    });
+  }
+
+  #summarize(): void {
+    for (const [key, repeated] of this.#repeated) {
+      const { level, event, fields, times } = repeated;
+      if (times === 0) this.#repeated.delete(key);
+      else writeAuditLine(this.#logger, level, event, { ...fields, times });
+      repeated.times = 0;
+    }
+  }
+}
+
+function actorOf({ user, sender = user, remoteAddress: address, tenant }: Session): Actor {
+  return {
+    user: tenant.credential ? "(tenant)" : sender,
+    address,
+    tenant: tenant.name || undefined,
+  };
+}

@@ -1,0 +1,173 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { Clock, Timer } from "../../base/clock.ts";
+import type { RunnableCommand } from "../../commands/command.ts";
+import { CONFIG_PARAMETERS } from "../../commands/config/parameters.ts";
+import { readCommand } from "../../commands/define.ts";
+import { ErrorReply, OK } from "../../resp/reply.ts";
+import type { RunStep } from "./inner_session.ts";
+import type { Call, ClientRequest } from "./request.ts";
+import type { Session } from "./session.ts";
+
+/** HTTP requests, and connections without a password, share a confirmation for this long. */
+const RECENT_MS = 250;
+/** The pause after a confirmation has failed. Its error answers the writes of that time. */
+const RETRY_MS = 200;
+/** How long the refusal of a password waits for users that this node may not have yet. */
+const REFUSAL_WAIT_MS = 500;
+
+/** Local commands that change the cluster through its leader. */
+const CHANGES =
+  /^(acl\|load|tenant\|(?!list|use|help).*|raft\.(node|shard)\|(add|promote|remove|fix|sync)|raft\.(transfer_leader|cluster\|clear)|(cluster\||sentinel\|)?failover|cluster\|migrateslots|replicaof|slaveof|migrate)$/;
+
+/** A login by users that may have been outdated. */
+export interface UnconfirmedLogin {
+  /** The first confirmation that was requested after it. */
+  readonly round: number;
+  readonly hasPassword: boolean;
+  /** Whether the present users would accept it. */
+  readonly isValid: () => boolean;
+  /** Whether a command waits for the confirmation. */
+  isAwaited: boolean;
+  failure?: { readonly reply: ErrorReply; readonly untilMs: number };
+}
+
+export interface LoginsOptions {
+  readonly clock: Clock;
+  readonly runStep: RunStep;
+  /** Whether this node is a leader that has applied all acknowledged writes. */
+  readonly hasLease: () => boolean;
+  /** Whether a request runs a script that promises not to write. */
+  readonly promisesToRead: (request: Call) => boolean;
+  readonly resume: (session: Session) => void;
+}
+
+/**
+ * Confirms logins by a linearizable read, as this node's users may be behind. Until then, a change
+ * of users checks the login again, and its writes wait. Nothing else waits, so a node without a
+ * leader still answers its operator, and serves stale reads.
+ */
+export class Logins {
+  readonly #options: LoginsOptions;
+  readonly #unconfirmed = new Set<Session>();
+  #rounds = 0;
+  #failedRound = 0;
+  #retry: Timer | undefined;
+  #askedMs = -Infinity;
+  /** The node has all changes from before this time, on the monotonic clock. */
+  #currentAtMs = -Infinity;
+
+  constructor(options: LoginsOptions) {
+    this.#options = options;
+  }
+
+  /** Whether the users were current a moment ago. Under steady use, it keeps them confirmed. */
+  areRecent(): boolean {
+    const nowMs = this.#options.clock.monotonicMs();
+    if (nowMs - this.#currentAtMs < RECENT_MS / 2) return true;
+    if (this.#options.hasLease()) this.#currentAtMs = nowMs;
+    else if (nowMs - this.#currentAtMs >= RECENT_MS) return false;
+    else if (nowMs - this.#askedMs >= RECENT_MS / 2) void this.catchUp();
+    return true;
+  }
+
+  /** A session has logged in. */
+  add(session: Session, hasPassword: boolean, isValid: () => boolean): void {
+    session.unconfirmedLogin = undefined;
+    if (hasPassword ? this.#options.hasLease() : this.areRecent()) return;
+    session.unconfirmedLogin = { round: this.#rounds + 1, hasPassword, isValid, isAwaited: false };
+    this.#unconfirmed.add(session);
+    void this.catchUp();
+  }
+
+  /** Whether a request of an unconfirmed login waits, or fails. A session that waits is resumed. */
+  refusal(request: ClientRequest): ErrorReply | "undecided" | undefined {
+    const { session } = request;
+    const login = session.unconfirmedLogin;
+    if (login === undefined) return undefined;
+    if (!(login.hasPassword ? this.changesCluster(request) : changesUsers(request))) {
+      return undefined;
+    }
+    const { clock, resume } = this.#options;
+    if (login.failure && clock.monotonicMs() < login.failure.untilMs) return login.failure.reply;
+    if (login.isAwaited) return "undecided";
+    login.isAwaited = true;
+    void this.catchUp().then((reply) => {
+      login.isAwaited = false;
+      if (reply === undefined) return;
+      login.failure = { reply, untilMs: clock.monotonicMs() + RETRY_MS };
+      resume(session);
+    });
+    return "undecided";
+  }
+
+  /** Whether a request makes a change that needs the leader anyway. */
+  changesCluster(request: Call): boolean {
+    const { command, argv } = request;
+    if (command.path === "write") {
+      return !command.onlyReads?.(argv) && !this.#options.promisesToRead(request);
+    }
+    return CHANGES.test(command.name) ||
+      parametersOf(command, argv).some((name) =>
+        !CONFIG_PARAMETERS.some((each) => each.isOfNode && each.name === name)
+      );
+  }
+
+  /** Resolves once this node has all earlier changes of users and tenants, or to the error. */
+  async catchUp(): Promise<ErrorReply | undefined> {
+    const { clock, runStep } = this.#options;
+    const round = ++this.#rounds;
+    const askedMs = this.#askedMs = clock.monotonicMs();
+    // Within the read, so that no later change of users counts against these logins.
+    const confirm = () => {
+      this.#currentAtMs = Math.max(this.#currentAtMs, askedMs);
+      this.#confirm(round);
+      return OK;
+    };
+    const reply = await runStep(readCommand("auth", 1, confirm, { isStep: true }), ["dbsize"]);
+    if (!(reply instanceof ErrorReply)) return undefined;
+    this.#retry ??= clock.after(RETRY_MS, () => {
+      this.#retry = undefined;
+      for (const session of this.#unconfirmed) {
+        if (session.closed) this.#unconfirmed.delete(session);
+      }
+      // A later round confirms these logins too.
+      if (this.#failedRound === this.#rounds && this.#unconfirmed.size > 0) void this.catchUp();
+    });
+    this.#failedRound = Math.max(this.#failedRound, round);
+    return reply;
+  }
+
+  /** Waits briefly for a password that another node has just set; undefined if there can be none. */
+  beforeRefusal(): Promise<void> | undefined {
+    if (this.#options.hasLease()) return undefined;
+    return new Promise((resolve) => {
+      const timer = this.#options.clock.after(REFUSAL_WAIT_MS, resolve);
+      void this.catchUp().then(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
+  }
+
+  #confirm(round: number): void {
+    for (const session of this.#unconfirmed) {
+      const login = session.unconfirmedLogin;
+      if (login !== undefined && login.round > round) continue;
+      this.#unconfirmed.delete(session);
+      session.unconfirmedLogin = undefined;
+      if (login?.isAwaited) this.#options.resume(session);
+    }
+  }
+}
+
+/** Whether a request changes who may log in. */
+export function changesUsers({ command, argv }: Call): boolean {
+  return /^acl\|(setuser|deluser|load)$/.test(command.name) ||
+    parametersOf(command, argv).includes("requirepass");
+}
+
+/** The parameters that a request sets. */
+function parametersOf({ name }: RunnableCommand, argv: readonly Bytes[]): Bytes[] {
+  if (name !== "config|set") return [];
+  return argv.filter((_, at) => at >= 2 && at % 2 === 0).map((word) => word.toLowerCase());
+}
