@@ -127,6 +127,8 @@ metrics:
   serviceMonitor:
     enabled: false
     interval: 30s
+    # A Secret with the key "token", which can only read metrics. Without it, the chart creates one.
+    existingSecret: ""
     labels: {}
   prometheusRule:
     enabled: false

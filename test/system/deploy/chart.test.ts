@@ -67,6 +67,25 @@ testWithServer("HELM")("the chart passes helm lint, and its schema refuses wrong
   }
 });
 
+testWithServer("HELM")("Prometheus gets a token for metrics, not the password", () => {
+  for (const given of ["", "own"]) {
+    const { output } = helm([
+      "template",
+      "a",
+      CHART,
+      ...EVERYTHING,
+      "--set",
+      `metrics.serviceMonitor.existingSecret=${given}`,
+    ]);
+    const secret = `{ name: ${given || "a-balsa-metrics"}, key: token }`;
+    expect(output).toContain(`credentials: ${secret}`);
+    expect(output.replace(/\s+/g, " ")).toContain(
+      `BALSA_METRICS_TOKEN valueFrom: secretKeyRef: ${secret}`,
+    );
+    expect(manifestsOf(output).some(({ kind }) => kind === "Secret")).toBe(given === "");
+  }
+});
+
 testWithServer("HELM")("the hook's timeout can be set, and has a default for older values", () => {
   for (const [value, seconds] of [["1800", 1800], ["null", 240]]) {
     expect(helm(["template", CHART, "--set", `rollout.hookTimeoutSeconds=${value}`]).output)

@@ -45,6 +45,10 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{ .Values.auth.existingSecret | default (include "balsa.name" .) }}
 {{- end -}}
 
+{{- define "balsa.metricsSecret" -}}
+{{ .Values.metrics.serviceMonitor.existingSecret | default (printf "%s-metrics" (include "balsa.name" .)) }}
+{{- end -}}
+
 {{/* The ports for clients, by name. */}}
 {{- define "balsa.ports" -}}
 redis: 6379

@@ -15,7 +15,7 @@ spec:
       path: /metrics
       interval: {{ .Values.metrics.serviceMonitor.interval }}
       authorization:
-        credentials: { name: {{ include "balsa.secret" . }}, key: {{ .Values.auth.passwordKey }} }
+        credentials: { name: {{ include "balsa.metricsSecret" . }}, key: token }
       {{- if $tls.enabled }}
       scheme: https
       tlsConfig:

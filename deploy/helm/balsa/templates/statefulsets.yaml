@@ -103,6 +103,11 @@ spec:
             - name: BALSA_CLUSTER_SECRET
               valueFrom:
                 secretKeyRef: { name: {{ include "balsa.secret" . }}, key: {{ .Values.auth.clusterSecretKey }} }
+            {{- if .Values.metrics.serviceMonitor.enabled }}
+            - name: BALSA_METRICS_TOKEN
+              valueFrom:
+                secretKeyRef: { name: {{ include "balsa.metricsSecret" . }}, key: token }
+            {{- end }}
             {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           {{- with $backup.existingSecret }}
           envFrom:
