@@ -9,6 +9,7 @@ import { configureNode } from "../serve/configure_node.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
 import { PARAMETER_FLAGS } from "../serve/parameter_flags.ts";
 import type { Invocation } from "./settings.ts";
+import { unenforcedAmong } from "../serve/restrictions.ts";
 
 /** The settings of the node. */
 export interface NodeTask extends Invocation {
@@ -70,7 +71,10 @@ async function run(task: NodeTask): Promise<void> {
     write: (line) => report({ kind: "log", line }),
   });
   for (const line of [...differences, ...warnings]) logger.warn(line);
-  const server = await startServer(config, logger);
+  const server = await startServer(
+    { ...config, unenforced: unenforcedAmong(warnings, config) },
+    logger,
+  );
   try {
     await server.ready;
     report({

@@ -23,6 +23,7 @@ import { OptionParser } from "../option_parser.ts";
 import { parseInt32, parseOffset } from "../parse.ts";
 import { redactRange } from "../redact.ts";
 import { MODULE_LIST } from "../server/module.ts";
+import { PROTECTED } from "./protected_mode.ts";
 
 export const WRONG_PASSWORD: ErrorReply = new ErrorReply(
   "WRONGPASS invalid username-password pair or user is disabled.",
@@ -90,8 +91,10 @@ function hello(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<R
   const options = parseHelloOptions(argv);
   if (options instanceof ErrorReply) return options;
   const proceed = () => {
-    const { client } = context;
-    if (!client.authenticated) return HELLO_NEEDS_AUTH;
+    const { client, node } = context;
+    if (!client.authenticated) {
+      return node.passwordRequired || node.acl.trusts(client) ? HELLO_NEEDS_AUTH : PROTECTED;
+    }
     client.name = options.name ?? client.name;
     client.protocol = version ?? client.protocol;
     return greeting(context);

@@ -172,7 +172,7 @@ export class Senders {
   /** Waits until the users are current. Resolves to the error if that fails, or the token is revoked. */
   async confirm(sender: Sender): Promise<ErrorReply | undefined> {
     if (this.#isConfirmed(sender)) return undefined;
-    return await this.#executor.users.logins?.catchUp() ?? this.#revoked(sender);
+    return await this.#executor.users.logins?.catchUp(sender.connection) ?? this.#revoked(sender);
   }
 
   #isConfirmed({ token }: Sender): boolean {

@@ -44,6 +44,7 @@ import type { ClientView } from "../../commands/client_view.ts";
 import { REDACTED } from "../../commands/redact.ts";
 import { isTenantPassword } from "../../commands/tenants/passwords.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
+import { LOCAL_ONLY, PROTECTED } from "../../commands/connection/protected_mode.ts";
 
 /** Where a client is. */
 export type Origin = Pick<ClientView, "isRemote">;
@@ -456,16 +457,6 @@ export class AccessControl {
 /** The rules for a deleted user. */
 const NOTHING = NEW_USER;
 
-const OPEN_REMEDY =
-  "Set a password from the node's own machine, with ACL SETUSER NAME >PASSWORD, " +
-  "or start the node with --insecure.";
-const PROTECTED = new ErrorReply(
-  "NOAUTH Authentication required. The default user has no password, so clients beyond " +
-    `loopback need the node's --password. ${OPEN_REMEDY}`,
-);
-const LOCAL_ONLY = new ErrorReply(
-  `WRONGPASS The rule nopass does not count beyond loopback. ${OPEN_REMEDY}`,
-);
 const NO_DEBUG = err(
   'DEBUG command not allowed. If the enable-debug-command option is set to "local", you can run ' +
     "it from a local connection, otherwise you need to set this option in the configuration " +

@@ -6,7 +6,9 @@ import { readCommand } from "../../commands/define.ts";
 import { ErrorReply, OK } from "../../resp/reply.ts";
 import type { RunStep } from "./inner_session.ts";
 import type { Call, ClientRequest } from "./request.ts";
-import type { Session } from "./session.ts";
+import type { ClientConnection, Session } from "./session.ts";
+import { AWAY_MS } from "../../constants.ts";
+import { WITHDRAWN } from "../errors.ts";
 
 /** HTTP requests, and connections without a password, share a confirmation for this long. */
 const RECENT_MS = 250;
@@ -26,8 +28,8 @@ export interface UnconfirmedLogin {
   readonly hasPassword: boolean;
   /** Whether the present users would accept it. */
   readonly isValid: () => boolean;
-  /** Whether a command waits for the confirmation. */
-  isAwaited: boolean;
+  /** Since when a command waits for the confirmation. */
+  awaitedMs?: number;
   failure?: { readonly reply: ErrorReply; readonly untilMs: number };
 }
 
@@ -74,7 +76,7 @@ export class Logins {
   add(session: Session, hasPassword: boolean, isValid: () => boolean): void {
     session.unconfirmedLogin = undefined;
     if (hasPassword ? this.#options.hasLease() : this.areRecent()) return;
-    session.unconfirmedLogin = { round: this.#rounds + 1, hasPassword, isValid, isAwaited: false };
+    session.unconfirmedLogin = { round: this.#rounds + 1, hasPassword, isValid };
     this.#unconfirmed.add(session);
     void this.catchUp();
   }
@@ -89,10 +91,10 @@ export class Logins {
     }
     const { clock, resume } = this.#options;
     if (login.failure && clock.monotonicMs() < login.failure.untilMs) return login.failure.reply;
-    if (login.isAwaited) return "undecided";
-    login.isAwaited = true;
+    if (login.awaitedMs !== undefined) return "undecided";
+    login.awaitedMs = clock.monotonicMs();
     void this.catchUp().then((reply) => {
-      login.isAwaited = false;
+      login.awaitedMs = undefined;
       if (reply === undefined) return;
       login.failure = { reply, untilMs: clock.monotonicMs() + RETRY_MS };
       resume(session);
@@ -112,8 +114,11 @@ export class Logins {
       );
   }
 
-  /** Resolves once this node has all earlier changes of users and tenants, or to the error. */
-  async catchUp(): Promise<ErrorReply | undefined> {
+  /**
+   * Resolves once this node has all earlier changes of users and tenants, or to the error.
+   * `writer`: the connection of a write that waits for this.
+   */
+  async catchUp(writer?: ClientConnection): Promise<ErrorReply | undefined> {
     const { clock, runStep } = this.#options;
     const round = ++this.#rounds;
     const askedMs = this.#askedMs = clock.monotonicMs();
@@ -124,7 +129,9 @@ export class Logins {
       return OK;
     };
     const reply = await runStep(readCommand("auth", 1, confirm, { isStep: true }), ["dbsize"]);
-    if (!(reply instanceof ErrorReply)) return undefined;
+    if (!(reply instanceof ErrorReply)) {
+      return this.#hasLeft(writer, askedMs) ? WITHDRAWN : undefined;
+    }
     this.#retry ??= clock.after(RETRY_MS, () => {
       this.#retry = undefined;
       for (const session of this.#unconfirmed) {
@@ -149,13 +156,20 @@ export class Logins {
     });
   }
 
+  /** Whether a client has given up on a write, which it may have repeated elsewhere (absence.ts). */
+  #hasLeft(connection: ClientConnection | undefined, sinceMs: number): boolean {
+    return connection?.hasEnded === true && this.#options.clock.monotonicMs() - sinceMs >= AWAY_MS;
+  }
+
   #confirm(round: number): void {
     for (const session of this.#unconfirmed) {
       const login = session.unconfirmedLogin;
       if (login !== undefined && login.round > round) continue;
       this.#unconfirmed.delete(session);
       session.unconfirmedLogin = undefined;
-      if (login?.isAwaited) this.#options.resume(session);
+      if (login?.awaitedMs === undefined) continue;
+      if (this.#hasLeft(session.connection, login.awaitedMs)) session.close(true);
+      else this.#options.resume(session);
     }
   }
 }

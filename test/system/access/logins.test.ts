@@ -56,7 +56,9 @@ testWhere(OUTER !== undefined, "an address beyond loopback")(
       ], OUTER),
     )
       .toBe("NOAUTH WRONGPASS WRONGPASS WRONGPASS OK PONG ERR RESET NOAUTH");
-    expect((await talk(node.port, ["PING"], OUTER))[0]).toContain("--insecure");
+    for (const reply of await talk(node.port, ["PING", "HELLO 3"], OUTER)) {
+      expect(reply).toContain("--insecure");
+    }
     for (const [given, status] of [["", 401], ["x", 401], [token, 401], ["pw", 200]] as const) {
       const client = await RespClient.open(node.httpPort, OUTER);
       await client.send(`GET /ping?_token=${given} HTTP/1.0\r\nX-Forwarded-For: 127.0.0.1\r\n\r\n`);

@@ -6,7 +6,15 @@ import { join } from "node:path";
 import { parseCommandLine } from "../../../cli/flags.ts";
 import { SERVE_FLAGS } from "../../../cli/serve/flags.ts";
 import { describeWith, testWhere, TURNS } from "../../machine.ts";
-import { runToEnd, scratchDirectory, startBalsa } from "../harness.ts";
+import {
+  balsaCommand,
+  DEFAULT_RUNTIME,
+  freePort,
+  runToEnd,
+  scratchDirectory,
+  startBalsa,
+  until,
+} from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { Listeners } from "../ways_in.ts";
 
@@ -92,4 +100,28 @@ test("a file for a secret must have exactly one", () => {
   expect(read(fileWith("\n"))).toThrow("is empty");
   expect(read(fileWith("a\nb"))).toThrow("several lines");
   expect(read(join(scratchDirectory(), "none"))).toThrow("BALSA_TOKEN_FILE");
+});
+
+test("health reports shards that disable different commands, without their new names", async () => {
+  const peerPort = await freePort();
+  const nodes = await Promise.all([
+    startBalsa({ args: ["--rename-command", "KEYS", "hidden"] }),
+    startBalsa({ args: ["--future-shard", "--peer-port", `${peerPort}`] }),
+  ]);
+  const client = await RespClient.open(nodes[0].port);
+  await runToEnd([
+    ...balsaCommand(DEFAULT_RUNTIME)!,
+    "shard",
+    "add",
+    `127.0.0.1:${peerPort}`,
+    "-p",
+    `${nodes[0].port}`,
+  ]);
+  const status = async () => `${await client.command("RAFT.CLUSTER", "STATUS")}`;
+  await until(
+    async () => /shard_flags_differ.*--rename-command.*keys/.test(await status()),
+    "the problem",
+  );
+  expect(await status()).not.toContain("hidden");
+  await Promise.all(nodes.map((node) => node.kill9()));
 });

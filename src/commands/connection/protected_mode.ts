@@ -1,0 +1,17 @@
+// The errors for clients beyond loopback, for which the rule nopass does not count.
+import { ErrorReply } from "../../resp/reply.ts";
+
+const OPEN_REMEDY =
+  "Set a password from the node's own machine, with ACL SETUSER NAME >PASSWORD, " +
+  "or start the node with --insecure.";
+
+/** For a command without a login. */
+export const PROTECTED: ErrorReply = new ErrorReply(
+  "NOAUTH Authentication required. The default user has no password, so clients beyond " +
+    `loopback need the node's --password. ${OPEN_REMEDY}`,
+);
+
+/** For a login as such a user. */
+export const LOCAL_ONLY: ErrorReply = new ErrorReply(
+  `WRONGPASS The rule nopass does not count beyond loopback. ${OPEN_REMEDY}`,
+);
