@@ -109,8 +109,8 @@ export class DataContext {
   readonly lookups = { hits: 0, misses: 0 };
   /** Counts an event in a database of a metered tenant. */
   countForTenant: (tenant: TenantId, event: CountedEvent) => void = () => {};
-  /** How many keys were deleted to make space. */
-  evictedKeys = 0;
+  /** Counts keys that were deleted to make space. */
+  countEvicted: (keys: number) => void = () => {};
 
   // --- the entry: see beginEntry -----------------------------------------------------------------
   /** The version of the state machine: see state_versions.ts. */

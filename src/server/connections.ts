@@ -38,6 +38,7 @@ import { requestOf } from "./clients/request.ts";
 import { OwnPops } from "./pops/own_pops.ts";
 import { Logins, type LoginsOptions } from "./clients/logins.ts";
 import { promisesToRead } from "./reads/script_reads.ts";
+import type { ReplayState } from "./replay_state.ts";
 
 export interface ConnectionsOptions extends
   Pick<
@@ -72,6 +73,7 @@ export interface ConnectionsOptions extends
   readonly versions: () => StateVersions;
   readonly hasLease: LoginsOptions["hasLease"];
   readonly touches: Touches;
+  readonly replay: ReplayState;
   readonly waiters: Waiters;
   /** The memory that a command may use, in bytes. */
   readonly memoryBytes: () => number;
@@ -167,6 +169,7 @@ export class Connections {
       answers,
       clock,
       sessions,
+      replay: options.replay,
       keysRevoked: (session) => this.tracking.invalidateAll(session),
     });
     this.restTokens = new RestTokens({ access, settings, versions, runStep });
@@ -213,10 +216,9 @@ export class Connections {
     });
     const notifications = new ClientNotifications({
       channels,
-      touches,
       tracking,
       watchers,
-      access,
+      replay: options.replay,
       publishToShards: options.publishToShards,
     });
     this.notifications = notifications;

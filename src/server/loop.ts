@@ -13,6 +13,7 @@ import { Server } from "./server.ts";
 import { Shards } from "./shards/shards.ts";
 import { Tenants } from "./tenants/tenants.ts";
 import { TurnScheduler } from "./turn_scheduler.ts";
+import { ReplayState } from "./replay_state.ts";
 
 /**
  * The main loop of a node, and the one place that connects its clients with its Raft group. Data
@@ -38,7 +39,8 @@ export class Loop {
       group: () => this.#runGroup(),
       clients: () => this.#serveClients(),
     });
-    const touches = new Touches(metadata.changes.recorder);
+    const replay = new ReplayState();
+    const touches = new Touches(metadata.changes.recorder, replay);
     const waiters = new Waiters(() => touches.update(), metadata.waiters);
     touches.add(waiters);
     const schedule = () => scheduler.schedule();
@@ -61,6 +63,7 @@ export class Loop {
       requestTimeoutMs,
       identity,
       touches,
+      replay,
       waiters,
       schedule,
       scheduleOutput: () => scheduler.scheduleOutput(),

@@ -20,14 +20,9 @@ import { StateMachine } from "../../src/server/state_machine/state_machine.ts";
 import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 import { databaseId } from "../../src/storage/databases.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
-import {
-  FakeSession,
-  NO_NOTIFICATIONS,
-  NOBODY_POPS,
-  NOBODY_WAITS,
-  pendingOf,
-} from "../server/fakes.ts";
+import { FakeSession, NOBODY_POPS, NOBODY_WAITS, pendingOf } from "../server/fakes.ts";
 import { INDEX, KINDS } from "./work_kinds.ts";
+import { noNotifications } from "../../src/server/clients/notifications.ts";
 
 const UNIT_NS = 100;
 const FACTOR_MAX = 5;
@@ -45,7 +40,7 @@ const machine = new StateMachine(ops, metadata, new Waiters(() => {}, metadata.w
   incarnation: 1,
   blocking: NOBODY_WAITS,
   pops: NOBODY_POPS,
-  notifications: { ...NO_NOTIFICATIONS },
+  notifications: noNotifications(),
   settle: () => request[0][0] === "\0" ? undefined : pendingOf(new FakeSession(), request),
   reply: (_pending, reply) => outcome.reply = reply,
   expired: () => {},

@@ -5,7 +5,6 @@ import type { Reply } from "../../src/resp/reply.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import { type Clock, SYSTEM_CLOCK, type Timer } from "../../src/base/clock.ts";
 import type { Logger } from "../../src/base/log.ts";
-import type { Notifications } from "../../src/server/clients/notifications.ts";
 import type { PeerLink } from "../../src/server/peer_link.ts";
 import { LogClock } from "../../src/server/cluster/log_clock.ts";
 import type { LogStore } from "../../src/storage/log/types.ts";
@@ -179,17 +178,6 @@ export const NOBODY_WAITS: LocalBlocking = {
   answered() {},
   read: () => undefined,
   serveReads() {},
-};
-
-/** Notifications that ignore what is applied. */
-export const NO_NOTIFICATIONS: Notifications = {
-  current: undefined,
-  isHolding: false,
-  hasMessages: false,
-  isSilent: false,
-  flushed() {},
-  release() {},
-  retract() {},
 };
 
 /** Logs nothing. */

@@ -11,6 +11,7 @@ import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { BackupError } from "../backups/copy_file.ts";
 import type { Segment } from "../backups/objects.ts";
 import { entryTimeMs } from "../backups/source.ts";
+import { noNotifications } from "../../server/clients/notifications.ts";
 
 /** state.db is written after this many bytes of entries. */
 const FLUSH_BYTES = 32 * 1024 * 1024;
@@ -41,7 +42,8 @@ export class Replay {
     const touches = this.#touches = new Touches(metadata.changes.recorder);
     const waiters = new Waiters(() => touches.update(), metadata.waiters);
     touches.add(waiters);
-    this.#machine = new StateMachine(ops, metadata, waiters, NOBODY, {
+    const local = { ...NOBODY, notifications: noNotifications() };
+    this.#machine = new StateMachine(ops, metadata, waiters, local, {
       log: { entries: (from, to) => this.#recent.filter((e) => e.index >= from && e.index < to) },
       // The cluster has refused the same commands, and reported that at the time.
       logger: { ...logger, warn: (message, fields) => logger.debug(message, fields) },
@@ -112,7 +114,7 @@ function isAfter(entry: Entry, until: Moment): boolean {
 }
 
 /** No client waits for a reply. */
-const NOBODY: LocalReplies = {
+const NOBODY: Omit<LocalReplies, "notifications"> = {
   node: 0,
   incarnation: 0,
   blocking: {
@@ -130,15 +132,6 @@ const NOBODY: LocalReplies = {
     rewaited() {},
   },
   pops: { node: 0, incarnation: 0, replies() {}, ended() {} },
-  notifications: {
-    current: undefined,
-    isHolding: false,
-    hasMessages: false,
-    isSilent: false,
-    flushed() {},
-    release() {},
-    retract() {},
-  },
   monotonicMs: () => 0,
   settle: () => undefined,
   reply() {},

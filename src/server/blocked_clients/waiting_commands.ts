@@ -17,6 +17,7 @@ import {
 } from "./waiters.ts";
 import type { PopDelivery } from "../../commands/config/pop_delivery.ts";
 import { type PopCommands, PUT_BACK_NAME, RELEASE_NAME } from "../pops/pop_commands.ts";
+import type { ReplayState } from "../replay_state.ts";
 
 /** Ends blocked commands when the cluster begins to follow another server. */
 export const NO_MASTER_ANY_MORE: ErrorReply = new ErrorReply(
@@ -73,10 +74,16 @@ export class WaitingCommands {
   readonly #context: DataContext;
   readonly #local: LocalWaiters;
   readonly #pops: PopCommands;
-  /** While set, this node's clients are not notified, as they were notified before. */
-  isSilent = false;
+  readonly #replay: ReplayState;
 
-  constructor(waiters: Waiters, context: DataContext, local: LocalWaiters, pops: PopCommands) {
+  constructor(
+    waiters: Waiters,
+    context: DataContext,
+    local: LocalWaiters,
+    pops: PopCommands,
+    replay: ReplayState,
+  ) {
+    this.#replay = replay;
     this.#pops = pops;
     this.#waiters = waiters;
     this.#context = context;
@@ -183,7 +190,7 @@ export class WaitingCommands {
 
   #isLocal({ node, incarnation }: Run): boolean {
     const { node: own, incarnation: run } = this.#local;
-    return !this.isSilent && node === own && incarnation === run;
+    return !this.#replay.isActive && node === own && incarnation === run;
   }
 }
 

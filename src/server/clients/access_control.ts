@@ -45,6 +45,7 @@ import { REDACTED } from "../../commands/redact.ts";
 import { isTenantPassword } from "../../commands/tenants/passwords.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
 import { LOCAL_ONLY, PROTECTED } from "../../commands/connection/protected_mode.ts";
+import type { ReplayState } from "../replay_state.ts";
 
 /** Where a client is. */
 export type Origin = Pick<ClientView, "isRemote">;
@@ -62,6 +63,7 @@ export interface AccessControlOptions {
   readonly limits: Pick<Limits, "password" | "aclLogMax">;
   readonly answers: Answers;
   readonly clock: Clock;
+  readonly replay: ReplayState;
   readonly sessions: ReadonlyMap<number, Session>;
   /** Called for a session with CLIENT TRACKING that may have lost access to keys. */
   readonly keysRevoked: (session: Session) => void;
@@ -86,7 +88,6 @@ export class AccessControl {
   readonly refused = { auth: 0, command: 0, key: 0, channel: 0, database: 0 };
   #entries = 0;
   #anticipated: UserChanges = new Map();
-  #isSilent = false;
   #openUsers: readonly Bytes[] | undefined;
   readonly #options: AccessControlOptions;
   #default: { readonly password: Bytes; readonly stored?: User; readonly user: User } | undefined;
@@ -94,18 +95,13 @@ export class AccessControl {
   constructor(options: AccessControlOptions) {
     this.#options = options;
     options.users.changed = (name) => this.#changed(name);
+    options.replay.listeners.add(() => this.#changed(undefined));
     options.tenants.listeners.add(() => this.#changed(undefined));
   }
 
   /** How many databases the default tenant has. */
   get databaseCount(): number {
     return this.#options.settings.databaseCount;
-  }
-
-  /** While set, the users are those of an earlier time, and no session is changed. */
-  set isSilent(isSilent: boolean) {
-    this.#isSilent = isSilent;
-    if (!isSilent) this.#changed(undefined);
   }
 
   /** The default user's password, unless a command has set others. */
@@ -403,7 +399,8 @@ export class AccessControl {
 
   #changed(name: Bytes | undefined): void {
     this.#openUsers = undefined;
-    if (this.#isSilent) return;
+    // The users are those of an earlier time.
+    if (this.#options.replay.isActive) return;
     for (const session of [...this.#options.sessions.values()]) {
       if (name !== undefined && session.user !== name) continue;
       if (session.unconfirmedLogin?.isValid() === false) this.#revokeLogin(session);

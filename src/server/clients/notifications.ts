@@ -1,17 +1,21 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { ShardsView } from "../../commands/shards_view.ts";
 import type { TenantId } from "../../storage/databases.ts";
-import type { AccessControl } from "./access_control.ts";
 import type { Channels } from "./channels.ts";
 import type { Session } from "./session.ts";
-import type { Touches } from "./touches.ts";
 import type { Tracking } from "./tracking.ts";
 import type { Watchers } from "./watches.ts";
+import { ReplayState } from "../replay_state.ts";
 
 /** Notifies this node's clients of the effects of commands as they are applied. */
 export interface Notifications {
-  /** The session whose command is being applied; only set while changes have a listener. */
-  current: Session | undefined;
+  /** No notification is repeated during a replay. */
+  readonly replay: ReplayState;
+  /**
+   * The following changes are those of this session, or of none of this node. Earlier ones can no
+   * longer be retracted. It is needed only while changes have a listener.
+   */
+  beginChangesOf(session: Session | undefined): void;
   /** Databases were emptied, even if they had no keys. */
   flushed(tenant: TenantId): void;
   /** Entries are being applied: messages that a command publishes wait until it is done. */
@@ -22,20 +26,27 @@ export interface Notifications {
   release(): void;
   /** The command was undone: retracts its notifications. */
   retract(): void;
-  /**
-   * While set, entries are applied that were applied and reported before: no notification is
-   * repeated.
-   */
-  isSilent: boolean;
+}
+
+/** The notifications of a state machine without clients. */
+export function noNotifications(): Notifications {
+  return {
+    replay: new ReplayState(),
+    isHolding: false,
+    hasMessages: false,
+    beginChangesOf() {},
+    flushed() {},
+    release() {},
+    retract() {},
+  };
 }
 
 export interface ClientNotificationsOptions {
   readonly channels: Channels;
   readonly publishToShards: ShardsView["publish"];
-  readonly touches: Touches;
   readonly tracking: Tracking;
   readonly watchers: Watchers;
-  readonly access: AccessControl;
+  readonly replay: ReplayState;
 }
 
 /**
@@ -43,23 +54,24 @@ export interface ClientNotificationsOptions {
  * notifications of a command can be retracted until the command is complete.
  */
 export class ClientNotifications implements Notifications {
+  readonly replay: ReplayState;
   isHolding = false;
   readonly #options: ClientNotificationsOptions;
   #held: (() => void)[] = [];
-  #isSilent = false;
 
   constructor(options: ClientNotificationsOptions) {
     this.#options = options;
+    this.replay = options.replay;
   }
 
-  set current(session: Session | undefined) {
+  beginChangesOf(session: Session | undefined): void {
     const { tracking, watchers } = this.#options;
     tracking.begins(session);
     watchers.begins();
   }
 
   flushed(tenant: TenantId): void {
-    if (!this.#isSilent) this.#options.tracking.flushed(tenant);
+    if (!this.replay.isActive) this.#options.tracking.flushed(tenant);
   }
 
   /** Sends a message to this node's subscribers, once the command that publishes it is done. */
@@ -71,7 +83,7 @@ export class ClientNotifications implements Notifications {
     isForAll = false,
   ): void {
     const hub = this.#options.channels.hubs.get(tenant);
-    if (this.#isSilent || (hub === undefined && !isForAll)) return;
+    if (this.replay.isActive || (hub === undefined && !isForAll)) return;
     const send = (): void => {
       this.#options.channels.deliver(tenant, space, channel, message);
       if (isForAll) this.#options.publishToShards(tenant, channel, message);
@@ -94,15 +106,5 @@ export class ClientNotifications implements Notifications {
     this.#held = [];
     this.#options.tracking.retract();
     this.#options.watchers.retract();
-  }
-
-  get isSilent(): boolean {
-    return this.#isSilent;
-  }
-
-  set isSilent(isSilent: boolean) {
-    this.#isSilent = isSilent;
-    this.#options.touches.isSilent = isSilent;
-    this.#options.access.isSilent = isSilent;
   }
 }

@@ -30,7 +30,7 @@ export class Outlets implements ScriptOutlets {
   }
 
   log(level: number, text: Bytes): void {
-    if (this.#notifications.isSilent) return;
+    if (this.#notifications.replay.isActive) return;
     const fields = { text: utf8Decode(text.slice(0, LOG_TEXT_MAX)) };
     if (level >= 3) this.#logger.warn("script log", fields);
     else if (level === 2) this.#logger.info("script log", fields);

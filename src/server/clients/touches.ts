@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { ChangeRecorder, TouchKind } from "../../storage/metadata/change_recorder.ts";
+import type { ReplayState } from "../replay_state.ts";
 
 /** Called with each change of a key or database, while it is not idle. */
 export interface TouchListener {
@@ -16,10 +17,13 @@ export interface TouchListener {
 export class Touches {
   readonly #recorder: ChangeRecorder;
   readonly #listeners: TouchListener[] = [];
-  #isSilent = false;
+  readonly #replay: ReplayState | undefined;
 
-  constructor(recorder: ChangeRecorder) {
+  /** During a `replay`, only listeners of the state are notified, as the others were before. */
+  constructor(recorder: ChangeRecorder, replay?: ReplayState) {
     this.#recorder = recorder;
+    this.#replay = replay;
+    replay?.listeners.add(() => this.update());
   }
 
   add(listener: TouchListener): void {
@@ -27,19 +31,10 @@ export class Touches {
     this.update();
   }
 
-  /**
-   * While set, only listeners of the state are notified of changes, as the others were notified
-   * before.
-   */
-  set isSilent(isSilent: boolean) {
-    this.#isSilent = isSilent;
-    this.update();
-  }
-
   /** A listener has become idle, or is no longer idle. */
   update(): void {
     const active = this.#listeners.filter((each) =>
-      !each.isIdle && (!this.#isSilent || each.isReplicated === true)
+      !each.isIdle && (!this.#replay?.isActive || each.isReplicated === true)
     );
     this.#recorder.listener = active.length === 0 ? undefined : (kind, db, key) => {
       for (const each of active) each.touched(kind, db, key);

@@ -24,7 +24,7 @@ export const EVICT: DataCommand = {
       context.countEvent(db, "evicted");
       count++;
     }
-    context.evictedKeys += count;
+    context.countEvicted(count);
     return count;
   },
 };

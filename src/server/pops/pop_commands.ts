@@ -14,6 +14,7 @@ import { popDeliveryOf } from "./mode.ts";
 import { putBack } from "./put_back.ts";
 import { findCommand } from "../../commands/table.ts";
 import { withoutUser } from "../entries/run_as.ts";
+import type { ReplayState } from "../replay_state.ts";
 
 // No client can send these names. The sequences are those of pops of the same run of a node.
 /** `RELEASE_NAME, sequence …`: the elements of these pops are their clients' from now on. */
@@ -43,15 +44,21 @@ export interface PopCounts {
 /** The state machine's part in pops: holds their elements, and releases them or puts them back. */
 export class PopCommands {
   readonly counts: PopCounts = { putBack: 0, discarded: 0 };
-  /** While set, nothing is reported, as it was reported before. */
-  isSilent = false;
+  readonly #replay: ReplayState;
   readonly #metadata: Metadata;
   readonly #held: HeldPops;
   readonly #context: DataContext;
   readonly #local: LocalPops;
   readonly #logger: Logger;
 
-  constructor(metadata: Metadata, context: DataContext, local: LocalPops, logger: Logger) {
+  constructor(
+    metadata: Metadata,
+    context: DataContext,
+    local: LocalPops,
+    logger: Logger,
+    replay: ReplayState,
+  ) {
+    this.#replay = replay;
     this.#metadata = metadata;
     this.#held = metadata.held;
     this.#context = context;
@@ -141,7 +148,7 @@ export class PopCommands {
       else discarded += elementsOf(hold);
       this.#metadata.changes.recorder.endCommand(hold.words[0].toLowerCase());
     }
-    if (this.isSilent) return;
+    if (this.#replay.isActive) return;
     this.counts.putBack += returned;
     this.counts.discarded += discarded;
     if (discarded === 0) return;
@@ -155,6 +162,7 @@ export class PopCommands {
   }
 
   #isLocal({ node, incarnation }: Run): boolean {
-    return !this.isSilent && node === this.#local.node && incarnation === this.#local.incarnation;
+    return !this.#replay.isActive && node === this.#local.node &&
+      incarnation === this.#local.incarnation;
   }
 }

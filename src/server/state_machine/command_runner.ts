@@ -122,7 +122,7 @@ export class CommandRunner {
     if (session !== undefined) {
       local.ownMessages?.begin(session);
       if (calls !== undefined) calls.caller = session;
-      if (this.#hasListener) local.notifications.current = session;
+      if (this.#hasListener) local.notifications.beginChangesOf(session);
     }
     this.#context.beginCommand(logged.db, !isWrite, session, calls);
     this.#steps.begin(progress, client);
@@ -217,7 +217,7 @@ export class CommandRunner {
   #wakeBlocked(progress: Progress, cause: Run, client: Pending | undefined): void {
     if (this.#hasListener) this.#wakeups.serve(progress, cause);
     // Reset even if there is no listener any more, so that no later command gets this session.
-    if (client !== undefined) this.#local.notifications.current = undefined;
+    if (client !== undefined) this.#local.notifications.beginChangesOf(undefined);
   }
 
   /** Whether anything follows the changes of keys, as blocked commands do. */

@@ -31,6 +31,7 @@ import { Refusals } from "./refusals.ts";
 import { type Progress, progressOf, Steps } from "./steps.ts";
 import { Wakeups } from "./wakeups.ts";
 import { WorkLimit } from "./work_limit.ts";
+import type { ReplayState } from "../replay_state.ts";
 
 /** A command's position in the log. */
 export interface LogPosition {
@@ -45,6 +46,7 @@ export interface LogPosition {
  */
 export class StateMachine implements Applying {
   readonly undo: Undo;
+  readonly replay: ReplayState;
   readonly #ops: RedisOperations;
   readonly #metadata: Metadata;
   readonly #local: LocalReplies;
@@ -54,7 +56,6 @@ export class StateMachine implements Applying {
   readonly #timer: CallTimer;
   readonly #pieces: Pieces;
   readonly #pops: PopCommands;
-  readonly #waiting: WaitingCommands;
   readonly #wakeups: Wakeups;
   readonly #commands: CommandRunner;
   /** The progress of the entry that is being applied, or was applied last. */
@@ -65,8 +66,8 @@ export class StateMachine implements Applying {
   expiredFields = 0;
   /** The part of `expiredKeys` that writes did not store, since the expiry had already passed. */
   expiredAtWrite = 0;
-  /** The metrics as they were before entries were applied again. */
-  #countsBefore = { expiredKeys: 0, expiredFields: 0, expiredAtWrite: 0, evictedKeys: 0 };
+  /** Keys that were evicted since the start. */
+  evictedKeys = 0;
 
   constructor(
     ops: RedisOperations,
@@ -80,21 +81,33 @@ export class StateMachine implements Applying {
     this.#metadata = metadata;
     this.#local = local;
     const context = this.#context = new DataContext(ops, new Prng(0), metadata);
+    const replay = this.replay = notifications.replay;
+    replay.listeners.add(() => {
+      if (!replay.isActive) return;
+      // Drops what the command that threw has left.
+      notifications.retract();
+      context.beginCommand(0);
+    });
+    context.countEvicted = (keys) => {
+      if (!replay.isActive) this.evictedKeys += keys;
+    };
     context.countExpired = () => {
+      if (replay.isActive) return;
       this.expiredKeys++;
       this.expiredAtWrite++;
     };
     context.onFlush = () => notifications.flushed(context.tenantId);
     context.countForTenant = (tenant, event) => {
-      if (!this.isSilent) local.countForTenant?.(tenant, event);
+      if (!replay.isActive) local.countForTenant?.(tenant, event);
     };
     const undo = this.undo = new Undo(ops, undoOptions, this);
     const limit = this.#limit = new WorkLimit(ops.work);
     const steps = this.#steps = new Steps({ undo, limit, context, notifications });
     const timer = this.#timer = new CallTimer(() => local.monotonicMs());
     const pieces = this.#pieces = new Pieces(metadata.pieces);
-    const pops = this.#pops = new PopCommands(metadata, context, local.pops, undoOptions.logger);
-    const waiting = this.#waiting = new WaitingCommands(waiters, context, local.blocking, pops);
+    const { logger } = undoOptions;
+    const pops = this.#pops = new PopCommands(metadata, context, local.pops, logger, replay);
+    const waiting = new WaitingCommands(waiters, context, local.blocking, pops, replay);
     const refusals = new Refusals({ ops, metadata, context, limit, pops, local });
     const wakeups = this.#wakeups = new Wakeups({
       ops,
@@ -203,8 +216,10 @@ export class StateMachine implements Applying {
       const startMs = this.#local.monotonicMs();
       const limit = expiryLimit(this.#context, batch);
       const { keys, fields } = deleteExpired(this.#context, recorder, limit);
-      this.expiredKeys += keys;
-      this.expiredFields += fields;
+      if (!this.replay.isActive) {
+        this.expiredKeys += keys;
+        this.expiredFields += fields;
+      }
       this.#local.expired(this.#local.monotonicMs() - startMs);
       this.#steps.end(progress);
     }
@@ -266,22 +281,6 @@ export class StateMachine implements Applying {
     this.#wakeups.serveReads();
   }
 
-  get isSilent(): boolean {
-    return this.#waiting.isSilent;
-  }
-
-  set isSilent(isSilent: boolean) {
-    if (isSilent === this.isSilent) return;
-    this.#waiting.isSilent = this.#pops.isSilent = isSilent;
-    const { expiredKeys, expiredFields, expiredAtWrite, evictedKeys } = this;
-    if (isSilent) {
-      this.#countsBefore = { expiredKeys, expiredFields, expiredAtWrite, evictedKeys };
-      this.#local.notifications.retract();
-      this.#context.beginCommand(0);
-    } else Object.assign(this, this.#countsBefore);
-    this.#local.notifications.isSilent = isSilent;
-  }
-
   /** Where keyspace events go. */
   set notifier(notifier: Notifier | undefined) {
     this.#context.notifier = notifier;
@@ -290,15 +289,6 @@ export class StateMachine implements Applying {
   /** How many keys this node's reads in the log have looked up and found, and not found. */
   get lookups(): DataContext["lookups"] {
     return this.#context.lookups;
-  }
-
-  /** Keys that were evicted since the start. */
-  get evictedKeys(): number {
-    return this.#context.evictedKeys;
-  }
-
-  set evictedKeys(count: number) {
-    this.#context.evictedKeys = count;
   }
 
   get popCounts(): Readonly<PopCounts> {

@@ -57,7 +57,7 @@ export class Wakeups {
   /** Serves the blocked commands that wait for what the last step has changed, one of `cause`. */
   serve(progress: Progress, cause?: Run): void {
     this.#context.effects?.endCommand(this.#context);
-    this.#local.notifications.current = undefined;
+    this.#local.notifications.beginChangesOf(undefined);
     if (this.#waiters.hasReady) this.#serveWrites(progress, cause);
     this.serveReads();
   }

@@ -1,4 +1,4 @@
-import { AssertionError } from "../../base/assert.ts";
+import { assert, AssertionError } from "../../base/assert.ts";
 import { stackOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { NO_MEMORY_NOW } from "../../commands/memory_limit.ts";
@@ -9,6 +9,7 @@ import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import { TooMuchWork } from "../../storage/meters/work_meter.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Pending } from "../clients/session.ts";
+import type { ReplayState } from "../replay_state.ts";
 
 /** The reply to a command that threw. It leaves out the error, whose words depend on the engine. */
 export const FAILED: ErrorReply = err(
@@ -59,8 +60,7 @@ export interface UndoOptions {
 export interface Applying {
   /** Applies the next entry. Throws what a command throws. */
   applyOnce(entry: Entry): void;
-  /** Whether entries are applied that were applied and reported before. */
-  isSilent: boolean;
+  readonly replay: ReplayState;
 }
 
 /** A part of an entry that threw. Its number is the same each time that the entry is applied. */
@@ -71,8 +71,19 @@ export interface Step {
   readonly pending: Pending | undefined;
 }
 
+/** The steps of an entry that must not run any more. */
+interface FailedSteps {
+  /** The reply to each. */
+  readonly steps: Map<number, ErrorReply>;
+  /** How many of them are writes. Invariant: at most FAILED_PER_ENTRY_MAX. */
+  writes: number;
+  /** All later steps get the reply `rest`. Invariant: finite only when `writes` is at its limit. */
+  lastStep: number;
+  rest: ErrorReply;
+}
+
 interface Attempts extends Step {
-  /** How often the step threw. */
+  /** How often the step threw: from 1 to `attemptsOf(pending)`. */
   count: number;
 }
 
@@ -83,27 +94,35 @@ interface Attempts extends Step {
  * once as on other nodes. If it still throws, it does so on each node, and its reply is an error.
  */
 export class Undo {
-  /** Whether each step must be checked by `failureOf`. */
+  /**
+   * Whether each step must be checked by `failureOf`.
+   * Invariant: true while `#last` is set or `#failed` has an entry.
+   */
   hasFailedSteps = false;
   /** The number of commands that failed this way since the start. */
   failures = 0;
   readonly #ops: RedisOperations;
   readonly #options: UndoOptions;
   readonly #applying: Applying;
-  /** Steps that must not run any more, by entry, until state.db has the effect of the entry. */
-  readonly #failed = new Map<
-    number,
-    { readonly steps: Map<number, ErrorReply>; writes: number; lastStep: number; rest: ErrorReply }
-  >();
-  /** The step that threw last. Everything before it was applied and reported. */
+  readonly #replay: ReplayState;
+  /**
+   * By the index of the entry. Invariant: an entry stays until state.db has its effect, so that
+   * each replay fails the same steps.
+   */
+  readonly #failed = new Map<number, FailedSteps>();
+  /**
+   * The step that threw last. Everything before it was applied and reported.
+   * Invariant: set only until its entry is applied, and its step never decreases.
+   */
   #last: Attempts | undefined;
-  #isReplaying = false;
+  /** A read has thrown since the data in memory were last read again. */
   #isSuspect = false;
 
   constructor(ops: RedisOperations, options: UndoOptions, applying: Applying) {
     this.#ops = ops;
     this.#options = options;
     this.#applying = applying;
+    this.#replay = applying.replay;
   }
 
   /**
@@ -115,8 +134,10 @@ export class Undo {
     error: unknown,
     refusal = refusalOf(error),
   ): void {
-    const wasDone = this.#isReplaying || this.#applying.isSilent;
-    if (wasDone) throw error;
+    // The step has succeeded before, and its clients have their replies.
+    if (this.#replay.isActive) throw error;
+    const { index, step: earlier } = this.#last ?? step;
+    assert(index === step.index && earlier <= step.step, "steps throw in the order of their entry");
     const before = this.#isLast(step.index, step.step) ? this.#last : undefined;
     // What seems to be missing on the disk may be an error in memory: the next attempt shows.
     const mayPass = before === undefined && error instanceof DamagedStateError;
@@ -130,11 +151,12 @@ export class Undo {
       this.#fails(this.#last, error, refusal);
     }
     this.#goBack(step.index - 1);
+    this.#replay.continueWithSteps();
   }
 
   /** A step begins. Returns the reply if it must fail. */
   failureOf(index: number, step: number): ErrorReply | undefined {
-    if (this.#isLast(index, step)) this.#applying.isSilent = false;
+    if (this.#isLast(index, step)) this.#replay.end();
     const failed = this.#failed.get(index);
     if (failed === undefined) return undefined;
     return failed.steps.get(step) ??
@@ -153,9 +175,9 @@ export class Undo {
 
   /** An entry is applied. */
   applied(): void {
-    if (this.#isReplaying) return;
+    if (this.#replay.phase === "entries") return;
     this.#last = undefined;
-    this.#applying.isSilent = false;
+    this.#replay.end();
     const { index } = this.#ops.durable;
     for (const failed of this.#failed.keys()) if (failed <= index) this.#failed.delete(failed);
     this.hasFailedSteps = this.#failed.size > 0;
@@ -171,7 +193,7 @@ export class Undo {
 
   /** Reads the data in memory again if a read threw, as it may have left something half read. */
   renew(): void {
-    if (!this.#isSuspect || this.#isReplaying) return;
+    if (!this.#isSuspect || this.#replay.phase === "entries") return;
     this.#isSuspect = false;
     this.applyAgain();
   }
@@ -179,18 +201,20 @@ export class Undo {
   /** Applies the log again from state.db on. On the way, state.db gets all durable entries. */
   applyAgain(): void {
     this.#goBack(this.#ops.applied.index);
-    this.#applying.isSilent = false;
+    this.#replay.end();
   }
 
   #isLast(index: number, step: number): boolean {
     const last = this.#last;
-    return last !== undefined && last.index === index && last.step === step && !this.#isReplaying;
+    return last !== undefined && last.index === index && last.step === step &&
+      this.#replay.phase !== "entries";
   }
 
   #fails({ index, step, pending }: Step, error: unknown, refusal: ErrorReply | undefined): void {
     const failed = this.#failed.get(index) ??
       { steps: new Map(), writes: 0, lastStep: Infinity, rest: FAILED };
     this.#failed.set(index, failed);
+    assert(!failed.steps.has(step), "a step that has failed does not run again");
     failed.steps.set(step, refusal ?? FAILED);
     // Reads run on one node alone.
     const isWrite = pending?.command.path !== "read";
@@ -217,9 +241,9 @@ export class Undo {
   /** Goes back to the state after an earlier entry. Memory then holds only what that needs. */
   #goBack(index: number): void {
     const ops = this.#ops;
-    this.#applying.isSilent = true;
-    this.#isReplaying = true;
+    this.#replay.begin();
     ops.goBack();
+    assert(ops.applied.index <= index, "state.db has nothing of what is undone");
     while (ops.applied.index < index) {
       const from = ops.applied.index + 1;
       const entries = this.#options.log.entries(from, index + 1, ENTRIES_BYTES) ?? [];
@@ -232,7 +256,6 @@ export class Undo {
     }
     // After this, the next command that throws leaves little to apply again.
     ops.reload();
-    this.#isReplaying = false;
   }
 }
 

@@ -20,14 +20,8 @@ import { StateMachine } from "../../../src/server/state_machine/state_machine.ts
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { configurationOf } from "../../raft/cluster.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
-import {
-  FakeSession,
-  NO_NOTIFICATIONS,
-  NOBODY_POPS,
-  NOBODY_WAITS,
-  pendingOf,
-  SILENT,
-} from "../fakes.ts";
+import { FakeSession, NOBODY_POPS, NOBODY_WAITS, pendingOf, SILENT } from "../fakes.ts";
+import { noNotifications } from "../../../src/server/clients/notifications.ts";
 
 await loadCatalog(commands);
 
@@ -50,7 +44,7 @@ class TestMachine {
       {
         blocking: NOBODY_WAITS,
         pops: NOBODY_POPS,
-        notifications: NO_NOTIFICATIONS,
+        notifications: noNotifications(),
         node,
         incarnation: 1,
         settle: (sequence) => this.waiting.get(sequence),

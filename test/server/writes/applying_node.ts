@@ -16,7 +16,8 @@ import { StateMachine } from "../../../src/server/state_machine/state_machine.ts
 import type { WorkLimits } from "../../../src/storage/keys/options.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { dump } from "../../storage/redis_operations_fuzz.ts";
-import { FakeSession, NO_NOTIFICATIONS, NOBODY_POPS, NOBODY_WAITS, pendingOf } from "../fakes.ts";
+import { FakeSession, NOBODY_POPS, NOBODY_WAITS, pendingOf } from "../fakes.ts";
+import { noNotifications } from "../../../src/server/clients/notifications.ts";
 
 const driver = await loadSqlite();
 await loadCatalog(commands);
@@ -65,7 +66,7 @@ export class ApplyingNode {
         incarnation: 1,
         blocking: NOBODY_WAITS,
         pops: NOBODY_POPS,
-        notifications: { ...NO_NOTIFICATIONS },
+        notifications: noNotifications(),
         settle: (sequence) => {
           const pending = this.#waiting.get(sequence);
           this.#waiting.delete(sequence);

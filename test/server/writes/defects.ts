@@ -105,7 +105,7 @@ export class Defects {
     const defect = this.#planted.get(position);
     if (defect === undefined || defect.times === 0) return undefined;
     // A replay has less in memory, and so reaches points that the first run did not. It must not throw.
-    if (this.machine.isSilent) return undefined;
+    if (this.machine.replay.isActive) return undefined;
     if (defect.times === Infinity && !isEverywhere) return undefined;
     return ++this.#passed === defect.at ? defect : undefined;
   }

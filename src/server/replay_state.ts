@@ -1,0 +1,44 @@
+import { assert } from "../base/assert.ts";
+
+/**
+ * - `none`: what is applied is new.
+ * - `entries`: whole entries are applied again, from state.db on.
+ * - `steps`: the entry that threw is applied again, and has not reached the step that threw.
+ */
+export type ReplayPhase = "none" | "entries" | "steps";
+
+/**
+ * Whether the state machine repeats what it has applied and reported before, as an undo does.
+ * Meanwhile nothing is sent to clients, logged or counted. Only writes/undo.ts changes it.
+ */
+export class ReplayState {
+  /** Each is called after a replay has begun, and after it has ended. */
+  readonly listeners = new Set<() => void>();
+  #phase: ReplayPhase = "none";
+
+  get phase(): ReplayPhase {
+    return this.#phase;
+  }
+
+  get isActive(): boolean {
+    return this.#phase !== "none";
+  }
+
+  begin(): void {
+    assert(this.#phase === "none", "no replay begins within another");
+    this.#phase = "entries";
+    for (const listener of this.listeners) listener();
+  }
+
+  continueWithSteps(): void {
+    assert(this.#phase === "entries", "the steps of a replay follow its entries");
+    this.#phase = "steps";
+  }
+
+  /** Ends the replay, if there is one. */
+  end(): void {
+    if (this.#phase === "none") return;
+    this.#phase = "none";
+    for (const listener of this.listeners) listener();
+  }
+}
