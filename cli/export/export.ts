@@ -1,5 +1,5 @@
 import { type Bytes, joinBuffers, toBuffer, utf8Encode } from "../../src/base/bytes.ts";
-import { MODULE_TYPES } from "../../src/commands/module_types.ts";
+import { decodeRdbCopy } from "../../src/commands/rdb/copy_reply.ts";
 import { RdbFileWriter } from "../../src/commands/rdb/file_writer.ts";
 import { readModuleFormat } from "../../src/commands/rdb/module.ts";
 import { readValue } from "../../src/commands/rdb/read.ts";
@@ -171,22 +171,19 @@ async function writeData(
     const counts = await writeValues(client, file, progress);
     return { counts, target, why: refusal.message, tenantsLeftOut };
   }
-  const [id, bytes, , keys, newer, json, streams86 = 0, streams88 = 0, ambiguous = 0, ...later] =
-    made as [Bytes, ...number[]];
-  const modules = Object.fromEntries(
-    MODULE_TYPES.map(({ name }, at) => [name, [json, ...later][at] ?? 0]),
-  );
+  const { id, bytes, counts, hasStreamCounts } = decodeRdbCopy(made);
   let written = 0;
   for await (const piece of copyPieces(client, id, bytes)) {
     await file.write(toBuffer(piece));
     written += piece.length;
-    progress.update(written / bytes, `${keyCount(Math.round(keys * written / bytes))} received`);
+    const keys = Math.round(counts.keys * written / bytes);
+    progress.update(written / bytes, `${keyCount(keys)} received`);
   }
   return {
-    counts: { keys, newer, modules, streams86, streams88, ambiguous },
+    counts,
     target,
     why: why && `the node cannot reach a leader (${why})`,
-    isOfEarlierRelease: made.length === 6,
+    isOfEarlierRelease: !hasStreamCounts,
     tenantsLeftOut,
   };
 }
@@ -197,7 +194,9 @@ async function withProgress<T>(
   address: ServerAddress,
   progress: Progress,
 ): Promise<T> {
-  let [done, total, isOver] = [0, 0, false];
+  let done = 0;
+  let total = 0;
+  let isOver = false;
   let observer: RespClient | undefined;
   const observe = async () => {
     observer = await connectTo(address);
@@ -205,7 +204,8 @@ async function withProgress<T>(
       const info = await observer.call("INFO", "persistence");
       const field = (name: string) =>
         Number(new RegExp(`${name}:(\\d+)`).exec(`${info}`)?.[1] ?? 0);
-      [done, total] = [field("current_save_keys_processed"), field("current_save_keys_total")];
+      done = field("current_save_keys_processed");
+      total = field("current_save_keys_total");
       await new Promise((wake) => setTimeout(wake, POLL_MS));
     }
   };

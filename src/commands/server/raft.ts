@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { MODULE_TYPES } from "../module_types.ts";
+import { encodeRdbCopy } from "../rdb/copy_reply.ts";
 import { utf8Encode } from "../../base/bytes.ts";
 import { isWildcard } from "../../base/wildcard.ts";
 import {
@@ -211,9 +211,7 @@ async function backup({ node }: LocalContext, argv: readonly Bytes[]): Promise<R
     if (!copy.ok) return failureReply(copy);
     const { id, bytes, index, counts } = copy;
     if (counts === undefined) return [id, bytes, index];
-    const { keys, newer, modules, streams86, streams88, ambiguous } = counts;
-    const [json, ...later] = MODULE_TYPES.map(({ name }) => modules[name] ?? 0);
-    return [id, bytes, index, keys, newer, json, streams86, streams88, ambiguous, ...later];
+    return encodeRdbCopy({ id, bytes, index, counts });
   }
   if (argv.length !== 3) return wrongArity("raft.backup");
   const offset = parseOffset(argv[2]);

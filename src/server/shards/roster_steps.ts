@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { overlap, SLOTS } from "../../base/slots.ts";
+import { overlap } from "../../base/slots.ts";
 import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import {
@@ -11,6 +11,7 @@ import {
 import { err, ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import {
+  firstRuns,
   hasEnded,
   isInRoster,
   NO_SHARDS,
@@ -21,6 +22,7 @@ import {
   type SlotRun,
   slotsOf,
   withClaims,
+  withoutOwner,
 } from "../../storage/metadata/shard_state.ts";
 import type { TenantDefinition } from "../../storage/metadata/tenants.ts";
 import type { User } from "../../storage/metadata/users.ts";
@@ -44,18 +46,24 @@ export interface RosterCopy {
   readonly nodes: ShardState["nodes"];
 }
 
+// The logs of released versions have these as JSON arrays.
+type NamedUser = readonly [name: Bytes, user: User];
+type Library = readonly [tenant: TenantId, code: Bytes];
+type Setting = readonly [name: Bytes, value: Bytes];
+type Script = readonly [tenant: TenantId, sha1: Bytes, text: Bytes];
+
 /** What each shard stores for itself, and all should have alike. */
 export interface SharedDefinitions {
-  readonly users: readonly (readonly [name: Bytes, user: User])[];
-  readonly libraries: readonly (readonly [tenant: TenantId, code: Bytes])[];
+  readonly users: readonly NamedUser[];
+  readonly libraries: readonly Library[];
 }
 
 /** What a new shard takes over. */
 export interface Inheritance extends RosterCopy, SharedDefinitions {
   readonly self: ShardId;
   readonly runs: readonly SlotRun[];
-  readonly settings: readonly (readonly [name: Bytes, value: Bytes])[];
-  readonly scripts: readonly (readonly [tenant: TenantId, sha1: Bytes, text: Bytes])[];
+  readonly settings: readonly Setting[];
+  readonly scripts: readonly Script[];
 }
 
 /** The committed facts that a leader reports about its shard. */
@@ -83,13 +91,15 @@ export function hintsFrom(
   { id, nodes, claims }: Omit<ShardFacts, "attempts">,
 ): Partial<ShardState> {
   const known = state.nodes[id];
-  const shown = (each?: ShardNodes) => JSON.stringify([each?.term, each?.members, each?.isDown]);
+  const isSame = known !== undefined && known.term === nodes.term &&
+    known.isDown === nodes.isDown &&
+    JSON.stringify(known.members) === JSON.stringify(nodes.members);
   const isOld = known !== undefined &&
     (nodes.term - known.term || nodes.applied - known.applied) < 0;
   const runs = withClaims(state.runs, claims, state.self);
   return {
     ...(runs !== state.runs && { runs }),
-    ...(!isOld && shown(known) !== shown(nodes) && { nodes: { ...state.nodes, [id]: nodes } }),
+    ...(!isOld && !isSame && { nodes: { ...state.nodes, [id]: nodes } }),
   };
 }
 
@@ -180,7 +190,7 @@ function setDefinitions(context: DataContext, { users, libraries }: SharedDefini
   for (const [name, user] of users) context.users!.set(name, user);
   const tenants = [...context.tenants.all].map(({ id }) => id).sort((a, b) => a - b);
   for (const tenant of [DEFAULT_TENANT, ...tenants]) {
-    const codes = libraries.filter(([id]) => id === tenant).map(([, code]) => code);
+    const codes = libraries.flatMap(([owner, code]) => owner === tenant ? [code] : []);
     const refusal = context.scripting!.librariesOf(tenant).restore(codes, "flush", context.version);
     if (refusal !== undefined) throw new Aborted(refusal);
   }
@@ -200,7 +210,7 @@ export const ROSTER_STEPS = {
     const refusal = obstacle(context);
     if (refusal !== undefined || shards.isSharded || shards.state.self === id) return refusal ?? OK;
     const roster = { id, version: 1, shards: [shard] };
-    shards.update({ ...NO_SHARDS, self: id, roster, runs: [[0, SLOTS - 1, id, 1]] });
+    shards.update({ ...NO_SHARDS, self: id, roster, runs: firstRuns(id) });
     return OK;
   },
 
@@ -224,10 +234,7 @@ export const ROSTER_STEPS = {
     const refusal = obstacle(context);
     if (refusal !== undefined) return refusal;
     // An outdated hint must not give slots back to a shard that was removed.
-    const hints = runs.map((
-      [first, last, owner, epoch],
-    ): SlotRun => [first, last, owner === self ? "" : owner, epoch]);
-    ops.shards.update({ self, runs: hints, leavingAt: 0, nodes: {} });
+    ops.shards.update({ self, runs: withoutOwner(runs, self), leavingAt: 0, nodes: {} });
     ops.shards.clearOptional();
     setRoster(context, roster, nodes);
     setTenants(context, inherited);

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { SlotRange } from "../../base/slots.ts";
+import { type SlotRange, SLOTS } from "../../base/slots.ts";
 
 /** The cluster id of a shard's Raft group. */
 export type ShardId = string;
@@ -142,6 +142,19 @@ export function slotsOf(runs: readonly SlotRun[], shard: ShardId): SlotRange[] {
     else ranges.push([first, last]);
   }
   return ranges;
+}
+
+/** The runs of a new sharded cluster, whose first shard owns all slots. */
+export function firstRuns(owner: ShardId): SlotRun[] {
+  const epoch = 1;
+  return [[0, SLOTS - 1, owner, epoch]];
+}
+
+/** The same runs, in which those of `shard` have no owner. */
+export function withoutOwner(runs: readonly SlotRun[], shard: ShardId): SlotRun[] {
+  return runs.map((
+    [first, last, owner, epoch],
+  ) => [first, last, owner === shard ? "" : owner, epoch]);
 }
 
 /** The position of the run with a slot. */

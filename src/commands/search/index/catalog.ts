@@ -4,7 +4,8 @@ import { DamagedStateError } from "../../../storage/errors.ts";
 import type { KeyObserver } from "../../../storage/keys/index_store.ts";
 import { TENANT_UNITS } from "../../../storage/meters/work_meter.ts";
 import { SqliteError } from "../../../storage/sqlite/types.ts";
-import { ALIASES, HEAD } from "./layout.ts";
+import { readHead, writeHead } from "./entries.ts";
+import { ALIASES } from "./layout.ts";
 import type { Definition } from "./schema.ts";
 import { type IndexedOperations, type Progress, SearchIndex } from "./search_index.ts";
 
@@ -77,7 +78,7 @@ export class SearchCatalog implements KeyObserver {
     const { indexes } = this.#ops!;
     if (this.#dangling.length > 0) indexes.drop(ALIAS_TREE);
     if (aliases.length > 0) {
-      indexes.create(ALIAS_TREE).put(HEAD, ALIASES, "", 0, JSON.stringify(aliases));
+      writeHead(indexes.create(ALIAS_TREE), ALIASES, aliases);
     }
     this.#dangling = aliases;
   }
@@ -219,7 +220,7 @@ export class SearchCatalog implements KeyObserver {
     this.#dangling = [];
     this.#replace(
       ops.indexes.trees().flatMap((tree) => {
-        const aliases = tree.valueAt(HEAD, ALIASES, "");
+        const aliases = readHead(tree, ALIASES);
         if (aliases === undefined) return [new SearchIndex(ops, tree)];
         this.#dangling = JSON.parse(aliases);
         return [];

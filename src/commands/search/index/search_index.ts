@@ -1,6 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { type Stemmer, stemmerOf } from "../../../base/stemmer.ts";
-import { keyOfName } from "../../../storage/collections/named_collection.ts";
 import { assertStored } from "../../../storage/errors.ts";
 import type { IndexStore, IndexTree } from "../../../storage/keys/index_store.ts";
 import type { EntryRange } from "../../../storage/pages/paged_value.ts";
@@ -12,11 +11,19 @@ import { PathError } from "../../json/paths/path.ts";
 import { SearchError, shown } from "../arguments.ts";
 import { type Document, extract, type Extracted, IndexingError } from "./document.ts";
 import {
+  NO_ID,
+  readDocument,
+  readDocumentKey,
+  readHead,
+  readId,
+  UNUSED,
+  writeDocument,
+  writeHead,
+  writeId,
+} from "./entries.ts";
+import {
   CODES,
   DEFINITION,
-  DOCUMENTS,
-  HEAD,
-  IDS,
   postingOf,
   POSTINGS,
   PROGRESS,
@@ -51,6 +58,8 @@ export interface Progress {
 
 /** The number of keys that a step of the initial scan examines. */
 const SCANNED_KEYS = 16;
+/** The key and the reason of `lastFailure` are cut to this length. */
+const FAILURE_TEXT_MAX = 256;
 
 /** One index: its definition, and the documents of this node. */
 export class SearchIndex {
@@ -67,7 +76,8 @@ export class SearchIndex {
 
   /** Opens the index in a tree. */
   constructor(ops: IndexedOperations, tree: IndexTree) {
-    const [definition, progress] = [DEFINITION, PROGRESS].map((key) => tree.valueAt(HEAD, key, ""));
+    const definition = readHead(tree, DEFINITION);
+    const progress = readHead(tree, PROGRESS);
     assertStored(definition !== undefined && progress !== undefined, "an index has a definition");
     this.ops = ops;
     this.tree = tree;
@@ -92,8 +102,8 @@ export class SearchIndex {
       multiValued: [],
       failures: 0,
     };
-    tree.put(HEAD, DEFINITION, "", 0, JSON.stringify(definition));
-    tree.put(HEAD, PROGRESS, "", 0, JSON.stringify({ ...empty, ...progress }));
+    writeHead(tree, DEFINITION, definition);
+    writeHead(tree, PROGRESS, { ...empty, ...progress });
     return new SearchIndex(ops, tree);
   }
 
@@ -121,15 +131,12 @@ export class SearchIndex {
   }
 
   document(id: number): Document | undefined {
-    const text = this.tree.valueAt(DOCUMENTS, 0, idName(id));
-    return text === undefined ? undefined : JSON.parse(text);
+    return readDocument(this.tree, id);
   }
 
   /** The key of an existing document. It is read without parsing the values. */
   keyOf(id: number): Bytes {
-    const text = this.tree.valueAt(DOCUMENTS, 0, idName(id))!;
-    // Within a JSON string, each quote follows a backslash.
-    return JSON.parse(text.slice('{"key":'.length, text.indexOf(',"score":')));
+    return readDocumentKey(this.tree, id);
   }
 
   /** The present value of a key; undefined unless it has the type of the index. */
@@ -153,22 +160,21 @@ export class SearchIndex {
   }
 
   saveProgress(): void {
-    this.tree.put(HEAD, PROGRESS, "", 0, JSON.stringify(this.progress));
+    writeHead(this.tree, PROGRESS, this.progress);
   }
 
   /** Makes the entries of a key agree with its value. Call `saveProgress` afterwards. */
   update(key: Bytes): void {
     const { tree } = this;
     const extracted = this.#extract(key);
-    const hash = keyOfName(key);
-    const oldId = tree.seek(IDS, hash, key) ? tree.cursor.leaf.tag(tree.cursor.index) : 0;
-    const id = extracted === undefined ? 0 : this.ops.indexes.idOf(this.definition.db, key);
+    const oldId = readId(tree, key);
+    const id = extracted === undefined ? NO_ID : this.ops.indexes.idOf(this.definition.db, key);
     if (id !== oldId) {
-      if (id === 0) tree.delete(IDS, hash, key);
-      else tree.put(IDS, hash, key, id, "");
-      if (oldId !== 0) this.#replace(oldId, this.document(oldId), undefined);
+      writeId(tree, key, id);
+      if (oldId !== NO_ID) this.#replace(oldId, { old: this.document(oldId) });
     }
-    if (id !== 0) this.#replace(id, id === oldId ? this.document(id) : undefined, extracted);
+    if (id === NO_ID) return;
+    this.#replace(id, { old: id === oldId ? this.document(id) : undefined, extracted });
   }
 
   /** The size of what a key gives to the index: bytes, words or values, and different ones. */
@@ -198,29 +204,32 @@ export class SearchIndex {
     } catch (error) {
       if (!(error instanceof IndexingError || error instanceof PathError)) throw error;
       this.progress.failures++;
-      this.progress.lastFailure = [key.slice(0, 256), error.message.slice(0, 256)];
+      this.progress.lastFailure = [
+        key.slice(0, FAILURE_TEXT_MAX),
+        error.message.slice(0, FAILURE_TEXT_MAX),
+      ];
       return undefined;
     }
   }
 
   /** Writes the differences between two versions of a document. */
-  #replace(id: number, old: Document | undefined, extracted: Extracted | undefined): void {
+  #replace(id: number, { old, extracted }: { old?: Document; extracted?: Extracted }): void {
     const { tree, progress, definition: { fields } } = this;
     const document = extracted?.document;
     const name = idName(id);
-    if (document === undefined) tree.delete(DOCUMENTS, 0, name);
-    else this.#put(DOCUMENTS, 0, name, id, JSON.stringify(document));
+    writeDocument(tree, id, document);
     const added = termsOf(fields, this.stem, document);
     for (const item of termsOf(fields, this.stem, old)) {
       if (!added.delete(item)) tree.delete(POSTINGS, ...postingOf(item, name));
     }
-    for (const item of added) tree.put(POSTINGS, ...postingOf(item, name), id, "");
+    for (const item of added) tree.put(POSTINGS, ...postingOf(item, name), id, UNUSED.value);
     for (const field of fields) {
       const { number } = field;
       let count = document?.values[number]?.length ?? 0;
       if (field.type === "VECTOR") {
         const vectors = extracted?.vectors.get(field) ?? [];
-        this.#replaceVectors(field, id, Number(old?.values[number]?.[0] ?? 0), vectors);
+        const [oldCount = 0] = old?.values[number] ?? [];
+        this.#replaceVectors(field, id, Number(oldCount), vectors);
         count = vectors.length;
       }
       if (count > 1 && !progress.multiValued.includes(number)) progress.multiValued.push(number);
@@ -240,7 +249,7 @@ export class SearchIndex {
     for (let at = 0; at < Math.max(oldCount, vectors.length); at++) {
       const name = vectorName(id, at);
       const isChanged = at < vectors.length
-        ? this.#put(VECTORS, key, name, id, encodeVector(vectors[at]))
+        ? this.#putVector(field, name, id, vectors[at])
         : this.tree.delete(VECTORS, key, name);
       if (!isChanged || !hasCodes(field)) continue;
       const nameOf = (firstId: number) => vectorName(firstId, at);
@@ -248,12 +257,11 @@ export class SearchIndex {
     }
   }
 
-  /**
-   * Sets an entry unless it has the value, so that its page stays clean. Returns whether it did.
-   */
-  #put(section: number, key: number, name: Bytes, id: number, value: Bytes): boolean {
-    if (this.tree.valueAt(section, key, name) === value) return false;
-    this.tree.put(section, key, name, id, value);
+  /** Returns whether the vector has changed. If not, its page stays clean. */
+  #putVector(field: VectorField, name: Bytes, id: number, vector: Float32Array): boolean {
+    const value = encodeVector(vector);
+    if (this.tree.valueAt(VECTORS, field.number, name) === value) return false;
+    this.tree.put(VECTORS, field.number, name, id, value);
     return true;
   }
 }
