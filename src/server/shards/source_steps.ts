@@ -1,4 +1,5 @@
 import { maxOf } from "../../base/arrays.ts";
+import { assert } from "../../base/assert.ts";
 import { hasSlot, keySlot, overlap } from "../../base/slots.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import type { MoveRequest } from "../../commands/shards_view.ts";
@@ -109,6 +110,8 @@ export const SOURCE_STEPS = {
     const { shards } = context.ops;
     const move = outgoing(context).find(({ phase }) => phase !== "released");
     if (move?.name !== last.name || move.attempt !== last.attempt) return ATTEMPT_ENDED;
+    const isRunning = ({ phase }: Move): boolean => phase === "copying" || phase === "paused";
+    assert(outgoing(context).filter(isRunning).every((each) => each === move), "moves run in turn");
     const attempt = openAttempts(shards.state).last + 1;
     shards.update({ lastAttempts: { ...shards.state.lastAttempts, [move.source]: attempt } });
     changeMove(context, move, { phase: "copying", attempt, attempts: move.attempts + 1 });

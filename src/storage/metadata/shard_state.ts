@@ -48,11 +48,12 @@ export interface Move {
   readonly source: ShardId;
   readonly target: ShardId;
   readonly slots: readonly SlotRange[];
+  /** Invariant: only the source has a move that is queued, paused or released. */
   readonly phase: "queued" | "copying" | "paused" | "released" | "success" | "failed" | "cancelled";
   /** The number of the current attempt among all of the source, and how many the move has had. */
   readonly attempt: number;
   readonly attempts: number;
-  /** The epoch that the slots get. */
+  /** The epoch that the slots get. Invariant: above all that they had when the move was queued. */
   readonly epoch: number;
   /**
    * While it is paused: the last log entry that has changed a key of the slots. Once it is
@@ -75,6 +76,7 @@ export interface HiddenSlots {
   readonly source: ShardId;
   readonly attempt: number;
   readonly slots: readonly SlotRange[];
+  /** Invariant: discarded slots stay so until they are purged, and only complete ones are taken. */
   readonly phase: "loading" | "complete" | "discarded";
   readonly counts: KeyCounts;
   /** No move has counted the keys, so `counts` stays empty. */
@@ -93,13 +95,23 @@ export interface ShardState {
   readonly leavingAt: number;
   /** The log entry with which the last other shard has left; 0 if none has. */
   readonly aloneSince: number;
-  /** All slots, ascending. Those of this shard count until a later claim; the others are hints. */
+  /**
+   * Those of this shard count until a later claim; the others are hints.
+   * Invariant: each slot is in exactly one run, in ascending order, unless there are no runs.
+   */
   readonly runs: readonly SlotRun[];
   readonly nodes: Readonly<Record<ShardId, ShardNodes>>;
-  /** Those in progress, and the latest that have ended. Oldest first. */
+  /**
+   * Those in progress, and the latest that have ended. Oldest first.
+   * Invariants: their names differ. Of the moves from this shard, at most one is copying or paused.
+   */
   readonly moves: readonly Move[];
+  /** Invariant: each stored key of a slot that this shard does not own is in one of these. */
   readonly hidden: readonly HiddenSlots[];
-  /** The last attempt of each source, including this shard. */
+  /**
+   * The last attempt of each source, including this shard.
+   * Invariant: it only grows within a sharded cluster, so a target accepts no number twice.
+   */
   readonly lastAttempts: Readonly<Record<ShardId, number>>;
   /** The shards that have not answered since a start, although this one serves. */
   readonly unconfirmed?: readonly ShardId[] | null;
@@ -142,6 +154,16 @@ export function slotsOf(runs: readonly SlotRun[], shard: ShardId): SlotRange[] {
     else ranges.push([first, last]);
   }
   return ranges;
+}
+
+/** Whether each slot is in exactly one run, in ascending order. */
+export function coversAllSlots(runs: readonly SlotRun[]): boolean {
+  let next = 0;
+  for (const [first, last] of runs) {
+    if (first !== next || last < first) return false;
+    next = last + 1;
+  }
+  return next === SLOTS;
 }
 
 /** The runs of a new sharded cluster, whose first shard owns all slots. */

@@ -1,7 +1,9 @@
+import { assert } from "../../base/assert.ts";
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { hasSlot, keySlot } from "../../base/slots.ts";
 import type { NamedTable } from "./named_table.ts";
 import {
+  coversAllSlots,
   type HiddenSlots,
   isInRoster,
   type KeyCounts,
@@ -43,6 +45,9 @@ export class ShardTable {
   }
 
   update(changes: Partial<ShardState>): void {
+    const { runs = [], moves = [] } = changes;
+    assert(runs.length === 0 || coversAllSlots(runs), "each slot is in one run");
+    assert(new Set(moves.map(({ name }) => name)).size === moves.length, "names of moves differ");
     for (const [name, value] of Object.entries(changes)) {
       this.#settings.set(PREFIX + name, utf8Encode(JSON.stringify(value)));
     }
@@ -55,12 +60,16 @@ export class ShardTable {
   }
 
   updateMove(move: Move, changes: Partial<Move>): void {
+    assert(this.state.moves.includes(move), "the move is of the present state");
     const moves = this.state.moves.map((each) => each === move ? { ...move, ...changes } : each);
     this.update({ moves });
   }
 
   /** Without `changes`, removes the slots from the hidden ones. */
   updateHidden(slots: HiddenSlots, changes?: Partial<HiddenSlots>): void {
+    assert(this.state.hidden.includes(slots), "the hidden slots are of the present state");
+    const phase = changes?.phase ?? slots.phase;
+    assert(slots.phase !== "discarded" || phase === "discarded", "discarded keys never return");
     const after = changes === undefined ? [] : [{ ...slots, ...changes }];
     this.update({ hidden: this.state.hidden.flatMap((each) => each === slots ? after : [each]) });
   }
@@ -97,7 +106,8 @@ export class ShardTable {
   /** A hidden key was deleted. */
   hiddenDeleted(db: number, key: Bytes, hadExpiry: boolean): void {
     const slot = keySlot(key);
-    const slots = this.state.hidden.find(({ slots }) => hasSlot(slots, slot))!;
+    const slots = this.state.hidden.find(({ slots }) => hasSlot(slots, slot));
+    assert(slots !== undefined, "a hidden key is in hidden slots");
     if (slots.isUncounted) return;
     const counts = { ...slots.counts };
     addCount(counts, db, -1, hadExpiry);
