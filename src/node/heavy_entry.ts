@@ -1,13 +1,13 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Logger } from "../base/log.ts";
-import type { RedisOperations } from "../storage/redis_operations.ts";
+import type { StateStorage } from "../storage/redis_operations.ts";
 
 const FILE = "applying";
 /** A write that blocks the loop for this long is heavy. */
 const HEAVY_MS = 200;
 
-type State = Pick<RedisOperations, "applied" | "durable" | "work">;
+type State = Pick<StateStorage, "applied" | "durable" | "work">;
 
 /**
  * Notes in a file that an entry takes much memory or time, until state.db has its effect. A node

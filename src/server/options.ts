@@ -12,7 +12,7 @@ import type { SourceSetup } from "./replication/source_link.ts";
 import type { Logger } from "../base/log.ts";
 import type { NodeId, RaftCore } from "../raft/types.ts";
 import type { LogStore } from "../storage/log/types.ts";
-import type { RedisOperations } from "../storage/redis_operations.ts";
+import type { StateStorage } from "../storage/redis_operations.ts";
 import type { UnwrittenData } from "../storage/flush/unwritten_data.ts";
 import type { Clock } from "../base/clock.ts";
 import type { PeerLink, PeerMessages } from "./peer_link.ts";
@@ -27,7 +27,7 @@ export interface GroupOptions {
   readonly config: ConfigStore;
   readonly raft: RaftCore;
   readonly log: LogStore;
-  readonly ops: RedisOperations;
+  readonly ops: StateStorage;
   /** Belongs to the same state as `ops`. */
   readonly metadata: Metadata;
   readonly clock: Clock;

@@ -113,7 +113,15 @@ export interface KeyName {
  *
  * It is synchronous and uses no clock and no random numbers, so the same calls give the same state
  * on every node. A key stays until it is deleted: the caller decides by log time whether it has
- * expired. Any error thrown is an I/O failure or a defect, and stops the node.
+ * expired.
+ *
+ * Any call may throw, and a command lets the error pass:
+ *
+ * - TooMuchWork or TooMuchMemory at a limit. The command is undone and refused.
+ * - NOT_LOADED, only in a read that may stop for a slow disk. It runs again later.
+ * - An error of a defect. The command is undone, and fails if that recurs (server/writes/undo.ts).
+ * - DamagedStateError. The node repairs itself from others, or stops.
+ * - An I/O failure, which stops the node.
  */
 export interface RedisOperations {
   // --- one key -------------------------------------------------------------------------------
@@ -243,12 +251,16 @@ export interface RedisOperations {
   readonly work: WorkMeter;
 
   // --- the state machine ---------------------------------------------------------------------
-  /** The state of the last `setApplied`. */
+  /** The state of the last `StateLifecycle.setApplied`. */
   readonly applied: Readonly<AppliedState>;
   /**
    * Leaves out at least `count` versions, and all up to `upTo`. Returns how many it has left out.
    */
   skipVersions(count: number, upTo: number): number;
+}
+
+/** When the data become durable, and what stays in memory. Commands have no access to it. */
+export interface StateLifecycle {
   /** Records the applied state. It becomes durable together with all earlier changes. */
   setApplied(state: Readonly<AppliedState>): void;
   /**
@@ -266,3 +278,6 @@ export interface RedisOperations {
   /** The state in state.db. After a restart, the log is applied from there. */
   readonly durable: Readonly<AppliedState>;
 }
+
+/** The storage as the state machine uses it. */
+export type StateStorage = RedisOperations & StateLifecycle;

@@ -7,7 +7,7 @@ import {
   type AppliedState,
   NO_EXPIRY,
   NOTHING_APPLIED,
-  type RedisOperations,
+  type StateStorage,
 } from "../../src/storage/redis_operations.ts";
 import { nameAfter } from "../../src/storage/keys/key_names.ts";
 import { SqlRedisOperations } from "../../src/storage/keys/sql_operations.ts";
@@ -51,7 +51,7 @@ interface FuzzEntry {
 
 const DATABASES = 3;
 
-function run(ops: RedisOperations, change: Change): unknown {
+function run(ops: StateStorage, change: Change): unknown {
   switch (change.call) {
     case "set":
       return ops.set(
@@ -86,7 +86,7 @@ function run(ops: RedisOperations, change: Change): unknown {
   }
 }
 
-function applyEntry(ops: RedisOperations, entry: FuzzEntry): unknown[] {
+function applyEntry(ops: StateStorage, entry: FuzzEntry): unknown[] {
   const results = entry.changes.map((change) => run(ops, change));
   ops.setApplied(entry.applied);
   return results;
@@ -96,7 +96,7 @@ function applyEntry(ops: RedisOperations, entry: FuzzEntry): unknown[] {
  * Returns the versions of all keys. They must be equal whatever the cache holds, but the model
  * counts differently.
  */
-function versions(ops: RedisOperations): string {
+function versions(ops: StateStorage): string {
   const found = [];
   for (let db = 0; db < DATABASES; db++) {
     found.push([...ops.keys(db)].map((key) => [key, ops.find(db, key)!.version]));
@@ -105,7 +105,7 @@ function versions(ops: RedisOperations): string {
 }
 
 /** Returns all other visible data as text. */
-export function dump(ops: RedisOperations): string {
+export function dump(ops: StateStorage): string {
   const databases = [];
   for (let db = 0; db < DATABASES; db++) {
     const keys = [...ops.keys(db)].map((key) => {
@@ -303,7 +303,7 @@ class Fuzz {
     for (let i = 0; i < 3; i++) {
       const db = this.#prng.below(DATABASES);
       const key = this.#key();
-      const found = (ops: RedisOperations) => {
+      const found = (ops: StateStorage) => {
         const record = ops.find(db, key);
         if (record === undefined) return "absent";
         const { type, value, expireAtMs, size } = record;
@@ -314,7 +314,7 @@ class Fuzz {
     }
     const place = [this.#prng.below(DATABASES), this.#key(), this.#prng.below(30)] as const;
     const count = 1 + this.#prng.below(5);
-    const page = (ops: RedisOperations) => pageOfCollection(ops, ...place, count);
+    const page = (ops: StateStorage) => pageOfCollection(ops, ...place, count);
     this.#same(page(this.#cached), page(this.#inMemory), `a page of ${JSON.stringify(place)}`);
     probeCollection(this.#cached, this.#prng.below(DATABASES), this.#key(), this.#values);
     this.#compare("nextExpiryMs", (ops) => String(ops.nextExpiryMs()));
@@ -435,7 +435,7 @@ class Fuzz {
     void old.close();
   }
 
-  #compare(what: string, look: (ops: RedisOperations) => string): void {
+  #compare(what: string, look: (ops: StateStorage) => string): void {
     const expected = look(this.#model);
     this.#same(look(this.#inMemory), expected, `${what} in memory`);
     this.#same(look(this.#cached), expected, what);

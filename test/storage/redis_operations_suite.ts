@@ -2,12 +2,12 @@ import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import {
   NO_EXPIRY,
   NOTHING_APPLIED,
-  type RedisOperations,
+  type StateStorage,
 } from "../../src/storage/redis_operations.ts";
 
 /** An implementation and its helpers. */
 export interface Subject {
-  readonly ops: RedisOperations;
+  readonly ops: StateStorage;
   /** Writes all pending changes. */
   settle(): void;
   close(): void;
@@ -19,7 +19,7 @@ const ALL_BYTES = Array.from({ length: 256 }, (_, byte) => String.fromCharCode(b
 export function redisOperationsSuite(name: string, make: () => Subject): void {
   describe(name, () => {
     let subject: Subject;
-    let ops: RedisOperations;
+    let ops: StateStorage;
     beforeEach(() => {
       subject = make();
       ops = subject.ops;
@@ -56,7 +56,7 @@ export function redisOperationsSuite(name: string, make: () => Subject): void {
 
 type Check = (title: string, body: () => void) => void;
 
-function oneKey(check: Check, get: () => RedisOperations): void {
+function oneKey(check: Check, get: () => StateStorage): void {
   check("set and find: any bytes as key and value", () => {
     const ops = get();
     const values = ["", "a", ALL_BYTES, "\0", "caf\xe9", "x".repeat(100_000), "123", "1.50"];

@@ -11,7 +11,7 @@ import { SINCE } from "../../state_versions.ts";
 import {
   type AppliedState,
   NOTHING_APPLIED,
-  type RedisOperations,
+  type StateStorage,
 } from "../../storage/redis_operations.ts";
 import { takeOffset } from "../../storage/wall_offsets.ts";
 import type { Waiters } from "../blocked_clients/waiters.ts";
@@ -47,7 +47,7 @@ export interface LogPosition {
 export class StateMachine implements Applying {
   readonly undo: Undo;
   readonly replay: ReplayState;
-  readonly #ops: RedisOperations;
+  readonly #ops: StateStorage;
   readonly #metadata: Metadata;
   readonly #local: LocalReplies;
   readonly #context: DataContext;
@@ -70,7 +70,7 @@ export class StateMachine implements Applying {
   evictedKeys = 0;
 
   constructor(
-    ops: RedisOperations,
+    ops: StateStorage,
     metadata: Metadata,
     waiters: Waiters,
     local: LocalReplies,

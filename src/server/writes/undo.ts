@@ -7,7 +7,7 @@ import { err, type ErrorReply, unknownOutcome } from "../../resp/reply.ts";
 import { DamagedStateError } from "../../storage/errors.ts";
 import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import { TooMuchWork } from "../../storage/meters/work_meter.ts";
-import type { RedisOperations } from "../../storage/redis_operations.ts";
+import type { StateStorage } from "../../storage/redis_operations.ts";
 import type { Pending } from "../clients/session.ts";
 import type { ReplayState } from "../replay_state.ts";
 
@@ -101,7 +101,7 @@ export class Undo {
   hasFailedSteps = false;
   /** The number of commands that failed this way since the start. */
   failures = 0;
-  readonly #ops: RedisOperations;
+  readonly #ops: StateStorage;
   readonly #options: UndoOptions;
   readonly #applying: Applying;
   readonly #replay: ReplayState;
@@ -118,7 +118,7 @@ export class Undo {
   /** A read has thrown since the data in memory were last read again. */
   #isSuspect = false;
 
-  constructor(ops: RedisOperations, options: UndoOptions, applying: Applying) {
+  constructor(ops: StateStorage, options: UndoOptions, applying: Applying) {
     this.#ops = ops;
     this.#options = options;
     this.#applying = applying;

@@ -13,9 +13,9 @@ import {
   type KeyName,
   type KeyRecord,
   NO_EXPIRY,
-  type RedisOperations,
   type ScannedKey,
   type ScanPage,
+  type StateStorage,
   type StringEncoding,
 } from "../redis_operations.ts";
 import type {
@@ -39,7 +39,7 @@ const KEYS_PER_PAGE = 256;
  * The RedisOperations of the server: what commands do with keys and databases. They read and change
  * memory, and `StateStore` writes state.db later.
  */
-export class SqlRedisOperations extends StateStore implements RedisOperations {
+export class SqlRedisOperations extends StateStore implements StateStorage {
   readonly usage = new KeyUsage(() => this.state);
 
   // --- one key -------------------------------------------------------------------------------

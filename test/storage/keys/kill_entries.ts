@@ -2,11 +2,11 @@ import { Prng } from "../../../src/base/prng.ts";
 import {
   NO_EXPIRY,
   NOTHING_APPLIED,
-  type RedisOperations,
+  type StateStorage,
 } from "../../../src/storage/redis_operations.ts";
 
 /** Applies the log entry with this index. Its changes depend only on the index. */
-export function applyKillEntry(ops: RedisOperations, index: number): void {
+export function applyKillEntry(ops: StateStorage, index: number): void {
   const prng = new Prng(index);
   for (let i = 0; i < 3; i++) {
     const db = prng.below(2);

@@ -17,9 +17,9 @@ import type {
   AppliedState,
   KeyName,
   KeyRecord,
-  RedisOperations,
   ScannedKey,
   ScanPage,
+  StateStorage,
   StringEncoding,
 } from "../../../src/storage/redis_operations.ts";
 import type {
@@ -77,16 +77,16 @@ function pageOf(
  * RedisOperations in plain Maps: slow and not durable, but obviously correct. The real
  * implementations are compared with it, and tests of commands use it.
  */
-export class ModelRedisOperations implements RedisOperations {
+export class ModelRedisOperations implements StateStorage {
   #databases = Array.from({ length: DATABASE_COUNT }, () => new ModelDatabase());
   #version = 0;
   #applied: AppliedState = NOTHING_APPLIED;
   readonly work = new WorkMeter();
   readonly shards = new SettingsTable().shards;
   /** The model has no stored form. */
-  declare readonly identity: RedisOperations["identity"];
-  declare readonly labels: RedisOperations["labels"];
-  declare readonly raw: RedisOperations["raw"];
+  declare readonly identity: StateStorage["identity"];
+  declare readonly labels: StateStorage["labels"];
+  declare readonly raw: StateStorage["raw"];
   /** The model does not count how keys are used. */
   readonly usage = {
     use: { isReported: false, isKept: false, counting: [], takeReads: () => [], configure() {} },
