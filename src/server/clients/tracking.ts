@@ -15,6 +15,7 @@ import type { Answers } from "./answers.ts";
 import type { Session } from "./session.ts";
 import type { Touches, TouchListener } from "./touches.ts";
 import type { Deliveries } from "./deliveries.ts";
+import { OldestKeys } from "../../base/oldest_keys.ts";
 
 /** The channel that notifies subscribed RESP2 connections of changed keys. */
 const CHANNEL = "__redis__:invalidate";
@@ -50,6 +51,7 @@ export class Tracking implements TouchListener {
    * key is the same in all databases of a tenant. Here and below, keys are scoped names.
    */
   readonly #readers = new Map<Bytes, Set<number>>();
+  readonly #oldest = new OldestKeys(this.#readers);
   /** The changed keys to send to each client; null: everything has changed. */
   #due: (readonly [Session, readonly Bytes[] | null])[] = [];
   /** Changed keys for clients that track by prefix, and the session that changed each last. */
@@ -164,8 +166,7 @@ export class Tracking implements TouchListener {
 
   #dropOldest(): void {
     while (this.#keysMax > 0 && this.#readers.size > this.#keysMax) {
-      const [oldest] = this.#readers.keys();
-      this.#invalidate(oldest);
+      this.#invalidate(this.#oldest.first()!);
     }
   }
 

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { OldestKeys } from "../../base/oldest_keys.ts";
 import type { TenantId } from "../databases.ts";
 import { type Row, RowsTable } from "./rows_table.ts";
 
@@ -18,11 +19,16 @@ export interface StoredScript {
   readonly origin: ScriptOrigin;
 }
 
-interface TenantScripts {
+class TenantScripts {
   readonly tenant: TenantId;
   /** By SHA-1, the next to be evicted first. */
-  readonly scripts: Map<Bytes, { readonly position: number; readonly text: Bytes }>;
-  bytes: number;
+  readonly scripts = new Map<Bytes, { readonly position: number; readonly text: Bytes }>();
+  readonly oldest = new OldestKeys(this.scripts);
+  bytes = 0;
+
+  constructor(tenant: TenantId) {
+    this.tenant = tenant;
+  }
 }
 
 /** The scripts of one origin. */
@@ -78,7 +84,7 @@ export class ScriptsTable extends RowsTable {
     while (pool.bytes > this.#bytesMax) {
       const largest = [...pool.tenants.values()]
         .reduce((a, b) => (b.bytes - a.bytes || a.tenant - b.tenant) > 0 ? b : a);
-      const [oldest] = largest.scripts.keys();
+      const oldest = largest.oldest.first()!;
       if (oldest === sha1 && largest.tenant === tenant) break;
       this.#remove(pool, largest, oldest);
       this.evicted++;
@@ -110,7 +116,7 @@ export class ScriptsTable extends RowsTable {
 
   #hold({ tenant, sha1, text, origin }: StoredScript, position: number): void {
     const pool = this.#pools[origin];
-    const own = pool.tenants.get(tenant) ?? { tenant, scripts: new Map(), bytes: 0 };
+    const own = pool.tenants.get(tenant) ?? new TenantScripts(tenant);
     pool.tenants.set(tenant, own);
     own.scripts.set(sha1, { position, text });
     own.bytes += ROW_BYTES + text.length;
