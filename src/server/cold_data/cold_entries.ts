@@ -3,7 +3,7 @@ import type { Entry, NodeId } from "../../raft/types.ts";
 import { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { type Batch, decodeBatch } from "../entries/batch.ts";
-import { loadData, loadKeys } from "./needed_data.ts";
+import { loadCommands, loadKeys } from "./needed_data.ts";
 import { expiryLimit } from "../state_machine/expiry.ts";
 
 /** While an entry waits, the data of this many later commands are loaded too. */
@@ -58,15 +58,13 @@ export class ColdEntries {
     const ops = this.#ops;
     const batch = (entry as { local?: Batch }).local ??= decodeBatch(entry.data);
     let count = 0;
-    for (const { node, commands } of batch.segments) {
-      for (const command of commands) {
-        // A node skips the reads of others.
-        const isSkipped = node !== this.#node &&
-          findCommand(command.argv[0] ?? "")?.path === "read";
-        if (!isSkipped) loadData(attempt, ops, command);
-      }
+    const needed = batch.segments.flatMap(({ node, commands }) => {
       count += commands.length;
-    }
+      if (node === this.#node) return commands;
+      // A node skips the reads of others.
+      return commands.filter(({ argv }) => findCommand(argv[0] ?? "")?.path !== "read");
+    });
+    loadCommands(attempt, ops, batch, needed);
     attempt.run(() => {
       const logTimeMs = Math.floor(batch.timeMs);
       if (ops.nextExpiryMs() > logTimeMs) return;

@@ -2,7 +2,6 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { keysOf, resolve } from "../../commands/table.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import { damageOf } from "../../storage/errors.ts";
 import type { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { KeyName, RedisOperations } from "../../storage/redis_operations.ts";
 import { EVICT_NAME } from "../eviction/evict_command.ts";
@@ -10,6 +9,7 @@ import { resolveLogged } from "../state_machine/resolve_logged.ts";
 import { decodeTransaction, EXEC_NAME } from "../writes/transaction_entry.ts";
 import type { BatchCommand } from "../entries/batch.ts";
 import { ELEMENT_READS } from "./element_reads.ts";
+import { rethrowDamage, Round } from "./round.ts";
 import { withoutUser } from "../entries/run_as.ts";
 
 /**
@@ -22,81 +22,69 @@ export function loadData(
   logged: BatchCommand,
   command?: DataCommand,
 ): void {
+  const round = new Round(attempt, ops, logged);
+  tryLogged(round, logged, command);
+  round.end();
+}
+
+/** The same for the commands of a log entry. `batch` stands for them in each round. */
+export function loadCommands(
+  attempt: Attempt,
+  ops: RedisOperations,
+  batch: object,
+  commands: readonly BatchCommand[],
+): void {
+  const round = new Round(attempt, ops, batch);
+  for (const logged of commands) tryLogged(round, logged);
+  round.end();
+}
+
+function tryLogged(round: Round, logged: BatchCommand, command?: DataCommand): void {
   try {
-    loadLogged(attempt, ops, logged, command);
+    loadLogged(round, logged, command);
   } catch (error) {
     rethrowDamage(error);
   }
 }
 
-function loadLogged(
-  attempt: Attempt,
-  ops: RedisOperations,
-  { db, argv }: BatchCommand,
-  command?: DataCommand,
-): void {
-  if (argv.length === 0 || attempt.isFull) return;
+function loadLogged(round: Round, { db, argv }: BatchCommand, command?: DataCommand): void {
+  if (argv.length === 0 || round.isFull) return;
   if (argv[0] === EXEC_NAME) {
     const { watched, writes } = decodeTransaction(argv);
-    loadKeys(attempt, ops, watched);
-    for (const write of writes) loadData(attempt, ops, write);
+    for (const { db, key } of watched) round.loadKey(db, key);
+    for (const write of writes) tryLogged(round, write);
   } else if (argv[0] === EVICT_NAME) {
-    for (let at = 1; at < argv.length; at += 3) loadKey(attempt, ops, +argv[at], argv[at + 1]);
+    for (let at = 1; at < argv.length; at += 3) round.loadKey(+argv[at], argv[at + 1]);
   } else {
     const words = withoutUser(argv);
     const resolved = command ?? resolveLogged(words);
-    if (!(resolved instanceof ErrorReply)) loadCommand(attempt, ops, { db, argv: words }, resolved);
+    if (!(resolved instanceof ErrorReply)) loadCommand(round, { db, argv: words }, resolved);
   }
 }
 
 export function loadKeys(attempt: Attempt, ops: RedisOperations, keys: readonly KeyName[]): void {
-  for (const { db, key } of keys) loadKey(attempt, ops, db, key);
+  const round = new Round(attempt, ops, keys);
+  for (const { db, key } of keys) round.loadKey(db, key);
 }
 
-function loadCommand(
-  attempt: Attempt,
-  ops: RedisOperations,
-  { db, argv }: BatchCommand,
-  command: DataCommand,
-): void {
+function loadCommand(round: Round, { db, argv }: BatchCommand, command: DataCommand): void {
   if (command.name === "idempotent") {
     // These words are a client's, and nothing has checked them yet.
     const inner = resolve(argv.slice(3));
     if (inner instanceof ErrorReply || inner.path !== "write" || inner.name === command.name) {
       return;
     }
-    return loadCommand(attempt, ops, { db, argv: argv.slice(3) }, inner);
+    return loadCommand(round, { db, argv: argv.slice(3) }, inner);
   }
-  const keys = namedKeys(command, argv);
+  const { ops } = round;
   const elementReads = ELEMENT_READS.get(command.name);
-  for (let at = 0; at < keys.length; at++) {
-    if (!loadKey(attempt, ops, db, keys[at]) || elementReads === undefined) continue;
-    elementReads({ ops, db, key: keys[at], argv }, (read) => run(attempt, read));
+  for (const key of namedKeys(command, argv)) {
+    if (round.isFull) return;
+    round.loadKey(db, key, elementReads && ((run) => elementReads({ ops, db, key, argv }, run)));
   }
 }
 
 function namedKeys(command: DataCommand, argv: readonly Bytes[]): readonly Bytes[] {
   if (command.runsScript) return argv.slice(3, 3 + Number(argv[2]));
   return command.name === "watch" ? argv.slice(1) : keysOf(command, argv);
-}
-
-/** Returns whether the key is in the cache now, and has pages besides. */
-function loadKey(attempt: Attempt, ops: RedisOperations, db: number, key: Bytes): boolean {
-  let hasPages = false;
-  run(attempt, () => hasPages = ops.load(db, key));
-  return hasPages;
-}
-
-function run(attempt: Attempt, read: () => void): void {
-  if (attempt.isFull) return;
-  try {
-    attempt.run(read);
-  } catch (error) {
-    rethrowDamage(error);
-  }
-}
-
-/** The command will meet any other error itself, and answer or undo it. */
-function rethrowDamage(error: unknown): void {
-  if (damageOf(error) !== undefined) throw error;
 }

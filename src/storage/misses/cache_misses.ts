@@ -83,6 +83,8 @@ export class CacheMisses {
 export class Attempt {
   /** The number of rounds that have waited for loads. */
   rounds = 0;
+  /** How far earlier rounds have come in each long list of reads. */
+  endedReads: WeakMap<object, { keys: number; elements: number }> | undefined;
   readonly #misses: CacheMisses;
   readonly #isUrgent: boolean;
   readonly #onLoaded: (() => void) | undefined;
