@@ -4,6 +4,8 @@ import { type SqlDatabase, SqliteError, type SqliteOpenOptions, type SqlValue } 
 export const BUSY_TIMEOUT_MS = 1000;
 const CACHE_BYTES_DEFAULT = 2 * 1024 * 1024;
 const WAL_AUTOCHECKPOINT_PAGES_DEFAULT = 1000;
+/** SQLite shortens a longer -wal file when it starts again, as after a long read of a snapshot. */
+const WAL_BYTES_KEPT = 32 * 1024 * 1024;
 
 /** A pragma, the value to set, and the value that it must have afterwards. */
 type Pragma = readonly [name: string, value: string, readBack: SqlValue];
@@ -66,6 +68,7 @@ function pragmas(options: SqliteOpenOptions): Pragma[] {
     // With a mapped file, an I/O error would be a SIGBUS that kills the process.
     ["mmap_size", "0", 0],
     ["wal_autocheckpoint", String(checkpointPages), checkpointPages],
+    ["journal_size_limit", String(WAL_BYTES_KEPT), WAL_BYTES_KEPT],
   );
   return list;
 }

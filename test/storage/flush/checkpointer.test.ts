@@ -70,3 +70,25 @@ test("WorkerCheckpointer: an idle worker ends, and another one writes the next f
   }
   await ops.close();
 });
+
+test("a -wal file that has grown beside a reader is shortened by a later flush", async () => {
+  const path = join(directory, "grown.db");
+  const sql = driver.open(path, { synchronous: "normal" });
+  const checkpointer = new InlineCheckpointer(sql);
+  const ops = new SqlRedisOperations(sql, { cacheBytes: 1e8, now: () => 0, checkpointer });
+  const flush = (index: number): number => {
+    for (let i = 0; i < 40; i++) ops.set(0, `k${i}`, `${index}`.repeat(200_000), NO_EXPIRY);
+    ops.setApplied({ ...ops.applied, index });
+    ops.flushAll();
+    checkpointer.afterCommit();
+    return statSync(`${path}-wal`).size;
+  };
+  const reader = driver.open(path, { synchronous: "normal" });
+  reader.exec("BEGIN");
+  reader.prepare("SELECT count(*) FROM keys").get();
+  expect([1, 2, 3, 4, 5].map(flush).at(-1)).toBeGreaterThan(40e6);
+  reader.exec("COMMIT");
+  reader.close();
+  expect([6, 7].map(flush).at(-1)).toBeLessThanOrEqual(32 * 2 ** 20);
+  await ops.close();
+});
