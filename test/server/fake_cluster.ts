@@ -29,6 +29,8 @@ export function clusterWith(
     logger: { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} },
     isConnected: (id) => connected.includes(id),
     isSecure: () => false,
+    isReached: () => true,
+    ownAddress: () => "",
     addressOf: (id) => MEMBERS.addresses[id],
     ask,
     snapshot: notAsked,
