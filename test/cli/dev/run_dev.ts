@@ -45,7 +45,7 @@ export async function freeBase(): Promise<number> {
   for (;;) {
     const [base] = await reservePorts();
     const ports = [0, 1, 2].flatMap((i) => [base + i, base + 10_000 + i]);
-    if ((await Promise.all(ports.map(isFree))).every((free) => free)) return base;
+    if ((await Promise.all(ports.map((port) => isFree(port)))).every((free) => free)) return base;
   }
 }
 
