@@ -135,12 +135,20 @@ export function hostAndPort(): ValueKind<readonly [host: string, port: number]> 
   };
 }
 
-/** Addresses separated by commas, as "HOST:PORT", or "HOST" for the default `port`. */
-export function addresses(placeholder: string, port: number): ValueKind<readonly string[]> {
+/**
+ * Addresses separated by commas, as "HOST:PORT", or "HOST" for the default `port`. Each may begin
+ * with `prefix`.
+ */
+export function addresses(
+  placeholder: string,
+  port: number,
+  prefix = "",
+): ValueKind<readonly string[]> {
   const message = "must be HOST:PORT, or several separated by commas, such as 127.0.0.1:6379";
   const withPort = (text: string): string | undefined => {
-    const address = parseAddress(text, true);
-    return address && hostPort(address.host, address.port === 0 ? port : address.port);
+    const start = text.startsWith(prefix) ? prefix : "";
+    const address = parseAddress(text.slice(start.length), true);
+    return address && start + hostPort(address.host, address.port === 0 ? port : address.port);
   };
   return {
     placeholder,

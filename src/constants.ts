@@ -139,6 +139,14 @@ export const IDEMPOTENCY_TTL_DEFAULT_MS = 300_000;
 /** The most expired replies that are deleted after one log entry. */
 export const FORGET_REPLIES_PER_ENTRY = 256;
 
+// --- sessions of proxies -----------------------------------------------------------------------
+/** A session is deleted this long after its last command, by log time. */
+export const SESSION_LIFE_MS = 120_000;
+/** Within this time, a missing session has never begun. The rest allows for differing clocks. */
+export const SESSION_CERTAIN_MS = SESSION_LIFE_MS * 3 / 4;
+/** A proxy leaves a node that is silent, or cannot serve, for this long. */
+export const PROXY_MOVE_MS = 700;
+
 // --- commands of the log -----------------------------------------------------------------------
 /**
  * The work limit of a command, script or transaction, the same on every node. A command that

@@ -81,6 +81,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "server",
     "listeners",
   ],
+  proxy: ["base", "constants", "runtime", "sockets", "resp", "transport", "listeners"],
   checker: ["base", "resp"],
   simulator: [
     "base",
@@ -93,10 +94,13 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "commands",
     "transport",
     "server",
+    "sockets",
     "listeners",
     "node",
+    "proxy",
   ],
   cli: [
+    "proxy",
     "checker",
     "simulator",
     "base",

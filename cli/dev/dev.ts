@@ -4,11 +4,12 @@ import { DEV_FLAGS } from "./flags.ts";
 import { DevNode } from "./node.ts";
 import { type DevNodePlan, type DevPlan, HOST, planDev } from "./plan.ts";
 import { LeaderWatch } from "./watch.ts";
-import { flagHelp, parseCommandLine } from "../flags.ts";
+import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
 import { stopRequested } from "../serve/stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
 import { joinShards } from "./shards.ts";
 import { hideSecrets } from "../process_list.ts";
+import { createLogger } from "../../src/server/log.ts";
 
 /** How long the nodes may take to shut down. */
 const STOP_MS = 15_000;
@@ -30,7 +31,26 @@ export async function dev(args: readonly string[]): Promise<number> {
   const shards = plan.shards.length > 1 ? ` of ${plan.shards.length} shards` : "";
   console.log(`${plan.nodes.length} nodes${shards} in ${settings.data}:`);
   for (const line of nodeLines(plan)) console.log(line);
+  await startDevProxy(plan, settings);
   return await new DevCluster(plan, settings.password ?? "", settings.restart).run();
+}
+
+/** Runs a proxy until this process ends, if one of its ports is given. */
+async function startDevProxy(plan: DevPlan, settings: Settings<typeof DEV_FLAGS>): Promise<void> {
+  const { "proxy-port": port, "proxy-http-port": httpPort, "log-level": level } = settings;
+  if (port === undefined && httpPort === undefined) return;
+  const { PROXY_DEFAULTS, startProxy } = await import("../../src/proxy/start.ts");
+  const nodes = plan.nodes.map(({ respPort }) => hostPort(HOST, respPort));
+  const write = (line: string) => console.error(`proxy | ${line.trimEnd()}`);
+  await startProxy(
+    { ...PROXY_DEFAULTS, nodes, port, httpPort },
+    createLogger({ level, format: "text", write }),
+  )
+    .catch((error) => Promise.reject(new UsageError(`the proxy: ${error.message}`)));
+  const resp = port === undefined ? "" : `  RESP ${hostPort(HOST, port)}`;
+  console.log(
+    `  proxy${resp}${httpPort === undefined ? "" : `  HTTP http://${hostPort(HOST, httpPort)}`}`,
+  );
 }
 
 /** The text of `balsa dev --help`. */

@@ -34,6 +34,16 @@ export const DEV_FLAGS = {
     default: 8080,
     help: "HTTP port of the first node; 0 = off",
   },
+  "proxy-port": {
+    kind: kinds.integer("PORT", 1, 65_535),
+    help: "also run balsa proxy, on this RESP port",
+    notInEnvironment: true,
+  },
+  "proxy-http-port": {
+    kind: kinds.integer("PORT", 1, 65_535),
+    help: "HTTP port of that proxy",
+    notInEnvironment: true,
+  },
   password: { kind: kinds.text("TEXT"), help: "password for RESP clients", secret: true },
   "log-level": {
     kind: kinds.choice("debug", "info", "warn", "error"),

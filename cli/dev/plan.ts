@@ -79,6 +79,9 @@ export function planDev(settings: Settings<typeof DEV_FLAGS>): DevPlan {
   if (shardCount < held.length) {
     throw new UsageError(`--shards ${shardCount}: ${data} holds ${held.length} shards`);
   }
+  if (shardCount > 1 && (settings["proxy-port"] ?? settings["proxy-http-port"]) !== undefined) {
+    throw new UsageError("a proxy cannot serve several shards: use a cluster client");
+  }
   const record = extend(found, { count, shardCount }, settings.port);
   refuseSharedPorts(settings, record.peerPorts);
   writePrivately(join(data, RECORD_FILE), record);
@@ -177,6 +180,9 @@ function refuseSharedPorts(
     }
     seen.set(port, use);
   };
+  for (const flag of ["proxy-port", "proxy-http-port"] as const) {
+    if (settings[flag] !== undefined) claim(settings[flag], `--${flag}`);
+  }
   peerPorts.forEach((peerPort, i) => {
     claim(settings.port + i, "a RESP port");
     if (settings["http-port"] !== 0) claim(settings["http-port"] + i, "an HTTP port");

@@ -20,7 +20,7 @@ const PER_NODE = [
 
 /** Starts a cluster on this machine, with a process for each node. */
 export const startCluster: StartCluster = async (options = {}) => {
-  const { nodes: asked, log, ...settings } = options;
+  const { nodes: asked, proxy: hasProxy, log, ...settings } = options;
   const count = asked ?? NODES_DEFAULT;
   if (!Number.isInteger(count) || count < 1 || count > NODES_MAX) {
     throw new RangeError(`nodes: ${count} is not a whole number from 1 to ${NODES_MAX}`);
@@ -28,7 +28,7 @@ export const startCluster: StartCluster = async (options = {}) => {
   const texts = flagTextsOf(settings, PER_NODE);
   const data = await dataDirectory(texts.data);
   const token = texts.token ?? randomToken();
-  const ports = await freePorts(count * 3);
+  const [proxyPort, proxyHttpPort, ...ports] = await freePorts(2 + count * 3);
   const secret = randomToken();
   const processes = Array.from({ length: count }, (_, i) => {
     const [port, httpPort, peerPort] = ports.slice(i * 3);
@@ -45,19 +45,26 @@ export const startCluster: StartCluster = async (options = {}) => {
     });
     return new ClusterProcess(invocation, log);
   });
-  const nodes = processes.map((_, i) => {
-    const [port, httpPort] = ports.slice(i * 3);
-    return addressOf({ host: "127.0.0.1", port, httpPort, password: texts.password }, token);
-  });
+  const addressAt = ([port, httpPort]: readonly number[]) =>
+    addressOf({ host: "127.0.0.1", port, httpPort, password: texts.password }, token);
+  const nodes = processes.map((_, i) => addressAt(ports.slice(i * 3)));
+  const args = [
+    `--nodes=${nodes.map(({ host, port }) => `${host}:${port}`)}`,
+    `--port=${proxyPort}`,
+    `--http-port=${proxyHttpPort}`,
+  ];
+  const proxy = hasProxy ? new ClusterProcess({ args, environment: {} }, log, "proxy") : undefined;
   const hasMajority = () => processes.filter((each) => each.isRunning).length * 2 > count;
   let isClosed = false;
   const close = async () => {
     isClosed = true;
+    await proxy?.kill();
     await Promise.all(processes.map((each) => each.stop()));
     await data.remove();
   };
   const cluster: BalsaCluster = {
     nodes,
+    ...proxy && { proxy: addressAt([proxyPort, proxyHttpPort]) },
     token,
     leader: () => leaderOf(nodes, processes),
     kill: async (node) => await processAt(processes, node).kill(),
@@ -75,7 +82,7 @@ export const startCluster: StartCluster = async (options = {}) => {
     [Symbol.asyncDispose]: close,
   };
   try {
-    await Promise.all(processes.map((each) => each.start()));
+    await Promise.all([...processes, proxy].map((each) => each?.start()));
   } catch (error) {
     await close();
     throw error;

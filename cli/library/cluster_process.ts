@@ -11,7 +11,7 @@ import type { Invocation } from "./settings.ts";
 /** The number of log lines that an error quotes. */
 const QUOTED_LINES = 5;
 
-/** A node of a cluster as a child process, which ends when this process ends. */
+/** A node or the proxy of a cluster as a child process, which ends when this process ends. */
 export class ClusterProcess {
   readonly #args: readonly string[];
   readonly #environment: Readonly<Record<string, string>>;
@@ -22,8 +22,12 @@ export class ClusterProcess {
   #isListening = false;
   #isPaused = false;
 
-  constructor({ args, environment }: Invocation, log?: (line: string) => void) {
-    this.#args = args;
+  constructor(
+    { args, environment }: Invocation,
+    log?: (line: string) => void,
+    command: "serve" | "proxy" = "serve",
+  ) {
+    this.#args = [command, ...args];
     this.#environment = environment;
     this.#log = log;
   }
@@ -43,7 +47,7 @@ export class ClusterProcess {
     if (this.#child !== undefined) return this.#ready;
     this.#isListening = false;
     const [program, ...args] = programOf();
-    const child = spawn(program, [...args, "serve", ...this.#args], {
+    const child = spawn(program, [...args, ...this.#args], {
       env: { ...hostEnvironment(), ...this.#environment, [STOP_AT_STDIN_END]: "1" },
       stdio: "pipe",
     });

@@ -65,7 +65,10 @@ function textOf({ kind, isCumulative, isRepeatable }: Flag<unknown>, value: unkn
 }
 
 function hintFor(spelt: string): string {
-  const guess = nearest(spelt, [...NAMES.keys(), "nodes", "log"].filter((each) => each !== spelt));
+  const guess = nearest(
+    spelt,
+    [...NAMES.keys(), "nodes", "proxy", "log"].filter((each) => each !== spelt),
+  );
   if (guess === undefined) return "balsa serve --help lists the settings";
   return `did you mean ${guess.replace(/-(.)/g, (_, letter) => letter.toUpperCase())}?`;
 }

@@ -52,12 +52,16 @@ export interface Balsa extends BalsaAddress {
 export interface ClusterOptions extends ServerOptions {
   /** The number of nodes, 1 to 9. Default: 3. */
   readonly nodes?: number;
+  /** Whether to start `balsa proxy` too. Default: false. */
+  readonly proxy?: boolean;
 }
 
 /** A cluster with a process for each node. The processes end when this process ends. */
 export interface BalsaCluster {
   /** The addresses of all nodes, including stopped ones. A node keeps its ports. */
   readonly nodes: readonly BalsaAddress[];
+  /** With the option `proxy`: the address at which clients notice no failover. */
+  readonly proxy?: BalsaAddress;
   /** The token for HTTP clients, which is the same for all nodes. */
   readonly token: string;
   /** Resolves to the index of the leader in `nodes`, as soon as there is a leader. */

@@ -21,6 +21,8 @@ export interface ClientView {
   reportedRole?: "master" | "slave";
   /** Whether the current request only serves to detect the server's mode. */
   readonly isProbingMode?: boolean;
+  /** Behind a proxy, a client sees one primary, and no addresses that would lead past the proxy. */
+  readonly isProxied?: boolean;
   /** The type that CLIENT LIST TYPE and CLIENT KILL TYPE filter by. "slave": a replica. */
   readonly type: "normal" | "pubsub" | "slave";
   readonly createdAtMs: number;

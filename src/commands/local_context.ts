@@ -96,7 +96,7 @@ export interface NodeView {
   /** With --always-master: the lines of CLIENT LIST for the named clients of the other members. */
   clientsElsewhere(asker: ClientView): Promise<readonly Bytes[]> | undefined;
   /** The text of INFO for these sections in lower case ("all", "everything", "default", names). */
-  info(sections: readonly string[]): Bytes;
+  info(sections: readonly string[], isProxied?: boolean): Bytes;
   /** The value of `search-max-search-results`. */
   searchResultsMax(): number;
   /** The names and values of the configuration parameters that match a glob pattern. */
@@ -127,6 +127,8 @@ export interface NodeView {
   /** Blocks the event loop of this node, as DEBUG SLEEP does. */
   sleepBlocking(milliseconds: number): void;
   readonly role: RoleView;
+  /** The role that a client behind a proxy sees. */
+  readonly proxiedRole: RoleView;
   readonly cluster: ClusterView;
   readonly shards: ShardsView;
   readonly sentinel: SentinelView;

@@ -10,6 +10,10 @@ export class OpenConnections<T> implements Iterable<T> {
     this.#check = check;
   }
 
+  get size(): number {
+    return this.#all.size;
+  }
+
   add(connection: T): void {
     this.#all.add(connection);
     if (this.#timer !== undefined) return;

@@ -52,6 +52,7 @@ import { watchRole } from "./role_changes.ts";
 import { Stalls } from "../server/monitoring/stalls.ts";
 import { lostFileError, type OpenFiles } from "../storage/open_files.ts";
 import { AuditLog } from "../server/clients/audit_log.ts";
+import { proxyReport } from "./proxy_report.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
 const STOP_GRACE_MS = 5000;
@@ -314,8 +315,13 @@ export class Node implements RunningServer {
     this.#announce();
     this.#parameters.onChange((name) => ANNOUNCE_PARAMETER.test(name) && this.#announce());
     await this.#listenLocally(this.#parameters.text("unixsocket"));
-    if (httpPorts.length === 0) return;
-    this.#http = await HttpGateway.listen({
+    for (const each of httpPorts) await this.#gateway().listen(each);
+  }
+
+  /** Without an HTTP port, it is made for the first HTTP client of a proxy. */
+  #gateway(): HttpGateway {
+    if (this.#http !== undefined) return this.#http;
+    this.#http = new HttpGateway({
       otherHosts: this.#otherHosts,
       config: this.#config,
       core: this.#core,
@@ -336,8 +342,9 @@ export class Node implements RunningServer {
       execute: this.#router.execute,
       connections: this.#descriptors.forHttp(),
       limits: this.#limits,
-    }, httpPorts);
+    });
     this.#http.separated(this.#core.server?.admission.separationGate.separation);
+    return this.#http;
   }
 
   get #otherHosts(): OtherHosts {
@@ -382,6 +389,10 @@ export class Node implements RunningServer {
       limits: this.#limits,
       connections: this.#respConnections,
       nextSessionId: () => ++this.#sessionIds,
+      proxies: kind.isSentinel || kind.path !== undefined ? undefined : {
+        report: (viewpoint) => proxyReport(this.#core, this.#storage.metadata, viewpoint),
+        acceptHttp: (tunnel) => this.#gateway().accept(tunnel),
+      },
       scheduler: this.#scheduler,
     });
   }

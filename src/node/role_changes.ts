@@ -25,7 +25,9 @@ export function watchRole({ group, connections }: Loop, deadlines: Deadlines): v
     checked = { leadership, isIsolated };
     const { role } = roleOf(group);
     for (const session of [...connections.sessions.values()]) {
-      if ((session.reportedRole ?? role) === role || session.hasChosenStale) continue;
+      if ((session.reportedRole ?? role) === role || session.hasChosenStale || session.isProxied) {
+        continue;
+      }
       session.reportedRole = undefined;
       session.finish();
       closing.push(session);

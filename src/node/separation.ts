@@ -43,7 +43,7 @@ export function watchSeparation(options: SeparationOptions): void {
     }
     if (separation === undefined) return isolation.dueMs;
     for (const session of [...connections.sessions.values()]) {
-      if (gate.strands(session)) session.close(true);
+      if (gate.strands(session)) session.dismiss(true);
     }
     // No event tells a read replica that its leader is back.
     return group.isIsolated ? nowMs + BACKGROUND_CHECK_MS : Infinity;

@@ -1,5 +1,6 @@
 import type { Bytes } from "../base/bytes.ts";
 import {
+  AnnouncedReply,
   BigNumberReply,
   BooleanReply,
   ByProtocolReply,
@@ -51,6 +52,7 @@ function pack(reply: Reply): Packed {
   if (reply instanceof BigNumberReply) return { number: reply.digits };
   if (reply instanceof PushReply) return { push: reply.items.map(pack) };
   if (reply instanceof ByProtocolReply) return { either: [reply.resp2, reply.resp3].map(pack) };
+  if (reply instanceof AnnouncedReply) return { announced: [reply.before, reply.reply].map(pack) };
   throw new TypeError("Cannot pack a reply of an unknown kind");
 }
 
@@ -89,6 +91,8 @@ function unpackList(kind: string, items: readonly Packed[]): Reply {
       return new SetReply(items.map(unpack));
     case "push":
       return new PushReply(items.map(unpack));
+    case "announced":
+      return new AnnouncedReply(unpack(items[0]) as MapReply | PushReply, unpack(items[1]));
     case "either":
       return new ByProtocolReply(unpack(items[0]), unpack(items[1]));
     case "verbatim":

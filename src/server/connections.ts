@@ -39,6 +39,7 @@ import { OwnPops } from "./pops/own_pops.ts";
 import { Logins, type LoginsOptions } from "./clients/logins.ts";
 import { promisesToRead } from "./reads/script_reads.ts";
 import type { ReplayState } from "./replay_state.ts";
+import { OwnSessions } from "./sessions/own_sessions.ts";
 
 export interface ConnectionsOptions extends
   Pick<
@@ -102,6 +103,7 @@ export class Connections {
   readonly transactions: Transactions;
   readonly blocking: Blocking;
   readonly pops: OwnPops;
+  readonly ownSessions: OwnSessions;
   readonly tracking: Tracking;
   readonly channels: Channels;
   readonly deliveries: Deliveries;
@@ -193,6 +195,12 @@ export class Connections {
       held: options.metadata.held,
       send: (argv, durability) => this.#sendStep(options, argv, durability),
     });
+    this.ownSessions = new OwnSessions({
+      clock,
+      runStep,
+      table: options.metadata.sessions,
+      send: (argv, durability) => this.#sendStep(options, argv, durability),
+    });
     this.blocking = new Blocking({
       pops: this.pops,
       answers,
@@ -277,7 +285,7 @@ export class Connections {
         this.answers.touch(session);
         this.answers.ownMessages.deliver(session, message);
       },
-      missed: () => session.close(),
+      missed: () => session.missedMessages(),
     }, (total) => session.type = total > 0 ? "pubsub" : "normal");
     return session.subscription;
   }

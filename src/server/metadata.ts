@@ -15,6 +15,7 @@ import { UsersTable } from "../storage/metadata/users.ts";
 import { WaitersTable } from "../storage/metadata/waiters.ts";
 import type { SideTableName } from "../storage/table_catalog.ts";
 import { HeldPops } from "./pops/held_pops.ts";
+import { SessionTable } from "./sessions/table.ts";
 
 /** An idle node deletes a remembered reply this long after its expiry, as that is not urgent. */
 const FORGET_DELAY_MS = 10_000;
@@ -25,6 +26,7 @@ export interface Metadata {
   readonly changes: ChangesTable;
   readonly waiters: WaitersTable;
   readonly held: HeldPops;
+  readonly sessions: SessionTable;
   readonly scripts: ScriptsTable;
   readonly libraries: RowsTable;
   readonly scripting: ScriptSurroundings;
@@ -47,6 +49,7 @@ export function makeMetadata(changesBytes = Infinity): Metadata {
     changes: new ChangesTable(changesBytes),
     waiters: new WaitersTable(),
     held: new HeldPops(),
+    sessions: new SessionTable(),
     scripts,
     libraries,
     scripting: new ScriptSurroundings(scripts, libraries),
@@ -67,6 +70,7 @@ export function sideTablesOf(metadata: Metadata): SideTable[] {
     changes: metadata.changes,
     waiter: metadata.waiters,
     held: metadata.held.table,
+    session: metadata.sessions,
     script: metadata.scripts,
     library: metadata.libraries,
     piece: metadata.pieces,
@@ -78,6 +82,6 @@ export function sideTablesOf(metadata: Metadata): SideTable[] {
 }
 
 /** When an idle cluster should forget the next of its remembered replies; Infinity: never. */
-export function nextForgettingMs({ idempotency }: Metadata): number {
-  return idempotency.nextExpiryMs() + FORGET_DELAY_MS;
+export function nextForgettingMs({ idempotency, sessions }: Metadata): number {
+  return Math.min(idempotency.nextExpiryMs() + FORGET_DELAY_MS, sessions.putBackMs);
 }

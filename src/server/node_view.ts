@@ -29,7 +29,7 @@ import { type InfoSources } from "./monitoring/info_sources.ts";
 import type { LatencyMonitor } from "./monitoring/latency_monitor.ts";
 import type { Limits } from "./limits.ts";
 import { waitForDisks, waitForReplicas } from "./blocked_clients/replica_wait.ts";
-import { roleOf } from "./cluster/role.ts";
+import { proxiedRoleOf, roleOf } from "./cluster/role.ts";
 import type { Settings } from "./settings.ts";
 import type { Session } from "./clients/session.ts";
 import type { SlowLog } from "./monitoring/slow_log.ts";
@@ -160,8 +160,12 @@ export class ServerNodeView implements NodeView {
     return isOneServer ? connections.peerClients.list((asker as Session).tenantId) : undefined;
   }
 
-  info(sections: readonly string[]): Bytes {
-    return formatInfo(sections, this.#options.infoSources());
+  get proxiedRole(): RoleView {
+    return proxiedRoleOf(this.#options.group);
+  }
+
+  info(sections: readonly string[], isProxied?: boolean): Bytes {
+    return formatInfo(sections, { ...this.#options.infoSources(), isProxied });
   }
 
   searchResultsMax(): number {

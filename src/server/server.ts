@@ -23,6 +23,7 @@ import type { LogPosition } from "./state_machine/state_machine.ts";
 import { withNodeLimits } from "./writes/stream_limits.ts";
 import type { DefaultLevels } from "./clients/levels.ts";
 import { type ClientRequest, requestOf, withArguments } from "./clients/request.ts";
+import { type AttemptEvents, type AttemptStart, SessionAttempt } from "./sessions/attempt.ts";
 
 export interface ServerOptions extends Omit<AdmissionOptions, "dispatch"> {
   readonly group:
@@ -105,6 +106,20 @@ export class Server {
     return this.executeInternal(session, command, withNodeLimits(command, prepared || request));
   }
 
+  /** The command that `execute` would run for these words; undefined if there is none. */
+  commandOf(sent: readonly Bytes[]): RunnableCommand | undefined {
+    const { renamedCommands } = this.#options;
+    const request = renamedCommands === undefined ? sent : withOriginalName(renamedCommands, sent);
+    const command = request && resolve(request);
+    return command instanceof ErrorReply ? undefined : command;
+  }
+
+  /** Begins an attempt of a proxy's session on this node. */
+  beginAttempt(start: AttemptStart, events: AttemptEvents): SessionAttempt {
+    const { ownSessions, transactions, tracking } = this.#connections;
+    return new SessionAttempt({ server: this, ownSessions, transactions, tracking }, start, events);
+  }
+
   /** As `execute`, for a command that is not in the table of commands. */
   executeInternal(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
     try {
@@ -170,8 +185,14 @@ export class Server {
     // A command that may block holds back all later ones, and would delay the replies to earlier
     // ones.
     if (request.command.waiting?.mayWait(argv) && !session.idle) return false;
-    const command = reads.noops.tried(request);
-    if (command.path === "read" && session.pendingLog === 0) {
+    const { attempt } = session;
+    if (attempt !== undefined && request.command.path === "write" && attempt.holdsWrite()) {
+      return false;
+    }
+    const command = attempt?.mayTry === false && request.command.path === "write"
+      ? request.command
+      : reads.noops.tried(request);
+    if (command.path === "read" && session.pendingLog === 0 && attempt?.logsReads !== true) {
       if (session.pendingReads >= PIPELINE_DEPTH_MAX) return false;
       this.answers.begin(session, command, argv);
       // Writes that may change nothing are tried as reads.
@@ -212,7 +233,9 @@ export class Server {
   toLog(pending: Pending): void {
     pending.session.loggedBegins(pending.command.path === "read");
     if (pending.command.waiting !== undefined) pending = this.#withUser(pending);
-    this.#group.coldWrites.take(asLogged(pending, this.answers.unread));
+    pending = asLogged(pending, this.answers.unread);
+    pending.session.attempt?.logs(pending);
+    this.#group.coldWrites.take(pending);
     this.#options.schedule();
   }
 

@@ -203,10 +203,30 @@ export class Transactions {
     const conditions = slot === undefined
       ? watched
       : [...watched, { db: SLOT, key: `${slot}`, version: 0 }];
+    session.attempt?.executes(session, queue);
     if (!submit(session, exec, encodeTransaction(path, conditions, writes))) return false;
     session.endTransaction();
     run.submitted();
     return true;
+  }
+
+  /** Answers an EXEC that has run through another node. Only its local commands run again. */
+  repeat(session: Session, kept: Reply): void {
+    const commands = session.transaction?.commands ?? [];
+    if (!Array.isArray(kept) || kept.length !== commands.length) {
+      session.endTransaction();
+      return this.#options.answers.give(session, kept);
+    }
+    const queue = commands.map((each, at): QueuedCommand => {
+      if (each.command.path !== "local") {
+        return {
+          ...each,
+          command: { ...EXEC, run: () => kept[at] },
+        };
+      }
+      return session.restriction === undefined ? each : this.#checked(session, each);
+    });
+    this.#execLocal(session, EXEC, ["EXEC"], queue);
   }
 
   /** Returns the checked commands with the databases in which they run. */

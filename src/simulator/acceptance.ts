@@ -9,6 +9,7 @@ import type { Workload } from "./clients/workload.ts";
 import { outvoteLostWrite } from "./verification.ts";
 import type { World } from "./world.ts";
 import { type AbsenceKind, ABSENCES, leaveNode } from "./absences.ts";
+import { failBehindProxy } from "./proxy_faults.ts";
 
 export interface AcceptanceOptions {
   readonly world: World;
@@ -68,6 +69,7 @@ export class Acceptance {
     if (this.#takes("waiting clients", 0.5) && !await this.#waitOn()) return;
     if (this.#takes("lost leader", 0.5) && !await this.#loseLeader()) return;
     for (const kind of ABSENCES) if (this.#takes(kind, 0.15) && !await this.#leave(kind)) return;
+    if (this.#takes("proxy", 0.3) && !await this.#proxy()) return;
     if (this.#takes("replaced node", 0.25) && !await this.#replace()) return;
     if (this.#takes("full disks", 0.25) && !await this.#fillDisks()) return;
     if (this.#takes("new member", 0.5) && !await this.#join()) return;
@@ -104,6 +106,16 @@ export class Acceptance {
     if (voters.length < 3) return true;
     const nodes = [...new Set([this.#any()!, ...voters])];
     return await leaveNode(this.#options, kind, nodes) && await this.#allVote();
+  }
+
+  async #proxy(): Promise<boolean> {
+    const { world, within, isConverged } = this.#options;
+    // Its clients know each reply in advance.
+    if (world.evicts) return true;
+    await within(LIMIT_MS, isConverged);
+    const voters = this.#voters.flatMap((id) => this.#nodeOf(id) ?? []);
+    return voters.length === 0 ||
+      await failBehindProxy(this.#options, voters) && await this.#allVote();
   }
 
   /** It comes last, as the nodes remember slow disks and processors for a while. */

@@ -27,11 +27,12 @@ import { noteBlocked, unread, unserved } from "./oracle/waiting.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { World } from "./world.ts";
 import { MemoryInvariants } from "./memory_checks.ts";
+import { proxiedRoleOf } from "../server/cluster/role.ts";
 
 /** What commands on users need of a node. */
 const ACL = { nodePassword: "", newUserChannels: "resetchannels" } as NodeView["acl"];
 
-const NO_LOG = { debug() {}, info() {}, warn() {}, error() {} };
+export const NO_LOG = { debug() {}, info() {}, warn() {}, error() {} };
 
 /**
  * Reports to `Oracle` what passes between the parts of a node. Returns the view for local commands.
@@ -116,7 +117,9 @@ export function watch(
     waitForReplicas: (client, wanted, timeoutMs) =>
       waitForReplicas(waiting, client as Session, wanted, timeoutMs),
     waitForDisks: (client, wanted) => waitForDisks(waiting, client as Session, wanted),
-    shards: { publish() {} } as Partial<NodeView["shards"]>,
+    configGet: (name) => settings.get(name),
+    proxiedRole: proxiedRoleOf(group),
+    shards: { publish() {}, table: storage.ops.shards } as Partial<NodeView["shards"]>,
     pubsub: {
       subscription: (client) => connections.subscriptionOf(client as Session),
       publish: (...message) => connections.channels.of(DEFAULT_TENANT).publish(...message),

@@ -205,25 +205,37 @@ function setTcpOptions(socket: BunSocket, keepAliveMs: number): void {
 
 /**
  * Opens a connection with a socket of Bun. `Bun.connect` cannot be cancelled, and caches the
- * addresses of names. So node:net first finds an address that answers.
+ * addresses of names. So node:net first finds an address that answers, unless one just has.
  */
-export function connectWithBun(host: string, port: number, keepAliveMs: number): StreamSocket {
+export function connectWithBun(
+  host: string,
+  port: number,
+  keepAliveMs: number,
+  hasAnswered = false,
+): StreamSocket {
   const connection = new BunConnection();
   const fail = (error: unknown): void => {
     connection.failed(error);
     connection.closed();
   };
-  const probe = connectWithNode(host, port, keepAliveMs).on("error", fail);
-  connection.on("close", () => probe.destroy());
-  probe.on("connect", () => {
-    const hostname = probe.remoteAddress ?? host;
-    probe.destroy();
+  const dial = (hostname: string): void => {
     const open = (socket: BunSocket): void => {
       setTcpOptions(socket, keepAliveMs);
       connection.opened(socket);
     };
     const socket = { ...HANDLERS, open, close: () => connection.closed() };
     bun().connect({ hostname, port, socket }).catch(fail);
+  };
+  if (hasAnswered) {
+    dial(host);
+    return connection;
+  }
+  const probe = connectWithNode(host, port, keepAliveMs).on("error", fail);
+  connection.on("close", () => probe.destroy());
+  probe.on("connect", () => {
+    const hostname = probe.remoteAddress ?? host;
+    probe.destroy();
+    dial(hostname);
   });
   return connection;
 }

@@ -12,9 +12,19 @@ export function listenTcp(
   return RUNTIME_NAME === "bun" ? listenWithBun(options, accept) : listenWithNode(options, accept);
 }
 
-/** Opens a connection. Writes wait until it is established; a failure is an `error` event. */
-export function connectTcp(host: string, port: number, keepAliveMs: number): StreamSocket {
-  return (RUNTIME_NAME === "bun" ? connectWithBun : connectWithNode)(host, port, keepAliveMs);
+/**
+ * Opens a connection. Writes wait until it is established; a failure is an `error` event.
+ * `hasAnswered`: the host is an IP address that has just answered.
+ */
+export function connectTcp(
+  host: string,
+  port: number,
+  keepAliveMs: number,
+  hasAnswered = false,
+): StreamSocket {
+  return RUNTIME_NAME === "bun"
+    ? connectWithBun(host, port, keepAliveMs, hasAnswered)
+    : connectWithNode(host, port, keepAliveMs);
 }
 
 /** Closes a connection after `timeoutMs`, unless the returned timer is cancelled. */

@@ -92,6 +92,14 @@ const DECLARATIONS = {
     compared: ["data"],
     salvagedAs: "popped elements that await their delivery",
   },
+  // Each node keeps the replies that it has memory for.
+  session: {
+    columns: "position data tenant",
+    isSideTable: true,
+    isLarge: false,
+    compared: [],
+    salvagedAs: "sessions of proxies",
+  },
   piece: {
     columns: "node start total data",
     isSideTable: true,

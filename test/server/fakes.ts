@@ -158,6 +158,7 @@ export function pendingOf(
     isAbandoned: false,
     isWithdrawn: false,
     isPutBack: false,
+    ticket: undefined,
     look: undefined,
   };
 }

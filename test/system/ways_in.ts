@@ -6,7 +6,16 @@ import { connect, type Socket } from "node:net";
 import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
 import { TestCertificates } from "./cluster/certificates.ts";
-import { freePort, hasProgram, launch, type Launched, scratchDirectory, until } from "./harness.ts";
+import {
+  balsaCommand,
+  DEFAULT_RUNTIME,
+  freePort,
+  hasProgram,
+  launch,
+  type Launched,
+  scratchDirectory,
+  until,
+} from "./harness.ts";
 import { type Decoded, decodeReply, encodeCommand, RespError } from "./resp_client.ts";
 
 /**
@@ -23,7 +32,7 @@ export interface WayIn {
   /** The node's listener. */
   readonly listener: "tcp" | "tls" | "unix" | "http" | "https";
   /** The program in front of it. */
-  readonly proxy?: "haproxy" | "nginx";
+  readonly proxy?: "haproxy" | "nginx" | "balsa";
   readonly endings: readonly Ending[];
 }
 
@@ -52,6 +61,8 @@ export const WAYS_IN: readonly WayIn[] = [
     endings: ALL,
   },
   { name: "nginx", protocol: "http", listener: "http", proxy: "nginx", endings: ALL },
+  { name: "balsa proxy", protocol: "resp", listener: "tcp", proxy: "balsa", endings: ALL },
+  { name: "balsa proxy's HTTP", protocol: "http", listener: "tcp", proxy: "balsa", endings: ALL },
 ];
 
 /** The arguments of `testWhere` and `describeWhere` for a test of all ways. */
@@ -63,6 +74,10 @@ export function proxyCommand(
   from: number,
   to: number,
 ): string[] {
+  if (proxy === "balsa") {
+    const ports = protocol === "http" ? ["--port=0", `--http-port=${from}`] : [`--port=${from}`];
+    return [...balsaCommand(DEFAULT_RUNTIME)!, "proxy", `--nodes=127.0.0.1:${to}`, ...ports];
+  }
   const scratch = scratchDirectory();
   const file = join(scratch, "config");
   if (proxy === "haproxy") {

@@ -104,7 +104,9 @@ function hello(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<R
 
 function greeting({ client, node }: LocalContext): Reply {
   const mode = node.shards.table.isSharded ? "cluster" : "standalone";
-  if (!client.isSentinel) client.reportedRole = node.role.role;
+  if (!client.isSentinel) {
+    client.reportedRole = (client.isProxied ? node.proxiedRole : node.role).role;
+  }
   const zone = node.configGet("availability-zone")[0][1];
   return new MapReply([
     ["server", "redis"],

@@ -146,10 +146,11 @@ function failureReports(context: LocalContext, [, , asked]: readonly Bytes[]): R
   return Number(!found.member.isConnected);
 }
 
-/** With one shard and `cluster-enabled no`, the commands that describe the cluster fail. */
+/** Behind a proxy, or with one shard and `cluster-enabled no`, the cluster is not described. */
 function ifEnabled(run: LocalRun): LocalRun {
   return (context, argv) =>
-    !context.node.shards.table.isSharded && parameter(context, "cluster-enabled") === "no"
+    context.client.isProxied ||
+      (!context.node.shards.table.isSharded && parameter(context, "cluster-enabled") === "no")
       ? NO_CLUSTER
       : run(context, argv);
 }

@@ -44,7 +44,7 @@ function shutdown({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promi
 /** ROLE */
 function role({ client, node }: LocalContext): Reply {
   if (client.isSentinel) return ["sentinel", node.sentinel.names(client)];
-  const view = node.role;
+  const view = client.isProxied ? node.proxiedRole : node.role;
   client.reportedRole = view.role;
   if (view.role === "slave") {
     return ["slave", view.leaderHost, view.leaderPort, view.state, view.offset];

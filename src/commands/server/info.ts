@@ -12,7 +12,7 @@ export function info(context: LocalContext, argv: readonly Bytes[]): Reply {
     : [...new Set(argv.slice(1).map((name) => name.toLowerCase()))];
   const { client, node } = context;
   if (client.isSentinel) return new VerbatimReply("txt", sentinelInfo(context, sections));
-  const text = node.info(sections);
+  const text = node.info(sections, client.isProxied);
   if (text.includes("# Replication\r\n")) client.reportedRole = node.role.role;
   return new VerbatimReply("txt", text);
 }

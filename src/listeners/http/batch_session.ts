@@ -41,6 +41,8 @@ export class BatchSession extends Session {
   readonly #onUsersChanged: () => void;
   readonly #readsVersions: boolean;
   readonly #takesRedirects: boolean;
+  /** Runs a command for a client behind a proxy. */
+  readonly #executeProxied: ((argv: readonly Bytes[]) => boolean) | undefined;
   /** The first redirection. It is also the reply of all commands that have not begun. */
   #redirection: ErrorReply | undefined;
   #next = 0;
@@ -70,6 +72,10 @@ export class BatchSession extends Session {
     this.#readsVersions = options.readsVersions ?? false;
     this.#takesRedirects = options.takesRedirects ?? false;
     this.connection = options.connection;
+    this.#executeProxied = options.connection?.adopt?.(
+      this,
+      commands.length > 1 && commands.some((argv) => server.commandOf(argv)?.path === "write"),
+    );
     if (options.watched !== undefined && options.watched.length > 0) {
       this.watches = new Watches(server.watchers);
       this.watches.add(options.watched);
@@ -174,7 +180,7 @@ export class BatchSession extends Session {
     }
     return this.#readsVersions && argv[0] === VERSION_NAME
       ? this.#server.executeInternal(this, READ_VERSION, argv)
-      : this.#server.execute(this, argv);
+      : this.#executeProxied?.(argv) ?? this.#server.execute(this, argv);
   }
 
   /** Whether the user may not run MULTI. Then no command of the transaction may run. */

@@ -14,6 +14,8 @@ import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfir
 import type { ConnectedRequest } from "./types.ts";
 import type { ClientConnection } from "../../server/clients/session.ts";
 import { type HttpOrigin, originOf } from "./origins.ts";
+import { Tunnel } from "../proxied/tunnel.ts";
+import { ProxiedRequests } from "./proxied_requests.ts";
 
 /** Answers a request. It neither throws nor rejects. */
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
@@ -38,6 +40,8 @@ export class HttpConnection implements ClientConnection {
   readonly createdAtMs: number = SYSTEM_CLOCK.monotonicMs();
   /** The number of timeout checks since the connection made progress. The server increases it. */
   looks = 0;
+  readonly adopt: ClientConnection["adopt"];
+  readonly #proxied: ProxiedRequests | undefined;
   readonly #socket: StreamSocket;
   readonly #origin: HttpOrigin;
   readonly #surroundings: HttpSurroundings;
@@ -49,6 +53,8 @@ export class HttpConnection implements ClientConnection {
   #request: IncomingRequest | undefined;
   /** Whether the current response is the last one on this connection. */
   #isLast = false;
+  /** Whether the client's proxy stops. */
+  #isFinishing = false;
   #isWorking = false;
   #isPaused = false;
   #inputEnded = false;
@@ -67,9 +73,15 @@ export class HttpConnection implements ClientConnection {
     this.#surroundings = surroundings;
     this.#reader = new RequestReader((isAwaited) => {
       if (isAwaited) socket.write("HTTP/1.1 100 Continue\r\n\r\n");
+      if (isAwaited) this.#proxied?.continued();
       this.#readOn();
     });
     this.#output = new HttpOutput(socket, surroundings.scheduler);
+    if (!(socket instanceof Tunnel)) return;
+    this.#proxied = new ProxiedRequests(socket);
+    this.adopt = this.#proxied.adopt;
+    socket.onEnding = () => socket.movesAtEnd = surroundings.isStopping() && !this.#isLast;
+    socket.onFinish = () => this.#isFinishing = true;
   }
 
   get hasEnded(): boolean {
@@ -129,7 +141,8 @@ export class HttpConnection implements ClientConnection {
 
   /** Closes the connection at once. */
   cut(): void {
-    this.#socket.destroy();
+    if (this.#socket instanceof Tunnel && this.#surroundings.isStopping()) this.#socket.move();
+    else this.#socket.destroy();
   }
 
   /** Answers the received requests as far as possible. */
@@ -169,7 +182,10 @@ export class HttpConnection implements ClientConnection {
     const response = new HttpResponse(status, { "Content-Type": "application/json" }, body);
     const form = { isHead: false, isOld: false, staysOpen: false };
     this.#isLast = true;
-    this.#output.send(response, this.#surroundings.date(), form, () => this.#end());
+    this.#output.send(response, this.#surroundings.date(), form, () => {
+      this.#proxied?.responded(0, true);
+      this.#end();
+    });
   }
 
   #answer(request: IncomingRequest, response: HttpResponse): void {
@@ -180,13 +196,16 @@ export class HttpConnection implements ClientConnection {
     const { method, isOld, keepsAlive } = request;
     // HTTP/1.0 has no chunked encoding, so the end of the connection marks the end of the body.
     const isUnframed = isOld && typeof response.body === "object";
-    const staysOpen = keepsAlive && !isUnframed && !this.#surroundings.isStopping() &&
-      !this.#surroundings.dismisses?.(request) && this.#reader.skipBody();
+    const isDismissed = this.#proxied === undefined
+      ? this.#surroundings.isStopping() || this.#surroundings.dismisses?.(request)
+      : this.#isFinishing || this.#reader.isInBody;
+    const staysOpen = keepsAlive && !isUnframed && !isDismissed && this.#reader.skipBody();
     this.#isLast = !staysOpen;
     this.looks = 0;
     const form = { isHead: method === "HEAD", isOld, staysOpen };
     if (form.isHead || response.status !== 200) this.#pops?.replyLost();
     else this.#pops?.queued(this.#responses + 1);
+    this.#proxied?.responds(response, this.#reader.heldBytes);
     this.#output.send(response, this.#surroundings.date(), form, this.#onSent);
   }
 
@@ -199,9 +218,10 @@ export class HttpConnection implements ClientConnection {
 
   #sent(): void {
     this.#responses++;
+    this.#proxied?.responded(this.#reader.heldBytes, this.#isLast);
     this.#request = undefined;
     this.looks = 0;
-    if (this.#isLast || this.#surroundings.isStopping()) this.#end();
+    if (this.#isLast || this.#isFinishing || this.#surroundings.isStopping()) this.#end();
     else this.#work();
   }
 

@@ -58,15 +58,17 @@ const TOO_MANY = "HTTP/1.1 503 Service Unavailable\r\nContent-Type: application/
 export class HttpServer {
   readonly #options: HttpServerOptions;
   readonly #timeouts: HttpTimeouts;
-  /** Set by `listen`. */
-  #net!: ClientPort;
+  /** Undefined for a server without a port. */
+  #net: ClientPort | undefined;
+  #onEmpty: (() => void) | undefined;
   readonly #connections: OpenConnections<HttpConnection>;
   readonly #surroundings: HttpSurroundings;
   readonly #checkMs: number;
   #date = { second: 0, text: "" };
   #isStopping = false;
 
-  private constructor(options: HttpServerOptions) {
+  /** Makes a server without a port, which gets its connections by `accept`. */
+  constructor(options: HttpServerOptions) {
     this.#options = options;
     this.#timeouts = { ...TIMEOUTS, ...options.timeouts };
     this.#surroundings = {
@@ -93,12 +95,12 @@ export class HttpServer {
 
   /** New connections get this certificate. */
   renew(tls: TlsMaterial): void {
-    this.#net.renew?.(tls);
+    this.#net?.renew?.(tls);
   }
 
   /** The port that the server listens on. */
   get port(): number {
-    return this.#net.port;
+    return this.#net?.port ?? 0;
   }
 
   /**
@@ -107,7 +109,11 @@ export class HttpServer {
    */
   async stop(enough?: () => Promise<unknown>): Promise<void> {
     this.#isStopping = true;
-    const closed = new Promise<void>((resolve) => this.#net.close(() => resolve()));
+    const closed = new Promise<void>((resolve) => {
+      if (this.#net !== undefined) this.#net.close(() => resolve());
+      else if (this.#connections.size > 0) this.#onEmpty = resolve;
+      else resolve();
+    });
     for (const connection of this.#connections) if (connection.looks > 1) connection.endIfIdle();
     await Promise.race([closed, sleep(SYSTEM_CLOCK, LAST_REQUEST_MS)]);
     for (const connection of this.#connections) connection.endIfIdle();
@@ -131,13 +137,13 @@ export class HttpServer {
     const { host, otherHosts, port, tls, connections = noConnectionLimits() } = this.#options;
     this.#net = await openClientPort({ host, otherHosts, port, tls, failed: () => {} }, {
       limits: connections,
-      accept: (socket) => this.#accept(socket),
+      accept: (socket) => this.accept(socket),
       refusal: () => TOO_MANY,
       evict: () => this.#evict(),
     });
   }
 
-  #accept(socket: StreamSocket): void {
+  accept(socket: StreamSocket): void {
     const connection = new HttpConnection(socket, this.#surroundings);
     socket.on("data", (chunk: Buffer) => connection.receive(chunk));
     socket.on("drain", () => connection.drained());
@@ -147,6 +153,7 @@ export class HttpServer {
     socket.on("close", () => {
       this.#connections.delete(connection);
       connection.gone();
+      if (this.#connections.size === 0) this.#onEmpty?.();
     });
     this.#connections.add(connection);
   }

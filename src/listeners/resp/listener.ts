@@ -12,6 +12,11 @@ import { OpenConnections } from "../open_connections.ts";
 import { OutputScheduler } from "../output_scheduler.ts";
 import { RespSession } from "./session.ts";
 import { addressOf, isLoopback } from "../../runtime/addresses.ts";
+import { MAGIC } from "../proxied/wire.ts";
+import type { SessionOptions } from "../../server/clients/session.ts";
+import type { Tunnel } from "../proxied/tunnel.ts";
+import { acceptProxy, isFromProxy, type ProxyServices } from "../proxied/accept.ts";
+import { ProxiedSession } from "./proxied_session.ts";
 
 export interface RespListenerOptions {
   readonly host: string;
@@ -31,6 +36,15 @@ export interface RespListenerOptions {
   readonly isSentinel?: boolean;
   /** Clients speak TLS. */
   readonly tls?: TlsMaterial;
+  /** Without it, proxies cannot connect. */
+  readonly proxies?: ProxyServices;
+}
+
+/** The connections of a listener. */
+interface Accepted {
+  readonly sessions: OpenConnections<RespSession>;
+  /** The sockets of proxies. A client inside of one is also among the sessions. */
+  readonly proxies: Set<StreamSocket>;
 }
 
 const IDLE_SWEEP_MS = 1000;
@@ -41,14 +55,16 @@ export class RespListener {
   readonly port: number;
   readonly #net: ClientPort;
   readonly #sessions: OpenConnections<RespSession>;
+  readonly #proxies: ReadonlySet<StreamSocket>;
 
   private constructor(
     net: ClientPort,
     o: RespListenerOptions,
-    all: OpenConnections<RespSession>,
+    { sessions, proxies }: Accepted,
   ) {
     this.#net = net;
-    this.#sessions = all;
+    this.#sessions = sessions;
+    this.#proxies = proxies;
     this.host = o.host;
     this.port = net.port;
   }
@@ -62,19 +78,20 @@ export class RespListener {
       IDLE_SWEEP_MS,
       (session) => checkTimeouts(session, options.limits),
     );
+    const accepted: Accepted = { sessions, proxies: new Set() };
     const { host, otherHosts, port, path, tls, logger } = options;
     const failed = (error: Error): void =>
       logger.error("RESP listener failed", { error: error.message });
     const net = await openClientPort({ host, otherHosts, port, path, tls, failed }, {
       limits: options.connections,
-      accept: (socket) => accept(current(), options, sessions, socket),
+      accept: (socket) => accept(current(), options, accepted, socket),
       refusal() {
         const server = current();
         if (server !== undefined) server.metrics.connectionsRejected++;
         return `-${MAXCLIENTS_REACHED}\r\n`;
       },
     });
-    return new RespListener(net, options, sessions);
+    return new RespListener(net, options, accepted);
   }
 
   /** New connections get this certificate. */
@@ -102,7 +119,8 @@ export class RespListener {
 
   /** Closes every connection at once. */
   closeAll(): void {
-    for (const session of this.#sessions) session.close(true);
+    for (const session of this.#sessions) session.dismiss(true);
+    for (const socket of this.#proxies) socket.destroy();
   }
 }
 
@@ -113,43 +131,92 @@ function checkTimeouts(session: RespSession, { idleTimeoutMs }: Limits): void {
   else session.checkUnread(nowMs);
 }
 
+/** Serves a client, or a proxy if the first bytes are a proxy's. */
 function accept(
   server: Server | undefined,
   options: RespListenerOptions,
-  sessions: OpenConnections<RespSession>,
+  { sessions, proxies }: Accepted,
   socket: StreamSocket,
 ): void {
   const { limits } = options;
   if (server === undefined) return refuse(socket, `-${NOT_STARTED.text}\r\n`);
   server.metrics.connectionsReceived++;
-  const isRemote = options.path === undefined && !isLoopback(socket.remoteAddress ?? "");
-  const session = new RespSession(server, socket, {
-    id: options.nextSessionId(),
+  if (options.path === undefined) socket.setKeepAlive(limits.keepAliveMs > 0, limits.keepAliveMs);
+  const about = sessionOptions(server, options, socket);
+  const session = new RespSession(server, socket, about, options);
+  const forget = register(server, sessions, session, socket);
+  const acceptResp = (tunnel: Tunnel): void => {
+    const inner = new ProxiedSession(
+      server,
+      tunnel,
+      sessionOptions(server, options, tunnel),
+      options,
+    );
+    register(server, sessions, inner, tunnel);
+    tunnel.on("data", (chunk: Buffer) => inner.receive(chunk));
+  };
+  let fromProxy: ((chunk: Buffer) => void) | undefined;
+  socket.on("data", (chunk: Buffer) => {
+    if (fromProxy !== undefined) return fromProxy(chunk);
+    if (session.traffic.reads > 0 || options.proxies === undefined || !isFromProxy(chunk)) {
+      return session.receive(chunk);
+    }
+    forget();
+    proxies.add(socket);
+    socket.on("close", () => proxies.delete(socket));
+    fromProxy = acceptProxy(socket, {
+      ...options.proxies,
+      server,
+      clock: SYSTEM_CLOCK,
+      viewpoint: about,
+      acceptResp,
+    });
+    fromProxy(chunk.subarray(MAGIC.length));
+  });
+}
+
+function sessionOptions(
+  server: Server,
+  { path, tls, nextSessionId }: RespListenerOptions,
+  socket: StreamSocket,
+): SessionOptions {
+  const isRemote = path === undefined && !isLoopback(socket.remoteAddress ?? "");
+  return {
+    id: nextSessionId(),
     nowMs: server.monotonicMs(),
-    remoteAddress: options.path === undefined
+    remoteAddress: path === undefined
       ? addressOf(socket.remoteAddress, socket.remotePort)
-      : `${options.path}:0`,
-    localAddress: options.path === undefined
+      : `${path}:0`,
+    localAddress: path === undefined
       ? addressOf(socket.localAddress, socket.localPort)
-      : `${options.path}:0`,
-    isSecure: options.tls !== undefined,
+      : `${path}:0`,
+    isSecure: tls !== undefined,
     isRemote,
     passwordRequired: () => server.access.needsPassword({ isRemote }),
     restriction: () => server.access.restrictionOf("default"),
     defaultConsistency: server.defaultConsistency,
     levels: server.levels,
-  }, options);
-  sessions.add(session);
-  server.sessions.set(session.id, session);
-  server.access.connected(session);
-  if (options.path === undefined) socket.setKeepAlive(limits.keepAliveMs > 0, limits.keepAliveMs);
-  socket.on("data", (chunk: Buffer) => session.receive(chunk));
-  socket.on("drain", () => session.drained());
-  socket.on("end", () => session.endReceived());
-  socket.on("error", () => session.close(true));
-  socket.on("close", () => {
+  };
+}
+
+/** Makes a session known until its socket closes, or until the returned function is called. */
+export function register(
+  server: Server,
+  sessions: Pick<OpenConnections<RespSession>, "add" | "delete">,
+  session: RespSession,
+  socket: StreamSocket,
+): () => void {
+  const forget = (): void => {
     session.gone();
     sessions.delete(session);
     server.sessions.delete(session.id);
-  });
+  };
+  sessions.add(session);
+  server.sessions.set(session.id, session);
+  server.access.connected(session);
+  socket.on("drain", () => session.drained());
+  socket.on("end", () => session.endReceived());
+  socket.on("error", () => session.close(true));
+  socket.on("close", forget);
+  return forget;
 }

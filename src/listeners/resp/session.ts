@@ -41,7 +41,7 @@ const DISCARDED_BYTES_MAX = 1024 * 1024;
 const STALLED_MS = 10_000;
 
 /** What the sessions of one listener share. */
-interface ListenerOptions {
+export interface ListenerOptions {
   readonly limits: Limits;
   readonly scheduler: OutputScheduler;
   readonly isSentinel?: boolean;
@@ -180,7 +180,7 @@ export class RespSession extends Session implements ClientConnection {
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
     if (this.closed || this.#isAborted) return true;
     if (!this.#turn.add(reply, this.protocol)) return this.#deliverLong(reply, onNoSpace);
-    this.#pops?.queued(this.traffic.bytesOut + this.#turn.bytes);
+    this.#pops?.queued(this.outputBytes);
     if (this.#turn.bytes > OUTPUT_CHUNK_BYTES) this.#send();
     return true;
   }
@@ -249,6 +249,16 @@ export class RespSession extends Session implements ClientConnection {
     this.close(now);
   }
 
+  /** Runs a request. Returns false if it must wait. */
+  protected execute(argv: readonly Bytes[]): boolean {
+    return this.#server.execute(this, argv, true);
+  }
+
+  /** The size of all output so far, sent or not. */
+  protected get outputBytes(): number {
+    return this.traffic.bytesOut + this.#turn.bytes;
+  }
+
   /** Runs requests until one must wait or no complete one is left. */
   #work(): void {
     this.#decoder.authenticated = this.authenticated;
@@ -261,7 +271,7 @@ export class RespSession extends Session implements ClientConnection {
       this.#held = undefined;
       const isTaken = this.isSentinel && !isSentinelCommand(argv[0])
         ? this.#server.answers.unresolved(this, argv, unknownCommand(argv))
-        : this.#server.execute(this, argv, true);
+        : this.execute(argv);
       if (!isTaken) {
         this.#held = argv;
         break;

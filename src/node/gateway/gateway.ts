@@ -29,6 +29,7 @@ import { MetricsPage } from "../metrics_page.ts";
 import type { MetricSources } from "../metric_families.ts";
 import { TenantMetrics } from "../metric_tenants.ts";
 import type { NodeCore } from "../core.ts";
+import type { Tunnel } from "../../listeners/proxied/tunnel.ts";
 
 /** How long the last responses may take to be sent when the node stops. */
 const ANSWER_SENT_MS = 400;
@@ -62,26 +63,14 @@ type BackupReader = KeyRestorer | EarlierValuesReader | undefined;
 
 /** A node's HTTP server, connected to its core. */
 export class HttpGateway {
-  readonly #servers: readonly HttpServer[];
+  /** The first has no port, and serves the clients of proxies. */
+  readonly #servers: HttpServer[];
+  readonly #options: HttpGatewayOptions;
   readonly #app: HttpApp;
   /** The backup readers, which run in child processes. */
   readonly #readers: readonly BackupReader[];
 
-  private constructor(
-    servers: readonly HttpServer[],
-    app: HttpApp,
-    readers: readonly BackupReader[],
-  ) {
-    this.#servers = servers;
-    this.#app = app;
-    this.#readers = readers;
-  }
-
-  /** Listens. Rejects with a ListenError. */
-  static async listen(
-    options: HttpGatewayOptions,
-    ports: readonly HttpPort[],
-  ): Promise<HttpGateway> {
+  constructor(options: HttpGatewayOptions) {
     const { config, core, storage } = options;
     const { host, password, token, readonlyToken, corsOrigin, httpHostNames, advertise } = config;
     const feed = new ChangeFeed(
@@ -117,7 +106,8 @@ export class HttpGateway {
       subscriberBytesMax: () => options.limits.listenerOutput.hardBytes,
       scheduler: options.scheduler,
       restores,
-      console: config.hasConsole
+      console: config.hasConsole &&
+          (config.httpPort !== "off" || (config.tls?.httpPort ?? "off") !== "off")
         ? {
           files: new ConsoleFiles(core.services),
           peers: options.peers,
@@ -126,23 +116,37 @@ export class HttpGateway {
         }
         : undefined,
     });
-    const { scheduler, connections } = options;
-    const servers: HttpServer[] = [];
-    for (const { port, tls } of ports) {
-      servers.push(
-        await HttpServer.listen({
-          host,
-          otherHosts: options.otherHosts,
-          port,
-          tls,
-          scheduler,
-          connections,
-          answer: app.answer,
-          dismisses: (request) => core.group?.isDraining || app.dismisses(request),
-        }),
-      );
-    }
-    return new HttpGateway(servers, app, [restores, earlierValues]);
+    this.#options = options;
+    this.#app = app;
+    this.#readers = [restores, earlierValues];
+    this.#servers = [
+      new HttpServer({ host, port: 0, scheduler: options.scheduler, answer: app.answer }),
+    ];
+  }
+
+  /** Rejects with a ListenError. */
+  async listen({ port, tls }: HttpPort): Promise<void> {
+    const { config: { host }, core, otherHosts, scheduler, connections } = this.#options;
+    const { answer } = this.#app;
+    const dismisses: HttpApp["dismisses"] = (request) =>
+      core.group?.isDraining || this.#app.dismisses(request);
+    this.#servers.push(
+      await HttpServer.listen({
+        host,
+        otherHosts,
+        port,
+        tls,
+        scheduler,
+        connections,
+        answer,
+        dismisses,
+      }),
+    );
+  }
+
+  /** Serves a client of a proxy. */
+  accept(tunnel: Tunnel): void {
+    this.#servers[0].accept(tunnel);
   }
 
   /** The rules or passwords of users or tenants have changed. */
@@ -156,7 +160,7 @@ export class HttpGateway {
 
   /** The ports in use, in the order in which they were asked for. */
   get ports(): readonly number[] {
-    return this.#servers.map(({ port }) => port);
+    return this.#servers.slice(1).map(({ port }) => port);
   }
 
   /** New HTTPS connections get this certificate. */

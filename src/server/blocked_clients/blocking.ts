@@ -7,7 +7,7 @@ import type { DataContext } from "../../commands/data_context.ts";
 import { ErrorReply, NIL_ARRAY, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import type { Answers } from "../clients/answers.ts";
-import { OUTCOME_UNKNOWN, STOPPING } from "../errors.ts";
+import { NOT_DONE, OUTCOME_UNKNOWN, STOPPING } from "../errors.ts";
 import { isUndecided } from "../reads/reads.ts";
 import type { Ending, Pending, Session } from "../clients/session.ts";
 import type { Touches } from "../clients/touches.ts";
@@ -15,13 +15,13 @@ import { withoutUser, withUser } from "../entries/run_as.ts";
 import { type Attempt, commandOf, type Waiter, Waiters } from "./waiters.ts";
 import {
   CANCEL_NAME,
+  type HeldAs,
   type LocalBlocking,
   resolveWaiting,
   RETRY_NAME,
   REWAIT_NAME,
 } from "./waiting_commands.ts";
 import { withArguments } from "../clients/request.ts";
-import type { PopDelivery } from "../../commands/config/pop_delivery.ts";
 import type { OwnPops } from "../pops/own_pops.ts";
 
 const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
@@ -133,9 +133,9 @@ export class Blocking implements LocalBlocking {
     if (waiting.retryMs !== undefined) this.#planRetry(client, waiting.retryMs);
   }
 
-  served(waiter: Waiter, reply: Reply, heldAs?: PopDelivery): void {
+  served(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void {
     if (heldAs === "at-most-once") return this.#releaseFirst(waiter, reply);
-    const serve = () => this.#serve(waiter, reply, heldAs !== undefined);
+    const serve = () => this.#serve(waiter, reply, heldAs);
     // A write of `memory` durability may serve a client whose own writes wait for disks.
     if (this.#inLog.get(waiter.sequence)?.pending.inMemory !== false) serve();
     else this.#options.whenDurable(serve);
@@ -145,7 +145,7 @@ export class Blocking implements LocalBlocking {
   #releaseFirst(waiter: Waiter, reply: Reply): void {
     const { sequence } = waiter;
     const client = this.#inLog.get(sequence);
-    if (client === undefined || client.isOver) return this.#serve(waiter, reply, true);
+    if (client === undefined || client.isOver) return this.#serve(waiter, reply, "at-most-once");
     client.isReleasing = true;
     this.#options.pops.release(sequence, client.pending, (isReleased) => {
       client.isReleasing = false;
@@ -156,7 +156,7 @@ export class Blocking implements LocalBlocking {
   }
 
   /** Gives the reply, or puts back what was popped for a client that does not get it. */
-  #serve(waiter: Waiter, reply: Reply, isHeld: boolean): void {
+  #serve(waiter: Waiter, reply: Reply, heldAs: HeldAs | undefined): void {
     const { pops, revoked } = this.#options;
     const { sequence, argv, db } = waiter;
     const client = this.#inLog.get(sequence);
@@ -164,8 +164,12 @@ export class Blocking implements LocalBlocking {
     // Before version 5 the log does not know the user, and serves the command in any case.
     const refusal = isThere ? revoked(client.pending) : undefined;
     const isGiven = isThere && refusal === undefined;
-    if (isHeld) pops.replies(sequence, isGiven ? client.pending : undefined);
-    else if (!isGiven && client !== undefined) {
+    const session = client?.pending.session;
+    // Only a proxy says that its client has left. Otherwise another node gives the kept reply.
+    const mayMove = session?.attempt !== undefined && !session.inputEnded;
+    if (heldAs === "session") session?.attempt?.holds(client!.pending);
+    else if (heldAs !== undefined) pops.replies(sequence, isGiven ? client.pending : undefined);
+    else if (!isGiven && client !== undefined && !mayMove) {
       const words = commandOf(waiter).putBack?.(argv, reply);
       if (words !== undefined) this.#send(client, words, db);
     }
@@ -201,6 +205,8 @@ export class Blocking implements LocalBlocking {
     if (client === undefined) return;
     // A cancellation in progress would not find the command any more.
     if (client.endings.length > 0) return this.cancelled(waiter.sequence, true);
+    // A session may go on at another node by now, so its proxy repeats the command.
+    if (client.pending.ticket !== undefined) return this.#leaveLog(waiter.sequence, NOT_DONE);
     client.isDropped = true;
     const { position, sequence, keys, user, argv } = waiter;
     const words = [REWAIT_NAME, String(position), String(sequence), String(keys.length)];
@@ -290,6 +296,7 @@ export class Blocking implements LocalBlocking {
       deadlineMs: 0,
       wasSent: false,
       isWithdrawn: false,
+      ticket: undefined,
       // Its reply is ignored, and it is sent again until it is applied.
       isAbandoned: true,
     });
@@ -306,6 +313,7 @@ export class Blocking implements LocalBlocking {
       this.answered(pending);
       return served;
     }
+    if (served.argv !== undefined) pending.session.blockedAs?.(served.argv);
     const position = ++this.#lastReader;
     const client = new BlockedClient(pending, position);
     this.#reading.set(position, client);
@@ -393,7 +401,7 @@ export class Blocking implements LocalBlocking {
     client.isOver = true;
     session.blocked = undefined;
     this.#lift(session);
-    if (reply === STOPPING) session.close();
+    if (reply === STOPPING) session.dismiss(false);
     else this.#options.answers.complete(client.pending, reply, 0);
   }
 

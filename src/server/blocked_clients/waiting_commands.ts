@@ -36,15 +36,28 @@ export const REWAIT_NAME = "\0rewait";
  * puts back what these runs hold.
  */
 export const DROP_NAME = "\0drop";
+/** `SESSION_NAME, step …`: resumes, confirms or closes sessions of proxies. */
+export const SESSION_NAME = "\0session";
 /** Stands in DROP_NAME for all nodes that are not named. */
 export const OTHER_NODES = 0;
+
+/** Who holds the elements of a pop: its node, in one of the two modes, or a proxy's session. */
+export type HeldAs = PopDelivery | "session";
+
+/** What blocked commands need of the sessions of proxies. */
+export interface WaitingSessions {
+  /** Runs SESSION_NAME. */
+  run(argv: readonly Bytes[]): Reply;
+  /** Keeps the reply of a served command. Returns undefined if that belongs to no session. */
+  served(command: DataCommand, waiter: Waiter, reply: Reply): "held" | "final" | undefined;
+}
 
 /** Receives the outcome of the blocked commands of this node's clients. */
 export interface LocalWaiters {
   readonly node: number;
   readonly incarnation: number;
-  /** The command was served, with this reply. `heldAs`: the mode, if its elements are held. */
-  served(waiter: Waiter, reply: Reply, heldAs?: PopDelivery): void;
+  /** The command was served, with this reply. `heldAs` is set if its elements are held. */
+  served(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void;
   /** The command was cancelled. `found`: it was still blocked. */
   cancelled(sequence: number, found: boolean): void;
   /** The command was still blocked. `afterMs`: when time may serve it; undefined: never. */
@@ -75,6 +88,8 @@ export class WaitingCommands {
   readonly #local: LocalWaiters;
   readonly #pops: PopCommands;
   readonly #replay: ReplayState;
+  /** Set by the state machine, as sessions also end blocked commands. */
+  sessions: WaitingSessions | undefined;
 
   constructor(
     waiters: Waiters,
@@ -94,6 +109,7 @@ export class WaitingCommands {
   run(command: DataCommand, origin: Origin, { db, argv }: BatchCommand): Reply | Waiting {
     if (argv[0] === CANCEL_NAME) return this.#cancel(origin, argv);
     if (argv[0] === DROP_NAME) return this.#drop(argv);
+    if (argv[0] === SESSION_NAME) return this.sessions!.run(argv);
     if (argv[0] === RETRY_NAME) return this.#retry(origin, argv);
     if (argv[0] === RELEASE_NAME || argv[0] === PUT_BACK_NAME) return this.#pops.run(origin, argv);
     if (this.#context.isReplica && argv[0] !== REWAIT_NAME) return READ_ONLY;
@@ -116,7 +132,11 @@ export class WaitingCommands {
   serve(cause: Run | undefined, attempt: Attempt, replied: (reply: Reply) => void): void {
     this.#waiters.serve(this.#context, attempt, (waiter, reply) => {
       replied(reply);
-      const heldAs = this.#pops.served(commandOf(waiter), waiter, reply, cause);
+      const command = commandOf(waiter);
+      const inSession = this.sessions?.served(command, waiter, reply);
+      let heldAs: HeldAs | undefined;
+      if (inSession === undefined) heldAs = this.#pops.served(command, waiter, reply, cause);
+      else if (inSession === "held") heldAs = "session";
       if (this.#isLocal(waiter)) this.#local.served(waiter, reply, heldAs);
     });
   }
@@ -134,6 +154,12 @@ export class WaitingCommands {
       replied(refusal);
       if (this.#isLocal(waiter)) this.#local.served(waiter, refusal);
     }
+  }
+
+  /** Ends a blocked command whose session goes on at another node, or has ended. */
+  unblock(waiter: Waiter): void {
+    this.#waiters.remove(waiter);
+    if (this.#isLocal(waiter)) this.#local.dropped(waiter);
   }
 
   #cancel({ node, incarnation }: Origin, argv: readonly Bytes[]): Reply {
@@ -212,6 +238,7 @@ const NAMES: readonly Bytes[] = [
   RETRY_NAME,
   RELEASE_NAME,
   PUT_BACK_NAME,
+  SESSION_NAME,
 ];
 
 /** The command of such a name; undefined for any other name. */

@@ -94,6 +94,7 @@ export class Answers {
     session.lastActiveMs = this.#options.clock.monotonicMs();
     this.metrics.countRejected(command, reply);
     session.tenant.rejected(session, command, reply);
+    session.attempt?.check(reply);
     this.give(session, broken(session, command, reply));
     return true;
   }
@@ -167,6 +168,7 @@ export class Answers {
     session.localBegins();
     reply.then((value) => {
       session.localEnds();
+      if (value instanceof ErrorReply) session.attempt?.check(value);
       if (value instanceof Moved) value = this.#options.redirect(session, value);
       finish(value, clock.monotonicMs() - startMs);
       session.subscription?.confirmed();
@@ -236,6 +238,7 @@ export class Answers {
     if (pending.restriction !== session.restriction && pending.command.path === "read") {
       reply = this.#options.revoked(pending) ?? reply;
     }
+    if (reply instanceof ErrorReply) session.attempt?.check(reply);
     if (pending.isPutBack) reply = POP_UNDONE;
     if (reply instanceof Moved) reply = this.#options.redirect(session, reply);
     const isHeard = !pending.silent && !session.localRunning;

@@ -85,6 +85,11 @@ export class InProgress<T> {
     return this.#reads === 0 && this.#logged === 0 && !this.#isLocal;
   }
 
+  /** The number of requests that have begun and await their replies, at the end of a turn. */
+  get unanswered(): number {
+    return Math.max(this.#reads + this.#logged + this.#ready.length, Number(this.#isLocal));
+  }
+
   /** Whether a command may run now whose reply comes after those of the commands in progress. */
   get mayAnswerLater(): boolean {
     return !this.#isLocal && this.#ready.length < PIPELINE_DEPTH_MAX &&

@@ -15,7 +15,7 @@ import { databaseId, databaseNumber, type TenantId, tenantOf } from "../../stora
 import { type ClientTenant, DEFAULT_CLIENT_TENANT } from "./client_tenant.ts";
 import { InProgress } from "./in_progress.ts";
 import type { Subscription } from "./pubsub.ts";
-import { Transaction } from "./transaction.ts";
+import { type QueuedCommand, Transaction } from "./transaction.ts";
 import type { User } from "../../storage/metadata/users.ts";
 import { UnwrittenShare } from "./unwritten_share.ts";
 import type { OnNoSpace } from "./unread_replies.ts";
@@ -24,8 +24,28 @@ import type { DefaultLevels } from "./levels.ts";
 import type { ClientRequest } from "./request.ts";
 import type { PopReceiver } from "./unconfirmed_pops.ts";
 import type { UnconfirmedLogin } from "./logins.ts";
+import type { Ticket } from "../entries/ticket.ts";
 
 const NO_FIELDSETS: Fieldsets = new Map();
+
+/** What the path of a request needs of a proxy's session: see ../sessions/attempt.ts. */
+export interface AttemptView {
+  /** Whether reads go through the log, and whether a write may be tried as a read. */
+  readonly logsReads: boolean;
+  readonly mayTry: boolean;
+  /** Whether a write must wait, as a repeated earlier request could see it. */
+  holdsWrite(): boolean;
+  /** The current request is an EXEC of these commands. */
+  executes(session: Session, queue: readonly QueuedCommand[]): void;
+  /** The ticket of the current request. */
+  ticket(): Ticket;
+  /** A command goes to the log. */
+  logs(pending: Pending): void;
+  /** Its elements are held until the proxy confirms its reply. */
+  holds(pending: Pending): void;
+  /** Ends the attempt if an error means that another node should run the command. */
+  check(reply: ErrorReply): void;
+}
 
 /** The connection on which a client waits. Over HTTP, it carries one session after the other. */
 export interface ClientConnection {
@@ -35,6 +55,11 @@ export interface ClientConnection {
   readonly hasEnded: boolean;
   /** Follows the replies with held elements to the client; undefined if they are final. */
   popReceiver(): PopReceiver | undefined;
+  /**
+   * Only for HTTP behind a proxy: adds a request's session to the proxy's, and returns what runs its
+   * commands. With `keepsReads`, the log keeps the replies of its reads too.
+   */
+  readonly adopt?: (session: Session, keepsReads: boolean) => (argv: readonly Bytes[]) => boolean;
 }
 
 /** One client: its settings, and its commands in progress. Listeners extend it to send replies. */
@@ -114,6 +139,10 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   closed = false;
   /** Undefined for the node's own commands. */
   connection: ClientConnection | undefined;
+  /** Only for a client behind a proxy. */
+  attempt: AttemptView | undefined;
+  /** Called with the words that continue a blocked read, in which `$` is an ID. */
+  blockedAs?(argv: readonly Bytes[]): void;
   /** The connection closes when the requests that it has received are answered. */
   isFinishing = false;
 
@@ -166,6 +195,11 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
    */
   dismiss(_now: boolean): void {}
 
+  /** The client may have missed messages, and must subscribe again. */
+  missedMessages(): void {
+    this.close();
+  }
+
   /** Closes the connection between two commands. A blocked command is cancelled, or answered. */
   finish(): void {
     if (this.isFinishing) return;
@@ -186,6 +220,15 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
 
   set consistency(level: Consistency) {
     this.#consistency = level;
+  }
+
+  /** The levels that the client has set for itself. */
+  get chosenLevels(): { readonly consistency?: Consistency; readonly durability?: Durability } {
+    return { consistency: this.#consistency, durability: this.#durability };
+  }
+
+  get isProxied(): boolean {
+    return this.attempt !== undefined;
   }
 
   /** Whether the client has asked for stale reads. The default of a read replica does not count. */
@@ -311,6 +354,8 @@ export interface Pending extends ClientRequest<DataCommand> {
   isWithdrawn: boolean;
   /** It was a pop whose elements are put back, so the client must not get them. */
   isPutBack: boolean;
+  /** Only for a client behind a proxy. */
+  ticket: Ticket | undefined;
   /** Only for a write that is tried as a read. */
   look: Look | undefined;
 }
@@ -346,6 +391,7 @@ export function makePending(
     isAbandoned: false,
     isWithdrawn: false,
     isPutBack: false,
+    ticket: session.attempt?.ticket(),
     look: undefined,
   };
 }

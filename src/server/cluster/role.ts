@@ -84,3 +84,9 @@ export function roleOf(
   const state = leader === 0 ? "connect" : group.isReceivingSnapshot ? "sync" : "connected";
   return { role: "slave", leaderHost: host, leaderPort: port, state, offset: applied };
 }
+
+/** The role behind a proxy: a primary without replicas, unless the cluster follows another server. */
+export function proxiedRoleOf(group: RaftGroup): RoleView {
+  if (group.source.table.isFollowing) return roleOf(group);
+  return { role: "master", offset: group.ops.applied.index, replicas: [] };
+}

@@ -5,6 +5,7 @@ import { joinedIn, partsOf, pushJoined } from "../../base/joined_bytes.ts";
 import { sliceWord } from "../../base/recent_words.ts";
 import { readWord, word } from "../../base/word.ts";
 import { isInternal, WIDE_DATABASE } from "../../storage/databases.ts";
+import { SESSION_ID_BYTES, type Ticket } from "./ticket.ts";
 
 /** One command of a log entry. */
 export interface BatchCommand {
@@ -14,6 +15,8 @@ export interface BatchCommand {
   readonly argv: readonly Bytes[];
   /** Its `commandBytes`, if it was measured as a request. */
   readonly bytes?: number;
+  /** Only for a command that came through a proxy. */
+  readonly ticket?: Ticket;
 }
 
 /** One run of a node's process. */
@@ -69,6 +72,9 @@ const BATCH_HEADER_BYTES = 14;
 const WALL_BYTES = 8;
 const SEGMENT_HEADER_BYTES = 24;
 const SEGMENTS_MAX = 255;
+/** Added to the `argc` of a command that a ticket follows. */
+const HAS_TICKET = 2 ** 31;
+const TICKET_BYTES = SESSION_ID_BYTES + 36;
 /** Short arguments of a large command are encoded together, in parts of about this size. */
 const PART_BYTES = 32 * 1024;
 /** Longer arguments are not joined, since that would block the loop. */
@@ -80,7 +86,8 @@ export type EntrySegment = Segment | Bytes | Uint8Array;
 /**
  * Encodes a segment: `node f64, incarnation u32, firstSequence f64, count u32`, then for each
  * command `db u8, argc u32`, and for each argument `length u32, bytes`; all big-endian. For
- * larger ids of databases, see WIDE_DATABASE.
+ * larger ids of databases, see WIDE_DATABASE. A ticket follows its command: `id, attempt u32,
+ * number f64, previous f64, confirmed f64, sentMs f64`, and `others` as an argument list.
  */
 export function encodeSegment(segment: Segment): Bytes {
   const out = new ByteWriter(segmentBytes(segment));
@@ -95,12 +102,36 @@ function writeSegment(out: ByteWriter, segment: Segment): void {
   out.double(segment.firstSequence);
   out.uint32(commands.length);
   for (let at = 0; at < commands.length; at++) {
-    const { db, argv } = commands[at];
+    const { db, argv, ticket } = commands[at];
     out.uint8(Math.min(db, WIDE_DATABASE));
     if (db >= WIDE_DATABASE) out.uint32(db);
-    out.uint32(argv.length);
+    out.uint32(ticket === undefined ? argv.length : argv.length + HAS_TICKET);
     for (let i = 0; i < argv.length; i++) out.sized(argv[i]);
+    if (ticket !== undefined) writeTicket(out, ticket);
   }
+}
+
+function writeTicket(out: ByteWriter, ticket: Ticket): void {
+  out.bytes(ticket.id);
+  out.uint32(ticket.attempt);
+  out.double(ticket.number);
+  out.double(ticket.previous);
+  out.double(ticket.confirmed);
+  out.double(ticket.sentMs);
+  out.uint32(ticket.others.length);
+  for (const each of ticket.others) out.sized(each);
+}
+
+function readTicket(reader: Reader): Ticket {
+  return {
+    id: reader.bytes(SESSION_ID_BYTES),
+    attempt: reader.uint32(),
+    number: reader.double(),
+    previous: reader.double(),
+    confirmed: reader.double(),
+    sentMs: reader.double(),
+    others: readArguments(reader),
+  };
 }
 
 /** Size of a segment in an entry. */
@@ -111,6 +142,7 @@ export function segmentBytes(segment: EntrySegment): number {
   for (let at = 0; at < commands.length; at++) {
     const command = commands[at];
     bytes += (command.bytes ?? commandBytes(command.argv)) + (command.db < WIDE_DATABASE ? 0 : 4);
+    if (command.ticket !== undefined) bytes += TICKET_BYTES + argumentsBytes(command.ticket.others);
   }
   return bytes;
 }
@@ -252,13 +284,18 @@ function readSegment(reader: Reader): Segment {
   for (let left = reader.uint32(); left > 0; left--) {
     const first = reader.uint8();
     const db = first === WIDE_DATABASE ? reader.uint32() : first;
-    commands.push({ db, argv: readArguments(reader) });
+    const count = reader.uint32();
+    if (count < HAS_TICKET) commands.push({ db, argv: readArguments(reader, count) });
+    else {commands.push({
+        db,
+        argv: readArguments(reader, count - HAS_TICKET),
+        ticket: readTicket(reader),
+      });}
   }
   return { node, incarnation, firstSequence, commands };
 }
 
-function readArguments(reader: Reader): Bytes[] {
-  const count = reader.uint32();
+function readArguments(reader: Reader, count = reader.uint32()): Bytes[] {
   const argv: Bytes[] = [];
   for (let at = 0; at < count; at++) argv.push(reader.bytes(reader.uint32()));
   return argv;

@@ -12,7 +12,7 @@ import { memorySection } from "./info_memory.ts";
 import { unusedFields } from "./info_unused.ts";
 import { keySizesSection } from "./key_sizes.ts";
 import { isVoter } from "../../raft/quorum.ts";
-import { roleOf } from "../cluster/role.ts";
+import { proxiedRoleOf, roleOf } from "../cluster/role.ts";
 import type { SlowCounts } from "./slow_log.ts";
 import type { ChannelSpace } from "../../commands/pubsub/view.ts";
 import type { PubSub } from "../clients/pubsub.ts";
@@ -359,8 +359,8 @@ function leaderLinkLines(group: InfoSources["group"]): [string, number][] {
   ];
 }
 
-function replicationSection({ group, admission, parameters, log }: InfoSources): Lines {
-  const view = roleOf(group);
+function replicationSection({ group, admission, parameters, log, isProxied }: InfoSources): Lines {
+  const view = isProxied ? proxiedRoleOf(group) : roleOf(group);
   const { source, replicas: { id, offset, backlog, problem } } = group;
   const { isFollowing } = source.table;
   const votes = isVoter(group.raft.status().configuration, log.identity!.nodeId);
@@ -472,9 +472,9 @@ function errorStatsSection({ metrics }: InfoSources): Lines {
 }
 
 /** Clients of Redis Cluster look here before they ask for slots. */
-function clusterSection({ config, group }: InfoSources): Lines {
+function clusterSection({ isProxied, config, group }: InfoSources): Lines {
   const isEnabled = group.ops.shards.isSharded || config.parameters?.["cluster-enabled"] !== "no";
-  return [["cluster_enabled", Number(isEnabled)]];
+  return [["cluster_enabled", Number(isEnabled && !isProxied)]];
 }
 
 function raftSection({ group, log }: InfoSources): Lines {

@@ -15,6 +15,8 @@ import type { SlowLog } from "./slow_log.ts";
 
 /** The sources of INFO. */
 export interface InfoSources {
+  /** Whether the client is behind a proxy. */
+  readonly isProxied?: boolean;
   readonly group: RaftGroup;
   readonly connections: Connections;
   readonly admission: Pick<Server["admission"], "pause" | "throttle" | "replicaLimit">;

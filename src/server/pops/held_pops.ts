@@ -56,7 +56,9 @@ export class HeldPops implements HeldView {
 
   /** The runs of nodes that hold elements. */
   get owners(): Run[] {
-    return [...this.#runs.values()].map((rows) => rows.values().next().value!.hold);
+    return [...this.#runs.values()].map((rows) => rows.values().next().value!.hold).filter((run) =>
+      !isOfSession(run)
+    );
   }
 
   bytesIn(db: number): number {
@@ -79,6 +81,13 @@ export class HeldPops implements HeldView {
   of(run: Run, sequences: readonly number[]): Hold[] {
     const rows = this.#runs.get(runId(run));
     return inOrder(sequences.flatMap((sequence) => rows?.get(sequence) ?? []));
+  }
+
+  /** As `of`, for commands of any runs. */
+  at(origins: readonly Origin[]): Hold[] {
+    return inOrder(
+      origins.flatMap((each) => this.#runs.get(runId(each))?.get(each.sequence) ?? []),
+    );
   }
 
   add(hold: Hold): void {
@@ -131,6 +140,15 @@ export class HeldPops implements HeldView {
     if (inDatabase === 0) this.#bytesByDatabase.delete(hold.db);
     else this.#bytesByDatabase.set(hold.db, inDatabase);
   }
+}
+
+/** The origin of a hold that belongs to a proxy's session, and outlasts its node: that is negated. */
+export function ofSession({ node, incarnation, sequence }: Origin): Origin {
+  return { node: -node, incarnation, sequence };
+}
+
+export function isOfSession({ node }: Run): boolean {
+  return node < 0;
 }
 
 /** The number of elements of a hold. */

@@ -23,6 +23,7 @@ import { resolveLogged } from "./resolve_logged.ts";
 import { type Progress, Steps } from "./steps.ts";
 import { Wakeups } from "./wakeups.ts";
 import { WorkLimit } from "./work_limit.ts";
+import type { SessionCommands } from "../sessions/session_commands.ts";
 
 export interface CommandRunnerOptions {
   readonly ops: RedisOperations;
@@ -37,6 +38,7 @@ export interface CommandRunnerOptions {
   readonly waiting: WaitingCommands;
   readonly wakeups: Wakeups;
   readonly pops: PopCommands;
+  readonly sessions: SessionCommands;
 }
 
 /** Applies one command of an entry, and answers its client if that is on this node. */
@@ -53,6 +55,7 @@ export class CommandRunner {
   readonly #waiting: WaitingCommands;
   readonly #wakeups: Wakeups;
   readonly #pops: PopCommands;
+  readonly #sessions: SessionCommands;
   /** The state of the shards that the tenants' limits were last checked for. */
   #shardState: RedisOperations["shards"]["state"] | undefined;
 
@@ -69,6 +72,7 @@ export class CommandRunner {
     this.#waiting = options.waiting;
     this.#wakeups = options.wakeups;
     this.#pops = options.pops;
+    this.#sessions = options.sessions;
   }
 
   /** Applies a command of a segment. `isOwn`: it came through this run of this node. */
@@ -85,10 +89,18 @@ export class CommandRunner {
       return;
     }
 
+    const { ticket } = logged;
+    const record = ticket && this.#sessions.admit(ticket, logged.db);
+    if (record instanceof ErrorReply) return pending && this.#giveUp(pending, record);
+
     const failure = this.#refusals.before(logged, earlierFailure);
     const isForClient = failure === undefined && !this.#steps.mustRunWithoutClient(progress);
     const client = isForClient ? pending : undefined;
-    const command = client?.command ?? resolveLogged(logged.argv);
+    let command = client?.command ?? resolveLogged(logged.argv);
+    if (record !== undefined && client === undefined && !(command instanceof ErrorReply)) {
+      if (command.path === "read") this.#sessions.read(record, logged);
+      else command = this.#sessions.withoutClient(command, ticket!);
+    }
     // A read is logged only for its order, so it runs only where its client waits.
     if (!(command instanceof ErrorReply) && (command.path === "write" || client !== undefined)) {
       this.#begin(progress, command, logged, client);
@@ -97,7 +109,16 @@ export class CommandRunner {
           ? this.#run(command, logged.argv)
           : this.#runBlocking(progress, command, logged, originOf(segment, sequence), client));
       this.#steps.end(progress);
-      if (reply !== undefined && command.putBack !== undefined) {
+      if (record !== undefined) {
+        const isHeld = this.#sessions.ran(
+          record,
+          command,
+          logged,
+          originOf(segment, sequence),
+          reply,
+        );
+        if (isHeld) client?.session.attempt?.holds(client);
+      } else if (reply !== undefined && command.putBack !== undefined) {
         this.#holdPopped(command, logged, originOf(segment, sequence), reply, client);
       }
       if (reply !== undefined && command.path === "write") this.#digest(progress, reply);

@@ -32,6 +32,7 @@ import { type Progress, progressOf, Steps } from "./steps.ts";
 import { Wakeups } from "./wakeups.ts";
 import { WorkLimit } from "./work_limit.ts";
 import type { ReplayState } from "../replay_state.ts";
+import { SessionCommands } from "../sessions/session_commands.ts";
 
 /** A command's position in the log. */
 export interface LogPosition {
@@ -56,6 +57,7 @@ export class StateMachine implements Applying {
   readonly #timer: CallTimer;
   readonly #pieces: Pieces;
   readonly #pops: PopCommands;
+  readonly #sessions: SessionCommands;
   readonly #wakeups: Wakeups;
   readonly #commands: CommandRunner;
   /** The progress of the entry that is being applied, or was applied last. */
@@ -108,6 +110,13 @@ export class StateMachine implements Applying {
     const { logger } = undoOptions;
     const pops = this.#pops = new PopCommands(metadata, context, local.pops, logger, replay);
     const waiting = new WaitingCommands(waiters, context, local.blocking, pops, replay);
+    const sessions = this.#sessions = waiting.sessions = new SessionCommands({
+      metadata,
+      context,
+      pops,
+      waiters,
+      unblock: (waiter) => waiting.unblock(waiter),
+    });
     const refusals = new Refusals({ ops, metadata, context, limit, pops, local });
     const wakeups = this.#wakeups = new Wakeups({
       ops,
@@ -133,6 +142,7 @@ export class StateMachine implements Applying {
       waiting,
       wakeups,
       pops,
+      sessions,
     });
   }
 
@@ -223,6 +233,7 @@ export class StateMachine implements Applying {
       this.#local.expired(this.#local.monotonicMs() - startMs);
       this.#steps.end(progress);
     }
+    if (this.#metadata.sessions.size > 0) this.#sessions.expire(this.#ops.applied.logTimeMs);
     if (recorder.listener !== undefined) this.#wakeups.serve(progress);
     this.#metadata.idempotency.expire(logTimeMs, FORGET_REPLIES_PER_ENTRY);
   }

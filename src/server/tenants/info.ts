@@ -1,5 +1,4 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { NodeView } from "../../commands/local_context.ts";
 import { settingOf } from "../../commands/tenant_admin/parameters.ts";
 import type { Connections } from "../connections.ts";
 import type { RaftGroup } from "../group.ts";
@@ -50,13 +49,13 @@ const OWN: Readonly<Record<string, Section>> = {
 export function formatTenantInfo(
   sections: readonly string[],
   sources: TenantInfoSources,
-  node: NodeView,
+  nodeSection: (name: string) => Bytes,
   activity: TenantActivity,
 ): Bytes {
   return formatSections(sections, (name) => {
     const own = OWN[name]?.(activity, sources);
     if (SHARED[name] === undefined) return own;
-    const lines = [...node.info([name]).matchAll(/^([^#:\r\n]+):(.*)$/gm)]
+    const lines = [...nodeSection(name).matchAll(/^([^#:\r\n]+):(.*)$/gm)]
       .map(([, field, value]) => [field, value] as const);
     return [...lines.filter(([field]) => SHARED[name].test(field)), ...own ?? []];
   });

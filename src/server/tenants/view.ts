@@ -43,7 +43,8 @@ export function tenantView(
     client: (client) => isOwn(node.client(client)) ? node.client(client) : undefined,
     unblockClient: async (client, reply) =>
       isOwn(node.client(client)) && await node.unblockClient(client, reply),
-    info: (sections) => formatTenantInfo(sections, options, node, activity),
+    info: (sections, isProxied) =>
+      formatTenantInfo(sections, options, (name) => node.info([name], isProxied), activity),
     configGet: (pattern) =>
       node.configGet(pattern).flatMap(([name, value]) => {
         const shown = shownValue(activity.tenant, name, value);
@@ -66,6 +67,9 @@ export function tenantView(
     dumps: node.dumps,
     get role() {
       return node.role;
+    },
+    get proxiedRole() {
+      return node.proxiedRole;
     },
     nowUs: () => node.nowUs(),
     monotonicMs: () => node.monotonicMs(),

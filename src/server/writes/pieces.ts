@@ -69,7 +69,12 @@ export class LargeCommand {
   #item(argv: readonly Bytes[], isLast: boolean): Pending {
     const { pending: whole } = this;
     const piece = { whole, isLast, timeoutMs: this.#timeoutMs };
-    return { ...withArguments(whole, argv), piece, isAbandoned: !isLast };
+    return {
+      ...withArguments(whole, argv),
+      piece,
+      isAbandoned: !isLast,
+      ticket: isLast ? whole.ticket : undefined,
+    };
   }
 }
 
@@ -99,7 +104,7 @@ export class Pieces {
     const pieces = this.#table.add(node, Number(argv[1]), Number(argv[2]), argv[3]);
     if (pieces === undefined) return undefined;
     try {
-      return { db, argv: known ?? decodeParts(pieces) };
+      return { db, argv: known ?? decodeParts(pieces), ticket: applied.ticket };
     } catch (error) {
       if (error instanceof BatchFormatError) return undefined;
       throw error;

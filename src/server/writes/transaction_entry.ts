@@ -50,16 +50,25 @@ export function decodeTransaction(words: readonly Bytes[]): TransactionEntry {
   return { watched, writes };
 }
 
-/** Runs an EXEC of another node's client: only its writes, if no watched key has changed. */
-function runWrites(context: DataContext, words: readonly Bytes[]): Reply {
+/**
+ * Runs an EXEC of another node's client: only its writes, if no watched key has changed. `between`
+ * is called before the first and after each, with their replies so far.
+ */
+export function runWrites(
+  context: DataContext,
+  words: readonly Bytes[],
+  between?: (replies: readonly Reply[]) => void,
+): Reply {
   const { watched, writes } = decodeTransaction(words);
   if (!areUnchanged(context, watched)) return NIL_ARRAY;
   const replies = new WrittenReplies();
+  between?.(replies.all);
   for (const { db, argv } of writes) {
     const command = argv[0] === SETTINGS_NAME ? CHANGE_SETTINGS : resolveScript(argv);
     assert(!(command instanceof ErrorReply) && command.path === "write", "a command that writes");
     context.db = db;
     replies.run(context, command, argv);
+    between?.(replies.all);
   }
   return new TransactionReply(replies.all, replies.all);
 }

@@ -70,7 +70,7 @@ const GUARDS: readonly (readonly [user: string, line: string, direct: RegExp, in
   ];
 
 for (const way of WAYS_IN) {
-  (way.proxy ? testWith(way.proxy) : test)(
+  (way.proxy && way.proxy !== "balsa" ? testWith(way.proxy) : test)(
     `each guard holds through ${way.name}`,
     async () => {
       await run(admin, "ACL LOG RESET");

@@ -10,6 +10,8 @@ import { ask, AT_LEAST_ONCE, untilField } from "./pops.ts";
 
 afterAll(cleanupAll);
 
+/** The ways that stay with one node. test/system/proxy has its failures behind `balsa proxy`. */
+const FIXED = WAYS_IN.filter(({ proxy }) => proxy !== "balsa");
 const ENDS = WAYS_IN.flatMap((way) =>
   way.endings.map((ending) => ({ way, ending, key: `${way.name}, ${ending}` }))
 );
@@ -50,7 +52,7 @@ describeWhere(...HAS_PROXIES)("on each way in", () => {
         expect(await client.command("LPOP", key)).toBe("job");
         await client.end(ending);
       }
-      for (const way of WAYS_IN.filter(({ protocol }) => protocol === "resp")) {
+      for (const way of FIXED.filter(({ protocol }) => protocol === "resp")) {
         await node.command("RPUSH", "killed", "job");
         const client = await listeners.connect(way);
         const id = await client.command("CLIENT", "ID");
@@ -93,7 +95,9 @@ describeWhere(...HAS_PROXIES)("on each way in", () => {
     for (const role of ["leader", "follower"]) {
       onRuntime(`a ${role} that resumes serves only the clients that wait: ${title}`, async () => {
         await cluster.lead(role === "leader" ? node : other);
-        const ends = ENDS.filter(({ ending }) => ending === "close" || ending === "reset");
+        const ends = ENDS.filter(({ way, ending }) =>
+          FIXED.includes(way) && (ending === "close" || ending === "reset")
+        );
         const open = async (way: WayIn) => {
           const client = await listeners.connect(way);
           expect(await client.command("PING")).toBe("PONG");
@@ -121,7 +125,9 @@ describeWhere(...HAS_PROXIES)("on each way in", () => {
         const keys = [...leaving.map(({ key }) => key), "bulk"];
         expect(await other.command("MSET", ...keys.flatMap((key) => [key, "paid"]))).toBe("OK");
         node.signal("SIGCONT");
-        expect((await Promise.all(replies)).sort()).toEqual(WAYS_IN.map((_, at) => at + 1));
+        expect((await Promise.all(replies)).sort((a, b) => Number(a) - Number(b))).toEqual(
+          WAYS_IN.map((_, at) => at + 1),
+        );
         await cluster.converged();
         expect(await valuesOf("GET", keys)).toEqual(all(keys, "paid"));
         for (const client of waiting) await client.end();
@@ -141,7 +147,7 @@ describeWhere(...HAS_PROXIES)("on each way in", () => {
           else if (reply !== null) counts[counted]++;
         }
       };
-      const clients = WAYS_IN.flatMap((way) => [
+      const clients = FIXED.flatMap((way) => [
         repeat(way, "pushed", "LPUSH", "jobs", "job"),
         ...[1, 2, 3].map(() =>
           repeat(

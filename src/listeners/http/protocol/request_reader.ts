@@ -42,6 +42,11 @@ export class RequestReader {
     return this.#input.length;
   }
 
+  /** Whether a part of the last request's body is not read yet. */
+  get isInBody(): boolean {
+    return this.#body !== undefined;
+  }
+
   push(chunk: Buffer): void {
     if (this.#failure !== undefined) return;
     this.#input = this.#input.length === 0 ? chunk : Buffer.concat([this.#input, chunk]);

@@ -1,0 +1,94 @@
+import process from "node:process";
+import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import {
+  PROXY_DEFAULTS,
+  type ProxyConfig,
+  type RunningProxy,
+  startProxy,
+} from "../../src/proxy/start.ts";
+import { PROXY_FLAGS } from "./flags.ts";
+import { createLogger } from "../../src/server/log.ts";
+import { READY_TEXT } from "../serve/banner.ts";
+import { hostPort, ListenError } from "../../src/runtime/listen_error.ts";
+import { stopRequested } from "../serve/stop_signals.ts";
+import { tlsOptions } from "../client/tls_flags.ts";
+import { bareHost } from "../peer_address.ts";
+import { UsageError } from "../usage_error.ts";
+
+/** A command must be repeated well before its session can expire. */
+const REQUEST_TIMEOUT_MS_MAX = 60_000;
+
+/** `balsa proxy`: serves clients until it is stopped. Returns the exit code. */
+export async function proxy(args: readonly string[]): Promise<number> {
+  const { settings, positionals, help } = parseCommandLine(PROXY_FLAGS, {
+    args,
+    environment: process.env,
+  });
+  if (help) {
+    console.log(proxyHelp());
+    return 0;
+  }
+  if (positionals.length > 0) throw new UsageError(`proxy takes flags only: ${positionals[0]}`);
+  const config = configOf(settings);
+  const logger = createLogger({ level: settings["log-level"], format: settings["log-format"] });
+  const stopped = stopRequested();
+  // Clients must not lose their connections with a terminal, or with the reader of the log.
+  process.on("SIGHUP", () => {});
+  for (const stream of [process.stdout, process.stderr]) stream.on("error", () => {});
+  let running: RunningProxy;
+  try {
+    running = await startProxy(config, logger);
+  } catch (error) {
+    if (!(error instanceof ListenError)) throw error;
+    console.error(`balsa: ${error.message}`);
+    return 1;
+  }
+  console.log(`Balsa proxy for ${config.nodes.join(", ")}`);
+  if (running.port !== undefined) {
+    console.log(`RESP   redis://${hostPort(config.host, running.port)}`);
+  }
+  if (config.unixSocket !== undefined) console.log(`RESP   unix://${config.unixSocket.path}`);
+  if (running.httpPort !== undefined) {
+    console.log(`HTTP   http://${hostPort(config.host, running.httpPort)}`);
+  }
+  console.log(READY_TEXT);
+  logger.info("stopping", { reason: await stopped });
+  await running.stop();
+  return 0;
+}
+
+function configOf(settings: Settings<typeof PROXY_FLAGS>): ProxyConfig {
+  const { nodes, port, unixsocket: path, "http-port": httpPort, "buffer-mb": bufferMb } = settings;
+  if (nodes === undefined) {
+    throw new UsageError("proxy needs --nodes, such as --nodes 10.0.0.1:6379,10.0.0.2:6379");
+  }
+  if (settings["request-timeout"] > REQUEST_TIMEOUT_MS_MAX) {
+    throw new UsageError("--request-timeout: must be at most 60s");
+  }
+  if (!settings.tls && (settings.cacert ?? settings.cert ?? settings.key) !== undefined) {
+    throw new UsageError("--cacert, --cert and --key need --tls");
+  }
+  return {
+    nodes,
+    host: bareHost(settings.host),
+    port: path === undefined ? port ?? 6379 : port || undefined,
+    httpPort: httpPort === "auto" ? 0 : httpPort || undefined,
+    unixSocket: path === undefined ? undefined : { path, mode: settings.unixsocketperm },
+    requestTimeoutMs: settings["request-timeout"],
+    closesSubscribers: settings["close-subscribers"],
+    clientsMax: settings.maxclients,
+    bufferBytes: bufferMb === undefined ? PROXY_DEFAULTS.bufferBytes : bufferMb * 2 ** 20,
+    tls: tlsOptions(settings),
+  };
+}
+
+function proxyHelp(): string {
+  return [
+    "Usage: balsa proxy --nodes HOST:PORT[,…] [FLAGS]",
+    "",
+    "Gives the applications on this machine one address for a cluster. When a node fails, their",
+    "connections stay open, and each command takes effect once. Clients log in as at a node.",
+    "",
+    flagHelp(PROXY_FLAGS),
+  ].join("\n");
+}

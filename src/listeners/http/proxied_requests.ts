@@ -1,0 +1,61 @@
+import type { Tunnel } from "../proxied/tunnel.ts";
+import { FLAG } from "../proxied/wire.ts";
+import type { Session } from "../../server/clients/session.ts";
+import type { HttpResponse } from "./protocol/response.ts";
+import type { Bytes } from "../../base/bytes.ts";
+
+/** The requests of an HTTP client behind a proxy. Its connection can move between two of them. */
+export class ProxiedRequests {
+  readonly #tunnel: Tunnel;
+  /** The offset of the current request, and how many of its commands have begun. */
+  #start: number;
+  #begun = 0;
+
+  constructor(tunnel: Tunnel) {
+    this.#tunnel = tunnel;
+    this.#start = tunnel.attempt.confirmable = tunnel.hello.start;
+  }
+
+  /** See ClientConnection. A request has more bytes than commands, so the numbers are unique. */
+  readonly adopt = (session: Session, keepsReads: boolean): (argv: readonly Bytes[]) => boolean => {
+    const attempt = session.attempt = this.#tunnel.attempt;
+    attempt.logsReads = keepsReads;
+    attempt.mayTry = !keepsReads;
+    return (argv) => {
+      const isTaken = attempt.execute(session, argv, this.#start + this.#begun + 1, false);
+      if (isTaken) this.#begun++;
+      return isTaken;
+    };
+  };
+
+  /** An interim response is written. A client accepts it twice. */
+  continued(): void {
+    this.#mark(this.#start, 0);
+  }
+
+  /** A response begins. The proxy holds it until it is complete, except for events and files. */
+  responds({ body }: HttpResponse, unreadBytes: number): void {
+    if (typeof body !== "object" || (this.#begun > 0 && !body.isEndless)) return;
+    this.#tunnel.isStreaming = true;
+    this.#mark(this.#tunnel.received - unreadBytes, FLAG.pinned);
+  }
+
+  responded(unreadBytes: number, isLast: boolean): void {
+    const tunnel = this.#tunnel;
+    tunnel.isStreaming = false;
+    this.#start = tunnel.attempt.confirmable = tunnel.received - unreadBytes;
+    this.#begun = 0;
+    this.#mark(this.#start, isLast ? FLAG.pinned : 0);
+  }
+
+  #mark(answered: number, flags: number): void {
+    this.#tunnel.mark({
+      flags,
+      output: this.#tunnel.written,
+      answered,
+      kept: answered,
+      sinceMs: 0,
+    });
+    this.#tunnel.flush();
+  }
+}

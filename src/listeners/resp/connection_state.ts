@@ -1,0 +1,129 @@
+import type { Session } from "../../server/clients/session.ts";
+import { encodeRequest } from "../../resp/encoder.ts";
+import { databaseNumber } from "../../storage/databases.ts";
+import { FLAG, type StateChange } from "../proxied/wire.ts";
+import type { RunnableCommand } from "../../commands/command.ts";
+import type { ChannelSpace } from "../../commands/pubsub/view.ts";
+import type { Bytes } from "../../base/bytes.ts";
+
+/** The command that subscribes in each space. */
+const SUBSCRIBE: Readonly<Record<ChannelSpace, Bytes>> = {
+  channel: "subscribe",
+  pattern: "psubscribe",
+  shard: "ssubscribe",
+};
+const SPACES = Object.keys(SUBSCRIBE) as readonly ChannelSpace[];
+
+/** Local commands that may change what belongs to a connection. */
+const CHANGES =
+  /^(auth|hello|select|reset|readonly|readwrite|monitor|p?sync|[ps]?(un)?subscribe|client\|.*|tenant\|use|himport.*)$/;
+/** Those whose results mean something on this node alone. */
+const OF_NODE = /^(client\|id|ft\.aggregate)$/;
+
+/**
+ * Describes the state of a proxy's client as the requests that restore it. The next node runs them
+ * with all its checks, so a proxy can claim nothing.
+ */
+export class ConnectionState {
+  readonly #session: Session;
+  /** The requests of the login. */
+  #login: (readonly Bytes[])[] = [];
+  /** Whether the state has a part that no request restores. */
+  #isPinned = false;
+  #knowsNode = false;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** FLAG.stays, FLAG.pinned and FLAG.silent. */
+  get flags(): number {
+    const { type, tracking, monitor, fieldsets, replyMode } = this.#session;
+    const isPinned = this.#isPinned || type === "slave" || fieldsets.size > 0 ||
+      Boolean(tracking?.redirect);
+    const stays = this.#knowsNode || type !== "normal" || tracking !== undefined ||
+      monitor !== undefined;
+    return (isPinned ? FLAG.pinned : 0) | (stays ? FLAG.stays : 0) |
+      (replyMode === "on" ? 0 : FLAG.silent);
+  }
+
+  /** Whether a command that begins now may change the state. */
+  isChangedBy(command: RunnableCommand | undefined): boolean {
+    const { transaction, replyMode, tracking } = this.#session;
+    if (transaction === undefined && (replyMode === "skip" || tracking?.isCaching)) return true;
+    if (command?.path !== "local") return false;
+    const { name } = command;
+    this.#knowsNode ||= OF_NODE.test(name);
+    if (transaction === undefined || name === "reset") return CHANGES.test(name);
+    this.#isPinned ||= name === "auth" || name === "hello";
+    return name === "exec" &&
+      (tracking?.isCaching ||
+        transaction.commands.some(({ command }) => CHANGES.test(command.name)));
+  }
+
+  /** Such a command has ended. Returns what the proxy needs to know. */
+  changed(name: string, argv: readonly Bytes[], hasFailed: boolean): StateChange {
+    if (!hasFailed) this.#noteLogin(name, argv);
+    const { subscription, replyMode, monitor, tracking } = this.#session;
+    const after: Bytes[][] = [];
+    if (monitor !== undefined) after.push(["MONITOR"]);
+    if (tracking?.isCaching) after.push(["CLIENT", "CACHING", tracking.optin ? "YES" : "NO"]);
+    if (replyMode !== "on") after.push(["CLIENT", "REPLY", replyMode]);
+    const change = {
+      before: this.#settings().map(encodeRequest).join(""),
+      after: after.map(encodeRequest).join(""),
+    };
+    const isSubscribing = name.endsWith("subscribe");
+    if (isSubscribing && argv.length > 1) {
+      const subscriptions = hasFailed
+        ? []
+        : argv.slice(1).map((each) =>
+          [name.replace("un", ""), each, !name.includes("un")] as const
+        );
+      return { ...change, subscriptions };
+    }
+    if (!isSubscribing && subscription !== undefined && name !== "exec") return change;
+    const subscriptions = SPACES.flatMap((space) =>
+      [...subscription?.names(space) ?? []].map((each) => [SUBSCRIBE[space], each, true] as const)
+    );
+    return { ...change, isComplete: true, subscriptions };
+  }
+
+  #noteLogin(name: string, argv: readonly Bytes[]): void {
+    const logsIn = name === "auth" || (name === "hello" && argv.length > 4);
+    // Without a reply, its success is not known.
+    this.#isPinned ||= logsIn && this.#session.replyMode !== "on";
+    if (logsIn) this.#login = [argv];
+    else if (name === "reset") this.#login = [];
+    else if (name === "tenant|use") this.#login.push(argv);
+  }
+
+  #settings(): (readonly Bytes[])[] {
+    const session = this.#session;
+    const { name, protocol, libName, libVersion, tracking, chosenLevels: levels } = session;
+    const requests = [...this.#login];
+    const client = (isSet: unknown, ...words: Bytes[]) =>
+      isSet && requests.push(["CLIENT", ...words]);
+    if (session.authenticated) requests.push(["HELLO", `${protocol}`, "SETNAME", name]);
+    if (databaseNumber(session.db) !== 0) {
+      requests.push(["SELECT", `${databaseNumber(session.db)}`]);
+    }
+    if (session.isReadOnly) requests.push(["READONLY"]);
+    client(libName, "SETINFO", "LIB-NAME", libName);
+    client(libVersion, "SETINFO", "LIB-VER", libVersion);
+    client(session.noEvict, "NO-EVICT", "ON");
+    client(session.noTouch, "NO-TOUCH", "ON");
+    client(levels.durability, "DURABILITY", levels.durability ?? "");
+    client(levels.consistency, "CONSISTENCY", ...levels.consistency?.split(" ") ?? []);
+    if (tracking !== undefined) {
+      const modes = (["bcast", "optin", "optout", "noloop"] as const).filter((mode) =>
+        tracking[mode]
+      );
+      const prefixes = tracking.bcast
+        ? [...tracking.prefixes].flatMap((each) => ["PREFIX", each])
+        : [];
+      requests.push(["CLIENT", "TRACKING", "ON", ...modes, ...prefixes]);
+    }
+    return requests;
+  }
+}

@@ -1,0 +1,170 @@
+import type { Server } from "../../server/server.ts";
+import type { OnNoSpace } from "../../server/clients/unread_replies.ts";
+import type { SessionOptions } from "../../server/clients/session.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
+import { type ListenerOptions, RespSession } from "./session.ts";
+import { ConnectionState } from "./connection_state.ts";
+import { Watches } from "../../server/clients/watches.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { FLAG, type StateChange } from "../proxied/wire.ts";
+import type { Tunnel } from "../proxied/tunnel.ts";
+
+/** A request that has begun, with the state of its connection after it. */
+interface Begun {
+  readonly end: number;
+  readonly kept: number;
+  readonly flags: number;
+  readonly sentMs: number;
+}
+
+/** A RESP client behind a proxy. It marks the points at which its connection can move. */
+export class ProxiedSession extends RespSession {
+  readonly #server: Server;
+  readonly #tunnel: Tunnel;
+  readonly #state = new ConnectionState(this);
+  /** The requests after the last mark, and the last one before it. */
+  readonly #begun: Begun[] = [];
+  #answered: Begun;
+  /** Where the last request that has begun ends, and where the open transaction starts. */
+  #end: number;
+  #kept: number;
+  /** The request in progress that may change the state. No other one runs beside it. */
+  #changing:
+    | { readonly name: string; readonly argv: readonly Bytes[]; hasFailed: boolean }
+    | undefined;
+  /** Whether the requests are repeated for their state: the client has their replies. */
+  #isRestoring = true;
+  /** Whether some of the requests in progress get no reply, so that replies cannot be counted. */
+  #hasSilent = false;
+  /** Whether a request waits to begin. */
+  #isHeld = false;
+  #mustClose = false;
+
+  constructor(server: Server, tunnel: Tunnel, options: SessionOptions, shared: ListenerOptions) {
+    super(server, tunnel, options, shared);
+    const { start, answered, kept, flags, sinceMs } = tunnel.hello;
+    this.#server = server;
+    this.#tunnel = tunnel;
+    this.attempt = tunnel.attempt;
+    this.#end = this.#kept = start;
+    this.#answered = {
+      end: answered,
+      kept,
+      flags: flags & (FLAG.watches | FLAG.broken),
+      sentMs: sinceMs,
+    };
+    this.#review();
+    tunnel.onChange = () => server.answers.touch(this);
+    tunnel.onFinish = () => this.finish();
+    tunnel.onEnding = () => {
+      this.#review();
+      this.#mark();
+      tunnel.movesAtEnd = !this.#mustClose && (this.isFinishing || !this.inputEnded);
+    };
+  }
+
+  protected override execute(argv: readonly Bytes[]): boolean {
+    this.#isHeld = true;
+    this.#review();
+    const { hello, attempt, received } = this.#tunnel;
+    // Input that comes after a close is not counted.
+    const end = hello.start + this.traffic.bytesIn - this.queryBufferBytes;
+    const command = this.#server.commandOf(argv);
+    const changes = this.#state.isChangedBy(command);
+    if (!this.idle && (changes || this.#changing !== undefined || this.#isRestoring)) return false;
+    if (changes) this.#changing = { name: command?.name ?? "", argv, hasFailed: false };
+    this.#hasSilent ||= this.replyMode !== "on";
+    attempt.mayTry = end === received;
+    const isTaken = end <= hello.kept
+      ? command?.path === "local" && super.execute(argv)
+      : attempt.execute(this, hello.blocked?.end === end ? hello.blocked.argv : argv, end, true);
+    if (!isTaken) {
+      this.#changing = undefined;
+      return false;
+    }
+    this.#isHeld = false;
+    this.#end = end;
+    if (this.transaction === undefined) this.#kept = end;
+    const flags = (this.mayWatch ? FLAG.watches : 0) |
+      (this.transaction?.isBroken ? FLAG.broken : 0);
+    if (!this.#isRestoring) {
+      this.#begun.push({ end, kept: this.#kept, flags, sentMs: attempt.sentMs });
+    }
+    return true;
+  }
+
+  override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
+    if (reply instanceof ErrorReply && this.#changing !== undefined) {
+      this.#changing.hasFailed = true;
+      // Its password or its permissions have changed.
+      if (this.#isRestoring) this.close(true);
+    }
+    return this.#isRestoring || super.deliver(reply, onNoSpace);
+  }
+
+  override flush(): void {
+    this.#review();
+    this.#mark();
+    super.flush();
+    this.#tunnel.flush();
+  }
+
+  override blockedAs(argv: readonly Bytes[]): void {
+    this.#tunnel.mark(this.#tunnel.progress, { blocked: { end: this.#end, argv } });
+  }
+
+  override close(now = false): void {
+    this.#mustClose = true;
+    super.close(now);
+  }
+
+  override dismiss(now: boolean): void {
+    if (now) this.#tunnel.move();
+    else super.close();
+  }
+
+  override missedMessages(): void {
+    this.dismiss(false);
+  }
+
+  /** Acts on the end of a request that had the connection for itself. */
+  #review(): void {
+    if (!this.idle) return;
+    this.#hasSilent = false;
+    if (this.#changing !== undefined) {
+      const { name, argv, hasFailed } = this.#changing;
+      this.#changing = undefined;
+      this.#mark(this.#state.changed(name, argv, hasFailed));
+    }
+    const { answered, flags } = this.#tunnel.hello;
+    if (!this.#isRestoring || this.#end < answered) return;
+    this.#isRestoring = false;
+    if (flags & FLAG.broken && this.transaction !== undefined) this.transaction.isBroken = true;
+    if (flags & FLAG.watches) {
+      this.watches = new Watches(this.#server.watchers);
+      this.watches.isDirty = this.mayWatch = true;
+    }
+    this.#tunnel.attempt.invalidate(this);
+  }
+
+  #mark(change?: StateChange): void {
+    if (this.#isRestoring || this.#hasSilent) return;
+    const { attempt, hello, received } = this.#tunnel;
+    const count = this.#begun.length - this.unanswered;
+    if (count > 0) this.#answered = this.#begun.splice(0, count)[count - 1];
+    const { end: answered, kept, flags } = this.#answered;
+    // Until then, a kept reply of an earlier attempt may be to come.
+    const isRepeating = answered < hello.sent && this.blocked === undefined;
+    const isIncomplete = this.idle && !this.#isHeld && received >= hello.sent;
+    const waits = this.blocked !== undefined || isIncomplete;
+    const sentMs = this.pendingLog > 0 ? this.#begun[0]?.sentMs ?? 0 : attempt.sentMs;
+    const sinceMs = isRepeating ? 0 : sentMs;
+    this.#tunnel.mark({
+      flags: flags | this.#state.flags | (waits ? FLAG.waits : 0),
+      output: this.outputBytes,
+      answered,
+      kept,
+      sinceMs,
+    }, change);
+  }
+}

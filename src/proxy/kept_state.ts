@@ -1,0 +1,44 @@
+import type { Bytes } from "../base/bytes.ts";
+import type { StateChange } from "../listeners/proxied/wire.ts";
+import { encodeRequest } from "../resp/encoder.ts";
+
+/** So many subscriptions are restored by one request. */
+const NAMES_MAX = 1000;
+
+/** The state of a client's connection, as its nodes have described it. */
+export class KeptState {
+  id: Bytes = "";
+  blocked: StateChange["blocked"];
+  #before: Bytes = "";
+  #after: Bytes = "";
+  /** The names, by the command that subscribes to them. Undefined until the first. */
+  #subscriptions: Map<Bytes, Set<Bytes>> | undefined;
+
+  get isSubscribed(): boolean {
+    return [...this.#subscriptions?.values() ?? []].some(({ size }) => size > 0);
+  }
+
+  /** The requests that restore it. */
+  get requests(): Bytes {
+    let text = this.#before;
+    for (const [command, names] of this.#subscriptions ?? []) {
+      for (const left = [...names]; left.length > 0;) {
+        text += encodeRequest([command].concat(left.splice(0, NAMES_MAX)));
+      }
+    }
+    return text + this.#after;
+  }
+
+  apply(change: StateChange): void {
+    this.id = change.id ?? this.id;
+    this.blocked = change.blocked ?? this.blocked;
+    this.#before = change.before ?? this.#before;
+    this.#after = change.after ?? this.#after;
+    if (change.isComplete) this.#subscriptions = undefined;
+    for (const [command, name, isOn] of change.subscriptions ?? []) {
+      const all = this.#subscriptions ??= new Map<Bytes, Set<Bytes>>();
+      if (isOn) all.set(command, (all.get(command) ?? new Set<Bytes>()).add(name));
+      else all.get(command)?.delete(name);
+    }
+  }
+}

@@ -1,0 +1,164 @@
+import { isIP } from "node:net";
+import { totalmem } from "node:os";
+import process from "node:process";
+import type { ConnectionOptions } from "node:tls";
+import { sleep, SYSTEM_CLOCK } from "../base/clock.ts";
+import { type HostPort, splitAddress } from "../transport/address.ts";
+import {
+  type ClientPort,
+  type ClientPortOptions,
+  openClientPort,
+} from "../listeners/client_port.ts";
+import { httpResponse } from "./refusals.ts";
+import { ConnectionLimit } from "../listeners/connection_limit.ts";
+import type { Nodes } from "./nodes.ts";
+import { messageOf } from "../base/errors.ts";
+import { connectTcp } from "../sockets/tcp.ts";
+import { allowSocket, removeOldSocket } from "../listeners/unix_socket.ts";
+import { connectTls } from "../sockets/tls.ts";
+import { RepeatedLines } from "../base/repeated_lines.ts";
+import { ProxyCore, type ProxySettings } from "./proxy.ts";
+import { MAXCLIENTS_DEFAULT, REQUEST_TIMEOUT_MS } from "../constants.ts";
+import type { Logger } from "../base/log.ts";
+import { isLoopback } from "../runtime/addresses.ts";
+import { SYSTEM_NAMES } from "../transport/names.ts";
+
+const KEEP_ALIVE_MS = 15_000;
+const DNS_INTERVAL_MS = 5000;
+/** How long a stop waits for the commands in progress. */
+const STOP_MS = 5000;
+const REFUSED_MAX = 64;
+const TOO_MANY = "ERR max number of clients reached";
+
+export interface ProxyConfig extends ProxySettings {
+  /** Each as HOST:PORT, or as dns:NAME:PORT for all addresses of a name. */
+  readonly nodes: readonly string[];
+  readonly host: string;
+  /** Those that are absent are not opened. 0 picks a free port. */
+  readonly port?: number;
+  readonly httpPort?: number;
+  readonly unixSocket?: { readonly path: string; readonly mode: string };
+  readonly clientsMax: number;
+  /** For the connections to the nodes. */
+  readonly tls?: ConnectionOptions;
+}
+
+export const PROXY_DEFAULTS = {
+  host: "127.0.0.1",
+  requestTimeoutMs: REQUEST_TIMEOUT_MS,
+  closesSubscribers: false,
+  bufferBytes: Math.min(2 ** 30, totalmem() / 4, (process.constrainedMemory() || Infinity) / 4),
+  clientsMax: MAXCLIENTS_DEFAULT,
+} as const;
+
+export interface RunningProxy {
+  readonly port: number | undefined;
+  readonly httpPort: number | undefined;
+  /** Closes each connection between two commands. */
+  stop(): Promise<void>;
+}
+
+/** Starts a proxy. It listens at once, and requests wait for a node. Rejects with a ListenError. */
+export async function startProxy(config: ProxyConfig, logger: Logger): Promise<RunningProxy> {
+  const { host, port, httpPort, unixSocket, tls } = config;
+  const core = new ProxyCore({
+    clock: SYSTEM_CLOCK,
+    logger,
+    randomName: () => crypto.randomUUID(),
+    connect: ({ host, port }, reachedAt) =>
+      tls === undefined
+        ? connectTcp(reachedAt ?? host, port, KEEP_ALIVE_MS, reachedAt !== undefined)
+        : connectTls(
+          { servername: isIP(host) ? names.get(host) : host, ...tls, host, port },
+          KEEP_ALIVE_MS,
+        ),
+  }, config);
+  const { names, stop: stopResolving } = resolveNodes(config.nodes, core.nodes, logger);
+  const limits = {
+    served: new ConnectionLimit(() => config.clientsMax),
+    refused: new ConnectionLimit(() => REFUSED_MAX),
+  };
+  const ports: ClientPort[] = [];
+  const listen = async (
+    protocol: "resp" | "http",
+    at: Pick<ClientPortOptions, "port" | "path">,
+  ) => {
+    const failed = ({ message }: Error) => logger.error("a listener failed", { error: message });
+    const opened = await openClientPort({ host, failed, ...at }, {
+      limits,
+      accept(socket) {
+        const { remoteAddress = "unknown", remotePort = 0 } = socket;
+        const isLocal = at.path !== undefined || isLoopback(remoteAddress);
+        core.accept(socket, {
+          protocol,
+          client: isLocal ? undefined : { host: remoteAddress, port: remotePort },
+        });
+      },
+      refusal: () =>
+        protocol === "resp" ? `-${TOO_MANY}\r\n` : httpResponse(
+          "503 Service Unavailable",
+          "application/json",
+          JSON.stringify({ error: TOO_MANY }),
+        ),
+    });
+    ports.push(opened);
+    return opened.port;
+  };
+  const stop = async (): Promise<void> => {
+    stopResolving();
+    for (const each of ports.splice(0)) each.close();
+    const endMs = SYSTEM_CLOCK.monotonicMs() + STOP_MS;
+    core.finish();
+    while (core.clients > 0 && SYSTEM_CLOCK.monotonicMs() < endMs) await sleep(SYSTEM_CLOCK, 10);
+    core.stop();
+  };
+  try {
+    if (unixSocket !== undefined) {
+      removeOldSocket(unixSocket.path);
+      await listen("resp", { port: 0, path: unixSocket.path });
+      allowSocket(unixSocket.path, unixSocket.mode);
+    }
+    return {
+      port: port === undefined ? undefined : await listen("resp", { port }),
+      httpPort: httpPort === undefined ? undefined : await listen("http", { port: httpPort }),
+      stop,
+    };
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+}
+
+/** Keeps the given addresses up to date. `names` has the DNS name of each one that was found. */
+function resolveNodes(
+  given: readonly string[],
+  nodes: Nodes,
+  logger: Logger,
+): { names: ReadonlyMap<string, string>; stop(): void } {
+  const inDns = given.filter((each) => each.startsWith("dns:")).map((each) =>
+    splitAddress(each.slice(4))
+  );
+  const fixed = given.filter((each) => !each.startsWith("dns:")).map(splitAddress);
+  const found = new Map<HostPort, readonly HostPort[]>();
+  const names = new Map<string, string>();
+  const repeated = new RepeatedLines(logger, SYSTEM_CLOCK);
+  let isStopped = false;
+  const ask = async (name: HostPort): Promise<void> => {
+    for (; !isStopped; await sleep(SYSTEM_CLOCK, DNS_INTERVAL_MS)) {
+      try {
+        const hosts = await SYSTEM_NAMES.addresses(name.host);
+        for (const host of hosts) names.set(host, name.host);
+        found.set(name, hosts.map((host) => ({ host, port: name.port })));
+        if (!isStopped) nodes.setGiven(fixed.concat(...found.values()));
+      } catch (error) {
+        repeated.log("warn", "cannot resolve a name of --nodes", {
+          name: name.host,
+          error: messageOf(error),
+        });
+      }
+    }
+  };
+  nodes.setGiven(fixed);
+  inDns.forEach(ask);
+  return { names, stop: () => isStopped = true };
+}

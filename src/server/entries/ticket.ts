@@ -1,0 +1,19 @@
+import type { Bytes } from "../../base/bytes.ts";
+
+export const SESSION_ID_BYTES = 16;
+
+/** The place of a logged command in a proxy's session (docs/protocol.md, S1 to S7). */
+export interface Ticket {
+  readonly id: Bytes;
+  readonly attempt: number;
+  /** Rises with each request of the session. */
+  readonly number: number;
+  /** The number of the attempt's last logged command, unless that is confirmed; then 0. */
+  previous: number;
+  /** The proxy has passed on the replies up to this number. */
+  readonly confirmed: number;
+  /** The log time that the proxy knew when it last sent something. */
+  readonly sentMs: number;
+  /** For an EXEC, its commands that do not write: `(position, db, argc, argument …) …`. */
+  readonly others: readonly Bytes[];
+}

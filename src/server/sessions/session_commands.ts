@@ -1,0 +1,248 @@
+import type { BatchCommand, Origin } from "../entries/batch.ts";
+import { type Numbered, type SessionRecord, type SessionTable, SWEEP_MS } from "./table.ts";
+import type { DataContext } from "../../commands/data_context.ts";
+import { keptReplies, readAside, runTransaction } from "./other_commands.ts";
+import type { Waiter, Waiters } from "../blocked_clients/waiters.ts";
+import { ErrorReply, OK, type Reply, TransactionReply } from "../../resp/reply.ts";
+import { NOT_DONE } from "../errors.ts";
+import { type TenantId, tenantOf } from "../../storage/databases.ts";
+import type { WaitingSessions } from "../blocked_clients/waiting_commands.ts";
+import type { Ticket } from "../entries/ticket.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { PopCommands } from "../pops/pop_commands.ts";
+import { type DataCommand, inOneShape } from "../../commands/command.ts";
+import { pushAll } from "../../base/arrays.ts";
+import type { Metadata } from "../metadata.ts";
+import { SESSION_CERTAIN_MS, SESSION_LIFE_MS } from "../../constants.ts";
+import { traitsOf } from "../../storage/tenant_traits.ts";
+import { EXEC_NAME } from "../writes/transaction_entry.ts";
+import { withoutUser } from "../entries/run_as.ts";
+
+/** A session counts as this much of `command-memory-limit`, up to the second number of them. */
+const SESSION_BYTES = 512;
+const SESSIONS_MAX = 200_000;
+
+const TOO_MANY = new ErrorReply(
+  "BUSY Too many connections of proxies have written recently: retry, or raise 'command-memory-limit'",
+);
+
+/** Fences the earlier attempts of a session (S4). */
+export interface Resume {
+  readonly kind: "resume";
+  readonly id: Bytes;
+  readonly tenant: TenantId;
+  readonly attempt: number;
+  readonly confirmed: number;
+  /** Beyond `confirmed`, the proxy has answered the requests up to this one with an error. */
+  readonly answered: number;
+  /** Earlier attempts had the requests up to this one, since this log time and on this timeline. */
+  readonly sent: number;
+  readonly sinceMs: number;
+  readonly timeline: number;
+}
+
+/** Releases what is confirmed. After `close` the client has left; `abandon` also fences. */
+export interface Settle {
+  readonly kind: "confirm" | "close" | "abandon";
+  readonly id: Bytes;
+  readonly attempt: number;
+  readonly confirmed: number;
+}
+
+/** An argument of SESSION_NAME, as JSON. */
+export type SessionStep = Resume | Settle;
+
+export interface SessionCommandsOptions {
+  readonly metadata: Pick<Metadata, "sessions" | "settings">;
+  readonly context: DataContext;
+  readonly pops: PopCommands;
+  readonly waiters: Waiters;
+  /** Ends a blocked command without a reply. */
+  readonly unblock: (waiter: Waiter) => void;
+}
+
+/** The state machine's part in the sessions of proxies (docs/protocol.md, S1 to S7). */
+export class SessionCommands implements WaitingSessions {
+  readonly #options: SessionCommandsOptions;
+  readonly #table: SessionTable;
+  readonly #context: DataContext;
+
+  constructor(options: SessionCommandsOptions) {
+    this.#options = options;
+    this.#table = options.metadata.sessions;
+    this.#context = options.context;
+  }
+
+  /** Returns the session of a command that may run, or else the error for its node (S2). */
+  admit(
+    { id, attempt, number, previous, confirmed, sentMs }: Ticket,
+    db: number,
+  ): SessionRecord | ErrorReply {
+    const record = this.#table.find(id) ??
+      (previous === 0 && this.#isRecent(sentMs) ? this.#create(id, tenantOf(db)) : NOT_DONE);
+    if (record instanceof ErrorReply) return record;
+    if (attempt < record.attempt || number <= record.last) return NOT_DONE;
+    if (previous !== 0 && previous !== record.tail) return NOT_DONE;
+    record.attempt = attempt;
+    record.tail = number;
+    this.#confirm(record, confirmed);
+    return record;
+  }
+
+  /** The command as a node runs it that does not have its client. */
+  withoutClient(command: DataCommand, ticket: Ticket): DataCommand {
+    if (ticket.others.length === 0) return command;
+    return inOneShape(command, (context, words) => runTransaction(context, words, ticket));
+  }
+
+  /** Runs a logged read for the client of another node, and keeps its reply. */
+  read(record: SessionRecord, logged: BatchCommand): void {
+    const context = this.#context;
+    const ticket = logged.ticket!;
+    context.beginCommand(logged.db, true);
+    const reply = logged.argv[0] === EXEC_NAME
+      ? runTransaction(context, logged.argv, ticket)
+      : readAside(context, logged, context.memoryBytes);
+    this.#keep(record, ticket, reply);
+  }
+
+  /** A command has run, or without `reply` is blocked. Returns whether it holds elements now. */
+  ran(
+    record: SessionRecord,
+    command: DataCommand,
+    logged: BatchCommand,
+    origin: Origin,
+    reply: Reply | undefined,
+  ): boolean {
+    const ticket = logged.ticket!;
+    const { number } = ticket;
+    if (reply !== undefined) this.#keep(record, ticket, reply);
+    if (command.path !== "write") return false;
+    if (reply === undefined) {
+      this.#table.setBlocked(record, { ...origin, number });
+      return false;
+    }
+    record.last = number;
+    return command.putBack !== undefined &&
+      this.#hold(record, command, logged, { ...origin, number }, reply);
+  }
+
+  served(command: DataCommand, waiter: Waiter, reply: Reply): "held" | "final" | undefined {
+    const record = this.#table.blockedAs(waiter);
+    if (record === undefined) return undefined;
+    const blocked = record.blocked!;
+    this.#table.setBlocked(record, undefined);
+    this.#table.touch(record, this.#context.logTimeMs);
+    this.#table.keep(record, blocked.number, reply, this.#context.memoryBytes);
+    record.last = Math.max(record.last, blocked.number);
+    return this.#hold(record, command, waiter, blocked, reply) ? "held" : "final";
+  }
+
+  run(argv: readonly Bytes[]): Reply {
+    for (const json of argv.slice(1)) {
+      const step: SessionStep = JSON.parse(json);
+      if (step.kind === "resume") return this.#resume(step);
+      this.#settle(step);
+    }
+    return OK;
+  }
+
+  /** Deletes the expired sessions, if log time has entered a new period since `beforeMs` (S7). */
+  expire(beforeMs: number): void {
+    const nowMs = this.#context.logTimeMs;
+    if (Math.floor(beforeMs / SWEEP_MS) === Math.floor(nowMs / SWEEP_MS)) return;
+    const pops: Numbered[] = [];
+    for (const record of this.#table.all) {
+      if (this.#waiterOf(record) !== undefined) this.#table.touch(record, nowMs);
+      if (nowMs - record.usedMs < SESSION_LIFE_MS) continue;
+      pushAll(pops, this.#table.takePops(record, Infinity));
+      this.#table.remove(record);
+    }
+    this.#context.beginCommand(0);
+    this.#options.pops.endForSession(pops, "put back");
+  }
+
+  #resume(step: Resume): Reply {
+    const known = this.#table.find(step.id);
+    const record = known ?? this.#create(step.id, step.tenant);
+    if (record instanceof ErrorReply) return record;
+    if (step.attempt < record.attempt) return NOT_DONE;
+    const isCertain = (known !== undefined || this.#isRecent(step.sinceMs)) &&
+      step.timeline === this.#options.metadata.settings.timelines.skippedVersions;
+    this.#confirm(record, step.confirmed);
+    this.#fence(record, step.attempt, step.answered);
+    this.#table.forgetReads(record);
+    if (!isCertain) record.last = Math.max(record.last, step.sent);
+    return OK;
+  }
+
+  #settle({ kind, id, attempt, confirmed }: Settle): void {
+    const record = this.#table.find(id);
+    if (record === undefined) return;
+    this.#confirm(record, confirmed);
+    if (kind === "confirm" || attempt < record.attempt) return;
+    const mayGetMore = record.isFenced || kind === "abandon";
+    this.#fence(record, attempt, Infinity);
+    if (!mayGetMore) this.#table.remove(record);
+  }
+
+  #confirm(record: SessionRecord, confirmed: number): void {
+    this.#table.touch(record, this.#context.logTimeMs);
+    this.#table.forget(record, confirmed);
+    if (record.pops.length === 0) return;
+    this.#options.pops.endForSession(this.#table.takePops(record, confirmed), "release");
+  }
+
+  /** Ends the earlier attempts. The client will not get the replies up to `lost`. */
+  #fence(record: SessionRecord, attempt: number, lost: number): void {
+    const waiter = this.#waiterOf(record);
+    record.attempt = attempt;
+    record.tail = 0;
+    record.isFenced = true;
+    this.#table.setBlocked(record, undefined);
+    this.#table.forget(record, lost);
+    if (waiter !== undefined) this.#options.unblock(waiter);
+    this.#options.pops.endForSession(this.#table.takePops(record, lost), "put back");
+  }
+
+  #keep(record: SessionRecord, ticket: Ticket, reply: Reply): void {
+    const kept = reply instanceof TransactionReply ? keptReplies(reply, ticket) : reply;
+    this.#table.keep(record, ticket.number, kept, this.#context.memoryBytes);
+  }
+
+  #hold(
+    record: SessionRecord,
+    command: DataCommand,
+    { db, argv }: BatchCommand,
+    pop: Numbered,
+    reply: Reply,
+  ): boolean {
+    const isHeld = this.#options.pops.holdForSession(
+      pop,
+      db,
+      command.putBack?.(withoutUser(argv), reply),
+    );
+    if (isHeld) this.#table.addPop(record, pop);
+    return isHeld;
+  }
+
+  #create(id: Bytes, tenant: TenantId): SessionRecord | ErrorReply {
+    const max = Math.min(SESSIONS_MAX, this.#context.memoryBytes / SESSION_BYTES);
+    const isFull = this.#table.size >= max ||
+      this.#table.countOf(tenant) >= max * traitsOf(tenant).spaceShare;
+    if (isFull) return TOO_MANY;
+    const record = this.#table.create(id, tenant);
+    this.#table.touch(record, this.#context.logTimeMs);
+    return record;
+  }
+
+  /** Whether a session that was used at this time would still exist. */
+  #isRecent(timeMs: number): boolean {
+    return this.#context.logTimeMs - timeMs < SESSION_CERTAIN_MS;
+  }
+
+  #waiterOf({ blocked }: SessionRecord): Waiter | undefined {
+    return blocked &&
+      this.#options.waiters.find(blocked.node, blocked.incarnation, blocked.sequence);
+  }
+}

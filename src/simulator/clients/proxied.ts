@@ -1,0 +1,135 @@
+import { register } from "../../listeners/resp/listener.ts";
+import { MAGIC } from "../../listeners/proxied/wire.ts";
+import type { Buffer } from "node:buffer";
+import { FREE_DBS } from "../oracle/free_databases.ts";
+import type { Conversation, Exchange } from "../workload/exchanges.ts";
+import { ProxyCore } from "../../proxy/proxy.ts";
+import type { World } from "../world.ts";
+import { ConfigStore } from "../../commands/config/store.ts";
+import { acceptProxy } from "../../listeners/proxied/accept.ts";
+import { OutputScheduler } from "../../listeners/output_scheduler.ts";
+import type { Prng } from "../../base/prng.ts";
+import { encodeRequest } from "../../resp/encoder.ts";
+import type { SimNode } from "../nodes/node.ts";
+import { proxyReport } from "../../node/proxy_report.ts";
+import { SimStream } from "../nodes/stream.ts";
+import { ProxiedSession } from "../../listeners/resp/proxied_session.ts";
+import { Limits } from "../../server/limits.ts";
+import { NO_LOG } from "../observe.ts";
+
+const REQUEST_TIMEOUT_MS = 60_000;
+const THINK_MS_MAX = 150;
+const LATE_MS_MAX = 500;
+
+/** The real proxy and the nodes' real sessions for it, on simulated connections. */
+export class SimProxy {
+  readonly core: ProxyCore;
+  /** The number of exchanges that each client has completed. */
+  readonly progress: number[] = [];
+  readonly #world: World;
+  readonly #random: Prng;
+  readonly #listener = { limits: new Limits(new ConfigStore()), scheduler: new OutputScheduler() };
+  readonly #clients: SimStream[] = [];
+  /** The proxy's ends of the connections that carry a client. */
+  #links: SimStream[] = [];
+  #isLeaving = false;
+
+  constructor(world: World, random: Prng, nodes: readonly SimNode[]) {
+    const { scheduler } = world;
+    this.#world = world;
+    this.#random = random;
+    this.core = new ProxyCore({
+      clock: {
+        monotonicMs: () => scheduler.nowMs,
+        after(delayMs, run) {
+          const happening = scheduler.after(delayMs, run);
+          return { cancel: () => happening.run = undefined };
+        },
+      },
+      logger: NO_LOG,
+      randomName: () => `proxied${world.nextSession()}`,
+      connect: ({ host }) => this.#connect(nodes.find(({ name }) => name === host)!),
+    }, { requestTimeoutMs: REQUEST_TIMEOUT_MS, closesSubscribers: false, bufferBytes: Infinity });
+    this.core.nodes.setGiven(nodes.map(({ name }) => ({ host: name, port: 1 })));
+  }
+
+  /** Adds a client that accepts no error, no other reply, and no end of its connection. */
+  addClient(conversation: Conversation): void {
+    const { scheduler, oracle } = this.#world;
+    const socket = SimStream.open(scheduler, this.#random);
+    const at = this.progress.push(0) - 1;
+    const violate = (what: string) =>
+      oracle.violate("behind a proxy, each command runs once", what);
+    let [awaited, sent] = ["", ""];
+    const send = ([requests, replies]: Exchange): void => {
+      [awaited, sent] = [replies, requests.join(" ")];
+      socket.write(requests.map(encodeRequest).join(""));
+    };
+    socket.on("data", (chunk: Buffer) => {
+      const text = chunk.toString("latin1");
+      if (!awaited.startsWith(text)) return violate(JSON.stringify({ sent, text, awaited }));
+      if ((awaited = awaited.slice(text.length)) !== "") return;
+      this.progress[at]++;
+      scheduler.after(this.#random.next() * THINK_MS_MAX, () => send(conversation.next().value));
+    });
+    socket.on("close", () => this.#isLeaving || violate(`closed after ${sent}`));
+    this.#clients.push(socket);
+    this.core.accept(socket.peer, { protocol: "resp" });
+    send([[["SELECT", `${FREE_DBS[0]}`], ["CLIENT", "DURABILITY", "disk"], [
+      "CLIENT",
+      "CONSISTENCY",
+      "linearizable",
+    ]], "+OK\r\n".repeat(3)]);
+  }
+
+  /** One connection to a node loses its replies, or delivers its requests late, and then breaks. */
+  breakLink(): void {
+    const { scheduler } = this.#world;
+    this.#links = this.#links.filter(({ isClosed }) => !isClosed);
+    if (this.#links.length === 0) return;
+    const link = this.#links[this.#random.below(this.#links.length)];
+    const slow = this.#random.next() < 0.5 ? link : link.peer;
+    const lateMs = this.#random.next() * LATE_MS_MAX;
+    slow.arrivesMs = Math.max(slow.arrivesMs, scheduler.nowMs + lateMs);
+    scheduler.after(this.#random.next() * lateMs, () => link.destroy());
+  }
+
+  closeClients(): void {
+    this.#isLeaving = true;
+    for (const socket of this.#clients) socket.destroy();
+  }
+
+  #connect({ process, server, core, storage, name }: SimNode): SimStream {
+    const near = SimStream.open(this.#world.scheduler, this.#random, server && process);
+    if (server === undefined) {
+      near.peer.destroy();
+      return near;
+    }
+    const receive = acceptProxy(near.peer, {
+      server,
+      clock: process!.clock,
+      viewpoint: {},
+      report: () => proxyReport(core!, storage!.metadata),
+      acceptHttp: (tunnel) => tunnel.destroy(),
+      acceptResp: (tunnel) => {
+        const options = {
+          id: this.#world.nextSession(),
+          nowMs: server.monotonicMs(),
+          remoteAddress: "proxy",
+          localAddress: name,
+          passwordRequired: () => false,
+        };
+        const session = new ProxiedSession(server, tunnel, options, this.#listener);
+        register(server, new Set(), session, tunnel);
+        tunnel.on("data", (chunk: Buffer) => session.receive(chunk));
+        this.#links.push(near);
+      },
+    });
+    let bytes = 0;
+    near.peer.on(
+      "data",
+      (chunk: Buffer) => (bytes += chunk.length) > MAGIC.length && receive(chunk),
+    );
+    return near;
+  }
+}

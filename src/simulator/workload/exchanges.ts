@@ -1,0 +1,43 @@
+import type { Bytes } from "../../base/bytes.ts";
+
+// Endless conversations whose replies are known to the byte, if each command runs once and in order.
+
+/** Requests that are sent together, and their replies in RESP2 and RESP3. */
+export type Exchange = readonly [requests: readonly (readonly Bytes[])[], replies: Bytes];
+export type Conversation = Generator<Exchange, never>;
+
+const bulk = (value: number | Bytes): Bytes => `$${`${value}`.length}\r\n${value}\r\n`;
+const OK = "+OK\r\n";
+const QUEUED = "+QUEUED\r\n";
+
+/** Counts with single commands, pipelines, transactions and scripts. `key` must be new. */
+export function* counting(key: Bytes): Conversation {
+  const [incr, get, other] = [["INCR", key], ["GET", key], `${key}:other`];
+  for (let n = 0;;) {
+    yield [[incr], `:${++n}\r\n`];
+    yield [
+      [get, incr, get, ["PING"], incr, incr, get],
+      `${bulk(n)}:${++n}\r\n${bulk(n)}+PONG\r\n:${++n}\r\n:${++n}\r\n${bulk(n)}`,
+    ];
+    yield [
+      [["MULTI"], get, incr, get, ["EXEC"], incr],
+      `${OK}${QUEUED.repeat(3)}*3\r\n${bulk(n)}:${++n}\r\n${bulk(n)}:${++n}\r\n`,
+    ];
+    yield [[["EVAL", "return redis.call('incr', KEYS[1])", "1", key]], `:${++n}\r\n`];
+    yield [[["MULTI"], incr], OK + QUEUED];
+    yield [[["PING"], ["EXEC"]], `${QUEUED}*2\r\n:${++n}\r\n+PONG\r\n`];
+    yield [[["DEL", other], ["SET", other, "lock", "NX"], ["DEL", other]], `:0\r\n${OK}:1\r\n`];
+    yield [[["RPUSH", other, `${n}`], ["LPOP", other], ["LLEN", other]], `:1\r\n${bulk(n)}:0\r\n`];
+  }
+}
+
+/** Pushes the jobs 1, 2, 3 and so on. */
+export function* producing(key: Bytes): Conversation {
+  const script = "redis.call('lpush', KEYS[1], ARGV[1]) return 1";
+  for (let job = 1;; job++) yield [[["EVAL", script, "1", key, `${job}`]], ":1\r\n"];
+}
+
+/** Waits for each of them. */
+export function* consuming(key: Bytes): Conversation {
+  for (let job = 1;; job++) yield [[["BRPOP", key, "0"]], `*2\r\n${bulk(key)}${bulk(job)}`];
+}

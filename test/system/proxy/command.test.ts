@@ -1,0 +1,106 @@
+import { afterAll, expect, test } from "bun:test";
+import { join } from "node:path";
+import { statSync } from "node:fs";
+import {
+  balsaCommand,
+  cleanupAll,
+  DEFAULT_RUNTIME,
+  freePort,
+  runToEnd,
+  scratchDirectory,
+  startBalsa,
+  startRedis,
+  until,
+} from "../harness.ts";
+import { RespClient, textOf } from "../resp_client.ts";
+import { metricOf, startProxy } from "./harness.ts";
+import { startCluster } from "../../../cli/library/cluster.ts";
+import { TURNS } from "../../machine.ts";
+import { TestCertificates } from "../cluster/certificates.ts";
+
+afterAll(cleanupAll);
+
+const balsa = (...args: string[]) => runToEnd([...balsaCommand(DEFAULT_RUNTIME)!, ...args]);
+const replyAt = async (port: number, ...argv: string[]) =>
+  textOf(await (await RespClient.open(port)).command(...argv));
+
+test.each([
+  ["--port 1", "needs --nodes"],
+  ["--nodes a:b", "must be HOST:PORT"],
+  ["--nodes localhost --request-timeout 5m", "at most 60s"],
+  ["--nodes localhost --cacert ca.crt", "need --tls"],
+])("balsa proxy %s is refused", async (flags, text) => {
+  expect(await balsa("proxy", ...flags.split(" "))).toMatchObject({
+    code: 2,
+    output: expect.stringContaining(text),
+  });
+});
+
+test("it finds a node by DNS, verifies its certificate, and listens on a Unix socket", async () => {
+  const { folder } = await TestCertificates.make("localhost");
+  const port = await freePort();
+  await startBalsa({
+    args: [
+      "--tls-port",
+      `${port}`,
+      "--tls-cert-file",
+      folder.pathOf("localhost"),
+      "--tls-key-file",
+      folder.pathOf("localhost", "key"),
+    ],
+  });
+  const nodes = [`dns:localhost:${port}`];
+  for (const [at, { runtime }] of TURNS.filter(({ isMissing }) => !isMissing).entries()) {
+    const path = join(scratchDirectory(), "socket");
+    const proxy = await startProxy(nodes, [
+      "--tls",
+      "--cacert",
+      folder.pathOf("ca"),
+      "--unixsocket",
+      path,
+      "--unixsocketperm",
+      "660",
+    ], runtime);
+    expect((await balsa("cli", "-s", path, "INCR", "n")).output).toContain(`${at + 1}`);
+    expect(statSync(path).mode & 0o777).toBe(0o660);
+    await proxy.stop();
+  }
+  const distrusting = await startProxy(nodes, ["--tls", "--request-timeout=2s"]);
+  expect(await replyAt(distrusting.port, "PING")).toMatch(/^CLUSTERDOWN .*certificate/);
+});
+
+test("it names what it cannot serve", async () => {
+  const proxy = await startProxy([(await startRedis()).port]);
+  expect(await replyAt(proxy.port, "PING")).toMatch(/^CLUSTERDOWN .*0\.6\.0 or later/);
+  const second = await startProxy([proxy.port], ["--request-timeout=1s"]);
+  expect(await replyAt(second.port, "PING")).toContain("it is a proxy");
+  expect(await balsa("proxy", `--nodes=127.0.0.1:${second.port}`, `--port=${proxy.port}`))
+    .toMatchObject({ code: 1, output: expect.stringContaining("in use") });
+});
+
+test("its clients and buffers are bounded", async () => {
+  const node = await startBalsa();
+  const proxy = await startProxy([node.port], ["--buffer-mb=1", "--maxclients=3"]);
+  const [small, large] = [await RespClient.open(proxy.port), await RespClient.open(proxy.port)];
+  expect(textOf(await large.command("SET", "k", "v".repeat(2_000_000)))).toContain("--buffer-mb");
+  await large.whenClosed();
+  expect(await metricOf(proxy, "dropped_clients_total")).toBe(1);
+  await until(
+    async () => await replyAt(proxy.port, "PING") === "ERR max number of clients reached",
+    "the limit",
+  );
+  expect(await small.command("EXISTS", "k")).toBe(0);
+});
+
+test("startCluster offers one, which looks like a single primary", async () => {
+  await using cluster = await startCluster({ proxy: true });
+  const client = await RespClient.open(cluster.proxy!.port);
+  expect(await client.command("INCR", "n")).toBe(1);
+  await cluster.kill(await cluster.leader());
+  expect(await client.command("INCR", "n")).toBe(2);
+  expect(await client.command("ROLE")).toEqual(["master", expect.any(Number), []]);
+  expect(await client.command("INFO")).toMatch(
+    /role:master\r\nconnected_slaves:0\r\nmaster_.*cluster_enabled:0/s,
+  );
+  expect(textOf(await client.command("CLUSTER", "SLOTS"))).toContain("cluster support disabled");
+});

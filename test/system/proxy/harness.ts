@@ -1,0 +1,96 @@
+import { connect, createServer, type Socket } from "node:net";
+import { balsaCommand, DEFAULT_RUNTIME, freePort, launch, type Server, until } from "../harness.ts";
+import { encodeCommand, RespClient } from "../resp_client.ts";
+import type { Conversation } from "../../../src/simulator/workload/exchanges.ts";
+
+/** Starts `balsa proxy` for these nodes, or ports of this machine. */
+export async function startProxy(
+  nodes: readonly (number | string)[],
+  args: readonly string[] = [],
+  runtime = DEFAULT_RUNTIME,
+): Promise<Server> {
+  const [port, httpPort] = [await freePort(), await freePort()];
+  const addresses = nodes.map((each) => typeof each === "number" ? `127.0.0.1:${each}` : each);
+  const flags = [`--nodes=${addresses}`, `--port=${port}`, `--http-port=${httpPort}`, ...args];
+  const running = launch([...balsaCommand(runtime)!, "proxy", ...flags], "", {});
+  await running.waitFor(/ready to accept/);
+  return { ...running.server, port, httpPort };
+}
+
+export async function metricOf({ httpPort }: Server, name: string): Promise<number> {
+  const page = await (await fetch(`http://127.0.0.1:${httpPort}/metrics`)).text();
+  return Number(new RegExp(`^balsa_proxy_${name} (.*)`, "m").exec(page)![1]);
+}
+
+/** Clients that know each reply in advance. */
+export class StrictClients {
+  readonly #counts: number[] = [];
+  #failure: unknown;
+  #isStopped = false;
+
+  /** Repeats a step, which throws at a wrong reply. */
+  repeat(step: () => Promise<void>): void {
+    const at = this.#counts.push(0) - 1;
+    (async () => {
+      for (; !this.#isStopped; this.#counts[at]++) await step();
+    })().catch((error) => this.#failure ??= error);
+  }
+
+  async converse(port: number, conversation: Conversation, protocol = 2): Promise<void> {
+    const client = await RespClient.open(port);
+    await client.pipeline([["HELLO", `${protocol}`], ["SELECT", "3"]]);
+    this.repeat(async () => {
+      const [requests, wanted] = conversation.next().value;
+      void client.send(requests.map(encodeCommand).join(""));
+      const got = (await Promise.all(requests.map(() => client.readRaw()))).join("");
+      if (got !== wanted) throw new Error(JSON.stringify({ requests, got, wanted }));
+    });
+  }
+
+  /** Waits until each has made some more steps. */
+  async goOn(): Promise<void> {
+    const before = [...this.#counts];
+    await until(
+      () =>
+        this.#failure !== undefined || this.#counts.every((count, at) => count > before[at] + 10),
+      "the clients to go on",
+      40_000,
+    );
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+}
+
+/** A network between a proxy and a node, which can lose replies and break. */
+export class Network {
+  port = 0;
+  /** Whether new connections are refused. */
+  isDown = false;
+  readonly #open = new Map<Socket, Socket>();
+
+  static async to(port: number): Promise<Network> {
+    const made = new Network();
+    made.port = await freePort();
+    createServer((near) => {
+      if (made.isDown) return near.destroy();
+      const far = connect(port, "127.0.0.1");
+      made.#open.set(near, far);
+      for (const [from, to] of [[near, far], [far, near]]) {
+        from.setNoDelay().on("error", () => to.destroy()).pipe(to);
+      }
+    }).listen(made.port, "127.0.0.1").unref();
+    return made;
+  }
+
+  loseReplies(): void {
+    for (const [near, far] of this.#open) far.unpipe(near).resume();
+  }
+
+  break(): void {
+    for (const socket of [...this.#open].flat()) socket.destroy();
+    this.#open.clear();
+  }
+}

@@ -1,0 +1,246 @@
+// One node behind a network that fails at chosen moments.
+
+import { afterAll, beforeAll, beforeEach, expect, test } from "bun:test";
+import { cleanupAll, freePort, type Server, sleep, startBalsa, until } from "../harness.ts";
+import { RespClient, textOf } from "../resp_client.ts";
+import { metricOf, Network, startProxy } from "./harness.ts";
+import { untilField } from "../cluster/pops.ts";
+
+let node: Server;
+let proxy: Server;
+let network: Network;
+let direct: RespClient;
+let client: RespClient;
+const words = (text: string) => text.split("; ").map((line) => line.split(" "));
+const run = async (at: RespClient, text: string) => (await at.pipeline(words(text))).map(textOf);
+const url = (path: string) => `http://127.0.0.1:${proxy.httpPort}${path}`;
+const untilReply = (text: string, reply: unknown) =>
+  until(async () => `${await run(direct, text)}` === `${reply}`, text, 20_000);
+
+beforeAll(async () => {
+  node = await startBalsa({
+    args: ["--port", `${await freePort()}`, "--pop-delivery", "at-least-once"],
+  });
+  network = await Network.to(node.port);
+  proxy = await startProxy([network.port], ["--request-timeout=60s"]);
+  direct = await RespClient.open(node.port);
+});
+beforeEach(async () => {
+  client?.close();
+  client = await RespClient.open(proxy.port);
+  expect(await client.command("FLUSHALL")).toBe("OK");
+});
+afterAll(cleanupAll);
+
+test("lost replies come from the log, also after a restart", async () => {
+  for (const restart of ["no", "replay", "snapshot"]) {
+    await run(client, "FLUSHALL");
+    network.loseReplies();
+    const replies = run(
+      client,
+      "INCR n; GET n; RPUSH q a b; LPOP q; LPUSH n x; MULTI; GET n; INCR n; EXEC",
+    );
+    await untilReply("GET n", 2);
+    if (restart === "snapshot") await run(direct, "RAFT.SNAPSHOT");
+    if (restart !== "no") {
+      await node.kill9();
+      node = await startBalsa({
+        data: node.data,
+        args: ["--port", `${node.port}`, "--pop-delivery", "at-least-once"],
+      });
+      direct = await RespClient.open(node.port);
+    }
+    network.break();
+    expect(await replies).toEqual([
+      1,
+      "1",
+      2,
+      "a",
+      expect.stringMatching(/^WRONGTYPE/),
+      "OK",
+      "QUEUED",
+      "QUEUED",
+      ["1", 2],
+    ]);
+    expect(await run(client, "GET n; LRANGE q 0 -1")).toEqual(["2", ["b"]]);
+  }
+});
+
+test("the login, the settings and an open transaction move", async () => {
+  await run(direct, "ACL SETUSER app on >pw ~app:* +@all");
+  await run(
+    client,
+    "HELLO 3 AUTH app pw SETNAME worker; SELECT 4; CLIENT DURABILITY memory; CLIENT CONSISTENCY lease; MULTI; INCR app:n",
+  );
+  network.break();
+  expect(await run(client, "EXEC; CLIENT DURABILITY; CLIENT CONSISTENCY")).toEqual([
+    [1],
+    "memory",
+    "lease",
+  ]);
+  expect(await client.command("CLIENT", "INFO")).toMatch(
+    /name=worker .* db=4 .* user=app .*resp=3/,
+  );
+  await run(direct, "ACL SETUSER app resetpass >other");
+  network.break();
+  expect(await client.command("GET", "app:n").catch(() => "closed")).toBe("closed");
+});
+
+test("a WATCH fails after a move, and a refused command still discards its transaction", async () => {
+  expect(await run(client, "WATCH n; MULTI; INCR n; EXEC; WATCH n")).toEqual([
+    "OK",
+    "OK",
+    "QUEUED",
+    [1],
+    "OK",
+  ]);
+  network.break();
+  expect(await run(client, "MULTI; INCR n; EXEC")).toEqual(["OK", "QUEUED", null]);
+  await run(client, "MULTI; INCR n; NOSUCH");
+  network.break();
+  expect(await run(client, "EXEC; GET n")).toEqual([expect.stringMatching(/^EXECABORT/), "1"]);
+});
+
+test("subscriptions move and are counted, or close by a flag; a cache is invalidated", async () => {
+  const closing = await startProxy([network.port], ["--close-subscribers"]);
+  const other = await RespClient.open(closing.port);
+  await run(other, "SUBSCRIBE a");
+  await run(
+    client,
+    "HELLO 3; CLIENT TRACKING ON; GET k; SUBSCRIBE a; SUBSCRIBE b; PSUBSCRIBE c*; UNSUBSCRIBE b",
+  );
+  network.break();
+  await other.whenClosed();
+  expect(await client.read()).toEqual(["invalidate", null]);
+  expect(await run(direct, "PUBLISH b 1; PUBLISH a 2; PUBLISH cd 3")).toEqual([0, 1, 1]);
+  expect([await client.read(), await client.read()]).toEqual([["message", "a", "2"], [
+    "pmessage",
+    "c*",
+    "cd",
+    "3",
+  ]]);
+  expect(await metricOf(proxy, "moved_subscribers_total")).toBe(1);
+  await until(() => proxy.output().includes("may miss messages"), "the warning");
+  await closing.stop();
+});
+
+test("XREAD of $ misses no entry during a move", async () => {
+  const reply = run(client, "XREAD BLOCK 0 STREAMS s $");
+  await untilField(node.port, "blocked_clients", 1);
+  await sleep(100);
+  network.isDown = true;
+  network.break();
+  await run(direct, "XADD s 1-1 a b");
+  network.isDown = false;
+  expect(await reply).toEqual([[["s", [["1-1", ["a", "b"]]]]]]);
+});
+
+test("an element is put back if its client leaves during a move", async () => {
+  await client.send("BLPOP q 0\r\n");
+  await untilField(node.port, "blocked_clients", 1);
+  await sleep(300);
+  network.loseReplies();
+  await run(direct, "RPUSH q job");
+  await untilReply("LLEN q", 0);
+  client.close();
+  await sleep(100);
+  network.break();
+  await untilReply("LRANGE q 0 -1", "job");
+});
+
+test("large values and long pipelines pass while connections break", async () => {
+  const value = "v".repeat(3_000_000);
+  const steps = Array.from({ length: 30_000 }, (_, at) => at + 1);
+  let isDone = false;
+  const replies = client.pipeline([
+    ["APPEND", "big", value],
+    ["GET", "big"],
+    ...steps.map(() => ["INCR", "n"]),
+  ]).finally(() => isDone = true);
+  for (let ms = 5; !isDone; ms += 50) await sleep(ms).then(() => network.break());
+  const [length, read, ...counts] = await replies;
+  expect([length, read === value, counts.find((each, at) => each !== at + 1)]).toEqual([
+    value.length,
+    true,
+    undefined,
+  ]);
+});
+
+test("a reply that the node had no memory for is UNKNOWN, and its command runs once", async () => {
+  const [, limit] = await direct.command("CONFIG", "GET", "command-memory-limit") as string[];
+  expect(await run(direct, "CONFIG SET command-memory-limit 16mb")).toEqual(["OK"]);
+  network.loseReplies();
+  const script = "redis.call('incr', 'n') return string.rep('x', 1000000)";
+  const replies = client.pipeline(Array(20).fill(["EVAL", script, "0"]));
+  await untilReply("GET n", 20);
+  network.break();
+  expect([...new Set((await replies).map((each) => `${textOf(each)}`.slice(0, 7)))]).toEqual([
+    "xxxxxxx",
+    "UNKNOWN",
+  ]);
+  expect(await run(client, `GET n; CONFIG SET command-memory-limit ${limit}`)).toEqual([
+    "20",
+    "OK",
+  ]);
+});
+
+test("without a node, commands get UNKNOWN or CLUSTERDOWN, and the connection goes on", async () => {
+  const hasty = await startProxy([network.port], ["--request-timeout=1s"]);
+  const other = await RespClient.open(hasty.port);
+  const status = async (path: string) =>
+    (await fetch(`http://127.0.0.1:${hasty.httpPort}${path}`)).status;
+  await until(async () => await status("/ready") === 200, "the node");
+  await run(other, "PING");
+  network.loseReplies();
+  const first = run(other, "INCR n");
+  await untilReply("GET n", 1);
+  network.isDown = true;
+  network.break();
+  expect(`${await first}`).toStartWith("UNKNOWN ");
+  expect(`${await run(other, "INCR n")}`).toStartWith("CLUSTERDOWN ");
+  expect([await status("/ready"), await status("/incr/n")]).toEqual([503, 503]);
+  network.isDown = false;
+  await until(async () => await status("/ready") === 200, "the node");
+  expect(await run(other, "INCR n")).toEqual([2]);
+  await hasty.stop();
+});
+
+test("an HTTP request runs once, and an event stream passes until its node is lost", async () => {
+  const events = (await fetch(url("/subscribe/news"))).body!.getReader();
+  expect(new TextDecoder().decode((await events.read()).value)).toContain("subscribe,news,1");
+  await (await fetch(url("/ping"))).text();
+  network.loseReplies();
+  const response = fetch(url("/pipeline"), {
+    method: "POST",
+    body: JSON.stringify(words("GET n; INCR n; GET n; INCR n")),
+  });
+  await untilReply("GET n", 2);
+  network.break();
+  expect(await (await response).json()).toEqual([null, 1, "1", 2].map((result) => ({ result })));
+  expect(await events.read().catch(() => "closed")).toBe("closed");
+});
+
+test("a connection that only reads writes nothing to the log", async () => {
+  const index = async () => /raft_last_index:(\d+)/.exec(`${await run(direct, "INFO raft")}`)![1];
+  const before = Number(await index());
+  for (let left = 20; left > 0; left--) {
+    const other = await RespClient.open(proxy.port);
+    await run(other, "HELLO 3; SELECT 1; GET n");
+    other.close();
+    await sleep(60);
+  }
+  // The end of the previous test's session, and entries for log time.
+  expect(Number(await index()) - before).toBeLessThan(4);
+});
+
+test("a tenant's client stays in its tenant", async () => {
+  await run(direct, "ACL SETUSER default >admin");
+  const [added] = await run(direct, "TENANT ADD shop");
+  const fields = added as string[];
+  expect(await run(client, `AUTH shop ${fields[fields.indexOf("password") + 1]}; INCR n`)).toEqual([
+    "OK",
+    1,
+  ]);
+  network.break();
+  expect([await run(client, "INCR n"), await run(direct, "GET n")]).toEqual([[2], [null]]);
+});
