@@ -34,6 +34,13 @@ services:
     environment: { <<: *environment, BALSA_ADVERTISE: c, BALSA_REPLICA_ANNOUNCE_PORT: "6381" }
     ports: ["127.0.0.1:6381:6379", "127.0.0.1:8082:8080"]
     volumes: ["data-c:/data"]
+  # Applications connect here, and notice no failover.
+  proxy:
+    <<: *node
+    command: proxy --nodes a,b,c --host 0.0.0.0 --http-port 8080
+    environment: {}
+    healthcheck: { test: ["CMD", "bash", "-c", "</dev/tcp/127.0.0.1/6379"] }
+    ports: ["127.0.0.1:7379:6379", "127.0.0.1:9080:8080"]
 
 # A name of one letter would be read as a drive of Windows.
 volumes:

@@ -149,7 +149,7 @@ function resolveNodes(
         const hosts = await SYSTEM_NAMES.addresses(name.host);
         for (const host of hosts) names.set(host, name.host);
         found.set(name, hosts.map((host) => ({ host, port: name.port })));
-        if (!isStopped) nodes.setGiven(fixed.concat(...found.values()));
+        if (!isStopped) nodes.setGiven(fixed.concat([...found.values()].flat()));
       } catch (error) {
         repeated.log("warn", "cannot resolve a name of --nodes", {
           name: name.host,

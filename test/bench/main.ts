@@ -40,6 +40,7 @@ import { benchScaling } from "./scaling.ts";
 import { benchDataTypes } from "./data_types.ts";
 import { benchSearch } from "./search.ts";
 import { benchTls } from "./tls.ts";
+import { benchProxy } from "./proxy.ts";
 
 const ROUNDS = 3;
 const CLIENTS = 50;
@@ -55,6 +56,8 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 --steady --read-ms N [--limit-mb 256]: the same with data beyond memory, beside $KVROCKS
 
 --overview [--quick]: the main tables of docs/performance.md, in about nine minutes
+
+--proxy [--quick]: the rates of balsa proxy beside HAProxy, its memory, and its pauses
 
 --durability [--quick]: only its tables of both durability levels, beside appendfsync everysec
 
@@ -261,6 +264,7 @@ async function main(): Promise<void> {
       defaults: { type: "boolean", default: false },
       mixes: { type: "boolean", default: false },
       failover: { type: "boolean", default: false },
+      proxy: { type: "boolean", default: false },
       tls: { type: "boolean", default: false },
       help: { type: "boolean", short: "h" },
       sizes: { type: "string", default: "10000,100000,1000000,10000000" },
@@ -286,6 +290,10 @@ async function main(): Promise<void> {
     const effort = values.quick ? { rounds: 1, scale: 0.2 } : { rounds: ROUNDS, scale: 1 };
     const blocks = values.overview ? benchOverview(effort) : benchDurability(effort);
     for await (const block of blocks) console.log(`${block}\n`);
+    return;
+  }
+  if (values.proxy) {
+    for await (const block of benchProxy(values.quick ? 1 : 5)) console.log(`${block}\n`);
     return;
   }
   if (values.http) {

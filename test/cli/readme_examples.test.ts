@@ -2,7 +2,15 @@ import { expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
-import { ROOT } from "../system/harness.ts";
+import {
+  balsaCommand,
+  DEFAULT_RUNTIME,
+  launch,
+  reservePorts,
+  ROOT,
+  runToEnd,
+  scratchDirectory,
+} from "../system/harness.ts";
 import { startNode } from "./run_balsa.ts";
 
 test("the README's examples answer so", async () => {
@@ -20,5 +28,25 @@ test("the README's examples answer so", async () => {
     expect(answers).toBe(shown);
   } finally {
     await dispose();
+  }
+});
+
+test("the README's counter goes on while the leader is killed", async () => {
+  const [proxyPort, port] = await reservePorts();
+  const flags = [
+    `--data=${scratchDirectory()}`,
+    `--port=${port}`,
+    "--http-port=0",
+    `--proxy-port=${proxyPort}`,
+  ];
+  const dev = launch([...balsaCommand(DEFAULT_RUNTIME)!, "dev", ...flags], "", {});
+  try {
+    await dev.waitFor(/ready: /);
+    const page = readFileSync(join(ROOT, "README.md"), "utf8").replaceAll("7379", `${proxyPort}`);
+    const [, find, count, shown] = /^\$ (pid=.*)\n\$ (.*)\n(.*\n)/m.exec(page)!;
+    expect((await runToEnd(["sh", "-c", `${find}; ${count}`])).output).toBe(shown);
+    await dev.waitFor(/ died /);
+  } finally {
+    await dev.server.stop();
   }
 });

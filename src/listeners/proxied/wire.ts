@@ -1,4 +1,4 @@
-// What a proxy and a node send each other on the RESP port: see README.md.
+// What a proxy and a node send each other on the RESP port: see ../../proxy/README.md.
 
 import { Buffer } from "node:buffer";
 import type { Bytes } from "../../base/bytes.ts";

@@ -1,6 +1,5 @@
 import type { Session } from "../../server/clients/session.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
-import { databaseNumber } from "../../storage/databases.ts";
 import { FLAG, type StateChange } from "../proxied/wire.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { ChannelSpace } from "../../commands/pubsub/view.ts";
@@ -102,19 +101,19 @@ export class ConnectionState {
     const session = this.#session;
     const { name, protocol, libName, libVersion, tracking, chosenLevels: levels } = session;
     const requests = [...this.#login];
-    const client = (isSet: unknown, ...words: Bytes[]) =>
+    const client = (isSet: unknown, words: readonly Bytes[]) =>
       isSet && requests.push(["CLIENT", ...words]);
     if (session.authenticated) requests.push(["HELLO", `${protocol}`, "SETNAME", name]);
-    if (databaseNumber(session.db) !== 0) {
-      requests.push(["SELECT", `${databaseNumber(session.db)}`]);
+    if (session.dbNumber !== 0) {
+      requests.push(["SELECT", `${session.dbNumber}`]);
     }
     if (session.isReadOnly) requests.push(["READONLY"]);
-    client(libName, "SETINFO", "LIB-NAME", libName);
-    client(libVersion, "SETINFO", "LIB-VER", libVersion);
-    client(session.noEvict, "NO-EVICT", "ON");
-    client(session.noTouch, "NO-TOUCH", "ON");
-    client(levels.durability, "DURABILITY", levels.durability ?? "");
-    client(levels.consistency, "CONSISTENCY", ...levels.consistency?.split(" ") ?? []);
+    client(libName, ["SETINFO", "LIB-NAME", libName]);
+    client(libVersion, ["SETINFO", "LIB-VER", libVersion]);
+    client(session.noEvict, ["NO-EVICT", "ON"]);
+    client(session.noTouch, ["NO-TOUCH", "ON"]);
+    client(levels.durability, ["DURABILITY", levels.durability ?? ""]);
+    client(levels.consistency, ["CONSISTENCY", ...levels.consistency?.split(" ") ?? []]);
     if (tracking !== undefined) {
       const modes = (["bcast", "optin", "optout", "noloop"] as const).filter((mode) =>
         tracking[mode]

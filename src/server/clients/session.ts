@@ -213,6 +213,11 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
     return tenantOf(this.db);
   }
 
+  /** The number by which the client has selected its database. */
+  get dbNumber(): number {
+    return databaseNumber(this.db);
+  }
+
   get consistency(): Consistency {
     return this.#consistency ?? this.#defaultConsistency ??
       this.#levels?.consistencyOf(this.tenantId) ?? "linearizable";

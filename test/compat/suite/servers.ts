@@ -1,9 +1,10 @@
 import { type ClusterNode, TestCluster } from "../../system/cluster/cluster.ts";
 import { sleep, startBalsa } from "../../system/harness.ts";
 import { RespClient } from "../../system/resp_client.ts";
+import { startProxy } from "../../system/proxy/harness.ts";
 
 /** The servers that the suite runs against. */
-export const TARGETS = ["node", "follower"] as const;
+export const TARGETS = ["node", "follower", "proxy"] as const;
 export type Target = typeof TARGETS[number];
 
 export interface TestedServer {
@@ -11,11 +12,12 @@ export interface TestedServer {
   stop(): Promise<void>;
 }
 
-/** Starts a new node, or a follower in a new cluster of three nodes. */
+/** Starts a new node, a proxy for one, or a follower in a new cluster of three nodes. */
 export async function startTarget(target: Target): Promise<TestedServer> {
-  if (target === "node") {
+  if (target !== "follower") {
     const balsa = await startBalsa({ http: false });
-    return { port: balsa.port, stop: () => balsa.kill9() };
+    const front = target === "proxy" ? await startProxy([balsa.port]) : balsa;
+    return { port: front.port, stop: () => front.kill9().then(balsa.kill9) };
   }
   const cluster = await TestCluster.start();
   const { port } = await followerOf(cluster);

@@ -55,8 +55,8 @@ interface Sums {
 export async function runSuite(options: SuiteOptions): Promise<number> {
   const { suite, units, targets, isFast } = options;
   const failures: Failure[] = [];
-  const all: Sums = { tests: 0, passed: { node: 0, follower: 0 } };
-  const counted: Sums = { tests: 0, passed: { node: 0, follower: 0 } };
+  const all: Sums = { tests: 0, passed: { node: 0, follower: 0, proxy: 0 } };
+  const counted: Sums = { tests: 0, passed: { node: 0, follower: 0, proxy: 0 } };
   printRow(["file", "redis", ...targets]);
   for (const unit of units) {
     const baseline = await baselineOf(suite, unit, isFast);

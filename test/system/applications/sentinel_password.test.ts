@@ -1,4 +1,4 @@
-// The Sentinel lines of docs/clients.md, at a node with a password.
+// The Sentinel lines of docs/sentinel.md, at a node with a password.
 import { afterAll, beforeAll, expect } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { testWhere } from "../../machine.ts";

@@ -1,4 +1,4 @@
-// The clients of docs/clients.md and docs/jobs.md, and the clusters that they are used with.
+// The clients of docs/sentinel.md, and the clusters that they are used with.
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { hasProgram, ROOT } from "../harness.ts";

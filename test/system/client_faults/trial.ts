@@ -223,7 +223,7 @@ async function isServing(port: number): Promise<boolean> {
 
 /** Starts HAProxy with the configuration of the manual. It prefers the first node. */
 function startProxy(hosts: readonly string[], port: number): Launched {
-  const manual = readFileSync(join(ROOT, "docs/jobs.md"), "utf8");
+  const manual = readFileSync(join(ROOT, "docs/sentinel.md"), "utf8");
   const [, text] = /^## Behind HAProxy$[^]*?^```\n([^]*?)^```/m.exec(manual)!;
   const file = join(scratchDirectory(), "haproxy.cfg");
   const server = (_: string, n: string) =>
