@@ -6,7 +6,7 @@ import { suiteMain } from "./suite/suite.ts";
 
 const USAGE =
   `bun run compat                           the suite, the differential run and Python's libraries
-bun run compat suite [--files F,…]       Redis's own tests: [--on node,follower] [--fast]
+bun run compat suite [--files F,…]       Redis's own tests: [--on node,follower,proxy] [--fast]
                                          [--suite DIR: its source tree, else Debian's is fetched]
 bun run compat differential [--seed N]   the same random commands to Balsa and to redis-server:
                                          [--commands N] [--groups G,…] [--rounds N] [--port P]

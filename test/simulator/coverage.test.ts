@@ -64,6 +64,7 @@ const OUTCOMES = [
   "slots released",
   "replies from memory",
   "clients that gave up",
+  "connections moved by a proxy",
   "stalled disks noticed",
   "slow reads",
 ];
