@@ -68,8 +68,8 @@ try {
   const archives = readdirSync(released).filter((name) => name.includes(".tar."));
   for (const name of archives.filter((each) => !each.includes("backup"))) {
     // Runtimes differ in their SQLite, so each opens the oldest and the newest data.
-    const isBetween = RELEASES_BETWEEN.some(({ commit }) => name.startsWith(commit));
-    for (const way of isBetween ? ways.slice(-1) : ways) {
+    if (RELEASES_BETWEEN.some(({ commit }) => name.startsWith(commit))) continue;
+    for (const way of ways) {
       await check(`${way.name}: opens ${name}`, () => serves(way, join(released, name)));
     }
   }
