@@ -39,9 +39,11 @@ const COMPUTING = [
 const WAITING = [
   "test/listeners/http/unread.test.ts",
   "test/system/applications/failover.test.ts",
+  "test/system/backups/s3_server.test.ts",
   "test/system/client_faults/short.test.ts",
   "test/system/clients/{descriptors,wall_clock}.test.ts",
-  "test/system/cluster/{isolation,memory_requests,replicas}.test.ts",
+  "test/system/cluster/{isolation,lost_memory_writes,memory_durability,memory_requests,replicas}.test.ts",
+  "test/system/disks/slow_reads.test.ts",
   "test/system/http/changes.test.ts",
 ];
 /**
