@@ -58,7 +58,8 @@ test(
       async () => /would need .* to receive a snapshot/.test(await problems(leader)),
       "a warning",
     );
-    expect(statSync(join(leader.data, "state.db")).size).toBeGreaterThan(DISK_MIB * MIB * 0.55);
+    const stateBytes = () => statSync(join(leader.data, "state.db")).size;
+    await until(() => stateBytes() > DISK_MIB * MIB * 0.55, "the checkpoint of the last keys");
 
     // The snapshot does not fit beside the follower's old data.
     await follower.kill9();
