@@ -35,7 +35,7 @@ import type { Bytes } from "../base/bytes.ts";
 import type { Durability } from "../commands/client_view.ts";
 import { WAITING } from "./blocked_clients/waiting_commands.ts";
 import { requestOf } from "./clients/request.ts";
-import { OwnPops } from "./pops/own_pops.ts";
+import { OwnPops, type OwnPopsOptions } from "./pops/own_pops.ts";
 import { Logins, type LoginsOptions } from "./clients/logins.ts";
 import { promisesToRead } from "./reads/script_reads.ts";
 import type { ReplayState } from "./replay_state.ts";
@@ -117,49 +117,96 @@ export class Connections {
   hasHadSubscriber = false;
   readonly #gatesChanged: () => void;
 
+  /** Each part is made after those that it holds. A callback may reach a later one. */
   constructor(options: ConnectionsOptions) {
-    const { config, limits, identity, clock, logger, peers, node, schedule, fatal } = options;
-    const { ops, versions, touches, submit, runStep, deadlines, gatesChanged } = options;
-    const { users, tenants, settings, scripting } = options.metadata;
+    const {
+      config,
+      identity,
+      clock,
+      peers,
+      schedule,
+      versions,
+      touches,
+      submit,
+      runStep,
+      metadata,
+    } = options;
     const { sessions } = this;
+    this.#gatesChanged = options.gatesChanged;
+
+    // Replies.
     const revoked = (pending: Pending) => this.access.revoked(pending);
     const answers = this.answers = new Answers({ ...options, revoked });
-    const waiting = this.waiting = new WaitQueue(deadlines, (session) => answers.touch(session));
-    this.#gatesChanged = gatesChanged;
+    this.waiting = new WaitQueue(options.deadlines, (session) => answers.touch(session));
     this.clientMemory = new ClientMemory(sessions);
-    this.clientMemory.maxBytes = limits.clientBytesMax;
-    config.onChange(() => this.clientMemory.maxBytes = limits.clientBytesMax);
     this.peerClients = new PeerClients({ peers, clock, sessions });
+
+    // Access.
+    this.logins = this.#makeLogins(options);
+    this.access = this.#makeAccess(options);
+    this.restTokens = new RestTokens({
+      access: this.access,
+      settings: metadata.settings,
+      versions,
+      runStep,
+    });
+
+    // Commands with several steps.
+    const send: OwnPopsOptions["send"] = (argv, durability) =>
+      this.#sendStep(options, argv, durability);
     this.migrations = new Migrations({ clock, submit });
-    const deliveries = this.deliveries = new Deliveries(schedule, waiting);
+    this.transactions = this.#makeTransactions(options);
+    this.pops = new OwnPops({ clock, identity, held: metadata.held, send });
+    this.ownSessions = new OwnSessions({ clock, runStep, table: metadata.sessions, send });
+    this.blocking = new Blocking({
+      ...options,
+      answers,
+      revoked,
+      pops: this.pops,
+      waiters: () => options.waiters,
+    });
+
+    // Messages that clients get without a request.
+    const deliveries = this.deliveries = new Deliveries(schedule, this.waiting);
     this.monitors = new Monitors(
       () => clock.wallUs(),
       (isUsed) => this.#feedMonitors(isUsed),
       deliveries,
     );
-    const channels = this.channels = new Channels({
-      peers,
-      clock,
-      deliveries,
-      flow: new PublishFlow({
-        waiting,
-        gatesChanged,
-        onHeld: () => answers.metrics.delayedPublishes++,
-      }),
-      onMissed: (subscribers) => {
-        answers.metrics.missedSubscribers += subscribers;
-        logger.warn("closed subscribers that may have missed messages", { subscribers });
-      },
+    const channels = this.channels = this.#makeChannels(options);
+    this.tracking = new Tracking({ config, answers, touches, sessions, schedule, deliveries });
+    this.notifications = new ClientNotifications({
+      ...options,
+      channels,
+      tracking: this.tracking,
+      watchers: this.transactions.watchers,
     });
+    this.events = new KeyspaceEvents({
+      ...options,
+      channels,
+      tenants: metadata.tenants,
+      notifications: this.notifications,
+    });
+    this.scriptCounts = new ScriptCounts(channels, metadata.scripting);
 
-    const logins = this.logins = new Logins({
+    this.#connectScripts(options);
+    this.#startChecks(options);
+  }
+
+  #makeLogins({ clock, runStep, hasLease, metadata }: ConnectionsOptions): Logins {
+    return new Logins({
       clock,
       runStep,
-      hasLease: options.hasLease,
-      promisesToRead: (request) => promisesToRead(scripting, request),
-      resume: (session) => answers.touch(session),
+      hasLease,
+      promisesToRead: (request) => promisesToRead(metadata.scripting, request),
+      resume: (session) => this.answers.touch(session),
     });
-    const access = this.access = new AccessControl({
+  }
+
+  #makeAccess(options: ConnectionsOptions): AccessControl {
+    const { config, limits, clock, metadata: { users, tenants, settings } } = options;
+    const { logins, answers, sessions } = this;
+    return new AccessControl({
       logins,
       isInsecure: options.isInsecure === true,
       renamedCommands: options.renamedCommands,
@@ -174,9 +221,12 @@ export class Connections {
       replay: options.replay,
       keysRevoked: (session) => this.tracking.invalidateAll(session),
     });
-    this.restTokens = new RestTokens({ access, settings, versions, runStep });
+  }
 
-    const { watchers } = this.transactions = new Transactions({
+  #makeTransactions(options: ConnectionsOptions): Transactions {
+    const { touches, node, submit, fatal, metadata: { settings } } = options;
+    const { answers, access } = this;
+    return new Transactions({
       answers,
       touches,
       node,
@@ -189,63 +239,42 @@ export class Connections {
       monitor: (...command) => this.monitors.feed(...command),
       noting: (...read) => this.tracking.noting(...read),
     });
-    this.pops = new OwnPops({
-      clock,
-      identity,
-      held: options.metadata.held,
-      send: (argv, durability) => this.#sendStep(options, argv, durability),
-    });
-    this.ownSessions = new OwnSessions({
-      clock,
-      runStep,
-      table: options.metadata.sessions,
-      send: (argv, durability) => this.#sendStep(options, argv, durability),
-    });
-    this.blocking = new Blocking({
-      pops: this.pops,
-      answers,
-      clock,
-      touches,
-      identity,
-      waiters: () => options.waiters,
-      requestTimeoutMs: options.requestTimeoutMs,
-      revoked,
-      enqueue: options.enqueue,
-      whenDurable: options.whenDurable,
-    });
+  }
 
-    const tracking = this.tracking = new Tracking({
-      config,
-      answers,
-      touches,
-      sessions,
-      schedule,
+  #makeChannels({ peers, clock, logger, gatesChanged }: ConnectionsOptions): Channels {
+    const { answers, deliveries, waiting } = this;
+    return new Channels({
+      peers,
+      clock,
       deliveries,
+      flow: new PublishFlow({
+        waiting,
+        gatesChanged,
+        onHeld: () => answers.metrics.delayedPublishes++,
+      }),
+      onMissed: (subscribers) => {
+        answers.metrics.missedSubscribers += subscribers;
+        logger.warn("closed subscribers that may have missed messages", { subscribers });
+      },
     });
-    const notifications = new ClientNotifications({
-      channels,
-      tracking,
-      watchers,
-      replay: options.replay,
-      publishToShards: options.publishToShards,
-    });
-    this.notifications = notifications;
-    const { setNotifier } = options;
-    this.events = new KeyspaceEvents({
-      channels,
-      tenants,
-      notifications,
-      touches,
-      ops,
-      setNotifier,
-    });
-    this.scriptCounts = new ScriptCounts(channels, scripting);
+  }
+
+  /** Lets scripts publish, log and run local commands. */
+  #connectScripts({ logger, node, metadata: { scripting } }: ConnectionsOptions): void {
+    const { answers, notifications } = this;
     scripting.outlets = new Outlets(notifications, logger, {
       calls: new ObservedCalls(answers, this.monitors),
       runLocal: (client, command, argv) =>
         command.run({ client, node: node(client as Session) }, argv) as Reply,
       askedForCount: (tenant, name) => this.scriptCounts.asked(tenant, name),
     });
+  }
+
+  /** Samples the metrics, and enforces `maxmemory-clients`. */
+  #startChecks({ config, limits, deadlines }: ConnectionsOptions): void {
+    const { answers } = this;
+    this.clientMemory.maxBytes = limits.clientBytesMax;
+    config.onChange(() => this.clientMemory.maxBytes = limits.clientBytesMax);
     deadlines.add((nowMs) => {
       answers.metrics.sample(nowMs);
       this.clientMemory.tick(nowMs);
