@@ -26,6 +26,8 @@ const SILENT_MS = 5000;
 const GIVEN_UP_MS = 200;
 /** How long a closed client has to read its last replies. */
 const LINGER_MS = 30_000;
+/** How much it may still send meanwhile. */
+const DISCARDED_BYTES_MAX = 1024 * 1024;
 
 /** What all relays of a proxy share. */
 export interface RelayOptions {
@@ -67,6 +69,7 @@ export class Relay implements LinkEvents {
   #endType: number = TO_NODE.end;
   #isClientClosed = false;
   #isClientPaused = false;
+  #discardedBytes = 0;
   /** The client has replies up to `answered`; the last ones that a node gave end at `confirmed`. */
   #answered = 0;
   #confirmed = 0;
@@ -243,7 +246,12 @@ export class Relay implements LinkEvents {
   }
 
   #receive(chunk: Buffer): void {
-    if (this.#phase !== "open") return;
+    if (this.#phase !== "open") {
+      if (this.#phase !== "ended" && (this.#discardedBytes += chunk.length) > DISCARDED_BYTES_MAX) {
+        this.#client.destroy();
+      }
+      return;
+    }
     // A proxy whose --nodes has the address of a proxy, such as its own.
     if (this.#input.end === 0 && chunk.toString("latin1", 0, MAGIC.length) === MAGIC) {
       this.#client.write("-it is a proxy, and not a node\r\n");

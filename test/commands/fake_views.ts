@@ -173,6 +173,7 @@ export class FakeCluster implements ClusterView {
 
 /** A node without sockets. */
 export class FakeNode implements NodeView {
+  readonly proxiedRole = { role: "master", offset: 0, replicas: [] } as const;
   readonly config = new ConfigStore();
   readonly all: FakeClient[] = [];
   readonly cluster = new FakeCluster();

@@ -21,6 +21,8 @@ import type { SessionAttempt } from "../../server/sessions/attempt.ts";
 
 /** How long a proxy has to read the rest of a closed connection, and to answer. */
 const LEAVE_MS = 60_000;
+/** The same if the client was cut off, as its unread output takes memory. */
+const ABORT_MS = 2000;
 /** After this much output, the nodes should not keep replies until the client's next request. */
 const LONG_OUTPUT_BYTES = 16 * 1024;
 
@@ -164,16 +166,16 @@ export class Tunnel implements StreamSocket {
     if (this.#isClosed) return;
     this.onEnding();
     this.flush();
-    if (!this.movesAtEnd) return this.destroy();
+    if (!this.movesAtEnd) return this.destroy(LEAVE_MS);
     this.#close();
     this.#socket.end();
   }
 
   /** Closes the client's connection. */
-  destroy(): void {
+  destroy(lingerMs: number = ABORT_MS): void {
     if (this.#isClosed) return;
     writeFrame(this.#socket, { type: TO_PROXY.close }, []);
-    this.#timer = this.#clock.after(LEAVE_MS, () => this.#socket.destroy());
+    this.#timer = this.#clock.after(lingerMs, () => this.#socket.destroy());
     this.#close();
   }
 

@@ -82,7 +82,7 @@ test("its clients and buffers are bounded", async () => {
   const node = await startBalsa();
   const proxy = await startProxy([node.port], ["--buffer-mb=1", "--maxclients=3"]);
   const [small, large] = [await RespClient.open(proxy.port), await RespClient.open(proxy.port)];
-  expect(textOf(await large.command("SET", "k", "v".repeat(2_000_000)))).toContain("--buffer-mb");
+  expect(textOf(await large.command("SET", "k", "v".repeat(1_500_000)))).toContain("--buffer-mb");
   await large.whenClosed();
   expect(await metricOf(proxy, "dropped_clients_total")).toBe(1);
   await until(

@@ -5,6 +5,7 @@ import { cleanupAll, freePort, type Server, sleep, startBalsa, until } from "../
 import { RespClient, textOf } from "../resp_client.ts";
 import { metricOf, Network, startProxy } from "./harness.ts";
 import { untilField } from "../cluster/pops.ts";
+import { connect } from "node:net";
 
 let node: Server;
 let proxy: Server;
@@ -231,6 +232,22 @@ test("a connection that only reads writes nothing to the log", async () => {
   }
   // The end of the previous test's session, and entries for log time.
   expect(Number(await index()) - before).toBeLessThan(4);
+});
+
+test("a client that goes on sending after a protocol error is disconnected", async () => {
+  const socket = connect({ port: proxy.port, host: "127.0.0.1", allowHalfOpen: true }).on(
+    "error",
+    () => {},
+  ).resume();
+  await until(
+    () => {
+      socket.write("*x\r\n".repeat(25_000));
+      return socket.destroyed;
+    },
+    "the close",
+    20_000,
+  );
+  expect(await run(client, "PING")).toEqual(["PONG"]);
 });
 
 test("a tenant's client stays in its tenant", async () => {
