@@ -121,13 +121,15 @@ export const UNAUTHENTICATED_OUTPUT_BYTES = 64 * 1024;
 export const OUTPUT_CHUNK_BYTES = 256 * 1024;
 /** The memory overhead of a string in a reply, on the engine where it is largest. */
 export const REPLY_STRING_BYTES = 56;
+/** The measured memory for a name that a client watches, waits for or is subscribed to. */
+export const LISTED_NAME_BYTES = 400;
 /** Reading from a waiting connection pauses once this many bytes of requests are buffered. */
 export const INPUT_HIGH_WATER_BYTES = 256 * 1024;
 /** The most unanswered requests of one connection; then reading from it pauses. */
 export const PIPELINE_DEPTH_MAX = 4096;
 
 // --- replies remembered by idempotency key -----------------------------------------------------
-/** Memory for remembered replies. When it is full, new keys are refused until some expire. */
+/** A named tenant may store its share of this. Before version 10, it limited all replies. */
 export const IDEMPOTENCY_BYTES_MAX = 64 * 1024 * 1024;
 /** A longer reply is not remembered, only that the command was carried out. */
 export const REMEMBERED_REPLY_BYTES_MAX = 1024 * 1024;

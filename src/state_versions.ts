@@ -236,4 +236,8 @@ export const SINCE = {
   indexPermissions: 10,
   /** A user without FLUSHALL and FLUSHDB may not call SFLUSH, unless a rule names it. */
   flushPermissions: 10,
+  /** The replies of idempotency keys are keys of an internal database, and have no total limit. */
+  repliesAsData: 10,
+  /** The space for cached scripts follows `command-memory-limit`. */
+  scriptsWithinMemory: 10,
 } as const;

@@ -12,22 +12,11 @@ import { backupConfig } from "./backup_config.ts";
 import { boundAddresses } from "./bind.ts";
 import { tlsPolicy } from "./restrictions.ts";
 import { parseNetwork } from "../../src/runtime/addresses.ts";
+import { planMemory } from "../../src/server/memory/plan.ts";
 
 const PORT_MAX = 65_535;
 const PEER_PORT_OFFSET = 10_000;
 const MIB = 1024 * 1024;
-/**
- * The cache's share of the memory. The rest is for the program, garbage, other buffers and the
- * system's cache.
- */
-const CACHE_SHARE = 1 / 16;
-const CACHE_MB_MIN = 8;
-const CACHE_MB_MAX = 128;
-/** The memory that a busy node uses without large commands. */
-const PROGRAM_MB = 128;
-const COMMAND_MB_MIN = 4;
-const REPLIES_SHARE = 1 / 8;
-const REPLIES_MB_MIN = 64;
 
 /** Converts the settings to the server's configuration. Throws UsageError if they conflict. */
 export function serveConfig(
@@ -42,6 +31,10 @@ export function serveConfig(
     ? tlsPolicy(givenParameters(settings), warn)
     : undefined;
   const port = clearPort(settings.port, tls);
+  const memory = planMemory(memoryBytes(), valueBytesMax(), {
+    cacheMb: settings["cache-mb"],
+    repliesMb: settings["replies-mb"],
+  });
   const config: ServeConfig = {
     dataDirectory: resolve(settings.data),
     host: settings.host,
@@ -65,9 +58,9 @@ export function serveConfig(
     isAlwaysMaster: settings["always-master"],
     hasConsole: settings.console === "on",
     httpHostNames: (settings["http-host-names"] ?? "").split(","),
-    commandMemoryBytes: commandMemoryMb(memoryBytes(), valueBytesMax()) * MIB,
-    cacheBytes: (settings["cache-mb"] ?? defaultCacheMb(memoryBytes())) * MIB,
-    repliesBytes: (settings["replies-mb"] ?? defaultRepliesMb()) * MIB,
+    memory,
+    commandMemoryBytes: memory.commandBytes,
+    cacheBytes: memory.limits.cache,
     changesBytes: settings["changes-mb"] * MIB,
     clientsMax: settings.maxclients,
     clientIdleTimeoutMs: settings.timeout,
@@ -96,27 +89,6 @@ export function serveConfig(
   refuseSamePort(config);
   refuseWrongCluster(config);
   return config;
-}
-
-/** The default of --cache-mb on a machine with this many bytes of memory. */
-export function defaultCacheMb(bytes: number): number {
-  const share = Math.floor(bytes / MIB * CACHE_SHARE);
-  return Math.min(CACHE_MB_MAX, Math.max(CACHE_MB_MIN, share));
-}
-
-/**
- * The node's memory limit for one command, from its memory and the runtime's heap limit. Data take
- * up to eight times their size on the way to disk.
- */
-export function commandMemoryMb(bytes: number, heapBytes: number): number {
-  const share = Math.min((bytes / MIB - PROGRAM_MB) / 8, heapBytes / MIB / 4);
-  return Math.max(COMMAND_MB_MIN, Math.floor(share));
-}
-
-/** The default of --replies-mb: at most what the runtime can use for values. */
-function defaultRepliesMb(): number {
-  const bytes = Math.min(memoryBytes() * REPLIES_SHARE, valueBytesMax() / 2);
-  return Math.max(REPLIES_MB_MIN, Math.floor(bytes / MIB));
 }
 
 function httpPort(port: number | "auto"): number | "off" {

@@ -7,7 +7,7 @@ const BATCH_SHARE = 1 / 16;
  * were deleted since the map's last compaction, so each one reads a batch. An iterator that was kept
  * would hold the map's former tables.
  */
-export class OldestKeys<Key, Value extends object> {
+export class OldestKeys<Key, Value extends unknown> {
   readonly #map: ReadonlyMap<Key, Value>;
   /** The oldest is last. */
   readonly #batch: { readonly key: Key; readonly value: Value }[] = [];

@@ -66,6 +66,9 @@ export type CountedEvent = "hits" | "misses" | "expired" | "evicted";
 /** Thrown when the reply of a read on this node grows too long. */
 export class ReplyTooLong extends Error {}
 
+/** Thrown when a reply is within that limit, but the process is too near its own. */
+export class NoMemoryForReply extends ReplyTooLong {}
+
 /** The settings of a client that change what its reads do. */
 export interface ReadSettings {
   readonly noTouch: boolean;
@@ -341,6 +344,7 @@ export class DataContext {
     if (this.isInScript || memory.isWriting) return memory.hold(bytes + ITEM_BYTES);
     this.replyBytesLeft -= bytes + REPLY_STRING_BYTES;
     if (this.replyBytesLeft < 0) throw new ReplyTooLong();
+    if (!memory.fitsReply(bytes + REPLY_STRING_BYTES)) throw new NoMemoryForReply();
   }
 
   /** Counts memory that the command is about to take. Throws TooMuchMemory above its limit. */

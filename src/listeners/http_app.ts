@@ -50,6 +50,9 @@ import { tenantRouteOf, tenantRoutes } from "./http/tenant_routes.ts";
 import { type HttpExecutor, HttpProblem, INTERNAL_ERROR } from "./http/types.ts";
 import { OutputScheduler } from "./output_scheduler.ts";
 import { guardOf } from "./http/route_access.ts";
+import { SYSTEM_CLOCK } from "../base/clock.ts";
+import { AMPLE_MEMORY } from "../server/memory/plan.ts";
+import { MemoryBudget } from "../server/memory/budget.ts";
 
 const ROUTE_METHODS: readonly string[] = [...PATH_METHODS, "PATCH", "DELETE"];
 
@@ -64,6 +67,8 @@ export interface HttpOptions {
   readonly trustedProxies?: readonly string[];
   /** Longer request bodies are refused with 413 and not kept in memory. */
   readonly bodyBytesMax: number;
+  /** The node's; by default, memory is ample. */
+  readonly budget?: MemoryBudget;
   /**
    * Origins whose web pages may send requests: "*", or a list separated by commas; none when
    * absent.
@@ -130,7 +135,9 @@ export class HttpApp {
       trustedProxies,
     });
     const commands = new HttpCommands(senders, responses);
+    const { budget = new MemoryBudget(AMPLE_MEMORY, SYSTEM_CLOCK) } = options;
     const bodies = new BodyReader({
+      requests: budget.requests,
       bytesMax: options.bodyBytesMax,
       timeoutMs: options.bodyTimeoutMs ?? HTTP_BODY_TIMEOUT_MS,
     }, counts);
@@ -162,7 +169,7 @@ export class HttpApp {
     this.#mount(restoreRoutes({ ...parts, restores: options.restores }));
     this.#mount(tenantRoutes(parts));
     const waitingCharsMax = () => options.subscriberBytesMax?.() || OUTPUT_LIMIT_BYTES;
-    this.#mount(eventRoutes({ ...parts, waitingCharsMax }));
+    this.#mount(eventRoutes({ ...parts, waitingCharsMax, messages: budget.messages }));
     this.#mount(consoleApiRoutes({ ...parts, services: options.console }));
     this.#mount(jsonCommandRoutes(this.#requests, options.console !== undefined));
     this.#mount(pathCommandRoutes(this.#requests));

@@ -6,6 +6,7 @@ import type { HeldReply } from "../server/clients/unread_replies.ts";
 import { LONG_OUTPUT_BYTES, writeParts } from "./socket_writes.ts";
 import type { Outflow, OutputScheduler } from "./output_scheduler.ts";
 import type { StreamSocket } from "../sockets/types.ts";
+import type { SharedMessage, SharedMessages } from "../server/memory/shared_messages.ts";
 
 /** A long reply that is being written. */
 interface LongReply {
@@ -13,6 +14,18 @@ interface LongReply {
   readonly bytes: number;
   readonly held: HeldReply;
 }
+
+/** Messages in a row, which other queues share. Those from `first` on are not written yet. */
+interface MessageRun {
+  readonly account: SharedMessages;
+  readonly messages: (SharedMessage | undefined)[];
+  first: number;
+}
+
+type Part = Bytes | LongReply | MessageRun;
+
+/** A longer run would keep the places of its written messages for long. */
+const RUN_MESSAGES_MAX = 1024;
 
 /**
  * A queue for the long output of a socket, which is written in slices. A queued reply shares its
@@ -27,11 +40,15 @@ export class OutputQueue implements Outflow {
    * its end.
    */
   replyBytes = 0;
+  /** The part of `bytes` that belongs to shared messages. */
+  messageBytes = 0;
+  /** The size of their slices. A full socket keeps a copy of one. */
+  messageSliceBytes: number = OUTPUT_CHUNK_BYTES;
   readonly #socket: StreamSocket;
   readonly #scheduler: OutputScheduler;
   readonly #hasSpace: () => void;
-  #parts: (Bytes | LongReply)[] = [];
-  /** The number of written bytes of the first part, if it is a text. */
+  #parts: Part[] = [];
+  /** The number of written bytes of the first part, if it is a text or a message. */
   #at = 0;
   /** Whether the queue waits for its turn. */
   #isWaiting = false;
@@ -79,6 +96,49 @@ export class OutputQueue implements Outflow {
     this.pump();
   }
 
+  /** Adds a message, which is released when it has been written. */
+  pushMessage(account: SharedMessages, message: SharedMessage): void {
+    const last = this.#parts.at(-1);
+    if (isRun(last) && last.messages.length < RUN_MESSAGES_MAX) last.messages.push(message);
+    else this.#parts.push({ account, messages: [message], first: 0 });
+    this.bytes += message.text.length;
+    this.messageBytes += message.text.length;
+    this.pump();
+  }
+
+  /** Writes short messages without waiting for a turn, so that they keep up with publishers. */
+  writeMessages(): void {
+    const socket = this.#socket;
+    while (!socket.writableNeedDrain || socket.writableLength < this.messageSliceBytes / 2) {
+      const run = this.#parts[0];
+      if (!isRun(run) || run.messages[run.first]!.text.length > OUTPUT_CHUNK_BYTES) return;
+      this.#write(this.#sliceOfRun(run));
+    }
+  }
+
+  #write(slice: Bytes): void {
+    this.bytes -= slice.length;
+    writeParts(this.#socket, [slice], slice.length);
+  }
+
+  #sliceOfRun(run: MessageRun): Bytes {
+    const bytesMax = Math.min(this.messageSliceBytes, OUTPUT_CHUNK_BYTES);
+    let slice = "";
+    while (slice.length < bytesMax && run.first < run.messages.length) {
+      const message = run.messages[run.first]!;
+      const piece = message.text.slice(this.#at, this.#at + bytesMax - slice.length);
+      slice += piece;
+      this.#at += piece.length;
+      if (this.#at < message.text.length) break;
+      this.#at = 0;
+      run.messages[run.first++] = undefined;
+      run.account.release(message);
+    }
+    if (run.first === run.messages.length) this.#parts.shift();
+    this.messageBytes -= slice.length;
+    return slice;
+  }
+
   /** Requests a turn if the socket accepts data. To be called again when the socket has drained. */
   pump(): void {
     if (this.#isWaiting || this.#parts.length === 0 || this.#socket.writableNeedDrain) return;
@@ -87,9 +147,7 @@ export class OutputQueue implements Outflow {
   }
 
   writeSlice(): boolean {
-    const slice = this.#nextSlice();
-    this.bytes -= slice.length;
-    writeParts(this.#socket, [slice], slice.length);
+    this.#write(this.#nextSlice());
     const hasSpace = !this.#socket.writableNeedDrain;
     const goesOn = hasSpace && this.#parts.length > 0;
     this.#isWaiting = goesOn;
@@ -101,11 +159,12 @@ export class OutputQueue implements Outflow {
     for (const part of this.#parts) this.#release(part);
     this.#parts = [];
     this.#at = 0;
-    this.bytes = 0;
+    this.bytes = this.messageBytes = 0;
   }
 
-  #release(part: Bytes | LongReply): void {
+  #release(part: Part): void {
     if (typeof part === "string") return;
+    if (isRun(part)) return part.messages.forEach((each) => each && part.account.release(each));
     this.replyBytes -= part.bytes;
     part.held.release();
   }
@@ -115,6 +174,7 @@ export class OutputQueue implements Outflow {
     for (;;) {
       const [part] = this.#parts;
       if (part === undefined) return "";
+      if (isRun(part)) return this.#sliceOfRun(part);
       const slice = typeof part === "string"
         ? part.slice(this.#at, this.#at + OUTPUT_CHUNK_BYTES)
         : part.slices.next(OUTPUT_CHUNK_BYTES);
@@ -128,4 +188,8 @@ export class OutputQueue implements Outflow {
       if (slice !== "") return slice;
     }
   }
+}
+
+function isRun(part: Part | undefined): part is MessageRun {
+  return typeof part === "object" && "messages" in part;
 }

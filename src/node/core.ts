@@ -36,6 +36,7 @@ import { Verifier } from "./verify/verifier.ts";
 import { numbers } from "./peers/link.ts";
 import { sleep } from "../base/clock.ts";
 import { accessFacts } from "./health/access.ts";
+import { MemoryBudget } from "../server/memory/budget.ts";
 
 const BACKUPS = "backups";
 
@@ -77,6 +78,7 @@ export interface RunOptions
 /** A node without its listeners: storage, Raft core, main loop, and its part in the cluster. */
 export class NodeCore {
   readonly cluster: ClusterNode;
+  readonly budget: MemoryBudget;
   readonly deadlines: Deadlines;
   readonly services: OptionalServices;
   /** Undefined without --backup-to. */
@@ -101,6 +103,14 @@ export class NodeCore {
       this.server?.metrics.countDelay(lateMs);
       options.onWake?.(lateMs);
     };
+    this.budget = new MemoryBudget(options.config.memory, outside.clock, outside.memory);
+    this.budget.open("cache", {
+      bytes: () => storage.ops.cache.heldBytes - storage.ops.cache.derivedBytes,
+    });
+    this.budget.open("documents", {
+      bytes: () => storage.ops.cache.derivedBytes,
+      shrink: () => storage.ops.cache.dropDerived(),
+    });
     this.deadlines = new Deadlines({ clock: outside.clock, fatal, onWake });
     this.#guard = new DiskGuard({
       storage,
@@ -366,7 +376,7 @@ export class NodeCore {
       deadlines: this.deadlines,
       clientPorts: clientPorts.byNode,
       rdb: { write: (target) => storage.rdb.write(false, target), disk: storage.disk },
-      repliesBytes: config.repliesBytes,
+      budget: this.budget,
       schedule: (turn, sliceMs) => outside.schedule(turn, sliceMs),
       isStopped: () => this.#isStopped,
       requestTimeoutMs: config.requestTimeoutMs,

@@ -23,7 +23,7 @@ import type { SnapshotCounts } from "./snapshot_transfer/snapshots.ts";
 import type { Stalls } from "../server/monitoring/stalls.ts";
 
 export interface MetricSources {
-  readonly server: Pick<Server, "metrics" | "sessions">;
+  readonly server: Pick<Server, "metrics" | "sessions" | "budget">;
   readonly group: Pick<
     RaftGroup,
     "dataLimits" | "disk" | "durability" | "held" | "keyMetrics" | "ops" | "snapshotIndex" | "time"
@@ -375,7 +375,7 @@ const OF_STORAGE: readonly MetricFamily[] = [
   gauge(
     "remembered_replies",
     "Replies remembered by idempotency key.",
-    ({ storage }) => storage.metadata.idempotency.size,
+    ({ storage }) => storage.ops.replies.size + storage.metadata.idempotency.size,
   ),
   gauge(
     "changes_trimmed_index",
@@ -461,6 +461,31 @@ const OF_PROCESS: readonly MetricFamily[] = [
   ),
   gauge("start_time_seconds", "Unix time of the start.", ({ startedMs }) => startedMs / 1000),
   gauge("resident_memory_bytes", "Memory of the process.", () => process.memoryUsage().rss),
+  gauge(
+    "memory_budget_bytes",
+    "Memory that the process may use.",
+    ({ server }) => server.budget.plan.totalBytes,
+  ),
+  gauge(
+    "memory_account_bytes",
+    "Memory in use, by account.",
+    ({ server }) =>
+      server.budget.usage.map(({ name, bytes }) => ({ labels: { account: name }, value: bytes })),
+  ),
+  gauge(
+    "memory_account_max_bytes",
+    "The limit of each account.",
+    ({ server }) =>
+      server.budget.usage.map(({ name, bytesMax }) => ({
+        labels: { account: name },
+        value: bytesMax,
+      })),
+  ),
+  counter(
+    "memory_collections_total",
+    "Garbage collections that were forced near the memory limit.",
+    ({ server }) => server.budget.collections,
+  ),
   counter("cpu_seconds_total", "Processor time of the process.", () => {
     const { user, system } = process.cpuUsage();
     return (user + system) / 1e6;

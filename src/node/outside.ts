@@ -1,12 +1,14 @@
 import { type Clock, SYSTEM_CLOCK } from "../base/clock.ts";
 import { type Entropy, SYSTEM_ENTROPY } from "../base/entropy.ts";
-import { giveBackMemory } from "../runtime/give_back.ts";
+import { collectAll, giveBackMemory } from "../runtime/give_back.ts";
 import { nextTurn } from "../runtime/next_turn.ts";
 import { type Uptime, uptime } from "../base/uptime.ts";
 import type { ServeConfig } from "../server/config.ts";
 import { type Names, namesOf, SYSTEM_NAMES } from "../transport/names.ts";
 import { type Net, SYSTEM_NET } from "../transport/net.ts";
 import { secureNet } from "../transport/secure_net.ts";
+import type { ProcessMemory } from "../server/memory/budget.ts";
+import { privateBytes } from "../runtime/memory.ts";
 
 /**
  * What a node uses of the outside world, except its disk (server/node_storage.ts). The simulator in
@@ -22,6 +24,7 @@ export interface Outside {
   schedule(turn: () => void, sliceMs?: number): void;
   /** Called when the node has been idle for 40 seconds. */
   rest?(): void;
+  readonly memory?: ProcessMemory;
 }
 
 export const SYSTEM: Outside = {
@@ -32,6 +35,7 @@ export const SYSTEM: Outside = {
   uptime,
   schedule: nextTurn,
   rest: giveBackMemory,
+  memory: { privateBytes, collect: collectAll },
 };
 
 /** The real outside world, with the DNS servers and the TLS between nodes that are configured. */

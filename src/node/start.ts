@@ -77,7 +77,16 @@ async function start(
 ): Promise<RunningServer> {
   const { dataDirectory: path, cacheBytes, changesBytes, logWriter } = config;
   const logCacheBytes = cacheBytes * LOG_CACHE_SHARE;
-  const options = { path, cacheBytes, changesBytes, logWriter, logCacheBytes, logger };
+  const documentBytes = config.memory.limits.documents;
+  const options = {
+    path,
+    cacheBytes,
+    documentBytes,
+    changesBytes,
+    logWriter,
+    logCacheBytes,
+    logger,
+  };
   const files = new OpenFiles(driver, path);
   let storage = openNodeStorage(files.driver, options);
   if (isToJoin(config, storage)) {

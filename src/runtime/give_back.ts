@@ -3,7 +3,7 @@ import process from "node:process";
 import { setTimeout } from "node:timers";
 import { setFlagsFromString } from "node:v8";
 import { callC } from "./c_library.ts";
-import { runtimeBytes } from "./memory.ts";
+import { collectGarbage, runtimeBytes } from "./memory.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 
 /** Collecting garbage among more than this would hold up others for long. */
@@ -24,6 +24,15 @@ export function giveBackMemory(): void {
   // Bun has an allocator of its own, and Node.js cannot call C.
   if (RUNTIME_NAME !== "deno") return;
   for (const ms of TRIMS_MS) setTimeout(() => callC("malloc_trim", ["u64"], [[0]]), ms).unref();
+}
+
+let collector: ReturnType<typeof v8Collector>;
+
+/** Collects all garbage and returns its memory to the system. The loop stops for 30 ms or more. */
+export function collectAll(): void {
+  if (RUNTIME_NAME === "bun") return collectGarbage();
+  (collector ??= v8Collector())?.({ type: "major", execution: "sync", flavor: "last-resort" });
+  if (RUNTIME_NAME === "deno") callC("malloc_trim", ["u64"], [[0]]);
 }
 
 function shrinkHeap(): void {

@@ -1,4 +1,5 @@
-import { readFileSync } from "node:fs";
+import { Buffer } from "node:buffer";
+import { openSync, readFileSync, readSync } from "node:fs";
 import { totalmem } from "node:os";
 import process from "node:process";
 import { getHeapStatistics } from "node:v8";
@@ -40,4 +41,20 @@ export function collectGarbage(): void {
 /** Most bytes that the runtime allows for values: V8 has a limit, however large the machine. */
 export function valueBytesMax(): number {
   return process.versions.bun === undefined ? getHeapStatistics().heap_size_limit : Infinity;
+}
+
+/** Linux's description of this process; -1 where it cannot be read. */
+let statusFile: number | undefined;
+const status = Buffer.allocUnsafeSlow(4096);
+
+/** The resident bytes of this process. On Linux without pages of files, which it can drop. */
+export function privateBytes(): number {
+  try {
+    statusFile ??= openSync("/proc/self/status", "r");
+  } catch {
+    statusFile = -1;
+  }
+  const length = statusFile < 0 ? 0 : readSync(statusFile, status, 0, status.length, 0);
+  const kb = /RssAnon:\s*(\d+)/.exec(status.toString("latin1", 0, length))?.[1];
+  return kb === undefined ? process.memoryUsage.rss() : Number(kb) * 1024;
 }

@@ -62,6 +62,13 @@ export class LuaEngine {
     return (this.#instance?.memoryBytes ?? 0) + this.#imagesBytes;
   }
 
+  /** Forgets all compiled scripts. No script may be running. */
+  dropImages(): void {
+    this.#images.clear();
+    this.#imagesBytes = 0;
+    this.#latest = undefined;
+  }
+
   /** Compiles a script. For a library, the outcome has its functions or the error. */
   compile(source: LuaSource): ScriptOutcome {
     return this.#guard((instance) => {

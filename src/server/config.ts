@@ -7,6 +7,7 @@ import type { LogWriterMode } from "../storage/log/types.ts";
 import type { SqliteDriverName } from "../storage/sqlite/types.ts";
 import type { User } from "../storage/metadata/users.ts";
 import type { TlsPolicy } from "../base/tls_policy.ts";
+import type { MemoryPlan } from "./memory/plan.ts";
 
 export type LogLevel = "debug" | "info" | "warn" | "error" | "none";
 export type LogFormat = "text" | "json";
@@ -122,8 +123,7 @@ export interface ServeConfig {
   readonly cacheBytes: number;
   /** The memory that this node can give a command, in bytes; absent: any amount. */
   readonly commandMemoryBytes?: number;
-  /** Memory for long replies that clients have yet to read, bytes. */
-  readonly repliesBytes: number;
+  readonly memory: MemoryPlan;
   /** Size of the change feed on disk, bytes. */
   readonly changesBytes: number;
   /** The values at the start for other parameters of CONFIG GET, by name. */

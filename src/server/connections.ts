@@ -40,6 +40,7 @@ import { Logins, type LoginsOptions } from "./clients/logins.ts";
 import { promisesToRead } from "./reads/script_reads.ts";
 import type { ReplayState } from "./replay_state.ts";
 import { OwnSessions } from "./sessions/own_sessions.ts";
+import type { MemoryBudget } from "./memory/budget.ts";
 
 export interface ConnectionsOptions extends
   Pick<
@@ -54,7 +55,7 @@ export interface ConnectionsOptions extends
     | "audit"
     | "isInsecure"
     | "renamedCommands"
-    | "repliesBytes"
+    | "budget"
     | "requestTimeoutMs"
     | "fatal"
     | "ops"
@@ -114,6 +115,7 @@ export class Connections {
   readonly monitors: Monitors;
   readonly migrations: Migrations;
   readonly clientMemory: ClientMemory;
+  readonly budget: MemoryBudget;
   hasHadSubscriber = false;
   readonly #gatesChanged: () => void;
 
@@ -133,10 +135,12 @@ export class Connections {
     } = options;
     const { sessions } = this;
     this.#gatesChanged = options.gatesChanged;
+    this.budget = options.budget;
+    const accounts = this.budget.plan.limits;
 
     // Replies.
     const revoked = (pending: Pending) => this.access.revoked(pending);
-    const answers = this.answers = new Answers({ ...options, revoked });
+    const answers = this.answers = new Answers({ ...options, revoked, repliesBytes: accounts.replies });
     this.waiting = new WaitQueue(options.deadlines, (session) => answers.touch(session));
     this.clientMemory = new ClientMemory(sessions);
     this.peerClients = new PeerClients({ peers, clock, sessions });
@@ -167,14 +171,14 @@ export class Connections {
     });
 
     // Messages that clients get without a request.
-    const deliveries = this.deliveries = new Deliveries(schedule, this.waiting);
+    const deliveries = this.deliveries = new Deliveries(schedule, this.waiting, accounts.messages);
     this.monitors = new Monitors(
       () => clock.wallUs(),
       (isUsed) => this.#feedMonitors(isUsed),
       deliveries,
     );
     const channels = this.channels = this.#makeChannels(options);
-    this.tracking = new Tracking({ config, answers, touches, sessions, schedule, deliveries });
+    this.tracking = new Tracking({ bytesMax: accounts.tracking, config, answers, touches, sessions, schedule, deliveries });
     this.notifications = new ClientNotifications({
       ...options,
       channels,

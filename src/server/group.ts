@@ -42,10 +42,10 @@ import type { GroupClients } from "./group_clients.ts";
 import {
   buildAbsence,
   buildColdWrites,
+  buildCommandLimit,
   buildDisk,
   buildMachine,
   buildMemory,
-  buildMemoryBudget,
   buildReads,
   buildReplicas,
   buildSource,
@@ -68,7 +68,7 @@ import { type LogPosition, StateMachine } from "./state_machine/state_machine.ts
 import type { TurnScheduler } from "./turn_scheduler.ts";
 import { ColdExpiry } from "./cold_data/cold_expiry.ts";
 import type { ColdWrites } from "./cold_data/cold_writes.ts";
-import { MemoryBudget } from "./writes/memory_budget.ts";
+import { CommandLimit } from "./writes/command_limit.ts";
 import { Writes } from "./writes/writes.ts";
 import { Fences } from "./writes/fences.ts";
 import { DiskStall } from "./disk/disk_stall.ts";
@@ -110,7 +110,7 @@ export class RaftGroup {
   readonly coldEntries: ColdEntries;
   readonly reads: Reads;
   readonly versions: StateVersions;
-  readonly memoryBudget: MemoryBudget;
+  readonly commandLimit: CommandLimit;
   readonly disk: DiskSpace;
   readonly dataLimits: DataLimits;
   readonly useReports: UseReports;
@@ -192,7 +192,7 @@ export class RaftGroup {
     this.coldExpiry = new ColdExpiry(ops);
     this.coldEntries = new ColdEntries(ops, identity.nodeId, schedule);
     this.versions = buildVersions(this, options);
-    this.memoryBudget = buildMemoryBudget(this, options);
+    this.commandLimit = buildCommandLimit(this, options);
     this.drops = new WaiterDrops({ raft, writes, identity, schedule }, waiters, metadata.held);
     this.dataLimits = new DataLimits(ops, config, metadata);
     this.useReports = new UseReports({ ops, link });
@@ -353,7 +353,11 @@ export class RaftGroup {
     if (this.#stopping) return STOPPING;
     // A node that cannot write its log cannot apply it either, and so would never answer.
     if (this.disk.isLogFull) return DISK_FULL;
-    return this.writes.refusal(request, this.memoryBudget.bytes);
+    return this.writes.refusal(
+      request,
+      this.commandLimit.bytes,
+      this.#options.budget.plan.limits.writes,
+    );
   }
 
   /** Whether entries of the log from before the start wait for their data from the disk. */

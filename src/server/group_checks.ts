@@ -3,7 +3,7 @@ import { DEFAULT_TENANT } from "../storage/databases.ts";
 import { DigestHistory } from "./cluster/digest_check.ts";
 import type { RaftGroup, RaftGroupOptions } from "./group.ts";
 import { LeaderWork } from "./leader_work.ts";
-import { nextForgettingMs } from "./metadata.ts";
+import { nextForgettingMs, nextMigrationMs } from "./metadata.ts";
 import { AppliedWaiters } from "./reads/applied_waiters.ts";
 import { RequestTimeouts } from "./request_timeouts.ts";
 
@@ -79,7 +79,11 @@ export class GroupChecks {
     group.coldExpiry.tick(nowMs, () => time.nowMs());
     leaderWork.checkDataLimits();
     const expiryMs = isLeader && group.expiresActively && !metadata.source.isFollowing
-      ? Math.min(ops.nextExpiryMs(), nextForgettingMs(metadata))
+      ? Math.min(
+        ops.nextExpiryMs(),
+        nextForgettingMs(metadata),
+        nextMigrationMs(metadata, ops.applied),
+      )
       : Infinity;
     if (!time.tick(isLeader, expiryMs)) {
       const dueMs = Math.min(nowMs + expiryMs - time.nowMs(), time.dueMs);

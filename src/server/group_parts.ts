@@ -10,7 +10,7 @@ import { Replicas } from "./replication/replicas.ts";
 import { SourceLink } from "./replication/source_link.ts";
 import { StateMachine } from "./state_machine/state_machine.ts";
 import { ColdWrites } from "./cold_data/cold_writes.ts";
-import { MemoryBudget } from "./writes/memory_budget.ts";
+import { CommandLimit } from "./writes/command_limit.ts";
 import { Writes, type WritesOptions } from "./writes/writes.ts";
 import { loadData } from "./cold_data/needed_data.ts";
 import { Absence } from "./clients/absence.ts";
@@ -116,10 +116,10 @@ export function buildVersions({ writes }: RaftGroup, options: RaftGroupOptions):
   return new StateVersions({ raft, ops, writes, identity, logger, stateVersion });
 }
 
-export function buildMemoryBudget(group: RaftGroup, options: RaftGroupOptions): MemoryBudget {
+export function buildCommandLimit(group: RaftGroup, options: RaftGroupOptions): CommandLimit {
   const { raft, config, metadata, identity, scheduler } = options;
   const { versions, writes } = group;
-  return new MemoryBudget({
+  return new CommandLimit({
     raft,
     config,
     versions,
@@ -143,7 +143,7 @@ export function buildSource(group: RaftGroup, options: RaftGroupOptions): Source
     runStep,
     table: metadata.source,
     received: clients.countSourceBytes,
-    limitBytes: () => group.memoryBudget.bytes,
+    limitBytes: () => group.commandLimit.bytes,
     databaseCount: () => metadata.settings.databaseCount,
     mustWait: () => unwritten().isMuch && disk.takesData,
   });
@@ -219,7 +219,7 @@ export function buildReads(
     scripting: metadata.scripting,
     incarnation: identity.incarnation,
     admittedAt: identity.nodeId - JOINED_ID_BASE,
-    memoryBytes: () => group.memoryBudget.bytes,
+    memoryBytes: () => group.commandLimit.bytes,
     leadership: () => group.leadership,
     schedule: () => scheduler.schedule(),
     loadData: (attempt, pending) => loadData(attempt, ops, pending, pending.command),

@@ -10,7 +10,7 @@ type Group = Pick<
   | "writes"
   | "versions"
   | "memory"
-  | "memoryBudget"
+  | "commandLimit"
   | "drops"
   | "levels"
   | "dataLimits"
@@ -54,10 +54,10 @@ export class LeaderWork {
 
   /** Proposes what is due. Returns false while clients' commands must wait. */
   propose(): boolean {
-    const { drops, versions, memory, memoryBudget } = this.#group;
+    const { drops, versions, memory, commandLimit } = this.#group;
     if (!drops.propose() || !versions.propose()) return false;
     if (!memory.propose()) return false;
-    if (!memoryBudget.propose() || !this.#settings.propose()) return false;
+    if (!commandLimit.propose() || !this.#settings.propose()) return false;
     if (!this.#popDelivery.propose()) return false;
     this.#lateKeys.propose();
     this.#evictor.propose();
@@ -78,10 +78,10 @@ export class LeaderWork {
   }
 
   roleChanged(isLeader: boolean): void {
-    const { drops, versions, memoryBudget } = this.#group;
+    const { drops, versions, commandLimit } = this.#group;
     drops.roleChanged(isLeader);
     versions.roleChanged(isLeader);
-    memoryBudget.roleChanged(isLeader);
+    commandLimit.roleChanged(isLeader);
     this.#settings.roleChanged(isLeader);
     this.#popDelivery.roleChanged(isLeader);
     this.#lateKeys.roleChanged(isLeader);

@@ -14,6 +14,7 @@ import { Shards } from "./shards/shards.ts";
 import { Tenants } from "./tenants/tenants.ts";
 import { TurnScheduler } from "./turn_scheduler.ts";
 import { ReplayState } from "./replay_state.ts";
+import { openAccounts } from "./open_accounts.ts";
 
 /**
  * The main loop of a node, and the one place that connects its clients with its Raft group. Data
@@ -47,7 +48,7 @@ export class Loop {
     const gatesChanged = () => this.server.admission.gates.review();
     const submit: Submit = (...request) => this.server.submit(requestOf(...request));
     const runStep: RunStep = (command, argv) => this.server.runStep(command, argv);
-    const memoryBytes = () => this.group.memoryBudget.bytes;
+    const memoryBytes = () => this.group.commandLimit.bytes;
     const node = (session: Session) => session.tenant.viewOf(options.node());
 
     const connections = this.connections = new Connections({
@@ -73,7 +74,7 @@ export class Loop {
       isInsecure: options.isInsecure,
       renamedCommands: options.renamedCommands,
       hasLease: () => this.group.reads.hasLease(),
-      repliesBytes: options.repliesBytes,
+      budget: options.budget,
       submit,
       runStep,
       memoryBytes,
@@ -154,6 +155,7 @@ export class Loop {
       memoryBytes,
       threw: (error) => group.readThrew(error),
     });
+    openAccounts(options, connections, group);
     config.follow("notify-keyspace-events", (value) => connections.events.configure(value));
     config.onChange(() => {
       gatesChanged();
@@ -172,6 +174,7 @@ export class Loop {
     const { answers, tracking } = this.connections;
     const startMs = this.#turnStartMs ?? this.#clock.monotonicMs();
     this.#turnStartMs = undefined;
+    this.connections.budget.relieve();
     tracking.flush();
     this.connections.deliveries.endTurn();
     this.server.admission.pacing.endTurn();

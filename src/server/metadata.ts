@@ -16,6 +16,8 @@ import { WaitersTable } from "../storage/metadata/waiters.ts";
 import type { SideTableName } from "../storage/table_catalog.ts";
 import { HeldPops } from "./pops/held_pops.ts";
 import { SessionTable } from "./sessions/table.ts";
+import type { AppliedState } from "../storage/redis_operations.ts";
+import { SINCE } from "../state_versions.ts";
 
 /** An idle node deletes a remembered reply this long after its expiry, as that is not urgent. */
 const FORGET_DELAY_MS = 10_000;
@@ -84,4 +86,10 @@ export function sideTablesOf(metadata: Metadata): SideTable[] {
 /** When an idle cluster should forget the next of its remembered replies; Infinity: never. */
 export function nextForgettingMs({ idempotency, sessions }: Metadata): number {
   return Math.min(idempotency.nextExpiryMs() + FORGET_DELAY_MS, sessions.putBackMs);
+}
+
+/** When an idle cluster should move more of the replies of earlier versions to the data. */
+export function nextMigrationMs({ idempotency }: Metadata, applied: AppliedState): number {
+  const isDue = idempotency.size > 0 && applied.version >= SINCE.repliesAsData;
+  return isDue ? applied.logTimeMs + 1 : Infinity;
 }

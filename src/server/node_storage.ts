@@ -119,6 +119,8 @@ export const SYSTEM_STORAGE: StorageOutside = {
 export interface NodeStorageOptions {
   readonly path: string;
   readonly cacheBytes: number;
+  /** The memory that parsed documents in use may take beyond the cache; by default any. */
+  readonly documentBytes?: number;
   readonly workLimits?: WorkLimits;
   readonly flushLimits?: Partial<FlushLimits>;
   /** Memory for recent entries of the log; has a default. */
@@ -205,6 +207,7 @@ function open(
     const ops = new SqlRedisOperations(state, {
       loader,
       cacheBytes: options.cacheBytes,
+      documentBytes: options.documentBytes,
       spill: new SpillFile(disk, `${directory.statePath}-spill`),
       ...options.workLimits,
       ...options.flushLimits,

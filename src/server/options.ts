@@ -21,6 +21,7 @@ import type { Metadata } from "./metadata.ts";
 import type { ShardLinks } from "./shards/calls.ts";
 import type { ShardFlags } from "./shards/settings.ts";
 import type { AuditLog } from "./clients/audit_log.ts";
+import type { MemoryBudget } from "./memory/budget.ts";
 
 /** What the node gives its Raft group. */
 export interface GroupOptions {
@@ -53,6 +54,7 @@ export interface GroupOptions {
   readonly stateVersion?: number;
   /** The memory that this node can give a command, in bytes; absent: any amount. */
   readonly commandMemoryBytes?: number;
+  readonly budget: MemoryBudget;
   /** Larger commands go into the log in pieces of this size; has a default. */
   readonly pieceBytes?: number;
   /** The data not written to state.db yet: clients that write too much of it must wait. */
@@ -75,8 +77,6 @@ export interface LoopOptions extends GroupOptions {
   readonly audit?: AuditLog;
   /** See ServeConfig. */
   readonly isInsecure?: boolean;
-  /** The limit for the unread replies of all clients. */
-  readonly repliesBytes: number;
   /** Calls `turn` once all sockets that are ready now have been read: see `nextTurn`. */
   schedule(turn: () => void, sliceMs?: number): void;
   /** A turn that is still due when the node has stopped would find its storage closed. */

@@ -48,6 +48,7 @@ export class Server {
   readonly metrics: Metrics;
   readonly access: Connections["access"];
   readonly watchers: Watchers;
+  readonly budget: Connections["budget"];
   readonly clientMemory: Connections["clientMemory"];
   readonly admission: Admission;
   readonly #options: ServerOptions;
@@ -64,6 +65,7 @@ export class Server {
     this.metrics = this.answers.metrics;
     this.access = connections.access;
     this.watchers = connections.transactions.watchers;
+    this.budget = connections.budget;
     this.clientMemory = connections.clientMemory;
     this.admission = new Admission({ ...options, dispatch: (request) => this.#dispatch(request) });
   }

@@ -8,6 +8,7 @@
  * | 16,384 to 32,767               | their staging areas, into which a full sync is loaded  |
  * | 32,768                         | the search indexes of all tenants                      |
  * | 65,536 + 16 × tenant + number  | the other tenants'                                     |
+ * | 2^30 + 65,536 + tenant         | the replies that are stored by idempotency key         |
  */
 
 import { DATABASE_COUNT, DATABASES_MAX } from "../constants.ts";
@@ -21,6 +22,7 @@ export const INDEX_DATABASE: number = 2 * DATABASES_MAX;
 const TENANTS_BASE = 4 * DATABASES_MAX;
 /** With this many ids, those of databases fit in 31 bits. */
 export const TENANT_IDS_MAX: number = 2 ** 26;
+export const REPLIES_BASE: number = TENANTS_BASE + TENANT_IDS_MAX * DATABASE_COUNT;
 /** In logs and changes an id takes one byte, or this byte and four more. */
 export const WIDE_DATABASE = 255;
 
@@ -29,6 +31,7 @@ export function databaseId(tenant: TenantId, number: number): number {
 }
 
 export function tenantOf(db: number): TenantId {
+  if (holdsReplies(db)) return db - REPLIES_BASE;
   return db < TENANTS_BASE ? DEFAULT_TENANT : Math.floor((db - TENANTS_BASE) / DATABASE_COUNT);
 }
 
@@ -42,9 +45,18 @@ export function stagingOf(db: number): number {
   return DATABASES_MAX + db;
 }
 
+/** The database of a tenant's idempotency keys. */
+export function repliesOf(tenant: TenantId): number {
+  return REPLIES_BASE + tenant;
+}
+
+export function holdsReplies(db: number): boolean {
+  return db >= REPLIES_BASE;
+}
+
 /** Whether no client can select the database. */
 export function isInternal(db: number): boolean {
-  return db >= DATABASES_MAX && db < TENANTS_BASE;
+  return db >= DATABASES_MAX && (db < TENANTS_BASE || holdsReplies(db));
 }
 
 /** The databases that every state.db has a row for. Others get one with their first key. */

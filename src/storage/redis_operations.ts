@@ -18,6 +18,7 @@ import type {
 } from "./types.ts";
 import { NO_OFFSETS, type WallOffsets } from "./wall_offsets.ts";
 import type { CacheMisses } from "./misses/cache_misses.ts";
+import type { StoredReplies } from "./keys/stored_replies.ts";
 
 /** The encodings of strings that were not made by SET. */
 export type StringEncoding = "raw" | "embstr";
@@ -242,6 +243,8 @@ export interface RedisOperations {
   readonly shards: ShardTable;
   /** All keys in their stored form, for moves between shards. */
   readonly raw: RawKeys;
+  /** The replies that are stored by idempotency key. */
+  readonly replies: StoredReplies;
   /** Finds time series by their labels. */
   readonly labels: LabelIndex;
   /** What the databases take, and how their keys are used. */

@@ -22,6 +22,9 @@ import { ModelRedisOperations } from "../storage/model/redis_operations.ts";
 import { MEMBERS } from "./fake_cluster.ts";
 import { FakeClock, FakeLink, fakeTime } from "./fakes.ts";
 import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
+import { MemoryBudget } from "../../src/server/memory/budget.ts";
+import { AMPLE_MEMORY } from "../../src/server/memory/plan.ts";
+import { SYSTEM_CLOCK } from "../../src/base/clock.ts";
 
 const OPTIONS = {
   id: 1,
@@ -91,7 +94,7 @@ beforeEach(() => {
     deadlines,
     config,
     limits: new Limits(config),
-    repliesBytes: Infinity,
+    budget: new MemoryBudget(AMPLE_MEMORY, SYSTEM_CLOCK),
     peers: { on: () => {}, send: () => false, broadcast: () => {}, watch: () => {} },
     clientPorts: new Map(),
     rdb: {} as RdbSource,

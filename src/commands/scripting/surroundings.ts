@@ -96,6 +96,16 @@ export class ScriptSurroundings {
     return engine?.memoryBytes ?? 0;
   }
 
+  /** The memory of the scripts of all tenants, and of Lua. */
+  get bytes(): number {
+    return this.table.bytes + this.#readHereBytes + this.engineBytes;
+  }
+
+  /** Frees the compiled scripts. Each is compiled again at its next run. */
+  dropCompiled(): void {
+    engine?.dropImages();
+  }
+
   /** Starts on first use. */
   get engine(): LuaEngine {
     engine ??= new LuaEngine();
@@ -113,7 +123,7 @@ export class ScriptSurroundings {
     this.#readHere.set(scopedName(tenant, sha1), text);
     this.#readHereBytes += text.length;
     for (const [oldest, { length }] of this.#readHere) {
-      if (this.#readHereBytes <= SCRIPT_TEXTS_BYTES_MAX) break;
+      if (this.#readHereBytes <= this.table.bytesMax || this.#readHere.size === 1) break;
       this.#readHere.delete(oldest);
       this.#readHereBytes -= length;
     }

@@ -1,14 +1,21 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import {
+  FORGET_REPLIES_PER_ENTRY,
+  IDEMPOTENCY_BYTES_MAX,
   IDEMPOTENCY_KEY_BYTES_MAX,
   IDEMPOTENCY_TTL_MAX_MS,
+  PIECE_BYTES,
   REMEMBERED_REPLY_BYTES_MAX,
 } from "../../constants.ts";
 import { err, ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import { packReply, unpackReply } from "../../resp/reply_pack.ts";
 import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
-import { fingerprint } from "../../storage/metadata/idempotency.ts";
+import {
+  fingerprint,
+  type Remembered,
+  type StoredReply,
+} from "../../storage/metadata/idempotency.ts";
 import type { Command, RunnableCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { writeCommand } from "../define.ts";
@@ -16,6 +23,8 @@ import { runNoted } from "../effects_view.ts";
 import { errQuoting } from "../help.ts";
 import { parseOffset } from "../parse.ts";
 import { routeOf } from "../sharding/rules.ts";
+import { traitsOf } from "../../storage/tenant_traits.ts";
+import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 
 /** Finds the command for an argument list, or returns an error. */
 type Resolve = (argv: readonly Bytes[]) => RunnableCommand | ErrorReply;
@@ -63,14 +72,17 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   if (refused !== undefined) return refused;
   const { db, logTimeMs, tenantId } = context;
   const print = fingerprint(db, inner);
-  const known = idempotency.find(key, logTimeMs, tenantId);
+  const known = findReply(context, key);
   if (known !== undefined) {
     if (!known.fingerprint.startsWith(print)) return OTHER_COMMAND;
     const isLost = known.reply === NOT_KEPT && context.version >= SINCE.forgottenReplyUnknown;
     return isLost ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(known.reply);
   }
-  if (idempotency.isFull) return FULL;
-  if (idempotency.isFullFor(tenantId)) return TENANT_FULL;
+  if (context.version >= SINCE.repliesAsData) {
+    const bytesMax = IDEMPOTENCY_BYTES_MAX * traitsOf(tenantId).spaceShare;
+    if (context.ops.replies.bytesOf(tenantId) >= bytesMax) return TENANT_FULL;
+  } else if (idempotency.isFull) return FULL;
+  else if (idempotency.isFullFor(tenantId)) return TENANT_FULL;
   const command = resolve(inner);
   assert(!(command instanceof ErrorReply) && command.path === "write", "it was looked at above");
   const reply = runNoted(context, command, inner);
@@ -80,14 +92,44 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const route = context.version >= SINCE.shards ? routeOf(command, inner) : undefined;
   const slot = typeof route === "number" ? route : undefined;
   context.ops.shards.noteChange(context.ops.applied.index + 1, slot);
-  idempotency.add(
+  if (context.version >= SINCE.repliesAsData && kept.length > SMALL_BYTES) {
+    context.ops.work.memory.keep(kept.length);
+  }
+  storeReply(context, {
+    tenant: tenantId,
     key,
-    slot === undefined ? print : `${print} ${slot}`,
-    logTimeMs + ttlMs!,
-    kept,
-    tenantId,
-  );
+    fingerprint: slot === undefined ? print : `${print} ${slot}`,
+    dueAtMs: logTimeMs + ttlMs!,
+    reply: kept,
+  });
   return reply;
+}
+
+function findReply(context: DataContext, key: Bytes): Remembered | undefined {
+  const { ops, idempotency, version, logTimeMs, tenantId } = context;
+  const stored = version >= SINCE.repliesAsData ? ops.replies.find(tenantId, key) : undefined;
+  if (stored !== undefined && stored.dueAtMs > logTimeMs) return stored;
+  return idempotency!.find(key, logTimeMs, tenantId);
+}
+
+/** Stores a reply in place of any earlier one for its key. */
+export function storeReply({ ops, idempotency, version }: DataContext, stored: StoredReply): void {
+  const { tenant, key, fingerprint, dueAtMs, reply } = stored;
+  if (version < SINCE.repliesAsData) {
+    return idempotency!.add(key, fingerprint, dueAtMs, reply, tenant);
+  }
+  idempotency!.delete(tenant, key);
+  ops.replies.put(stored);
+}
+
+/** Moves some of the replies that earlier versions have kept in memory to the data. */
+export function migrateReplies({ ops, idempotency }: DataContext): void {
+  for (let count = 0, bytes = 0; count < FORGET_REPLIES_PER_ENTRY && bytes < PIECE_BYTES; count++) {
+    const row = idempotency!.takeFirst();
+    if (row === undefined) return;
+    ops.replies.put(row);
+    bytes += row.reply.length;
+  }
 }
 
 function refusedRequest(key: Bytes, ttlMs: number | undefined): ErrorReply | undefined {

@@ -1,23 +1,36 @@
-import { type EventSource, lastEvent, PIECE_CHARS } from "./event_stream.ts";
+import { type EventSource, lastEvent } from "./event_stream.ts";
+import type {
+  MessageReader,
+  SharedMessage,
+  SharedMessages,
+} from "../../server/memory/shared_messages.ts";
 
 const TOO_SLOW = "too slow: unread events were dropped";
 
+/** A connection that does not read keeps a copy of this much. */
+const SLICE_CHARS = 16 * 1024;
+
 export interface LineStreamOptions {
+  readonly messages: SharedMessages;
   readonly wake: () => void;
   /** The most characters that may wait for the client. Above it the client is dropped. */
   readonly waitingCharsMax: () => number;
 }
 
 /** A stream of one-line events. The events are not stored, so a slow client is dropped. */
-export class LineStream implements EventSource {
+export class LineStream implements EventSource, MessageReader {
   isOver = false;
   isDropped = false;
   readonly #options: LineStreamOptions;
   readonly #errorEvent: (reason: string) => string;
   #onClose: () => void = () => {};
   /** The waiting events are those from `#first` on. Streams of one channel share their strings. */
-  #events: string[] = [];
+  #events: (SharedMessage | undefined)[] = [];
   #first = 0;
+  /** The number of characters of the first one that are sent. */
+  #at = 0;
+  /** What follows the events of a stream that has ended. */
+  #lastText = "";
   #waitingChars = 0;
 
   /**
@@ -31,6 +44,7 @@ export class LineStream implements EventSource {
   ) {
     this.#options = options;
     this.#errorEvent = errorEvent;
+    options.messages.readers.add(this);
     this.#onClose = open(this);
     if (this.isOver) this.#onClose();
   }
@@ -41,18 +55,30 @@ export class LineStream implements EventSource {
     const isTooSlow = this.#waitingChars > 0 &&
       this.#waitingChars + data.length > waitingCharsMax();
     // Text that was already passed to the connection is still sent.
-    this.#add(isTooSlow ? this.dropAsTooSlow() : `data: ${data}\n\n`);
+    if (isTooSlow) return this.dropForMemory();
+    const event = this.#options.messages.hold(data, "event", eventOf);
+    this.#events.push(event);
+    this.#waitingChars += event.text.length;
     wake();
+  }
+
+  get messageBytes(): number {
+    return this.#waitingChars;
+  }
+
+  dropForMemory(): void {
+    this.#lastText = this.dropAsTooSlow();
+    this.#options.wake();
   }
 
   /** Ends the stream after the waiting events, as it has missed some. */
   drop(reason: string): void {
-    this.#add(this.#dropped(reason));
+    this.#lastText += this.#take(Infinity) + this.#dropped(reason);
     this.#options.wake();
   }
 
   next(): string {
-    return this.#take(this.isOver ? Infinity : PIECE_CHARS);
+    return this.isOver ? this.#lastText : this.#take(SLICE_CHARS);
   }
 
   heartbeat(): string {
@@ -60,17 +86,20 @@ export class LineStream implements EventSource {
   }
 
   dropAsTooSlow(): string {
-    this.#events = [];
-    this.#first = this.#waitingChars = 0;
-    return this.#dropped(TOO_SLOW);
+    if (this.#lastText !== "") return this.#lastText;
+    const begun = this.#at === 0 ? "" : this.#events[this.#first]!.text.slice(this.#at);
+    return begun + this.#dropped(TOO_SLOW);
   }
 
   ending(reason: string): string {
-    return this.#take(Infinity) + this.#errorEvent(reason) + lastEvent("end", reason);
+    return this.#lastText + this.#take(Infinity) + this.#errorEvent(reason) +
+      lastEvent("end", reason);
   }
 
   close(): void {
     this.isOver = true;
+    this.#take(Infinity);
+    this.#options.messages.readers.delete(this);
     this.#onClose();
   }
 
@@ -80,16 +109,19 @@ export class LineStream implements EventSource {
     return this.#errorEvent(reason) + lastEvent("dropped", reason);
   }
 
-  #add(event: string): void {
-    this.#events.push(event);
-    this.#waitingChars += event.length;
-  }
-
-  /** Removes the oldest events, until they have at least this many characters. */
+  /** Removes about this many characters of the oldest events. */
   #take(chars: number): string {
     let text = "";
     while (text.length < chars && this.#first < this.#events.length) {
-      text += this.#events[this.#first++];
+      const event = this.#events[this.#first]!;
+      let end = Math.min(event.text.length, this.#at + chars - text.length);
+      // A surrogate pair stays together.
+      if (event.text.codePointAt(end - 1)! > 0xffff) end++;
+      text += event.text.slice(this.#at, end);
+      this.#at = end % event.text.length;
+      if (this.#at > 0) break;
+      this.#events[this.#first++] = undefined;
+      this.#options.messages.release(event);
     }
     this.#waitingChars -= text.length;
     if (this.#first * 2 >= this.#events.length) {
@@ -98,4 +130,8 @@ export class LineStream implements EventSource {
     }
     return text;
   }
+}
+
+function eventOf(data: string): string {
+  return `data: ${data}\n\n`;
 }

@@ -16,6 +16,7 @@ import type { EventSource } from "./event_stream.ts";
 import { monitorStream } from "./monitor_stream.ts";
 import type { EventStreams } from "./streams.ts";
 import { ROUTE_ACCESS } from "../http/route_access.ts";
+import type { SharedMessages } from "../../server/memory/shared_messages.ts";
 
 export interface EventRoutesOptions {
   readonly executor: Pick<
@@ -27,6 +28,7 @@ export interface EventRoutesOptions {
   readonly streams: EventStreams;
   /** The most output that may wait for a subscriber or monitor. */
   readonly waitingCharsMax: () => number;
+  readonly messages: SharedMessages;
 }
 
 const SUBSCRIPTION = "/subscribe/:channels";
@@ -76,7 +78,7 @@ function changes(c: HttpContext, options: EventRoutesOptions): Response {
 }
 
 function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
-  const { executor, senders, waitingCharsMax } = options;
+  const { executor, senders, waitingCharsMax, messages } = options;
   const { access, accessNow } = c.get("sender");
   const argv = orRefuse(pathArguments(c.get("target").path));
   const isAllowed = () =>
@@ -86,12 +88,13 @@ function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
   if (pubsub === undefined || monitors === undefined) throw new Refused(NOT_STARTED);
   const name = argv[0].toLowerCase();
   if (name === "monitor") {
-    const make = (wake: () => void) => monitorStream(monitors, tenant, { wake, waitingCharsMax });
+    const make = (wake: () => void) =>
+      monitorStream(monitors, tenant, { wake, waitingCharsMax, messages });
     return stream(c, options, make, isAllowed);
   }
   const space = name === "subscribe" ? "channel" : "pattern";
   const make = (wake: () => void) =>
-    channelStream(pubsub, space, argv.slice(1), { wake, waitingCharsMax });
+    channelStream(pubsub, space, argv.slice(1), { wake, waitingCharsMax, messages });
   return stream(c, options, make, isAllowed);
 }
 

@@ -3,24 +3,33 @@ import { HTTP_BODIES_MAX, HTTP_BODY_BYTES_PER_S_MIN } from "../../constants.ts";
 import type { RequestBody } from "./protocol/request_body.ts";
 import type { HttpCounts } from "./counts.ts";
 import { HttpProblem } from "./types.ts";
+import { JSON_ITEMS_MAX } from "./json.ts";
+import type { LargeRequests } from "../../server/memory/large_requests.ts";
+import { BodyCharge } from "./body_charge.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
+
+/** Shorter bodies are not charged. */
+const CHARGED_BYTES_MIN = 64 * 1024;
+const COMMA = 0x2c;
 
 export interface BodyLimits {
   /** Longer bodies are refused: by their declared length, or else when too much has arrived. */
   readonly bytesMax: number;
   /** The time limit for a body, plus one second for each HTTP_BODY_BYTES_PER_S_MIN bytes. */
   readonly timeoutMs: number;
+  readonly requests: LargeRequests;
 }
 
-/** Reads request bodies. The total size of all bodies being read is limited. */
+type Body = Buffer | HttpProblem;
+
+/** Reads request bodies. Large ones wait for space in the account of requests. */
 export class BodyReader {
   readonly #limits: BodyLimits;
-  readonly #totalBytesMax: number;
   readonly #counts: HttpCounts;
   /** The declared or received bytes of all bodies being read. */
   #bytesInProgress = 0;
 
   constructor(limits: BodyLimits, counts: HttpCounts) {
-    this.#totalBytesMax = HTTP_BODIES_MAX * limits.bytesMax;
     this.#limits = limits;
     this.#counts = counts;
   }
@@ -28,29 +37,46 @@ export class BodyReader {
   /**
    * Returns the whole body. An incomplete or too slow body gives an error, never a shorter value.
    */
-  read(body: RequestBody): Buffer | HttpProblem | Promise<Buffer | HttpProblem> {
-    const { length, whole } = body;
-    const declared = length === "chunked" ? 0 : length;
+  read(body: RequestBody): Body | Promise<Body> {
+    return this.atOnce(body) ?? this.use(body, (whole) => whole);
+  }
+
+  /** Returns a short body that has arrived, or the error for a long one. Otherwise call `use`. */
+  atOnce({ length, whole }: RequestBody): Body | undefined {
     const { bytesMax } = this.#limits;
-    if (declared > bytesMax) return tooLarge(bytesMax, String(declared));
-    if (whole !== undefined) {
-      this.#counts.bytesIn += whole.length;
-      return whole;
+    if (length !== "chunked" && length > bytesMax) return tooLarge(bytesMax, String(length));
+    if (whole === undefined || whole.length >= CHARGED_BYTES_MIN) return undefined;
+    this.#counts.bytesIn += whole.length;
+    return whole;
+  }
+
+  /** Passes the body to `run`. It is charged with its parsed size until that has settled. */
+  async use<T>(body: RequestBody, run: (body: Body) => T | Promise<T>): Promise<T> {
+    const declared = body.length === "chunked" ? 0 : body.length;
+    const charge = new BodyCharge(this.#limits.requests, this.#limits.timeoutMs);
+    try {
+      if (declared >= CHARGED_BYTES_MIN && !await charge.add(declared)) return await run(TOO_MANY);
+      const whole = await this.#receive(body, declared, charge);
+      const isLarge = !(whole instanceof HttpProblem) && whole.length >= CHARGED_BYTES_MIN;
+      return await run(isLarge && !await charge.add(parsedBytes(whole)) ? TOO_MANY : whole);
+    } finally {
+      charge.release();
     }
-    if (this.#bytesInProgress + declared > this.#totalBytesMax) return TOO_MANY;
-    return this.#receive(body, declared);
   }
 
   /** `declared` is 0 when the request does not declare its length. */
-  #receive(body: RequestBody, declared: number): Promise<Buffer | HttpProblem> {
-    const { promise, resolve } = Promise.withResolvers<Buffer | HttpProblem>();
+  #receive(body: RequestBody, declared: number, charge: BodyCharge): Body | Promise<Body> {
+    const { bytesMax, timeoutMs } = this.#limits;
+    const totalBytesMax = HTTP_BODIES_MAX * bytesMax;
+    if (this.#bytesInProgress + declared > totalBytesMax) return TOO_MANY;
+    const { promise, resolve } = Promise.withResolvers<Body>();
     const startMs = performance.now();
     const pieces: Buffer[] = [];
     let bytes = 0;
     let held = declared;
     let isOver = false;
     this.#bytesInProgress += declared;
-    const finish = (outcome: Buffer | HttpProblem) => {
+    const finish = (outcome: Body) => {
       if (isOver) return;
       isOver = true;
       clearInterval(timer);
@@ -59,9 +85,14 @@ export class BodyReader {
       resolve(outcome);
     };
     const timer = setInterval(() => {
-      const dueMs = this.#limits.timeoutMs + bytes * 1000 / HTTP_BODY_BYTES_PER_S_MIN;
+      const dueMs = timeoutMs + bytes * 1000 / HTTP_BODY_BYTES_PER_S_MIN;
       if (performance.now() - startMs > dueMs) finish(TOO_SLOW);
-    }, Math.min(1000, this.#limits.timeoutMs));
+    }, Math.min(1000, timeoutMs));
+    let checkedBytes = 0;
+    charge.onStalled = () => {
+      if (bytes - checkedBytes < HTTP_BODY_BYTES_PER_S_MIN) finish(TOO_SLOW);
+      checkedBytes = bytes;
+    };
     body.receive({
       take: (piece) => {
         if (isOver) return;
@@ -71,14 +102,22 @@ export class BodyReader {
         const more = Math.max(0, bytes - held);
         held += more;
         this.#bytesInProgress += more;
-        const { bytesMax } = this.#limits;
         if (bytes > bytesMax) finish(tooLarge(bytesMax, `at least ${bytes}`));
-        else if (this.#bytesInProgress > this.#totalBytesMax) finish(TOO_MANY);
+        else if (this.#bytesInProgress > totalBytesMax) finish(TOO_MANY);
+        else if (more > 0 && bytes >= CHARGED_BYTES_MIN && !charge.reach(bytes)) finish(TOO_MANY);
       },
-      end: (isComplete) => finish(isComplete ? Buffer.concat(pieces, bytes) : INCOMPLETE),
+      end: (isComplete) =>
+        finish(isComplete && !isOver ? Buffer.concat(pieces, bytes) : INCOMPLETE),
     });
     return promise;
   }
+}
+
+/** An upper bound of the memory that a body takes in addition when it is parsed as JSON. */
+function parsedBytes(body: Buffer): number {
+  let items = 0;
+  for (let at = 0; items < JSON_ITEMS_MAX && (at = body.indexOf(COMMA, at) + 1) > 0;) items++;
+  return 2 * body.length + items * ITEM_BYTES;
 }
 
 function tooLarge(bytesMax: number, actual: string): HttpProblem {

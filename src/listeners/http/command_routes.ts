@@ -105,10 +105,10 @@ export class CommandRequests {
     run: (body: Buffer, sender: Sender) => Answer,
   ): Answer {
     const { bodies, senders, responses } = this.#options;
-    const body = bodies.read(request.body);
+    const body = bodies.atOnce(request.body);
     if (body instanceof HttpProblem) return responses.refusal(body);
-    if (!(body instanceof Promise)) return run(body, sender);
-    return body.then((whole) => {
+    if (body !== undefined) return run(body, sender);
+    return bodies.use(request.body, (whole) => {
       const current = senders.renew(sender);
       if (isRefusal(current)) return responses.refusal(current);
       return whole instanceof HttpProblem ? responses.refusal(whole) : run(whole, current);

@@ -30,6 +30,9 @@ import { ModeProbe } from "./mode_probe.ts";
 import { TurnOutput } from "./turn_output.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
+import type { RequestSender } from "../../server/memory/large_requests.ts";
+import type { MessageReader } from "../../server/memory/shared_messages.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
@@ -40,6 +43,11 @@ const DISCARDED_BYTES_MAX = 1024 * 1024;
  */
 const STALLED_MS = 10_000;
 
+/** The least output of messages that a connection may have a copy of. */
+const COPIED_BYTES_MIN = 4096;
+/** Input takes up to this many times its size when it is decoded, copied and logged. */
+const INPUT_FACTOR = 3;
+
 /** What the sessions of one listener share. */
 export interface ListenerOptions {
   readonly limits: Limits;
@@ -48,7 +56,7 @@ export interface ListenerOptions {
 }
 
 /** A RESP client. */
-export class RespSession extends Session implements ClientConnection {
+export class RespSession extends Session implements ClientConnection, MessageReader {
   readonly isSentinel: boolean;
   readonly #server: Server;
   readonly #socket: StreamSocket;
@@ -61,6 +69,8 @@ export class RespSession extends Session implements ClientConnection {
   /** A request that must wait for earlier ones. */
   #held: readonly Bytes[] | undefined;
   #protocolError: string | undefined;
+  /** Set from when a request has become large until it has begun. */
+  #large: (RequestSender & { bytes: number }) | undefined;
   #paused = false;
   /** No more requests are accepted, and the connection closes after the pending replies. */
   #closing = false;
@@ -115,6 +125,25 @@ export class RespSession extends Session implements ClientConnection {
     return this.#turn.bytes + this.#queue.bytes + this.#socket.writableLength;
   }
 
+  override get ownBufferBytes(): number {
+    const { bytes, replyBytes, messageBytes } = this.#queue;
+    // A large request is in its own account while it is read.
+    const input = this.#large === undefined
+      ? this.queryBufferBytes
+      : this.#paused
+      ? this.#large.bytes
+      : 0;
+    return input + this.outputBufferBytes - Math.min(bytes, replyBytes + messageBytes);
+  }
+
+  get messageBytes(): number {
+    return this.#queue.messageBytes;
+  }
+
+  dropForMemory(): void {
+    this.#cutOff();
+  }
+
   get outputBlocked(): boolean {
     return !this.closed && this.outputBufferBytes > OUTPUT_HIGH_WATER_BYTES;
   }
@@ -132,6 +161,7 @@ export class RespSession extends Session implements ClientConnection {
     this.#decoder.push(chunk);
     this.#server.metrics.recentInputBytes.add(this.#decoder.heldBytes);
     this.#server.clientMemory.grew(chunk.length);
+    this.#server.budget.receives(INPUT_FACTOR * chunk.length);
     this.#exhausted = false;
     this.#work();
     if (this.#exhausted) freeMemory(chunk);
@@ -148,6 +178,7 @@ export class RespSession extends Session implements ClientConnection {
   /** The socket has sent all written data. */
   drained(): void {
     if (this.closed) return;
+    this.#queue.writeMessages();
     this.#queue.pump();
     this.#proceed();
   }
@@ -175,13 +206,42 @@ export class RespSession extends Session implements ClientConnection {
     this.#pops = undefined;
     this.#turn.clear();
     this.#queue.clear();
+    this.#server.budget.messages.readers.delete(this);
+    this.#releaseLarge();
   }
 
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
     if (this.closed || this.#isAborted) return true;
+    if (reply instanceof PushReply && this.#share(reply)) return true;
     if (!this.#turn.add(reply, this.protocol)) return this.#deliverLong(reply, onNoSpace);
     this.#pops?.queued(this.outputBytes);
     if (this.#turn.bytes > OUTPUT_CHUNK_BYTES) this.#send();
+    return true;
+  }
+
+  /**
+   * Queues a message as one copy for all its subscribers. Returns false if the connection has so
+   * little output that it can have its own.
+   */
+  #share(push: PushReply): boolean {
+    const payload = push.items[push.items.length - 1];
+    if (typeof payload !== "string") return false;
+    const { budget, sessions, metrics } = this.#server;
+    const copiedBytes = Math.max(COPIED_BYTES_MIN, budget.plan.limits.messages / 2 / sessions.size);
+    const isShort = payload.length < OUTPUT_CHUNK_BYTES / 2;
+    if (
+      isShort && this.#queue.bytes === 0 && this.outputBufferBytes + payload.length <= copiedBytes
+    ) return false;
+    this.#send();
+    if (this.#isAborted) return true;
+    const message = budget.messages.hold(push, this.protocol, encodeReply);
+    const bytes = message.text.length;
+    if (this.messageBytes === 0) budget.messages.readers.add(this);
+    this.#queue.messageSliceBytes = Math.floor(copiedBytes);
+    this.#queue.pushMessage(budget.messages, message);
+    metrics.bytesOut += bytes;
+    this.traffic.bytesOut += bytes;
+    this.#checkOutput(bytes, message.holders === 1 ? bytes : ITEM_BYTES);
     return true;
   }
 
@@ -218,6 +278,7 @@ export class RespSession extends Session implements ClientConnection {
 
   override flush(): void {
     this.#send();
+    if (this.#queue.messageBytes > 0) this.#queue.writeMessages();
     this.#endIfDone();
   }
 
@@ -268,6 +329,9 @@ export class RespSession extends Session implements ClientConnection {
       const argv = this.#held ?? this.#next();
       if (argv === undefined) break;
       if (isHttp(argv[0])) return this.close(true);
+      if (this.#large !== undefined && this.#held === undefined) {
+        this.#server.budget.allocates(2 * this.#large.bytes);
+      }
       this.#held = undefined;
       const isTaken = this.isSentinel && !isSentinelCommand(argv[0])
         ? this.#server.answers.unresolved(this, argv, unknownCommand(argv))
@@ -276,6 +340,7 @@ export class RespSession extends Session implements ClientConnection {
         this.#held = argv;
         break;
       }
+      this.#releaseLarge();
       this.#decoder.authenticated = this.authenticated;
     }
     if (this.#protocolError !== undefined && this.#held === undefined && this.idle) {
@@ -335,12 +400,33 @@ export class RespSession extends Session implements ClientConnection {
   #throttle(): void {
     if (this.closed) return;
     const stopped = this.#held !== undefined || !this.authenticated || this.outputBlocked;
-    const pause = stopped && this.#decoder.heldBytes > INPUT_HIGH_WATER_BYTES &&
-      !this.#server.admission.absenceGate.readsAhead(this);
+    const pause = this.#decoder.heldBytes > INPUT_HIGH_WATER_BYTES &&
+      (stopped ? !this.#server.admission.absenceGate.readsAhead(this) : !this.#holdLarge());
     if (pause === this.#paused) return;
     this.#paused = pause;
     if (pause) this.#socket.pause();
     else this.#socket.resume();
+  }
+
+  /** Charges the incomplete request. Returns whether it may grow. */
+  #holdLarge(): boolean {
+    if (this.#closing) return true;
+    const large = this.#large ??= {
+      bytes: 0,
+      proceed: () => this.#throttle(),
+      stalled: () => {
+        this.#server.clientMemory.evicted++;
+        this.close(true);
+      },
+    };
+    large.bytes = this.#decoder.heldBytes;
+    return this.#server.budget.requests.hold(large, large.bytes);
+  }
+
+  #releaseLarge(): void {
+    if (this.#large === undefined) return;
+    this.#server.budget.requests.release(this.#large);
+    this.#large = undefined;
   }
 
   #send(): void {
@@ -359,7 +445,11 @@ export class RespSession extends Session implements ClientConnection {
   }
 
   /** Disconnects a client that exceeds its limit of unread output. */
-  #checkOutput(addedBytes: number): void {
+  #checkOutput(
+    addedBytes: number,
+    allocatedBytes = Math.min(addedBytes, OUTPUT_CHUNK_BYTES),
+  ): void {
+    this.#server.budget.allocates(allocatedBytes);
     const limitBytes = this.authenticated ? OUTPUT_LIMIT_BYTES : UNAUTHENTICATED_OUTPUT_BYTES;
     const bytes = this.outputBufferBytes;
     this.#server.metrics.recentOutputBytes.add(bytes);

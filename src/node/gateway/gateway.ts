@@ -103,6 +103,7 @@ export class HttpGateway {
       corsOrigin: corsOrigin === "" ? undefined : corsOrigin,
       hostNames: [host, advertise.replace(/:\d+$/, ""), hostname(), ...httpHostNames],
       bodyBytesMax: Math.min(HTTP_BODY_BYTES_MAX, options.config.commandMemoryBytes ?? Infinity),
+      budget: core.budget,
       subscriberBytesMax: () => options.limits.listenerOutput.hardBytes,
       scheduler: options.scheduler,
       restores,

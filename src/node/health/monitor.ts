@@ -45,7 +45,7 @@ export interface HealthMonitorOptions {
     | "isMemoryPath"
     | "leadership"
     | "lostWrites"
-    | "memoryBudget"
+    | "commandLimit"
     | "monotonicMs"
     | "ops"
     | "raft"
@@ -159,7 +159,7 @@ export class HealthMonitor {
   #check(nowMs: number): void {
     const isDue = nowMs - this.#sent.atMs >= REPORT_REPEAT_MS;
     if (isDue) this.#checkDisk();
-    if (isDue) this.#options.group.memoryBudget.review();
+    if (isDue) this.#options.group.commandLimit.review();
     if (memberIds(this.#options.group.raft.configuration).length === 1) return;
     const { term, leader, nodeId, commit, members, backup, problems = [] } = this.#options.status();
     if (nowMs - this.#commits.sinceMs >= LAG_PERIOD_MS) {
@@ -217,7 +217,7 @@ export class HealthMonitor {
     if (isDiskStalled) group.drops.stalled.add(from);
     else group.drops.stalled.delete(from);
     if (commandMemoryBytes !== undefined) {
-      group.memoryBudget.reported(from, commandMemoryBytes);
+      group.commandLimit.reported(from, commandMemoryBytes);
     }
     if (group.digestDiffers(applied, digest)) this.#divergedAt.set(from, applied);
     else if (applied >= (this.#divergedAt.get(from) ?? Infinity)) this.#divergedAt.delete(from);
@@ -255,7 +255,7 @@ export class HealthMonitor {
       ...this.#options.access?.(),
       ...this.#about(),
       backupPlace: backup()?.place,
-      commandMemoryBytes: group.memoryBudget.ownBytes,
+      commandMemoryBytes: group.commandLimit.ownBytes,
       isMemoryPath: group.leadership.isLeader && group.isMemoryPath,
       stoppedServices: [
         ...services.stopped,

@@ -7,9 +7,6 @@ import type { Gate, Refusal } from "./gates.ts";
 import type { WaitQueue } from "../clients/wait_queue.ts";
 import type { Absence } from "../clients/absence.ts";
 
-/** The input that all undecided clients together may buffer, so that their ends are seen. */
-const READ_AHEAD_BYTES_MAX = 16 * 1024 * 1024;
-
 /** Local commands that change more than their connection, and do not count as writes. */
 const ADMINISTRATIVE: ReadonlySet<string> = new Set([
   "config|set acl|setuser acl|deluser acl|load client|kill client|pause migrate replicaof slaveof",
@@ -21,6 +18,8 @@ export interface AbsenceGateOptions {
   readonly absence: Pick<Absence, "isRecent" | "presenceOf">;
   readonly scripting: ScriptSurroundings;
   readonly waiting: WaitQueue;
+  /** The input that all undecided clients together may buffer, so that their ends are seen. */
+  readonly readAheadBytes: number;
   /** Whether a client could have gone to another node. */
   readonly hasOtherNodes: () => boolean;
 }
@@ -52,7 +51,7 @@ export class AbsenceGate implements Gate {
     const { waiting } = this.#options;
     return waiting.has(this, session) &&
       waiting.sessions(this).reduce((sum, each) => sum + each.queryBufferBytes, 0) <
-        READ_AHEAD_BYTES_MAX;
+        this.#options.readAheadBytes;
   }
 
   /** On a single node no later write exists, but a pop would lose its element. */

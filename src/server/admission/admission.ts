@@ -20,11 +20,15 @@ import type { ClientRequest } from "../clients/request.ts";
 import { type Gate, Gates } from "./gates.ts";
 import { versionGate } from "./version_gate.ts";
 import { AbsenceGate } from "./absence_gate.ts";
+import { chargeNames } from "./name_limit.ts";
+
+/** Socket buffers hold less, so the end of a client that has left comes within this. */
+const READ_AHEAD_BYTES_MAX = 16 * 1024 * 1024;
 
 export interface AdmissionOptions {
   readonly connections: Pick<
     Connections,
-    "access" | "logins" | "answers" | "waiting" | "channels" | "hasHadSubscriber"
+    "access" | "logins" | "answers" | "waiting" | "channels" | "hasHadSubscriber" | "budget"
   >;
   readonly group: Pick<
     RaftGroup,
@@ -83,6 +87,7 @@ export class Admission {
     const hasOtherNodes = () => group.hasOtherNodes;
     this.absenceGate = new AbsenceGate({
       absence: group.absence,
+      readAheadBytes: Math.min(READ_AHEAD_BYTES_MAX, connections.budget.plan.limits.requests),
       scripting,
       waiting,
       hasOtherNodes,
@@ -115,7 +120,8 @@ export class Admission {
    * sends it again when it is resumed. The first check that fails decides the error.
    */
   admit(sent: ClientRequest): boolean {
-    const { connections: { access, answers, logins }, group, deadlines, dispatch } = this.#options;
+    const { connections: { access, answers, logins, budget }, group, deadlines, dispatch } =
+      this.#options;
     const { session, command } = sent;
     group.absence.running(answers.turnMs());
     deadlines.noteActivity();
@@ -128,7 +134,7 @@ export class Admission {
     if (typeof request === "boolean") return request;
 
     const mayWrite = request.command.path !== "read";
-    const refusal = this.gates.refusal(request) ??
+    const refusal = this.gates.refusal(request) ?? chargeNames(budget, request) ??
       (mayWrite ? this.#diskLimit.refusal(request) ?? logins.refusal(request) : undefined);
     if (refusal === "undecided") return false;
     if (refusal !== undefined) {

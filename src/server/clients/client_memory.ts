@@ -1,5 +1,7 @@
 import { memoryOf } from "../../commands/connection/client_info.ts";
 import type { Session } from "./session.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
+import { fieldsetsBytes } from "../../commands/hashes/import.ts";
 
 /** Clients are measured at least this often. */
 const CHECK_MS = 100;
@@ -49,21 +51,48 @@ export class ClientMemory {
     if (this.#grownBytes >= this.#sessions.size * BYTES_PER_CLIENT) this.#measure();
   }
 
+  /** The account `clients` of the budget. */
+  get bytes(): number {
+    let bytes = 0;
+    for (const session of this.#sessions.values()) bytes += heldBytesOf(session);
+    return bytes;
+  }
+
+  /** Disconnects the largest clients, until that account has at most this size. */
+  shrink(bytes: number): void {
+    this.#evict([...this.#sessions.values()], heldBytesOf, bytes);
+  }
+
   #measure(): void {
-    const clients = [...this.#sessions.values()]
-      .filter((session) => !session.closed && !session.noEvict)
-      .map((session) => ({ session, bytes: memoryOf(session) }));
+    const evictable = [...this.#sessions.values()].filter((session) => !session.noEvict);
+    this.#usedBytes = this.#evict(evictable, memoryOf, this.#maxBytes);
+    this.#grownBytes = 0;
+  }
+
+  /** Returns the size of the sessions that are left. */
+  #evict(sessions: Session[], sizeOf: (session: Session) => number, bytesMax: number): number {
+    const clients = sessions.filter((session) => !session.closed)
+      .map((session) => ({ session, bytes: sizeOf(session) }));
     let used = clients.reduce((sum, { bytes }) => sum + bytes, 0);
-    if (used > this.#maxBytes) clients.sort((a, b) => b.bytes - a.bytes);
+    if (used > bytesMax) clients.sort((a, b) => b.bytes - a.bytes);
     for (const { session, bytes } of clients) {
-      if (used <= this.#maxBytes) break;
+      if (used <= bytesMax) break;
       used -= bytes;
       this.evicted++;
       session.close(true);
       // Its socket reports later that it is closed.
       this.#sessions.delete(session.id);
     }
-    this.#usedBytes = used;
-    this.#grownBytes = 0;
+    return used;
   }
+}
+
+/** The memory that a client takes beyond that of an idle one. */
+export function heldBytesOf(session: Session): number {
+  const { transaction, watches, subscription, tracking, name, libName, libVersion } = session;
+  let bytes = session.ownBufferBytes + (watches?.bytes ?? 0) + (subscription?.bytes ?? 0) +
+    name.length + libName.length + libVersion.length + fieldsetsBytes(session.fieldsets);
+  if (session.blocked !== undefined) bytes += session.blockedBytes;
+  for (const prefix of tracking?.prefixes ?? []) bytes += ITEM_BYTES + prefix.length;
+  return bytes + (transaction?.memoryBytes ?? 0);
 }

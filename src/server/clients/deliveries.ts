@@ -7,9 +7,8 @@ import type { WaitQueue } from "./wait_queue.ts";
 const STEPS_PER_TURN = 5000;
 /** What a waiting delivery takes besides its message. */
 const DELIVERY_BYTES = 128;
-/** Beyond the first size, the tenant's commands wait. Beyond the second, its deliveries do not. */
-const HOLDING_BYTES = 16 * 1024 * 1024;
-const WAITING_BYTES_MAX = 64 * 1024 * 1024;
+/** Beyond this share of the limit, a tenant's commands wait. */
+const HOLDING_SHARE = 1 / 4;
 /** These commands must not overtake a message. */
 const ORDERED = /subscribe$|publish$|^(exec|reset|quit)$/;
 
@@ -33,9 +32,11 @@ export class Deliveries {
   readonly #backlogs = new Map<TenantId, Backlog>();
   readonly #schedule: () => void;
   readonly #waiting: WaitQueue;
+  readonly #bytesMax: number;
 
-  /** `schedule` requests another turn. */
-  constructor(schedule: () => void, waiting: WaitQueue) {
+  /** `schedule` requests another turn. A tenant's deliveries beyond `bytesMax` do not wait. */
+  constructor(schedule: () => void, waiting: WaitQueue, bytesMax: number) {
+    this.#bytesMax = bytesMax;
     this.#waiting = waiting;
     this.#schedule = schedule;
   }
@@ -51,14 +52,14 @@ export class Deliveries {
     }
     backlog.deliveries.push([deliver, DELIVERY_BYTES + bytes]);
     backlog.bytes += DELIVERY_BYTES + bytes;
-    drain(backlog);
+    drain(backlog, this.#bytesMax);
   }
 
   /** Whether a command must wait for its tenant's deliveries. Its session is then resumed. */
   holdsBack({ session, command: { name } }: ClientRequest): boolean {
     const backlog = this.#backlogs.get(session.tenantId);
     if (backlog === undefined || backlog.bytes === 0) return false;
-    if (backlog.bytes <= HOLDING_BYTES && !ORDERED.test(name)) return false;
+    if (backlog.bytes <= this.#bytesMax * HOLDING_SHARE && !ORDERED.test(name)) return false;
     this.#waiting.add(backlog, session);
     return true;
   }
@@ -66,11 +67,11 @@ export class Deliveries {
   endTurn(): void {
     if (this.#backlogs.size === 0) return;
     for (const [tenant, backlog] of [...this.#backlogs]) {
-      drain(backlog);
+      drain(backlog, this.#bytesMax);
       backlog.stepsLeft = STEPS_PER_TURN;
       if (backlog.bytes === 0) this.#backlogs.delete(tenant);
       else this.#schedule();
-      if (backlog.bytes > HOLDING_BYTES) continue;
+      if (backlog.bytes > this.#bytesMax * HOLDING_SHARE) continue;
       for (const session of this.#waiting.sessions(backlog)) {
         this.#waiting.resumeNow(backlog, session);
       }
@@ -78,8 +79,8 @@ export class Deliveries {
   }
 }
 
-function drain(backlog: Backlog): void {
-  while (backlog.bytes > (backlog.stepsLeft > 0 ? 0 : WAITING_BYTES_MAX)) {
+function drain(backlog: Backlog, bytesMax: number): void {
+  while (backlog.bytes > (backlog.stepsLeft > 0 ? 0 : bytesMax)) {
     const [deliver, bytes] = backlog.deliveries[backlog.first++];
     backlog.bytes -= bytes;
     backlog.stepsLeft -= 1 + deliver() * (1 + bytes / 1024);

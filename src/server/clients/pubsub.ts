@@ -6,6 +6,7 @@ import type {
   SubscriptionView,
 } from "../../commands/pubsub/view.ts";
 import { PushReply } from "../../resp/reply.ts";
+import { LISTED_NAME_BYTES } from "../../constants.ts";
 
 /** Receives messages: a connection, or a stream of server-sent events. */
 export interface Subscriber {
@@ -211,6 +212,8 @@ function send(
 
 /** The channels and patterns that one subscriber listens to. */
 export class Subscription implements SubscriptionView {
+  /** The memory of the names. */
+  bytes = 0;
   readonly #hub: PubSub;
   readonly #subscriber: Listener;
   readonly #changed: (total: number) => void;
@@ -255,6 +258,7 @@ export class Subscription implements SubscriptionView {
   add(space: ChannelSpace, name: Bytes): void {
     if (this.#names[space].has(name)) return;
     this.#names[space].add(name);
+    this.bytes += LISTED_NAME_BYTES + name.length;
     this.#hub.enter(space, name, this.#subscriber);
     this.#fresh.push([space, name]);
     this.#changed(this.#total);
@@ -262,6 +266,7 @@ export class Subscription implements SubscriptionView {
 
   remove(space: ChannelSpace, name: Bytes): void {
     if (!this.#names[space].delete(name)) return;
+    this.bytes -= LISTED_NAME_BYTES + name.length;
     this.#hub.leave(space, [name], this.#subscriber);
     this.#changed(this.#total);
   }
@@ -309,6 +314,7 @@ export class Subscription implements SubscriptionView {
       this.#hub.leave(space, names, this.#subscriber);
     }
     this.#held = [];
+    this.bytes = 0;
     this.#changed(0);
   }
 }

@@ -127,6 +127,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   readonly unwritten = new UnwrittenShare();
   /** Set while the client is blocked. */
   blocked: Blocked | undefined;
+  /** The memory of its latest command that may block. */
+  blockedBytes = 0;
   /** Called when the command that holds the session (blocked, or EXEC) fails before its time. */
   onGiveUp: (() => void) | undefined;
   /** Makes the reply for a redirection, if the client cannot follow an address. */
@@ -182,6 +184,10 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
    * the reply must wait until other clients have read theirs.
    */
   abstract deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean | void;
+  /** The part of its buffers that is in no other account of the budget. */
+  get ownBufferBytes(): number {
+    return 0;
+  }
   /** Sends raw bytes to a replica. Only RESP connections support this. */
   sendBytes(_bytes: Bytes): void {}
   /** No command is in progress any more: a refused one may be tried again. */

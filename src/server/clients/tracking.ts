@@ -15,13 +15,15 @@ import type { Answers } from "./answers.ts";
 import type { Session } from "./session.ts";
 import type { Touches, TouchListener } from "./touches.ts";
 import type { Deliveries } from "./deliveries.ts";
-import { OldestKeys } from "../../base/oldest_keys.ts";
+import { TRACKED_KEY_BYTES, TrackedKeys } from "./tracked_keys.ts";
 
 /** The channel that notifies subscribed RESP2 connections of changed keys. */
 const CHANNEL = "__redis__:invalidate";
 
 export interface TrackingOfNodeOptions {
   readonly config: Pick<ConfigStore, "follow">;
+  /** The memory for keys. Beyond it, the oldest are invalidated. */
+  readonly bytesMax: number;
   readonly answers: Answers;
   readonly touches: Touches;
   readonly sessions: ReadonlyMap<number, Session>;
@@ -50,8 +52,7 @@ export class Tracking implements TouchListener {
    * The ids of the clients that have read each key, even of clients that are gone. As in Redis, a
    * key is the same in all databases of a tenant. Here and below, keys are scoped names.
    */
-  readonly #readers = new Map<Bytes, Set<number>>();
-  readonly #oldest = new OldestKeys(this.#readers);
+  readonly #readers = new TrackedKeys();
   /** The changed keys to send to each client; null: everything has changed. */
   #due: (readonly [Session, readonly Bytes[] | null])[] = [];
   /** Changed keys for clients that track by prefix, and the session that changed each last. */
@@ -79,9 +80,11 @@ export class Tracking implements TouchListener {
 
   /** The number of pairs of a key and a client that may have it. */
   get itemCount(): number {
-    let count = 0;
-    for (const readers of this.#readers.values()) count += readers.size;
-    return count;
+    return this.#readers.itemCount;
+  }
+
+  get bytes(): number {
+    return this.#readers.bytes;
   }
 
   get prefixCount(): number {
@@ -155,19 +158,24 @@ export class Tracking implements TouchListener {
 
   /** Notes that a client has read these keys. */
   note(session: Session, keys: readonly Bytes[]): void {
-    for (const name of keys) {
-      const key = scopedName(session.tenantId, name);
-      const readers = this.#readers.get(key);
-      if (readers === undefined) this.#readers.set(key, new Set([session.id]));
-      else readers.add(session.id);
+    // They would displace each other, with a message for each.
+    if (keys.length * TRACKED_KEY_BYTES > this.#options.bytesMax) {
+      return this.invalidateAll(session);
     }
+    for (const name of keys) this.#readers.add(scopedName(session.tenantId, name), session.id);
     this.#dropOldest();
   }
 
   #dropOldest(): void {
-    while (this.#keysMax > 0 && this.#readers.size > this.#keysMax) {
-      this.#invalidate(this.#oldest.first()!);
+    const readers = this.#readers;
+    while (readers.size > (this.#keysMax || Infinity) || readers.bytes > this.#options.bytesMax) {
+      this.#invalidate(readers.oldest!);
     }
+  }
+
+  /** Beyond this size, invalidates all keys: a message for each would take more memory. */
+  shrink(bytes: number): void {
+    if (this.bytes > bytes) this.flushed();
   }
 
   /** A command begins, of a session of this node or none, or has ended. */
@@ -183,7 +191,7 @@ export class Tracking implements TouchListener {
     for (const { key, isNew, by, readers } of this.#before.reverse()) {
       if (isNew) this.#changed.delete(key);
       else this.#changed.set(key, by);
-      if (readers !== undefined) this.#readers.set(key, readers);
+      for (const id of readers ?? []) this.#readers.add(key, id);
     }
     this.#before = [];
   }
@@ -192,10 +200,9 @@ export class Tracking implements TouchListener {
     if (kind === "swap" || kind === "flush" || isSignalOnly(kind)) return;
     const key = scopedName(tenantOf(db), name);
     const [isNew, by] = [!this.#changed.has(key), this.#changed.get(key)];
-    this.#before.push({ key, isNew, by, readers: this.#readers.get(key) });
+    this.#before.push({ key, isNew, by, readers: this.#invalidate(key, this.#current) });
     this.#changed.set(key, this.#current);
     this.#options.schedule();
-    this.#invalidate(key);
   }
 
   /** A tenant has emptied databases, or (without one) a snapshot has replaced all. */
@@ -205,7 +212,7 @@ export class Tracking implements TouchListener {
     if (clients.length === this.#clients.size) this.#readers.clear();
     else if (clients.length > 0) {
       for (const key of this.#readers.keys()) {
-        if (isMeant(splitScopedName(key)[0])) this.#readers.delete(key);
+        if (isMeant(splitScopedName(key)[0])) this.#readers.take(key);
       }
     }
     for (const client of clients) this.#sendInvalidation(client, null);
@@ -230,17 +237,18 @@ export class Tracking implements TouchListener {
     this.#dueBefore = this.#due.length;
   }
 
-  #invalidate(key: Bytes): void {
-    const readers = this.#readers.get(key);
-    if (readers === undefined) return;
-    this.#readers.delete(key);
+  /** Returns the former readers. `writer` is not notified if it has asked for NOLOOP. */
+  #invalidate(key: Bytes, writer?: Session): readonly number[] | undefined {
+    const readers = this.#readers.take(key);
+    if (readers === undefined) return undefined;
     const [tenant, name] = splitScopedName(key);
     for (const id of readers) {
       const session = this.#clients.get(id);
       const tracking = session?.tracking;
       if (session?.tenantId !== tenant || tracking === undefined || tracking.bcast) continue;
-      if (!(tracking.noloop && session === this.#current)) this.#sendInvalidation(session, [name]);
+      if (!(tracking.noloop && session === writer)) this.#sendInvalidation(session, [name]);
     }
+    return readers;
   }
 
   #sendInvalidation(session: Session, keys: readonly Bytes[] | null): void {
@@ -317,7 +325,7 @@ interface TouchedBefore {
   readonly key: Bytes;
   readonly isNew: boolean;
   readonly by: Session | undefined;
-  readonly readers: Set<number> | undefined;
+  readonly readers: readonly number[] | undefined;
 }
 
 /** Runs a command, then calls `note` with its arguments. */

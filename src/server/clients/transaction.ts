@@ -5,6 +5,8 @@ import type { Budget } from "../../commands/search/view.ts";
 import { COMMAND_BYTES_MAX } from "../../constants.ts";
 import { siblingOf } from "../../storage/tenant_traits.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
+import { ARGUMENT_OVERHEAD_BYTES } from "../../resp/decoder.ts";
 
 /** A command queued after MULTI. */
 export interface QueuedCommand {
@@ -31,6 +33,8 @@ export const QUEUED_BYTES_MAX = COMMAND_BYTES_MAX - 1024;
 export class Transaction {
   readonly commands: QueuedCommand[] = [];
   bytes = 0;
+  /** Their memory, with that of each command and argument. */
+  memoryBytes = 0;
   /** Whether a queued command writes. */
   writes = false;
   /** Shared by the queued searches; undefined without one. */
@@ -53,5 +57,6 @@ export class Transaction {
     if (this.isBroken) return;
     this.commands.push(queued);
     this.bytes += bytes;
+    this.memoryBytes += bytes + ITEM_BYTES + queued.argv.length * ARGUMENT_OVERHEAD_BYTES;
   }
 }

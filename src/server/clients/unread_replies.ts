@@ -1,4 +1,4 @@
-import { ReplyTooLong } from "../../commands/data_context.ts";
+import { NoMemoryForReply, ReplyTooLong } from "../../commands/data_context.ts";
 import { err, ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../resp/reply.ts";
 import { SharedValues } from "./shared_values.ts";
 
@@ -18,6 +18,10 @@ export type OnNoSpace = "refuse" | "wait" | "lose";
 /** Refuses a reply that would have space if other clients had read theirs. */
 export const NO_SPACE_NOW = new ErrorReply(
   "TRYAGAIN Replies that other clients have not read leave no memory for this one",
+);
+
+const SHORT_OF_MEMORY = new ErrorReply(
+  "TRYAGAIN This node has too little free memory for this reply: try again, or ask for less",
 );
 
 /** The reply to a write when so much is unread that its own reply would endanger the node. */
@@ -103,6 +107,7 @@ export class UnreadReplies {
 
   /** The refusal of a command that stopped as its reply got too long. Throws any other error. */
   refusalFor(error: unknown, ownBytes = 0): ErrorReply {
+    if (error instanceof NoMemoryForReply) return SHORT_OF_MEMORY;
     if (error instanceof ReplyTooLong) return this.#refusal(0, ownBytes);
     throw error;
   }

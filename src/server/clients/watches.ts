@@ -3,6 +3,7 @@ import type { DataContext } from "../../commands/data_context.ts";
 import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
 import type { TouchListener } from "./touches.ts";
 import { versionOf } from "./versions.ts";
+import { LISTED_NAME_BYTES } from "../../constants.ts";
 
 /** A watched key as it was. `version` 0: the key did not exist, or had expired. */
 export interface WatchedKey {
@@ -100,6 +101,8 @@ export class Watchers implements TouchListener {
  * not show.
  */
 export class Watches {
+  /** The memory of the keys. */
+  bytes = 0;
   isDirty = false;
   readonly #watchers: Watchers;
   readonly #keys = new Map<string, WatchedKey>();
@@ -118,6 +121,7 @@ export class Watches {
       const name = nameOf(watched.db, watched.key);
       if (this.#keys.has(name)) continue;
       this.#keys.set(name, watched);
+      this.bytes += LISTED_NAME_BYTES + 3 * name.length;
       this.#watchers.enter(watched.db, watched.key, this);
     }
   }
@@ -125,6 +129,7 @@ export class Watches {
   clear(): void {
     for (const { db, key } of this.#keys.values()) this.#watchers.leave(db, key, this);
     this.#keys.clear();
+    this.bytes = 0;
     this.isDirty = false;
   }
 

@@ -11,6 +11,7 @@ import type { BatchCommand } from "../entries/batch.ts";
 import { ELEMENT_READS } from "./element_reads.ts";
 import { rethrowDamage, Round } from "./round.ts";
 import { withoutUser } from "../entries/run_as.ts";
+import { repliesOf, tenantOf } from "../../storage/databases.ts";
 
 /**
  * Brings what a command will read into the cache, as far as its arguments say. What is on the disk
@@ -74,6 +75,7 @@ function loadCommand(round: Round, { db, argv }: BatchCommand, command: DataComm
     if (inner instanceof ErrorReply || inner.path !== "write" || inner.name === command.name) {
       return;
     }
+    round.loadKey(repliesOf(tenantOf(db)), argv[1]);
     return loadCommand(round, { db, argv: argv.slice(3) }, inner);
   }
   const { ops } = round;

@@ -4,6 +4,7 @@ import { CLIENT_BYTES } from "../../commands/connection/client_info.ts";
 import { RUNTIME_NAME } from "../../runtime/runtime.ts";
 import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import type { InfoLines, InfoSources } from "./info_sources.ts";
+import type { MemoryBudget } from "../memory/budget.ts";
 
 /** The lines of INFO memory, most of which MEMORY STATS has too. */
 export function memorySection(sources: InfoSources): InfoLines {
@@ -45,8 +46,9 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["total_system_memory_human", human(totalmem())],
     [
       "command_memory_limit",
-      Math.min(sources.group.memoryBudget.bytes, Number.MAX_SAFE_INTEGER),
+      Math.min(sources.group.commandLimit.bytes, Number.MAX_SAFE_INTEGER),
     ],
+    ...budgetLines(sources.connections.budget),
     ["cache_bytes_max", config.cacheBytes],
     ["cache_bytes", heldBytes],
     ["cache_dirty_bytes", dirtyBytes],
@@ -85,6 +87,21 @@ export function memorySection(sources: InfoSources): InfoLines {
     // Deleted keys leave the keyspace at once; their rows leave the disk later.
     ["lazyfree_pending_objects", 0],
     ["lazyfreed_objects", freedObjects - metrics.freedBefore],
+  ];
+}
+
+function budgetLines({ plan, usage, processBytes, isShort, collections }: MemoryBudget): InfoLines {
+  return [
+    ["budget_total", plan.totalBytes],
+    ["budget_shared", plan.sharedBytes],
+    ["budget_high", plan.highBytes],
+    ["budget_process", processBytes],
+    ["budget_short", Number(isShort)],
+    ["budget_collections", collections],
+    ...usage.flatMap(({ name, bytes, bytesMax }): InfoLines => [
+      [`account_${name}`, bytes],
+      [`account_${name}_max`, bytesMax],
+    ]),
   ];
 }
 

@@ -11,11 +11,11 @@ export interface Addition {
 
 /** Redis keeps no less either. */
 const BYTES_MAX_LEAST = 16 * 1024;
-/** While a full sync is being sent, all that follows it is kept, up to this size. */
-const HELD_BYTES_MAX = 256 * 1024 * 1024;
 
 /** The last part of the stream on this node, for replicas that come back. */
 export class Backlog {
+  /** Its limit while a full sync needs the stream. */
+  heldBytesMax = Infinity;
   /** Called with each addition. */
   onAdded: (addition: Addition) => void = () => {};
   #additions: Addition[] = [];
@@ -102,7 +102,7 @@ export class Backlog {
   }
 
   #trim(): void {
-    const bytesMax = this.#holds > 0 ? Math.max(HELD_BYTES_MAX, this.#bytesMax) : this.#bytesMax;
+    const bytesMax = this.#holds > 0 ? Math.max(this.heldBytesMax, this.#bytesMax) : this.#bytesMax;
     while (this.#bytes > bytesMax && this.#first < this.#additions.length - 1) {
       const { index, text } = this.#additions[this.#first];
       this.#droppedIndex = index;

@@ -238,6 +238,6 @@ function problemOf(context: DataContext, argv: readonly Bytes[]): Bytes {
 /** Empties the databases that a full sync is loaded into. */
 export function dropLoaded({ ops }: Pick<DataContext, "ops">): void {
   for (const db of ops.databases()) {
-    if (isInternal(db) && db !== INDEX_DATABASE && ops.size(db) > 0) ops.deleteAll(db);
+    if (isInternal(db) && db < INDEX_DATABASE && ops.size(db) > 0) ops.deleteAll(db);
   }
 }

@@ -4,12 +4,13 @@ import type { DataContext } from "../../commands/data_context.ts";
 import { type TenantId, tenantOf } from "../../storage/databases.ts";
 import type { RawKey, TreeCounters, TreeEntry } from "../../storage/keys/raw_keys.ts";
 import type { TimeShift } from "../../storage/keys/time_shift.ts";
-import type { RememberedRow } from "../../storage/metadata/idempotency.ts";
 import type { KeyCounts } from "../../storage/metadata/shard_state.ts";
 import { addCount } from "../../storage/metadata/shards.ts";
 import type { Position } from "../../storage/pages/tree.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { KeyType } from "../../storage/types.ts";
+import type { StoredReply } from "../../storage/metadata/idempotency.ts";
+import { storeReply } from "../../commands/transactions/idempotent.ts";
 
 /*
  * A chunk is a list of words that changes the target's copy of some keys. Logs contain it. Its
@@ -86,7 +87,7 @@ export class ChunkWriter {
     this.#add(["c", [size, elementBytes, lastInsertion, ...times].join(), encoding]);
   }
 
-  reply({ tenant, key, fingerprint, dueAtMs, reply }: RememberedRow): void {
+  reply({ tenant, key, fingerprint, dueAtMs, reply }: StoredReply): void {
     this.#add(["i", String(tenant), key, fingerprint, String(this.#shift.expiry(dueAtMs)), reply]);
   }
 
@@ -196,6 +197,12 @@ export class ChunkLoader {
 
   #remember([tenant, key, fingerprint, dueAtMs, reply]: readonly Bytes[]): void {
     if (!this.#exists(Number(tenant))) return;
-    this.#context.idempotency!.add(key, fingerprint, Number(dueAtMs), reply, Number(tenant));
+    storeReply(this.#context, {
+      tenant: Number(tenant),
+      key,
+      fingerprint,
+      dueAtMs: Number(dueAtMs),
+      reply,
+    });
   }
 }

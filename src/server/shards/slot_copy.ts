@@ -2,10 +2,9 @@ import type { Bytes } from "../../base/bytes.ts";
 import { keySlot, slotMask, type SlotRange } from "../../base/slots.ts";
 import { commandMemoryBytes } from "../../commands/memory_limit.ts";
 import { PIECE_BYTES } from "../../constants.ts";
-import { isInternal } from "../../storage/databases.ts";
+import { holdsReplies, isInternal, tenantOf } from "../../storage/databases.ts";
 import type { RawKey, RawObserver } from "../../storage/keys/raw_keys.ts";
 import type { TimeShift } from "../../storage/keys/time_shift.ts";
-import type { IdempotencyTable, RememberedRow } from "../../storage/metadata/idempotency.ts";
 import type { KeyCounts } from "../../storage/metadata/shard_state.ts";
 import { addCount } from "../../storage/metadata/shards.ts";
 import type { Position } from "../../storage/pages/tree.ts";
@@ -13,6 +12,7 @@ import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.
 import { dueMs } from "../../storage/wall_offsets.ts";
 import { ChunkWriter } from "./chunks.ts";
 import type { ShardOptions } from "./options.ts";
+import { ReplyCopy } from "./reply_copy.ts";
 
 /** With its last item, a chunk of this share of a piece mostly still fits into one. */
 const CHUNK_SHARE = 3 / 4;
@@ -57,7 +57,7 @@ export class SlotCopy implements RawObserver {
   /** Why the copy cannot be completed. */
   failure: string | undefined;
   readonly #ops: RedisOperations;
-  readonly #idempotency: IdempotencyTable;
+  readonly #replies: ReplyCopy;
   readonly #chunkBytes: number;
   readonly #mask: Uint8Array;
   readonly #shift: TimeShift;
@@ -68,7 +68,6 @@ export class SlotCopy implements RawObserver {
   /** The scanned keys whose first copy is not complete. */
   readonly #scanned = new Set<StaleKey>();
   readonly #sentDatabases = new Set<number>();
-  readonly #sentReplies = new WeakSet<RememberedRow>();
   #rangeCount = 0;
   #lastRangeId = 0;
   /** The applied index at the last chunk. An undo applies earlier entries again. */
@@ -83,12 +82,12 @@ export class SlotCopy implements RawObserver {
     shift: TimeShift,
   ) {
     this.#ops = ops;
-    this.#idempotency = metadata.idempotency;
     this.#chunkBytes = Math.min(
       pieceBytes * CHUNK_SHARE,
       commandMemoryBytes(metadata.settings) * CHUNK_MEMORY_SHARE,
     );
     this.#mask = slotMask(slots);
+    this.#replies = new ReplyCopy(ops.replies, metadata.idempotency, this.#mask);
     this.#shift = shift;
     this.#index = ops.applied.index;
     for (const db of ops.databases()) {
@@ -103,7 +102,7 @@ export class SlotCopy implements RawObserver {
   }
 
   get #backlog(): number {
-    return this.#stale.size + this.#rangeCount;
+    return this.#stale.size + this.#rangeCount + this.#replies.backlog;
   }
 
   get #isObserving(): boolean {
@@ -116,6 +115,9 @@ export class SlotCopy implements RawObserver {
   }
 
   willChange(...[db, key, before, isWhole]: Parameters<RawObserver["willChange"]>): void {
+    if (holdsReplies(db) && before !== undefined && this.#isObserving) {
+      this.#replies.willChange(tenantOf(db), key, before.id);
+    }
     if (this.#mask[keySlot(key)] === 0 || isInternal(db) || !this.#isObserving) return;
     let stale = this.#stale.get(idOf(db, key));
     if (stale === undefined) {
@@ -157,17 +159,15 @@ export class SlotCopy implements RawObserver {
     this.#ops.readTogether(() => {
       if (this.#scanned.size === 0) this.#scan();
       const isCatchingUp = this.#unscanned.size + this.#scanned.size === 0;
-      if (isCatchingUp) {
-        this.catchUpChunks++;
-        this.#writeReplies(chunk);
-      }
+      const hasAllReplies = isCatchingUp && this.#replies.write(chunk);
+      if (isCatchingUp && this.#replies.hasCaughtUp) this.catchUpChunks++;
       for (const [id, stale] of this.#stale) {
         if (chunk.isFull) break;
         this.#stale.delete(id);
         if (this.#write(chunk, stale)) this.#forgetRanges(stale);
         else this.#stale.set(id, stale);
       }
-      this.isDrained = isCatchingUp && !chunk.isFull;
+      this.isDrained = hasAllReplies && !chunk.isFull;
     });
     this.sentBytes += chunk.bytes;
     return chunk.words;
@@ -232,16 +232,6 @@ export class SlotCopy implements RawObserver {
       if (chunk.isFull) break;
     }
     return ranges.size === 0;
-  }
-
-  #writeReplies(chunk: ChunkWriter): void {
-    for (const row of this.#idempotency.rows) {
-      if (chunk.isFull) return;
-      if (this.#sentReplies.has(row)) continue;
-      this.#sentReplies.add(row);
-      const [, slot] = row.fingerprint.split(" ");
-      if (slot === undefined || this.#mask[Number(slot)] === 1) chunk.reply(row);
-    }
   }
 }
 

@@ -4,6 +4,7 @@ import { SINCE } from "../../state_versions.ts";
 import type { ChangeRecorder } from "../../storage/metadata/change_recorder.ts";
 import type { Batch } from "../entries/batch.ts";
 import { expireHidden } from "../shards/target_steps.ts";
+import { holdsReplies, tenantOf } from "../../storage/databases.ts";
 
 /** The most keys and fields that one entry deletes. */
 const KEYS_MAX = 256;
@@ -50,7 +51,10 @@ export function deleteExpired(
   let left = limit;
   for (const { db, key } of ops.expired(logTimeMs, limit)) {
     const record = ops.find(db, key);
-    if (record === undefined) {
+    if (holdsReplies(db)) {
+      ops.replies.delete(tenantOf(db), key);
+      left--;
+    } else if (record === undefined) {
       // It is stored, so it belongs to a slot that this shard does not own.
       expireHidden(context, db, key);
       left--;

@@ -4,7 +4,7 @@ import { fromUint8Array } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
 import { DataContext, type Notifier } from "../../commands/data_context.ts";
 import { commandMemoryBytes } from "../../commands/memory_limit.ts";
-import { FORGET_REPLIES_PER_ENTRY } from "../../constants.ts";
+import { FORGET_REPLIES_PER_ENTRY, SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Entry } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
@@ -33,6 +33,8 @@ import { Wakeups } from "./wakeups.ts";
 import { WorkLimit } from "./work_limit.ts";
 import type { ReplayState } from "../replay_state.ts";
 import { SessionCommands } from "../sessions/session_commands.ts";
+import { scriptTextBytesMax } from "../../storage/metadata/scripts.ts";
+import { migrateReplies } from "../../commands/transactions/idempotent.ts";
 
 /** A command's position in the log. */
 export interface LogPosition {
@@ -189,6 +191,9 @@ export class StateMachine implements Applying {
     this.#progress = progressOf(entry, applied);
     this.#context.version = applied.version;
     this.#context.memoryBytes = commandMemoryBytes(this.#metadata.settings);
+    this.#metadata.scripts.bytesMax = applied.version >= SINCE.scriptsWithinMemory
+      ? scriptTextBytesMax(this.#context.memoryBytes)
+      : SCRIPT_TEXTS_BYTES_MAX;
     this.#limit.beginEntry(applied.version, this.#context.memoryBytes);
     return this.#progress;
   }
@@ -236,6 +241,7 @@ export class StateMachine implements Applying {
     if (this.#metadata.sessions.size > 0) this.#sessions.expire(this.#ops.applied.logTimeMs);
     if (recorder.listener !== undefined) this.#wakeups.serve(progress);
     this.#metadata.idempotency.expire(logTimeMs, FORGET_REPLIES_PER_ENTRY);
+    if (this.#context.version >= SINCE.repliesAsData) migrateReplies(this.#context);
   }
 
   /** Applies the commands of a segment that were not applied before. */

@@ -159,12 +159,16 @@ export class Writes {
   }
 
   /** Why a command is refused now: it is too large, or too much waits already. */
-  refusal({ argv, bytes }: ClientRequest, memoryBytes: number): ErrorReply | undefined {
+  refusal(
+    { argv, bytes }: ClientRequest,
+    memoryBytes: number,
+    waitingBytesMax: number,
+  ): ErrorReply | undefined {
     if (bytes > COMMAND_BYTES_MAX) return TOO_LARGE;
     if (bytes + argv.length * ITEM_BYTES > memoryBytes) return tooMuchMemory(memoryBytes);
     const isOver = this.large.isLarge(bytes)
       ? this.large.bytes + bytes > Math.min(LARGE_BYTES_MAX, 2 * memoryBytes)
-      : this.outbox.bytes + bytes > UNCOMMITTED_BYTES_MAX;
+      : this.outbox.bytes + bytes > Math.min(UNCOMMITTED_BYTES_MAX, waitingBytesMax);
     return isOver ? OVERLOADED : undefined;
   }
 

@@ -1,5 +1,6 @@
 import type { ServeConfig } from "../../server/config.ts";
 import type { NodeRules } from "../invariants/node_rules.ts";
+import { AMPLE_MEMORY } from "../../server/memory/plan.ts";
 
 /** The settings that all simulated nodes have. */
 export function simConfig(
@@ -22,7 +23,7 @@ export function simConfig(
     sentinelName: "",
     changesBytes: rules.changesBytes,
     cacheBytes: rules.cacheBytes,
-    repliesBytes: Infinity,
+    memory: AMPLE_MEMORY,
     clientsMax: 1000,
     clientIdleTimeoutMs: 0,
     logLevel: "info",

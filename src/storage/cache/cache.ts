@@ -38,6 +38,8 @@ export const START_S = 2 ** 22;
 export interface CacheOptions {
   /** The memory for records and their index. Changes that are not flushed yet may exceed it. */
   readonly limitBytes: number;
+  /** The attachments of trees take at most this much, besides the latest one. */
+  readonly derivedBytesMax?: number;
   readonly spill?: SpillFile;
   /** Whether a record still belongs to a key of a database, or may. */
   readonly isLive: (record: CacheRecord) => boolean;
@@ -76,6 +78,8 @@ export class Cache {
   dirtyPageBytes = 0;
   #frozenPageBytes = 0;
   #attachedBytes = 0;
+  /** The part of `heldBytes` that is derived from trees, such as parsed documents. */
+  derivedBytes = 0;
   /** The size of the records and values that were added since the last `trim`. */
   #addedBytes = 0;
   /** Records of earlier generations are clean. */
@@ -210,6 +214,11 @@ export class Cache {
   /** Sets or (undefined) removes the attachment of a record. */
   attach(record: CacheRecord, attachment: Attachment | undefined): void {
     if (attachment === undefined && !record.has(ATTACHED)) return;
+    if (attachment !== undefined && record.has(TREE) && !record.has(ATTACHED)) {
+      const { derivedBytesMax = Infinity, limitBytes } = this.#options;
+      const bytesMax = Math.max(derivedBytesMax, limitBytes);
+      if (this.derivedBytes > bytesMax) this.dropDerived(bytesMax * 0.75);
+    }
     this.#count(record, -1);
     if (attachment === undefined) {
       record.segment.attachments?.delete(record.at);
@@ -259,6 +268,7 @@ export class Cache {
       this.#attachedBytes += attachedBytes;
       // The attachment of a tree is derived from its pages, and is never written.
       if ((flags & TREE) === 0) bytes += attachedBytes;
+      else this.derivedBytes += attachedBytes;
     }
     if (generation === this.generation) {
       this.dirtyBytes += bytes;
@@ -310,6 +320,17 @@ export class Cache {
     this.#addedBytes = 0;
     for (let steps = 0; (steps < stepsMax || bytes > 0) && this.#needsTrim; steps++) {
       bytes -= this.#pass(false);
+    }
+  }
+
+  /** Drops the oldest attachments of trees, down to this size. It moves no record. */
+  dropDerived(bytes = 0): void {
+    for (const segment of this.#slabs.queue) {
+      for (const at of segment.attachments?.keys() ?? []) {
+        if (this.derivedBytes <= bytes) return;
+        const record = new CacheRecord(segment, at);
+        if (record.has(TREE)) this.attach(record, undefined);
+      }
     }
   }
 

@@ -1,5 +1,5 @@
 import { ARRAY, ARRAY_ELEMENTS, WIDE_INDEX } from "../arrays/array.ts";
-import { INDEX_DATABASE } from "../databases.ts";
+import { INDEX_DATABASE, REPLIES_BASE } from "../databases.ts";
 import { FIELD_EXPIRIES } from "../collections/hash.ts";
 import { LIST_ELEMENTS } from "../collections/list.ts";
 import { PART_BYTES, STRING_PARTS } from "../collections/long_string.ts";
@@ -107,7 +107,8 @@ function ofSeries(field: keyof typeof HEAD_FIELDS): string {
 const VIEWS: Readonly<Record<string, string>> = {
   redis: `SELECT d.db, k.key, k.type, iif(k.owner IS NULL, k.value, '') AS value,
       ${utc("k.expire_at_ms")} AS expires_utc
-    FROM database AS d JOIN keys AS k ON k.slot = d.slot AND d.db <> ${INDEX_DATABASE}`,
+    FROM database AS d JOIN keys AS k ON k.slot = d.slot AND d.db <> ${INDEX_DATABASE}
+      AND d.db < ${REPLIES_BASE}`,
   page_entries: PAGE_ENTRIES,
   hashes: `SELECT db, key, ${plain("name")} AS field, ${plain("value")} AS value
     FROM ${entries("hash", BY_NAME)} ORDER BY owner, tag_size, tag`,

@@ -1,5 +1,5 @@
 import { SINCE } from "../../state_versions.ts";
-import { isInternal, type TenantId, tenantOf } from "../databases.ts";
+import { isInternal, repliesOf, type TenantId, tenantOf } from "../databases.ts";
 import type { FrozenState } from "../flush/flusher.ts";
 import { EMPTY_DATABASE, type StoredDatabase, type StoredExpiry } from "../flush/tables.ts";
 import { type KeyName, NO_EXPIRY } from "../redis_operations.ts";
@@ -98,6 +98,7 @@ export class Keyspaces {
   /** Removes the keyspaces of a tenant. */
   removeAll(tenant: TenantId): void {
     for (const db of this.ids(tenant)) this.#remove(db);
+    if (this.#byDatabase.has(repliesOf(tenant))) this.#remove(repliesOf(tenant));
     this.#byTenant.delete(tenant);
   }
 

@@ -31,6 +31,7 @@ import { Ledger } from "./ledger.ts";
 
 export interface OpenStateOptions extends FlushScheduleOptions {
   readonly hashSeed: number;
+  readonly documentBytes?: number;
   readonly shards: ShardTable;
   readonly flushWriter: FlushWriter | undefined;
   readonly spill: SpillFile | undefined;
@@ -78,6 +79,7 @@ export class OpenState implements KeyspaceContext {
     this.ledger = new Ledger(version, options.hashSeed, former?.ledger);
     this.cache = new Cache({
       limitBytes: cacheBytes,
+      derivedBytesMax: options.documentBytes,
       spill,
       isLive: (record) => isLive(record, this.keyspaces.bySpace, this.ledger.purges),
       onEvict: (record) => this.keyspaces.bySpace.get(record.space)?.evicted(record),

@@ -22,6 +22,8 @@ export interface WorkLimits {
 export interface SqlRedisOperationsOptions extends WorkLimits, Partial<FlushLimits> {
   /** The memory for keys and pages in bytes. Unflushed changes may exceed it for a while. */
   readonly cacheBytes: number;
+  /** The memory that parsed documents in use may take beyond the cache; by default any. */
+  readonly documentBytes?: number;
   readonly hasTenants?: () => boolean;
   /** A monotonic clock in milliseconds. */
   readonly now: () => number;

@@ -1,3 +1,4 @@
+import type { Cache } from "../cache/cache.ts";
 import { START_S } from "../cache/cache.ts";
 import { beforeClose } from "../flush/checkpoint.ts";
 import {
@@ -20,6 +21,7 @@ import type { LabelIndex } from "./label_index.ts";
 import { OpenState } from "./open_state.ts";
 import { type SqlRedisOperationsOptions, WORK_LIMITS } from "./options.ts";
 import { RawKeys } from "./raw_keys.ts";
+import { StoredReplies } from "./stored_replies.ts";
 
 /** The records that the clock hand passes in a step of the background work. */
 const TRIM_STEPS_IDLE = 4096;
@@ -37,6 +39,7 @@ export class StateStore {
   #checkpointer: Checkpointer;
   readonly #options: SqlRedisOperationsOptions;
   readonly indexes = new IndexStore(() => this.state);
+  readonly replies: StoredReplies = new StoredReplies(() => this.state);
   readonly shards: ShardTable;
   readonly raw: RawKeys = new RawKeys(() => this.state);
   /** Reports long commands while they run. */
@@ -270,6 +273,10 @@ export class StateStore {
     if (this.#isReplacing) return;
     this.#flushUnlessFull();
     this.state.cache.evictAll();
+  }
+
+  get cache(): Pick<Cache, "heldBytes" | "derivedBytes" | "dropDerived"> {
+    return this.state.cache;
   }
 
   /** Releases SQLite's page cache, for an idle node. */

@@ -17,9 +17,14 @@ export interface Remembered {
   readonly reply: Bytes;
 }
 
-export interface RememberedRow extends Remembered, ExpiryItem {
+export interface StoredReply extends Remembered {
   readonly tenant: TenantId;
   readonly key: Bytes;
+  /** The log time at which it expires. */
+  readonly dueAtMs: number;
+}
+
+interface RememberedRow extends Omit<StoredReply, "dueAtMs">, ExpiryItem {
   /** Whether a flush has written this row, or the current flush will. */
   isFrozen: boolean;
   isRemoved: boolean;
@@ -42,6 +47,8 @@ const ROW_BYTES = 200;
  * The replies stored by idempotency key, each for a limited time. They are part of the state, so
  * every node has the same ones. All are in memory, at most `bytesMax` bytes. A full table takes no
  * new replies: deleting one early would break the promise to its client.
+ *
+ * From `SINCE.repliesAsData` on, it only gives its rows to `StoredReplies`.
  */
 export class IdempotencyTable implements SideTable {
   readonly bytesMax: number;
@@ -69,7 +76,7 @@ export class IdempotencyTable implements SideTable {
   }
 
   /** All replies, oldest first. An iteration also finds those that are added meanwhile. */
-  get rows(): IterableIterator<RememberedRow> {
+  get rows(): IterableIterator<StoredReply> {
     return this.#rows.values();
   }
 
@@ -109,8 +116,7 @@ export class IdempotencyTable implements SideTable {
     reply: Bytes,
     tenant: TenantId,
   ): void {
-    const old = this.#rows.get(scopedName(tenant, key));
-    if (old !== undefined) this.#remove(old);
+    this.delete(tenant, key);
     const row: RememberedRow = {
       tenant,
       key,
@@ -131,6 +137,18 @@ export class IdempotencyTable implements SideTable {
     for (let i = 0; i < limit && this.nextExpiryMs() <= timeMs; i++) {
       this.#remove(this.#expiries.top as RememberedRow);
     }
+  }
+
+  /** Removes and returns the reply that expires first. */
+  takeFirst(): StoredReply | undefined {
+    const row = this.#expiries.top;
+    if (row !== undefined) this.#remove(row);
+    return row;
+  }
+
+  delete(tenant: TenantId, key: Bytes): void {
+    const row = this.#rows.get(scopedName(tenant, key));
+    if (row !== undefined) this.#remove(row);
   }
 
   #hold(row: RememberedRow): void {

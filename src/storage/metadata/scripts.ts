@@ -2,6 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { OldestKeys } from "../../base/oldest_keys.ts";
 import type { TenantId } from "../databases.ts";
 import { type Row, RowsTable } from "./rows_table.ts";
+import { SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 
 /** The estimated size of a row without its text, in bytes. */
 const ROW_BYTES = 200;
@@ -45,13 +46,18 @@ class Pool {
 export class ScriptsTable extends RowsTable {
   /** The number of scripts that were evicted since the start. */
   evicted = 0;
-  readonly #bytesMax: number;
+  /** It must be the same on all nodes at each log entry. */
+  bytesMax: number;
   #pools = { loaded: new Pool(), evaluated: new Pool() };
 
   constructor(bytesMax: number) {
     super("script");
-    this.#bytesMax = bytesMax;
+    this.bytesMax = bytesMax;
     this.loaded = () => this.#take();
+  }
+
+  get bytes(): number {
+    return this.#pools.loaded.bytes + this.#pools.evaluated.bytes;
   }
 
   /** All scripts, oldest first. */
@@ -81,7 +87,7 @@ export class ScriptsTable extends RowsTable {
     const position = this.append((origin === "loaded" ? "" : EVALUATED) + sha1 + text, tenant);
     this.#hold({ tenant, sha1, text, origin }, position);
     const pool = this.#pools[origin];
-    while (pool.bytes > this.#bytesMax) {
+    while (pool.bytes > this.bytesMax) {
       const largest = [...pool.tenants.values()]
         .reduce((a, b) => (b.bytes - a.bytes || a.tenant - b.tenant) > 0 ? b : a);
       const oldest = largest.oldest.first()!;
@@ -97,7 +103,7 @@ export class ScriptsTable extends RowsTable {
    */
   renew(tenant: TenantId, sha1: Bytes, origin: ScriptOrigin): void {
     const pool = this.#pools.evaluated;
-    if (origin === "evaluated" && pool.bytes <= this.#bytesMax / 2) return;
+    if (origin === "evaluated" && pool.bytes <= this.bytesMax / 2) return;
     const own = pool.tenants.get(tenant);
     const text = own?.scripts.get(sha1)?.text;
     if (text === undefined) return;
@@ -145,4 +151,9 @@ function scriptOf([, data, tenant]: Row): StoredScript {
     text: data.slice(start + SHA1_LENGTH),
     origin: start === 0 ? "loaded" : "evaluated",
   };
+}
+
+/** The space for the scripts of one origin, in a cluster with this `command-memory-limit`. */
+export function scriptTextBytesMax(commandBytes: number): number {
+  return Math.min(SCRIPT_TEXTS_BYTES_MAX, Math.max(SCRIPT_TEXTS_BYTES_MAX / 8, commandBytes / 4));
 }

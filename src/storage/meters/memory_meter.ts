@@ -8,6 +8,9 @@ const FEW_BYTES = 64 * 1024;
 /** `onLarge` is called when an entry has counted this much. */
 const LARGE_BYTES = 4 * 1024 * 1024;
 
+/** `onGrowth` is called in steps of this size. */
+const GROWTH_BYTES = 256 * 1024;
+
 /** Thrown when a command needs more memory than it may take. */
 export class TooMuchMemory extends Error {
   override name = "TooMuchMemory";
@@ -21,6 +24,13 @@ export class TooMuchMemory extends Error {
 export class MemoryMeter {
   /** Called when a write of the log has counted several megabytes. It must not use the data. */
   onLarge: () => void = () => {};
+  /**
+   * Called before commands allocate this much. It must not use the data. Returns false if the
+   * process has no space, which differs between nodes, and so must not affect a write.
+   */
+  onGrowth: (bytes: number) => boolean = () => true;
+  #grownBytes = 0;
+  #replyBytes = 0;
   /** Whether a write of the log is counted. */
   isWriting = false;
   /** What the running command keeps until the next flush, and what it holds for the moment. */
@@ -44,6 +54,7 @@ export class MemoryMeter {
     this.#isCounting = true;
     this.isWriting = isWriting;
     this.#max = maxBytes;
+    this.#replyBytes = 0;
     this.kept =
       this.held =
       this.peak =
@@ -130,6 +141,21 @@ export class MemoryMeter {
       throw new TooMuchMemory("The command needs more memory than it may take");
     }
     if (total >= LARGE_BYTES && this.peak < LARGE_BYTES && this.isWriting) this.onLarge();
+    this.grows(total - this.peak);
     this.peak = total;
+  }
+
+  /** Announces memory that counts for no limit of the command. Returns as `onGrowth`. */
+  grows(bytes: number): boolean {
+    const grownBytes = this.#grownBytes += bytes;
+    if (grownBytes < GROWTH_BYTES) return true;
+    this.#grownBytes = 0;
+    return this.onGrowth(grownBytes);
+  }
+
+  /** Whether the process has space for more of a read's reply. A short reply always has. */
+  fitsReply(bytes: number): boolean {
+    this.#replyBytes += bytes;
+    return this.grows(bytes) || this.#replyBytes < GROWTH_BYTES;
   }
 }

@@ -4,6 +4,7 @@ import { KEY_BYTES } from "../data_bytes.ts";
 import {
   databaseNumber,
   DEFAULT_TENANT,
+  holdsReplies,
   INDEX_DATABASE,
   isInternal,
   PERMANENT_DATABASES,
@@ -142,6 +143,8 @@ class StateCopy {
       }
     } else if (db === INDEX_DATABASE && sums.keys < expected) {
       this.#losses.others.push("one or more search indexes (compare FT._LIST)");
+    } else if (holdsReplies(db) && sums.keys < expected) {
+      this.#losses.others.push("one or more idempotency keys");
     }
     this.#target.setDatabase(db, sums);
     return sums.keys;

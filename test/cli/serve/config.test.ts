@@ -1,7 +1,7 @@
 import { describe, expect, test } from "bun:test";
 import { parseCommandLine } from "../../../cli/flags.ts";
 import { isLoopback } from "../../../cli/peer_address.ts";
-import { defaultCacheMb, serveConfig } from "../../../cli/serve/config.ts";
+import { serveConfig } from "../../../cli/serve/config.ts";
 import { SERVE_FLAGS } from "../../../cli/serve/flags.ts";
 import { memoryBytes } from "../../../src/runtime/memory.ts";
 
@@ -116,10 +116,12 @@ describe("serveConfig", () => {
 
 describe("--cache-mb", () => {
   test("is a sixteenth of the machine's memory where nobody says, within bounds", () => {
-    const sizes = [64, 256, 640, 1024, 24_000].map((mb) => defaultCacheMb(mb * 1024 * 1024));
+    const sizes = [64, 256, 640, 1024, 24_000].map((mb) =>
+      planMemory(mb * 2 ** 20).limits.cache / 2 ** 20
+    );
     expect(sizes).toEqual([8, 16, 40, 64, 128]);
     expect(configOf("--cache-mb", "7").cacheBytes).toBe(7 * 1024 * 1024);
-    expect(configOf().cacheBytes).toBe(defaultCacheMb(memoryBytes()) * 1024 * 1024);
+    expect(configOf().cacheBytes).toBe(planMemory(memoryBytes()).limits.cache);
   });
 });
 

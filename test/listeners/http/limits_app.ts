@@ -19,7 +19,11 @@ const executor: HttpExecutor = {
     return fake.execute([["ok"]]);
   },
   pubsub: () => pubsub,
-  monitors: new Monitors(() => 0, () => {}, new Deliveries(() => {}, new FakeWaiting().queue)),
+  monitors: new Monitors(
+    () => 0,
+    () => {},
+    new Deliveries(() => {}, new FakeWaiting().queue, Infinity),
+  ),
 };
 const app = new HttpApp(executor, {
   tokens: [],

@@ -86,6 +86,7 @@ export class ModelRedisOperations implements StateStorage {
   /** The model has no stored form. */
   declare readonly identity: StateStorage["identity"];
   declare readonly labels: StateStorage["labels"];
+  declare readonly replies: StateStorage["replies"];
   declare readonly raw: StateStorage["raw"];
   /** The model does not count how keys are used. */
   readonly usage = {

@@ -11,7 +11,7 @@ import type { Writes } from "./writes.ts";
 /** With less, the commands that raise the limit again might be refused. */
 const BYTES_MIN = 1024 * 1024;
 
-export interface MemoryBudgetOptions {
+export interface CommandLimitOptions {
   readonly raft: RaftCore;
   readonly config: Pick<ConfigStore, "follow">;
   readonly settings: SettingsTable;
@@ -27,10 +27,10 @@ export interface MemoryBudgetOptions {
  * Keeps the cluster's limit for the memory of a command in the log: the configured one, or else
  * what the smallest member can give.
  */
-export class MemoryBudget {
+export class CommandLimit {
   /** What this node can give a command; undefined: any amount. */
   readonly ownBytes: number | undefined;
-  readonly #options: MemoryBudgetOptions;
+  readonly #options: CommandLimitOptions;
   /** What each node has reported last. A node that is down keeps its value. */
   readonly #reported = new Map<NodeId, number>();
   #configuredBytes = 0;
@@ -39,7 +39,7 @@ export class MemoryBudget {
   #proposedBytes: number | undefined;
   #isDue = false;
 
-  constructor(options: MemoryBudgetOptions) {
+  constructor(options: CommandLimitOptions) {
     this.#options = options;
     this.ownBytes = options.ownBytes;
     this.#reported.set(options.self, this.ownBytes ?? Infinity);

@@ -1,0 +1,43 @@
+import { clearTimeout, setTimeout } from "node:timers";
+import type { LargeRequests, RequestSender } from "../../server/memory/large_requests.ts";
+
+/** The share of one HTTP request in the account of large requests. */
+export class BodyCharge implements RequestSender {
+  proceed: () => void = () => {};
+  /** Called every few seconds while others wait for this request. */
+  onStalled: () => void = () => {};
+  readonly #requests: LargeRequests;
+  readonly #timeoutMs: number;
+  #bytes = 0;
+
+  constructor(requests: LargeRequests, timeoutMs: number) {
+    this.#requests = requests;
+    this.#timeoutMs = timeoutMs;
+  }
+
+  /** Waits for space for more bytes. Returns false after the timeout. */
+  add(bytes: number): boolean | Promise<boolean> {
+    const before = this.#bytes;
+    this.#bytes += bytes;
+    return this.#requests.hold(this, before, bytes) || new Promise((resolve) => {
+      const timer = setTimeout(() => resolve(false), this.#timeoutMs);
+      this.proceed = () => {
+        clearTimeout(timer);
+        resolve(true);
+      };
+    });
+  }
+
+  /** Notes the size of a body that cannot wait. Returns false if it must be refused. */
+  reach(bytes: number): boolean {
+    return this.#requests.hold(this, this.#bytes = bytes) || !this.#requests.isOverdrawn;
+  }
+
+  stalled(): void {
+    this.onStalled();
+  }
+
+  release(): void {
+    this.#requests.release(this);
+  }
+}

@@ -1,0 +1,157 @@
+import type { Clock } from "../../base/clock.ts";
+import { LargeRequests } from "./large_requests.ts";
+import { type AccountName, ACCOUNTS, type MemoryPlan } from "./plan.ts";
+import { SharedMessages } from "./shared_messages.ts";
+
+/** The process is measured whenever this share of its memory has been allocated. */
+const STEP_SHARE = 1 / 256;
+/** A collection is repeated when the process has grown by this share, or after a pause. */
+const GROWTH_SHARE = 1 / 32;
+/** That pause, as a multiple of the time that the collection took. */
+const PAUSE_FACTOR = 20;
+
+/** The memory of the real process. */
+export interface ProcessMemory {
+  /** Its resident size in bytes, without the pages of files. */
+  privateBytes(): number;
+  /** Collects all garbage, which stops the loop. */
+  collect(): void;
+}
+
+/** The owner of an account. It does its own counting. */
+export interface Account {
+  bytes(): number;
+  /** Frees memory down to this size, or as far as it can. It is called between commands. */
+  shrink?(bytes: number): void;
+}
+
+export interface AccountUsage {
+  readonly name: AccountName;
+  readonly bytes: number;
+  readonly bytesMax: number;
+}
+
+/** The memory of a node: its accounts, and the watch on the real size of the process. */
+export class MemoryBudget {
+  readonly plan: MemoryPlan;
+  readonly requests: LargeRequests;
+  readonly messages: SharedMessages = new SharedMessages();
+  /** The number of forced collections. */
+  collections = 0;
+  /** Whether the process was near its limit at the last measurement, even without its garbage. */
+  isShort = false;
+  readonly #clock: Clock;
+  readonly #process: ProcessMemory | undefined;
+  readonly #accounts = new Map<AccountName, Account>();
+  readonly #stepBytes: number;
+  #allocatedBytes = 0;
+  /** The least size of the process since the last collection, and when the next may follow. */
+  #leastBytes = 0;
+  #collectableMs = 0;
+  #isReliefDue = false;
+
+  /** Without `process`, only the limits of the accounts apply. */
+  constructor(plan: MemoryPlan, clock: Clock, process?: ProcessMemory) {
+    this.plan = plan;
+    this.#clock = clock;
+    this.#process = process;
+    this.#stepBytes = plan.totalBytes * STEP_SHARE;
+    this.requests = new LargeRequests({
+      clock,
+      bytesMax: plan.limits.requests,
+      isBusy: () => this.isShort || this.#bytesOf("writes") > plan.limits.writes / 4,
+      allocates: (bytes) => this.allocates(bytes),
+    });
+    this.open("requests", { bytes: () => this.requests.bytes });
+    this.open("messages", {
+      bytes: () => this.messages.bytes,
+      shrink: (bytes) => this.messages.shrink(bytes),
+    });
+  }
+
+  open(name: AccountName, account: Account): void {
+    this.#accounts.set(name, account);
+  }
+
+  get usage(): AccountUsage[] {
+    return (Object.keys(ACCOUNTS) as AccountName[])
+      .map((name) => ({ name, bytes: this.#bytesOf(name), bytesMax: this.plan.limits[name] }));
+  }
+
+  get processBytes(): number {
+    return this.#process?.privateBytes() ?? 0;
+  }
+
+  #bytesOf(name: AccountName): number {
+    return Math.round(this.#accounts.get(name)?.bytes() ?? 0);
+  }
+
+  /**
+   * Announces an allocation. It may collect garbage, but changes no state, so a command may call
+   * it. Returns false if the allocation would endanger the process.
+   */
+  allocates(bytes: number): boolean {
+    return (this.#allocatedBytes += bytes) < this.#stepBytes || this.#measure(bytes);
+  }
+
+  /** `allocates` between commands, where accounts can shrink at once. */
+  receives(bytes: number): void {
+    this.allocates(bytes);
+    this.relieve();
+  }
+
+  /** Finds growth that nothing has announced. Call it between commands. */
+  check(): void {
+    this.#measure(0);
+    this.relieve();
+  }
+
+  #measure(comingBytes: number): boolean {
+    if (this.#process === undefined) return true;
+    const { highBytes, criticalBytes, totalBytes, garbageBytes } = this.plan;
+    this.#allocatedBytes = 0;
+    let bytes = this.processBytes;
+    this.#leastBytes = Math.min(this.#leastBytes, bytes);
+    if (bytes + comingBytes > highBytes) {
+      const hasGrown = bytes + comingBytes - this.#leastBytes > totalBytes * GROWTH_SHARE;
+      if (hasGrown || this.#clock.monotonicMs() >= this.#collectableMs) {
+        bytes = this.#collect();
+        this.#isReliefDue ||= bytes + comingBytes > highBytes - garbageBytes / 2;
+      }
+    }
+    this.isShort = bytes > highBytes;
+    return bytes + comingBytes <= criticalBytes;
+  }
+
+  /** Returns the size of the process afterwards. */
+  #collect(): number {
+    const startMs = this.#clock.monotonicMs();
+    this.#process!.collect();
+    this.collections++;
+    const endMs = this.#clock.monotonicMs();
+    this.#collectableMs = endMs + PAUSE_FACTOR * (endMs - startMs);
+    return this.#leastBytes = this.processBytes;
+  }
+
+  /**
+   * If a collection has not freed enough, empties the caches, and takes back what other accounts
+   * have borrowed. If the process is still near its limit, they keep a quarter of their own.
+   */
+  relieve(): void {
+    if (!this.#isReliefDue) return;
+    this.#isReliefDue = false;
+    this.#shrink(1);
+    if (this.isShort) this.#shrink(1 / 4);
+  }
+
+  #shrink(share: number): void {
+    let freedBytes = 0;
+    for (const [name, account] of this.#accounts) {
+      if (account.shrink === undefined) continue;
+      const before = account.bytes();
+      account.shrink(ACCOUNTS[name] === "evicts" ? 0 : share * this.plan.limits[name]);
+      freedBytes += before - account.bytes();
+    }
+    if (freedBytes > 4 * this.#stepBytes) this.isShort = this.#collect() > this.plan.highBytes;
+  }
+}

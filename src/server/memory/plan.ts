@@ -1,0 +1,88 @@
+import { scriptTextBytesMax } from "../../storage/metadata/scripts.ts";
+import { SCRIPT_IMAGES_BYTES_MAX } from "../../constants.ts";
+
+const MIB = 1024 * 1024;
+/** The heaps, threads and code of a busy node whose accounts are empty. */
+const RUNTIME_BYTES = 96 * MIB;
+
+/** Each account, and what happens when it is full. */
+export const ACCOUNTS = {
+  cache: "evicts",
+  documents: "evicts",
+  scripts: "evicts",
+  tracking: "invalidates",
+  requests: "waits",
+  writes: "refuses",
+  replies: "waits",
+  messages: "disconnects",
+  clients: "disconnects",
+  pops: "refuses",
+  backlog: "evicts",
+} as const;
+
+export type AccountName = keyof typeof ACCOUNTS;
+
+/** How a node divides its memory, in bytes. */
+export interface MemoryPlan {
+  /** The sum of the next three. */
+  readonly totalBytes: number;
+  readonly runtimeBytes: number;
+  readonly garbageBytes: number;
+  /** What the accounts share. Their limits add up to more, as they are seldom full together. */
+  readonly sharedBytes: number;
+  /** From this size of the process on, the node frees memory and slows down. */
+  readonly highBytes: number;
+  /** No reply is built beyond this size of the process. */
+  readonly criticalBytes: number;
+  /** The default of `command-memory-limit`. */
+  readonly commandBytes: number;
+  readonly limits: Readonly<Record<AccountName, number>>;
+}
+
+/**
+ * Divides the memory of a machine. `heapBytes`: the runtime's limit for values. `flags`: the limits
+ * that the user has set.
+ */
+export function planMemory(
+  totalBytes: number,
+  heapBytes = Infinity,
+  flags: { readonly cacheMb?: number; readonly repliesMb?: number } = {},
+): MemoryPlan {
+  const runtimeBytes = Math.min(RUNTIME_BYTES, totalBytes / 2);
+  const garbageBytes = Math.floor(totalBytes / 8);
+  // Data take up to eight times their size on the way to disk.
+  const commandBytes = wholeMib(Math.min((totalBytes - 128 * MIB) / 8, heapBytes / 4), 4);
+  const repliesBytes = wholeMib(Math.min(totalBytes / 8, heapBytes / 2), 64);
+  // Space for the pages of the executable, and for what is allocated between two measurements.
+  const marginBytes = Math.max(garbageBytes, Math.min(56 * MIB, totalBytes / 4));
+  return {
+    totalBytes,
+    runtimeBytes,
+    garbageBytes,
+    sharedBytes: totalBytes - runtimeBytes - garbageBytes,
+    highBytes: totalBytes - marginBytes,
+    criticalBytes: totalBytes - marginBytes / 2,
+    commandBytes,
+    limits: {
+      cache: flags.cacheMb === undefined ? wholeMib(totalBytes / 16, 8, 128) : flags.cacheMb * MIB,
+      documents: commandBytes,
+      // Loaded, evaluated, read-only and compiled scripts.
+      scripts: 3 * scriptTextBytesMax(commandBytes) + SCRIPT_IMAGES_BYTES_MAX,
+      tracking: commandBytes,
+      requests: commandBytes,
+      writes: 2 * commandBytes,
+      replies: flags.repliesMb === undefined ? repliesBytes : flags.repliesMb * MIB,
+      messages: Math.min(64 * MIB, commandBytes),
+      clients: 2 * commandBytes,
+      pops: commandBytes,
+      backlog: Math.min(256 * MIB, 2 * commandBytes),
+    },
+  };
+}
+
+function wholeMib(bytes: number, least: number, most = Infinity): number {
+  return Math.min(most, Math.max(least, Math.floor(bytes / MIB))) * MIB;
+}
+
+/** For a node that has no process of its own. */
+export const AMPLE_MEMORY: MemoryPlan = planMemory(2 ** 40);

@@ -1,0 +1,30 @@
+import type { LoopOptions } from "./options.ts";
+import type { RaftGroup } from "./group.ts";
+import { BACKGROUND_CHECK_MS } from "../constants.ts";
+import type { Connections } from "./connections.ts";
+
+/** Connects the budget with the parts of the loop that hold memory. */
+export function openAccounts(
+  { budget, ops, metadata, deadlines }: LoopOptions,
+  { tracking, answers, clientMemory }: Connections,
+  group: RaftGroup,
+): void {
+  const { scripting, held } = metadata;
+  const { backlog } = group.replicas;
+  ops.work.memory.onGrowth = (bytes) => budget.allocates(bytes);
+  backlog.heldBytesMax = budget.plan.limits.backlog;
+  budget.open("scripts", { bytes: () => scripting.bytes, shrink: () => scripting.dropCompiled() });
+  budget.open("tracking", { bytes: () => tracking.bytes, shrink: (to) => tracking.shrink(to) });
+  budget.open("writes", { bytes: () => group.writes.waitingBytes });
+  budget.open("replies", { bytes: () => answers.unread.bytes });
+  budget.open("clients", {
+    bytes: () => clientMemory.bytes,
+    shrink: (to) => clientMemory.shrink(to),
+  });
+  budget.open("pops", { bytes: () => held.bytes });
+  budget.open("backlog", { bytes: () => backlog.bytes });
+  deadlines.add(() => {
+    budget.check();
+    return Infinity;
+  }, BACKGROUND_CHECK_MS);
+}

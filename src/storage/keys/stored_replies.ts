@@ -1,0 +1,80 @@
+import type { Cache } from "../cache/cache.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import type { Keyspace } from "./keyspace.ts";
+import { holdsReplies, repliesOf, type TenantId, tenantOf } from "../databases.ts";
+import type { ScanPage } from "../redis_operations.ts";
+import type { Keyspaces } from "./keyspaces.ts";
+import type { StoredReply } from "../metadata/idempotency.ts";
+
+/** The parts of an open state.db that the replies use. */
+interface RepliesState {
+  readonly keyspaces: Keyspaces;
+  readonly cache: Cache;
+  isChanged: boolean;
+  isMidEntry: boolean;
+}
+
+/**
+ * The replies that are stored by idempotency key. Each is a string with an expiry, in a database of
+ * its tenant that clients cannot select. So it is cached, flushed and verified as any key is.
+ */
+export class StoredReplies {
+  readonly #state: () => RepliesState;
+
+  constructor(state: () => RepliesState) {
+    this.#state = state;
+  }
+
+  /** The tenants that have had replies. */
+  get tenants(): TenantId[] {
+    return this.#state().keyspaces.ids().filter(holdsReplies).map(tenantOf);
+  }
+
+  get size(): number {
+    return this.tenants.reduce((sum, tenant) => sum + this.#keyspace(tenant)!.keys, 0);
+  }
+
+  bytesOf(tenant: TenantId): number {
+    return this.#keyspace(tenant)?.dataBytes ?? 0;
+  }
+
+  /** The reply of a key, even if it has expired. */
+  find(tenant: TenantId, key: Bytes): StoredReply | undefined {
+    this.#state().cache.trim();
+    const record = this.#keyspace(tenant)?.recordOf(key);
+    if (record === undefined) return undefined;
+    const { text, expireAtMs: dueAtMs } = record;
+    const end = text.indexOf("\n");
+    return { tenant, key, dueAtMs, fingerprint: text.slice(0, end), reply: text.slice(end + 1) };
+  }
+
+  put({ tenant, key, fingerprint, reply, dueAtMs }: StoredReply): void {
+    this.#edit(tenant).putString(key, `${fingerprint}\n${reply}`, dueAtMs, undefined);
+  }
+
+  delete(tenant: TenantId, key: Bytes): void {
+    this.#edit(tenant).remove(key);
+  }
+
+  /**
+   * Up to `count` keys that were created after the position `after`, and the position after them.
+   * Undefined if none was. A key keeps its position when it is replaced.
+   */
+  keysAfter(tenant: TenantId, after: number, count: number): ScanPage | undefined {
+    const keyspace = this.#keyspace(tenant);
+    if (keyspace === undefined || keyspace.created.lastId <= after) return undefined;
+    const { keys, cursor } = keyspace.pages.up(after, count);
+    return { keys, cursor: cursor || keyspace.created.lastId };
+  }
+
+  #keyspace(tenant: TenantId): Keyspace | undefined {
+    return this.#state().keyspaces.find(repliesOf(tenant));
+  }
+
+  #edit(tenant: TenantId): Keyspace {
+    const state = this.#state();
+    state.isMidEntry = state.isChanged = true;
+    state.cache.trim();
+    return state.keyspaces.get(repliesOf(tenant));
+  }
+}

@@ -1,0 +1,164 @@
+/** Clients that make a node hold memory, each within the documented limits of 256 MB. */
+
+import { connect, type Socket } from "node:net";
+import { randomUUID } from "node:crypto";
+import type { Prng } from "../../../src/base/prng.ts";
+import { type Server, sleep } from "../harness.ts";
+import { encodeCommand, RespClient } from "../resp_client.ts";
+
+export const MIB: number = 2 ** 20;
+
+export function times<T>(count: number, make: (at: number) => T): T[] {
+  return Array.from({ length: count }, (_, at) => make(at));
+}
+
+/** A JSON text of 200 kB. */
+export const DOCUMENT: string = JSON.stringify({
+  views: 0,
+  items: times(
+    2500,
+    (id) => ({ id, name: `item number ${id}`, tags: ["a", "b"], price: id * 1.5 }),
+  ),
+});
+
+/** The connections of one consumer to one node. */
+export class Visitor {
+  readonly #node: Pick<Server, "port" | "httpPort">;
+  readonly #ending = new AbortController();
+
+  constructor(node: Pick<Server, "port" | "httpPort">) {
+    this.#node = node;
+  }
+
+  async client(): Promise<RespClient> {
+    const client = await RespClient.open(this.#node.port);
+    this.#atEnd(() => client.close());
+    return client;
+  }
+
+  /** Sends bytes on a new connection, which discards the replies or does not read them. */
+  send(bytes: string | Uint8Array, reads = true, port: "port" | "httpPort" = "port"): Socket {
+    const socket = connect(this.#node[port], "127.0.0.1").on("error", () => {});
+    socket.write(bytes);
+    if (reads) socket.resume();
+    else socket.pause();
+    this.#atEnd(() => socket.destroy());
+    return socket;
+  }
+
+  /** Runs commands on several connections at once, and discards their replies. */
+  async run(commands: readonly (readonly string[])[], connections = 1): Promise<void> {
+    const bytes = encoded([...commands, ["QUIT"]]);
+    await Promise.all(
+      times(connections, () => new Promise((done) => this.send(bytes).on("close", done))),
+    );
+  }
+
+  async post(path: string, body: string): Promise<void> {
+    const url = `http://127.0.0.1:${this.#node.httpPort}${path}`;
+    await (await fetch(url, { method: "POST", body, signal: this.#ending.signal })).arrayBuffer();
+  }
+
+  leave(): void {
+    this.#ending.abort();
+  }
+
+  #atEnd(close: () => void): void {
+    if (this.#ending.signal.aborted) close();
+    else this.#ending.signal.addEventListener("abort", close);
+  }
+}
+
+export function encoded(commands: readonly (readonly string[])[]): Buffer {
+  return Buffer.from(commands.map(encodeCommand).join(""), "latin1");
+}
+
+/** Commands with a thousand new names each. */
+export function withNames(command: string, thousands: number): string[][] {
+  const prefix = randomUUID().slice(0, 6);
+  return times(thousands, (i) => [command, ...times(1000, (j) => `${prefix}:${i * 1000 + j}`)]);
+}
+
+/** Sends the same on several connections, and keeps them open for a while. */
+async function hold(
+  visitor: Visitor,
+  connections: number,
+  bytes: Buffer,
+  reads = true,
+): Promise<void> {
+  times(connections, () => visitor.send(bytes, reads));
+  await sleep(2000);
+}
+
+async function publish(visitor: Visitor, prng: Prng): Promise<void> {
+  await sleep(300);
+  const bytes = [2000, 100_000, 300_000, 4 * MIB][prng.below(4)];
+  await visitor.run(
+    times(Math.ceil(5 * MIB / bytes), () => ["PUBLISH", "news", "m".repeat(bytes)]),
+  );
+}
+
+export const CONSUMERS: Readonly<
+  Record<string, (visitor: Visitor, prng: Prng) => Promise<unknown>>
+> = {
+  "small writes": (visitor, prng) =>
+    visitor.run(times(20_000, () => ["SET", `page:${prng.below(200_000)}`, "v".repeat(300)])),
+  "idempotency keys": (visitor) =>
+    visitor.run(times(15_000, () => ["IDEMPOTENT", randomUUID(), "120000", "INCR", "orders"])),
+  "large values": (visitor, prng) => {
+    const mib = [1, 4, 15][prng.below(3)];
+    const commands = [["SET", `large:${mib}`, "x".repeat(mib * MIB)], ["GET", `large:${mib}`]];
+    return visitor.run(commands, Math.floor(48 / mib));
+  },
+  "incomplete requests": (visitor) =>
+    hold(visitor, 40, encoded([["SET", "never", "x".repeat(8 * MIB)]]).subarray(0, -10)),
+  "long replies": async (visitor) => {
+    const push = ["RPUSH", "queue", ...times(200, () => "v".repeat(1000))];
+    await visitor.run([...times(100, () => push), ["LTRIM", "queue", "0", "69999"]]);
+    await visitor.run([["LRANGE", "queue", "0", "-1"], ["LRANGE", "queue", "0", "40000"]], 2);
+  },
+  "unread replies": async (visitor) => {
+    await visitor.run([["SET", "medium", "x".repeat(100_000)]]);
+    await hold(visitor, 150, encoded(times(100, () => ["GET", "medium"])), false);
+  },
+  documents: (visitor, prng) =>
+    visitor.run([
+      ...times(40, () => ["JSON.SET", `catalog:${prng.below(200)}`, "$", DOCUMENT]),
+      ["JSON.MGET", ...times(200, (at) => `catalog:${at}`), "$.views"],
+    ]),
+  tracking: (visitor) =>
+    visitor.run([["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ...withNames("EXISTS", 250)]),
+  subscribers: (visitor, prng) => {
+    times(200, (at) => visitor.send("SUBSCRIBE news\r\n", at < 5));
+    return publish(visitor, prng);
+  },
+  "event streams": (visitor, prng) => {
+    const request = "GET /subscribe/news HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    times(100, (at) => visitor.send(request, at < 5, "httpPort"));
+    return publish(visitor, prng);
+  },
+  names: (visitor, prng) =>
+    Promise.all(
+      times(
+        4,
+        () => hold(visitor, 1, encoded(withNames(prng.below(2) ? "WATCH" : "SUBSCRIBE", 70))),
+      ),
+    ),
+  transactions: (visitor) =>
+    hold(visitor, 20, encoded([["MULTI"], ...times(1000, () => ["SET", "k", "v".repeat(10_000)])])),
+  scripts: (visitor) =>
+    visitor.run(
+      times(
+        150,
+        (at) => [at % 2 ? "EVAL" : "EVAL_RO", `return #'${randomUUID().repeat(3000)}'`, "0"],
+      ),
+    ),
+  "HTTP values": (visitor) => {
+    const body = JSON.stringify(["SET", "posted", "x".repeat(15 * MIB)]);
+    return Promise.all(times(2, () => visitor.post("/", body)));
+  },
+  "HTTP pipelines": (visitor) => {
+    const body = JSON.stringify(times(50_000, (at) => ["SET", `k${at}`, "v"]));
+    return Promise.all(times(2, () => visitor.post("/pipeline", body)));
+  },
+};
