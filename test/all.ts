@@ -54,7 +54,7 @@ const WAITING = [
 const ON_DISK = [
   "test/chaos/**",
   "test/{runtime,storage}/**",
-  "test/system/{deploy,disks}/**",
+  "test/system/{deploy,disks,memory}/**",
   "test/system/commands/{memory_limit,small_container,stalls}.test.ts",
 ];
 const TEST_TIMEOUT_MS = 120_000;

@@ -3,6 +3,7 @@ import { BYTE_STEPS, Chart, type ChartProps, WHOLE_STEPS } from "../chart.tsx";
 import { count, duration, percent, size } from "../format.ts";
 import { type History, latest, type Row, useHistory } from "../history.ts";
 import { Choice, Pending, PendingPage } from "../parts.tsx";
+import { MemoryAccounts } from "./memory_accounts.tsx";
 import { ShardNote } from "./shards.tsx";
 
 const SPANS = [["5 min", 5], ["15 min", 15], ["1 h", 60]] as const;
@@ -85,6 +86,7 @@ export function Metrics() {
       </ShardNote>
       {error !== "" && <Pending error={error} />}
       <Charts history={history} node={node} minutes={minutes} />
+      <MemoryAccounts />
     </>
   );
 }

@@ -7,12 +7,12 @@ const BATCH_SHARE = 1 / 16;
  * were deleted since the map's last compaction, so each one reads a batch. An iterator that was kept
  * would hold the map's former tables.
  */
-export class OldestKeys<Key, Value extends unknown> {
+export class OldestKeys<Key, Value> {
   readonly #map: ReadonlyMap<Key, Value>;
   /** The oldest is last. */
   readonly #batch: { readonly key: Key; readonly value: Value }[] = [];
 
-  /** A key gets a new value when it is added again, and only then. */
+  /** The order is exact if a key gets a new value when it is added again, and only then. */
   constructor(map: ReadonlyMap<Key, Value>) {
     this.#map = map;
   }

@@ -2,6 +2,7 @@ import type { LoopOptions } from "./options.ts";
 import type { RaftGroup } from "./group.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
 import type { Connections } from "./connections.ts";
+import { SESSION_BYTES } from "./sessions/session_commands.ts";
 
 /** Connects the budget with the parts of the loop that hold memory. */
 export function openAccounts(
@@ -9,7 +10,7 @@ export function openAccounts(
   { tracking, answers, clientMemory }: Connections,
   group: RaftGroup,
 ): void {
-  const { scripting, held } = metadata;
+  const { scripting, held, sessions } = metadata;
   const { backlog } = group.replicas;
   ops.work.memory.onGrowth = (bytes) => budget.allocates(bytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
@@ -22,6 +23,7 @@ export function openAccounts(
     shrink: (to) => clientMemory.shrink(to),
   });
   budget.open("pops", { bytes: () => held.bytes });
+  budget.open("sessions", { bytes: () => sessions.replyBytes + sessions.size * SESSION_BYTES });
   budget.open("backlog", { bytes: () => backlog.bytes });
   deadlines.add(() => {
     budget.check();

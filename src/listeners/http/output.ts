@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { OUTPUT_CHUNK_BYTES } from "../../constants.ts";
+import { OUTPUT_CHUNK_BYTES, OUTPUT_HIGH_WATER_BYTES } from "../../constants.ts";
 import { type BodyStream, encodeHead, type HttpResponse } from "./protocol/response.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
 import { LONG_OUTPUT_BYTES, writeParts, writeShort } from "../socket_writes.ts";
@@ -22,6 +22,8 @@ export class HttpOutput {
   readonly #queue: OutputQueue;
   #stream: BodyStream | undefined;
   #inChunks = false;
+  /** The output of an event stream since it last returned to the event loop. */
+  #burstBytes = 0;
   /** Whether the stream is preparing its next piece. */
   #isAsking = false;
   /** Called when the current response has been sent. */
@@ -78,6 +80,7 @@ export class HttpOutput {
 
   /** Writes more if the socket has space, or ends the response. */
   #proceed(): void {
+    this.#burstBytes = 0;
     while (this.#onSent !== undefined && !this.#isAsking && !this.#isFull()) {
       if (this.#stream === undefined) return this.#sent();
       const piece = this.#stream.next();
@@ -127,7 +130,8 @@ export class HttpOutput {
   /** Writes short output at once, and long output in turns with other clients. */
   #write(parts: readonly Bytes[]): void {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-    if (bytes > 2 * OUTPUT_CHUNK_BYTES) this.#queue.pushAll(parts);
+    const hasHadTurn = this.isEndless && (this.#burstBytes += bytes) > OUTPUT_HIGH_WATER_BYTES;
+    if (bytes > 2 * OUTPUT_CHUNK_BYTES || hasHadTurn) this.#queue.pushAll(parts);
     else writeParts(this.#socket, parts, bytes);
   }
 }

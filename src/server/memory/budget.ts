@@ -10,6 +10,9 @@ const GROWTH_SHARE = 1 / 32;
 /** That pause, as a multiple of the time that the collection took. */
 const PAUSE_FACTOR = 20;
 
+/** The accounts are added up at one of so many measurements, as that visits each client. */
+const MEASUREMENTS_PER_SUM = 8;
+
 /** The memory of the real process. */
 export interface ProcessMemory {
   /** Its resident size in bytes, without the pages of files. */
@@ -49,6 +52,8 @@ export class MemoryBudget {
   #leastBytes = 0;
   #collectableMs = 0;
   #isReliefDue = false;
+  #isSumDue = false;
+  #measurements = 0;
 
   /** Without `process`, only the limits of the accounts apply. */
   constructor(plan: MemoryPlan, clock: Clock, process?: ProcessMemory) {
@@ -60,7 +65,7 @@ export class MemoryBudget {
       clock,
       bytesMax: plan.limits.requests,
       isBusy: () => this.isShort || this.#bytesOf("writes") > plan.limits.writes / 4,
-      allocates: (bytes) => this.allocates(bytes),
+      allocates: (bytes) => this.receives(bytes),
     });
     this.open("requests", { bytes: () => this.requests.bytes });
     this.open("messages", {
@@ -108,7 +113,7 @@ export class MemoryBudget {
 
   #measure(comingBytes: number): boolean {
     if (this.#process === undefined) return true;
-    const { highBytes, criticalBytes, totalBytes, garbageBytes } = this.plan;
+    const { highBytes, criticalBytes, totalBytes, sharedBytes } = this.plan;
     this.#allocatedBytes = 0;
     let bytes = this.processBytes;
     this.#leastBytes = Math.min(this.#leastBytes, bytes);
@@ -116,10 +121,11 @@ export class MemoryBudget {
       const hasGrown = bytes + comingBytes - this.#leastBytes > totalBytes * GROWTH_SHARE;
       if (hasGrown || this.#clock.monotonicMs() >= this.#collectableMs) {
         bytes = this.#collect();
-        this.#isReliefDue ||= bytes + comingBytes > highBytes - garbageBytes / 2;
+        this.#isReliefDue ||= bytes + comingBytes > highBytes - 2 * totalBytes * GROWTH_SHARE;
       }
     }
     this.isShort = bytes > highBytes;
+    this.#isSumDue ||= bytes > sharedBytes && ++this.#measurements % MEASUREMENTS_PER_SUM === 0;
     return bytes + comingBytes <= criticalBytes;
   }
 
@@ -138,10 +144,23 @@ export class MemoryBudget {
    * have borrowed. If the process is still near its limit, they keep a quarter of their own.
    */
   relieve(): void {
+    if (this.#isSumDue) this.#endBorrowing();
     if (!this.#isReliefDue) return;
     this.#isReliefDue = false;
     this.#shrink(1);
     if (this.isShort) this.#shrink(1 / 4);
+  }
+
+  /** If the accounts together exceed what they share, none may exceed its own limit. */
+  #endBorrowing(): void {
+    this.#isSumDue = false;
+    const { usage } = this;
+    if (usage.reduce((sum, { bytes }) => sum + bytes, 0) <= this.plan.sharedBytes) return;
+    for (const { name, bytes, bytesMax } of usage) {
+      if (bytes > bytesMax && ACCOUNTS[name] !== "evicts") {
+        this.#accounts.get(name)?.shrink?.(bytesMax);
+      }
+    }
   }
 
   #shrink(share: number): void {

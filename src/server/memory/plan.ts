@@ -3,7 +3,7 @@ import { SCRIPT_IMAGES_BYTES_MAX } from "../../constants.ts";
 
 const MIB = 1024 * 1024;
 /** The heaps, threads and code of a busy node whose accounts are empty. */
-const RUNTIME_BYTES = 96 * MIB;
+const RUNTIME_BYTES = 128 * MIB;
 
 /** Each account, and what happens when it is full. */
 export const ACCOUNTS = {
@@ -17,6 +17,7 @@ export const ACCOUNTS = {
   messages: "disconnects",
   clients: "disconnects",
   pops: "refuses",
+  sessions: "refuses",
   backlog: "evicts",
 } as const;
 
@@ -49,17 +50,17 @@ export function planMemory(
   flags: { readonly cacheMb?: number; readonly repliesMb?: number } = {},
 ): MemoryPlan {
   const runtimeBytes = Math.min(RUNTIME_BYTES, totalBytes / 2);
-  const garbageBytes = Math.floor(totalBytes / 8);
+  const sharedBytes = Math.floor(Math.min(totalBytes * 7 / 8 - runtimeBytes, heapBytes / 2));
   // Data take up to eight times their size on the way to disk.
-  const commandBytes = wholeMib(Math.min((totalBytes - 128 * MIB) / 8, heapBytes / 4), 4);
+  const commandBytes = wholeMib(Math.min((totalBytes - RUNTIME_BYTES) / 8, heapBytes / 4), 4);
   const repliesBytes = wholeMib(Math.min(totalBytes / 8, heapBytes / 2), 64);
   // Space for the pages of the executable, and for what is allocated between two measurements.
-  const marginBytes = Math.max(garbageBytes, Math.min(56 * MIB, totalBytes / 4));
+  const marginBytes = Math.max(Math.floor(totalBytes / 8), Math.min(56 * MIB, totalBytes / 4));
   return {
     totalBytes,
     runtimeBytes,
-    garbageBytes,
-    sharedBytes: totalBytes - runtimeBytes - garbageBytes,
+    garbageBytes: totalBytes - runtimeBytes - sharedBytes,
+    sharedBytes,
     highBytes: totalBytes - marginBytes,
     criticalBytes: totalBytes - marginBytes / 2,
     commandBytes,
@@ -75,6 +76,8 @@ export function planMemory(
       messages: Math.min(64 * MIB, commandBytes),
       clients: 2 * commandBytes,
       pops: commandBytes,
+      // The records of sessions, and their replies.
+      sessions: 2 * commandBytes,
       backlog: Math.min(256 * MIB, 2 * commandBytes),
     },
   };

@@ -19,7 +19,7 @@ import { EXEC_NAME } from "../writes/transaction_entry.ts";
 import { withoutUser } from "../entries/run_as.ts";
 
 /** A session counts as this much of `command-memory-limit`, up to the second number of them. */
-const SESSION_BYTES = 512;
+export const SESSION_BYTES = 512;
 const SESSIONS_MAX = 200_000;
 
 const TOO_MANY = new ErrorReply(

@@ -133,7 +133,7 @@ export class ApplyingNode {
       scripts: metadata.scripts.rows.map(([, data]) => data),
       libraries: metadata.libraries.rows.map(([, data]) => data),
       waiters: metadata.waiters.rows,
-      remembered: metadata.idempotency.size,
+      remembered: ops.replies.size + metadata.idempotency.size,
       changes,
     };
   }

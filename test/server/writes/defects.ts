@@ -6,6 +6,7 @@ import { Keyspace } from "../../../src/storage/keys/keyspace.ts";
 import { Cache } from "../../../src/storage/cache/cache.ts";
 import { TreeCursor } from "../../../src/storage/pages/tree.ts";
 import type { LogPosition, StateMachine } from "../../../src/server/state_machine/state_machine.ts";
+import { StoredReplies } from "../../../src/storage/keys/stored_replies.ts";
 
 type Points = readonly (readonly [type: { readonly prototype: object }, names: string])[];
 
@@ -21,6 +22,7 @@ const EVERYWHERE: Points = [
   [RowsTable, "set delete"],
   [UsersTable, "set delete"],
   [IdempotencyTable, "add"],
+  [StoredReplies, "put"],
 ];
 
 interface Defect {

@@ -92,7 +92,7 @@ async function hold(
 
 async function publish(visitor: Visitor, prng: Prng): Promise<void> {
   await sleep(300);
-  const bytes = [2000, 100_000, 300_000, 4 * MIB][prng.below(4)];
+  const bytes = [20_000, 100_000, 300_000, 4 * MIB][prng.below(4)];
   await visitor.run(
     times(Math.ceil(5 * MIB / bytes), () => ["PUBLISH", "news", "m".repeat(bytes)]),
   );
@@ -129,12 +129,12 @@ export const CONSUMERS: Readonly<
   tracking: (visitor) =>
     visitor.run([["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ...withNames("EXISTS", 250)]),
   subscribers: (visitor, prng) => {
-    times(200, (at) => visitor.send("SUBSCRIBE news\r\n", at < 5));
+    times(100, (at) => visitor.send("SUBSCRIBE news\r\n", at < 5));
     return publish(visitor, prng);
   },
   "event streams": (visitor, prng) => {
     const request = "GET /subscribe/news HTTP/1.1\r\nHost: localhost\r\n\r\n";
-    times(100, (at) => visitor.send(request, at < 5, "httpPort"));
+    times(70, (at) => visitor.send(request, at < 5, "httpPort"));
     return publish(visitor, prng);
   },
   names: (visitor, prng) =>

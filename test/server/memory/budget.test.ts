@@ -1,0 +1,66 @@
+import { expect, test } from "bun:test";
+import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
+import { MemoryBudget } from "../../../src/server/memory/budget.ts";
+import { planMemory } from "../../../src/server/memory/plan.ts";
+
+const MIB = 2 ** 20;
+
+/** A budget of 256 MB, for a process that has 100 MB besides its clients and garbage. */
+function setUp() {
+  const mib = { clients: 0, garbage: 0 };
+  const timers: (() => void)[] = [];
+  const after = (_: number, run: () => void) => (timers.push(run), { cancel() {} });
+  const budget = new MemoryBudget(planMemory(256 * MIB), { ...SYSTEM_CLOCK, after }, {
+    privateBytes: () => (100 + mib.clients + mib.garbage) * MIB,
+    collect: () => mib.garbage = 0,
+  });
+  budget.open("clients", {
+    bytes: () => mib.clients * MIB,
+    shrink: (bytes) => mib.clients = Math.min(mib.clients, bytes / MIB),
+  });
+  const tick = (count: number) => Array.from({ length: count }, () => timers.shift()?.());
+  return { budget, mib, tick };
+}
+
+test.each([256, 512, 1024, 8192])("in %d MB, the cache and any one account fit together", (mb) => {
+  const { runtimeBytes, garbageBytes, sharedBytes, limits } = planMemory(mb * MIB);
+  expect(runtimeBytes + garbageBytes + sharedBytes).toBe(mb * MIB);
+  expect(garbageBytes).toBe(mb * MIB / 8);
+  for (const bytes of Object.values(limits)) expect(limits.cache + bytes).toBeLessThan(sharedBytes);
+});
+
+test("garbage is collected only near the limit, and before any client is disconnected", () => {
+  const { budget, mib } = setUp();
+  Object.assign(mib, { clients: 50, garbage: 45 });
+  budget.check();
+  expect(budget.collections).toBe(0);
+  budget.receives(10 * MIB);
+  expect([budget.collections, mib]).toEqual([1, { clients: 50, garbage: 0 }]);
+});
+
+test("an account gives back what it has borrowed, but not within a command", () => {
+  const { budget, mib } = setUp();
+  mib.clients = 120;
+  expect([budget.allocates(20 * MIB), budget.isShort, mib.clients]).toEqual([false, true, 120]);
+  budget.relieve();
+  expect([budget.isShort, mib.clients]).toEqual([false, 32]);
+});
+
+test("when requests fill their account, the oldest grows until it stalls", () => {
+  const { budget: { requests }, tick } = setUp();
+  const events: string[] = [];
+  const [first, second] = ["first", "second"].map((name) => ({
+    proceed: () => void events.push(`${name} proceeds`),
+    stalled() {
+      events.push(`${name} stalled`);
+      requests.release(this);
+    },
+  }));
+  expect(requests.hold(first, 10 * MIB)).toBe(true);
+  expect(requests.hold(second, 10 * MIB)).toBe(false);
+  expect(requests.hold(first, 20 * MIB)).toBe(true);
+  tick(200);
+  expect(events).toEqual([]);
+  tick(200);
+  expect([events, requests.bytes]).toEqual([["first stalled", "second proceeds"], 10 * MIB]);
+});
