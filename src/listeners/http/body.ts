@@ -6,10 +6,11 @@ import { HttpProblem } from "./types.ts";
 import { JSON_ITEMS_MAX } from "./json.ts";
 import type { LargeRequests } from "../../server/memory/large_requests.ts";
 import { BodyCharge } from "./body_charge.ts";
-import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 
 /** Shorter bodies are not charged. */
 const CHARGED_BYTES_MIN = 64 * 1024;
+/** The memory of a parsed item besides its text. */
+const ITEM_BYTES = 64;
 const COMMA = 0x2c;
 
 export interface BodyLimits {

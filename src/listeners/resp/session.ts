@@ -31,8 +31,7 @@ import { TurnOutput } from "./turn_output.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
 import type { RequestSender } from "../../server/memory/large_requests.ts";
-import type { MessageReader } from "../../server/memory/shared_messages.ts";
-import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
+import { HOLDER_BYTES, type MessageReader } from "../../server/memory/shared_messages.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
@@ -241,7 +240,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#queue.pushMessage(budget.messages, message);
     metrics.bytesOut += bytes;
     this.traffic.bytesOut += bytes;
-    this.#checkOutput(bytes, message.holders === 1 ? bytes : ITEM_BYTES);
+    this.#checkOutput(bytes, message.holders === 1 ? bytes : HOLDER_BYTES);
     return true;
   }
 

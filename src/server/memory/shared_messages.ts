@@ -1,6 +1,6 @@
 /** The memory of a message besides its text, and of its place in the queue of a subscriber. */
 const MESSAGE_BYTES = 96;
-const HOLDER_BYTES = 16;
+export const HOLDER_BYTES = 16;
 
 /** An encoded message that waits for some subscribers. */
 export interface SharedMessage {
