@@ -4,19 +4,12 @@ import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { memoryBytes } from "../../resp/reply_slices.ts";
 import { DEFAULT_CLIENT_TENANT } from "../../server/clients/client_tenant.ts";
 import { Session, type SessionOptions } from "../../server/clients/session.ts";
-import {
-  type HeldReply,
-  NO_SPACE_NOW,
-  type OnNoSpace,
-} from "../../server/clients/unread_replies.ts";
+import { HeldReplies, NO_SPACE_NOW, type OnNoSpace } from "../../server/clients/unread_replies.ts";
 import { READ_VERSION, VERSION_NAME } from "../../server/clients/versions.ts";
 import { Watches } from "../../server/clients/watches.ts";
 import { SHARD_ADDED } from "../../server/shards/request_route.ts";
 import type { ExecuteOptions, Outcome, Position } from "./types.ts";
 import type { Server } from "../../server/server.ts";
-
-/** Longer replies are held one by one, so that a value that several clients read counts once. */
-const SINGLE_BYTES_MIN = 4096;
 
 /** The approximate speed of reading values from disk. */
 const READ_BYTES_PER_MS = 256 * 1024;
@@ -36,8 +29,8 @@ export class BatchSession extends Session {
   /** Set after large reads: further reads wait, so that other clients get their turn. */
   outputBlocked = false;
   readonly #server: Server;
-  readonly #commands: readonly (readonly Bytes[])[];
-  readonly #replies: Reply[] = [];
+  #commands: readonly (readonly Bytes[])[];
+  #replies: Reply[] = [];
   readonly #onUsersChanged: () => void;
   readonly #readsVersions: boolean;
   readonly #takesRedirects: boolean;
@@ -46,9 +39,7 @@ export class BatchSession extends Session {
   /** The first redirection. It is also the reply of all commands that have not begun. */
   #redirection: ErrorReply | undefined;
   #next = 0;
-  /** The long replies so far, and the total size of the short ones. */
-  #held: HeldReply[] = [];
-  #shortBytes = 0;
+  readonly #held: HeldReplies;
   /** The total size of all replies so far. */
   #heldBytes = 0;
   /** Bytes read since the last pause, including refused replies. */
@@ -60,6 +51,7 @@ export class BatchSession extends Session {
     super(options);
     this.#server = server;
     this.#commands = commands;
+    this.#held = new HeldReplies(server.answers.unread);
     this.authenticated = true;
     this.db = options.db ?? 0;
     this.enter(options.tenant ?? DEFAULT_CLIENT_TENANT);
@@ -112,7 +104,8 @@ export class BatchSession extends Session {
       this.connection?.popReceiver()?.replyLost();
       return this.deliver(refusal);
     }
-    this.#replies.push(this.#hold(reply, bytes));
+    this.#heldBytes += bytes;
+    this.#replies.push(this.#held.add(reply, bytes));
     if (this.#replies.length === this.#commands.length) this.#position = this.#server.position;
     return true;
   }
@@ -130,19 +123,6 @@ export class BatchSession extends Session {
       this.#server.resumeReads(this);
       this.#work();
     }, this.#readBytes / READ_BYTES_PER_MS);
-  }
-
-  #hold(reply: Reply, bytes: number): Reply {
-    this.#heldBytes += bytes;
-    const { unread } = this.#server.answers;
-    if (bytes < SINGLE_BYTES_MIN) {
-      this.#shortBytes += bytes;
-      unread.hold(bytes);
-      return reply;
-    }
-    const held = unread.take(reply, bytes);
-    this.#held.push(held);
-    return held.reply;
   }
 
   override redirected(moved: ErrorReply): ErrorReply {
@@ -193,10 +173,11 @@ export class BatchSession extends Session {
     this.#server.access.listeners.delete(this.#onUsersChanged);
     // Release the replies now: the response that contains them counts them next, before anything
     // else runs.
-    for (const held of this.#held) held.release();
-    this.#held = [];
-    this.#server.answers.unread.hold(-this.#shortBytes);
-    this.#shortBytes = 0;
+    this.#held.release();
     this.#resolve?.({ replies: this.#replies, position: this.#position });
+    // Parts of the server refer to their latest session until another one comes.
+    this.#commands = [];
+    this.#replies = [];
+    this.#resolve = undefined;
   }
 }

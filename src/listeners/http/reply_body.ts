@@ -6,7 +6,7 @@ import { encodedBytes, memoryBytes, ReplySlices } from "../../resp/reply_slices.
 import type { ReplyFormat } from "./request_options.ts";
 import { replyJson } from "./reply.ts";
 import { JsonSlices } from "./json_slices.ts";
-import type { UnreadReplies } from "../../server/clients/unread_replies.ts";
+import { HeldReplies, type UnreadReplies } from "../../server/clients/unread_replies.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
 
 /** Replies with more bytes in total are streamed. */
@@ -52,14 +52,13 @@ export function replyBody(
   replies: readonly Reply[],
   { format, isBatch, scheduler, unread, sent }: ReplyBodyOptions,
 ): BodyStream {
-  let held = replies.map((reply) => unread?.take(reply, memoryBytes(reply)));
-  const kept = replies.map((reply, at) => held[at]?.reply ?? reply);
+  const held = unread && new HeldReplies(unread);
+  const kept = replies.map((reply) => held?.add(reply, memoryBytes(reply)) ?? reply);
   const parts = format === "resp2"
     ? resp2Parts(kept)
     : jsonParts(kept, isBatch, format === "base64");
   const end = () => {
-    for (const each of held) each?.release();
-    held = [];
+    held?.release();
     parts.return();
   };
   const nextSlice = () => {

@@ -118,3 +118,36 @@ export class UnreadReplies {
     return err(`reply exceeds the limit of ${this.bytesMax} bytes (--replies-mb): ask for less`);
   }
 }
+
+/** Longer replies are held one by one, so that a value that several clients read counts once. */
+const SINGLE_BYTES_MIN = 4096;
+
+/** The replies of a batch, which are released together. */
+export class HeldReplies {
+  readonly #unread: UnreadReplies;
+  #long: HeldReply[] = [];
+  #shortBytes = 0;
+
+  constructor(unread: UnreadReplies) {
+    this.#unread = unread;
+  }
+
+  /** Holds a reply of this size, and returns the copy to keep. */
+  add(reply: Reply, bytes: number): Reply {
+    if (bytes < SINGLE_BYTES_MIN) {
+      this.#shortBytes += bytes;
+      this.#unread.hold(bytes);
+      return reply;
+    }
+    const held = this.#unread.take(reply, bytes);
+    this.#long.push(held);
+    return held.reply;
+  }
+
+  release(): void {
+    for (const held of this.#long) held.release();
+    this.#long = [];
+    this.#unread.hold(-this.#shortBytes);
+    this.#shortBytes = 0;
+  }
+}
