@@ -140,7 +140,11 @@ export class Connections {
 
     // Replies.
     const revoked = (pending: Pending) => this.access.revoked(pending);
-    const answers = this.answers = new Answers({ ...options, revoked, repliesBytes: accounts.replies });
+    const answers = this.answers = new Answers({
+      ...options,
+      revoked,
+      repliesBytes: accounts.replies,
+    });
     this.waiting = new WaitQueue(options.deadlines, (session) => answers.touch(session));
     this.clientMemory = new ClientMemory(sessions);
     this.peerClients = new PeerClients({ peers, clock, sessions });
@@ -178,7 +182,15 @@ export class Connections {
       deliveries,
     );
     const channels = this.channels = this.#makeChannels(options);
-    this.tracking = new Tracking({ bytesMax: accounts.tracking, config, answers, touches, sessions, schedule, deliveries });
+    this.tracking = new Tracking({
+      bytesMax: accounts.tracking,
+      config,
+      answers,
+      touches,
+      sessions,
+      schedule,
+      deliveries,
+    });
     this.notifications = new ClientNotifications({
       ...options,
       channels,

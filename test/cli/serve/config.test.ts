@@ -2,6 +2,7 @@ import { describe, expect, test } from "bun:test";
 import { parseCommandLine } from "../../../cli/flags.ts";
 import { isLoopback } from "../../../cli/peer_address.ts";
 import { serveConfig } from "../../../cli/serve/config.ts";
+import { planMemory } from "../../../src/server/memory/plan.ts";
 import { SERVE_FLAGS } from "../../../cli/serve/flags.ts";
 import { memoryBytes } from "../../../src/runtime/memory.ts";
 
