@@ -36,7 +36,9 @@ export async function failBehindProxy(
   for (let left = 2; left > 0; left--) {
     const node = voters.find(({ name }) => name === core.nodes.best?.address.host);
     if (node?.group === undefined) continue;
-    const kind = voters.length < 3 ? "crash" : FAULTS[random.below(FAULTS.length)];
+    // The crash of a needed voter may lose `memory` writes, and outcomes are then unknown.
+    const restart = world.memoryShare > 0 ? "planned stop" : "crash";
+    const kind = voters.length < 3 ? restart : FAULTS[random.below(FAULTS.length)];
     const end = kind === "crash"
       ? void node.crash(false, "behind a proxy")
       : beginAbsence(options, kind, node);

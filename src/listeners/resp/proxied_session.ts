@@ -118,13 +118,13 @@ export class ProxiedSession extends RespSession {
     super.close(now);
   }
 
-  override dismiss(now: boolean): void {
-    if (now) this.#tunnel.move();
-    else super.close();
+  /** No mark may follow, as a blocking command ends here without a reply. */
+  override dismiss(): void {
+    this.#tunnel.move();
   }
 
   override missedMessages(): void {
-    this.dismiss(false);
+    super.close();
   }
 
   /** Acts on the end of a request that had the connection for itself. */
@@ -160,7 +160,8 @@ export class ProxiedSession extends RespSession {
     const sentMs = this.pendingLog > 0 ? this.#begun[0]?.sentMs ?? 0 : attempt.sentMs;
     const sinceMs = isRepeating ? 0 : sentMs;
     this.#tunnel.mark({
-      flags: flags | this.#state.flags | (waits ? FLAG.waits : 0),
+      flags: flags | this.#state.flags | (waits ? FLAG.waits : 0) |
+        (this.#mustClose ? FLAG.pinned : 0),
       output: this.outputBytes,
       answered,
       kept,

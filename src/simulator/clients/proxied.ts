@@ -126,10 +126,10 @@ export class SimProxy {
       },
     });
     let bytes = 0;
-    near.peer.on(
-      "data",
-      (chunk: Buffer) => (bytes += chunk.length) > MAGIC.length && receive(chunk),
-    );
+    near.peer.on("data", (chunk: Buffer) => {
+      if (core!.server === undefined) near.peer.destroy();
+      else if ((bytes += chunk.length) > MAGIC.length) receive(chunk);
+    });
     return near;
   }
 }

@@ -18,6 +18,14 @@ const url = (path: string) => `http://127.0.0.1:${proxy.httpPort}${path}`;
 const untilReply = (text: string, reply: unknown) =>
   until(async () => `${await run(direct, text)}` === `${reply}`, text, 20_000);
 
+async function startAgain() {
+  node = await startBalsa({
+    data: node.data,
+    args: ["--port", `${node.port}`, "--pop-delivery", "at-least-once"],
+  });
+  direct = await RespClient.open(node.port);
+}
+
 beforeAll(async () => {
   node = await startBalsa({
     args: ["--port", `${await freePort()}`, "--pop-delivery", "at-least-once"],
@@ -45,11 +53,7 @@ test("lost replies come from the log, also after a restart", async () => {
     if (restart === "snapshot") await run(direct, "RAFT.SNAPSHOT");
     if (restart !== "no") {
       await node.kill9();
-      node = await startBalsa({
-        data: node.data,
-        args: ["--port", `${node.port}`, "--pop-delivery", "at-least-once"],
-      });
-      direct = await RespClient.open(node.port);
+      await startAgain();
     }
     network.break();
     expect(await replies).toEqual([
@@ -123,6 +127,18 @@ test("subscriptions move and are counted, or close by a flag; a cache is invalid
   expect(await metricOf(proxy, "moved_subscribers_total")).toBe(1);
   await until(() => proxy.output().includes("may miss messages"), "the warning");
   await closing.stop();
+});
+
+test("blocked commands wait on through a planned restart", async () => {
+  const replies = Promise.all([
+    run(client, "BLPOP q 0"),
+    run(await RespClient.open(proxy.port), "XREAD BLOCK 0 STREAMS s 0"),
+  ]);
+  await untilField(node.port, "blocked_clients", 2);
+  await node.stop();
+  await startAgain();
+  await run(direct, "RPUSH q job; XADD s 1-1 a b");
+  expect((await replies).join()).toBe("q,job,s,1-1,a,b");
 });
 
 test("XREAD of $ misses no entry during a move", async () => {
