@@ -13,8 +13,9 @@ export interface SimulationOptions {
   /**
    * Replaces the seed's own selection of faults and steps of the acceptance test: of all kinds, it
    * takes those whose number leaves the remainder `part`. All parts together have every kind.
+   * A text selects only the kind of that name.
    */
-  readonly selection?: { readonly part: number; readonly of: number };
+  readonly selection?: { readonly part: number; readonly of: number } | string;
   /** Keeps the whole trace, with single messages. */
   readonly isTraced?: boolean;
   readonly real: SqliteDriver;

@@ -117,6 +117,7 @@ export class World {
   /** Whether the run's fixed selection has a kind; undefined if the seed decides. */
   selects(kind: string): boolean | undefined {
     if (this.selection === undefined) return undefined;
+    if (typeof this.selection === "string") return kind === this.selection;
     return [...this.kinds.add(kind)].indexOf(kind) % this.selection.of === this.selection.part;
   }
 

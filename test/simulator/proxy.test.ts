@@ -1,0 +1,18 @@
+import { expect, test } from "bun:test";
+import { simulate } from "../../src/simulator/simulation.ts";
+import { loadSqlite } from "../../src/storage/sqlite/load.ts";
+
+test("behind a proxy, each command runs once while nodes and connections fail", async () => {
+  const real = await loadSqlite();
+  for (const seed of [3, 5, 6, 9, 11, 14, 21, 26, 36, 44]) {
+    const { violation, coverage } = await simulate({
+      seed,
+      nodes: 3,
+      ticks: 100,
+      real,
+      selection: "acceptance: proxy",
+    });
+    expect({ seed, violation }).toEqual({ seed, violation: undefined });
+    expect(coverage.has("connections moved by a proxy")).toBe(true);
+  }
+}, 300_000);
