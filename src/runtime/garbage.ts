@@ -38,8 +38,10 @@ function isSmallMachine(): boolean {
 
 /** By default, V8's old generation grows to up to four times its live data. */
 const V8_GROWTH = "--heap-growing-percent=30";
-/** Deno ignores flags that are set after its start. */
-export const DENO_HEAP_OPTIONS: Readonly<Record<string, string>> = { DENO_V8_FLAGS: V8_GROWTH };
+/** Deno ignores flags that are set after its start. Its young generation would take 100 MB. */
+export const DENO_HEAP_OPTIONS: Readonly<Record<string, string>> = {
+  DENO_V8_FLAGS: `${V8_GROWTH},--max-semi-space-size=4`,
+};
 
 /**
  * glibc's parameter for the most heaps. By default each thread has one, which keeps what it freed.
