@@ -89,6 +89,12 @@ export class Network {
     for (const [near, far] of this.#open) far.unpipe(near).resume();
   }
 
+  /** Only the proxy notices. */
+  breakSilently(): void {
+    this.loseReplies();
+    for (const [near, far] of this.#open) near.unpipe(far).destroy();
+  }
+
   break(): void {
     for (const socket of [...this.#open].flat()) socket.destroy();
     this.#open.clear();

@@ -141,6 +141,19 @@ test("blocked commands wait on through a planned restart", async () => {
   expect((await replies).join()).toBe("q,job,s,1-1,a,b");
 });
 
+test("the blocked command of an earlier attempt takes no element", async () => {
+  const reply = run(client, "BLPOP q 0");
+  await untilField(node.port, "blocked_clients", 1);
+  const blocked = async () =>
+    /^id=(\d+).*cmd=blpop(?![^]*cmd=blpop)/m.exec(`${await run(direct, "CLIENT LIST")}`)?.[1];
+  const first = await blocked();
+  network.breakSilently();
+  await until(async () => (await blocked() ?? first) !== first, "the next attempt");
+  await run(direct, "RPUSH q 1 2");
+  expect(await reply).toEqual([["q", "1"]]);
+  network.break();
+});
+
 test("XREAD of $ misses no entry during a move", async () => {
   const reply = run(client, "XREAD BLOCK 0 STREAMS s $");
   await untilField(node.port, "blocked_clients", 1);
