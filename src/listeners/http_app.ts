@@ -137,7 +137,7 @@ export class HttpApp {
     const commands = new HttpCommands(senders, responses);
     const { budget = new MemoryBudget(AMPLE_MEMORY, SYSTEM_CLOCK) } = options;
     const bodies = new BodyReader({
-      requests: budget.requests,
+      budget,
       bytesMax: options.bodyBytesMax,
       timeoutMs: options.bodyTimeoutMs ?? HTTP_BODY_TIMEOUT_MS,
     }, counts);

@@ -4,7 +4,7 @@ import type { RequestBody } from "./protocol/request_body.ts";
 import type { HttpCounts } from "./counts.ts";
 import { HttpProblem } from "./types.ts";
 import { JSON_ITEMS_MAX } from "./json.ts";
-import type { LargeRequests } from "../../server/memory/large_requests.ts";
+import type { MemoryBudget } from "../../server/memory/budget.ts";
 import { BodyCharge } from "./body_charge.ts";
 
 /** Shorter bodies are not charged. */
@@ -12,13 +12,15 @@ const CHARGED_BYTES_MIN = 64 * 1024;
 /** The memory of a parsed item besides its text. */
 const ITEM_BYTES = 64;
 const COMMA = 0x2c;
+const QUOTE = 0x22;
+const BACKSLASH = 0x5c;
 
 export interface BodyLimits {
   /** Longer bodies are refused: by their declared length, or else when too much has arrived. */
   readonly bytesMax: number;
   /** The time limit for a body, plus one second for each HTTP_BODY_BYTES_PER_S_MIN bytes. */
   readonly timeoutMs: number;
-  readonly requests: LargeRequests;
+  readonly budget: MemoryBudget;
 }
 
 type Body = Buffer | HttpProblem;
@@ -39,7 +41,7 @@ export class BodyReader {
    * Returns the whole body. An incomplete or too slow body gives an error, never a shorter value.
    */
   read(body: RequestBody): Body | Promise<Body> {
-    return this.atOnce(body) ?? this.use(body, (whole) => whole);
+    return this.atOnce(body) ?? this.use(body, true, (whole) => whole);
   }
 
   /** Returns a short body that has arrived, or the error for a long one. Otherwise call `use`. */
@@ -52,14 +54,20 @@ export class BodyReader {
   }
 
   /** Passes the body to `run`. It is charged with its parsed size until that has settled. */
-  async use<T>(body: RequestBody, run: (body: Body) => T | Promise<T>): Promise<T> {
+  async use<T>(
+    body: RequestBody,
+    isJson: boolean,
+    run: (body: Body) => T | Promise<T>,
+  ): Promise<T> {
     const declared = body.length === "chunked" ? 0 : body.length;
-    const charge = new BodyCharge(this.#limits.requests, this.#limits.timeoutMs);
+    const charge = new BodyCharge(this.#limits.budget, this.#limits.timeoutMs);
     try {
       if (declared >= CHARGED_BYTES_MIN && !await charge.add(declared)) return await run(TOO_MANY);
       const whole = await this.#receive(body, declared, charge);
       const isLarge = !(whole instanceof HttpProblem) && whole.length >= CHARGED_BYTES_MIN;
-      return await run(isLarge && !await charge.add(parsedBytes(whole)) ? TOO_MANY : whole);
+      const fits = !isLarge ||
+        await charge.add(2 * whole.length + (isJson ? itemsOf(whole) * ITEM_BYTES : 0));
+      return await run(fits ? whole : TOO_MANY);
     } finally {
       charge.release();
     }
@@ -73,6 +81,8 @@ export class BodyReader {
     const { promise, resolve } = Promise.withResolvers<Body>();
     const startMs = performance.now();
     const pieces: Buffer[] = [];
+    // Joining the pieces of a large body would take its memory twice.
+    const whole = declared >= CHARGED_BYTES_MIN ? Buffer.allocUnsafeSlow(declared) : undefined;
     let bytes = 0;
     let held = declared;
     let isOver = false;
@@ -99,7 +109,8 @@ export class BodyReader {
         if (isOver) return;
         bytes += piece.length;
         this.#counts.bytesIn += piece.length;
-        pieces.push(piece);
+        if (whole === undefined) pieces.push(piece);
+        else whole.set(piece, bytes - piece.length);
         const more = Math.max(0, bytes - held);
         held += more;
         this.#bytesInProgress += more;
@@ -108,17 +119,29 @@ export class BodyReader {
         else if (more > 0 && bytes >= CHARGED_BYTES_MIN && !charge.reach(bytes)) finish(TOO_MANY);
       },
       end: (isComplete) =>
-        finish(isComplete && !isOver ? Buffer.concat(pieces, bytes) : INCOMPLETE),
+        finish(isComplete && !isOver ? whole ?? Buffer.concat(pieces, bytes) : INCOMPLETE),
     });
     return promise;
   }
 }
 
-/** An upper bound of the memory that a body takes in addition when it is parsed as JSON. */
-function parsedBytes(body: Buffer): number {
+/** About how many items a JSON text has. */
+function itemsOf(body: Buffer): number {
   let items = 0;
-  for (let at = 0; items < JSON_ITEMS_MAX && (at = body.indexOf(COMMA, at) + 1) > 0;) items++;
-  return 2 * body.length + items * ITEM_BYTES;
+  for (let at = 0; at < body.length && items < JSON_ITEMS_MAX; at++) {
+    if (body[at] === COMMA) items++;
+    else if (body[at] === QUOTE) at = closingQuote(body, at);
+  }
+  return items;
+}
+
+function closingQuote(body: Buffer, start: number): number {
+  for (let at = start; (at = body.indexOf(QUOTE, at + 1)) >= 0;) {
+    let before = at - 1;
+    while (body[before] === BACKSLASH) before--;
+    if ((at - before) % 2 === 1) return at;
+  }
+  return body.length;
 }
 
 function tooLarge(bytesMax: number, actual: string): HttpProblem {

@@ -1,4 +1,5 @@
 import { clearTimeout, setTimeout } from "node:timers";
+import type { MemoryBudget } from "../../server/memory/budget.ts";
 import type { LargeRequests, RequestSender } from "../../server/memory/large_requests.ts";
 
 /** The share of one HTTP request in the account of large requests. */
@@ -7,16 +8,22 @@ export class BodyCharge implements RequestSender {
   /** Called every few seconds while others wait for this request. */
   onStalled: () => void = () => {};
   readonly #requests: LargeRequests;
+  readonly #budget: MemoryBudget;
   readonly #timeoutMs: number;
   #bytes = 0;
 
-  constructor(requests: LargeRequests, timeoutMs: number) {
-    this.#requests = requests;
+  constructor(budget: MemoryBudget, timeoutMs: number) {
+    this.#budget = budget;
+    this.#requests = budget.requests;
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Waits for space for more bytes. Returns false after the timeout. */
-  add(bytes: number): boolean | Promise<boolean> {
+  /** Waits for space for more bytes. Returns false after the timeout, or if the process has none. */
+  async add(bytes: number): Promise<boolean> {
+    return await this.#reserve(bytes) && this.#budget.receives(bytes);
+  }
+
+  #reserve(bytes: number): boolean | Promise<boolean> {
     const before = this.#bytes;
     this.#bytes += bytes;
     return this.#requests.hold(this, before, bytes) || new Promise((resolve) => {
@@ -30,6 +37,7 @@ export class BodyCharge implements RequestSender {
 
   /** Notes the size of a body that cannot wait. Returns false if it must be refused. */
   reach(bytes: number): boolean {
+    if (!this.#budget.receives(2 * (bytes - this.#bytes))) return false;
     return this.#requests.hold(this, this.#bytes = bytes) || !this.#requests.isOverdrawn;
   }
 

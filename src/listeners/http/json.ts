@@ -1,6 +1,6 @@
 import type { Buffer } from "node:buffer";
 import * as v from "valibot";
-import { type Bytes, isAscii, sliceBytes, utf8Encode } from "../../base/bytes.ts";
+import { type Bytes, freeMemory, isAscii, sliceBytes, utf8Encode } from "../../base/bytes.ts";
 import { decodeText } from "../../base/decode_text.ts";
 import { closingQuote, jsonProblem } from "../../base/json_text.ts";
 import { HttpProblem } from "./types.ts";
@@ -17,6 +17,7 @@ export function parsePipeline(body: Buffer): Bytes[][] | HttpProblem {
   return parseBody(body, "pipeline request", pipelineOfStrings, pipelineOfAny);
 }
 
+/** A large body is empty afterwards. */
 function parseBody<Parsed>(
   body: Buffer,
   what: string,
@@ -30,6 +31,7 @@ function parseBody<Parsed>(
   let text = "";
   try {
     text = decodeText(body);
+    freeMemory(body);
     const unbounded = boundsProblem(text);
     if (unbounded !== undefined) return refuse(unbounded);
     return quick(JSON.parse(text)) ?? slow(JSON.parse(text, keepNumberText as Reviver));

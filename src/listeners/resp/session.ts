@@ -328,9 +328,6 @@ export class RespSession extends Session implements ClientConnection, MessageRea
       const argv = this.#held ?? this.#next();
       if (argv === undefined) break;
       if (isHttp(argv[0])) return this.close(true);
-      if (this.#large !== undefined && this.#held === undefined) {
-        this.#server.budget.allocates(2 * this.#large.bytes);
-      }
       this.#held = undefined;
       const isTaken = this.isSentinel && !isSentinelCommand(argv[0])
         ? this.#server.answers.unresolved(this, argv, unknownCommand(argv))

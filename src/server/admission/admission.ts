@@ -20,7 +20,7 @@ import type { ClientRequest } from "../clients/request.ts";
 import { type Gate, Gates } from "./gates.ts";
 import { versionGate } from "./version_gate.ts";
 import { AbsenceGate } from "./absence_gate.ts";
-import { chargeNames } from "./name_limit.ts";
+import { chargeRequest } from "./request_memory.ts";
 
 /** Socket buffers hold less, so the end of a client that has left comes within this. */
 const READ_AHEAD_BYTES_MAX = 16 * 1024 * 1024;
@@ -134,7 +134,7 @@ export class Admission {
     if (typeof request === "boolean") return request;
 
     const mayWrite = request.command.path !== "read";
-    const refusal = this.gates.refusal(request) ?? chargeNames(budget, request) ??
+    const refusal = this.gates.refusal(request) ?? chargeRequest(budget, request) ??
       (mayWrite ? this.#diskLimit.refusal(request) ?? logins.refusal(request) : undefined);
     if (refusal === "undecided") return false;
     if (refusal !== undefined) {

@@ -52,6 +52,8 @@ export class MemoryBudget {
   #leastBytes = 0;
   #collectableMs = 0;
   #isReliefDue = false;
+  /** The allocation that has led to the last collection. */
+  #comingBytes = 0;
   #isSumDue = false;
   #measurements = 0;
 
@@ -65,7 +67,6 @@ export class MemoryBudget {
       clock,
       bytesMax: plan.limits.requests,
       isBusy: () => this.isShort || this.#bytesOf("writes") > plan.limits.writes / 4,
-      allocates: (bytes) => this.receives(bytes),
     });
     this.open("requests", { bytes: () => this.requests.bytes });
     this.open("messages", {
@@ -100,9 +101,10 @@ export class MemoryBudget {
   }
 
   /** `allocates` between commands, where accounts can shrink at once. */
-  receives(bytes: number): void {
-    this.allocates(bytes);
+  receives(bytes: number): boolean {
+    const fits = this.allocates(bytes);
     this.relieve();
+    return fits || this.processBytes + bytes <= this.plan.criticalBytes;
   }
 
   /** Finds growth that nothing has announced. Call it between commands. */
@@ -121,6 +123,7 @@ export class MemoryBudget {
       const hasGrown = bytes + comingBytes - this.#leastBytes > totalBytes * GROWTH_SHARE;
       if (hasGrown || this.#clock.monotonicMs() >= this.#collectableMs) {
         bytes = this.#collect();
+        this.#comingBytes = comingBytes;
         this.#isReliefDue ||= bytes + comingBytes > highBytes - 2 * totalBytes * GROWTH_SHARE;
       }
     }
@@ -148,7 +151,7 @@ export class MemoryBudget {
     if (!this.#isReliefDue) return;
     this.#isReliefDue = false;
     this.#shrink(1);
-    if (this.isShort) this.#shrink(1 / 4);
+    if (this.processBytes + this.#comingBytes > this.plan.highBytes) this.#shrink(1 / 4);
   }
 
   /** If the accounts together exceed what they share, none may exceed its own limit. */

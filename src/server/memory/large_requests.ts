@@ -20,7 +20,6 @@ export interface LargeRequestsOptions {
   readonly bytesMax: number;
   /** Whether the node should first finish what it has taken. */
   readonly isBusy: () => boolean;
-  readonly allocates: (bytes: number) => void;
 }
 
 /**
@@ -72,7 +71,7 @@ export class LargeRequests {
   }
 
   #grant(sender: RequestSender, moreBytes: number): boolean {
-    const { isBusy, bytesMax, allocates } = this.#options;
+    const { isBusy, bytesMax } = this.#options;
     const mayGrow = this.#first!.sender === sender
       ? this.#first!.checks >= BUSY_CHECKS || !isBusy()
       : this.bytes + moreBytes <= bytesMax && !isBusy();
@@ -80,7 +79,6 @@ export class LargeRequests {
     this.#waiting.delete(sender);
     this.#held.set(sender, this.#held.get(sender)! + moreBytes);
     this.bytes += moreBytes;
-    allocates(moreBytes);
     return true;
   }
 

@@ -6,17 +6,36 @@ import type { MemoryBudget } from "../memory/budget.ts";
 
 /** Commands with fewer arguments are covered by the measurements of their input. */
 const ARGUMENTS_MIN = 64;
+/** From this size on, a request needs space for two more copies. */
+const LARGE_BYTES = 1024 * 1024;
 const LISTING = /^(watch|[ps]?subscribe)$/;
 
 const TOO_MANY = new ErrorReply(
   "OOM This connection watches, waits for or subscribes to too many names for the memory of this node",
 );
 
+const NO_SPACE = new ErrorReply(
+  "BUSY This node has too little free memory for so large a request, try again",
+);
+
+/** Announces the memory that a request will take. Returns the error if it does not fit. */
+export function chargeRequest(
+  budget: MemoryBudget,
+  request: ClientRequest,
+): ErrorReply | undefined {
+  const { bytes, command } = request;
+  if (bytes >= LARGE_BYTES && !budget.allocates(2 * bytes)) {
+    // For a larger write, `command-memory-limit` decides.
+    if (bytes <= budget.plan.commandBytes || command.path !== "write") return NO_SPACE;
+  }
+  return chargeNames(budget, request);
+}
+
 /**
  * Charges a command whose names the node keeps for its client, at many times their size. Returns
  * the error if they do not fit.
  */
-export function chargeNames(budget: MemoryBudget, request: ClientRequest): ErrorReply | undefined {
+function chargeNames(budget: MemoryBudget, request: ClientRequest): ErrorReply | undefined {
   const { session, command, argv } = request;
   const mayBlock = command.path !== "local" && command.waiting !== undefined;
   const bytes = request.bytes + argv.length * LISTED_NAME_BYTES;
