@@ -25,8 +25,10 @@ export function chargeRequest(
 ): ErrorReply | undefined {
   const { bytes, command } = request;
   if (bytes >= LARGE_BYTES && !budget.allocates(2 * bytes)) {
+    // The second copy is brief, and may use the margin.
+    const fits = budget.processBytes + bytes <= budget.plan.criticalBytes;
     // For a larger write, `command-memory-limit` decides.
-    if (bytes <= budget.plan.commandBytes || command.path !== "write") return NO_SPACE;
+    if (!fits && (bytes <= budget.plan.commandBytes || command.path !== "write")) return NO_SPACE;
   }
   return chargeNames(budget, request);
 }
