@@ -16,7 +16,7 @@ const WHOLE_ID = /^[0-9a-f]{32}$/;
 const FIRST_ADD_NOTICE = [
   "With a second shard, this becomes a Redis Cluster. From now on:",
   "- cross-slot commands, transactions and scripts fail with CROSSSLOT: their keys need one {hash tag}",
-  "- RESP clients need cluster mode",
+  "- RESP clients need cluster mode, and balsa proxy stops serving",
   "- search, Sentinel discovery, the change feed and replication from or to Redis end",
 ].join("\n");
 

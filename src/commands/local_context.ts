@@ -93,7 +93,7 @@ export interface NodeView {
   /** Every open connection, ascending by id. */
   clients(): Iterable<ClientView>;
   client(id: number): ClientView | undefined;
-  /** With --always-master: the lines of CLIENT LIST for the named clients of the other members. */
+  /** With --always-master or a proxy: CLIENT LIST for the named clients of the other members. */
   clientsElsewhere(asker: ClientView): Promise<readonly Bytes[]> | undefined;
   /** The text of INFO for these sections in lower case ("all", "everything", "default", names). */
   info(sections: readonly string[], isProxied?: boolean): Bytes;

@@ -53,6 +53,7 @@ import { Stalls } from "../server/monitoring/stalls.ts";
 import { lostFileError, type OpenFiles } from "../storage/open_files.ts";
 import { AuditLog } from "../server/clients/audit_log.ts";
 import { proxyReport } from "./proxy_report.ts";
+import { BusySigns } from "../listeners/proxied/busy_signs.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
 const STOP_GRACE_MS = 5000;
@@ -101,6 +102,7 @@ export class Node implements RunningServer {
   #certificates: CertificateFiles | undefined;
   /** For the server that is followed, if there are no certificates of the node. */
   #sourceTls: ReturnType<typeof readSourceTls> = {};
+  readonly #busySigns = new BusySigns();
   #sessionIds = 0;
   /** Clients with long replies take turns. */
   readonly #scheduler = new OutputScheduler();
@@ -178,7 +180,11 @@ export class Node implements RunningServer {
         : undefined;
     const { ops, directory } = storage;
     const heavy = this.#heavy = new HeavyEntry(directory.path, ops, logger);
-    const onWork = () => heavy.working(clock.monotonicMs() - this.#core.deadlines.nowMs);
+    const onWork = () => {
+      const [sinceMs, nowMs] = [this.#core.deadlines.nowMs, clock.monotonicMs()];
+      heavy.working(nowMs - sinceMs);
+      this.#busySigns.working(sinceMs, nowMs);
+    };
     const onWake = (lateMs: number) => {
       this.#stalls.woke(lateMs);
       this.#loopDelayMs.observe(lateMs);
@@ -391,6 +397,7 @@ export class Node implements RunningServer {
       nextSessionId: () => ++this.#sessionIds,
       proxies: kind.isSentinel || kind.path !== undefined ? undefined : {
         report: (viewpoint) => proxyReport(this.#core, this.#storage.metadata, viewpoint),
+        busySigns: this.#busySigns,
         acceptHttp: (tunnel) => this.#gateway().accept(tunnel),
       },
       scheduler: this.#scheduler,

@@ -36,6 +36,8 @@ export class Link {
   confirmed: number;
   /** For how long the node has sent nothing. The relay adds to it. */
   silentMs = 0;
+  /** For how long another node would have been better. */
+  failingMs = 0;
   hasSentEnd = false;
   /** The requests that restore the state, as far as they are not sent. */
   state: Buffer;

@@ -4,7 +4,7 @@ import { Probe } from "./probe.ts";
 import type { ProxyOutside } from "./outside.ts";
 
 /** After an election, all nodes serve again within this time, so that none is left for that. */
-const SETTLED_MS = 250;
+const SETTLED_MS = 400;
 
 /** A higher rank is preferred, and 0 is not used. */
 const RANKS: Readonly<Record<Report["standing"], number>> = {

@@ -27,6 +27,8 @@ export class Probe {
   reportMs = 0;
   /** Since when the node has had its present standing. */
   standingMs = 0;
+  /** Whether the node is in a long command, and answers nothing else. */
+  isBusy = false;
   readonly #outside: ProxyOutside;
   readonly #onReport: (report: Report) => void;
   #socket: StreamSocket | undefined;
@@ -94,6 +96,11 @@ export class Probe {
       if (this.report === undefined && chunk[0] === ERROR_SIGN) return this.#refused(chunk);
       frames.push(chunk);
       while (frames.next()) {
+        this.isBusy = frames.type === TO_PROXY.busy;
+        if (this.isBusy) {
+          this.#silentMs &&= 0;
+          continue;
+        }
         const report = frames.type === TO_PROXY.report ? reportOf(frames.payload) : undefined;
         if (report === undefined) return fail(NO_NODE);
         this.#answered(report);

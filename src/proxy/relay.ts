@@ -22,6 +22,7 @@ const UNSENT_BYTES_MAX = 256 * 1024;
 /** A node with unanswered requests is asked for a mark at this interval, and left after the second. */
 const PING_MS = 1000;
 const SILENT_MS = 5000;
+const PATIENCE_MS = 500;
 /** A client that ends its side this long after its last request has given up. */
 const GIVEN_UP_MS = 200;
 /** How long a closed client has to read its last replies. */
@@ -83,6 +84,8 @@ export class Relay implements LinkEvents {
   #stalledMs = 0;
   /** Whether an attempt has failed, and no later one has got any further. */
   #hasFailed = false;
+  /** The wait before it leaves a node. It grows with each move, as a request may stall every node. */
+  #patienceMs = 0;
   #mayReconnect = true;
 
   constructor(
@@ -125,8 +128,14 @@ export class Relay implements LinkEvents {
       (this.#stalledMs >= requestTimeoutMs || nodes.isUnsupported)
     ) return this.#refuse();
     if (link === undefined) return this.pump();
-    if (nodes.mustLeave(link.node, nowMs)) return this.lost();
-    if (!isWaiting || link.isPaused || !isServed) return this.#followLeader(link);
+    link.failingMs = nodes.mustLeave(link.node, nowMs) ? link.failingMs + intervalMs : 0;
+    if (link.failingMs > (this.#flags & FLAG.pinned ? SILENT_MS : this.#patienceMs)) {
+      this.#patienceMs = Math.min(3 * this.#patienceMs + PATIENCE_MS, SILENT_MS);
+      return this.lost();
+    }
+    if (!isWaiting || link.isPaused || link.node.isBusy || !isServed) {
+      return this.#followLeader(link);
+    }
     link.silentMs += intervalMs;
     // A firewall may have dropped this connection alone.
     if (link.silentMs >= SILENT_MS) return this.lost();
@@ -185,7 +194,10 @@ export class Relay implements LinkEvents {
     if (this.#phase === "leaving") return;
     if (change !== undefined) this.#state.apply(change);
     if (!this.#isClientClosed) { for (const bytes of output) this.#client.write(bytes); }
-    if (mark.answered > this.#answered || mark.flags & FLAG.waits) this.#hasFailed = false;
+    if (mark.answered > this.#answered || mark.flags & FLAG.waits) {
+      this.#hasFailed = false;
+      this.#patienceMs = 0;
+    }
     if (mark.answered > this.#answered) {
       this.#answered = this.#confirmed = mark.answered;
       this.#stalledMs = 0;

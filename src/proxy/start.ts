@@ -22,12 +22,15 @@ import { MAXCLIENTS_DEFAULT, REQUEST_TIMEOUT_MS } from "../constants.ts";
 import type { Logger } from "../base/log.ts";
 import { isLoopback } from "../runtime/addresses.ts";
 import { SYSTEM_NAMES } from "../transport/names.ts";
+import { descriptorLimit, openDescriptors, raiseDescriptorLimit } from "../runtime/descriptors.ts";
 
 const KEEP_ALIVE_MS = 15_000;
 const DNS_INTERVAL_MS = 5000;
 /** How long a stop waits for the commands in progress. */
 const STOP_MS = 5000;
-const REFUSED_MAX = 64;
+const REFUSED_MAX = 8;
+/** The file descriptors of listeners, probes and refused clients. */
+const SPARE_DESCRIPTORS = 32;
 const TOO_MANY = "ERR max number of clients reached";
 
 export interface ProxyConfig extends ProxySettings {
@@ -74,8 +77,9 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
         ),
   }, config);
   const { names, stop: stopResolving } = resolveNodes(config.nodes, core.nodes, logger);
+  const clientsMax = fitClients(config.clientsMax, logger);
   const limits = {
-    served: new ConnectionLimit(() => config.clientsMax),
+    served: new ConnectionLimit(() => clientsMax),
     refused: new ConnectionLimit(() => REFUSED_MAX),
   };
   const ports: ClientPort[] = [];
@@ -127,6 +131,17 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
     await stop();
     throw error;
   }
+}
+
+/** The most clients that the process has file descriptors for: each needs two. */
+function fitClients(wanted: number, logger: Logger): number {
+  raiseDescriptorLimit();
+  const free = descriptorLimit() - (openDescriptors() ?? 0) - SPARE_DESCRIPTORS;
+  const maxclients = Math.max(1, Math.floor(free / 2));
+  if (maxclients < wanted) {
+    logger.warn("too few file descriptors for --maxclients: raise ulimit -n", { maxclients });
+  }
+  return Math.min(wanted, maxclients);
 }
 
 /** Keeps the given addresses up to date. `names` has the DNS name of each one that was found. */

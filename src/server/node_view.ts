@@ -155,7 +155,8 @@ export class ServerNodeView implements NodeView {
   clientsElsewhere(asker: ClientView): Promise<readonly Bytes[]> | undefined {
     const { group: { clientPorts, identity, ops }, connections } = this.#options;
     // With shards, clients ask each node.
-    const isOneServer = clientPorts.get(identity.nodeId)?.announcement?.isAlwaysMaster &&
+    const isOneServer =
+      (asker.isProxied || clientPorts.get(identity.nodeId)?.announcement?.isAlwaysMaster) &&
       !ops.shards.isSharded;
     return isOneServer ? connections.peerClients.list((asker as Session).tenantId) : undefined;
   }

@@ -40,6 +40,7 @@ export class HttpConnection implements ClientConnection {
   readonly createdAtMs: number = SYSTEM_CLOCK.monotonicMs();
   /** The number of timeout checks since the connection made progress. The server increases it. */
   looks = 0;
+  readonly attempt: ClientConnection["attempt"];
   readonly adopt: ClientConnection["adopt"];
   readonly #proxied: ProxiedRequests | undefined;
   readonly #socket: StreamSocket;
@@ -79,6 +80,7 @@ export class HttpConnection implements ClientConnection {
     this.#output = new HttpOutput(socket, surroundings.scheduler);
     if (!(socket instanceof Tunnel)) return;
     this.#proxied = new ProxiedRequests(socket);
+    this.attempt = socket.attempt;
     this.adopt = this.#proxied.adopt;
     socket.onEnding = () => socket.movesAtEnd = surroundings.isStopping() && !this.#isLast;
     socket.onFinish = () => this.#isFinishing = true;

@@ -15,6 +15,7 @@ import type { Viewpoint } from "../../commands/discovery/endpoints.ts";
 import { Tunnel, type TunnelOptions } from "./tunnel.ts";
 import { SESSION_ID_BYTES } from "../../server/entries/ticket.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
+import type { BusySigns } from "./busy_signs.ts";
 
 const offset = v.pipe(v.number(), v.safeInteger());
 const HelloSchema = v.object({
@@ -46,6 +47,7 @@ export interface ProxyServices {
   report(viewpoint?: Viewpoint): Report;
   /** Serves HTTP in a tunnel. */
   acceptHttp(tunnel: Tunnel): void;
+  readonly busySigns?: BusySigns;
 }
 
 export interface ProxyAcceptOptions extends TunnelOptions, ProxyServices {
@@ -73,6 +75,7 @@ export function acceptProxy(
   const begin = (): void => {
     if (frames.type === TO_NODE.probe) {
       if (socket.writableLength > WINDOW_BYTES) return refuse();
+      options.busySigns?.add(socket);
       const report = options.report(frames.flags === 1 ? options.viewpoint : undefined);
       return writeFrame(socket, { type: TO_PROXY.report }, [], jsonPayload(report));
     }

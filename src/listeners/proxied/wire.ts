@@ -39,6 +39,8 @@ export const TO_PROXY = {
   left: 4,
   /** JSON: a Report. */
   report: 5,
+  /** Instead of a report: the node is in a long command. */
+  busy: 6,
 } as const;
 
 /** The flags of a mark. */

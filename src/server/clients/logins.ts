@@ -132,6 +132,7 @@ export class Logins {
     if (!(reply instanceof ErrorReply)) {
       return this.#hasLeft(writer, askedMs) ? WITHDRAWN : undefined;
     }
+    writer?.attempt?.check(reply);
     this.#retry ??= clock.after(RETRY_MS, () => {
       this.#retry = undefined;
       for (const session of this.#unconfirmed) {

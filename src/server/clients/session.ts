@@ -55,6 +55,8 @@ export interface ClientConnection {
   readonly hasEnded: boolean;
   /** Follows the replies with held elements to the client; undefined if they are final. */
   popReceiver(): PopReceiver | undefined;
+  /** Only behind a proxy. */
+  readonly attempt?: AttemptView;
   /**
    * Only for HTTP behind a proxy: adds a request's session to the proxy's, and returns what runs its
    * commands. With `keepsReads`, the log keeps the replies of its reads too.

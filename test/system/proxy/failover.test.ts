@@ -8,6 +8,7 @@ import {
   DEFAULT_RUNTIME,
   type Runtime,
   type Server,
+  sleep,
   until,
 } from "../harness.ts";
 import { release, stallable } from "../cluster/stalled_log.ts";
@@ -15,6 +16,7 @@ import { metricOf, startProxy, StrictClients } from "./harness.ts";
 import { consuming, counting, producing } from "../../../src/simulator/workload/exchanges.ts";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
 import { untilField } from "../cluster/pops.ts";
+import { RespClient } from "../resp_client.ts";
 
 let cluster: TestCluster;
 const clients = new StrictClients();
@@ -95,6 +97,31 @@ for (const delivery of ["at-most-once", "at-least-once"]) {
     });
   }
 }
+
+test("a long read moves no connection", async () => {
+  await allServe();
+  const proxy = await startProxy(cluster.nodes.map(({ port }) => port));
+  const client = await RespClient.open(proxy.port);
+  const script = "local x = 0 for i = 1, ARGV[1] do x = x + i % 7 end return 1";
+  for (let [count, ms] = [500_000, 0]; ms < 1000; count *= 1.5) {
+    const startMs = performance.now();
+    const reply = await client.command("EVAL_RO", script, "0", `${count}`);
+    ms = performance.now() - startMs;
+    expect(reply).toBe(1);
+  }
+  expect(await metricOf(proxy, "moves_total")).toBe(0);
+});
+
+test("clients wait while the majority is frozen", async () => {
+  const followers = await cluster.followers();
+  for (const node of followers) node.signal("SIGSTOP");
+  await sleep(4500);
+  const response = fetch(`http://127.0.0.1:${proxies[0].httpPort}/incr/late?_token=t`);
+  await sleep(2000);
+  for (const node of followers) node.signal("SIGCONT");
+  expect(await (await response).json()).toEqual({ result: 1 });
+  await clients.goOn();
+});
 
 test("stopped proxies leave no blocked command and no held element", async () => {
   await allServe();
