@@ -1,4 +1,4 @@
-import type { Buffer } from "node:buffer";
+import { Buffer } from "node:buffer";
 import { type Bytes, joinBuffers, sliceBytes } from "../base/bytes.ts";
 import { sliceWord } from "../base/recent_words.ts";
 import {
@@ -73,7 +73,7 @@ export class RequestDecoder {
   push(chunk: Buffer): void {
     this.#buffer = this.#buffer === undefined
       ? chunk
-      : joinBuffers([this.#buffer.subarray(this.#at), chunk]);
+      : append(this.#buffer.subarray(this.#at), chunk);
     this.#at = 0;
   }
 
@@ -264,4 +264,21 @@ function parseLong(buffer: Buffer, start: number, end: number): number {
   if (!/^-?[1-9]\d{15,18}$/.test(text)) return NaN;
   const value = BigInt(text);
   return BigInt.asIntN(64, value) === value ? Number(value) : NaN;
+}
+
+/** From this size on, unread input gets spare capacity, so that it is not copied for each chunk. */
+const SPARE_FROM_BYTES = 1024 * 1024;
+const withSpare = new WeakSet<ArrayBufferLike>();
+
+function append(rest: Buffer, chunk: Buffer): Buffer {
+  if (rest.length < SPARE_FROM_BYTES) return joinBuffers([rest, chunk]);
+  const length = rest.length + chunk.length;
+  const fits = withSpare.has(rest.buffer) && rest.byteOffset + length <= rest.buffer.byteLength;
+  const joined = fits
+    ? Buffer.from(rest.buffer, rest.byteOffset, length)
+    : Buffer.from(new ArrayBuffer(2 * length), 0, length);
+  if (!fits) joined.set(rest);
+  joined.set(chunk, rest.length);
+  withSpare.add(joined.buffer);
+  return joined;
 }

@@ -125,3 +125,11 @@ test("long arguments in chunks of any size come out as they were, in parts", () 
     if (chunkBytes < 2 ** 20) expect(joined.length).toBe(2);
   }
 });
+
+test("megabytes of requests that arrive before any is read are decoded in order", () => {
+  const decoder = new RequestDecoder();
+  const words = Array.from({ length: 200 }, (_, at) => `${at}`.padEnd(30_000, "x"));
+  for (const word of words) decoder.push(Buffer.from(`*1\r\n$${word.length}\r\n${word}\r\n`));
+  expect(words.map(() => decoder.next()?.[0])).toEqual(words);
+  expect(decoder.heldBytes).toBe(0);
+});

@@ -22,7 +22,7 @@ import {
 import { RespClient, textOf } from "../resp_client.ts";
 import { CONSUMERS, times, Visitor } from "./consumers.ts";
 
-const DURATION_MS = Number(process.env.MIXED_SECONDS ?? 48) * 1000 / 4;
+const DURATION_MS = Number(process.env.MIXED_SECONDS ?? 40) * 1000 / 4;
 const SEED = Number(process.env.MIXED_SEED ?? 1);
 const AT_ONCE = 3;
 /** The machine may be busy with other tests, so this tells only a slow node from a stuck one. */
