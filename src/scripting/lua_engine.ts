@@ -8,6 +8,11 @@ import {
   SCRIPT_UNITS_MAX_BEFORE,
 } from "../constants.ts";
 import { CallError, countingOf, LuaInstance, type ScriptHost } from "./lua_instance.ts";
+import { OldestKeys } from "../base/oldest_keys.ts";
+import { imageBytes, imageOf, type ScriptImage } from "./script_image.ts";
+
+/** Smaller images hardly affect the size of an instance. */
+const SMALL_IMAGE_BYTES = 64 * 1024;
 
 /** The result of a run. `wasm/values.h` describes the format of `bytes`. */
 export interface ScriptOutcome {
@@ -43,13 +48,14 @@ export class LuaEngine {
   readonly #unitsMax: number;
   #instance: LuaInstance | undefined;
   /** The initial memory of Lua without a script. */
-  readonly #fresh = new Map<string, Uint8Array>();
+  readonly #fresh = new Map<string, ScriptImage>();
   /** The memory after compiling, by script, least recently used first. */
-  readonly #images = new Map<string, Uint8Array>();
+  readonly #images = new Map<string, ScriptImage>();
+  #oldest = new OldestKeys(this.#images);
   #imagesBytes = 0;
   /** The last one of `#images`. */
-  #latest: Uint8Array | undefined;
-  /** The size of the largest memory copy. */
+  #latest: ScriptImage | undefined;
+  /** The most memory that a kept script adds, exact to SMALL_IMAGE_BYTES. */
   #largestBytes = 0;
 
   /** `unitsMax`: the limit for compiling. */
@@ -65,6 +71,7 @@ export class LuaEngine {
   /** Forgets all compiled scripts. No script may be running. */
   dropImages(): void {
     this.#images.clear();
+    this.#oldest = new OldestKeys(this.#images);
     this.#imagesBytes = 0;
     this.#latest = undefined;
   }
@@ -72,14 +79,17 @@ export class LuaEngine {
   /** Compiles a script. For a library, the outcome has its functions or the error. */
   compile(source: LuaSource): ScriptOutcome {
     return this.#guard((instance) => {
-      instance.restore(this.#freshImage(source));
+      const empty = this.#freshImage(source);
+      instance.restore(empty);
       instance.lua.set_budget(this.#unitsMax, 0);
       if (!instance.write(source.text)) return NO_SPACE;
       const { length } = source.text;
       const { lua } = instance;
       const status = source.kind === "script" ? lua.load(length) : lua.load_library(length);
       const outcome = outcomeOf(instance, status, this.#unitsMax);
-      if (status === 0) this.#keep(imageName(source.id, source), instance.image());
+      if (status === 0) {
+        this.#keep(imageName(source.id, source), imageOf(empty.fresh, instance.state));
+      }
       return outcome;
     });
   }
@@ -134,7 +144,7 @@ export class LuaEngine {
     return outcome;
   }
 
-  #freshImage(source: LuaSource): Uint8Array {
+  #freshImage(source: LuaSource): ScriptImage {
     const name = imageName(source.kind, source);
     const known = this.#fresh.get(name);
     if (known !== undefined) return known;
@@ -151,40 +161,41 @@ export class LuaEngine {
       Number(source.legacy === undefined),
     );
     assert(status === 0, "Lua starts");
-    const image = instance.image();
+    const image = imageOf(instance.state.slice(), instance.state);
     this.#fresh.set(name, image);
     return image;
   }
 
-  #image(id: string): Uint8Array {
+  #image(id: string): ScriptImage {
     const image = this.#images.get(id)!;
     if (image === this.#latest) return image;
-    // Move the script to the end, as the most recently used one.
-    this.#latest = image;
+    // Move the script to the end, as the most recently used one. `#oldest` needs a new value.
+    this.#latest = { ...image };
     this.#images.delete(id);
-    this.#images.set(id, image);
+    this.#images.set(id, this.#latest);
     return image;
   }
 
-  #keep(id: string, image: Uint8Array): void {
-    const old = this.#images.get(id);
-    if (old !== undefined) this.#drop(id, old);
+  #keep(id: string, image: ScriptImage): void {
+    if (this.#images.has(id)) this.#drop(id);
     this.#images.set(id, image);
     this.#latest = image;
-    this.#imagesBytes += image.length;
-    for (const [other, bytes] of this.#images) {
-      if (this.#imagesBytes <= SCRIPT_IMAGES_BYTES_MAX || other === id) break;
-      this.#drop(other, bytes);
-    }
-    this.#largestBytes = 0;
-    for (const { length } of this.#images.values()) {
-      this.#largestBytes = Math.max(this.#largestBytes, length);
+    this.#imagesBytes += imageBytes(image);
+    this.#largestBytes = Math.max(this.#largestBytes, image.tail.length);
+    while (this.#imagesBytes > SCRIPT_IMAGES_BYTES_MAX && this.#images.size > 1) {
+      this.#drop(this.#oldest.first()!);
     }
   }
 
-  #drop(id: string, image: Uint8Array): void {
+  #drop(id: string): void {
+    const image = this.#images.get(id)!;
     this.#images.delete(id);
-    this.#imagesBytes -= image.length;
+    this.#imagesBytes -= imageBytes(image);
+    if (image.tail.length < Math.max(this.#largestBytes, SMALL_IMAGE_BYTES)) return;
+    this.#largestBytes = 0;
+    for (const { tail } of this.#images.values()) {
+      this.#largestBytes = Math.max(this.#largestBytes, tail.length);
+    }
   }
 }
 

@@ -4,6 +4,7 @@ import { type Bytes, type LatinBuffer, writeBytes } from "../base/bytes.ts";
 import { sliceWord } from "../base/recent_words.ts";
 import { SCRIPT_HEAP_BYTES_MAX_BEFORE } from "../constants.ts";
 import { luaModule, sha1Hex } from "./lua_module.ts";
+import type { ScriptImage } from "./script_image.ts";
 
 /** What a running script needs from the server. */
 export interface ScriptHost {
@@ -92,6 +93,8 @@ export class LuaInstance {
   /** The start of the stack, which grows downwards. All other data is above it. */
   readonly #stackTop: number;
   #view: Buffer;
+  /** The memory from `#stackTop` on; empty after it has grown. */
+  #words: Int32Array = new Int32Array(0);
 
   constructor() {
     const instance = new WebAssembly.Instance(luaModule(), {
@@ -109,15 +112,22 @@ export class LuaInstance {
     return this.#memory().length;
   }
 
-  /** Copies the memory, so that `restore` can continue from this state. */
-  image(): Uint8Array {
-    return Uint8Array.prototype.slice.call(this.#memory(), this.#stackTop, this.lua.heap_end());
+  /** The memory that holds Lua's state, without a copy. */
+  get state(): Uint8Array {
+    const bytes = this.lua.heap_end() - this.#stackTop;
+    return new Uint8Array(this.lua.memory.buffer, this.#stackTop, bytes);
   }
 
   /** Restores the state of an image, from this or another instance. */
-  restore(image: Uint8Array): void {
-    this.#growTo(this.#stackTop + image.length);
-    this.#memory().set(image, this.#stackTop);
+  restore({ fresh, changes, tail }: ScriptImage): void {
+    const start = this.#stackTop;
+    this.#growTo(start + fresh.length + tail.length);
+    const memory = this.#memory();
+    memory.set(fresh, start);
+    memory.set(tail, start + fresh.length);
+    if (this.#words.length === 0) this.#words = new Int32Array(memory.buffer, start);
+    const words = this.#words;
+    for (let at = 0; at < changes.length; at += 2) words[changes[at]] = changes[at + 1];
     this.lua.__stack_pointer.value = this.#stackTop;
   }
 

@@ -32,6 +32,16 @@ function kindOf(outcomes: readonly Outcome[], text: string): string {
 }
 
 describe("LuaEngine", () => {
+  test("keeps a few kilobytes for a short script", () => {
+    const engine = new LuaEngine();
+    const compile = (n: number) =>
+      engine.compile({ id: `${n}`, kind: "script", text: `return ${n}` });
+    compile(0);
+    const before = engine.memoryBytes;
+    for (let n = 1; n <= 100; n++) expect(compile(n).kind).toBe("done");
+    expect((engine.memoryBytes - before) / 100).toBeWithin(100, 10_000);
+  });
+
   test("ends what does not end by itself", async () => {
     const outcomes = await onBun;
     const endless = outcomes.filter(({ text }) => text.includes("while true"));
