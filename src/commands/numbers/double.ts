@@ -124,9 +124,27 @@ export function formatDouble(value: number): Bytes {
   return sign + (shown === "" ? whole : `${whole}.${shown}`);
 }
 
+/** Recent texts, by a hash of their values: the top of a ranking is read again and again. */
+const RECENT_BITS = 12;
+const recentValues = new Float64Array(2 ** RECENT_BITS);
+const recentTexts: Bytes[] = new Array(2 ** RECENT_BITS).fill("");
+const MIXER = 0x9e3779b1;
+const double = new Float64Array(1);
+const words = new Int32Array(double.buffer);
+
 /** Formats a double as Redis 7.2 does: with about as few digits as distinguish it from others. */
 export function formatShortDouble(value: number): Bytes {
   if (Number.isSafeInteger(value)) return Object.is(value, -0) ? "-0" : String(value);
+  double[0] = value;
+  const slot = Math.imul(Math.imul(words[0], MIXER) ^ words[1], MIXER) >>> (32 - RECENT_BITS);
+  if (recentValues[slot] !== value) {
+    recentTexts[slot] = shortText(value);
+    recentValues[slot] = value;
+  }
+  return recentTexts[slot];
+}
+
+function shortText(value: number): Bytes {
   if (Number.isInteger(value) && Math.abs(value) <= 2 ** 62) return String(BigInt(value));
   const sign = value < 0 ? "-" : "";
   if (Math.abs(value) === Infinity) return `${sign}inf`;
