@@ -22,6 +22,7 @@ import { benchFiles } from "./data/files.ts";
 import { benchCeiling, benchCommands } from "./data/commands.ts";
 import { LISTED } from "./data/loads.ts";
 import { benchGrowth } from "./growth.ts";
+import { benchKept } from "./kept.ts";
 import { benchHttp } from "./http.ts";
 import { fill, type Load, runLoad, SCRIPT } from "./load.ts";
 import { benchBulkLoad, benchMillionKeys } from "./million_keys.ts";
@@ -60,6 +61,8 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 --proxy [--quick]: the rates of balsa proxy beside HAProxy, its memory, and its pauses
 
 --durability [--quick]: only its tables of both durability levels, beside appendfsync everysec
+
+--kept [NAME…]: requests beside a usual and a tenfold number of clients, scripts and so on
 
 --list [NAME…] [--pipeline 1,16] [--requests N] [--profile DIR]: single commands beside it
 
@@ -258,6 +261,7 @@ async function main(): Promise<void> {
       types: { type: "boolean", default: false },
       shards: { type: "boolean", default: false },
       bulk: { type: "boolean", default: false },
+      kept: { type: "boolean", default: false },
       cold: { type: "boolean", default: false },
       costs: { type: "boolean", default: false },
       "large-keys": { type: "boolean", default: false },
@@ -363,6 +367,7 @@ async function main(): Promise<void> {
     console.log(`\n${await benchBulkLoad(values.quick ? 500_000 : 5_000_000)}`);
     return;
   }
+  if (values.kept) return console.log(`\n${await benchKept(positionals)}`);
   if (values.cold) {
     console.log(`\n${await benchCold(values.quick ? 100_000 : 1_000_000)}`);
     return;
