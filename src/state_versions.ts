@@ -228,6 +228,8 @@ export const SINCE = {
   laterDumpVersions: 10,
   /** The leader refuses the batches that a node made before it knew that it had been away. */
   fencedBatches: 10,
+  /** No work is counted for the clients of an empty key because another key has stream readers. */
+  streamWaitersByKey: 10,
   /** The sessions of `balsa proxy`: commands with a ticket run once, and their replies are kept. */
   proxySessions: 10,
   /** ACL SETUSER default without a rule for passwords leaves each node's `--password` in force. */

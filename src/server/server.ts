@@ -237,9 +237,13 @@ export class Server {
     if (pending.command.waiting !== undefined) pending = this.#withUser(pending);
     pending = asLogged(pending, this.answers.unread);
     pending.session.attempt?.logs(pending);
+    this.#connections.blocking.idleWorkers.take(pending, this.#send);
+  }
+
+  readonly #send = (pending: Pending): void => {
     this.#group.coldWrites.take(pending);
     this.#options.schedule();
-  }
+  };
 
   /** Adds the user to a write that may block, so that all nodes can check it when it wakes. */
   #withUser(pending: Pending): Pending {

@@ -23,6 +23,7 @@ import {
 } from "./waiting_commands.ts";
 import { withArguments } from "../clients/request.ts";
 import type { OwnPops } from "../pops/own_pops.ts";
+import { IdleWorkers, TIMEOUT_INTERVAL_MS } from "./idle_workers.ts";
 
 const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
 /** The reply of an unblocked client. STOPPING is not sent: the connection closes instead. */
@@ -60,6 +61,8 @@ class BlockedClient {
   readonly pending: Pending;
   /** The sequence of its command in the log; for a read, its position among this node's waiters. */
   id: number;
+  /** The keys whose change alone can serve its command in the log; empty if that is not known. */
+  keys: readonly Bytes[] = [];
   timer: Timer | undefined;
   /** Set if the passing of time may serve the command. */
   retry: Timer | undefined;
@@ -87,6 +90,7 @@ class BlockedClient {
 export class Blocking implements LocalBlocking {
   readonly node: number;
   readonly incarnation: number;
+  readonly idleWorkers: IdleWorkers;
   readonly #options: BlockingOptions;
   readonly #inLog = new Map<number, BlockedClient>();
   readonly #reading = new Map<number, BlockedClient>();
@@ -99,6 +103,7 @@ export class Blocking implements LocalBlocking {
     this.incarnation = options.identity.incarnation;
     this.#readers = new Waiters(() => options.touches.update());
     options.touches.add(this.#readers);
+    this.idleWorkers = new IdleWorkers(options);
   }
 
   /** The number of blocked clients. */
@@ -126,11 +131,13 @@ export class Blocking implements LocalBlocking {
     if (pending.isAbandoned || pending.session.closed) {
       client.isOver = true;
       this.#cancel(client, "gone");
-      return;
+      return this.idleWorkers.applied(pending.session);
     }
     pending.session.loggedEnds();
     this.#block(client, waiting.timeoutMs, (kind) => this.#cancel(client, kind));
     if (waiting.retryMs !== undefined) this.#planRetry(client, waiting.retryMs);
+    else if (waiting.timeoutMs >= TIMEOUT_INTERVAL_MS) client.keys = waiting.keys;
+    this.idleWorkers.applied(pending.session);
   }
 
   served(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void {
@@ -183,6 +190,7 @@ export class Blocking implements LocalBlocking {
     // The outcome of the release decides.
     const ending = client?.isReleasing ? undefined : client?.endings.shift();
     if (client === undefined || ending === undefined) return;
+    if (found && ending.kind === "timeout") this.idleWorkers.timedOut(client.pending, client.keys);
     if (found) this.#leaveLog(sequence, REPLIES[ending.kind]);
     ending.settle(found);
   }
@@ -380,16 +388,27 @@ export class Blocking implements LocalBlocking {
         });
       },
     };
-    if (timeoutMs > 0) this.#plan(client, timeoutMs, end);
+    if (timeoutMs > 0) {
+      const isShared = timeoutMs >= TIMEOUT_INTERVAL_MS && this.#inLog.get(client.id) === client;
+      this.#plan(
+        client,
+        Math.max(1, Math.ceil(timeoutMs - this.idleWorkers.waitedMs(session))),
+        () => {
+          if (isShared) {
+            client.timer = this.idleWorkers.timeOut(() => end("timeout")) ?? client.timer;
+          } else end("timeout");
+        },
+      );
+    }
     if (session.inputEnded) session.close(true);
     else if (session.isFinishing) end("close");
   }
 
-  #plan(client: BlockedClient, timeoutMs: number, end: (kind: Ending) => void): void {
+  #plan(client: BlockedClient, timeoutMs: number, expire: () => void): void {
     const delayMs = Math.min(timeoutMs, TIMER_MS_MAX);
     client.timer = this.#options.clock.after(delayMs, () => {
-      if (timeoutMs > delayMs) this.#plan(client, timeoutMs - delayMs, end);
-      else end("timeout");
+      if (timeoutMs > delayMs) this.#plan(client, timeoutMs - delayMs, expire);
+      else expire();
     });
   }
 
@@ -408,5 +427,6 @@ export class Blocking implements LocalBlocking {
   #lift(session: Session): void {
     session.localEnds();
     session.onGiveUp = undefined;
+    this.idleWorkers.applied(session);
   }
 }

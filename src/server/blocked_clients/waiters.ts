@@ -14,6 +14,7 @@ import type { WaitersTable } from "../../storage/metadata/waiters.ts";
 import { decodeArguments, encodeArguments, type Run, runId } from "../entries/batch.ts";
 import { splitUser, withUser } from "../entries/run_as.ts";
 import type { TouchListener } from "../clients/touches.ts";
+import { SINCE } from "../../state_versions.ts";
 
 /** A blocked command, whichever node its client is connected to. */
 export interface Waiter {
@@ -56,10 +57,10 @@ export class Waiters implements TouchListener {
   /** Each list is in the order of positions. */
   #byKey = new Map<KeyId, Waiter[]>();
   /**
-   * The number of commands that wait for a stream: all of them are notified if it is deleted,
-   * whatever waits before them.
+   * The number of commands that wait for a stream at each key: all of them are notified if it is
+   * deleted, whatever waits before them.
    */
-  #streams = 0;
+  #streams = new Map<KeyId, number>();
   /** Changed keys that commands wait for, in the order of their first changes. */
   #ready = new Map<KeyId, readonly [db: number, key: Bytes]>();
 
@@ -91,9 +92,7 @@ export class Waiters implements TouchListener {
 
   /** The number of keys that commands wait for, and of those whose deletion ends a wait. */
   get keyCounts(): { readonly all: number; readonly orNone: number } {
-    const endsIt = ({ argv }: Waiter) => argv[0].toLowerCase() === "xreadgroup";
-    const orNone = [...this.#byKey.values()].filter((queue) => queue.some(endsIt)).length;
-    return { all: this.#byKey.size, orNone };
+    return { all: this.#byKey.size, orNone: this.#streams.size };
   }
 
   /** The runs of nodes that have blocked commands. */
@@ -124,7 +123,7 @@ export class Waiters implements TouchListener {
 
   remove(waiter: Waiter): void {
     this.#byPosition.delete(waiter.position);
-    if (waitingOf(waiter).type === "stream") this.#streams--;
+    this.#countStreams(waiter, -1);
     const ofRun = this.#byRun.get(runId(waiter));
     ofRun?.delete(waiter.sequence);
     if (ofRun?.size === 0) this.#byRun.delete(runId(waiter));
@@ -170,15 +169,38 @@ export class Waiters implements TouchListener {
       const ready = this.#ready;
       this.#ready = new Map();
       for (const [id, [db, key]] of ready) {
-        for (const waiter of [...this.#byKey.get(id) ?? []]) {
-          if (!this.#byPosition.has(waiter.position)) continue;
+        for (const waiter of this.#queue(id)) {
           const reply = attempt(() => tryAgain(context, waiter, db, key));
-          if (reply === "nothing" && this.#streams === 0) break;
+          if (reply === "nothing" && !this.#hasStreams(id, context.version)) break;
           if (reply === "nothing" || reply instanceof Waiting) continue;
           this.remove(waiter);
           served(waiter, reply);
         }
       }
+    }
+  }
+
+  /** The commands that wait for a key. They may be removed meanwhile. */
+  *#queue(id: KeyId): Iterable<Waiter> {
+    const queue = this.#byKey.get(id) ?? [];
+    for (let at = 0; at < queue.length;) {
+      const waiter = queue[at];
+      yield waiter;
+      at = queue[at] === waiter ? at + 1 : indexOf(queue, waiter.position);
+    }
+  }
+
+  #hasStreams(id: KeyId, version: number): boolean {
+    return version < SINCE.streamWaitersByKey ? this.#streams.size > 0 : this.#streams.has(id);
+  }
+
+  #countStreams(waiter: Waiter, change: 1 | -1): void {
+    if (waitingOf(waiter).type !== "stream") return;
+    for (const key of waiter.keys) {
+      const id = idOf(waiter.db, key);
+      const count = (this.#streams.get(id) ?? 0) + change;
+      if (count > 0) this.#streams.set(id, count);
+      else this.#streams.delete(id);
     }
   }
 
@@ -192,7 +214,7 @@ export class Waiters implements TouchListener {
   #enter(waiter: Waiter): void {
     assert(!this.#byPosition.has(waiter.position), "each waiter has a position of its own");
     this.#byPosition.set(waiter.position, waiter);
-    if (waitingOf(waiter).type === "stream") this.#streams++;
+    this.#countStreams(waiter, 1);
     const run = runId(waiter);
     this.#byRun.set(run, (this.#byRun.get(run) ?? new Map()).set(waiter.sequence, waiter));
     for (const key of waiter.keys) {
@@ -208,7 +230,7 @@ export class Waiters implements TouchListener {
     this.#byRun = new Map();
     this.#byKey = new Map();
     this.#ready = new Map();
-    this.#streams = 0;
+    this.#streams = new Map();
     this.#last = 0;
     for (const [position, data] of table.rows) {
       if (position === LAST) this.#last = Number(data);

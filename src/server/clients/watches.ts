@@ -29,6 +29,10 @@ export class Watchers implements TouchListener {
     return this.#byKey.size === 0;
   }
 
+  get keyCount(): number {
+    return this.#byKey.size;
+  }
+
   /** A key or database has changed. */
   touched(kind: TouchKind, db: number, key: Bytes): void {
     if (kind === "flush") return this.#databaseTouched(db);
@@ -109,6 +113,10 @@ export class Watches {
 
   constructor(watchers: Watchers) {
     this.#watchers = watchers;
+  }
+
+  get isEmpty(): boolean {
+    return this.#keys.size === 0;
   }
 
   get keys(): readonly WatchedKey[] {

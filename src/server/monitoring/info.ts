@@ -147,15 +147,12 @@ function clientsSection({ group, connections, admission, metrics, limits }: Info
   let subscribed = 0;
   let watching = 0;
   let active = 0;
-  const watched = new Set<string>();
   const blocking = group.waiters.keyCounts;
   for (const session of connections.sessions.values()) {
     if (session.blocked !== undefined) blocked++;
     if (session.type === "pubsub") subscribed++;
     if (session.lastActiveMs > connections.answers.nowMs - ACTIVE_MS) active++;
-    const keys = session.watches?.keys ?? [];
-    if (keys.length > 0) watching++;
-    for (const { db, key } of keys) watched.add(`${db}:${key}`);
+    if (session.watches?.isEmpty === false) watching++;
   }
   return [
     ["connected_clients", connections.sessions.size],
@@ -170,7 +167,7 @@ function clientsSection({ group, connections, admission, metrics, limits }: Info
     ["watching_clients", watching],
     ["clients_in_timeout_table", 0],
     ["active_clients", active],
-    ["total_watched_keys", watched.size],
+    ["total_watched_keys", connections.transactions.watchers.keyCount],
     ["total_blocking_keys", blocking.all],
     ["total_blocking_keys_on_nokey", blocking.orNone],
     ["pop_delivery", group.popDelivery(DEFAULT_TENANT)],

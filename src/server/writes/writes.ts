@@ -175,7 +175,7 @@ export class Writes {
   /** Takes a command of a client of this node. */
   take(pending: Pending): void {
     const { session, bytes } = pending;
-    pending.isWithdrawn = this.#options.withdraws(pending);
+    pending.isWithdrawn ||= this.#options.withdraws(pending);
     this.#gathering.took(session.writeHabit, pending.startMs);
     // Later commands of the connection wait after a large one, even reads that went to the log.
     session.loggedTakes(bytes, this.large.isLarge(bytes));

@@ -4,6 +4,8 @@ import { dropWords, REWAIT_NAME } from "../../../src/server/blocked_clients/wait
 import { WaitersTable } from "../../../src/storage/metadata/waiters.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { ApplyingNode, removeAll } from "../writes/applying_node.ts";
+import type { DataContext } from "../../../src/commands/data_context.ts";
+import { SINCE } from "../../../src/state_versions.ts";
 
 const driver = await loadSqlite();
 
@@ -44,4 +46,36 @@ test("the blocked commands of a snapshot replace those that the node knew", () =
   snapshot.close();
   expect([...follower.all()]).toEqual([...leader.all()]);
   expect(follower.nextPosition()).toBe(leader.nextPosition());
+});
+
+test("an empty key tries all its commands only if one of them reads a stream", () => {
+  const tries = (version: number, stream: string) => {
+    const waiters = new Waiters(() => {});
+    const add = (key: string, ...argv: string[]) => {
+      const position = waiters.nextPosition();
+      waiters.add({
+        position,
+        node: 1,
+        incarnation: 1,
+        sequence: position,
+        db: 0,
+        argv,
+        keys: [key],
+      });
+    };
+    for (let i = 0; i < 10; i++) add("k", "BLPOP", "k", "0");
+    add(stream, "XREADGROUP", "GROUP", "g", "c", "BLOCK", "0", "STREAMS", stream, ">");
+    expect(waiters.keyCounts.orNone).toBe(1);
+    waiters.touched("set", 0, "k");
+    let count = 0;
+    const findsNothing = () => {
+      count++;
+      return "nothing" as never;
+    };
+    waiters.serve({ version } as DataContext, findsNothing, () => {});
+    return count;
+  };
+  expect(tries(SINCE.streamWaitersByKey, "other")).toBe(1);
+  expect(tries(SINCE.streamWaitersByKey, "k")).toBe(11);
+  expect(tries(SINCE.streamWaitersByKey - 1, "other")).toBe(10);
 });

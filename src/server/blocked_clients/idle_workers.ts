@@ -1,0 +1,158 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { Clock, Timer } from "../../base/clock.ts";
+import type { Ending, Pending, Session } from "../clients/session.ts";
+import type { TouchKind } from "../../storage/metadata/change_recorder.ts";
+import type { Touches, TouchListener } from "../clients/touches.ts";
+
+/** The least time between two entries with timeouts. Redis checks timeouts at this interval. */
+export const TIMEOUT_INTERVAL_MS = 100;
+
+export interface IdleWorkersOptions {
+  readonly clock: Pick<Clock, "after" | "monotonicMs">;
+  readonly touches: Touches;
+}
+
+/** A repeated command that waits for the next entry. */
+interface Deferred {
+  readonly pending: Pending;
+  readonly send: (pending: Pending) => void;
+  readonly sinceMs: number;
+  /** What waits for its entry to be applied. */
+  readonly onApplied: (() => void)[];
+  /** Its client counts as blocked until then. */
+  readonly blocked: Session["blocked"];
+}
+
+/**
+ * Lets workers on empty queues share one entry in each interval. It has the timeouts of that
+ * interval, and the commands that were repeated after the timeouts of the last one.
+ */
+export class IdleWorkers implements TouchListener {
+  readonly #options: IdleWorkersOptions;
+  /** "first": the interval after a timeout that was sent at once. "shared": a later one. */
+  #interval: "none" | "first" | "shared" = "none";
+  readonly #due = new Set<() => void>();
+  /** The commands that timed out in this interval, and their keys, which have not changed since. */
+  readonly #timedOut = new Map<Session, Pending>();
+  readonly #keys = new Set<Bytes>();
+  readonly #deferred: Deferred[] = [];
+  /** Deferred commands on their way through the log. */
+  readonly #sent = new WeakMap<Session, Deferred>();
+
+  constructor(options: IdleWorkersOptions) {
+    this.#options = options;
+    options.touches.add(this);
+  }
+
+  get isIdle(): boolean {
+    return this.#interval !== "shared";
+  }
+
+  /** Calls `expire` now; if another timeout has just passed, at the end of the interval. */
+  timeOut(expire: () => void): Timer | undefined {
+    if (this.#interval !== "none") {
+      this.#due.add(expire);
+      return { cancel: () => void this.#due.delete(expire) };
+    }
+    this.#begin("first");
+    expire();
+    return undefined;
+  }
+
+  /** The log has ended a command that found nothing in these keys. */
+  timedOut(pending: Pending, keys: readonly Bytes[]): void {
+    if (this.isIdle || keys.length === 0) return;
+    this.#timedOut.set(pending.session, pending);
+    for (const key of keys) this.#keys.add(key);
+  }
+
+  /** Sends a command to the log. One that would only block again waits for the next entry. */
+  take(pending: Pending, send: (pending: Pending) => void): void {
+    if (this.isIdle) return send(pending);
+    if (!this.#isRepeated(pending)) {
+      this.#sendDeferred();
+      return send(pending);
+    }
+    const deferred: Deferred = {
+      pending,
+      send,
+      sinceMs: this.#options.clock.monotonicMs(),
+      onApplied: [],
+      blocked: { end: (kind) => this.#end(deferred, kind) },
+    };
+    this.#deferred.push(deferred);
+    pending.session.blocked = deferred.blocked;
+  }
+
+  /** How long the session's command has waited, if it was deferred; otherwise 0. */
+  waitedMs(session: Session): number {
+    const sent = this.#sent.get(session);
+    return sent === undefined ? 0 : this.#options.clock.monotonicMs() - sent.sinceMs;
+  }
+
+  /** The session's command is now blocked in the log, or has ended. */
+  applied(session: Session): void {
+    const sent = this.#sent.get(session);
+    if (sent === undefined) return;
+    this.#sent.delete(session);
+    if (session.blocked === sent.blocked) session.blocked = undefined;
+    for (const run of sent.onApplied) run();
+  }
+
+  touched(kind: TouchKind, _db: number, key: Bytes): void {
+    if (kind === "aside" || (kind !== "flush" && kind !== "swap" && !this.#keys.has(key))) return;
+    this.#forget();
+    // Sending may look up keys, which must not happen within another command.
+    if (this.#deferred.length > 0) this.#options.clock.after(0, () => this.#sendDeferred());
+  }
+
+  #isRepeated({ session, db, argv }: Pending): boolean {
+    const last = this.#timedOut.get(session);
+    if (last === undefined) return false;
+    this.#timedOut.delete(session);
+    return !session.inputEnded && !session.isFinishing && last.db === db &&
+      last.argv.length === argv.length && last.argv.every((word, at) => word === argv[at]);
+  }
+
+  /** Resolves to whether the client was still blocked. As always, the log decides that. */
+  #end(deferred: Deferred, kind: Ending): Promise<boolean> {
+    const { pending } = deferred;
+    pending.isWithdrawn ||= kind === "gone";
+    this.#sendDeferred();
+    return new Promise((settle) => {
+      deferred.onApplied.push(() => settle(pending.session.blocked?.end(kind) ?? false));
+    });
+  }
+
+  #sendDeferred(): void {
+    if (this.#deferred.length === 0) return;
+    const nowMs = this.#options.clock.monotonicMs();
+    for (const deferred of this.#deferred.splice(0)) {
+      const { pending, send, sinceMs } = deferred;
+      pending.deadlineMs += nowMs - sinceMs;
+      this.#sent.set(pending.session, deferred);
+      send(pending);
+    }
+  }
+
+  #begin(interval: "none" | "first" | "shared"): void {
+    const { clock, touches } = this.#options;
+    const wasIdle = this.isIdle;
+    this.#interval = interval;
+    if (this.isIdle !== wasIdle) touches.update();
+    if (interval !== "none") clock.after(TIMEOUT_INTERVAL_MS, () => this.#endInterval());
+  }
+
+  #endInterval(): void {
+    this.#forget();
+    this.#sendDeferred();
+    this.#begin(this.#due.size > 0 ? "shared" : "none");
+    for (const expire of this.#due) expire();
+    this.#due.clear();
+  }
+
+  #forget(): void {
+    this.#timedOut.clear();
+    this.#keys.clear();
+  }
+}
