@@ -172,6 +172,18 @@ export class PubSub {
     yield* this.relay.names(space);
   }
 
+  /** The size of `names`. It walks only over the names of other nodes. */
+  nameCount(space: ChannelSpace): number {
+    const here = this.#spaces[space];
+    const elsewhere = new Set<Bytes>();
+    for (const name of this.relay.names(space)) if (!here.has(name)) elsewhere.add(name);
+    return here.size + elsewhere.size;
+  }
+
+  nameCountHere(space: ChannelSpace): number {
+    return this.#spaces[space].size;
+  }
+
   namesHere(space: ChannelSpace): Iterable<Bytes> {
     return this.#spaces[space].keys();
   }

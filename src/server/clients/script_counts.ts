@@ -86,7 +86,7 @@ export class ScriptCounts {
       isComplete,
       channel: counts("channel", all[0].names),
       shard: counts("shard", all[1].names),
-      patterns: hub.names("pattern").size,
+      patterns: hub.nameCount("pattern"),
     };
   }
 }

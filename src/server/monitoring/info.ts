@@ -318,7 +318,8 @@ function statsSection({ group, connections, metrics, slowLog }: InfoSources): Li
 
 /** With several shards each node reports its own subscriptions, as PUBSUB does. */
 export function channelLines(hub: PubSub, isSharded: boolean): Lines {
-  const count = (space: ChannelSpace) => [...(isSharded ? hub.here : hub).names(space)].length;
+  const count = (space: ChannelSpace) =>
+    isSharded ? hub.nameCountHere(space) : hub.nameCount(space);
   return [
     ["pubsub_channels", count("channel")],
     ["pubsub_patterns", count("pattern")],
