@@ -14,6 +14,8 @@ import { CommandLimit } from "./writes/command_limit.ts";
 import { Writes, type WritesOptions } from "./writes/writes.ts";
 import { loadData } from "./cold_data/needed_data.ts";
 import { Absence } from "./clients/absence.ts";
+import { tenantOf } from "../storage/databases.ts";
+import { popDeliveryOf } from "./pops/mode.ts";
 
 // What each part of a Raft group needs. A part may take the parts that `RaftGroup` builds before it,
 // and reaches later ones through callbacks.
@@ -81,6 +83,8 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
     schedule: () => scheduler.schedule(),
     advance: () => group.driver.advance(),
     withdraws: (pending) => group.absence.withdraws(pending) && group.hasOtherNodes,
+    isAtLeastOnce: (db) =>
+      popDeliveryOf(options.metadata, tenantOf(db), ops.applied.version) === "at-least-once",
     isLogSlow: () => group.driver.isLogSlow,
     defersExpiry: (timeMs, segments) => group.coldExpiry.defers(timeMs, segments),
     hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),

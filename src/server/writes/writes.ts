@@ -66,6 +66,8 @@ export interface WritesOptions {
   readonly withdraws: (pending: Pending) => boolean;
   /** Whether a command that a snapshot covers is still blocked there. */
   readonly stillWaits: (sequence: number, pending: Pending) => boolean;
+  /** Whether the pops of a database are put back for a client that has left. */
+  readonly isAtLeastOnce?: (db: number) => boolean;
   /** Size of the pieces of a large command; has a default. */
   readonly pieceBytes?: number;
 }
@@ -122,6 +124,11 @@ export class Writes {
   #foreignIndex = 0;
   /** Whether the last entry with commands of clients had `memory` durability. */
   #wasInMemory = false;
+  /**
+   * A single voter may answer within the turn of the request. An entry with such a pop waits for one
+   * more read of the sockets, which shows whether its client had closed already.
+   */
+  #socketRead: "none" | "due" | "done" = "none";
 
   constructor(options: WritesOptions) {
     this.#options = options;
@@ -176,6 +183,10 @@ export class Writes {
   take(pending: Pending): void {
     const { session, bytes } = pending;
     pending.isWithdrawn ||= this.#options.withdraws(pending);
+    if (pending.command.putBack !== undefined && this.#socketRead === "none") {
+      const { raft, isAtLeastOnce } = this.#options;
+      if (!raft.hasOtherVoters && isAtLeastOnce?.(pending.db)) this.#socketRead = "due";
+    }
     this.#gathering.took(session.writeHabit, pending.startMs);
     // Later commands of the connection wait after a large one, even reads that went to the log.
     session.loggedTakes(bytes, this.large.isLarge(bytes));
@@ -203,6 +214,8 @@ export class Writes {
 
   /** Sends the unsent commands: into the log on the leader, otherwise to the leader. */
   send(): void {
+    this.#socketRead = this.#socketRead === "due" ? "done" : "none";
+    if (this.#socketRead === "done") return this.#options.schedule();
     if (!this.hasUnsent && this.#foreign.length === 0) return;
     if (this.outbox.length === 0 && !this.large.isEmpty) {
       this.#progressMs = this.#options.clock.monotonicMs();
