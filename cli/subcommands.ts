@@ -33,13 +33,13 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     summary: "run a node (the default command)",
     run: async (args) => (await import("./serve/serve.ts")).serve(args),
   },
-  proxy: {
-    summary: "give applications one address, behind which they notice no failover",
-    run: async (args) => (await import("./proxy/proxy.ts")).proxy(args),
-  },
   dev: {
     summary: "run a local cluster, with one process per node",
     run: async (args) => (await import("./dev/dev.ts")).dev(args),
+  },
+  proxy: {
+    summary: "give applications one address, behind which they notice no failover",
+    run: async (args) => (await import("./proxy/proxy.ts")).proxy(args),
   },
   init: {
     summary: "write the settings, secrets and certificates for a new cluster",

@@ -24,7 +24,7 @@ export function tlsPolicy(
   parameters: Readonly<Record<string, Bytes>>,
   warn: (warning: string) => void,
 ): TlsPolicy {
-  const { "tls-protocols": protocols = "" } = parameters;
+  const protocols = parameters["tls-protocols"] ?? "";
   const named = VERSIONS.filter((each) =>
     protocols.toLowerCase().split(/[\s,"']+/).includes(each.toLowerCase())
   );

@@ -19,9 +19,9 @@ const READERS = [
   ...sourcesOf("src/{server,node,listeners}/**/*.ts").filter((text) =>
     /\bConfigStore\b/.test(text)
   ),
-  ...sourcesOf("src/server/loop.ts"),
+  ...sourcesOf("src/server/{loop,connections}.ts"),
   ...sourcesOf("src/server/monitoring/info.ts"),
-  ...sourcesOf("cli/serve/serve.ts"),
+  ...sourcesOf("cli/serve/{serve,configure_node,restrictions}.ts"),
   ...sourcesOf("src/commands/discovery/cluster.ts"),
   ...sourcesOf("src/commands/hyperloglogs/count.ts"),
   ...sourcesOf("src/commands/streams/produced.ts"),

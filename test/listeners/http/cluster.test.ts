@@ -120,7 +120,7 @@ test("BatchSession reads at the level it is given", () => {
     localAddress: "",
     passwordRequired: () => false,
   };
-  const server = {} as Server;
+  const server = { answers: {} } as Server;
   expect(new BatchSession(server, [], options).consistency).toBe("linearizable");
   expect(new BatchSession(server, [], { ...options, defaultConsistency: "stale" }).consistency)
     .toBe("stale");
