@@ -143,6 +143,7 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["min-replicas-to-write", third({ own: { unmetReplicasMin: 3 } }), "too_few_replicas"],
   ["no space for a snapshot", third({ own: { snapshotSpace: SPACE } }), "disk_space_low@3"],
   ["a refused snapshot", third(BLOCKED), "snapshot_blocked@3"],
+  ["a hung disk", third({ own: { isDiskStalled: true } }), "disk_stalled@3"],
   ["low space", third({ own: { lowSpace: { freeBytes: 1, neededBytes: 2 } } }), "disk_space_low@3"],
   [
     "a full disk",

@@ -19,6 +19,7 @@ function makeVoter() {
     raft: { status: () => status },
     identity: { nodeId: 2 },
     disk: { isFull: false },
+    diskStall: { isStalled: false },
     leadership,
   };
   const asked: number[] = [];
