@@ -28,7 +28,7 @@ const QUICK_PLACES = 2;
  * a low priority, so they use the processors while those wait, and delay none of their servers.
  */
 const COMPUTING = [
-  "test/simulator/{coverage,seeds}.test.ts",
+  "test/simulator/{coverage,proxy,seeds}.test.ts",
   "test/model/**",
   "test/checker/check.test.ts",
   "test/server/state_machine/{memory,work}_limit.test.ts",

@@ -18,6 +18,7 @@ const WITH_MEMORY: readonly Run[] = [
   [22, 0, 3],
   [52, 2, 3],
   [127, 3, 3],
+  [197, 0, 3],
 ];
 const ON_DISKS: readonly Run[] = [
   [30, 0, 5],

@@ -85,7 +85,14 @@ test("a shard that is down fails its own keys and the commands for all shards", 
   other.signal("SIGCONT");
   // The write with the unknown outcome runs at most once, and the refused one never.
   await until(async () => /^\d+$/.test(String(await ask(node, "GET a"))), "the shard's return");
-  expect(await ask(node, "INCR a")).toBeOneOf([1, 2]);
+  // For a moment, the shard cannot tell new writes from those that have waited in its sockets.
+  let reply: unknown;
+  await until(
+    async () => !/^CLUSTERDOWN This node was/.test(`${reply = await ask(node, "INCR a")}`),
+    "a write",
+    10_000,
+  );
+  expect(reply).toBeOneOf([1, 2]);
   await ask(node, "TENANT ADD app");
 
   await other.kill9();
