@@ -20,6 +20,8 @@ const MODULE = writeLength(moduleTypeId({ name: "ft_index0", version: 20 })) +
   "\x02\x02\x02\x00\x00";
 /** Redis Stack writes data of its modules beside the keys, even if it has no index. */
 const STACK = ONE_KEY.replace("\xff", () => `\xf7${MODULE}\xff`);
+/** A later version, with a type that only it knows. */
+const FUTURE = ONE_KEY.replace("0010", "0079").replace("\x00\x01k", "\x63\x01k");
 const MODULE_KEY = ONE_KEY.replace("\x00\x01k\x01v", () => `\x07\x01k${MODULE}`);
 const ID = "a".repeat(40);
 
@@ -83,7 +85,7 @@ test("the remedies for a stopped and an incomplete replication work as written",
   const whole = fullSync(0, ONE_KEY);
   await source((socket) => {
     const isFirst = sockets.push(socket) === 1;
-    send(socket, isFirst ? whole.replace("0010", "0079") : whole.slice(0, -1));
+    send(socket, isFirst ? fullSync(0, FUTURE) : whole.slice(0, -1));
   });
   const remedy = await remedyOf(balsa, "replicaof_stopped");
   const { master_host: host, master_port: port } = await infoOf(balsa.port);
@@ -167,7 +169,7 @@ test("an unknown command in a transaction leaves the data as they were before it
 });
 
 test.each([
-  ["a format of the future", fullSync(0, ONE_KEY.replace("0010", "0079")), "version 79"],
+  ["a format of the future", fullSync(0, FUTURE), "version 79"],
   [
     "a value of an unknown type",
     fullSync(0, ONE_KEY.replace("\x00\x01k", "\x63\x01k")),
