@@ -106,7 +106,9 @@ describe("compile.sh", () => {
       expect(made).toMatchObject({ status: 0, stdout: "dist/balsa\n" });
       const program = readFileSync(join(tree, "dist/balsa"));
       expect(program.includes("state_worker.js")).toBe(true);
-      expect(program.includes(`"${DENO_HEAP_OPTIONS.DENO_V8_FLAGS}"]`)).toBe(true);
+      expect(program.includes(`"${DENO_HEAP_OPTIONS.DENO_V8_FLAGS.replaceAll(",", '","')}"]`)).toBe(
+        true,
+      );
       expect(program.includes("ioredis")).toBe(false);
       const sum = createHash("sha256").update(program).digest("hex");
       expect(readFileSync(join(tree, "dist/SHA256SUMS"), "utf8")).toBe(`${sum}  balsa\n`);

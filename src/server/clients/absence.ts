@@ -8,6 +8,8 @@ import type { Logger } from "../../base/log.ts";
 const STEP_MS = 25;
 /** The end of a connection follows its last data within this many steps. */
 const END_STEPS = 4;
+/** After this much input, more of it may wait at the sender, and the end takes more steps. */
+const LONG_INPUT = { bytes: 32 * 1024, steps: 40 } as const;
 /** The accept queue is empty after this many. */
 const ACCEPT_STEPS = 10;
 /** TCP retransmits at intervals that double, up to this. */
@@ -49,7 +51,7 @@ export class Absence {
   #acceptedMs = -Infinity;
   /** … which arrives until then. */
   #recentUntilMs = -Infinity;
-  /** Those of them that have sent something since, and the step at which each is decided. */
+  /** Those of them that have sent something since, and the step at which each has. */
   #decisions = new WeakMap<ClientConnection, Presence>();
   #undecided: { readonly connection: ClientConnection; readonly step: number }[] = [];
   #step = 0;
@@ -121,7 +123,7 @@ export class Absence {
     if (connection.hasEnded) return "left";
     if (known === undefined) {
       this.#decisions.set(connection, "undecided");
-      this.#undecided.push({ connection, step: this.#step + END_STEPS });
+      this.#undecided.push({ connection, step: this.#step });
       this.#plan();
     }
     return "undecided";
@@ -176,9 +178,14 @@ export class Absence {
     this.#timer = undefined;
     const step = ++this.#step;
     if (step === this.#acceptStep) this.#acceptedMs = nowMs;
-    const count = this.#undecided.findLastIndex((each) => each.step <= step) + 1;
-    for (const { connection } of this.#undecided.splice(0, count)) {
-      this.#decisions.set(connection, connection.hasEnded ? "left" : "waits");
+    const undecided = this.#undecided.splice(0);
+    for (const each of undecided) {
+      const { hasEnded, queryBufferBytes = 0 } = each.connection;
+      const steps = queryBufferBytes >= LONG_INPUT.bytes && !hasEnded
+        ? LONG_INPUT.steps
+        : END_STEPS;
+      if (step < each.step + steps) this.#undecided.push(each);
+      else this.#decisions.set(each.connection, hasEnded ? "left" : "waits");
     }
     if (step === this.#returnStep && this.#state === "returning") {
       this.#state = "present";
@@ -187,7 +194,7 @@ export class Absence {
     }
     const lastStep = Math.max(this.#returnStep, this.#acceptStep);
     // A request learns its decision before the absence ceases to be recent.
-    if (step < lastStep || this.#undecided.length + count > 0) this.#plan();
+    if (step < lastStep || undecided.length > 0) this.#plan();
     onChange();
   }
 }

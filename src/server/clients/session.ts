@@ -53,6 +53,8 @@ export interface ClientConnection {
   readonly createdAtMs: number;
   /** Whether it is closed, or the client has ended its side. */
   readonly hasEnded: boolean;
+  /** The size of the input that waits. */
+  readonly queryBufferBytes?: number;
   /** Follows the replies with held elements to the client; undefined if they are final. */
   popReceiver(): PopReceiver | undefined;
   /** Only behind a proxy. */
