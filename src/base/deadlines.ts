@@ -32,6 +32,8 @@ export class Deadlines {
   nowMs: number;
   /** The time for which the timer is set; while tasks run, for which it was. */
   wakeMs: number = Infinity;
+  /** As `wakeMs`, but not postponed by a pause of the process while tasks ran. */
+  plannedMs: number = Infinity;
   readonly #options: DeadlinesOptions;
   readonly #tasks: Task[] = [];
   #state: "new" | "sleeping" | "running" | "stopped" = "new";
@@ -89,7 +91,7 @@ export class Deadlines {
     if (isLater ? !this.#isActive : dueMs < this.wakeMs) this.#setTimer();
   }
 
-  #setTimer(): void {
+  #setTimer(wokeMs?: number): void {
     if (this.#state !== "sleeping") return;
     let dueMs = this.#reviewMs;
     for (const task of this.#tasks) dueMs = Math.min(dueMs, task.dueMs);
@@ -99,6 +101,7 @@ export class Deadlines {
     // Repeated events must not keep replacing a timer that is about to fire.
     if (this.wakeMs <= nowMs + 1) return;
     this.wakeMs = Math.max(dueMs, nowMs);
+    this.plannedMs = Math.max(dueMs, wokeMs ?? nowMs);
     this.#timer?.cancel();
     this.#timer = clock.after(Math.max(1, Math.ceil(dueMs - nowMs)), this.#wake);
   }
@@ -127,6 +130,6 @@ export class Deadlines {
     }
     this.#state = "sleeping";
     this.wakeMs = Infinity;
-    this.#setTimer();
+    this.#setTimer(nowMs);
   };
 }

@@ -10,8 +10,9 @@ const STEP_MS = 25;
 const END_STEPS = 4;
 /** After this much input, more of it may wait at the sender, and the end takes more steps. */
 const LONG_INPUT = { bytes: 32 * 1024, steps: 40 } as const;
-/** The accept queue is empty after this many. */
+/** The accept queue is empty after this many without a new connection. */
 const ACCEPT_STEPS = 10;
+const ACCEPT_MS_MAX = 1000;
 /** TCP retransmits at intervals that double, up to this. */
 const RETRANSMIT_MS_MAX = 120_000;
 
@@ -20,7 +21,7 @@ export type Presence = "waits" | "left" | "undecided";
 
 export interface AbsenceOptions {
   readonly clock: Clock;
-  readonly deadlines: Pick<Deadlines, "wakeMs">;
+  readonly deadlines: Pick<Deadlines, "plannedMs">;
   readonly logger: Logger;
   /** Called when `isAway`, `isRecent` or a result of `presenceOf` may have changed. */
   readonly onChange: () => void;
@@ -78,7 +79,7 @@ export class Absence {
     const ranMs = this.#ranMs;
     this.#ranMs = nowMs;
     // An idle node sleeps.
-    if (nowMs - Math.max(ranMs, this.#options.deadlines.wakeMs) < AWAY_MS) return;
+    if (nowMs - Math.max(ranMs, this.#options.deadlines.plannedMs) < AWAY_MS) return;
     this.#acceptStep = this.#step + ACCEPT_STEPS;
     this.#acceptedMs = Infinity;
     this.#beginReturn(ranMs, nowMs);
@@ -120,6 +121,11 @@ export class Absence {
     if (!this.precedesReturn(connection.createdAtMs)) return "waits";
     const known = this.#decisions.get(connection);
     if (known === "waits") return known;
+    // Node.js accepts only one connection in each turn of its loop.
+    const isQueued = this.#acceptedMs === Infinity && connection.createdAtMs > this.#returnedMs;
+    if (known === undefined && isQueued && this.#ranMs < this.#returnedMs + ACCEPT_MS_MAX) {
+      this.#acceptStep = this.#step + ACCEPT_STEPS;
+    }
     if (connection.hasEnded) return "left";
     if (known === undefined) {
       this.#decisions.set(connection, "undecided");

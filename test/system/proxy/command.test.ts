@@ -8,6 +8,7 @@ import {
   freePort,
   runToEnd,
   scratchDirectory,
+  sleep,
   startBalsa,
   startRedis,
   until,
@@ -104,3 +105,21 @@ test("startCluster offers one, which looks like a single primary", async () => {
   );
   expect(textOf(await client.command("CLUSTER", "SLOTS"))).toContain("cluster support disabled");
 });
+
+for (const { runtime, title, isMissing } of TURNS) {
+  test.skipIf(isMissing)(`a node in a long read still counts as serving: ${title}`, async () => {
+    const proxy = await startProxy([(await startBalsa({ runtime })).port]);
+    const script = "local x = 0 for i = 1, ARGV[1] do x = x + i % 7 end return 1";
+    // The read grows until it outlasts the look at the proxy.
+    for (let count = 1000;; count = Math.max(1.4 * count, 2e7)) {
+      let isDone = false;
+      const reply = replyAt(proxy.port, "EVAL_RO", script, "0", `${count}`).finally(() =>
+        isDone = true
+      );
+      await Promise.race([reply, ...count > 1000 ? [sleep(900)] : []]);
+      const [serving, wasDone] = [await metricOf(proxy, "serving_nodes"), isDone];
+      expect(await reply).toBe(1);
+      if (!wasDone) return expect(serving).toBe(1);
+    }
+  });
+}

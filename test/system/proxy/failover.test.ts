@@ -16,7 +16,6 @@ import { metricOf, startProxy, StrictClients } from "./harness.ts";
 import { consuming, counting, producing } from "../../../src/simulator/workload/exchanges.ts";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
 import { untilField } from "../cluster/pops.ts";
-import { RespClient } from "../resp_client.ts";
 
 let cluster: TestCluster;
 const clients = new StrictClients();
@@ -97,20 +96,6 @@ for (const delivery of ["at-most-once", "at-least-once"]) {
     });
   }
 }
-
-test("a long read moves no connection", async () => {
-  await allServe();
-  const proxy = await startProxy(cluster.nodes.map(({ port }) => port));
-  const client = await RespClient.open(proxy.port);
-  const script = "local x = 0 for i = 1, ARGV[1] do x = x + i % 7 end return 1";
-  for (let [count, ms] = [500_000, 0]; ms < 1000; count *= 1.5) {
-    const startMs = performance.now();
-    const reply = await client.command("EVAL_RO", script, "0", `${count}`);
-    ms = performance.now() - startMs;
-    expect(reply).toBe(1);
-  }
-  expect(await metricOf(proxy, "moves_total")).toBe(0);
-});
 
 test("clients wait while the majority is frozen", async () => {
   const followers = await cluster.followers();
