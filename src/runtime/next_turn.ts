@@ -11,7 +11,7 @@ let workedMs = 0;
  * long work, the time that its last slice took.
  */
 export function nextTurn(run: () => void, sliceMs = 0): void {
-  // Deno polls its sockets only in every 61st turn, unless it has nothing else to do.
+  // Where start_settings.ts cannot change that, a busy Deno polls its sockets in every 61st turn.
   if (RUNTIME_NAME === "deno" && (workedMs += sliceMs) >= WORKED_MS_MAX) {
     workedMs = 0;
     setTimeout(run, 1);

@@ -18,6 +18,8 @@ const BUN_SERVER: Variables = {
   // By default a thread for each processor reads files. They start when they are needed.
   UV_THREADPOOL_SIZE: String(FILE_READS_MAX + 2),
 };
+/** By default, a busy loop polls its sockets only in every 61st turn, which triples p99. */
+export const DENO_SERVER: Variables = { DENO_TOKIO_EVENT_INTERVAL: "1" };
 /** Without it, Deno sizes its heap by the whole machine, and a small container ends the process. */
 const DENO_LIMITED: Variables = { DENO_USE_CGROUPS: "1" };
 /** Passes on the name of the process, which differs from the executable's after a symbolic link. */
@@ -64,9 +66,10 @@ function variablesFor(isServer: boolean): Variables {
   if (RUNTIME_NAME === "bun") return isServer && !isProfiled ? bunServerVariables() : {};
   if (RUNTIME_NAME !== "deno") return {};
   const isLimited = (process.constrainedMemory() || Infinity) < totalmem();
-  // An executable ignores the variable, and has the options compiled in.
+  // An executable ignores DENO_V8_FLAGS, and has the options compiled in.
   return {
     ...isServer && !isDenoExecutable() ? DENO_HEAP_OPTIONS : {},
+    ...isServer ? DENO_SERVER : {},
     ...isLimited ? DENO_LIMITED : {},
   };
 }
