@@ -125,8 +125,8 @@ export class Writes {
   /** Whether the last entry with commands of clients had `memory` durability. */
   #wasInMemory = false;
   /**
-   * A single voter may answer within the turn of the request. An entry with such a pop waits for one
-   * more read of the sockets, which shows whether its client had closed already.
+   * A single voter may answer within the turn of the request. An entry with such a pop waits for
+   * one more read of the sockets, which shows whether its client had closed already.
    */
   #socketRead: "none" | "due" | "done" = "none";
 
