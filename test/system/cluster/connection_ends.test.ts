@@ -74,6 +74,8 @@ describeWhere(...HAS_PROXIES)("on each way in", () => {
           await client.end("half-close");
           if (await client.read() === "job") received++;
         }
+        // A connection may end before its pop is applied. This write follows that in the log.
+        await node.command("SET", "after", "pops");
         await untilField(node.port, "held_elements", 0);
         expect(await node.command("LLEN", "early")).toBe(WAYS_IN.length - received);
       },
