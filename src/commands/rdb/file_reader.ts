@@ -199,7 +199,7 @@ export class RdbFileReader {
     this.#keep(bytes.subarray(at), at, neededBytes);
   }
 
-  /** A new type or opcode cannot be told from damage. */
+  /** A new type or opcode is indistinguishable from damage. */
   #unreadable(problem: string): RdbFileError {
     if (this.#laterVersion === undefined) return new RdbFileError(problem);
     return new RdbFileError(
