@@ -230,6 +230,8 @@ export const SINCE = {
   fencedBatches: 10,
   /** No work is counted for the clients of an empty key because another key has stream readers. */
   streamWaitersByKey: 10,
+  /** When a stream's reader stays blocked, those with the same condition are not tried. */
+  sharedWaitConditions: 10,
   /** The sessions of `balsa proxy`: commands with a ticket run once, and their replies are kept. */
   proxySessions: 10,
   /** ACL SETUSER default without a rule for passwords leaves each node's `--password` in force. */

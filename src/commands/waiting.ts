@@ -23,6 +23,7 @@ export interface BlockingOptions extends DataTraits {
   /** The request's timeout. Default: the last argument, in seconds. */
   readonly timeoutMs?: (argv: readonly Bytes[]) => number;
   readonly retryMs?: WaitingPart["retryMs"];
+  readonly condition?: WaitingPart["condition"];
 }
 
 /** Defines a command that blocks until it can be served. See README.md. */
@@ -39,6 +40,7 @@ export function blockingCommand(
     mayWait = () => true,
     timeoutMs = (argv) => timeoutAt(argv, argv.length - 1),
     retryMs,
+    condition,
     ...traits
   } = options;
   const replicated = { name, ...traits };
@@ -58,6 +60,7 @@ export function blockingCommand(
       mayWait,
       timeoutMs,
       retryMs,
+      condition,
     },
   };
 }

@@ -44,6 +44,11 @@ export interface WaitingPart {
   mayWait(argv: readonly Bytes[]): boolean;
   /** The timeout of a request that may block; 0: none. */
   timeoutMs(argv: readonly Bytes[]): number;
+  /**
+   * What a blocked request waits for, including its keys. If one stays blocked, so do all with the
+   * same condition.
+   */
+  condition?(argv: readonly Bytes[]): readonly Bytes[];
   /** The delay until the passing of time can serve the request; undefined: never. */
   retryMs?(context: DataContext, argv: readonly Bytes[]): number | undefined;
 }

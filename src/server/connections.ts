@@ -9,6 +9,7 @@ import { AccessControl } from "./clients/access_control.ts";
 import { Answers, type AnswersOptions } from "./clients/answers.ts";
 import { Channels } from "./clients/channels.ts";
 import { ClientMemory } from "./clients/client_memory.ts";
+import { ClientTable, type ClientTotals } from "./clients/client_table.ts";
 import { InnerSession, type RunStep, type Submit } from "./clients/inner_session.ts";
 import { KeyspaceEvents } from "./clients/keyspace_events.ts";
 import { ClientNotifications } from "./clients/notifications.ts";
@@ -95,7 +96,7 @@ export interface ConnectionsOptions extends
  * subscriptions, tracking and blocked commands. None of it is replicated.
  */
 export class Connections {
-  readonly sessions: Map<number, Session> = new Map();
+  readonly sessions: ClientTable = new ClientTable();
   readonly answers: Answers;
   readonly waiting: WaitQueue;
   readonly access: AccessControl;
@@ -296,6 +297,10 @@ export class Connections {
       this.clientMemory.tick(nowMs);
       return Infinity;
     }, BACKGROUND_CHECK_MS);
+  }
+
+  get totals(): ClientTotals {
+    return this.sessions.totals(this.answers.nowMs);
   }
 
   /** A snapshot has replaced the state, so any key may have changed. */

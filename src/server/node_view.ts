@@ -94,6 +94,7 @@ export class ServerNodeView implements NodeView {
       },
       here: pubsub.here,
       names: (space) => pubsub.names(space),
+      nameCount: (space) => pubsub.nameCount(space),
       count: (...name) => pubsub.count(...name),
     };
   }

@@ -7,9 +7,10 @@ import { SESSION_BYTES } from "./sessions/session_commands.ts";
 /** Connects the budget with the parts of the loop that hold memory. */
 export function openAccounts(
   { budget, ops, metadata, deadlines }: LoopOptions,
-  { tracking, answers, clientMemory }: Connections,
+  connections: Connections,
   group: RaftGroup,
 ): void {
+  const { tracking, answers, clientMemory } = connections;
   const { scripting, held, sessions } = metadata;
   const { backlog } = group.replicas;
   ops.work.memory.onGrowth = (bytes) => budget.allocates(bytes);
@@ -19,7 +20,7 @@ export function openAccounts(
   budget.open("writes", { bytes: () => group.writes.waitingBytes });
   budget.open("replies", { bytes: () => answers.unread.bytes });
   budget.open("clients", {
-    bytes: () => clientMemory.bytes,
+    bytes: () => connections.totals.heldBytes,
     shrink: (to) => clientMemory.shrink(to),
   });
   budget.open("pops", { bytes: () => held.bytes });

@@ -184,7 +184,7 @@ export class FakeNode implements NodeView {
   readonly hub = new PubSub();
   readonly clientsElsewhere = () => undefined;
   readonly pubsub: PubSubView = {
-    here: { names: () => [], count: () => 0 },
+    here: { names: () => [], nameCount: () => 0, count: () => 0 },
     subscription: (client) => {
       const fake = client as FakeClient;
       fake.subscription ??= this.hub.open({ receive: (message) => fake.messages.push(message) });
@@ -192,6 +192,7 @@ export class FakeNode implements NodeView {
     },
     publish: (...message) => this.hub.publish(...message),
     names: (space) => this.hub.names(space),
+    nameCount: (space) => this.hub.nameCount(space),
     count: (...name) => this.hub.count(...name),
   };
   get search(): never {

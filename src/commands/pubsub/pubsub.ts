@@ -74,7 +74,7 @@ function publishTo(
   return node.pubsub.publish(space, channel, message);
 }
 
-const NO_SUBSCRIBERS: SubscriberCounts = { names: () => [], count: () => 0 };
+const NO_SUBSCRIBERS: SubscriberCounts = { names: () => [], nameCount: () => 0, count: () => 0 };
 
 /**
  * The subscribers that a node reports. Cluster clients add up the answers of all nodes, so with
@@ -108,7 +108,7 @@ function counts(space: ChannelSpace): LocalRun {
 
 /** PUBSUB NUMPAT */
 function patterns(context: LocalContext): Reply {
-  return [...reported(context).names("pattern")].length;
+  return reported(context).nameCount("pattern");
 }
 
 const HELP_LINES = [

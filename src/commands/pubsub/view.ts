@@ -24,6 +24,8 @@ export interface SubscriptionView {
 export interface SubscriberCounts {
   /** The names with subscribers, without duplicates. */
   names(space: ChannelSpace): Iterable<Bytes>;
+  /** The number of these names. */
+  nameCount(space: ChannelSpace): number;
   /** The number of subscribers of a name. */
   count(space: ChannelSpace, name: Bytes): number;
 }

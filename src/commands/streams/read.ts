@@ -105,6 +105,14 @@ export function blockMsOf(argv: readonly Bytes[], ofGroup: boolean): number | un
   return request instanceof ErrorReply ? undefined : request.blockMs;
 }
 
+/** What decides whether a blocked XREAD or XREADGROUP is served. The consumer does not. */
+export function conditionOf(argv: readonly Bytes[], ofGroup: boolean): readonly Bytes[] {
+  const request = parseRead(argv, ofGroup);
+  if (request instanceof ErrorReply) return argv;
+  const { group, claimMs, countMax, bytesMax, keysAt } = request;
+  return [group, `${claimMs} ${countMax} ${bytesMax}`, ...argv.slice(keysAt)];
+}
+
 function findKeys(argv: readonly Bytes[]): readonly Bytes[] {
   const request = parseRead(argv, false);
   return request instanceof ErrorReply ? [] : request.keys;
@@ -119,6 +127,7 @@ export const streamReadCommands: readonly Command[] = [
     nil: NIL_ARRAY,
     mayWait: (argv) => readMayWait(argv, false),
     timeoutMs: (argv) => blockMsOf(argv, false) ?? 0,
+    condition: (argv) => conditionOf(argv, false),
     noHttp: hasBlockOption,
   }),
 ];

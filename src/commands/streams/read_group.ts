@@ -22,7 +22,7 @@ import type { DataContext } from "../data_context.ts";
 import { noGroup, quoted } from "../help.ts";
 import { countRead, oneMore, signedOf } from "./counters.ts";
 import { entryReply, following, parseId } from "./id.ts";
-import { blockMsOf, readMayWait, WAITING_COUNT } from "./read.ts";
+import { blockMsOf, conditionOf, readMayWait, WAITING_COUNT } from "./read.ts";
 import { hasBlockOption, parseRead, type ReadRequest } from "./read_arguments.ts";
 import { headerBytes, ReplyBounds } from "./reply_bounds.ts";
 import type { Commands } from "../rewrite.ts";
@@ -366,6 +366,7 @@ export const streamReadGroupCommands: readonly Command[] = [
     mayWait: (argv) => readMayWait(argv, true),
     timeoutMs: (argv) => blockMsOf(argv, true) ?? 0,
     retryMs: untilIdle,
+    condition: (argv) => conditionOf(argv, true),
     rewrite: rewriteReadGroup,
     noHttp: hasBlockOption,
     noopReply: xreadgroupNoop,

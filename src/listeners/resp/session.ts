@@ -321,6 +321,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   /** Runs requests until one must wait or no complete one is left. */
   #work(): void {
+    this.onActivity?.();
     this.#decoder.authenticated = this.authenticated;
     while (!this.#closing && !this.outputBlocked) {
       // The limits for the next request depend on an AUTH that is in progress.

@@ -2,6 +2,7 @@ import { ErrorReply } from "../../resp/reply.ts";
 import { LISTED_NAME_BYTES } from "../../constants.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import { heldBytesOf } from "../clients/client_memory.ts";
+import { INDEXED_PATTERN_BYTES } from "../clients/patterns.ts";
 import type { MemoryBudget } from "../memory/budget.ts";
 
 /** Commands with fewer arguments are covered by the measurements of their input. */
@@ -40,7 +41,8 @@ export function chargeRequest(
 function chargeNames(budget: MemoryBudget, request: ClientRequest): ErrorReply | undefined {
   const { session, command, argv } = request;
   const mayBlock = command.path !== "local" && command.waiting !== undefined;
-  const bytes = request.bytes + argv.length * LISTED_NAME_BYTES;
+  const nameBytes = LISTED_NAME_BYTES + (command.name === "psubscribe" ? INDEXED_PATTERN_BYTES : 0);
+  const bytes = request.bytes + argv.length * nameBytes;
   if (mayBlock && session.blocked === undefined) session.blockedBytes = bytes;
   if (argv.length < ARGUMENTS_MIN || !(mayBlock || LISTING.test(command.name))) return undefined;
   const fits = heldBytesOf(session) + bytes <= budget.plan.limits.clients;

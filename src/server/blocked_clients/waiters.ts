@@ -42,6 +42,12 @@ export type Attempt = <T>(run: () => T) => T | ErrorReply;
 /** A key with its database, in one string. */
 type KeyId = string;
 
+/** What some commands of one user wait for, such as the consumers of a group, and their number. */
+interface Condition {
+  readonly name: Bytes;
+  count: number;
+}
+
 /**
  * The blocked commands, in the order in which they came. With a table, they are part of the state,
  * the same on every node. Without one, they are blocked on this node alone.
@@ -61,6 +67,8 @@ export class Waiters implements TouchListener {
    * deleted, whatever waits before them.
    */
   #streams = new Map<KeyId, number>();
+  #conditions = new Map<Bytes, Condition>();
+  #conditionOf = new Map<Waiter, Condition>();
   /** Changed keys that commands wait for, in the order of their first changes. */
   #ready = new Map<KeyId, readonly [db: number, key: Bytes]>();
 
@@ -124,6 +132,7 @@ export class Waiters implements TouchListener {
   remove(waiter: Waiter): void {
     this.#byPosition.delete(waiter.position);
     this.#countStreams(waiter, -1);
+    this.#leaveCondition(waiter);
     const ofRun = this.#byRun.get(runId(waiter));
     ofRun?.delete(waiter.sequence);
     if (ofRun?.size === 0) this.#byRun.delete(runId(waiter));
@@ -169,7 +178,7 @@ export class Waiters implements TouchListener {
       const ready = this.#ready;
       this.#ready = new Map();
       for (const [id, [db, key]] of ready) {
-        for (const waiter of this.#queue(id)) {
+        for (const waiter of this.#queue(id, context.version >= SINCE.sharedWaitConditions)) {
           const reply = attempt(() => tryAgain(context, waiter, db, key));
           if (reply === "nothing" && !this.#hasStreams(id, context.version)) break;
           if (reply === "nothing" || reply instanceof Waiting) continue;
@@ -180,14 +189,42 @@ export class Waiters implements TouchListener {
     }
   }
 
-  /** The commands that wait for a key. They may be removed meanwhile. */
-  *#queue(id: KeyId): Iterable<Waiter> {
+  /**
+   * The commands that wait for a key. They may be removed meanwhile. With `skips`, one that is not
+   * removed stands for all later ones with its condition.
+   */
+  *#queue(id: KeyId, skips: boolean): Iterable<Waiter> {
     const queue = this.#byKey.get(id) ?? [];
-    for (let at = 0; at < queue.length;) {
+    let unmet: Set<Condition> | undefined;
+    for (let at = 0, staying = 0; at < queue.length && staying < queue.length;) {
       const waiter = queue[at];
-      yield waiter;
+      const condition = skips ? this.#conditionOf.get(waiter) : undefined;
+      if (condition === undefined || !unmet?.has(condition)) {
+        yield waiter;
+        if (condition !== undefined && this.#conditionOf.has(waiter)) {
+          (unmet ??= new Set()).add(condition);
+          staying += condition.count;
+        }
+      }
       at = queue[at] === waiter ? at + 1 : indexOf(queue, waiter.position);
     }
+  }
+
+  #enterCondition(waiter: Waiter): void {
+    const words = waitingOf(waiter).condition?.(waiter.argv);
+    if (words === undefined) return;
+    const name = encodeArguments(withUser(waiter.user, [String(waiter.db), ...words]));
+    const condition = this.#conditions.get(name) ?? { name, count: 0 };
+    condition.count++;
+    this.#conditions.set(name, condition);
+    this.#conditionOf.set(waiter, condition);
+  }
+
+  #leaveCondition(waiter: Waiter): void {
+    const condition = this.#conditionOf.get(waiter);
+    if (condition === undefined) return;
+    this.#conditionOf.delete(waiter);
+    if (--condition.count === 0) this.#conditions.delete(condition.name);
   }
 
   #hasStreams(id: KeyId, version: number): boolean {
@@ -215,6 +252,7 @@ export class Waiters implements TouchListener {
     assert(!this.#byPosition.has(waiter.position), "each waiter has a position of its own");
     this.#byPosition.set(waiter.position, waiter);
     this.#countStreams(waiter, 1);
+    this.#enterCondition(waiter);
     const run = runId(waiter);
     this.#byRun.set(run, (this.#byRun.get(run) ?? new Map()).set(waiter.sequence, waiter));
     for (const key of waiter.keys) {
@@ -231,6 +269,8 @@ export class Waiters implements TouchListener {
     this.#byKey = new Map();
     this.#ready = new Map();
     this.#streams = new Map();
+    this.#conditions = new Map();
+    this.#conditionOf = new Map();
     this.#last = 0;
     for (const [position, data] of table.rows) {
       if (position === LAST) this.#last = Number(data);

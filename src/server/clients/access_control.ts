@@ -96,7 +96,10 @@ export class AccessControl {
     this.#options = options;
     options.users.changed = (name) => this.#changed(name);
     options.replay.listeners.add(() => this.#changed(undefined));
-    options.tenants.listeners.add(() => this.#changed(undefined));
+    options.tenants.listeners.add((_id, isNew) => {
+      // A new tenant has no clients.
+      if (!isNew) this.#changed(undefined);
+    });
   }
 
   /** How many databases the default tenant has. */

@@ -285,6 +285,7 @@ export class Answers {
   touch(session: Session): void {
     if (session.touched) return;
     session.touched = true;
+    session.onActivity?.();
     this.#touched.push(session);
     this.#options.scheduleOutput();
   }

@@ -1,7 +1,6 @@
 import { PUBLISH_BYTES_MAX } from "../../constants.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
-import { globMatches } from "../../commands/glob.ts";
 import type { ChannelSpace } from "../../commands/pubsub/view.ts";
 import type { NodeId } from "../../raft/types.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
@@ -11,13 +10,11 @@ import { CHANNEL_SPACES, PubSub, type PubSubRelay, type Subscriber } from "./pub
 import type { Deliveries } from "./deliveries.ts";
 import { ALL_SPACES } from "./missed_messages.ts";
 import type { PublishFlow } from "./publish_flow.ts";
+import { RemoteNames } from "./remote_names.ts";
 import { SentMessages } from "./sent_messages.ts";
 
 /** Names per frame when all subscriptions are sent over a new connection. */
 const NAMES_PER_FRAME = 10_000;
-
-/** The number of subscribers of each name on another node, by `spaceWord`. */
-type RemoteCounts = Map<string, Map<Bytes, number>>;
 
 export interface ChannelsOptions {
   readonly peers: PeerMessages;
@@ -49,7 +46,9 @@ export class Channels {
   readonly #peers: PeerMessages;
   readonly #clock: Clock;
   readonly #deliveries: Deliveries;
-  readonly #nodes = new Map<NodeId, RemoteCounts>();
+  /** The connected members, and their subscriptions by `spaceWord`. */
+  readonly #nodes = new Set<NodeId>();
+  readonly #remote = new Map<string, RemoteNames>();
   /** The nodes whose subscriptions may not have come yet, and the request whose answer follows them. */
   readonly #unknown = new Map<NodeId, { readonly id: string; readonly sinceMs: number }>();
   readonly #announcements: Announcements;
@@ -67,10 +66,14 @@ export class Channels {
       if (space !== "channel" && space !== "shard") return;
       this.deliver(Number(tenant), space, channel, payload);
     });
-    peers.on("reset", (from) => this.#nodes.set(from, new Map()));
+    peers.on("reset", (from) => {
+      this.#forget(from);
+      this.#nodes.add(from);
+    });
     peers.on("counts", (from, words) => {
-      const counts = this.#nodes.get(from);
-      if (counts !== undefined) setCounts(counts, words);
+      for (let at = 2; at + 2 < words.length && this.#nodes.has(from); at += 3) {
+        this.#setCount(from, words[at], words[at + 1], Number(words[at + 2]));
+      }
       if (words[1] === "") return;
       const skippedMs = this.#sent.get(from)?.skippedMs;
       const ago = skippedMs === undefined ? [] : [Math.floor(clock.monotonicMs() - skippedMs)];
@@ -142,22 +145,43 @@ export class Channels {
   }
 
   #relayOf(tenant: TenantId): PubSubRelay {
-    const remote = (space: ChannelSpace) =>
-      [...this.#nodes.values()].flatMap((counts) => counts.get(spaceWord(tenant, space)) ?? []);
+    const remote = (space: ChannelSpace) => this.#remote.get(spaceWord(tenant, space));
     return {
       announce: (space, names) => this.#announce(tenant, space, names, true),
       withdraw: (space, names) => void this.#announce(tenant, space, names, false),
       publish: (space, channel, payload) => this.#publish(tenant, space, channel, payload),
-      count: (space, name) => remote(space).reduce((sum, each) => sum + (each.get(name) ?? 0), 0),
-      *names(space) {
-        for (const each of remote(space)) yield* each.keys();
-      },
+      count: (space, name) => remote(space)?.count(name) ?? 0,
+      names: (space) => remote(space)?.names() ?? [],
+      nameCount: (space) => remote(space)?.size ?? 0,
     };
+  }
+
+  #setCount(node: NodeId, word: string, name: Bytes, count: number): void {
+    let names = this.#remote.get(word);
+    if (names === undefined) {
+      const [kind, tenant = DEFAULT_TENANT] = word.split(" ");
+      const space = CHANNEL_SPACES.find((each) => each === kind);
+      if (space === undefined) return;
+      names = new RemoteNames(
+        space,
+        (name, change) => this.hubs.get(Number(tenant))?.changedElsewhere(space, name, change),
+      );
+      this.#remote.set(word, names);
+    }
+    names.set(node, name, count);
+    if (names.size === 0) this.#remote.delete(word);
+  }
+
+  #forget(node: NodeId): void {
+    for (const [word, names] of this.#remote) {
+      names.forget(node);
+      if (names.size === 0) this.#remote.delete(word);
+    }
   }
 
   /** A connection to a node is up. Sends it all subscriptions, as it may know none. */
   connected({ nodeId: node }: PeerRun): void {
-    if (!this.#nodes.has(node)) this.#nodes.set(node, new Map());
+    this.#nodes.add(node);
     this.#peers.send(node, ["reset"]);
     this.#reportMissed(node);
     for (const [tenant, hub] of this.hubs) {
@@ -190,6 +214,7 @@ export class Channels {
   disconnected(node: NodeId): void {
     this.#sent.get(node)?.disconnected();
     this.#nodes.delete(node);
+    this.#forget(node);
     this.#unknown.delete(node);
     this.#announcements.disconnected(node);
   }
@@ -202,7 +227,7 @@ export class Channels {
   ): Promise<void> | undefined {
     if (this.#nodes.size === 0) return undefined;
     const id = ++this.#lastId;
-    const nodes = [...this.#nodes.keys()].filter((node) =>
+    const nodes = [...this.#nodes].filter((node) =>
       this.#sendCounts(node, String(id), tenant, space, names)
     );
     if (nodes.length === 0 || !isNew) return undefined;
@@ -212,16 +237,20 @@ export class Channels {
   #publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): number {
     // Only a script sends such a message, as PUBLISH refuses it.
     if (channel.length + payload.length > PUBLISH_BYTES_MAX) return 0;
+    const channels = this.#remote.get(spaceWord(tenant, space));
+    const patterns = space === "shard" ? undefined : this.#remote.get(spaceWord(tenant, "pattern"));
+    const matching = patterns?.patterns?.matching(channel) ?? [];
     let receivers = 0;
     for (const [node, sent] of this.#sent) {
-      const counts = this.#nodes.get(node);
-      const there = counts === undefined ? undefined : receiversOf(counts, tenant, space, channel);
-      if (there === 0 && !this.#unknown.has(node)) {
+      const isConnected = this.#nodes.has(node);
+      let there = channels?.countAt(node, channel) ?? 0;
+      for (const pattern of matching) there += patterns!.countAt(node, pattern);
+      if (isConnected && there === 0 && !this.#unknown.has(node)) {
         sent.skippedMs = this.#clock.monotonicMs();
         continue;
       }
       const words = ["publish", spaceWord(tenant, space), channel, payload];
-      if (there !== undefined && this.#peers.send(node, words)) {
+      if (isConnected && this.#peers.send(node, words)) {
         receivers += there;
         sent.sent(tenant, space, channel, payload);
       } else sent.missed.add(tenant, space, channel, this.#clock.monotonicMs());
@@ -248,28 +277,4 @@ export class Channels {
 /** Names a tenant's kind of subscriptions between nodes: "pattern", or "pattern 7" for tenant 7. */
 function spaceWord(tenant: TenantId, space: ChannelSpace): string {
   return tenant === DEFAULT_TENANT ? space : `${space} ${tenant}`;
-}
-
-function setCounts(counts: RemoteCounts, words: readonly Bytes[]): void {
-  for (let at = 2; at + 2 < words.length; at += 3) {
-    const names = counts.get(words[at]) ?? new Map();
-    const count = Number(words[at + 2]);
-    if (count > 0) names.set(words[at + 1], count);
-    else names.delete(words[at + 1]);
-    if (names.size > 0) counts.set(words[at], names);
-    else counts.delete(words[at]);
-  }
-}
-
-function receiversOf(
-  counts: RemoteCounts,
-  tenant: TenantId,
-  space: "channel" | "shard",
-  name: Bytes,
-): number {
-  let receivers = counts.get(spaceWord(tenant, space))?.get(name) ?? 0;
-  if (space === "shard") return receivers;
-  const patterns = counts.get(spaceWord(tenant, "pattern")) ?? [];
-  for (const [glob, count] of patterns) if (globMatches(glob, name)) receivers += count;
-  return receivers;
 }

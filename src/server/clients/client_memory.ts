@@ -1,6 +1,6 @@
 import { memoryOf } from "../../commands/connection/client_info.ts";
 import type { Session } from "./session.ts";
-import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
+import { TRACKED_PREFIX_BYTES } from "./tracked_prefixes.ts";
 import { fieldsetsBytes } from "../../commands/hashes/import.ts";
 
 /** Clients are measured at least this often. */
@@ -51,14 +51,7 @@ export class ClientMemory {
     if (this.#grownBytes >= this.#sessions.size * BYTES_PER_CLIENT) this.#measure();
   }
 
-  /** The account `clients` of the budget. */
-  get bytes(): number {
-    let bytes = 0;
-    for (const session of this.#sessions.values()) bytes += heldBytesOf(session);
-    return bytes;
-  }
-
-  /** Disconnects the largest clients, until that account has at most this size. */
+  /** Disconnects the largest clients, until the account `clients` has at most this size. */
   shrink(bytes: number): void {
     this.#evict([...this.#sessions.values()], heldBytesOf, bytes);
   }
@@ -93,6 +86,6 @@ export function heldBytesOf(session: Session): number {
   let bytes = session.ownBufferBytes + (watches?.bytes ?? 0) + (subscription?.bytes ?? 0) +
     name.length + libName.length + libVersion.length + fieldsetsBytes(session.fieldsets);
   if (session.blocked !== undefined) bytes += session.blockedBytes;
-  for (const prefix of tracking?.prefixes ?? []) bytes += ITEM_BYTES + prefix.length;
+  for (const prefix of tracking?.prefixes ?? []) bytes += TRACKED_PREFIX_BYTES + prefix.length;
   return bytes + (transaction?.memoryBytes ?? 0);
 }

@@ -62,18 +62,34 @@ export class KeyspaceEvents implements TouchListener {
   constructor(options: KeyspaceEventsOptions) {
     this.#options = options;
     options.touches.add(this);
-    options.tenants.listeners.add(() => this.configure(this.#ofDefault));
+    options.tenants.listeners.add((id) => {
+      if (id === undefined) this.configure(this.#ofDefault);
+      else if (this.#takeTenant(id)) this.#lettersChanged();
+    });
   }
 
   /** Applies the default tenant's value of notify-keyspace-events, and those of the others. */
   configure(ofDefault: Bytes): void {
-    const { tenants, setNotifier, touches } = this.#options;
-    const set = (tenant: TenantId, classes: Bytes) => {
-      if (CHANNELS.test(classes)) this.#letters.set(tenant, classes.replace("A", ALL));
-    };
     this.#letters.clear();
-    set(DEFAULT_TENANT, this.#ofDefault = ofDefault);
-    for (const tenant of tenants.all) set(tenant.id, settingOf(tenant, "notify-keyspace-events"));
+    this.#set(DEFAULT_TENANT, this.#ofDefault = ofDefault);
+    for (const { id } of this.#options.tenants.all) this.#takeTenant(id);
+    this.#lettersChanged();
+  }
+
+  /** Returns whether the tenant's letters have changed. */
+  #takeTenant(id: TenantId): boolean {
+    const [tenant, before] = [this.#options.tenants.withId(id), this.#letters.get(id)];
+    this.#set(id, tenant === undefined ? "" : settingOf(tenant, "notify-keyspace-events"));
+    return this.#letters.get(id) !== before;
+  }
+
+  #set(tenant: TenantId, classes: Bytes): void {
+    if (CHANNELS.test(classes)) this.#letters.set(tenant, classes.replace("A", ALL));
+    else this.#letters.delete(tenant);
+  }
+
+  #lettersChanged(): void {
+    const { setNotifier, touches } = this.#options;
     const used = [...this.#letters.values()].join("");
     const notifier = Object.assign(this.#notify, { wantsOverwritten: /[oc]/.test(used) });
     setNotifier(used === "" ? undefined : notifier);

@@ -1,5 +1,4 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { globMatches } from "../../commands/glob.ts";
 import type {
   ChannelSpace,
   SubscriberCounts,
@@ -7,6 +6,7 @@ import type {
 } from "../../commands/pubsub/view.ts";
 import { PushReply } from "../../resp/reply.ts";
 import { LISTED_NAME_BYTES } from "../../constants.ts";
+import { INDEXED_PATTERN_BYTES, Patterns } from "./patterns.ts";
 
 /** Receives messages: a connection, or a stream of server-sent events. */
 export interface Subscriber {
@@ -44,6 +44,8 @@ export interface PubSubRelay {
   count(space: ChannelSpace, name: Bytes): number;
   /** The names with subscribers on other nodes. */
   names(space: ChannelSpace): Iterable<Bytes>;
+  /** The number of different ones. */
+  nameCount(space: ChannelSpace): number;
 }
 
 export const CHANNEL_SPACES: readonly ChannelSpace[] = ["channel", "pattern", "shard"];
@@ -57,6 +59,7 @@ const NO_RELAY: PubSubRelay = {
   publish: () => 0,
   count: () => 0,
   names: () => [],
+  nameCount: () => 0,
 };
 
 /**
@@ -73,10 +76,14 @@ export class PubSub {
     pattern: new Map(),
     shard: new Map(),
   };
+  readonly #patterns = new Patterns();
+  /** The number of names with subscribers both on this node and on others. */
+  readonly #shared: Record<ChannelSpace, number> = { channel: 0, pattern: 0, shard: 0 };
 
   /** The subscribers of this node. */
   readonly here: SubscriberCounts = {
     names: (space) => this.namesHere(space),
+    nameCount: (space) => this.#spaces[space].size,
     count: (space, name) => this.countHere(space, name),
   };
   /** Reads the monotonic clock. */
@@ -92,13 +99,12 @@ export class PubSub {
    * "all": of any that clients publish to.
    */
   listenersAt(atMs: number, space: ChannelSpace | "all", channel: Bytes): Subscriber[] {
-    const isMeant = (name: Bytes) => {
-      if (space === "all") return !OF_THE_NODE.test(name);
-      return space === "channel" && globMatches(name, channel);
-    };
-    const sets = [space === "all" ? undefined : this.#spaces[space].get(channel)];
-    for (const of of space === "all" ? CHANNEL_SPACES : ["pattern"] as const) {
-      for (const [name, set] of this.#spaces[of]) if (isMeant(name)) sets.push(set);
+    if (space === "all") {
+      return CHANNEL_SPACES.flatMap((of) => this.subscribersAt(atMs, of, [...this.namesHere(of)]));
+    }
+    const sets = [this.#spaces[space].get(channel)];
+    for (const pattern of space === "channel" ? this.#patterns.matching(channel) : []) {
+      sets.push(this.#spaces.pattern.get(pattern));
     }
     return sets.flatMap((set) => [...set ?? []]).filter(({ sinceMs }) => sinceMs <= atMs);
   }
@@ -135,8 +141,10 @@ export class PubSub {
       receivers += send(listeners, new PushReply([word, channel, payload]), isFor);
     }
     if (space === "shard") return receivers;
-    for (const [pattern, subscribers] of this.#spaces.pattern) {
-      if (!globMatches(pattern, channel)) continue;
+    for (const pattern of this.#patterns.matching(channel)) {
+      const subscribers = this.#spaces.pattern.get(pattern);
+      // A delivery may have closed its last subscriber.
+      if (subscribers === undefined) continue;
       receivers += send(subscribers, new PushReply(["pmessage", pattern, channel, payload]), isFor);
     }
     return receivers;
@@ -144,7 +152,8 @@ export class PubSub {
 
   /** `publishHere` as a delivery: returns the number of receivers and of patterns that it tried. */
   deliver(space: "channel" | "shard", channel: Bytes, payload: Bytes): number {
-    return this.publishHere(space, channel, payload) + this.#spaces.pattern.size / 8;
+    const { tries } = this.#patterns;
+    return this.publishHere(space, channel, payload) + (this.#patterns.tries - tries) / 8;
   }
 
   /** Whether this node has subscribers to anything but shard channels. */
@@ -172,16 +181,14 @@ export class PubSub {
     yield* this.relay.names(space);
   }
 
-  /** The size of `names`. It walks only over the names of other nodes. */
+  /** The size of `names`. */
   nameCount(space: ChannelSpace): number {
-    const here = this.#spaces[space];
-    const elsewhere = new Set<Bytes>();
-    for (const name of this.relay.names(space)) if (!here.has(name)) elsewhere.add(name);
-    return here.size + elsewhere.size;
+    return this.#spaces[space].size + this.relay.nameCount(space) - this.#shared[space];
   }
 
-  nameCountHere(space: ChannelSpace): number {
-    return this.#spaces[space].size;
+  /** A name has got its first subscriber on other nodes (1), or lost its last (-1). */
+  changedElsewhere(space: ChannelSpace, name: Bytes, change: 1 | -1): void {
+    if (this.#spaces[space].has(name)) this.#shared[space] += change;
   }
 
   namesHere(space: ChannelSpace): Iterable<Bytes> {
@@ -191,8 +198,10 @@ export class PubSub {
   /** Only for Subscription. */
   enter(space: ChannelSpace, name: Bytes, subscriber: Listener): void {
     const subscribers = this.#spaces[space].get(name);
-    if (subscribers === undefined) this.#spaces[space].set(name, new Set([subscriber]));
-    else subscribers.add(subscriber);
+    if (subscribers !== undefined) return void subscribers.add(subscriber);
+    this.#spaces[space].set(name, new Set([subscriber]));
+    if (space === "pattern") this.#patterns.add(name);
+    if (this.relay.count(space, name) > 0) this.#shared[space]++;
   }
 
   /** Only for Subscription. */
@@ -200,7 +209,10 @@ export class PubSub {
     for (const name of names) {
       const subscribers = this.#spaces[space].get(name);
       subscribers?.delete(subscriber);
-      if (subscribers?.size === 0) this.#spaces[space].delete(name);
+      if (subscribers?.size !== 0) continue;
+      this.#spaces[space].delete(name);
+      if (space === "pattern") this.#patterns.delete(name);
+      if (this.relay.count(space, name) > 0) this.#shared[space]--;
     }
     if (names.length > 0) this.relay.withdraw(space, names);
   }
@@ -220,6 +232,10 @@ function send(
     receivers++;
   }
   return receivers;
+}
+
+function bytesOf(space: ChannelSpace, name: Bytes): number {
+  return LISTED_NAME_BYTES + name.length + (space === "pattern" ? INDEXED_PATTERN_BYTES : 0);
 }
 
 /** The channels and patterns that one subscriber listens to. */
@@ -270,7 +286,7 @@ export class Subscription implements SubscriptionView {
   add(space: ChannelSpace, name: Bytes): void {
     if (this.#names[space].has(name)) return;
     this.#names[space].add(name);
-    this.bytes += LISTED_NAME_BYTES + name.length;
+    this.bytes += bytesOf(space, name);
     this.#hub.enter(space, name, this.#subscriber);
     this.#fresh.push([space, name]);
     this.#changed(this.#total);
@@ -278,7 +294,7 @@ export class Subscription implements SubscriptionView {
 
   remove(space: ChannelSpace, name: Bytes): void {
     if (!this.#names[space].delete(name)) return;
-    this.bytes -= LISTED_NAME_BYTES + name.length;
+    this.bytes -= bytesOf(space, name);
     this.#hub.leave(space, [name], this.#subscriber);
     this.#changed(this.#total);
   }

@@ -139,6 +139,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   redirected?(moved: ErrorReply): ErrorReply;
   /** Whether something was delivered since the last flush. */
   touched = false;
+  /** Set while ClientTable counts the client as inactive. Call it when the client may change. */
+  onActivity: (() => void) | undefined;
   /** The client will send no more. */
   inputEnded = false;
   /** The connection is gone: replies go nowhere. */
@@ -287,6 +289,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
 
   /** Releases what the client has on this node besides its connection, which ends or is reset. */
   release(): void {
+    this.onActivity?.();
     void this.blocked?.end("gone");
     this.endTracking?.();
     this.uncount?.();

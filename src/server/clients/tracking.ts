@@ -4,10 +4,7 @@ import type { DataCommand } from "../../commands/command.ts";
 import type { ConfigStore } from "../../commands/config/store.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { keysOf } from "../../commands/table.ts";
-import {
-  type TrackingOptions,
-  type TrackingState,
-} from "../../commands/connection/tracking_view.ts";
+import type { TrackingOptions } from "../../commands/connection/tracking_view.ts";
 import { PushReply } from "../../resp/reply.ts";
 import { scopedName, splitScopedName, type TenantId, tenantOf } from "../../storage/databases.ts";
 import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";
@@ -16,6 +13,7 @@ import type { Session } from "./session.ts";
 import type { Touches, TouchListener } from "./touches.ts";
 import type { Deliveries } from "./deliveries.ts";
 import { TRACKED_KEY_BYTES, TrackedKeys } from "./tracked_keys.ts";
+import { TrackedPrefixes } from "./tracked_prefixes.ts";
 
 /** The channel that notifies subscribed RESP2 connections of changed keys. */
 const CHANNEL = "__redis__:invalidate";
@@ -53,6 +51,7 @@ export class Tracking implements TouchListener {
    * key is the same in all databases of a tenant. Here and below, keys are scoped names.
    */
   readonly #readers = new TrackedKeys();
+  readonly #prefixes = new TrackedPrefixes();
   /** The changed keys to send to each client; null: everything has changed. */
   #due: (readonly [Session, readonly Bytes[] | null])[] = [];
   /** Changed keys for clients that track by prefix, and the session that changed each last. */
@@ -88,8 +87,7 @@ export class Tracking implements TouchListener {
   }
 
   get prefixCount(): number {
-    return new Set([...this.#clients.values()].flatMap((client) => client.tracking?.prefixes ?? []))
-      .size;
+    return this.#prefixes.size;
   }
 
   get keyCount(): number {
@@ -101,6 +99,7 @@ export class Tracking implements TouchListener {
     if (options.bcast) {
       for (const each of options.prefixes.length === 0 ? [""] : options.prefixes) {
         prefixes.add(each);
+        this.#prefixes.add(session, each);
       }
     }
     session.tracking = { ...options, prefixes: [...prefixes], isCaching: false, isBroken: false };
@@ -110,6 +109,7 @@ export class Tracking implements TouchListener {
   }
 
   disable(session: Session): void {
+    for (const each of session.tracking?.prefixes ?? []) this.#prefixes.delete(session, each);
     session.tracking = undefined;
     session.endTracking = undefined;
     if (this.#clients.delete(session.id) && this.isIdle) {
@@ -263,28 +263,24 @@ export class Tracking implements TouchListener {
     this.#due = [];
     this.#dueBefore = 0;
     for (const [session, keys] of due) this.#send(session, keys);
-    if (this.#changed.size === 0) return;
-    const changed = [...this.#changed].map(([key, by]) => [...splitScopedName(key), by] as const);
-    this.#changed.clear();
-    for (const session of this.#clients.values()) {
-      if (session.tracking?.bcast) this.#sendByPrefix(session, session.tracking, changed);
-    }
+    if (this.#prefixes.size > 0) this.#sendByPrefix();
+    else this.#changed.clear();
   }
 
-  #sendByPrefix(
-    session: Session,
-    { prefixes, noloop }: TrackingState,
-    changed: readonly (readonly [TenantId, Bytes, Session | undefined])[],
-  ): void {
-    for (const prefix of prefixes) {
+  #sendByPrefix(): void {
+    const changed = [...this.#changed].map(([key, by]) => {
+      const [tenant, name] = splitScopedName(key);
+      return { scoped: key, tenant, name, by };
+    });
+    this.#changed.clear();
+    for (const { session, keys } of this.#prefixes.match(changed)) {
+      const noloop = session.tracking?.noloop;
       this.#options.deliveries.run(session.tenantId, 0, () => {
-        const keys = changed
-          .filter(([tenant, key, by]) =>
-            tenant === session.tenantId && key.startsWith(prefix) && !(noloop && by === session)
-          )
-          .map(([, key]) => key).sort();
-        if (keys.length > 0) this.#send(session, keys);
-        return changed.length / 16 + keys.length;
+        const names = keys
+          .filter(({ tenant, by }) => tenant === session.tenantId && !(noloop && by === session))
+          .map(({ name }) => name).sort();
+        if (names.length > 0) this.#send(session, names);
+        return keys.length / 16 + names.length;
       });
     }
   }

@@ -61,6 +61,8 @@ export class DataLimits {
   readonly #ops: RedisOperations;
   readonly #held: Tables["held"];
   readonly #rules = new Map<TenantId, TenantRules>();
+  /** How many of them have limits, a policy by frequency, and limits with a policy by age. */
+  readonly #counts = { limited: 0, lfu: 0, lru: 0 };
   /** The policies of the parameter `db`. */
   readonly #policies = new Map<number, EvictionPolicy | undefined>();
   #peak = { bytes: 0, atMs: 0 };
@@ -107,6 +109,7 @@ export class DataLimits {
           limitError(text.replace(/\.$/, ""), tenant, "maxmemory");
         this.#setRules(id, [limit], settingOf(tenant, "maxmemory-policy"), explain);
       } else if (!tenants.of(id).exists) {
+        this.#count(id, -1);
         this.#rules.delete(id);
         this.watched.delete(id);
       }
@@ -121,21 +124,27 @@ export class DataLimits {
     explain: TenantRules["explain"],
   ): void {
     const limits = all.filter(({ maxBytes }) => maxBytes > 0);
+    this.#count(tenant, -1);
     this.#rules.set(tenant, { limits, policy: parsePolicy(policy), explain });
+    this.#count(tenant, 1);
     this.watched.delete(tenant);
     this.watch(tenant);
   }
 
+  #count(tenant: TenantId, change: 1 | -1): void {
+    const [by, isLimited] = [this.#rules.get(tenant)?.policy?.by, this.of(tenant).length > 0];
+    if (isLimited) this.#counts.limited += change;
+    if (by === "lfu" || (by === "lru" && isLimited)) this.#counts[by] += change;
+  }
+
   #rulesChanged(): void {
-    this.isInUse = [...this.#rules.values()].some(({ limits }) => limits.length > 0);
+    const { limited, lfu, lru } = this.#counts;
+    this.isInUse = limited > 0;
     // The use of keys is kept only while a policy needs it.
-    const ofDatabases = [...this.#policies.values()].map((policy) => ({
-      policy,
-      limits: this.of(DEFAULT_TENANT),
-    }));
-    const all = [...this.#rules.values(), ...ofDatabases];
-    const isCounted = all.some(({ policy }) => policy?.by === "lfu");
-    const evictsByAge = all.some(({ policy, limits }) => policy?.by === "lru" && limits.length > 0);
+    const ofDatabases = [...this.#policies.values()].map((policy) => policy?.by);
+    const isCounted = lfu > 0 || ofDatabases.includes("lfu");
+    const evictsByAge = lru > 0 ||
+      (ofDatabases.includes("lru") && this.of(DEFAULT_TENANT).length > 0);
     this.#ops.usage.use.configure(isCounted || evictsByAge, isCounted);
   }
 

@@ -43,9 +43,6 @@ const NOT_IN_DEFAULT = new Set(["commandstats", "latencystats", "hotkeys", "keys
 /** Many programs ask for "all" every few seconds, and this section reads many keys. */
 const NOT_IN_ALL = "keysizes";
 
-/** As in Redis, a client is active for this long after a command. */
-const ACTIVE_MS = 512;
-
 /** The text of INFO for these sections, with their names in lower case. */
 export function formatInfo(names: readonly string[], sources: InfoSources): Bytes {
   return formatSections(names, (name) => [...SECTIONS[name](sources), ...unusedFields(name)]);
@@ -143,24 +140,15 @@ function noEffectLines({ withoutEffect }: InfoSources): Lines {
 
 function clientsSection({ group, connections, admission, metrics, limits }: InfoSources): Lines {
   const { pause } = admission;
-  let blocked = pause.heldCount;
-  let subscribed = 0;
-  let watching = 0;
-  let active = 0;
+  const { active, blocked, subscribed, watching } = connections.totals;
   const blocking = group.waiters.keyCounts;
-  for (const session of connections.sessions.values()) {
-    if (session.blocked !== undefined) blocked++;
-    if (session.type === "pubsub") subscribed++;
-    if (session.lastActiveMs > connections.answers.nowMs - ACTIVE_MS) active++;
-    if (session.watches?.isEmpty === false) watching++;
-  }
   return [
     ["connected_clients", connections.sessions.size],
     ["cluster_connections", connections.channels.peerCount],
     ["maxclients", limits.clientsMax],
     ["client_recent_max_input_buffer", metrics.recentInputBytes.value],
     ["client_recent_max_output_buffer", metrics.recentOutputBytes.value],
-    ["blocked_clients", blocked],
+    ["blocked_clients", blocked + pause.heldCount],
     ["throttled_clients", admission.throttle.heldCount],
     ["tracking_clients", connections.tracking.clientCount],
     ["pubsub_clients", subscribed],
@@ -318,8 +306,7 @@ function statsSection({ group, connections, metrics, slowLog }: InfoSources): Li
 
 /** With several shards each node reports its own subscriptions, as PUBSUB does. */
 export function channelLines(hub: PubSub, isSharded: boolean): Lines {
-  const count = (space: ChannelSpace) =>
-    isSharded ? hub.nameCountHere(space) : hub.nameCount(space);
+  const count = (space: ChannelSpace) => (isSharded ? hub.here : hub).nameCount(space);
   return [
     ["pubsub_channels", count("channel")],
     ["pubsub_patterns", count("pattern")],

@@ -1,6 +1,5 @@
 import { totalmem } from "node:os";
 import process from "node:process";
-import { CLIENT_BYTES } from "../../commands/connection/client_info.ts";
 import { RUNTIME_NAME } from "../../runtime/runtime.ts";
 import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import type { InfoLines, InfoSources } from "./info_sources.ts";
@@ -16,8 +15,8 @@ export function memorySection(sources: InfoSources): InfoLines {
   const { rss, heapTotal, heapUsed } = process.memoryUsage();
   // Bun counts buffers beside the heap as used, but not in its size.
   const active = Math.max(heapTotal, heapUsed);
-  const clients = bytesOfClients(sources);
-  const clientBytes = clients.normal + clients.slave;
+  const clients = sources.connections.totals;
+  const clientBytes = clients.normalBytes + clients.replicaBytes;
   // As in Redis, what is compared with maxmemory: the data, wherever they lie.
   const used = dataLimits.usedBytes();
   const data = dataLimits.dataBytes();
@@ -79,8 +78,8 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["mem_fragmentation_bytes", rss - needed],
     // Recent entries of the log, which are sent to other nodes.
     ["mem_replication_backlog", logCacheBytes()],
-    ["mem_clients_slaves", clients.slave],
-    ["mem_clients_normal", clients.normal],
+    ["mem_clients_slaves", clients.replicaBytes],
+    ["mem_clients_normal", clients.normalBytes],
     ["mem_cluster_links", 0],
     ["mem_aof_buffer", 0],
     ["mem_allocator", RUNTIME_NAME],
@@ -103,18 +102,6 @@ function budgetLines({ plan, usage, processBytes, isShort, collections }: Memory
       [`account_${name}_max`, bytesMax],
     ]),
   ];
-}
-
-function bytesOfClients(
-  { connections }: InfoSources,
-): { readonly normal: number; readonly slave: number } {
-  const bytes = { normal: 0, slave: 0 };
-  for (const session of connections.sessions.values()) {
-    const { queryBufferBytes, outputBufferBytes } = session;
-    const type = session.type === "slave" ? "slave" : "normal";
-    bytes[type] += CLIENT_BYTES + queryBufferBytes + outputBufferBytes;
-  }
-  return bytes;
 }
 
 function ratio(part: number, whole: number): string {

@@ -118,7 +118,7 @@ export class NamedTenant implements ClientTenant {
     const activity = this.#options.activityOf(this.id);
     if (activity === undefined) return;
     const isIndexed = command.path === "write" && argv.length > 2 &&
-      this.#options.metadata.search.of(session.db).some((index) => index.covers(argv[1]));
+      this.#options.metadata.search.covering(session.db, argv[1]).length > 0;
     activity.share.admitted(session, bytes, isIndexed);
     if (isRated(this, command)) activity.rate.count();
   }

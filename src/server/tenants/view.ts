@@ -132,6 +132,7 @@ function pubsubOf(
     publish: (...message) => hub.publish(...message),
     here: hub.here,
     names: (space) => hub.names(space),
+    nameCount: (space) => hub.nameCount(space),
     count: (...name) => hub.count(...name),
   };
 }

@@ -62,7 +62,7 @@ export const THE_DEFAULT_TENANT: Tenant = makeTenant(DEFAULT_TENANT, true);
 /** The tenants by id, and the definitions of the named ones by name. */
 export class TenantsTable extends NamedTable<TenantDefinition> {
   /** Each is called with the id of a changed or removed tenant, or without if all may differ. */
-  readonly listeners: Set<(id?: TenantId) => void> = new Set();
+  readonly listeners: Set<(id?: TenantId, isNew?: boolean) => void> = new Set();
   readonly #byId = new Map<TenantId, TenantDefinition>();
   readonly #byHash = new Map<Bytes, TenantDefinition>();
   readonly #tenants = new Map<TenantId, Tenant>([[DEFAULT_TENANT, THE_DEFAULT_TENANT]]);
@@ -104,7 +104,8 @@ export class TenantsTable extends NamedTable<TenantDefinition> {
     const after = this.find(name);
     if (after !== undefined) this.#index(after);
     for (const id of new Set([before?.id, after?.id])) {
-      if (id !== undefined) { for (const listener of this.listeners) listener(id); }
+      if (id === undefined) continue;
+      for (const listener of this.listeners) listener(id, before === undefined);
     }
   }
 

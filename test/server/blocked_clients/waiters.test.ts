@@ -5,6 +5,7 @@ import { WaitersTable } from "../../../src/storage/metadata/waiters.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { ApplyingNode, removeAll } from "../writes/applying_node.ts";
 import type { DataContext } from "../../../src/commands/data_context.ts";
+import { Waiting } from "../../../src/commands/waiting_part.ts";
 import { SINCE } from "../../../src/state_versions.ts";
 
 const driver = await loadSqlite();
@@ -78,4 +79,40 @@ test("an empty key tries all its commands only if one of them reads a stream", (
   expect(tries(SINCE.streamWaitersByKey, "other")).toBe(1);
   expect(tries(SINCE.streamWaitersByKey, "k")).toBe(11);
   expect(tries(SINCE.streamWaitersByKey - 1, "other")).toBe(10);
+});
+
+test("a stream's readers are tried only until one with the same condition stays blocked", () => {
+  const serve = (version: number, servable: number) => {
+    const waiters = new Waiters(() => {});
+    const add = (user: string | undefined, group: string, ...keys: string[]) => {
+      const position = waiters.nextPosition();
+      const argv = ["XREADGROUP", "GROUP", group, `c${position}`, "BLOCK", `${position}`, "STREAMS"]
+        .concat(keys, keys.map(() => ">"));
+      waiters.add({
+        position,
+        node: 1,
+        incarnation: 1,
+        sequence: position,
+        db: 0,
+        user,
+        argv,
+        keys,
+      });
+    };
+    for (let i = 0; i < 100; i++) add(undefined, "g", "k");
+    for (let i = 0; i < 10; i++) {
+      add(undefined, "h", "k");
+      add(undefined, "g", "k", "other");
+      add("user", "g", "k");
+    }
+    waiters.touched("set", 0, "k");
+    let tries = 0;
+    const served: number[] = [];
+    const attempt = () => (tries++ < servable ? "entry" : new Waiting([], 0)) as never;
+    waiters.serve({ version } as DataContext, attempt, ({ position }) => served.push(position));
+    return { tries, served };
+  };
+  expect(serve(SINCE.sharedWaitConditions, 0)).toEqual({ tries: 4, served: [] });
+  expect(serve(SINCE.sharedWaitConditions, 2)).toEqual({ tries: 6, served: [1, 2] });
+  expect(serve(SINCE.sharedWaitConditions - 1, 2)).toEqual({ tries: 130, served: [1, 2] });
 });

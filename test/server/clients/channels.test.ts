@@ -48,6 +48,8 @@ function withPeer() {
     return sent.slice(before).map(([name]) => name);
   };
   return {
+    hub: channels.of(0),
+    receive: (from: number, ...words: string[]) => handlers.get(words[0])!(from, words),
     connect: () => sends(() => channels.connected({ nodeId: 2, incarnation: 1, knows: 9 })),
     disconnect: () => channels.disconnected(2),
     publish: () => sends(() => channels.of(0).publish("channel", "news", "1")),
@@ -136,4 +138,29 @@ test("a peer that was cut off before it knew of a subscriber is asked when it is
   connect();
   confirm("4000");
   expect(subscriber.isClosed).toBe(true);
+});
+
+test("a name counts once, on however many nodes it has subscribers", () => {
+  const { hub, receive, connect, disconnect } = withPeer();
+  const expectNames = (count: number) =>
+    expect([hub.nameCount("pattern"), hub.names("pattern").size]).toEqual([count, count]);
+  const own = hub.open({ receive() {} });
+  connect();
+  receive(3, "reset");
+  own.add("pattern", "a*");
+  receive(2, "counts", "", "pattern", "a*", "2", "pattern", "b*", "1", "pattern 7", "c*", "1");
+  receive(3, "counts", "", "pattern", "b*", "1", "pattern", "d*", "1");
+  own.add("pattern", "b*");
+  expectNames(3);
+  expect(hub.publish("channel", "ab", "")).toBe(3);
+  own.remove("pattern", "a*");
+  expectNames(3);
+  disconnect();
+  expectNames(2);
+  receive(3, "counts", "", "pattern", "b*", "0");
+  expectNames(2);
+  receive(3, "reset");
+  expectNames(1);
+  own.close();
+  expectNames(0);
 });

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { PrefixIndex } from "../../../base/prefix_index.ts";
 import { type TenantId, tenantOf } from "../../../storage/databases.ts";
 import { DamagedStateError } from "../../../storage/errors.ts";
 import type { KeyObserver } from "../../../storage/keys/index_store.ts";
@@ -33,6 +34,8 @@ export class SearchCatalog implements KeyObserver {
   #ops: IndexedOperations | undefined;
   #indexes: readonly SearchIndex[] = [];
   #byDatabase: ReadonlyMap<number, readonly SearchIndex[]> = new Map();
+  /** The same by their prefixes. It is made by the first write after a change of the indexes. */
+  readonly #byPrefix = new Map<number, PrefixIndex<SearchIndex>>();
   #dangling: readonly DanglingAlias[] = [];
   /** The keys that the running entry has changed. */
   readonly #changed = new Map<SearchIndex, Set<Bytes>>();
@@ -53,6 +56,19 @@ export class SearchCatalog implements KeyObserver {
   /** The indexes of a database. */
   of(db: number): readonly SearchIndex[] {
     return this.#byDatabase.get(db) ?? [];
+  }
+
+  /** The indexes whose prefixes a key has, in the order of `of`. */
+  covering(db: number, key: Bytes): readonly SearchIndex[] {
+    if (!this.#byDatabase.has(db)) return [];
+    let byPrefix = this.#byPrefix.get(db);
+    if (byPrefix === undefined) {
+      this.#byPrefix.set(db, byPrefix = new PrefixIndex());
+      for (const index of this.of(db)) {
+        for (const prefix of index.definition.prefixes) byPrefix.add(prefix, index);
+      }
+    }
+    return byPrefix.find(key);
   }
 
   /** The number of indexes in all databases of a tenant. */
@@ -102,6 +118,7 @@ export class SearchCatalog implements KeyObserver {
     const tree = this.#ops!.indexes.create(treeName(definition));
     const progress = { cursor: scans && this.#ops!.size(definition.db) > 0 ? 0 : null };
     this.#replace([...all, SearchIndex.define(this.#ops!, tree, definition, progress)]);
+    this.#byPrefix.delete(db);
   }
 
   /** Gives an index other aliases or more fields. With `scans`, it will read all keys again. */
@@ -124,6 +141,7 @@ export class SearchCatalog implements KeyObserver {
 
   #close(index: SearchIndex): void {
     index.isClosed = true;
+    this.#byPrefix.delete(index.definition.db);
     this.#changed.delete(index);
     this.#uncharged.delete(index);
   }
@@ -156,18 +174,16 @@ export class SearchCatalog implements KeyObserver {
   // --- KeyObserver ---------------------------------------------------------------------------
 
   changed(db: number, key: Bytes): void {
-    const indexes = this.#indexes.length === 0 ? this.#indexes : this.of(db);
-    let covering = 0;
-    for (let at = 0; at < indexes.length; at++) {
-      const index = indexes[at];
-      if (!index.covers(key)) continue;
-      covering++;
+    if (this.#indexes.length === 0) return;
+    const indexes = this.covering(db, key);
+    if (indexes.length === 0) return;
+    for (const index of indexes) {
       addKey(this.#changed, index, key);
       if (this.#ops!.work.isCalibrated && this.#ops!.work.broughtBytes > 0) {
         addKey(this.#uncharged, index, key);
       }
     }
-    if (covering > 0) this.#ops!.work.spendOnce(db, key, covering * TENANT_UNITS.indexedKey);
+    this.#ops!.work.spendOnce(db, key, indexes.length * TENANT_UNITS.indexedKey);
   }
 
   /**

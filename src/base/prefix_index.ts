@@ -1,0 +1,42 @@
+import type { Bytes } from "./bytes.ts";
+
+const NONE: readonly never[] = [];
+
+/**
+ * Values under prefixes, found by the names that begin with them. A search takes one lookup for
+ * each length that a prefix has, however many prefixes there are.
+ */
+export class PrefixIndex<Value> {
+  /** By the length of the prefix, and then the prefix: its values with their ranks. */
+  readonly #byLength = new Map<number, Map<Bytes, Map<Value, number>>>();
+  #lastRank = 0;
+
+  add(prefix: Bytes, value: Value): void {
+    const prefixes = this.#byLength.get(prefix.length) ?? new Map<Bytes, Map<Value, number>>();
+    const values = prefixes.get(prefix) ?? new Map<Value, number>();
+    if (!values.has(value)) values.set(value, ++this.#lastRank);
+    this.#byLength.set(prefix.length, prefixes.set(prefix, values));
+  }
+
+  delete(prefix: Bytes, value: Value): void {
+    const prefixes = this.#byLength.get(prefix.length);
+    const values = prefixes?.get(prefix);
+    values?.delete(value);
+    if (values?.size === 0) prefixes?.delete(prefix);
+    if (prefixes?.size === 0) this.#byLength.delete(prefix.length);
+  }
+
+  /** The values under the prefixes of a name, each once, in the order in which they were added. */
+  find(name: Bytes): readonly Value[] {
+    if (this.#byLength.size === 0) return NONE;
+    const found: Map<Value, number>[] = [];
+    for (const [length, prefixes] of this.#byLength) {
+      const values = length <= name.length ? prefixes.get(name.slice(0, length)) : undefined;
+      if (values !== undefined) found.push(values);
+    }
+    if (found.length === 0) return NONE;
+    if (found.length === 1) return [...found[0].keys()];
+    const ranked = found.flatMap((values) => [...values]).sort(([, a], [, b]) => a - b);
+    return [...new Set(ranked.map(([value]) => value))];
+  }
+}
