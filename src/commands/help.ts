@@ -41,3 +41,13 @@ export function unknownSubcommandOrArity(name: string, subcommand: Bytes): Error
       `Try ${name.toUpperCase()} HELP.`,
   );
 }
+
+/** Redis's error for a command that does not exist. */
+export function unknownCommand(argv: readonly Bytes[]): ErrorReply {
+  let args = "";
+  for (let i = 1; i < argv.length && args.length < 128; i++) {
+    args += `'${quoted(argv[i], 128 - args.length)}' `;
+  }
+  const rest = argv.length === 1 ? "" : `, with args beginning with: ${args}`;
+  return errQuoting(`unknown command '${quoted(argv[0], 128)}'${rest}`);
+}

@@ -11,7 +11,7 @@ import { sentinelCommand } from "./discovery/sentinel.ts";
 import { dumpCommands } from "./keys/dump.ts";
 import { restorePartCommand } from "./keys/rebuild.ts";
 import { expireCommands } from "./keys/expire.ts";
-import { errQuoting, quoted } from "./help.ts";
+import { errQuoting, quoted, unknownCommand } from "./help.ts";
 import { flushSlotsCommands } from "./keys/flush_slots.ts";
 import { functionCommands } from "./scripting/functions.ts";
 import { geoCommands } from "./geo/positions.ts";
@@ -194,16 +194,6 @@ function withArity(
 /** Whether `count` arguments, including the name, fit an arity. A negative arity is a minimum. */
 export function arityFits(arity: number, count: number): boolean {
   return arity > 0 ? count === arity : count >= -arity;
-}
-
-/** Redis's error for a command that does not exist. */
-export function unknownCommand(argv: readonly Bytes[]): ErrorReply {
-  let args = "";
-  for (let i = 1; i < argv.length && args.length < 128; i++) {
-    args += `'${quoted(argv[i], 128 - args.length)}' `;
-  }
-  const rest = argv.length === 1 ? "" : `, with args beginning with: ${args}`;
-  return errQuoting(`unknown command '${quoted(argv[0], 128)}'${rest}`);
 }
 
 /** Returns the keys in `argv` in order; empty without keys. Expects a valid arity. */

@@ -1,9 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, MapReply, OK, type Reply, Status } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
-import { localContainer, type LocalRun } from "../define_local.ts";
+import { localContainer, type LocalRun, type Subcommand } from "../define_local.ts";
 import { globMatches } from "../glob.ts";
-import { helpReply } from "../help.ts";
+import { helpReply, unknownCommand } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { failureReply } from "../server/cluster_failure.ts";
 import { type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
@@ -213,28 +213,38 @@ const HELP = [
 
 const refuse: LocalRun = () => SELF_MANAGED;
 
+const SUBCOMMANDS: readonly Subcommand[] = [
+  ["get-master-addr-by-name", 3, withLeader(masterAddress)],
+  ["masters", 2, withLeader(masters)],
+  ["master", 3, withLeader(master)],
+  ["replicas", 3, replicas],
+  ["slaves", 3, replicas],
+  ["sentinels", 3, sentinels],
+  ["ckquorum", 3, checkQuorum],
+  ["failover", 3, failover],
+  ["myid", 2, myId],
+  ["reset", 3, reset],
+  ["pending-scripts", 2, () => []],
+  ["flushconfig", 2, () => OK],
+  ["monitor", -2, refuse],
+  ["remove", -2, refuse],
+  ["set", -2, refuse],
+  ["help", 2, () => helpReply("SENTINEL", HELP)],
+];
+
+/** Behind a proxy, answers as a standalone Redis: a client that found a Sentinel would bypass it. */
+function unlessProxied(run: LocalRun): LocalRun {
+  return (context, argv) => context.client.isProxied ? unknownCommand(argv) : run(context, argv);
+}
+
 /**
  * The commands of Redis Sentinel, answered from the members of this cluster. Every node acts as a
  * Sentinel on its own port, and the leader is the master.
  */
 export const sentinelCommand: Command = {
-  ...localContainer("sentinel", [
-    ["get-master-addr-by-name", 3, withLeader(masterAddress)],
-    ["masters", 2, withLeader(masters)],
-    ["master", 3, withLeader(master)],
-    ["replicas", 3, replicas],
-    ["slaves", 3, replicas],
-    ["sentinels", 3, sentinels],
-    ["ckquorum", 3, checkQuorum],
-    ["failover", 3, failover],
-    ["myid", 2, myId],
-    ["reset", 3, reset],
-    ["pending-scripts", 2, () => []],
-    ["flushconfig", 2, () => OK],
-    ["monitor", -2, refuse],
-    ["remove", -2, refuse],
-    ["set", -2, refuse],
-    ["help", 2, () => helpReply("SENTINEL", HELP)],
-  ]),
+  ...localContainer(
+    "sentinel",
+    SUBCOMMANDS.map(([name, arity, run]) => [name, arity, unlessProxied(run)]),
+  ),
   redact: (argv) => argv[1]?.toLowerCase() === "set" ? redactRange(argv, 4) : argv,
 };

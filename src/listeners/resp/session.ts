@@ -14,7 +14,7 @@ import { ErrorReply, PushReply, type Reply } from "../../resp/reply.ts";
 import { encodedBytes, memoryBytes } from "../../resp/reply_slices.ts";
 import type { OutputLimit } from "../../commands/config/types.ts";
 import { isSentinelCommand } from "../../commands/discovery/sentinel_port.ts";
-import { unknownCommand } from "../../commands/table.ts";
+import { unknownCommand } from "../../commands/help.ts";
 import type { Limits } from "../../server/limits.ts";
 import {
   type ClientConnection,

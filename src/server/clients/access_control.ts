@@ -15,7 +15,8 @@ import { defaultUser, defaultUserAt, NEW_USER } from "../../commands/acl/user.ts
 import type { AclLogEntry } from "../../commands/acl/log_view.ts";
 import { clientInfoLine } from "../../commands/connection/client_info.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
-import { resolve, unknownCommand } from "../../commands/table.ts";
+import { unknownCommand } from "../../commands/help.ts";
+import { resolve } from "../../commands/table.ts";
 import { err, ErrorReply } from "../../resp/reply.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
 import type { TenantsTable } from "../../storage/metadata/tenants.ts";

@@ -104,6 +104,9 @@ test("startCluster offers one, which looks like a single primary", async () => {
     /role:master\r\nconnected_slaves:0\r\nmaster_.*cluster_enabled:0/s,
   );
   expect(textOf(await client.command("CLUSTER", "SLOTS"))).toContain("cluster support disabled");
+  for (const words of [["MASTERS"], ["GET-MASTER-ADDR-BY-NAME", "m"], ["REPLICAS", "m"]]) {
+    expect(textOf(await client.command("SENTINEL", ...words))).toContain("unknown command");
+  }
 });
 
 for (const { runtime, title, isMissing } of TURNS) {
