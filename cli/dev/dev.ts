@@ -29,10 +29,11 @@ export async function dev(args: readonly string[]): Promise<number> {
   if (positionals.length > 0) throw new UsageError(`dev takes flags only: ${positionals[0]}`);
   const plan = planDev(settings);
   const shards = plan.shards.length > 1 ? ` of ${plan.shards.length} shards` : "";
-  console.log(`${plan.nodes.length} nodes${shards} in ${settings.data}:`);
+  const nodes = plan.nodes.length === 1 ? "1 node" : `${plan.nodes.length} nodes`;
+  console.log(`${nodes}${shards} in ${settings.data}:`);
   for (const line of nodeLines(plan)) console.log(line);
   await startDevProxy(plan, settings);
-  return await new DevCluster(plan, settings.password ?? "", settings.restart).run();
+  return await new DevCluster(plan, settings).run();
 }
 
 /** Runs a proxy until this process ends, if one of its ports is given. */
@@ -43,7 +44,7 @@ async function startDevProxy(plan: DevPlan, settings: Settings<typeof DEV_FLAGS>
   const nodes = plan.nodes.map(({ respPort }) => hostPort(HOST, respPort));
   const write = (line: string) => console.error(`proxy | ${line.trimEnd()}`);
   await startProxy(
-    { ...PROXY_DEFAULTS, nodes, port, httpPort },
+    { ...PROXY_DEFAULTS, nodes, port, httpPort, areNodesWatched: true },
     createLogger({ level, format: "text", write }),
   )
     .catch((error) => Promise.reject(new UsageError(`the proxy: ${error.message}`)));
@@ -84,6 +85,7 @@ class DevCluster {
   readonly #plan: DevPlan;
   readonly #nodes: readonly DevNode[];
   readonly #password: string;
+  readonly #clientPort: number;
   readonly #watches: readonly LeaderWatch[];
   readonly #restarts: boolean;
   readonly #unready: Set<DevNode>;
@@ -95,9 +97,11 @@ class DevCluster {
   #stopping = false;
   readonly #failed = Promise.withResolvers<string>();
 
-  constructor(plan: DevPlan, password: string, restarts: boolean) {
+  constructor(plan: DevPlan, settings: Settings<typeof DEV_FLAGS>) {
+    const { password = "" } = settings;
     this.#plan = plan;
-    this.#restarts = restarts;
+    this.#restarts = settings.restart;
+    this.#clientPort = settings["proxy-port"] ?? plan.nodes[0].respPort;
     this.#isFounded = plan.isResumed;
     const environment: Record<string, string> = { BALSA_CLUSTER_SECRET: plan.clusterSecret };
     if (password !== "") environment.BALSA_PASSWORD = password;
@@ -171,7 +175,7 @@ class DevCluster {
   #reportReady(): void {
     if (this.#isReadyReported || this.#leaderless.size > 0 || this.#unready.size > 0) return;
     this.#isReadyReported = true;
-    const example = `-p ${this.#plan.nodes[0].respPort} SET hello world`;
+    const example = `-p ${this.#clientPort} SET hello world`;
     if (this.#plan.shards.length === 1) return console.log(`ready: redis-cli ${example}`);
     joinShards(this.#plan, this.#password).then(
       () => console.log(`ready: redis-cli -c ${example}`),

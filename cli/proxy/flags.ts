@@ -1,5 +1,6 @@
 import * as v from "valibot";
 import * as kinds from "../value_kinds.ts";
+import { MAXCLIENTS_DEFAULT } from "../../src/constants.ts";
 import { PROXY_DEFAULTS } from "../../src/proxy/start.ts";
 import type { FlagTable } from "../flag.ts";
 import { TLS_FLAGS } from "../client/tls_flags.ts";
@@ -59,7 +60,7 @@ export const PROXY_FLAGS = {
   maxclients: {
     ...own,
     kind: kinds.integer("N", 1, 1_000_000),
-    default: PROXY_DEFAULTS.clientsMax,
+    default: MAXCLIENTS_DEFAULT,
     help: "maximum number of clients",
   },
   "buffer-mb": {

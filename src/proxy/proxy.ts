@@ -16,6 +16,8 @@ export interface ProxySettings
   extends Pick<RelayOptions, "requestTimeoutMs" | "closesSubscribers"> {
   /** Beyond this memory of all buffers, the client with the largest is closed. */
   readonly bufferBytes: number;
+  /** Set by a program that runs the nodes too, and reports their start and failures itself. */
+  readonly areNodesWatched?: boolean;
 }
 
 /** A proxy without its listeners: the nodes, and a relay for each client. */
@@ -95,7 +97,7 @@ export class ProxyCore {
       });
     }
     this.#unservedMs = this.nodes.isServing ? 0 : this.#unservedMs + TICK_MS;
-    if (this.#unservedMs % REPEAT_MS === REPORT_MS) {
+    if (this.#unservedMs % REPEAT_MS === REPORT_MS && !this.#options.areNodesWatched) {
       logger.error("no node can serve", { reasons: this.nodes.reasons });
     }
   }

@@ -18,7 +18,7 @@ import { allowSocket, removeOldSocket } from "../listeners/unix_socket.ts";
 import { connectTls } from "../sockets/tls.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
 import { ProxyCore, type ProxySettings } from "./proxy.ts";
-import { MAXCLIENTS_DEFAULT, REQUEST_TIMEOUT_MS } from "../constants.ts";
+import { REQUEST_TIMEOUT_MS } from "../constants.ts";
 import type { Logger } from "../base/log.ts";
 import { isLoopback } from "../runtime/addresses.ts";
 import { SYSTEM_NAMES } from "../transport/names.ts";
@@ -41,7 +41,8 @@ export interface ProxyConfig extends ProxySettings {
   readonly port?: number;
   readonly httpPort?: number;
   readonly unixSocket?: { readonly path: string; readonly mode: string };
-  readonly clientsMax: number;
+  /** Without it, as many as the file descriptors allow. */
+  readonly clientsMax?: number;
   /** For the connections to the nodes. */
   readonly tls?: ConnectionOptions;
 }
@@ -51,7 +52,6 @@ export const PROXY_DEFAULTS = {
   requestTimeoutMs: REQUEST_TIMEOUT_MS,
   closesSubscribers: false,
   bufferBytes: Math.min(2 ** 30, totalmem() / 4, (process.constrainedMemory() || Infinity) / 4),
-  clientsMax: MAXCLIENTS_DEFAULT,
 } as const;
 
 export interface RunningProxy {
@@ -134,10 +134,11 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
 }
 
 /** The most clients that the process has file descriptors for: each needs two. */
-function fitClients(wanted: number, logger: Logger): number {
+function fitClients(wanted: number | undefined, logger: Logger): number {
   raiseDescriptorLimit();
   const free = descriptorLimit() - (openDescriptors() ?? 0) - SPARE_DESCRIPTORS;
   const maxclients = Math.max(1, Math.floor(free / 2));
+  if (wanted === undefined) return maxclients;
   if (maxclients < wanted) {
     logger.warn("too few file descriptors for --maxclients: raise ulimit -n", { maxclients });
   }

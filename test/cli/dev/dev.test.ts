@@ -5,10 +5,48 @@ import process from "node:process";
 import { call, end, freeBase, isAlive, pidsOf, startDev, withDirectory } from "./run_dev.ts";
 import { killStarted } from "./run_dev.ts";
 import { startBalsa } from "../run_balsa.ts";
+import {
+  balsaCommand,
+  DEFAULT_RUNTIME,
+  freePort,
+  launch,
+  scratchDirectory,
+} from "../../system/harness.ts";
 
 afterEach(killStarted);
 
 describe("balsa dev", () => {
+  test(
+    "suggests its proxy, which logs neither a slow node nor a low descriptor limit",
+    async () => {
+      const [port, proxyPort] = [await freeBase(), await freePort()];
+      const dev = launch(
+        [
+          ...["sh", "-c", 'ulimit -n 1000; exec "$@"', "sh"],
+          ...balsaCommand(DEFAULT_RUNTIME)!,
+          ...["dev", "--nodes=1", `--data=${scratchDirectory()}`, "--http-port=0"],
+          ...[`--port=${port}`, `--proxy-port=${proxyPort}`],
+        ],
+        "",
+        {},
+      );
+      try {
+        await dev.waitFor(/ready: .*\n/);
+        const [pid] = await pidsOf([port]);
+        process.kill(pid, "SIGSTOP");
+        // `balsa proxy` reports an outage after three seconds.
+        await new Promise((resolve) => setTimeout(resolve, 4500));
+        process.kill(pid, "SIGCONT");
+        expect(dev.output()).not.toMatch(/^proxy \| .*(no node can serve|descriptors)/m);
+        expect(dev.output()).toContain(`ready: redis-cli -p ${proxyPort} `);
+        expect(await call(proxyPort, "INCR", "n")).toBe(1);
+      } finally {
+        await dev.server.stop();
+      }
+    },
+    180_000,
+  );
+
   test(
     "runs a cluster, reports who leads, stops it, and resumes it",
     () =>
