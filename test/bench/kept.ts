@@ -1,5 +1,6 @@
 import { readFileSync } from "node:fs";
-import { type Server, sleep, startBalsa } from "../system/harness.ts";
+import { TestCluster } from "../system/cluster/cluster.ts";
+import { sleep } from "../system/harness.ts";
 import { Connection, request } from "./driver.ts";
 import { table } from "./report.ts";
 
@@ -15,11 +16,19 @@ interface Kept {
   /** Commands that use the table. `n` is new each time. */
   readonly use: (n: number) => Words[];
   readonly prepare?: Words[];
+  /** Set if they are added at another node. */
+  readonly isRemote?: true;
+  /** The error with which a full table refuses more. */
+  readonly refusal?: RegExp;
 }
 
 const ROUNDS = 4;
 const REQUESTS = 30;
 const PIPELINE = 200;
+/** Without a warm-up, the compiler's work would hide a growth. */
+const WARM_UP_REQUESTS = 300;
+/** After this time, INFO no longer counts a client as active. */
+const INACTIVE_MS = 600;
 
 const library = (name: string) =>
   `#!lua name=${name}\nredis.register_function('${name}', function() return 1 end)`;
@@ -44,6 +53,13 @@ const KEPT: Readonly<Record<string, Kept>> = {
     add: (n) => [["XREAD", "BLOCK", 0, "STREAMS", `stream${n}`, "$"]],
     use: () => [["XADD", "own", "*", "f", 1]],
   },
+  "blocked-consumers": {
+    usual: 600,
+    client: "blocked",
+    prepare: [["XGROUP", "CREATE", "s", "g", "$", "MKSTREAM"]],
+    add: (n) => [["XREADGROUP", "GROUP", "g", n, "BLOCK", 0, "STREAMS", "s", ">"]],
+    use: () => [["XADD", "s", "*", "f", 1]],
+  },
   "watched-keys": {
     usual: 100,
     client: "open",
@@ -55,6 +71,12 @@ const KEPT: Readonly<Record<string, Kept>> = {
     usual: 300,
     add: (n) => [["PSUBSCRIBE", `${n}:*`]],
     use: () => [["PUBLISH", "own", 1]],
+  },
+  "remote-subscriptions": {
+    usual: 500,
+    isRemote: true,
+    add: (n) => [["SUBSCRIBE", n], ["PSUBSCRIBE", `${n}:*`]],
+    use: () => [["PUBLISH", "own", 1], ["PUBSUB", "NUMPAT"]],
   },
   "tracked-prefixes": {
     usual: 100,
@@ -92,6 +114,11 @@ const KEPT: Readonly<Record<string, Kept>> = {
     ]],
     use: () => [["TENANT", "USE", "t0"], ["INCR", "own"], ["RESET"]],
   },
+  "new-tenants": {
+    usual: 400,
+    add: (n) => [["TENANT", "ADD", `t${n}`]],
+    use: (n) => [["TENANT", "ADD", `own${n}`]],
+  },
   libraries: {
     usual: 100,
     add: (n) => [["FUNCTION", "LOAD", library(`f${n}`)]],
@@ -102,6 +129,15 @@ const KEPT: Readonly<Record<string, Kept>> = {
     usual: 3000,
     add: (n) => [["IDEMPOTENT", n, 3_600_000, "INCR", "own"]],
     use: (n) => [["IDEMPOTENT", -n, 3_600_000, "INCR", "own"]],
+  },
+  // Only a tenant has a limit. Its 8 MiB hold about 7,000 of these replies.
+  "full-idempotency": {
+    ...bounded(1000, (n) => ["IDEMPOTENT", n, 3_600_000, "GETSET", "own", "x".repeat(1000)], [
+      "TENANT",
+      "ADD",
+      "t",
+    ], ["TENANT", "USE", "t"]),
+    refusal: /BUSY .* idempotency keys/,
   },
   "full-scripts": bounded(1000, (n) => ["EVAL", `return ${n} -- ${"x".repeat(4000)}`, 0]),
   "full-tracking": bounded(5000, (n) => ["GET", n], [
@@ -140,12 +176,15 @@ export async function benchKept(names: readonly string[]): Promise<string> {
 }
 
 async function measure(kept: Kept): Promise<string[]> {
-  const server = await startBalsa({ http: false, args: ["--durability", "memory"] });
-  const clients = [await Connection.open(server.port), await Connection.open(server.port)];
+  const nodes = kept.isRemote ? 3 : 1;
+  const cluster = await TestCluster.start({ nodes, args: ["--durability", "memory"] });
+  const server = await cluster.leader();
+  const other = cluster.nodes.find((node) => node !== server) ?? server;
+  const clients = [await Connection.open(other.port), await Connection.open(server.port)];
   const [adder, user] = clients;
   for (const words of kept.prepare ?? []) {
     await send(adder, [words]);
-    if (words[0] === "CLIENT") await send(user, [words]);
+    if (words[0] === "CLIENT" || words[1] === "USE") await send(user, [words]);
   }
   const addClient = async (commands: Words[]) => {
     const client = await Connection.open(server.port);
@@ -162,27 +201,33 @@ async function measure(kept: Kept): Promise<string[]> {
     while (added < count) {
       const length = Math.min(PIPELINE, count - added);
       const additions = Array.from({ length }, () => kept.add(added++));
-      if (kept.client === undefined) await send(adder, additions.flat());
+      if (kept.client === undefined) await send(adder, additions.flat(), kept.refusal);
       else await Promise.all(additions.map(addClient));
     }
-    await sleep(100);
+    await sleep(INACTIVE_MS);
     for (const [at, next] of requests.entries()) {
-      cells[at].push(await leastUs(server, () => send(user, next(++used))));
+      const run = () => send(user, next(++used), kept.refusal);
+      for (let i = 0; i < WARM_UP_REQUESTS && count === kept.usual; i++) await run();
+      cells[at].push(await leastUs(server.pid, run));
     }
   }
   for (const client of clients) client.close();
-  await server.stop();
+  await cluster.stop();
   return cells.map((both) => both.map(Math.round).join(" / "));
 }
 
-async function send(client: Connection, commands: readonly Words[]): Promise<void> {
+async function send(
+  client: Connection,
+  commands: readonly Words[],
+  refusal?: RegExp,
+): Promise<void> {
   const text = commands.map((words) => request(...words)).join("");
   const { error } = await client.send(text, commands.length);
-  if (error !== "") throw new Error(error);
+  if (error !== "" && !refusal?.test(error)) throw new Error(error);
 }
 
 /** The processor time of the main thread for one call, in the best round. */
-async function leastUs({ pid }: Server, run: () => Promise<void>): Promise<number> {
+async function leastUs(pid: number, run: () => Promise<void>): Promise<number> {
   const usedUs = () => parseInt(readFileSync(`/proc/${pid}/schedstat`, "latin1")) / 1000;
   let least = Infinity;
   for (let round = 0; round < ROUNDS; round++) {
