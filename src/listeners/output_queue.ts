@@ -112,13 +112,14 @@ export class OutputQueue implements Outflow {
     while (!socket.writableNeedDrain || socket.writableLength < this.messageSliceBytes / 2) {
       const run = this.#parts[0];
       if (!isRun(run) || run.messages[run.first]!.text.length > OUTPUT_CHUNK_BYTES) return;
-      this.#write(this.#sliceOfRun(run));
+      this.#write([this.#sliceOfRun(run)]);
     }
   }
 
-  #write(slice: Bytes): void {
-    this.bytes -= slice.length;
-    writeParts(this.#socket, [slice], slice.length);
+  #write(slice: readonly Bytes[]): void {
+    const bytes = slice.reduce((sum, { length }) => sum + length, 0);
+    this.bytes -= bytes;
+    writeParts(this.#socket, slice, bytes);
   }
 
   #sliceOfRun(run: MessageRun): Bytes {
@@ -169,23 +170,22 @@ export class OutputQueue implements Outflow {
     part.held.release();
   }
 
-  /** Returns the next slice; "" when the queue is empty. */
-  #nextSlice(): Bytes {
+  /** Returns the texts of the next slice; none when the queue is empty. */
+  #nextSlice(): readonly Bytes[] {
     for (;;) {
       const [part] = this.#parts;
-      if (part === undefined) return "";
-      if (isRun(part)) return this.#sliceOfRun(part);
+      if (part === undefined) return [];
+      if (isRun(part)) return [this.#sliceOfRun(part)];
       const slice = typeof part === "string"
-        ? part.slice(this.#at, this.#at + OUTPUT_CHUNK_BYTES)
-        : part.slices.next(OUTPUT_CHUNK_BYTES);
-      this.#at += slice.length;
-      const isOver = typeof part === "string" ? this.#at === part.length : slice === "";
+        ? [part.slice(this.#at, this.#at += OUTPUT_CHUNK_BYTES)]
+        : part.slices.nextParts(OUTPUT_CHUNK_BYTES);
+      const isOver = typeof part === "string" ? this.#at >= part.length : slice.length === 0;
       if (isOver) {
         this.#release(part);
         this.#parts.shift();
         this.#at = 0;
       }
-      if (slice !== "") return slice;
+      if (slice.length > 0) return slice;
     }
   }
 }

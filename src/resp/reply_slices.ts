@@ -35,10 +35,21 @@ export class ReplySlices {
 
   /** Returns the next bytes, up to about `bytes` of them; "" at the end. */
   next(bytes: number): Bytes {
-    let out = "";
-    for (let itemBytes = 0; out.length < bytes && itemBytes < ITEM_BYTES_MAX;) {
+    return this.nextParts(bytes).join("");
+  }
+
+  /** The same in parts, none at the end. Joining them takes longer than copying each to a buffer. */
+  nextParts(bytes: number): Bytes[] {
+    const parts: Bytes[] = [];
+    let left = bytes;
+    const add = (part: Bytes) => {
+      if (part !== "") parts.push(part);
+      left -= part.length;
+    };
+    for (let itemBytes = 0; left > 0 && itemBytes < ITEM_BYTES_MAX;) {
       if (this.#text !== "") {
-        out += this.#nextOfText(bytes - out.length);
+        add(this.#nextOfText(left));
+        if (this.#text === "") add("\r\n");
         continue;
       }
       const row = this.#rows[this.#rows.length - 1];
@@ -49,9 +60,9 @@ export class ReplySlices {
       }
       if (row.protocols === undefined) {
         // The work on an item that does not fit is lost, once for each reply that contains it.
-        const bytesMax = Math.min(bytes - out.length, 2 * WHOLE_BYTES_MAX);
+        const bytesMax = Math.min(left, 2 * WHOLE_BYTES_MAX);
         const { text, next } = encodeFitting(row.items, row.at, row.protocol, bytesMax);
-        out += text;
+        add(text);
         itemBytes += text.length;
         if (next > row.at) {
           row.at = next;
@@ -59,17 +70,16 @@ export class ReplySlices {
         }
       }
       const at = row.at++;
-      out += this.#begin(row.items[at], row.protocols?.[at] ?? row.protocol);
+      add(this.#begin(row.items[at], row.protocols?.[at] ?? row.protocol));
     }
-    return out;
+    return parts;
   }
 
   #nextOfText(bytes: number): Bytes {
     const slice = this.#text.slice(this.#textAt, this.#textAt + bytes);
     this.#textAt += slice.length;
-    if (this.#textAt < this.#text.length) return slice;
-    this.#text = "";
-    return slice + "\r\n";
+    if (this.#textAt === this.#text.length) this.#text = "";
+    return slice;
   }
 
   /**

@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { HashField, HashOperations } from "../../storage/collections/types.ts";
+import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { DataContext } from "../data_context.ts";
 
 /** Returns a field of a hash unless it has expired. */
@@ -13,16 +14,27 @@ export function findField(
   return field === undefined || context.isLiving(field) ? field : undefined;
 }
 
+type Pair = readonly [name: Bytes, value: Bytes];
+
+function livingPairs(context: DataContext, hash: HashOperations): Iterable<Pair> {
+  return hash.nextExpiryMs === NO_EXPIRY ? hash.pairs() : unexpiredPairs(context, hash);
+}
+
+function* unexpiredPairs(context: DataContext, hash: HashOperations): Iterable<Pair> {
+  for (const [name, field] of hash.entries()) {
+    if (context.isLiving(field)) yield [name, field.value];
+  }
+}
+
 /** Returns the unexpired fields with their values, in stored order. */
 export function livingFields(
   context: DataContext,
   hash: HashOperations,
-): (readonly [name: Bytes, value: Bytes])[] {
-  const living: (readonly [Bytes, Bytes])[] = [];
-  for (const [name, field] of hash.entries()) {
-    if (!context.isLiving(field)) continue;
-    context.take(name.length + field.value.length);
-    living.push([name, field.value]);
+): Pair[] {
+  const living: Pair[] = [];
+  for (const pair of livingPairs(context, hash)) {
+    context.take(pair[0].length + pair[1].length);
+    living.push(pair);
   }
   return living;
 }
@@ -35,10 +47,9 @@ export function livingParts(
 ): Bytes[] {
   const isChargedForBoth = context.version < SINCE.chargedForWhatItHolds;
   const parts: Bytes[] = [];
-  for (const [name, field] of hash.entries()) {
-    if (!context.isLiving(field)) continue;
-    const taken = part === "name" ? name : field.value;
-    context.take(isChargedForBoth ? name.length + field.value.length : taken.length);
+  for (const pair of livingPairs(context, hash)) {
+    const taken = pair[part === "name" ? 0 : 1];
+    context.take(isChargedForBoth ? pair[0].length + pair[1].length : taken.length);
     parts.push(taken);
   }
   return parts;

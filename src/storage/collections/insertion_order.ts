@@ -139,9 +139,14 @@ export function scanByInsertion(value: PagedValue, cursor: number, count: number
 /** Up to this many elements are sorted by insertion, which saves the calls of a comparison. */
 const FEW = 16;
 
-/** Sorts elements by their insertion numbers, in place. */
+/** The most numbers for each element with which counting them is faster than comparing. */
+const COUNTED_SPAN = 16;
+/** The most in all, which bounds the memory for the counts. */
+const COUNTED_MAX = 65_536;
+
+/** Returns elements in the order of their insertion numbers. It may change the array. */
 export function sortByInsertion<T extends { readonly insertion: number }>(elements: T[]): T[] {
-  if (elements.length > FEW) return elements.sort((a, b) => a.insertion - b.insertion);
+  if (elements.length > FEW) return sortMany(elements);
   for (let next = 1; next < elements.length; next++) {
     const element = elements[next];
     let at = next;
@@ -151,4 +156,22 @@ export function sortByInsertion<T extends { readonly insertion: number }>(elemen
     elements[at] = element;
   }
   return elements;
+}
+
+/** A counting sort, unless removals have left long gaps between the numbers. */
+function sortMany<T extends { readonly insertion: number }>(elements: T[]): T[] {
+  let least = elements[0].insertion;
+  let greatest = least;
+  for (const { insertion } of elements) {
+    if (insertion < least) least = insertion;
+    if (insertion > greatest) greatest = insertion;
+  }
+  const isDense = greatest - least <= Math.min(COUNTED_SPAN * elements.length, COUNTED_MAX);
+  if (!isDense) return elements.sort((a, b) => a.insertion - b.insertion);
+  const places = new Int32Array(greatest - least + 2);
+  for (const { insertion } of elements) places[insertion - least + 1]++;
+  for (let at = 1; at < places.length; at++) places[at] += places[at - 1];
+  const sorted = elements.slice();
+  for (const element of elements) sorted[places[element.insertion - least]++] = element;
+  return sorted;
 }

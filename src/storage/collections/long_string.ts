@@ -1,5 +1,5 @@
 import { countOnes } from "../../base/bit_counts.ts";
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, freeMemory, sliceBytes, uninitializedBuffer } from "../../base/bytes.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import type { LongString } from "./types.ts";
 
@@ -42,20 +42,21 @@ export class PagedString extends PagedValue implements LongString {
     if (start >= last) return "";
     // Reading makes half as many copies as writing does.
     this.work.memory.need((last - start) / 2);
-    const parts: Bytes[] = [];
+    const out = uninitializedBuffer(last - start);
     let done = start;
     const walk = this.walkFrom(STRING_PARTS, Math.floor(start / PART_BYTES));
     while (done < last && walk.next() && walk.key * PART_BYTES < last) {
       const at = walk.key * PART_BYTES;
-      if (at > done) parts.push("\0".repeat(at - done));
+      if (at > done) out.fill(0, done - start, at - start);
       done = Math.max(done, at);
-      const part = walk.value.slice(done - at, last - at);
-      parts.push(part);
-      done += part.length;
+      walk.copyValue(done - at, out, done - start);
+      done = Math.max(done, at + walk.valueLength);
       this.work.step();
     }
-    parts.push("\0".repeat(last - done));
-    return parts.join("");
+    if (done < last) out.fill(0, done - start);
+    const text = sliceBytes(out, 0, out.length);
+    freeMemory(out);
+    return text;
   }
 
   countOnes(first: number, end: number): number {

@@ -142,6 +142,12 @@ export class PackedPage {
     return this.#startOf(index + 1) - this.valueAt(index);
   }
 
+  /** Copies a value from its byte `skipped` on, as far as it fits. */
+  copyValue(index: number, skipped: number, target: Buffer, at: number): void {
+    const [start, end] = [this.valueAt(index) + skipped, this.#startOf(index + 1)];
+    if (start < end) this.#bytes.copy(target, at, start, end);
+  }
+
   /** Copies the bytes with the values of [from, to). Returns by how much their offsets change. */
   copyValues(from: number, to: number, target: Buffer, at: number): number {
     const start = this.valueAt(from);

@@ -1,4 +1,4 @@
-import type { Bytes } from "../../base/bytes.ts";
+import type { Buffer, Bytes } from "../../base/bytes.ts";
 import type { Cache } from "../cache/cache.ts";
 import { CacheRecord } from "../cache/record.ts";
 import { PackedPage } from "./page.ts";
@@ -81,6 +81,11 @@ export class Walk {
 
   get value(): Bytes {
     return this.#page!.value(this.#index);
+  }
+
+  /** Copies the value from its byte `skipped` on, as far as it fits. */
+  copyValue(skipped: number, target: Buffer, at: number): void {
+    this.#page!.copyValue(this.#index, skipped, target, at);
   }
 
   get valueLength(): number {
