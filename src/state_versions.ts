@@ -244,4 +244,6 @@ export const SINCE = {
   repliesAsData: 10,
   /** The space for cached scripts follows `command-memory-limit`. */
   scriptsWithinMemory: 10,
+  /** So does the space for users, for definitions of indexes, and for blocked commands. */
+  metadataWithinMemory: 10,
 } as const;

@@ -40,7 +40,7 @@ export function partsOf(
 export function headOf(
   bytes: Bytes,
   length: number,
-  joined: readonly JoinedBytes[] | undefined,
+  joined?: readonly JoinedBytes[],
 ): Bytes {
   const [first] = partsOf(bytes, joined) ?? [bytes];
   const from = first.length < length ? bytes : first;

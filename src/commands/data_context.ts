@@ -1,7 +1,7 @@
 import type { Bytes } from "../base/bytes.ts";
 import { Prng } from "../base/prng.ts";
 import { DATABASE_COUNT, REPLY_STRING_BYTES } from "../constants.ts";
-import { type ErrorReply, type Reply, WRONG_TYPE } from "../resp/reply.ts";
+import { ErrorReply, type Reply, WRONG_TYPE } from "../resp/reply.ts";
 import { SINCE, STATE_VERSION_NEWEST } from "../state_versions.ts";
 import type { Collections, CollectionType } from "../storage/collections/types.ts";
 import { type TenantId, tenantOf } from "../storage/databases.ts";
@@ -22,7 +22,7 @@ import type { SearchCatalog } from "./search/index/catalog.ts";
 import type { EffectsView } from "./effects_view.ts";
 import type { IdempotencyTable } from "../storage/metadata/idempotency.ts";
 import type { CallObserver, ScriptSurroundings } from "./scripting/surroundings.ts";
-import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
+import { ITEM_BYTES, textBytesMax } from "../storage/meters/memory_meter.ts";
 import type { SettingsTable } from "../storage/metadata/settings.ts";
 import type { StreamTable } from "../storage/metadata/stream_position.ts";
 import type { SourceTable } from "../storage/metadata/source.ts";
@@ -345,6 +345,15 @@ export class DataContext {
     this.replyBytesLeft -= bytes + REPLY_STRING_BYTES;
     if (this.replyBytesLeft < 0) throw new ReplyTooLong();
     if (!memory.fitsReply(bytes + REPLY_STRING_BYTES)) throw new NoMemoryForReply();
+  }
+
+  /** The error if definitions of a kind, which have `bytes` on every node, may not grow. */
+  refusedGrowth(kind: string, bytes: number, moreBytes: number): ErrorReply | undefined {
+    const bytesMax = textBytesMax(this.memoryBytes);
+    if (moreBytes <= 0 || bytes + moreBytes <= bytesMax) return undefined;
+    return this.version < SINCE.metadataWithinMemory ? undefined : new ErrorReply(
+      `OOM The definitions of all ${kind} may have ${bytesMax} bytes: delete some first`,
+    );
   }
 
   /** Counts memory that the command is about to take. Throws TooMuchMemory above its limit. */

@@ -45,22 +45,20 @@ export interface GlobLiterals {
 
 /** Finds the literal parts of a pattern, by which an index can be searched. */
 export function literalsOf(pattern: Bytes): GlobLiterals {
-  const parts: Bytes[] = [""];
-  for (let at = 0; at < pattern.length; at++) {
+  let prefix: Bytes | undefined;
+  let part = "";
+  for (let at = 0, start = 0;; at++) {
     const code = pattern.charCodeAt(at);
-    if (code === STAR || code === QUESTION) {
-      parts.push("");
-    } else if (code === OPEN) {
-      at = classEnd(pattern, at + 1);
-      parts.push("");
-    } else {
-      if (code === BACKSLASH && at + 1 < pattern.length) at++;
-      parts[parts.length - 1] += pattern[at];
-    }
+    const isEnd = at >= pattern.length;
+    if (code === BACKSLASH) at++;
+    if (!isEnd && code !== STAR && code !== QUESTION && code !== OPEN) continue;
+    const literal = pattern.slice(start, at).replace(/\\(.)/gs, "$1");
+    if (prefix === undefined) prefix = literal;
+    else if (literal.length > part.length) part = literal;
+    if (isEnd) return { prefix, part, isWhole: start === 0 };
+    if (code === OPEN) at = classEnd(pattern, at + 1);
+    start = at + 1;
   }
-  const [prefix, ...rest] = parts;
-  const part = rest.reduce((a, b) => b.length > a.length ? b : a, "");
-  return { prefix, part, isWhole: rest.length === 0 };
 }
 
 /** The position of the bracket that ends a class, or of the last character. */

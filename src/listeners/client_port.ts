@@ -3,7 +3,7 @@ import { bind } from "../sockets/node.ts";
 import { closeAfter, listenTcp } from "../sockets/tcp.ts";
 import { contextOptions, createTlsServer } from "../sockets/tls.ts";
 import type { ListenOptions, SocketListener, StreamSocket, TlsMaterial } from "../sockets/types.ts";
-import type { ConnectionLimits } from "./connection_limit.ts";
+import { CONNECTION_BYTES, type ConnectionLimits } from "./connection_limit.ts";
 import { allIpv6Addresses } from "../runtime/addresses.ts";
 
 /** The idle time before the first TCP keepalive probe. */
@@ -89,7 +89,7 @@ async function openAddress(
   try {
     if (tls !== undefined) return await listenSecurely(options, admission, tls);
     return await listenTcp(options, (socket) => {
-      const verdict = admit(admission, socket);
+      const verdict = admit(admission, socket, CONNECTION_BYTES.plain);
       if (verdict === "served") return admission.accept(socket);
       refuse(socket, admission.refusal());
       if (verdict === "dropped") socket.destroy();
@@ -100,10 +100,14 @@ async function openAddress(
 }
 
 /** Counts a new connection. One that is "dropped" is not counted, and must be closed at once. */
-function admit(admission: Admission, socket: StreamSocket): "served" | "refused" | "dropped" {
+function admit(
+  admission: Admission,
+  socket: StreamSocket,
+  bytes: number,
+): "served" | "refused" | "dropped" {
   const { served, refused } = admission.limits;
   if (!served.isFull || admission.evict?.()) {
-    served.add(socket);
+    served.add(socket, bytes);
     return "served";
   }
   if (refused.isFull) return "dropped";
@@ -130,7 +134,7 @@ async function listenSecurely(
   // Failed handshakes are not logged, as a port scanner would fill the log.
   const server = createTlsServer(tls, KEEP_ALIVE_MS, {
     begin(socket) {
-      const verdict = admit(admission, socket);
+      const verdict = admit(admission, socket, CONNECTION_BYTES.tls);
       const error = verdict === "served" ? undefined : admission.refusal();
       if (verdict === "dropped") return undefined;
       const timer = closeAfter(socket, HANDSHAKE_TIMEOUT_MS);

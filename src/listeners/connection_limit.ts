@@ -1,5 +1,10 @@
+/** The resident memory of an idle connection. Bun takes a quarter less, V8 a quarter more. */
+export const CONNECTION_BYTES = { plain: 6 * 1024, tls: 24 * 1024 } as const;
+
 /** Counts open connections against a limit, which may be a part of a larger one. */
 export class ConnectionLimit {
+  /** The memory of the connections. */
+  bytes = 0;
   readonly #max: () => number;
   readonly #whole: ConnectionLimit | undefined;
   #count = 0;
@@ -14,10 +19,14 @@ export class ConnectionLimit {
   }
 
   /** Counts a connection until it closes. */
-  add(socket: { on(event: "close", listener: () => void): unknown }): void {
+  add(socket: { on(event: "close", listener: () => void): unknown }, bytes = 0): void {
     this.#count++;
-    socket.on("close", () => this.#count--);
-    this.#whole?.add(socket);
+    this.bytes += bytes;
+    socket.on("close", () => {
+      this.#count--;
+      this.bytes -= bytes;
+    });
+    this.#whole?.add(socket, bytes);
   }
 }
 

@@ -105,7 +105,10 @@ export class NodeCore {
     };
     this.budget = new MemoryBudget(options.config.memory, outside.clock, outside.memory);
     this.budget.open("cache", {
-      bytes: () => storage.ops.cache.heldBytes - storage.ops.cache.derivedBytes,
+      bytes: () => {
+        const { heldBytes, derivedBytes, copiedBytes } = storage.ops.cache;
+        return heldBytes - derivedBytes + copiedBytes;
+      },
     });
     this.budget.open("documents", {
       bytes: () => storage.ops.cache.derivedBytes,
@@ -131,6 +134,7 @@ export class NodeCore {
       storage,
       purger,
       outside,
+      budget: this.budget,
       deadlines: this.deadlines,
       fatal,
       snapshotIdleMs: options.snapshotIdleMs,

@@ -3,6 +3,7 @@ import { HTTP_CONNECTIONS_MAX } from "../constants.ts";
 import { ConnectionLimit, type ConnectionLimits } from "../listeners/connection_limit.ts";
 import { descriptorLimit, listenBacklog, openDescriptors } from "../runtime/descriptors.ts";
 import { RUNTIME_NAME } from "../runtime/runtime.ts";
+import type { MemoryBudget } from "../server/memory/budget.ts";
 
 /** Assumed where the system does not say how many descriptors are open. */
 const OPEN_DEFAULT = 40;
@@ -10,6 +11,8 @@ const OPEN_DEFAULT = 40;
 const PROTOCOL_SHARE = 3 / 4;
 /** A node serves this many clients even if the reserves do not fit. */
 const CLIENTS_MIN = 8;
+/** RESP and HTTP each get this many connections, even if the other has filled their account. */
+const RESERVED_CLIENTS = 64;
 
 /**
  * Divides the file descriptors of the process, so that no number of incoming connections leaves the
@@ -25,6 +28,7 @@ export class DescriptorBudget {
   readonly #limit: number;
   readonly #clients: ConnectionLimit;
   readonly #refused: ConnectionLimit;
+  #bytesMax = Infinity;
 
   constructor(limit = descriptorLimit(), open = openDescriptors() ?? OPEN_DEFAULT) {
     const share = (divisor: number, min: number, max: number) =>
@@ -52,9 +56,17 @@ export class DescriptorBudget {
     });
   }
 
+  /** Limits the connections by their memory too. */
+  openAccount(budget: MemoryBudget): void {
+    this.#bytesMax = budget.plan.limits.connections;
+    budget.open("connections", { bytes: () => this.#clients.bytes });
+  }
+
   /** The limits for all RESP listeners together. `clientsMax` is the current `maxclients`. */
   forResp(clientsMax: () => number): ConnectionLimits {
-    return { served: new ConnectionLimit(clientsMax, this.#clients), refused: this.#refused };
+    const max = () =>
+      Math.min(clientsMax(), this.#clients.bytes < this.#bytesMax ? Infinity : RESERVED_CLIENTS);
+    return { served: new ConnectionLimit(max, this.#clients), refused: this.#refused };
   }
 
   /** The limits for HTTP and HTTPS together. */

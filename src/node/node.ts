@@ -192,6 +192,7 @@ export class Node implements RunningServer {
     };
     const around = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
     this.#core = new NodeCore({ config, logger, storage, onWake, ...around });
+    this.#descriptors.openAccount(this.#core.budget);
     const { services, cluster: { router: peers } } = this.#core;
     this.#router = new ShardRouter(this.#core, this.#parameters, this.#config.requestTimeoutMs);
     this.#diagnostics = new Diagnostics(this.#limits, clock, services);

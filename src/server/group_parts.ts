@@ -16,6 +16,7 @@ import { loadData } from "./cold_data/needed_data.ts";
 import { Absence } from "./clients/absence.ts";
 import { tenantOf } from "../storage/databases.ts";
 import { popDeliveryOf } from "./pops/mode.ts";
+import { PieceTurns } from "./writes/piece_turns.ts";
 
 // What each part of a Raft group needs. A part may take the parts that `RaftGroup` builds before it,
 // and reaches later ones through callbacks.
@@ -79,6 +80,10 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
     identity,
     pieceBytes,
     memory,
+    turns: new PieceTurns({
+      earlier: () => options.metadata.pieces.before(identity.nodeId),
+      bytesMax: () => group.commandLimit.bytes,
+    }),
     leadership: () => group.leadership,
     schedule: () => scheduler.schedule(),
     advance: () => group.driver.advance(),

@@ -155,7 +155,7 @@ export class Loop {
       memoryBytes,
       threw: (error) => group.readThrew(error),
     });
-    openAccounts(options, connections, group);
+    openAccounts(options, connections, { group, waiters, longReads: this.longReads });
     config.follow("notify-keyspace-events", (value) => connections.events.configure(value));
     config.onChange(() => {
       gatesChanged();

@@ -3,15 +3,17 @@ import type { RaftGroup } from "./group.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
 import type { Connections } from "./connections.ts";
 import { SESSION_BYTES } from "./sessions/session_commands.ts";
+import type { LongReads } from "./search/long_reads.ts";
+import type { Waiters } from "./blocked_clients/waiters.ts";
 
 /** Connects the budget with the parts of the loop that hold memory. */
 export function openAccounts(
-  { budget, ops, metadata, deadlines }: LoopOptions,
+  { budget, ops, metadata, deadlines, clock }: LoopOptions,
   connections: Connections,
-  group: RaftGroup,
+  { group, waiters, longReads }: { group: RaftGroup; waiters: Waiters; longReads: LongReads },
 ): void {
-  const { tracking, answers, clientMemory } = connections;
-  const { scripting, held, sessions } = metadata;
+  const { tracking, answers, clientMemory, channels } = connections;
+  const { scripting, held, sessions, users, tenants, libraries, search, pieces } = metadata;
   const { backlog } = group.replicas;
   ops.work.memory.onGrowth = (bytes) => budget.allocates(bytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
@@ -23,9 +25,15 @@ export function openAccounts(
     bytes: () => connections.totals.heldBytes,
     shrink: (to) => clientMemory.shrink(to),
   });
-  budget.open("pops", { bytes: () => held.bytes });
+  budget.open("pops", { bytes: () => held.bytes + held.table.dataBytes });
   budget.open("sessions", { bytes: () => sessions.replyBytes + sessions.size * SESSION_BYTES });
   budget.open("backlog", { bytes: () => backlog.bytes });
+  budget.open("blocked", { bytes: () => waiters.bytes });
+  budget.open("definitions", {
+    bytes: () => users.bytes + tenants.bytes + libraries.dataBytes + search.definitionBytes,
+  });
+  budget.open("cursors", { bytes: () => longReads.cursors.heldBytes(clock.monotonicMs()) });
+  budget.open("peers", { bytes: () => pieces.bytes + channels.remoteBytes });
   deadlines.add(() => {
     budget.check();
     return Infinity;

@@ -163,6 +163,10 @@ export class PeerConnection {
     return this.#socket.channel?.isReached === true && !this.#isHeard && reason !== TOO_SLOW;
   }
 
+  get unsentBytes(): number {
+    return this.#socket.writableLength;
+  }
+
   get ageMs(): number {
     return this.#options.clock.monotonicMs() - this.#bornMs;
   }

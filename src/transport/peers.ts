@@ -216,6 +216,10 @@ export class Peers {
     });
   }
 
+  get unsentBytes(): number {
+    return [...this.#connections].reduce((sum, each) => sum + each.unsentBytes, 0);
+  }
+
   stop(): void {
     this.#stopped = true;
     this.#ping?.cancel();

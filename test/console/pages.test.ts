@@ -79,6 +79,7 @@ describeWith("chromium")("the console", () => {
     await page.getByText("Commands / s").first().waitFor();
     // The charts are drawn after their titles.
     await page.locator("canvas").nth(3).waitFor();
+    await page.getByRole("row", { name: /^cache .*\d.*%/ }).waitFor();
     await page.close();
     await cluster.stop();
   }, 180_000);

@@ -23,6 +23,7 @@ import type { DataContext } from "../data_context.ts";
 import { writeCommand } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { NodeView } from "../local_context.ts";
+import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 
 /** ACL SETUSER and ACL DELUSER. They go through the log, so every node has the same users. */
 export function aclChangeCommands(
@@ -112,6 +113,11 @@ function change(
   }
   const hasNodePassword = isDefault && context.version >= SINCE.keptNodePassword &&
     (known === undefined || known.hasNodePassword) && !rules.some(changesPasswords);
+  const growth = users.growth(name, user);
+  // A short change may revoke something, so it has a reserve.
+  const usedBytes = known !== undefined && growth <= SMALL_BYTES ? users.bytes / 2 : users.bytes;
+  const refusal = context.refusedGrowth("users", usedBytes, growth);
+  if (refusal !== undefined) return refusal;
   users.set(name, hasNodePassword ? { ...user, hasNodePassword } : user);
   return OK;
 }

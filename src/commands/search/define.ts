@@ -9,6 +9,7 @@ import { parseDefinition, withFields } from "./index/parse_schema.ts";
 import type { Definition } from "./index/schema.ts";
 import type { SearchIndex } from "./index/search_index.ts";
 import { UNKNOWN_INDEX } from "./lookup.ts";
+import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 
 const INDEXES_MAX = 256;
 const ALIASES_MAX = 256;
@@ -31,9 +32,18 @@ function indexOf(context: DataContext, name: Bytes): SearchIndex {
   return index;
 }
 
-function checked(definition: Definition): Definition {
-  if (JSON.stringify(definition).length <= DEFINITION_BYTES_MAX) return definition;
-  throw new SearchError(`The definition of an index may have ${DEFINITION_BYTES_MAX} bytes`);
+function checked(context: DataContext, definition: Definition): Definition {
+  const bytes = JSON.stringify(definition).length;
+  if (bytes > DEFINITION_BYTES_MAX) {
+    throw new SearchError(`The definition of an index may have ${DEFINITION_BYTES_MAX} bytes`);
+  }
+  // Only their number limits small ones, so that no tenant can take the space of the others.
+  if (bytes <= SMALL_BYTES) return definition;
+  const catalog = catalogOf(context);
+  const before = catalog.find(definition.db, definition.name)?.definitionBytes ?? 0;
+  const refusal = context.refusedGrowth("indexes", catalog.definitionBytes, bytes - before);
+  if (refusal !== undefined) throw new SearchError(refusal);
+  return definition;
 }
 
 /** Adds an index. Throws SearchError. */
@@ -48,7 +58,7 @@ export function createIndex(context: DataContext, definition: Definition): void 
   if (count >= INDEXES_MAX) {
     throw new SearchError(`A cluster has at most ${INDEXES_MAX} indexes: drop one first`);
   }
-  catalog.create(checked(definition), !definition.flags.includes("SKIPINITIALSCAN"));
+  catalog.create(checked(context, definition), !definition.flags.includes("SKIPINITIALSCAN"));
 }
 
 /** FT.CREATE index [option …] SCHEMA field … */
@@ -71,7 +81,7 @@ export function ftAlter(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   catalogOf(context).alter(
     index,
-    checked(withFields(index.definition, args, context.version)),
+    checked(context, withFields(index.definition, args, context.version)),
     scans,
   );
   return OK;
@@ -138,7 +148,7 @@ export function ftAliasupdate(context: DataContext, [, alias, name]: readonly By
   if (definition.aliases.length >= ALIASES_MAX) {
     throw new SearchError(`An index has at most ${ALIASES_MAX} aliases`);
   }
-  const altered = checked({ ...definition, aliases: [...definition.aliases, alias] });
+  const altered = checked(context, { ...definition, aliases: [...definition.aliases, alias] });
   ftAliasdel(context, ["", alias]);
   catalog.alter(indexOf(context, definition.name), altered, false);
   return OK;

@@ -7,8 +7,8 @@ import { JSON_ITEMS_MAX } from "./json.ts";
 import type { MemoryBudget } from "../../server/memory/budget.ts";
 import { BodyCharge } from "./body_charge.ts";
 
-/** Shorter bodies are not charged. */
-const CHARGED_BYTES_MIN = 64 * 1024;
+/** Shorter bodies count for their connection, in the account of clients. */
+export const CHARGED_BYTES_MIN = 64 * 1024;
 /** The memory of a parsed item besides its text. */
 const ITEM_BYTES = 64;
 const COMMA = 0x2c;

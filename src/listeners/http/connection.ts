@@ -16,6 +16,7 @@ import type { ClientConnection } from "../../server/clients/session.ts";
 import { type HttpOrigin, originOf } from "./origins.ts";
 import { Tunnel } from "../proxied/tunnel.ts";
 import { ProxiedRequests } from "./proxied_requests.ts";
+import { CHARGED_BYTES_MIN } from "./body.ts";
 
 /** Answers a request. It neither throws nor rejects. */
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
@@ -67,6 +68,8 @@ export class HttpConnection implements ClientConnection {
   #pops: UnconfirmedPops | undefined;
   /** The number of responses that the socket has been given in full. */
   #responses = 0;
+  /** The bytes that have arrived since the last response. */
+  #receivedBytes = 0;
 
   constructor(socket: StreamSocket, surroundings: HttpSurroundings) {
     this.#socket = socket;
@@ -90,6 +93,12 @@ export class HttpConnection implements ClientConnection {
     return this.#inputEnded;
   }
 
+  /** The memory of its input and unsent output, without large bodies and long replies. */
+  get heldBytes(): number {
+    const requestBytes = Math.min(this.#receivedBytes, CHARGED_BYTES_MIN);
+    return Math.max(requestBytes, this.#reader.heldBytes) + this.#socket.writableLength;
+  }
+
   get waitsFor(): Waiting {
     if (this.#isClosed) return "end";
     if (this.#output.isBehind || this.#isClosing) return "reader";
@@ -104,6 +113,7 @@ export class HttpConnection implements ClientConnection {
     if (this.#isClosing) return;
     // The time limit for a head starts at its first byte, even if it arrives slowly.
     if (this.#reader.heldBytes === 0) this.looks = 0;
+    this.#receivedBytes += chunk.length;
     this.#reader.push(chunk);
     this.#work();
   }
@@ -220,6 +230,7 @@ export class HttpConnection implements ClientConnection {
 
   #sent(): void {
     this.#responses++;
+    this.#receivedBytes = 0;
     this.#proxied?.responded(this.#reader.heldBytes, this.#isLast);
     this.#request = undefined;
     this.looks = 0;

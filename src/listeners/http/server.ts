@@ -19,6 +19,7 @@ import {
 } from "./connection.ts";
 import { errorJson } from "./reply.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
+import { dropLargest, type MemoryBudget } from "../../server/memory/budget.ts";
 
 /** The time limit for each state of a connection, in milliseconds. */
 export type HttpTimeouts = Readonly<Record<Exclude<Waiting, "answer">, number>>;
@@ -35,6 +36,7 @@ export interface HttpServerOptions {
   readonly timeouts?: Partial<HttpTimeouts>;
   /** Shared by HTTP and HTTPS; no limits if absent. */
   readonly connections?: ConnectionLimits;
+  readonly budget?: MemoryBudget;
   /** HTTPS. */
   readonly tls?: TlsMaterial;
 }
@@ -80,6 +82,10 @@ export class HttpServer {
     };
     this.#checkMs = minOf(Object.values(this.#timeouts).map((ms) => ms / 4), CHECK_MS_MAX);
     this.#connections = new OpenConnections(this.#checkMs, (each) => this.#checkTimeouts(each));
+    options.budget?.open("clients", {
+      bytes: () => this.#shrink(Infinity),
+      shrink: (bytes) => this.#shrink(bytes),
+    });
   }
 
   /** Starts listening. Rejects with a ListenError. */
@@ -145,7 +151,10 @@ export class HttpServer {
 
   accept(socket: StreamSocket): void {
     const connection = new HttpConnection(socket, this.#surroundings);
-    socket.on("data", (chunk: Buffer) => connection.receive(chunk));
+    socket.on("data", (chunk: Buffer) => {
+      this.#options.budget?.receives(chunk.length);
+      connection.receive(chunk);
+    });
     socket.on("drain", () => connection.drained());
     socket.on("end", () => connection.endReceived());
     socket.on("finish", () => connection.finished());
@@ -166,10 +175,22 @@ export class HttpServer {
       if (oldest === undefined || connection.looks > oldest.looks) oldest = connection;
     }
     if (oldest === undefined) return false;
-    // The descriptor is free at once, but some runtimes report that later.
-    this.#connections.delete(oldest);
-    oldest.cut();
+    this.#drop(oldest);
     return true;
+  }
+
+  /** Closes the connections with the largest buffers. Returns the size of the others' buffers. */
+  #shrink(bytesMax: number): number {
+    return dropLargest([...this.#connections], bytesMax, {
+      sizeOf: (connection) => connection.heldBytes,
+      drop: (connection) => this.#drop(connection),
+    });
+  }
+
+  #drop(connection: HttpConnection): void {
+    // The descriptor is free at once, but some runtimes report that later.
+    this.#connections.delete(connection);
+    connection.cut();
   }
 
   #dateHeader(): string {

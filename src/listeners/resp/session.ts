@@ -32,6 +32,7 @@ import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
 import type { RequestSender } from "../../server/memory/large_requests.ts";
 import { HOLDER_BYTES, type MessageReader } from "../../server/memory/shared_messages.ts";
+import { INPUT_FACTOR } from "../../server/memory/budget.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
@@ -44,8 +45,6 @@ const STALLED_MS = 10_000;
 
 /** The least output of messages that a connection may have a copy of. */
 const COPIED_BYTES_MIN = 4096;
-/** Input takes up to this many times its size when it is decoded, copied and logged. */
-const INPUT_FACTOR = 3;
 
 /** What the sessions of one listener share. */
 export interface ListenerOptions {

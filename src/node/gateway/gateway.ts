@@ -121,7 +121,13 @@ export class HttpGateway {
     this.#app = app;
     this.#readers = [restores, earlierValues];
     this.#servers = [
-      new HttpServer({ host, port: 0, scheduler: options.scheduler, answer: app.answer }),
+      new HttpServer({
+        host,
+        port: 0,
+        scheduler: options.scheduler,
+        answer: app.answer,
+        budget: core.budget,
+      }),
     ];
   }
 
@@ -141,6 +147,7 @@ export class HttpGateway {
         connections,
         answer,
         dismisses,
+        budget: core.budget,
       }),
     );
   }

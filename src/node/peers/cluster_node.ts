@@ -38,6 +38,7 @@ import { answerRequests, PeerRequests } from "./requests.ts";
 import { PeerRouter } from "./router.ts";
 import { MemberSearch } from "./search.ts";
 import { PeerShardLinks } from "./shard_links.ts";
+import { INPUT_FACTOR, type MemoryBudget } from "../../server/memory/budget.ts";
 
 const NOT_JOINED_NOTICE_MS = 30_000;
 const NOT_JOINED_HINT =
@@ -53,6 +54,7 @@ export interface ClusterNodeOptions {
   readonly purger: LogPurger;
   readonly outside: Outside;
   readonly deadlines: Deadlines;
+  readonly budget: MemoryBudget;
   readonly fatal: (error: unknown) => void;
   /** How long an unused snapshot is kept. */
   readonly snapshotIdleMs?: number;
@@ -98,6 +100,7 @@ export class ClusterNode {
   #notJoinedLoggedMs = -Infinity;
   readonly #times: PeerTimes;
   readonly #feed: Feed;
+  readonly #budget: MemoryBudget;
   #peers: Peers;
   #founding: Founding | undefined;
   #group: RaftGroup | undefined;
@@ -114,6 +117,8 @@ export class ClusterNode {
     this.#storage = storage;
     this.#outside = outside;
     this.#deadlines = options.deadlines;
+    this.#budget = options.budget;
+    this.#budget.open("peers", { bytes: () => this.#peers.unsentBytes });
     this.#fatal = options.fatal;
     this.#restartToJoin = options.restartToJoin;
     this.#verify = options.verify;
@@ -436,7 +441,10 @@ export class ClusterNode {
       removed: () => this.#members.refused(),
       word: () => this.#times.word(),
       heard: (from, word) => this.#times.heard(from, word),
-      message: (from, frame) => this.router.receive(from, frame),
+      message: (from, frame) => {
+        this.#budget.allocates(INPUT_FACTOR * frame.payload.length);
+        this.router.receive(from, frame);
+      },
       accepted: (connection) => this.#accepted(connection),
     });
   }

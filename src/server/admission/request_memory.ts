@@ -43,7 +43,10 @@ function chargeNames(budget: MemoryBudget, request: ClientRequest): ErrorReply |
   const mayBlock = command.path !== "local" && command.waiting !== undefined;
   const nameBytes = LISTED_NAME_BYTES + (command.name === "psubscribe" ? INDEXED_PATTERN_BYTES : 0);
   const bytes = request.bytes + argv.length * nameBytes;
-  if (mayBlock && session.blocked === undefined) session.blockedBytes = bytes;
+  if (mayBlock && session.blocked === undefined) {
+    // Writes block in the log, and have their own account. A read has a second copy of its keys.
+    session.blockedBytes = command.path === "write" ? 0 : bytes + request.bytes;
+  }
   if (argv.length < ARGUMENTS_MIN || !(mayBlock || LISTING.test(command.name))) return undefined;
   const fits = heldBytesOf(session) + bytes <= budget.plan.limits.clients;
   return fits && budget.allocates(bytes) ? undefined : TOO_MANY;

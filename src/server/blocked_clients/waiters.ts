@@ -15,6 +15,7 @@ import { decodeArguments, encodeArguments, type Run, runId } from "../entries/ba
 import { splitUser, withUser } from "../entries/run_as.ts";
 import type { TouchListener } from "../clients/touches.ts";
 import { SINCE } from "../../state_versions.ts";
+import { LISTED_NAME_BYTES } from "../../constants.ts";
 
 /** A blocked command, whichever node its client is connected to. */
 export interface Waiter {
@@ -53,6 +54,8 @@ interface Condition {
  * the same on every node. Without one, they are blocked on this node alone.
  */
 export class Waiters implements TouchListener {
+  /** The sum of `waiterBytes`. */
+  bytes = 0;
   readonly #table: WaitersTable | undefined;
   readonly #idleChanged: () => void;
   /** The last position given. */
@@ -131,6 +134,7 @@ export class Waiters implements TouchListener {
 
   remove(waiter: Waiter): void {
     this.#byPosition.delete(waiter.position);
+    this.bytes -= waiterBytes(waiter);
     this.#countStreams(waiter, -1);
     this.#leaveCondition(waiter);
     const ofRun = this.#byRun.get(runId(waiter));
@@ -251,6 +255,7 @@ export class Waiters implements TouchListener {
   #enter(waiter: Waiter): void {
     assert(!this.#byPosition.has(waiter.position), "each waiter has a position of its own");
     this.#byPosition.set(waiter.position, waiter);
+    this.bytes += waiterBytes(waiter);
     this.#countStreams(waiter, 1);
     this.#enterCondition(waiter);
     const run = runId(waiter);
@@ -271,13 +276,18 @@ export class Waiters implements TouchListener {
     this.#streams = new Map();
     this.#conditions = new Map();
     this.#conditionOf = new Map();
-    this.#last = 0;
+    this.#last = this.bytes = 0;
     for (const [position, data] of table.rows) {
       if (position === LAST) this.#last = Number(data);
       else this.#enter(decodeWaiter(position, data));
     }
     this.#idleChanged();
   }
+}
+
+/** The memory of a blocked command of the log: its arguments, its row, and the ids of its keys. */
+export function waiterBytes({ argv }: Pick<Waiter, "argv">): number {
+  return argv.reduce((sum, { length }) => sum + LISTED_NAME_BYTES / 2 + 4 * length, 0);
 }
 
 /** The command that waits. */

@@ -12,12 +12,20 @@ import {
   commandOf,
   refusalOf,
   type Waiter,
+  waiterBytes,
   type Waiters,
   waitingOf,
 } from "./waiters.ts";
 import type { PopDelivery } from "../../commands/config/pop_delivery.ts";
 import { type PopCommands, PUT_BACK_NAME, RELEASE_NAME } from "../pops/pop_commands.ts";
 import type { ReplayState } from "../replay_state.ts";
+import { SINCE } from "../../state_versions.ts";
+
+/** Such a command may always block, so that no client can stop the workers of another. */
+const SMALL_WAITER_BYTES = 4096;
+const TOO_MUCH_BLOCKED = new ErrorReply(
+  "OOM Blocked commands fill 'command-memory-limit': wait for fewer keys, or raise it",
+);
 
 /** Ends blocked commands when the cluster begins to follow another server. */
 export const NO_MASTER_ANY_MORE: ErrorReply = new ErrorReply(
@@ -118,11 +126,18 @@ export class WaitingCommands {
     const served = refusalOf(this.#context, request) ??
       command.waiting!.tryServe(this.#context, request.argv);
     if (!(served instanceof Waiting)) return served;
+    if (!this.#hasSpace(waiterBytes(request))) return TOO_MUCH_BLOCKED;
     const keys = [...new Set(served.keys)];
     const position = this.#waiters.nextPosition();
     const { user } = request;
     this.#waiters.add({ ...origin, position, db, keys, user, argv: served.argv ?? request.argv });
     return served;
+  }
+
+  #hasSpace(bytes: number): boolean {
+    const { version, memoryBytes } = this.#context;
+    return bytes <= SMALL_WAITER_BYTES || version < SINCE.metadataWithinMemory ||
+      this.#waiters.bytes + bytes <= memoryBytes;
   }
 
   /**

@@ -47,6 +47,7 @@ import { isTenantPassword } from "../../commands/tenants/passwords.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
 import { LOCAL_ONLY, PROTECTED } from "../../commands/connection/protected_mode.ts";
 import type { ReplayState } from "../replay_state.ts";
+import { headOf } from "../../base/joined_bytes.ts";
 
 /** Where a client is. */
 export type Origin = Pick<ClientView, "isRemote">;
@@ -375,7 +376,9 @@ export class AccessControl {
     this.#audit(session, reason, object, username);
     const { clock } = this.#options;
     const atMs = clock.wallMs();
-    const clientInfo = clientInfoLine(session, clock.monotonicMs());
+    const clientInfo = headOf(clientInfoLine(session, clock.monotonicMs()), LOGGED_BYTES_MAX);
+    object = headOf(object, LOGGED_BYTES_MAX);
+    username = headOf(username, LOGGED_BYTES_MAX);
     const at = this.log.slice(0, GROUPED_ENTRIES).findIndex((each) =>
       each.reason === reason && each.context === context && each.object === object &&
       each.username === username && atMs - each.atMs <= GROUPED_MS
@@ -454,6 +457,9 @@ export class AccessControl {
     session.close(isNow);
   }
 }
+
+/** ACL LOG keeps this much of each text. */
+const LOGGED_BYTES_MAX = 4096;
 
 /** The rules for a deleted user. */
 const NOTHING = NEW_USER;

@@ -12,6 +12,8 @@ import { ALL_SPACES } from "./missed_messages.ts";
 import type { PublishFlow } from "./publish_flow.ts";
 import { RemoteNames } from "./remote_names.ts";
 import { SentMessages } from "./sent_messages.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
+import { INDEXED_PATTERN_BYTES } from "./patterns.ts";
 
 /** Names per frame when all subscriptions are sent over a new connection. */
 const NAMES_PER_FRAME = 10_000;
@@ -53,6 +55,7 @@ export class Channels {
   readonly #unknown = new Map<NodeId, { readonly id: string; readonly sinceMs: number }>();
   readonly #announcements: Announcements;
   #lastId = 0;
+  #remoteBytes = 0;
 
   constructor({ peers, clock, deliveries, flow, onMissed }: ChannelsOptions) {
     this.#deliveries = deliveries;
@@ -96,6 +99,11 @@ export class Channels {
   /** The number of connected members. */
   get peerCount(): number {
     return this.#nodes.size;
+  }
+
+  /** The memory of the other nodes' subscriptions. */
+  get remoteBytes(): number {
+    return this.#remoteBytes;
   }
 
   /** Another shard reports messages that this one has missed, in the words of MissedMessages. */
@@ -164,7 +172,11 @@ export class Channels {
       if (space === undefined) return;
       names = new RemoteNames(
         space,
-        (name, change) => this.hubs.get(Number(tenant))?.changedElsewhere(space, name, change),
+        (name, change) => {
+          this.#remoteBytes += change *
+            (2 * ITEM_BYTES + name.length + (space === "pattern" ? INDEXED_PATTERN_BYTES : 0));
+          this.hubs.get(Number(tenant))?.changedElsewhere(space, name, change);
+        },
       );
       this.#remote.set(word, names);
     }

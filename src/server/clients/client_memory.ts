@@ -2,6 +2,7 @@ import { memoryOf } from "../../commands/connection/client_info.ts";
 import type { Session } from "./session.ts";
 import { TRACKED_PREFIX_BYTES } from "./tracked_prefixes.ts";
 import { fieldsetsBytes } from "../../commands/hashes/import.ts";
+import { dropLargest } from "../memory/budget.ts";
 
 /** Clients are measured at least this often. */
 const CHECK_MS = 100;
@@ -64,19 +65,13 @@ export class ClientMemory {
 
   /** Returns the size of the sessions that are left. */
   #evict(sessions: Session[], sizeOf: (session: Session) => number, bytesMax: number): number {
-    const clients = sessions.filter((session) => !session.closed)
-      .map((session) => ({ session, bytes: sizeOf(session) }));
-    let used = clients.reduce((sum, { bytes }) => sum + bytes, 0);
-    if (used > bytesMax) clients.sort((a, b) => b.bytes - a.bytes);
-    for (const { session, bytes } of clients) {
-      if (used <= bytesMax) break;
-      used -= bytes;
+    const drop = (session: Session) => {
       this.evicted++;
       session.close(true);
       // Its socket reports later that it is closed.
       this.#sessions.delete(session.id);
-    }
-    return used;
+    };
+    return dropLargest(sessions.filter((session) => !session.closed), bytesMax, { sizeOf, drop });
   }
 }
 

@@ -20,7 +20,7 @@ export const NO_SPACE_NOW = new ErrorReply(
   "TRYAGAIN Replies that other clients have not read leave no memory for this one",
 );
 
-const SHORT_OF_MEMORY = new ErrorReply(
+export const SHORT_OF_MEMORY: ErrorReply = new ErrorReply(
   "TRYAGAIN This node has too little free memory for this reply: try again, or ask for less",
 );
 

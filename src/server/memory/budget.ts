@@ -13,6 +13,9 @@ const PAUSE_FACTOR = 20;
 /** The accounts are added up at one of so many measurements, as that visits each client. */
 const MEASUREMENTS_PER_SUM = 8;
 
+/** Input takes up to this many times its size when it is decoded, copied and logged. */
+export const INPUT_FACTOR = 3;
+
 /** The memory of the real process. */
 export interface ProcessMemory {
   /** Its resident size in bytes, without the pages of files. */
@@ -21,7 +24,7 @@ export interface ProcessMemory {
   collect(): void;
 }
 
-/** The owner of an account. It does its own counting. */
+/** An owner of an account. It does its own counting. */
 export interface Account {
   bytes(): number;
   /** Frees memory down to this size, or as far as it can. It is called between commands. */
@@ -45,7 +48,7 @@ export class MemoryBudget {
   isShort = false;
   readonly #clock: Clock;
   readonly #process: ProcessMemory | undefined;
-  readonly #accounts = new Map<AccountName, Account>();
+  readonly #accounts = new Map<AccountName, Account[]>();
   readonly #stepBytes: number;
   #allocatedBytes = 0;
   /** The least size of the process since the last collection, and when the next may follow. */
@@ -75,8 +78,9 @@ export class MemoryBudget {
     });
   }
 
-  open(name: AccountName, account: Account): void {
-    this.#accounts.set(name, account);
+  /** Adds an owner to an account. */
+  open(name: AccountName, owner: Account): void {
+    this.#accounts.set(name, [...this.#accounts.get(name) ?? [], owner]);
   }
 
   get usage(): AccountUsage[] {
@@ -89,7 +93,9 @@ export class MemoryBudget {
   }
 
   #bytesOf(name: AccountName): number {
-    return Math.round(this.#accounts.get(name)?.bytes() ?? 0);
+    return Math.round(
+      this.#accounts.get(name)?.reduce((sum, owner) => sum + owner.bytes(), 0) ?? 0,
+    );
   }
 
   /**
@@ -159,21 +165,44 @@ export class MemoryBudget {
     this.#isSumDue = false;
     const { usage } = this;
     if (usage.reduce((sum, { bytes }) => sum + bytes, 0) <= this.plan.sharedBytes) return;
-    for (const { name, bytes, bytesMax } of usage) {
-      if (bytes > bytesMax && ACCOUNTS[name] !== "evicts") {
-        this.#accounts.get(name)?.shrink?.(bytesMax);
-      }
+    for (const { name, bytesMax } of usage) {
+      if (ACCOUNTS[name] !== "evicts") this.#shrinkAccount(name, bytesMax);
     }
+  }
+
+  /** Shrinks each owner by the same share. Returns the bytes that were freed. */
+  #shrinkAccount(name: AccountName, bytesMax: number): number {
+    const before = this.#bytesOf(name);
+    if (before <= bytesMax) return 0;
+    for (const owner of this.#accounts.get(name)!) {
+      owner.shrink?.(owner.bytes() * bytesMax / before);
+    }
+    return before - this.#bytesOf(name);
   }
 
   #shrink(share: number): void {
     let freedBytes = 0;
-    for (const [name, account] of this.#accounts) {
-      if (account.shrink === undefined) continue;
-      const before = account.bytes();
-      account.shrink(ACCOUNTS[name] === "evicts" ? 0 : share * this.plan.limits[name]);
-      freedBytes += before - account.bytes();
+    for (const name of this.#accounts.keys()) {
+      const bytesMax = ACCOUNTS[name] === "evicts" ? 0 : share * this.plan.limits[name];
+      freedBytes += this.#shrinkAccount(name, bytesMax);
     }
     if (freedBytes > 4 * this.#stepBytes) this.isShort = this.#collect() > this.plan.highBytes;
   }
+}
+
+/** Drops the largest holders until the rest have at most `bytesMax`. Returns the size of the rest. */
+export function dropLargest<T>(
+  holders: readonly T[],
+  bytesMax: number,
+  { sizeOf, drop }: { sizeOf(holder: T): number; drop(holder: T): void },
+): number {
+  const sized = holders.map((holder) => ({ holder, bytes: sizeOf(holder) }));
+  let used = sized.reduce((sum, { bytes }) => sum + bytes, 0);
+  if (used > bytesMax) sized.sort((a, b) => b.bytes - a.bytes);
+  for (const { holder, bytes } of sized) {
+    if (used <= bytesMax) break;
+    used -= bytes;
+    drop(holder);
+  }
+  return used;
 }

@@ -1,5 +1,5 @@
-import { scriptTextBytesMax } from "../../storage/metadata/scripts.ts";
-import { SCRIPT_IMAGES_BYTES_MAX } from "../../constants.ts";
+import { LIBRARIES_BYTES_MAX, SCRIPT_IMAGES_BYTES_MAX } from "../../constants.ts";
+import { textBytesMax } from "../../storage/meters/memory_meter.ts";
 
 const MIB = 1024 * 1024;
 /** The heaps, threads and code of a busy node whose accounts are empty. */
@@ -19,6 +19,11 @@ export const ACCOUNTS = {
   pops: "refuses",
   sessions: "refuses",
   backlog: "evicts",
+  connections: "refuses",
+  blocked: "refuses",
+  definitions: "refuses",
+  cursors: "refuses",
+  peers: "waits",
 } as const;
 
 export type AccountName = keyof typeof ACCOUNTS;
@@ -68,17 +73,25 @@ export function planMemory(
       cache: flags.cacheMb === undefined ? wholeMib(totalBytes / 16, 8, 128) : flags.cacheMb * MIB,
       documents: commandBytes,
       // Loaded, evaluated, read-only and compiled scripts.
-      scripts: 3 * scriptTextBytesMax(commandBytes) + SCRIPT_IMAGES_BYTES_MAX,
+      scripts: 3 * textBytesMax(commandBytes) + SCRIPT_IMAGES_BYTES_MAX,
       tracking: commandBytes,
       requests: commandBytes,
       writes: 2 * commandBytes,
       replies: flags.repliesMb === undefined ? repliesBytes : flags.repliesMb * MIB,
       messages: Math.min(64 * MIB, commandBytes),
       clients: 2 * commandBytes,
+      // Half of `command-memory-limit` in elements, and their rows.
       pops: commandBytes,
       // The records of sessions, and their replies.
       sessions: 2 * commandBytes,
       backlog: Math.min(256 * MIB, 2 * commandBytes),
+      connections: wholeMib(sharedBytes * 2 / 3, 16),
+      blocked: commandBytes,
+      // Users, search indexes and function libraries.
+      definitions: 2 * textBytesMax(commandBytes) + LIBRARIES_BYTES_MAX,
+      cursors: commandBytes,
+      // The pieces of large commands, and as much for output and subscriptions.
+      peers: 2 * commandBytes,
     },
   };
 }

@@ -4,6 +4,7 @@ import type { Command, RunnableCommand } from "../../commands/command.ts";
 import type { KeyMetrics } from "./key_metrics.ts";
 import { CalledErrorReply, ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { ClientTraffic } from "../../commands/client_view.ts";
+import { headOf } from "../../base/joined_bytes.ts";
 
 /** The metrics of one command, as in INFO commandstats. */
 export interface CommandMetrics {
@@ -235,7 +236,9 @@ export class Metrics {
     const code = space < 0 || space > CODE_BYTES_MAX ? "ERR" : reply.text.slice(0, space);
     const isCounted = this.#errors.size < CODES_MAX || this.#errors.has(code);
     const counted = isCounted ? code : OTHER_CODES;
-    this.#errors.set(counted, (this.#errors.get(counted) ?? 0) + 1);
+    const count = this.#errors.get(counted);
+    // A slice would keep the whole text in memory.
+    this.#errors.set(count === undefined ? headOf(counted, Infinity) : counted, (count ?? 0) + 1);
   }
 
   #countsOf(command: Command): CommandMetrics {

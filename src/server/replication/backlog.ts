@@ -12,6 +12,9 @@ export interface Addition {
 /** Redis keeps no less either. */
 const BYTES_MAX_LEAST = 16 * 1024;
 
+/** Replaces a dropped addition, so that its text can be freed. */
+const DROPPED: Addition = { index: 0, run: 0, offset: 0, text: "" };
+
 /** The last part of the stream on this node, for replicas that come back. */
 export class Backlog {
   /** Its limit while a full sync needs the stream. */
@@ -107,7 +110,7 @@ export class Backlog {
       const { index, text } = this.#additions[this.#first];
       this.#droppedIndex = index;
       this.#bytes -= text.length;
-      this.#first++;
+      this.#additions[this.#first++] = DROPPED;
     }
     // Removing each by itself would move all others.
     if (this.#first * 2 < this.#additions.length) return;

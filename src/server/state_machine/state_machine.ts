@@ -33,8 +33,8 @@ import { Wakeups } from "./wakeups.ts";
 import { WorkLimit } from "./work_limit.ts";
 import type { ReplayState } from "../replay_state.ts";
 import { SessionCommands } from "../sessions/session_commands.ts";
-import { scriptTextBytesMax } from "../../storage/metadata/scripts.ts";
 import { migrateReplies } from "../../commands/transactions/idempotent.ts";
+import { textBytesMax } from "../../storage/meters/memory_meter.ts";
 
 /** A command's position in the log. */
 export interface LogPosition {
@@ -192,7 +192,7 @@ export class StateMachine implements Applying {
     this.#context.version = applied.version;
     this.#context.memoryBytes = commandMemoryBytes(this.#metadata.settings);
     this.#metadata.scripts.bytesMax = applied.version >= SINCE.scriptsWithinMemory
-      ? scriptTextBytesMax(this.#context.memoryBytes)
+      ? textBytesMax(this.#context.memoryBytes)
       : SCRIPT_TEXTS_BYTES_MAX;
     this.#limit.beginEntry(applied.version, this.#context.memoryBytes);
     return this.#progress;

@@ -23,8 +23,15 @@ export class LargeCommands {
   #alone = PIECES_ALONE_MIN;
   readonly #outbox: Outbox;
   readonly #pieceBytes: number;
+  readonly #mustWait: (bytes: number) => boolean;
 
-  constructor(outbox: Outbox, pieceBytes: number) {
+  /** `mustWait`: whether a command of this size must wait for those of other nodes. */
+  constructor(
+    outbox: Outbox,
+    pieceBytes: number,
+    mustWait: (bytes: number) => boolean = () => false,
+  ) {
+    this.#mustWait = mustWait;
     this.#outbox = outbox;
     this.#pieceBytes = pieceBytes;
   }
@@ -60,11 +67,16 @@ export class LargeCommands {
     this.#alone = 0;
   }
 
+  get #awaitsTurn(): boolean {
+    const first = this.#waiting.at(0);
+    return first?.hasBegun === true && this.#mustWait(first.bytes);
+  }
+
   /** Puts the next pieces into the outbox. `isLone`: the cluster has no other node that votes. */
   feed(isLone = false): void {
     const isAlone = isLone || this.#alone >= PIECES_ALONE_MIN;
     const piecesMax = isAlone ? PIECES_IN_PROGRESS_MAX : PIECES_WHILE_SHARED_MAX;
-    while (this.#waiting.length > 0 && this.#outbox.pieces < piecesMax) {
+    while (this.#waiting.length > 0 && this.#outbox.pieces < piecesMax && !this.#awaitsTurn) {
       const piece = this.#waiting[0].next();
       this.#outbox.push(piece);
       if (piece.piece!.isLast) {
@@ -82,6 +94,8 @@ export class LargeCommands {
     waiting: Set<Session>,
     giveUp: (pending: Pending, reply: ErrorReply) => void,
   ): void {
+    // The progress of the earlier commands counts as its own.
+    if (this.#awaitsTurn) this.#waiting[0].extendDeadline(nowMs);
     this.#waiting = this.#waiting.filter((large) => {
       const { pending, bytes } = large;
       if (pending.deadlineMs > nowMs) waiting.add(pending.session);

@@ -42,6 +42,10 @@ export class LargeCommand {
     return this.#sent > 0;
   }
 
+  extendDeadline(nowMs: number): void {
+    this.pending.deadlineMs = nowMs + this.#timeoutMs;
+  }
+
   /** The next piece, as an item of the outbox. */
   next(): Pending {
     let bytes = "";

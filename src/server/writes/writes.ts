@@ -37,6 +37,7 @@ import type { Pending, Session } from "../clients/session.ts";
 import type { MemoryDurability } from "../cluster/memory_durability.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import { Gathering } from "./gathering.ts";
+import type { PieceTurns } from "./piece_turns.ts";
 
 export interface WritesOptions {
   /** Whether an fsync of the log takes long. */
@@ -70,6 +71,7 @@ export interface WritesOptions {
   readonly isAtLeastOnce?: (db: number) => boolean;
   /** Size of the pieces of a large command; has a default. */
   readonly pieceBytes?: number;
+  readonly turns?: PieceTurns;
 }
 
 /** After this long without progress, commands sent to the leader are sent again. */
@@ -132,7 +134,11 @@ export class Writes {
 
   constructor(options: WritesOptions) {
     this.#options = options;
-    this.large = new LargeCommands(this.outbox, options.pieceBytes ?? PIECE_BYTES);
+    this.large = new LargeCommands(
+      this.outbox,
+      options.pieceBytes ?? PIECE_BYTES,
+      (bytes) => options.turns?.mustWait(bytes, options.clock.monotonicMs()) === true,
+    );
     this.#gathering = new Gathering(options.clock, options.schedule);
   }
 
@@ -398,6 +404,8 @@ export class Writes {
     const waiting = new Set<Session>();
     this.#abandonHeld(nowMs, waiting);
     this.large.abandonOverdue(nowMs, waiting, this.#options.giveUp);
+    // No entry ends the wait for a command that has stalled.
+    if (!this.large.isEmpty && this.outbox.pieces === 0) this.#options.schedule();
   }
 
   /** Adds the sessions to `waiting` whose large command has made progress, and so has time left. */

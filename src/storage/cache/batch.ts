@@ -19,6 +19,11 @@ export class RecordBatches {
     this.#spill = spill;
   }
 
+  /** The size of the full batches. */
+  get bytes(): number {
+    return this.#full.reduce((sum, { byteLength }) => sum + byteLength, 0);
+  }
+
   get hasFull(): boolean {
     return this.#full.length > 0;
   }

@@ -103,6 +103,11 @@ export class Cache {
     return this.generation > this.#cleanBelow;
   }
 
+  /** The copies of frozen records that the flush has not taken yet. */
+  get copiedBytes(): number {
+    return this.#freeze?.batches.bytes ?? 0;
+  }
+
   get spilledBytes(): number {
     return this.#options.spill?.bytes ?? 0;
   }

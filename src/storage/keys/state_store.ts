@@ -275,7 +275,7 @@ export class StateStore {
     this.state.cache.evictAll();
   }
 
-  get cache(): Pick<Cache, "heldBytes" | "derivedBytes" | "dropDerived"> {
+  get cache(): Pick<Cache, "heldBytes" | "derivedBytes" | "copiedBytes" | "dropDerived"> {
     return this.state.cache;
   }
 

@@ -9,6 +9,8 @@ import { type SideTableName, TABLES } from "../table_catalog.ts";
 export class NamedTable<T> implements SideTable {
   /** Called when a value was changed or deleted, or without a name when all were replaced. */
   changed: (name?: Bytes, before?: T) => void = () => {};
+  /** The size of all names, and of their values as JSON. */
+  bytes = 0;
   readonly #table: SideTableName;
   readonly #column: string;
   #values = new Map<Bytes, T>();
@@ -36,8 +38,14 @@ export class NamedTable<T> implements SideTable {
     return this.#values.get(name);
   }
 
+  /** By how much `bytes` would grow with this value; undefined: by deleting the name. */
+  growth(name: Bytes, value: T | undefined): number {
+    return rowBytes(name, value) - rowBytes(name, this.#values.get(name));
+  }
+
   set(name: Bytes, value: T): void {
     const before = this.#values.get(name);
+    this.bytes += this.growth(name, value);
     this.#values.set(name, value);
     this.#touched.add(name);
     this.changed(name, before);
@@ -47,6 +55,7 @@ export class NamedTable<T> implements SideTable {
   delete(name: Bytes): boolean {
     const before = this.#values.get(name);
     if (before === undefined) return false;
+    this.bytes += this.growth(name, undefined);
     this.#values.delete(name);
     this.#touched.add(name);
     this.changed(name, before);
@@ -71,6 +80,8 @@ export class NamedTable<T> implements SideTable {
         [bytesFromSql(row.name), JSON.parse(bytesFromSql(row[column])) as T] as const
       ),
     );
+    this.bytes = 0;
+    for (const [name, value] of this.#values) this.bytes += rowBytes(name, value);
     this.changed();
   }
 
@@ -94,4 +105,8 @@ export class NamedTable<T> implements SideTable {
   committed(): void {
     this.#frozen = [];
   }
+}
+
+function rowBytes(name: Bytes, value: unknown): number {
+  return value === undefined ? 0 : name.length + JSON.stringify(value).length;
 }

@@ -22,10 +22,13 @@ interface Piece {
 }
 
 /** A command of which only some pieces have arrived. */
-interface Unfinished {
+export interface CommandProgress {
   /** The size of the whole command, and that of the pieces so far. */
   readonly total: number;
   bytes: number;
+}
+
+interface Unfinished extends CommandProgress {
   readonly pieces: Piece[];
 }
 
@@ -62,6 +65,17 @@ export class PiecesTable implements SideTable {
       if (pieces.length > 0 && !pieces[pieces.length - 1].isFrozen) return true;
     }
     return false;
+  }
+
+  /** The size of all pieces. */
+  get bytes(): number {
+    return [...this.#unfinished.values()].reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** The commands that began before that of a node; all, if it has none. */
+  before(node: number): CommandProgress[] {
+    const at = this.nodes.indexOf(node);
+    return [...this.#unfinished.values()].slice(0, at < 0 ? undefined : at);
   }
 
   /** The nodes with an unfinished command. */

@@ -2,7 +2,6 @@ import type { Bytes } from "../../base/bytes.ts";
 import { OldestKeys } from "../../base/oldest_keys.ts";
 import type { TenantId } from "../databases.ts";
 import { type Row, RowsTable } from "./rows_table.ts";
-import { SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 
 /** The estimated size of a row without its text, in bytes. */
 const ROW_BYTES = 200;
@@ -151,9 +150,4 @@ function scriptOf([, data, tenant]: Row): StoredScript {
     text: data.slice(start + SHA1_LENGTH),
     origin: start === 0 ? "loaded" : "evaluated",
   };
-}
-
-/** The space for the scripts of one origin, in a cluster with this `command-memory-limit`. */
-export function scriptTextBytesMax(commandBytes: number): number {
-  return Math.min(SCRIPT_TEXTS_BYTES_MAX, Math.max(SCRIPT_TEXTS_BYTES_MAX / 8, commandBytes / 4));
 }

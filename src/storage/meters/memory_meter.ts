@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 
 /** What a key, an element or an argument counts besides its bytes. */
 export const ITEM_BYTES = 64;
@@ -11,10 +12,21 @@ const LARGE_BYTES = 4 * 1024 * 1024;
 /** `onGrowth` is called in steps of this size. */
 const GROWTH_BYTES = 256 * 1024;
 
+/**
+ * The space for the scripts of one origin, for the users, or for the definitions of indexes, in a
+ * cluster with this `command-memory-limit`. Every node has them all in memory.
+ */
+export function textBytesMax(commandBytes: number): number {
+  return Math.min(SCRIPT_TEXTS_BYTES_MAX, Math.max(SCRIPT_TEXTS_BYTES_MAX / 8, commandBytes / 4));
+}
+
 /** Thrown when a command needs more memory than it may take. */
 export class TooMuchMemory extends Error {
   override name = "TooMuchMemory";
 }
+
+/** Thrown when a read is within its limits, but the process is too near its own. */
+export class ShortOfMemory extends TooMuchMemory {}
 
 /**
  * Counts the memory of the running command in bytes of data, before it is allocated. As with work,
@@ -39,6 +51,8 @@ export class MemoryMeter {
   /** The most that the running command has counted at a time. */
   peak = 0;
   #isCounting = false;
+  /** Whether the command is a read that only this node runs. */
+  #mayRefuse = false;
   #max = Infinity;
   #scriptBytes = 0;
   /** What this entry has counted for each value that it changes. */
@@ -53,6 +67,7 @@ export class MemoryMeter {
   begin(maxBytes: number, isWriting: boolean): void {
     this.#isCounting = true;
     this.isWriting = isWriting;
+    this.#mayRefuse = !isWriting;
     this.#max = maxBytes;
     this.#replyBytes = 0;
     this.kept =
@@ -63,19 +78,21 @@ export class MemoryMeter {
   }
 
   end(): void {
-    this.#isCounting = this.isWriting = false;
+    this.#isCounting = this.isWriting = this.#mayRefuse = false;
   }
 
   /** Runs what only this node does within a write. It has a limit of its own, and keeps nothing. */
   aside<T>(maxBytes: number, run: () => T): T {
     const { isWriting, kept, held, peak } = this;
     const [isCounting, max, scriptBytes] = [this.#isCounting, this.#max, this.#scriptBytes];
+    const mayRefuse = this.#mayRefuse;
     this.begin(maxBytes, false);
+    this.#mayRefuse = false;
     try {
       return run();
     } finally {
       this.begin(max, isWriting);
-      [this.#isCounting, this.#scriptBytes] = [isCounting, scriptBytes];
+      [this.#isCounting, this.#scriptBytes, this.#mayRefuse] = [isCounting, scriptBytes, mayRefuse];
       [this.kept, this.held, this.peak] = [kept, held, peak];
     }
   }
@@ -151,6 +168,11 @@ export class MemoryMeter {
     if (grownBytes < GROWTH_BYTES) return true;
     this.#grownBytes = 0;
     return this.onGrowth(grownBytes);
+  }
+
+  /** Announces the copies of a value. Throws ShortOfMemory if a read has no space for them. */
+  copies(bytes: number): void {
+    if (!this.grows(bytes) && bytes >= GROWTH_BYTES && this.#mayRefuse) throw new ShortOfMemory();
   }
 
   /** Whether the process has space for more of a read's reply. A short reply always has. */

@@ -13,6 +13,7 @@ import { PiecesTable } from "../../../src/storage/metadata/pieces.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { crashImage } from "../../storage/crash_image.ts";
 import { FakeSession, pendingOf } from "../fakes.ts";
+import { PieceTurns } from "../../../src/server/writes/piece_turns.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-pieces-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -182,4 +183,23 @@ test("pieces are a part of the state: a crash between them loses none", async ()
   ops.flushAll();
   expect(open(crashImage(path, join(directory, "last.db"))).table.nodes).toEqual([]);
   await ops.close();
+});
+
+test("a command waits for the earlier one of another node, while that grows and both do not fit", () => {
+  const table = new PiecesTable();
+  const pieces = new Pieces(table);
+  const turns = new PieceTurns({ earlier: () => table.before(1), bytesMax: () => 200 });
+  let nowMs = 0;
+  large = new LargeCommands(outbox, 10, (bytes) => turns.mustWait(bytes, nowMs));
+  table.add(2, 0, 150, "first");
+  push(COMMANDS[3]);
+  push(COMMANDS[0]);
+  expect(assembled(pieces)).toEqual([COMMANDS[3]]);
+  nowMs = 5000;
+  table.add(2, 5, 150, "second");
+  large.abandonOverdue(nowMs, new Set(), () => expect.unreachable());
+  expect(assembled(pieces)).toEqual([]);
+  nowMs = 7000;
+  table.add(3, 0, 150, "a later one");
+  expect(assembled(pieces)).toEqual([COMMANDS[0]]);
 });

@@ -103,12 +103,14 @@ describe("what CONFIG SET says", () => {
     await fourth.ready();
     await until(() => hasOther(fourth.port), "a node that joins");
 
+    // A node closes a connection that it has let in while it was behind. After a read, it is not.
+    const readers = await Promise.all(cluster.nodes.map(({ port }) => RespClient.open(port)));
+    for (const reader of readers) expect(await reader.command("GET", "key")).toBe(null);
     expect(await run(third.port, "CONFIG SET requirepass secret")).toBe("OK");
-    for (const { port } of cluster.nodes) {
-      await until(
-        async () => errorText(await run(port, "PING")).startsWith("NOAUTH"),
-        "a password that all nodes ask for",
-      );
+    for (const [at, { port }] of cluster.nodes.entries()) {
+      expect(await readers[at].command("GET", "key")).toBe(null);
+      readers[at].close();
+      expect(errorText(await run(port, "PING"))).toStartWith("NOAUTH");
       expect(await run(port, "PING", "secret")).toBe("PONG");
     }
     await cluster.kill();

@@ -21,6 +21,14 @@ export const DOCUMENT: string = JSON.stringify({
   ),
 });
 
+/** A request whose body is short, and never complete. */
+export const SHORT_POST: string =
+  `POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 64000\r\n\r\n${"x".repeat(60_000)}`;
+
+function uniqueText(bytes: number): string {
+  return randomUUID().padEnd(bytes, "x");
+}
+
 /** The connections of one consumer to one node. */
 export class Visitor {
   readonly #node: Pick<Server, "port" | "httpPort">;
@@ -90,6 +98,15 @@ async function hold(
   await sleep(2000);
 }
 
+/** Opens connections in rounds, and keeps them for a while. */
+async function gradually(rounds: number, count: number, open: () => void): Promise<void> {
+  for (let round = 0; round < rounds; round++) {
+    times(count, open);
+    await sleep(50);
+  }
+  await sleep(1000);
+}
+
 async function publish(visitor: Visitor, prng: Prng): Promise<void> {
   await sleep(300);
   const bytes = [20_000, 100_000, 300_000, 4 * MIB][prng.below(4)];
@@ -153,6 +170,27 @@ export const CONSUMERS: Readonly<
         (at) => [at % 2 ? "EVAL" : "EVAL_RO", `return #'${randomUUID().repeat(3000)}'`, "0"],
       ),
     ),
+  connections: (visitor) => gradually(40, 100, () => visitor.send("PING\r\n")),
+  "short HTTP bodies": (visitor) =>
+    gradually(30, 100, () => visitor.send(SHORT_POST, true, "httpPort")),
+  "blocked commands": (visitor, prng) =>
+    gradually(20, 10, () => {
+      const key = uniqueText(500_000);
+      visitor.send(
+        encoded([
+          prng.below(2) ? ["BLPOP", key, "0"] : ["XREAD", "BLOCK", "0", "STREAMS", key, "$"],
+        ]),
+      );
+    }),
+  definitions: (visitor) =>
+    visitor.run(
+      times(100, () => [
+        ["ACL", "SETUSER", randomUUID(), `~${uniqueText(200_000)}`],
+        ["FT.CREATE", randomUUID(), "PREFIX", "1", uniqueText(200_000), "SCHEMA", "f", "TAG"],
+      ]).flat(),
+    ),
+  "failed logins": (visitor) =>
+    visitor.run(times(40, () => ["AUTH", uniqueText(2 * MIB), "wrong"])),
   "HTTP values": (visitor) => {
     const body = JSON.stringify(["SET", "posted", "x".repeat(15 * MIB)]);
     return Promise.all(times(2, () => visitor.post("/", body)));

@@ -4,7 +4,7 @@
  */
 
 import { afterAll, expect } from "bun:test";
-import { existsSync, rmdirSync } from "node:fs";
+import { existsSync, readFileSync, rmdirSync } from "node:fs";
 import process from "node:process";
 import { Prng } from "../../../src/base/prng.ts";
 import { killsIn, makeGroup, type MemoryGroup } from "../../bench/memory_group.ts";
@@ -22,7 +22,7 @@ import {
 import { RespClient, textOf } from "../resp_client.ts";
 import { CONSUMERS, times, Visitor } from "./consumers.ts";
 
-const DURATION_MS = Number(process.env.MIXED_SECONDS ?? 40) * 1000 / 4;
+const DURATION_MS = Number(process.env.MIXED_SECONDS ?? 60) * 1000 / 4;
 const SEED = Number(process.env.MIXED_SEED ?? 1);
 const AT_ONCE = 3;
 /** The machine may be busy with other tests, so this tells only a slow node from a stuck one. */
@@ -51,6 +51,12 @@ async function start(runtime: Runtime, groups: readonly MemoryGroup[]): Promise<
       })
     ),
   );
+}
+
+/** The memory of a group that the kernel cannot take back. */
+function anonymousMb({ path }: MemoryGroup): number {
+  const [, bytes] = /^(?:rss|anon) (\d+)/m.exec(readFileSync(`${path}/memory.stat`, "latin1"))!;
+  return Math.round(Number(bytes) / 2 ** 20);
 }
 
 /** Writes and reads on one connection, with a last success after the end. Returns the longest gap. */
@@ -115,7 +121,11 @@ for (const [at, [runtime, count]] of SETUPS.entries()) {
       for (const [at, node] of nodes.entries()) {
         node.exited.then(() => ended.push(`node ${at}: ${node.output().slice(-1500)}`));
       }
+      let peakMb = 0;
+      const sampler = setInterval(() => peakMb = Math.max(peakMb, ...groups.map(anonymousMb)), 10);
       const failure = await mix(nodes, new Prng(SEED * SETUPS.length + at), history).catch(String);
+      clearInterval(sampler);
+      console.log(`The largest node had ${peakMb} MB`);
       await sleep(100);
       const found = { failure, ended: [...ended], kills: groups.map(killsIn) };
       await Promise.all(nodes.map((node) => node.kill9()));

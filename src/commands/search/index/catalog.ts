@@ -53,6 +53,10 @@ export class SearchCatalog implements KeyObserver {
     return this.#indexes;
   }
 
+  get definitionBytes(): number {
+    return this.#indexes.reduce((sum, index) => sum + index.definitionBytes, 0);
+  }
+
   /** The indexes of a database. */
   of(db: number): readonly SearchIndex[] {
     return this.#byDatabase.get(db) ?? [];

@@ -64,6 +64,8 @@ const FAILURE_TEXT_MAX = 256;
 /** One index: its definition, and the documents of this node. */
 export class SearchIndex {
   readonly definition: Definition;
+  /** The size of the definition as JSON. */
+  readonly definitionBytes: number;
   readonly tree: IndexTree;
   readonly progress: Progress;
   readonly stopWords: ReadonlySet<Bytes>;
@@ -82,6 +84,7 @@ export class SearchIndex {
     this.ops = ops;
     this.tree = tree;
     this.definition = JSON.parse(definition);
+    this.definitionBytes = JSON.stringify(this.definition).length;
     this.progress = JSON.parse(progress);
     this.stopWords = new Set(this.definition.stopWords ?? STOP_WORDS);
     this.stem = stemmerOf(this.definition.language);

@@ -121,7 +121,9 @@ export class RequestReader {
     const input = this.#input;
     this.#input = NOTHING;
     try {
-      this.#input = input.subarray(body.push(input));
+      const used = body.push(input);
+      // An empty view would keep the whole chunk in memory.
+      if (used < input.length) this.#input = input.subarray(used);
     } catch (error) {
       if (!(error instanceof HttpSyntaxError)) throw error;
       this.#failure = error;
