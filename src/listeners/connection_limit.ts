@@ -1,13 +1,19 @@
 /** The resident memory of an idle connection. Bun takes a quarter less, V8 a quarter more. */
 export const CONNECTION_BYTES = { plain: 6 * 1024, tls: 24 * 1024 } as const;
 
+interface CountedSocket {
+  on(event: "close", listener: () => void): unknown;
+  destroy(): unknown;
+}
+
 /** Counts open connections against a limit, which may be a part of a larger one. */
 export class ConnectionLimit {
   /** The memory of the connections. */
   bytes = 0;
   readonly #max: () => number;
   readonly #whole: ConnectionLimit | undefined;
-  #count = 0;
+  /** The memory of each connection, oldest first. */
+  readonly #open = new Map<CountedSocket, number>();
 
   constructor(max: () => number, whole?: ConnectionLimit) {
     this.#max = max;
@@ -15,18 +21,29 @@ export class ConnectionLimit {
   }
 
   get isFull(): boolean {
-    return this.#count >= this.#max() || this.#whole?.isFull === true;
+    return this.#open.size >= this.#max() || this.#whole?.isFull === true;
   }
 
   /** Counts a connection until it closes. */
-  add(socket: { on(event: "close", listener: () => void): unknown }, bytes = 0): void {
-    this.#count++;
+  add(socket: CountedSocket, bytes = 0): void {
+    this.#open.set(socket, bytes);
     this.bytes += bytes;
-    socket.on("close", () => {
-      this.#count--;
-      this.bytes -= bytes;
-    });
+    socket.on("close", () => this.#remove(socket));
     this.#whole?.add(socket, bytes);
+  }
+
+  /** Closes the newest connections, until the others have at most this much memory. */
+  shrink(bytesMax: number): void {
+    for (const socket of [...this.#open.keys()].reverse()) {
+      if (this.bytes <= bytesMax) return;
+      this.#remove(socket);
+      socket.destroy();
+    }
+  }
+
+  #remove(socket: CountedSocket): void {
+    this.bytes -= this.#open.get(socket) ?? 0;
+    this.#open.delete(socket);
   }
 }
 

@@ -59,7 +59,15 @@ export class DescriptorBudget {
   /** Limits the connections by their memory too. */
   openAccount(budget: MemoryBudget): void {
     this.#bytesMax = budget.plan.limits.connections;
-    budget.open("connections", { bytes: () => this.#clients.bytes });
+    budget.open("connections", {
+      bytes: () => this.#clients.bytes,
+      // An idle client has done no harm, so it goes only if the largest write would not fit.
+      shrink: (bytes) => {
+        const { criticalBytes, commandBytes } = budget.plan;
+        const excessBytes = budget.processBytes + commandBytes - criticalBytes;
+        this.#clients.shrink(Math.max(bytes, this.#clients.bytes - excessBytes));
+      },
+    });
   }
 
   /** The limits for all RESP listeners together. `clientsMax` is the current `maxclients`. */

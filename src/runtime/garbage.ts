@@ -9,15 +9,18 @@ import { RUNTIME_NAME } from "./runtime.ts";
  * The size of Bun's young generation, and the share by which the old one grows between full
  * collections. A collection stops the loop for 4 ms or more whatever it frees, so fewer are better.
  */
-const SMALL_MACHINE = { youngBytes: 8_000_000, growth: 1 / 6 } as const;
-const LARGE_MACHINE = { youngBytes: 32_000_000, growth: 1 / 3 } as const;
+const SMALL_MACHINE = { youngBytes: 8_000_000, growth: 1 / 6, purgeMs: 250 } as const;
+const LARGE_MACHINE = { youngBytes: 32_000_000, growth: 1 / 3, purgeMs: 5000 } as const;
 
 /** The options of Bun's heap, which it reads only at its start. */
 export function bunHeapOptions(isSmall = isSmallMachine()): Readonly<Record<string, string>> {
-  const { youngBytes, growth } = isSmall ? SMALL_MACHINE : LARGE_MACHINE;
+  const { youngBytes, growth, purgeMs } = isSmall ? SMALL_MACHINE : LARGE_MACHINE;
   return {
     // Despite its name, the size of the young generation. By default it grows with the cache.
     BUN_JSC_gcMaxHeapSize: String(youngBytes),
+    // How often the allocator may return free blocks to the system. By default, its thread wakes up
+    // after nearly every heartbeat.
+    MIMALLOC_PURGE_HOLES_MIN_INTERVAL: String(purgeMs),
     // Otherwise Bun adds up to two collections a second.
     BUN_GC_TIMER_DISABLE: "1",
     // The heap's spare capacity is as large as its live data, on a machine of any size.

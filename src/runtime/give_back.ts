@@ -26,11 +26,18 @@ export function giveBackMemory(): void {
   for (const ms of TRIMS_MS) setTimeout(() => callC("malloc_trim", ["u64"], [[0]]), ms).unref();
 }
 
+/** Bun's allocator returns the free blocks of partly used pages only while their thread sleeps. */
+const PURGE_MS = 10;
+
 let collector: ReturnType<typeof v8Collector>;
 
 /** Collects all garbage and returns its memory to the system. The loop stops for 30 ms or more. */
 export function collectAll(): void {
-  if (RUNTIME_NAME === "bun") return collectGarbage();
+  const { Bun } = globalThis as { Bun?: { sleepSync(ms: number): void } };
+  if (Bun !== undefined) {
+    collectGarbage();
+    return Bun.sleepSync(PURGE_MS);
+  }
   (collector ??= v8Collector())?.({ type: "major", execution: "sync", flavor: "last-resort" });
   if (RUNTIME_NAME === "deno") callC("malloc_trim", ["u64"], [[0]]);
 }

@@ -13,8 +13,6 @@ import { isDenoExecutable } from "./self_command.ts";
 type Variables = Readonly<Record<string, string>>;
 
 const BUN_SERVER: Variables = {
-  // By default a thread of the allocator wakes up after nearly every heartbeat.
-  MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "5000",
   // By default a thread for each processor reads files. They start when they are needed.
   UV_THREADPOOL_SIZE: String(FILE_READS_MAX + 2),
 };

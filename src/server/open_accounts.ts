@@ -19,7 +19,10 @@ export function openAccounts(
   backlog.heldBytesMax = budget.plan.limits.backlog;
   budget.open("scripts", { bytes: () => scripting.bytes, shrink: () => scripting.dropCompiled() });
   budget.open("tracking", { bytes: () => tracking.bytes, shrink: (to) => tracking.shrink(to) });
-  budget.open("writes", { bytes: () => group.writes.waitingBytes });
+  budget.open("writes", {
+    bytes: () => group.writes.waitingBytes,
+    shrink: (to) => group.writes.shrink(to),
+  });
   budget.open("replies", { bytes: () => answers.unread.bytes });
   budget.open("clients", {
     bytes: () => connections.totals.heldBytes,

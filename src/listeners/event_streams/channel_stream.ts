@@ -5,8 +5,10 @@ import { LineStream, type LineStreamOptions } from "./line_stream.ts";
 
 const MISSED = "messages of another node may have been lost";
 
+type Line = readonly [data: string, head: string];
+
 /** The line of each message, which all its subscribers share. */
-const LINES = new WeakMap<PushReply, string>();
+const LINES = new WeakMap<PushReply, Line>();
 
 /**
  * Streams the messages of channels or patterns, each in one line as `@upstash/redis` expects it:
@@ -24,7 +26,7 @@ export function channelStream(
     `event: error\ndata: error,${line(names[0])},${reason}\n\n`;
   return new LineStream(options, (stream) => {
     const subscription = pubsub.open({
-      receive: (message) => stream.sendLine(messageLine(message)),
+      receive: (message) => stream.sendLine(...messageLine(message)),
       missed: () => stream.drop(MISSED),
     });
     for (const name of names) subscription.add(space, name);
@@ -41,14 +43,17 @@ export function channelStream(
   }, errorEvent);
 }
 
-function messageLine(message: PushReply): string {
+function messageLine(message: PushReply): Line {
   const known = LINES.get(message);
   if (known !== undefined) return known;
   const [word, ...names] = message.items as readonly Bytes[];
   const payload = names.pop() as Bytes;
-  const text = [word, ...names.map(line), payloadText(payload, word === "pmessage")].join(",");
-  LINES.set(message, text);
-  return text;
+  const made: Line = [
+    payloadText(payload, word === "pmessage"),
+    [word, ...names.map(line), ""].join(","),
+  ];
+  LINES.set(message, made);
+  return made;
 }
 
 /** Formats a name for use within a line. */

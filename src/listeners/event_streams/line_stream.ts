@@ -1,11 +1,13 @@
 import { type EventSource, lastEvent } from "./event_stream.ts";
-import type {
-  MessageReader,
-  SharedMessage,
-  SharedMessages,
+import {
+  APART_BYTES_MIN,
+  type MessageReader,
+  type SharedMessage,
+  type SharedMessages,
 } from "../../server/memory/shared_messages.ts";
 
 const TOO_SLOW = "too slow: unread events were dropped";
+const EVENT_END = "\n\n";
 
 /** A connection that does not read keeps a copy of this much. */
 const SLICE_CHARS = 16 * 1024;
@@ -24,11 +26,13 @@ export class LineStream implements EventSource, MessageReader {
   readonly #options: LineStreamOptions;
   readonly #errorEvent: (reason: string) => string;
   #onClose: () => void = () => {};
-  /** The waiting events are those from `#first` on. Streams of one channel share their strings. */
+  /** The waiting events, long ones in three parts, are those from `#first` on. */
   #events: (SharedMessage | undefined)[] = [];
   #first = 0;
   /** The number of characters of the first one that are sent. */
   #at = 0;
+  /** Whether only a part of an event is sent. */
+  #isInEvent = false;
   /** What follows the events of a stream that has ended. */
   #lastText = "";
   #waitingChars = 0;
@@ -49,16 +53,21 @@ export class LineStream implements EventSource, MessageReader {
     if (this.isOver) this.#onClose();
   }
 
-  sendLine(data: string): void {
+  /** Sends `head` and `data` as one line. */
+  sendLine(data: string, head = ""): void {
     if (this.isOver) return;
     const { waitingCharsMax, wake } = this.#options;
     const isTooSlow = this.#waitingChars > 0 &&
       this.#waitingChars + data.length > waitingCharsMax();
     // Text that was already passed to the connection is still sent.
     if (isTooSlow) return this.dropForMemory();
-    const event = this.#options.messages.hold(data, "event", eventOf);
-    this.#events.push(event);
-    this.#waitingChars += event.text.length;
+    const parts = data.length < APART_BYTES_MIN
+      ? [`data: ${head}${data}${EVENT_END}`]
+      : [`data: ${head}`, data, EVENT_END];
+    for (const part of parts) {
+      this.#events.push(this.#options.messages.hold(part));
+      this.#waitingChars += part.length;
+    }
     wake();
   }
 
@@ -87,7 +96,8 @@ export class LineStream implements EventSource, MessageReader {
 
   dropAsTooSlow(): string {
     if (this.#lastText !== "") return this.#lastText;
-    const begun = this.#at === 0 ? "" : this.#events[this.#first]!.text.slice(this.#at);
+    let begun = "";
+    while (this.#isInEvent) begun += this.#take(this.#events[this.#first]!.text.length - this.#at);
     return begun + this.#dropped(TOO_SLOW);
   }
 
@@ -119,6 +129,7 @@ export class LineStream implements EventSource, MessageReader {
       if (event.text.codePointAt(end - 1)! > 0xffff) end++;
       text += event.text.slice(this.#at, end);
       this.#at = end % event.text.length;
+      this.#isInEvent = this.#at > 0 || !event.text.endsWith(EVENT_END);
       if (this.#at > 0) break;
       this.#events[this.#first++] = undefined;
       this.#options.messages.release(event);
@@ -130,8 +141,4 @@ export class LineStream implements EventSource, MessageReader {
     }
     return text;
   }
-}
-
-function eventOf(data: string): string {
-  return `data: ${data}\n\n`;
 }

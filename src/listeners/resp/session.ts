@@ -33,6 +33,7 @@ import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfir
 import type { RequestSender } from "../../server/memory/large_requests.ts";
 import { HOLDER_BYTES, type MessageReader } from "../../server/memory/shared_messages.ts";
 import { INPUT_FACTOR } from "../../server/memory/budget.ts";
+import { messageParts } from "./message_parts.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
@@ -232,14 +233,18 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     ) return false;
     this.#send();
     if (this.#isAborted) return true;
-    const message = budget.messages.hold(push, this.protocol, encodeReply);
-    const bytes = message.text.length;
     if (this.messageBytes === 0) budget.messages.readers.add(this);
     this.#queue.messageSliceBytes = Math.floor(copiedBytes);
-    this.#queue.pushMessage(budget.messages, message);
+    let [bytes, allocatedBytes] = [0, 0];
+    for (const part of messageParts(push, this.protocol)) {
+      const message = budget.messages.hold(part);
+      this.#queue.pushMessage(budget.messages, message);
+      bytes += part.length;
+      allocatedBytes += message.holders === 1 ? part.length : HOLDER_BYTES;
+    }
     metrics.bytesOut += bytes;
     this.traffic.bytesOut += bytes;
-    this.#checkOutput(bytes, message.holders === 1 ? bytes : HOLDER_BYTES);
+    this.#checkOutput(bytes, allocatedBytes);
     return true;
   }
 

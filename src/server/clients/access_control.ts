@@ -184,6 +184,10 @@ export class AccessControl {
     this.#options.logins.add(session, false, () => !this.passwordRequired);
   }
 
+  disconnected(session: Session): void {
+    this.#options.logins.remove(session);
+  }
+
   /** The error if `rename-command` has taken the name of a request's command. */
   disabled(argv: readonly Bytes[]): ErrorReply | undefined {
     const { renamedCommands } = this.#options;

@@ -14,6 +14,8 @@ import { WITHDRAWN } from "../errors.ts";
 const RECENT_MS = 250;
 /** The pause after a confirmation has failed. Its error answers the writes of that time. */
 const RETRY_MS = 200;
+/** The confirmations that new logins request at a time. */
+const ASKING_MAX = 16;
 /** How long the refusal of a password waits for users that this node may not have yet. */
 const REFUSAL_WAIT_MS = 500;
 
@@ -53,6 +55,8 @@ export class Logins {
   readonly #unconfirmed = new Set<Session>();
   #rounds = 0;
   #failedRound = 0;
+  #asking = 0;
+  #isAskDue = false;
   #retry: Timer | undefined;
   #askedMs = -Infinity;
   /** The node has all changes from before this time, on the monotonic clock. */
@@ -78,7 +82,23 @@ export class Logins {
     if (hasPassword ? this.#options.hasLease() : this.areRecent()) return;
     session.unconfirmedLogin = { round: this.#rounds + 1, hasPassword, isValid };
     this.#unconfirmed.add(session);
-    void this.catchUp();
+    this.#ask();
+  }
+
+  /** A session has closed. */
+  remove(session: Session): void {
+    this.#unconfirmed.delete(session);
+  }
+
+  /** Requests a confirmation. On a node that lags, further logins share the next one. */
+  #ask(): void {
+    this.#isAskDue = this.#asking >= ASKING_MAX;
+    if (this.#isAskDue) return;
+    this.#asking++;
+    void this.catchUp().then(() => {
+      this.#asking--;
+      if (this.#isAskDue) this.#ask();
+    });
   }
 
   /** Whether a request of an unconfirmed login waits, or fails. A session that waits is resumed. */

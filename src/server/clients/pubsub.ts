@@ -7,6 +7,7 @@ import type {
 import { PushReply } from "../../resp/reply.ts";
 import { LISTED_NAME_BYTES } from "../../constants.ts";
 import { INDEXED_PATTERN_BYTES, Patterns } from "./patterns.ts";
+import { memoryBytes } from "../../resp/reply_slices.ts";
 
 /** Receives messages: a connection, or a stream of server-sent events. */
 export interface Subscriber {
@@ -238,6 +239,9 @@ function bytesOf(space: ChannelSpace, name: Bytes): number {
   return LISTED_NAME_BYTES + name.length + (space === "pattern" ? INDEXED_PATTERN_BYTES : 0);
 }
 
+/** A new subscriber is closed if more messages arrive before other nodes know of it. */
+const HELD_BYTES_MAX = 32 * 1024 * 1024;
+
 /** The channels and patterns that one subscriber listens to. */
 export class Subscription implements SubscriptionView {
   /** The memory of the names. */
@@ -254,6 +258,7 @@ export class Subscription implements SubscriptionView {
   #fresh: (readonly [ChannelSpace, Bytes])[] = [];
   #isWaiting = false;
   #held: PushReply[] = [];
+  #heldBytes = 0;
 
   constructor(hub: PubSub, subscriber: Subscriber, changed: (total: number) => void) {
     this.#hub = hub;
@@ -264,7 +269,7 @@ export class Subscription implements SubscriptionView {
       sinceMs: hub.nowMs(),
       missed: subscriber.missed,
       receive: (message) => {
-        if (this.#isWaiting) this.#held.push(message);
+        if (this.#isWaiting) this.#hold(message);
         else subscriber.receive(message);
       },
     };
@@ -317,12 +322,19 @@ export class Subscription implements SubscriptionView {
     return Promise.all(waits).then(() => {});
   }
 
+  #hold(message: PushReply): void {
+    if (this.#heldBytes > HELD_BYTES_MAX) return this.#subscriber.missed?.();
+    this.#held.push(message);
+    this.#heldBytes += memoryBytes(message);
+  }
+
   /** The client knows of its subscription: delivers the messages held back in the meantime. */
   confirmed(): void {
     if (!this.#isWaiting) return;
     this.#isWaiting = false;
     const held = this.#held;
     this.#held = [];
+    this.#heldBytes = 0;
     for (const message of held) this.#subscriber.receive(message);
   }
 

@@ -1,8 +1,11 @@
 /** The memory of a message besides its text, and of its place in the queue of a subscriber. */
-const MESSAGE_BYTES = 96;
+const MESSAGE_BYTES = 128;
 export const HOLDER_BYTES = 16;
 
-/** An encoded message that waits for some subscribers. */
+/** From this size on, a payload is held apart from its head, which differs between patterns. */
+export const APART_BYTES_MIN = 1024;
+
+/** An encoded message, or a part of one, that waits for some subscribers. */
 export interface SharedMessage {
   readonly text: string;
   holders: number;
@@ -16,35 +19,30 @@ export interface MessageReader {
   dropForMemory(): void;
 }
 
-/** The account of messages that subscribers have not read yet. Each is in memory once per format. */
+/** The account of messages that subscribers have not read yet. Each text is in memory once. */
 export class SharedMessages {
   bytes = 0;
   /** Subscribers add and remove themselves. */
   readonly readers: Set<MessageReader> = new Set();
-  /** The latest message of each format: all its subscribers get it before the next one. */
-  readonly #latest = new Map<unknown, { source: unknown; message: SharedMessage }>();
+  readonly #byText = new Map<string, SharedMessage>();
 
-  /** Adds a holder to the message that `encode` makes of `source`. */
-  hold<Source, Format>(
-    source: Source,
-    format: Format,
-    encode: (source: Source, format: Format) => string,
-  ): SharedMessage {
-    let latest = this.#latest.get(format);
-    if (latest === undefined || latest.source !== source) {
-      latest = { source, message: { text: encode(source, format), holders: 0 } };
-      this.#latest.set(format, latest);
+  /** Adds a holder to a text. */
+  hold(text: string): SharedMessage {
+    let message = this.#byText.get(text);
+    if (message === undefined) {
+      this.#byText.set(text, message = { text, holders: 0 });
+      this.bytes += MESSAGE_BYTES + text.length;
     }
-    const { message } = latest;
-    if (message.holders++ === 0) this.bytes += MESSAGE_BYTES + message.text.length;
+    message.holders++;
     this.bytes += HOLDER_BYTES;
     return message;
   }
 
   release(message: SharedMessage): void {
     this.bytes -= HOLDER_BYTES;
-    if (--message.holders === 0) this.bytes -= MESSAGE_BYTES + message.text.length;
-    if (this.bytes === 0) this.#latest.clear();
+    if (--message.holders > 0) return;
+    this.bytes -= MESSAGE_BYTES + message.text.length;
+    this.#byText.delete(message.text);
   }
 
   /** Drops the subscribers that are furthest behind, until the messages take at most `bytes`. */

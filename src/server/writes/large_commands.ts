@@ -85,6 +85,19 @@ export class LargeCommands {
     }
   }
 
+  /** Refuses the latest commands that have not begun, until the others have at most this size. */
+  shrink(bytesMax: number, refuse: (pending: Pending) => void): void {
+    for (let at = this.#waiting.length - 1; at > 0 && this.bytes > bytesMax; at--) {
+      const { pending, bytes } = this.#waiting[at];
+      // Its error must not overtake other replies, and the node's own commands are not repeated.
+      if (pending.session.pendingLog > 1 || pending.session.connection === undefined) continue;
+      this.#waiting.splice(at, 1);
+      this.byTenant.add(pending.db, -bytes);
+      refuse(pending);
+      pending.isAbandoned = true;
+    }
+  }
+
   /**
    * Answers overdue commands: without their last piece, they are not carried out. `waiting`:
    * sessions with an earlier command that has time left.

@@ -185,6 +185,11 @@ export class Writes {
     return isOver ? OVERLOADED : undefined;
   }
 
+  /** Refuses large commands that wait behind another, as memory is short. */
+  shrink(bytesMax: number): void {
+    this.large.shrink(bytesMax, (pending) => this.#options.giveUp(pending, OVERLOADED));
+  }
+
   /** Takes a command of a client of this node. */
   take(pending: Pending): void {
     const { session, bytes } = pending;

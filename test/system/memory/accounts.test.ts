@@ -260,3 +260,33 @@ test("the memory of writes that wait for the disk is in the account writes", asy
   });
   expectTrue(live);
 });
+
+test("subscribers share a message, also with different patterns, and while a node is silent", async () => {
+  const peerPort = await freePort();
+  const server = await startBalsa({ args: ["--peer-port", `${peerPort}`] });
+  const silent = await startBalsa({ args: ["--join", `127.0.0.1:${peerPort}`, "--replica"] });
+  const visitor = new Visitor(server);
+  const client = await visitor.client();
+  // Messages are held back until that node knows of the subscriptions, or for half a second.
+  process.kill(silent.pid, "SIGSTOP");
+  for (let at = 0; at < 10; at++) {
+    const pattern = `news${"*".repeat(at)}`;
+    visitor.send("SUBSCRIBE news\r\n", false);
+    visitor.send(`PSUBSCRIBE ${pattern}\r\n`, false);
+    visitor.send(
+      `GET /psubscribe/${pattern} HTTP/1.1\r\nHost: localhost\r\n\r\n`,
+      false,
+      "httpPort",
+    );
+  }
+  await until(async () => await client.command("PUBLISH", "news", "") === 30, "subscribers");
+  await client.pipeline(times(4, (at) => ["PUBLISH", "news", text(at, 3 * MIB)]));
+  await (await visitor.client()).command("SUBSCRIBE", "confirmed after all others");
+  const bytes = Number(
+    /account_messages:(\d+)/.exec(`${await client.command("INFO", "memory")}`)![1],
+  );
+  visitor.leave();
+  await silent.kill9();
+  expect(bytes).toBeGreaterThan(3 * MIB);
+  expect(bytes).toBeLessThan(25 * MIB);
+});
