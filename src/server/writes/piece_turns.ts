@@ -10,8 +10,8 @@ export interface PieceTurnsOptions {
 }
 
 /**
- * Every node holds the pieces of all unfinished commands. So nodes take turns, in the order of their
- * first pieces, if their commands together exceed `command-memory-limit`.
+ * Every node holds the pieces of all unfinished commands. So nodes take turns, in the order of
+ * their first pieces, if their commands together exceed `command-memory-limit`.
  */
 export class PieceTurns {
   readonly #options: PieceTurnsOptions;
