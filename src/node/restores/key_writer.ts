@@ -34,6 +34,8 @@ interface Value {
   readonly key: Bytes;
   /** Its position in the message. */
   readonly position: number;
+  /** Whether the preview has found a key that the command does not replace. */
+  readonly wasTaken?: boolean;
   readonly command: readonly Bytes[];
   /** The version that it must have; undefined: the command alone decides. */
   readonly version: number | undefined;
@@ -129,11 +131,17 @@ export class KeyWriter {
       const command = ["RESTORE", key, expiry, payload, "ABSTTL"];
       if (existing === "replace" || version !== undefined) command.push("REPLACE");
       if (this.#mayWrite(access, db, key)) {
-        allowed.push({ key, position: at / 4, command, version });
+        const wasTaken = existing === "keep" && seen !== "0";
+        allowed.push({ key, position: at / 4, wasTaken, command, version });
       } else refuse(key, "this user may not write it");
     }
     const user = typeof access === "string" ? undefined : access.user;
-    const replies = await retrying(allowed, (left) => this.#restore(left, db, user), goesOn);
+    const replies = await retrying(
+      allowed,
+      (left) => this.#restore(left, db, user),
+      goesOn,
+      ({ wasTaken }) => !wasTaken,
+    );
     let kept = 0;
     const tooLarge: number[] = [];
     replies.forEach((reply, at) => {
@@ -238,6 +246,7 @@ async function retrying<Item>(
   items: readonly Item[],
   run: (items: readonly Item[]) => Promise<readonly Reply[]>,
   goesOn: () => boolean,
+  mayHaveWritten: (item: Item) => boolean = () => true,
 ): Promise<Reply[]> {
   const replies: Reply[] = [];
   const unsure = new Set<number>();
@@ -251,7 +260,7 @@ async function retrying<Item>(
       const text = reply instanceof ErrorReply ? reply.text : "";
       // The key may be there because an earlier attempt was carried out after all.
       replies[at] = unsure.has(at) && text.startsWith("BUSYKEY ") ? null : reply;
-      if (text.startsWith("UNKNOWN ")) unsure.add(at);
+      if (text.startsWith("UNKNOWN ") && mayHaveWritten(items[at])) unsure.add(at);
       return !isLast && IS_PASSING.test(text);
     });
     if (left.length > 0) await sleep(SYSTEM_CLOCK, RETRY_MS);

@@ -45,6 +45,13 @@ test("a key is written once the cluster has a leader again, and existing ones st
   expect(seen[0]).toEqual(["RESTORE", "late", "0", "x", "ABSTTL"]);
 });
 
+test("a key of the preview counts as kept, also after an unknown outcome", async () => {
+  const replies = [new ErrorReply("UNKNOWN not confirmed"), new ErrorReply("BUSYKEY it exists")];
+  const { writer } = writerOn({ there: replies });
+  const written = await writer.write(["0", "there", "0", "x", "7"], "keep", "all", () => true);
+  expect(written).toMatchObject({ keys: 0, kept: 1 });
+});
+
 test("a cluster that is out of memory ends the restore", async () => {
   const { writer } = writerOn({ b: [new ErrorReply("OOM command not allowed")] });
   const { keys, refused, failure } = await write(writer, ["a", "b"]);
