@@ -48,6 +48,16 @@ test("what was taken back or is to be sent again comes out the same", () => {
   expect(outbox.takeUnsent()).toEqual(batch);
 });
 
+test("a withdrawn command is sent again as an empty one with its number", () => {
+  push(2);
+  outbox.takeUnsent();
+  pushed[0].isWithdrawn = true;
+  outbox.resend();
+  const { firstSequence, commands } = outbox.takeUnsent();
+  expect([firstSequence, commands.map(({ argv }) => argv)]).toEqual([1, [[], pushed[1].argv]]);
+  expect(outbox.settle(1)).toBe(pushed[0]);
+});
+
 test("settle takes out in order, by number; what is gone is gone", () => {
   push(3);
   outbox.takeUnsent();

@@ -1,0 +1,54 @@
+import { beforeEach, expect, test } from "bun:test";
+import type { Bytes } from "../../../src/base/bytes.ts";
+import { AWAY_MS, RAFT_DEFAULTS } from "../../../src/constants.ts";
+import type { RaftStatus } from "../../../src/raft/types.ts";
+import type { MessageHandler } from "../../../src/server/peer_link.ts";
+import { Fences } from "../../../src/server/writes/fences.ts";
+import { SINCE } from "../../../src/state_versions.ts";
+
+const [LEADER, FOLLOWER] = [1, 2];
+const handlers = new Map<string, MessageHandler>();
+let leader: Fences;
+let follower: Fences;
+
+function fencesOf(node: number): Fences {
+  return new Fences({
+    on: (name, handler) => void handlers.set(`${node} ${name}`, handler),
+    send(to: number, words: readonly Bytes[]) {
+      handlers.get(`${to} ${words[0]}`)!(node, words);
+      return true;
+    },
+  }, () => {});
+}
+
+/** The leader checks at this interval, and hears nothing from its follower. */
+function staySilent(intervalMs: number = RAFT_DEFAULTS.heartbeatMs): void {
+  const peers = [{ id: FOLLOWER, heardMs: 0 } as RaftStatus["peers"][number]];
+  for (let nowMs = 0; nowMs <= AWAY_MS; nowMs += intervalMs) {
+    leader.check(nowMs, { peers, baseTimeoutMs: RAFT_DEFAULTS.electionTimeoutMs });
+  }
+}
+
+beforeEach(() => {
+  [leader, follower] = [LEADER, FOLLOWER].map(fencesOf);
+  leader.connected({ nodeId: FOLLOWER, incarnation: 1, knows: SINCE.fencedBatches });
+});
+
+test("the batches of a silent node are refused until it confirms the fence", () => {
+  expect(leader.admits(FOLLOWER)).toBe(true);
+  staySilent();
+  expect(leader.admits(FOLLOWER)).toBe(false);
+  expect(follower.confirm()).toBe(true);
+  expect(leader.admits(FOLLOWER)).toBe(true);
+});
+
+test("a pause of the leader itself fences nobody", () => {
+  staySilent(AWAY_MS);
+  expect(leader.admits(FOLLOWER)).toBe(true);
+});
+
+test("a node of an earlier release, which cannot confirm, is not fenced", () => {
+  leader.connected({ nodeId: FOLLOWER, incarnation: 2, knows: SINCE.fencedBatches - 1 });
+  staySilent();
+  expect(leader.admits(FOLLOWER)).toBe(true);
+});
