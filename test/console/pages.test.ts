@@ -9,6 +9,7 @@ import { describeWith } from "../machine.ts";
 import { TestCluster } from "../system/cluster/cluster.ts";
 import { cleanupAll, ROOT, startBalsa } from "../system/harness.ts";
 import { answer, dialogOf, httpPortOf, useBrowser } from "./browser.ts";
+import { backedUp } from "../system/backups/backed_up.ts";
 
 afterAll(cleanupAll);
 
@@ -173,35 +174,32 @@ describeWith("chromium")("the console", () => {
     const leader = await cluster.leader();
     const node = cluster.nodes.find((each) => each !== leader)!;
     const port = httpPortOf(node);
-    const backedUp = async (timeMs: number) => {
-      while (true) {
-        const { backups: [backup] } = await (await get(port, "/backups")).json();
-        if (backup !== undefined && Date.parse(backup.to.time) >= timeMs) return;
-        await Bun.sleep(200);
-      }
-    };
-    await backedUp(0);
+    await backedUp(leader);
     await node.command("HSET", "user:1", "name", "Ann");
     await node.command("SET", "user:2", "old");
-    // The page offers whole seconds.
-    await Bun.sleep(1100);
-    const lastSeenMs = Date.now();
+    // The page offers whole seconds, and log time may be half a second off the wall clock.
+    const lastSeenMs = Math.ceil((Date.now() + 500) / 1000) * 1000;
+    await Bun.sleep(lastSeenMs + 500 - Date.now());
     await node.command("DEL", "user:1");
     await node.command("SET", "user:2", "new");
-    await backedUp(lastSeenMs);
+    await backedUp(await cluster.leader());
 
     const page = await open(port, "/data/0/user%3A2");
     await page.getByRole("button", { name: "Earlier values" }).click();
     await page.getByRole("link", { name: "Restore keys by pattern" }).click();
     const local = lastSeenMs - new Date(lastSeenMs).getTimezoneOffset() * 60_000;
-    await page.getByLabel("As they were at").fill(new Date(local).toISOString().slice(0, 19));
+    // The field drops seconds that are zero, and `fill` fails unless it keeps the text.
+    const time = new Date(local).toISOString().slice(0, 19).replace(/:00$/, "");
+    await page.getByLabel("As they were at").fill(time);
     await page.getByLabel("Keys that match").fill("user:*");
     await page.getByRole("button", { name: "Find keys" }).click();
     await page.getByText("2 keys found").waitFor();
     await page.getByRole("row", { name: "user:1 hash missing" }).waitFor();
     await page.getByRole("row", { name: "user:2 string exists" }).waitFor();
     await leader.kill9();
-    await page.getByRole("button", { name: "Bring back the 1 missing" }).click();
+    // From here on, notices of the failure move the buttons. A click is lost if that happens while
+    // the mouse button is down.
+    await page.getByRole("button", { name: "Bring back the 1 missing" }).press("Enter");
     await page.getByText(BROUGHT).waitFor();
     expect(await node.command("HGET", "user:1", "name")).toBe("Ann");
     expect(await node.command("GET", "user:2")).toBe("new");
@@ -209,8 +207,8 @@ describeWith("chromium")("the console", () => {
     // Whoever looks next sees what has happened, and can have the other one too.
     const next = await open(port, "/backups");
     await next.getByText(BROUGHT).waitFor();
-    await page.getByRole("button", { name: "Find keys" }).click();
-    await next.getByRole("button", { name: "Replace 2 keys" }).click();
+    await page.getByRole("button", { name: "Find keys" }).press("Enter");
+    await next.getByRole("button", { name: "Replace 2 keys" }).press("Enter");
     await node.command("HSET", "user:1", "name", "Bob");
     await answer(next, "Replace");
     await page.getByText("1 key brought back; 1 in conflict and not written").waitFor();
@@ -219,7 +217,7 @@ describeWith("chromium")("the console", () => {
     expect(await node.command("GET", "user:2")).toBe("old");
 
     await node.command("DEL", "user:1");
-    await page.getByText("Restore from the command line").click();
+    await page.getByText("Restore from the command line").press("Enter");
     const command = await page.getByText("balsa restore file://").innerText();
     expect(command).toEndWith(`-h 127.0.0.1 -p ${node.port} --db 0 --key 'user:*'`);
     const balsa = 'balsa() { "$BUN" cli/main.ts "$@"; }';

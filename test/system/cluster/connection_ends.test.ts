@@ -5,7 +5,7 @@ import { describeWhere, TURNS } from "../../machine.ts";
 import { cleanupAll, sleep, startBalsa, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 import { HAS_PROXIES, Listeners, type WayIn, WAYS_IN } from "../ways_in.ts";
-import { type ClusterNode, TestCluster } from "./cluster.ts";
+import { type ClusterNode, orThrow, TestCluster } from "./cluster.ts";
 import { ask, AT_LEAST_ONCE, untilField } from "./pops.ts";
 
 afterAll(cleanupAll);
@@ -28,6 +28,11 @@ describeWhere(...HAS_PROXIES)("on each way in", () => {
     );
   const all = (keys: readonly string[], value: unknown) =>
     Object.fromEntries(keys.map((key) => [key, value]));
+  const open = async (way: WayIn) => {
+    const client = await listeners.connect(way);
+    expect(await client.command("PING")).toBe("PONG");
+    return client;
+  };
 
   beforeAll(async () => {
     cluster = await TestCluster.start({ args: AT_LEAST_ONCE });
@@ -84,8 +89,7 @@ describeWhere(...HAS_PROXIES)("on each way in", () => {
     onRuntime(`a client that sends and closes is served: ${title}`, async () => {
       const ends = ENDS.filter(({ way, ending }) => isDirect(way) && ending !== "reset");
       for (const { way, ending, key } of ends) {
-        const client = await listeners.connect(way);
-        await client.command("PING");
+        const client = await open(way);
         await client.send("SET", key, "sent");
         await client.end(ending);
       }
@@ -100,11 +104,6 @@ describeWhere(...HAS_PROXIES)("on each way in", () => {
         const ends = ENDS.filter(({ way, ending }) =>
           FIXED.includes(way) && (ending === "close" || ending === "reset")
         );
-        const open = async (way: WayIn) => {
-          const client = await listeners.connect(way);
-          expect(await client.command("PING")).toBe("PONG");
-          return client;
-        };
         const leaving = await Promise.all(
           ends.map(async ({ way, ...end }) => ({ ...end, client: await open(way) })),
         );
@@ -142,8 +141,10 @@ describeWhere(...HAS_PROXIES)("on each way in", () => {
       await other.command("CONFIG", "SET", "pop-delivery", mode);
       const errors: unknown[] = [];
       const counts = { pushed: 0, received: 0 };
+      let connected = 0;
       const repeat = async (way: WayIn, counted: keyof typeof counts, ...argv: string[]) => {
-        const client = await listeners.connect(way);
+        const client = await open(way);
+        connected++;
         for (let reply; (reply = await client.command(...argv)) !== undefined;) {
           if (reply instanceof RespError) errors.push([way.name, reply.text]);
           else if (reply !== null) counts[counted]++;
@@ -159,9 +160,9 @@ describeWhere(...HAS_PROXIES)("on each way in", () => {
           )
         ),
       ]);
-      await until(() => counts.received > 50, "jobs");
+      await until(() => connected === clients.length && counts.received > 50, "clients and jobs");
       const stopped = node.stop();
-      for (; node.isRunning; counts.pushed++) await other.command("LPUSH", "jobs", "job");
+      for (; node.isRunning; counts.pushed++) orThrow(await other.command("LPUSH", "jobs", "job"));
       await Promise.all(clients);
       expect([await stopped, errors]).toEqual([0, []]);
       await untilField(other.port, "held_elements", 0);

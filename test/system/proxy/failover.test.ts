@@ -98,6 +98,7 @@ for (const delivery of ["at-most-once", "at-least-once"]) {
 }
 
 test("clients wait while the majority is frozen", async () => {
+  await allServe();
   const followers = await cluster.followers();
   for (const node of followers) node.signal("SIGSTOP");
   await sleep(4500);

@@ -70,6 +70,7 @@ export class Network {
   /** Whether new connections are refused. */
   isDown = false;
   readonly #open = new Map<Socket, Socket>();
+  #sends = 0;
 
   static async to(port: number): Promise<Network> {
     const made = new Network();
@@ -78,11 +79,18 @@ export class Network {
       if (made.isDown) return near.destroy();
       const far = connect(port, "127.0.0.1");
       made.#open.set(near, far);
+      near.on("data", () => made.#sends++);
       for (const [from, to] of [[near, far], [far, near]]) {
         from.setNoDelay().on("error", () => to.destroy()).pipe(to);
       }
     }).listen(made.port, "127.0.0.1").unref();
     return made;
+  }
+
+  /** Waits for some probes of an idle proxy. It measures time in their intervals, not by a clock. */
+  probed(): Promise<void> {
+    const before = this.#sends;
+    return until(() => this.#sends >= before + 5, "the proxy's probes");
   }
 
   loseReplies(): void {

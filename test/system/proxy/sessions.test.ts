@@ -157,7 +157,7 @@ test("the blocked command of an earlier attempt takes no element", async () => {
 test("XREAD of $ misses no entry during a move", async () => {
   const reply = run(client, "XREAD BLOCK 0 STREAMS s $");
   await untilField(node.port, "blocked_clients", 1);
-  await sleep(100);
+  await network.probed();
   network.isDown = true;
   network.break();
   await run(direct, "XADD s 1-1 a b");
@@ -168,7 +168,8 @@ test("XREAD of $ misses no entry during a move", async () => {
 test("an element is put back if its client leaves during a move", async () => {
   await client.send("BLPOP q 0\r\n");
   await untilField(node.port, "blocked_clients", 1);
-  await sleep(300);
+  // A client has given up only if it has waited for a while.
+  await network.probed();
   network.loseReplies();
   await run(direct, "RPUSH q job");
   await untilReply("LLEN q", 0);
