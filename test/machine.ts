@@ -28,6 +28,13 @@ export const TURNS = turnsOf(DEFAULT_RUNTIME);
 /** The runtimes that can run a script. */
 export const SCRIPT_TURNS = turnsOf("bun");
 
+/** Within a loop over TURNS, declares a test that does not depend on the runtime: in one turn. */
+export function testInFirstTurn(
+  runtime: Runtime,
+): (title: string, run: () => Promise<void>) => void {
+  return runtime === TURNS[0].runtime ? test : () => {};
+}
+
 function turnsOf(first: Runtime): readonly Turn[] {
   const runtimes: readonly Runtime[] = RUNS_ALL ? [first, "deno", "node"] : ["bun"];
   return [...new Set(runtimes)].map(turnOf);

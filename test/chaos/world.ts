@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Prng } from "../../src/base/prng.ts";
 import { ClusterNode, distinctPort, TestCluster } from "../system/cluster/cluster.ts";
-import { balsaCommand, type Runtime, scratchDirectory, sleep, until } from "../system/harness.ts";
+import { type Runtime, scratchDirectory, sleep, until } from "../system/harness.ts";
 import { RespClient, RespError } from "../system/resp_client.ts";
 import { type Disk, Disks } from "./disks.ts";
 import { makeNetwork, type Network, type Place } from "./network.ts";
@@ -222,9 +222,4 @@ export class World {
     this.machines.push(machine);
     return machine;
   }
-}
-
-/** Those of the runtimes that this machine has. */
-export function runtimesHere(names: readonly Runtime[]): Runtime[] {
-  return names.filter((name) => balsaCommand(name) !== undefined);
 }

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
-import { TURNS } from "../../machine.ts";
+import { testInFirstTurn, TURNS } from "../../machine.ts";
 import {
   cpuSeconds,
   residentBytes,
@@ -27,7 +27,7 @@ function changes(reader: SseReader): string[] {
 for (const { runtime, isMissing, title } of TURNS) {
   describe.skipIf(isMissing)(`GET /changes on ${title}`, () => {
     // Only sockets and memory depend on the runtime.
-    const testOnce = runtime === TURNS[0].runtime ? test : () => {};
+    const testOnce = testInFirstTurn(runtime);
     let server: Server;
     const readers: SseReader[] = [];
     const run = (...argv: unknown[]) => command(server.httpPort, argv);

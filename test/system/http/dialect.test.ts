@@ -1,7 +1,7 @@
 /** Tokens, sync tokens, idempotency keys, metrics and MONITOR over HTTP, on each runtime. */
 
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
-import { TURNS } from "../../machine.ts";
+import { testInFirstTurn, TURNS } from "../../machine.ts";
 import { type Server, startBalsa, until } from "../harness.ts";
 import { ask, command, SseReader } from "../http_client.ts";
 import { RespClient } from "../resp_client.ts";
@@ -13,6 +13,7 @@ const READ = { Authorization: `Bearer ${READONLY}` };
 
 for (const { runtime, isMissing, title } of TURNS) {
   describe.skipIf(isMissing)(`the HTTP dialect on ${title}`, () => {
+    const testOnce = testInFirstTurn(runtime);
     let server: Server;
     beforeAll(async () => {
       const args = ["--token", TOKEN, "--readonly-token", READONLY];
@@ -37,14 +38,17 @@ for (const { runtime, isMissing, title } of TURNS) {
       }
     });
 
-    test("a sync token differs after each write, also of the same value at the same time", async () => {
-      const write = async () => {
-        const { headers } = await ask(server.httpPort, "/set/same/value", { headers: ALL });
-        return headers.get("upstash-sync-token");
-      };
-      const tokens = await Promise.all(Array.from({ length: 50 }, write));
-      expect(new Set(tokens).size).toBe(50);
-    });
+    testOnce(
+      "a sync token differs after each write, also of the same value at the same time",
+      async () => {
+        const write = async () => {
+          const { headers } = await ask(server.httpPort, "/set/same/value", { headers: ALL });
+          return headers.get("upstash-sync-token");
+        };
+        const tokens = await Promise.all(Array.from({ length: 50 }, write));
+        expect(new Set(tokens).size).toBe(50);
+      },
+    );
 
     test("any sync token of a client is tolerated", async () => {
       const tokens = ["", "my-new-sync-token", "00000000-999999-1", "a-b-c", "-"];
@@ -55,7 +59,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       }
     });
 
-    test("Balsa-Min-Index waits for the index, or says what is wrong with it", async () => {
+    testOnce("Balsa-Min-Index waits for the index, or says what is wrong with it", async () => {
       const { headers } = await ask(server.httpPort, "/set/a/1", { headers: ALL });
       const index = Number(headers.get("balsa-index"));
       const later = run(["GET", "a"], { ...ALL, "Balsa-Min-Index": String(index + 2) });
@@ -67,7 +71,7 @@ for (const { runtime, isMissing, title } of TURNS) {
         .toBe("Error: ERR Balsa-Min-Index is not the index of an entry: -1");
     });
 
-    test("Balsa-Database chooses the database of a request", async () => {
+    testOnce("Balsa-Database chooses the database of a request", async () => {
       await run(["SET", "where", "here"]);
       const there = { ...ALL, "Balsa-Database": "15" };
       expect(await run(["GET", "where"], there)).toBeNull();
@@ -80,7 +84,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       }
     });
 
-    test("a read-only token reads, and does nothing else", async () => {
+    testOnce("a read-only token reads, and does nothing else", async () => {
       await run(["SET", "shown", "value"]);
       expect(await run(["GET", "shown"], READ)).toBe("value");
       expect(await run(["STRLEN", "shown"], READ)).toBe(5);
@@ -131,7 +135,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       }]);
     });
 
-    test("a key is good for as long as its header says", async () => {
+    testOnce("a key is good for as long as its header says", async () => {
       const headers = { ...ALL, "Idempotency-Key": "short", "Balsa-Idempotency-Ttl": "50" };
       expect(await run(["INCR", "short"], headers)).toBe(1);
       expect(await run(["INCR", "short"], headers)).toBeOneOf([1, 2]);

@@ -3,7 +3,7 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { Redis } from "@upstash/redis";
-import { TURNS } from "../../machine.ts";
+import { testInFirstTurn, TURNS } from "../../machine.ts";
 import { type Server, sleep, startBalsa, until } from "../harness.ts";
 import { ask, SseReader } from "../http_client.ts";
 
@@ -11,6 +11,7 @@ const TOKEN = "the-token";
 
 for (const { runtime, isMissing, title } of TURNS) {
   describe.skipIf(isMissing)(`@upstash/redis on ${title}`, () => {
+    const testOnce = testInFirstTurn(runtime);
     let server: Server;
     let redis: Redis;
     const client = (options = {}) =>
@@ -74,7 +75,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       proxy.close();
     });
 
-    test("streams and a group of consumers", async () => {
+    testOnce("streams and a group of consumers", async () => {
       const id = await redis.xadd("stream", "*", { number: 1, text: "two" });
       expect(await redis.xrange("stream", "-", "+")).toEqual({ [id]: { number: 1, text: "two" } });
       await redis.xgroup("stream", { type: "CREATE", group: "group", id: "0" });
@@ -93,7 +94,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       expect(redis.incr("n")).rejects.toThrow("ERR increment or decrement would overflow");
     });
 
-    test("commands of one turn go as a pipeline of their own accord", async () => {
+    testOnce("commands of one turn go as a pipeline of their own accord", async () => {
       const writes = Array.from({ length: 300 }, (_, i) => redis.set(`auto${i}`, i));
       expect(await Promise.all(writes)).toEqual(writes.map(() => "OK"));
       const reads = Array.from({ length: 300 }, (_, i) => redis.get<number>(`auto${i}`));
@@ -108,18 +109,21 @@ for (const { runtime, isMissing, title } of TURNS) {
       expect(replies.at(-1)).toBe(5000);
     });
 
-    test("a transaction is carried out whole, errors of its commands in their positions", async () => {
-      await redis.set("text", "x");
-      const multi = redis.multi().set("t1", 1).incr("text").incr("t1");
-      const results = await multi.exec({ keepErrors: true });
-      expect(results.map(({ result, error }) => error ?? result)).toEqual([
-        "OK",
-        "ERR value is not an integer or out of range",
-        2,
-      ]);
-    });
+    testOnce(
+      "a transaction is carried out whole, errors of its commands in their positions",
+      async () => {
+        await redis.set("text", "x");
+        const multi = redis.multi().set("t1", 1).incr("text").incr("t1");
+        const results = await multi.exec({ keepErrors: true });
+        expect(results.map(({ result, error }) => error ?? result)).toEqual([
+          "OK",
+          "ERR value is not an integer or out of range",
+          2,
+        ]);
+      },
+    );
 
-    test("a transaction with an unknown command is not carried out at all", async () => {
+    testOnce("a transaction with an unknown command is not carried out at all", async () => {
       const send = (body: string, headers: Record<string, string> = {}) =>
         ask(server.httpPort, "/multi-exec", {
           method: "POST",
@@ -145,7 +149,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       }
     });
 
-    test("errors are the SDK's, with the server's words", async () => {
+    testOnce("errors are the SDK's, with the server's words", async () => {
       await redis.set("text", "x");
       const single = client({ enableAutoPipelining: false });
       expect(single.incr("text")).rejects.toThrow(
@@ -155,7 +159,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       expect(wrong.get("text")).rejects.toThrow("WRONGPASS invalid or missing auth token");
     });
 
-    test("scan, expiry and read your writes", async () => {
+    testOnce("scan, expiry and read your writes", async () => {
       const names = Array.from({ length: 30 }, (_, i) => `scan:${i}`);
       for (const name of names) await redis.set(name, "x", { ex: 100 });
       const found = new Set<string>();
@@ -169,7 +173,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       expect(await redis.ttl("scan:1")).toBeWithin(90, 101);
     });
 
-    test("replies of the shapes that the SDK expects", async () => {
+    testOnce("replies of the shapes that the SDK expects", async () => {
       await redis.geoadd("geo", { longitude: 13.361389, latitude: 38.115556, member: "Palermo" });
       const from = { type: "FROMMEMBER", member: "Palermo" } as const;
       const within = { type: "BYRADIUS", radius: 1, radiusType: "KM" } as const;
