@@ -32,7 +32,7 @@ import { everyForm, ON_EVERY_FORM, readsOf } from "./workload.ts";
 
 afterAll(cleanupAll);
 
-const TIMEOUT_MS = 300_000;
+const TIMEOUT_MS = 450_000;
 const SLOW_PAUSE_MS = 100;
 const SMALL_LOG = { BALSA_TEST_LOG_BYTES: String(256 * 1024) };
 
@@ -187,10 +187,13 @@ class Load {
     await this.#turn;
   }
 
-  async more(): Promise<void> {
+  async more(writes: number): Promise<void> {
     const { written } = this.counts;
     this.#pauseMs = 2;
-    await Promise.race([this.#done, until(() => this.counts.written > written + 50, "writes")]);
+    // Each wait is for the next write, as 0.1.0 takes long for all of them on a busy machine.
+    for (let seen = written; seen <= written + writes; seen = this.counts.written) {
+      await Promise.race([this.#done, until(() => this.counts.written > seen, "a write")]);
+    }
     this.#pauseMs = SLOW_PAUSE_MS;
   }
 
@@ -229,6 +232,20 @@ class Load {
   }
 }
 
+/** Upgrades a node, which then follows and leads for this many writes each. */
+async function upgradeUnderLoad(
+  node: ClusterNode,
+  from: Release,
+  { cluster, load, writes }: { cluster: TestCluster; load: Load; writes: number },
+): Promise<void> {
+  await load.avoid(node);
+  await upgrade(node, from);
+  await load.avoid(undefined);
+  await load.more(writes);
+  await cluster.lead(node);
+  await load.more(writes);
+}
+
 const testAtFullSize = testWithRelease.each([FIRST_RELEASE, LAST_RELEASE]);
 
 testAtFullSize("$name is upgraded node by node under writes and backups", async (release) => {
@@ -238,13 +255,8 @@ testAtFullSize("$name is upgraded node by node under writes and backups", async 
   let load = new Load(cluster.nodes, generator);
   let [committed, aborted] = [0, 0];
   for (const node of cluster.nodes) {
-    await load.more();
-    await load.avoid(node);
-    await upgrade(node, release);
-    await load.avoid(undefined);
-    await load.more();
-    await cluster.lead(node);
-    await load.more();
+    await load.more(150);
+    await upgradeUnderLoad(node, release, { cluster, load, writes: 150 });
     await load.stop();
     expect(load.failures).toEqual([]);
     committed += load.counts.committed;
@@ -274,12 +286,7 @@ testWithRelease.each([...RELEASES_BETWEEN])("$name is upgraded under writes", as
   const cluster = await releasedCluster(release, {}, small);
   const load = new Load(cluster.nodes, new Generator(1, MAKERS.set, 0));
   for (const node of cluster.nodes) {
-    await load.avoid(node);
-    await upgrade(node, release);
-    await load.avoid(undefined);
-    await load.more();
-    await cluster.lead(node);
-    await load.more();
+    await upgradeUnderLoad(node, release, { cluster, load, writes: 50 });
   }
   await load.stop();
   expect(load.failures).toEqual([]);

@@ -39,10 +39,13 @@ function lastCount(text: string, pattern: RegExp): number {
   return Number([...text.matchAll(pattern)].at(-1)?.[1]);
 }
 
-test("balsa check: a cluster passes under kill -9 and SIGSTOP", async () => {
+// Each runtime reports broken connections in its own way.
+const testOnRuntimes = test.each([...new Set([DEFAULT_RUNTIME, "deno" as const])]);
+
+testOnRuntimes("balsa check on %s: a cluster passes under kill -9 and SIGSTOP", async (runtime) => {
   const cluster = await TestCluster.start();
   const ports = cluster.nodes.map(({ port }) => port);
-  const check = startCheck(ports, ["--seconds", "10", "--timeout", "1500ms"]);
+  const check = startCheck(ports, ["--seconds", "10", "--timeout", "1500ms"], runtime);
   // On a busy machine, few operations complete between the faults.
   await check.waitFor(/\d{3,} operations/);
   const killed = await cluster.leader();
@@ -61,6 +64,7 @@ test("balsa check: a cluster passes under kill -9 and SIGSTOP", async () => {
   expect(lastCount(text, /\noperations +(\d+)/g)).toBeGreaterThan(countAtPause);
   expect(text).not.toContain("unexpected");
   expect(code).toBe(0);
+  await killed.ready();
   const client = await RespClient.open(killed.port);
   expect(await client.command("DBSIZE")).toBe(0);
   await cluster.stop();

@@ -6,7 +6,7 @@ import { TestCluster } from "./cluster.ts";
 const LONG = 120_000;
 const MEMBERS = 10_000;
 /** The number of times that the command reads the same set, which takes seconds on each node. */
-const TIMES = 300;
+const TIMES = 600;
 
 afterAll(cleanupAll);
 

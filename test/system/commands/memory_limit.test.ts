@@ -1,4 +1,5 @@
-// No command takes more memory than a small machine has.
+// No command takes more memory than a small machine has. This is the test at full size: add cases
+// to test/server/state_machine/memory_limit.test.ts, which has a small limit.
 import { afterAll, expect, test } from "bun:test";
 import { existsSync, rmdirSync } from "node:fs";
 import { join } from "node:path";

@@ -46,11 +46,11 @@ test("each policy makes space, and writes are never refused", async () => {
     await configure(`maxmemory 1mb maxmemory-policy ${policy}`);
     const before = await info("evicted_keys");
     const expiry = policy.startsWith("volatile") ? ["EX", "1000"] : [];
-    expect([policy, await fill(policy, 1500, ...expiry)]).toEqual([policy, []]);
+    expect([policy, await fill(policy, 3000, ...expiry)]).toEqual([policy, []]);
     await until(async () => await info("maxmemory_used") <= MB, "room");
     const size = async () => Number(await client.command("DBSIZE"));
     // The last keys may go after the last write.
-    const isCounted = async () => await info("evicted_keys") - before === 1500 - await size();
+    const isCounted = async () => await info("evicted_keys") - before === 3000 - await size();
     await until(isCounted, "each evicted key is counted");
     expect(await size()).toBeGreaterThan(630);
     expect(await size()).toBeLessThan(750);

@@ -23,7 +23,7 @@ async function write(port: number, writer: number, isStopped: () => boolean): Pr
       ["SADD", `set ${writer}`, String(count), String(count + 1)],
     ]);
     // Unpaced, Redis gets far ahead of three nodes that share its processors.
-    await sleep(10);
+    await sleep(2);
   }
   client.close();
   return count;

@@ -144,14 +144,12 @@ REDIS_7.describe("a cluster that follows", () => {
       const client = await RespClient.open(node.port);
       await follow(client);
       await caughtUp(port, node.port);
-      // More than the arguments of a call, of which V8 takes about 125,000.
-      const count = runtime === "deno" || runtime === "node" ? 250_000 : 1_000_000;
       await from.pipeline([
-        ["RPUSH", "list", ...Array<string>(count).fill("x")],
+        ["RPUSH", "list", ...Array<string>(1_000_000).fill("x")],
         ["EVAL", "for i = 1, 30000 do redis.call('SET', i, i) end", "0"],
       ]);
       await caughtUp(port, node.port);
-      expect(await client.pipeline([["LLEN", "list"], ["DBSIZE"]])).toEqual([count, 30_001]);
+      expect(await client.pipeline([["LLEN", "list"], ["DBSIZE"]])).toEqual([1_000_000, 30_001]);
     }, 300_000);
   }
 });

@@ -90,8 +90,7 @@ test("each node answers random queries as a model does, through kills and a snap
   for (let round = 0; round < 6; round++) {
     const leader = await cluster.leader();
     const writer = await leader.client();
-    const changes = round === 0 ? 1200 : 300;
-    const commands = Array.from({ length: changes }, () => change(prng, docs)).flat();
+    const commands = Array.from({ length: 1200 }, () => change(prng, docs)).flat();
     if (round === 0) commands.splice(1500, 0, CREATE);
     if (round === 2) commands.push(["SWAPDB", "0", "1"], ["SWAPDB", "0", "1"]);
     expect((await writer.pipeline(commands)).filter((reply) => reply instanceof Object)).toEqual(

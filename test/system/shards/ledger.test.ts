@@ -52,7 +52,7 @@ async function append(key: string, isOver: () => boolean) {
   const ledger = { key, acknowledged: [] as string[], unknown: new Set<string>() };
   for (let [turn, count] = [Number(key), 0]; !isOver(); await sleep(10)) {
     const client = await RespClient.open(all.nodes[turn++ % 6].port).catch(() => undefined);
-    for (; client !== undefined && !isOver(); await sleep(20)) {
+    for (; client !== undefined && !isOver(); await sleep(5)) {
       const value = `${count++}`;
       const reply = await client.command("RPUSH", key, value).catch(() => new RespError("UNKNOWN"));
       if (reply instanceof RespError && reply.text.startsWith("UNKNOWN")) ledger.unknown.add(value);
