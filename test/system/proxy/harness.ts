@@ -54,7 +54,6 @@ export class StrictClients {
       () =>
         this.#failure !== undefined || this.#counts.every((count, at) => count > before[at] + 10),
       "the clients to go on",
-      40_000,
     );
     if (this.#failure !== undefined) throw this.#failure;
   }
