@@ -1,4 +1,6 @@
 import { positionIn } from "./json_text.ts";
+import { isUtf8 } from "node:buffer";
+import { asBuffer } from "./bytes.ts";
 
 /** Bytes searched for the first wrong character, to report its position: a body may be long. */
 const LOCATED_BYTES_MAX = 1024 * 1024;
@@ -11,6 +13,11 @@ const UTF8_MARK = [0xef, 0xbb, 0xbf];
  */
 export function decodeText(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
+  if (encoding === "utf-8" && isUtf8(bytes)) {
+    // Deno's TextDecoder would take three times the memory.
+    const text = asBuffer(bytes).toString();
+    return text.startsWith("\ufeff") ? text.slice(1) : text;
+  }
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {

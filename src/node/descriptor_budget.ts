@@ -61,12 +61,7 @@ export class DescriptorBudget {
     this.#bytesMax = budget.plan.limits.connections;
     budget.open("connections", {
       bytes: () => this.#clients.bytes,
-      // An idle client has done no harm, so it goes only if the largest write would not fit.
-      shrink: (bytes) => {
-        const { criticalBytes, commandBytes } = budget.plan;
-        const excessBytes = budget.processBytes + commandBytes - criticalBytes;
-        this.#clients.shrink(Math.max(bytes, this.#clients.bytes - excessBytes));
-      },
+      shed: (bytes) => this.#clients.shrink(this.#clients.bytes - bytes),
     });
   }
 

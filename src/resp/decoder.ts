@@ -69,6 +69,12 @@ export class RequestDecoder {
     return { argv: this.#argv ?? [], bytes: this.#requestBytes + Math.max(0, this.#bulkLength) };
   }
 
+  /** Drops all input. Nothing more can be decoded. */
+  clear(): void {
+    this.#buffer = this.#argv = this.#long = undefined;
+    this.#requestBytes = 0;
+  }
+
   /** Adds received bytes. The chunk must not change until `next` has returned undefined. */
   push(chunk: Buffer): void {
     this.#buffer = this.#buffer === undefined

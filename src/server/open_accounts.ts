@@ -16,6 +16,7 @@ export function openAccounts(
   const { scripting, held, sessions, users, tenants, libraries, search, pieces } = metadata;
   const { backlog } = group.replicas;
   ops.work.memory.onGrowth = (bytes) => budget.allocates(bytes);
+  budget.reservedBytes = () => pieces.neededBytes;
   backlog.heldBytesMax = budget.plan.limits.backlog;
   budget.open("scripts", { bytes: () => scripting.bytes, shrink: () => scripting.dropCompiled() });
   budget.open("tracking", { bytes: () => tracking.bytes, shrink: (to) => tracking.shrink(to) });
@@ -23,7 +24,10 @@ export function openAccounts(
     bytes: () => group.writes.waitingBytes,
     shrink: (to) => group.writes.shrink(to),
   });
-  budget.open("replies", { bytes: () => answers.unread.bytes });
+  budget.open("replies", {
+    bytes: () => answers.unread.bytes,
+    shed: (bytes) => clientMemory.shedOutput(bytes),
+  });
   budget.open("clients", {
     bytes: () => connections.totals.heldBytes,
     shrink: (to) => clientMemory.shrink(to),

@@ -157,6 +157,13 @@ export class HttpConnection implements ClientConnection {
     else this.#socket.destroy();
   }
 
+  /** Cuts the connection, and frees its input before the socket reports its end. */
+  drop(): void {
+    this.#isClosing = true;
+    this.#reader.clear();
+    this.cut();
+  }
+
   /** Answers the received requests as far as possible. */
   #work(): void {
     if (this.#isWorking) return;

@@ -190,7 +190,7 @@ export class HttpServer {
   #drop(connection: HttpConnection): void {
     // The descriptor is free at once, but some runtimes report that later.
     this.#connections.delete(connection);
-    connection.cut();
+    connection.drop();
   }
 
   #dateHeader(): string {

@@ -305,6 +305,9 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#closing = true;
     if (!now) return this.#server.answers.touch(this);
     this.#isAborted = true;
+    // The socket reports its end only later, and the memory may be needed now.
+    this.#decoder.clear();
+    this.#held = undefined;
     this.#dropOutput();
     this.#socket.destroy();
   }

@@ -27,7 +27,7 @@ export function chargeRequest(
   const { bytes, command } = request;
   if (bytes >= LARGE_BYTES && !budget.allocates(2 * bytes)) {
     // The second copy is brief, and may use the margin.
-    const fits = budget.processBytes + bytes <= budget.plan.criticalBytes;
+    const fits = budget.hasSpaceFor(bytes);
     // For a larger write, `command-memory-limit` decides.
     if (!fits && (bytes <= budget.plan.commandBytes || command.path !== "write")) return NO_SPACE;
   }

@@ -54,7 +54,17 @@ export class ClientMemory {
 
   /** Disconnects the largest clients, until the account `clients` has at most this size. */
   shrink(bytes: number): void {
-    this.#evict([...this.#sessions.values()], heldBytesOf, bytes);
+    const sessions = [...this.#sessions.values()];
+    this.#evict(sessions, heldBytesOf, bytes);
+    // Many other sockets may be read before these report their end.
+    for (const session of sessions) if (!this.#sessions.has(session.id)) session.release();
+  }
+
+  /** Disconnects the clients with the most unread output, until that has shrunk by `bytes`. */
+  shedOutput(bytes: number): void {
+    const sessions = [...this.#sessions.values()];
+    const sizeOf = (session: Session) => session.outputBufferBytes;
+    this.#evict(sessions, sizeOf, Math.max(0, this.#evict(sessions, sizeOf, Infinity) - bytes));
   }
 
   #measure(): void {

@@ -29,6 +29,8 @@ export interface Account {
   bytes(): number;
   /** Frees memory down to this size, or as far as it can. It is called between commands. */
   shrink?(bytes: number): void;
+  /** Frees this much by disconnecting clients that are within all limits, as the last resort. */
+  shed?(bytes: number): void;
 }
 
 export interface AccountUsage {
@@ -46,6 +48,8 @@ export class MemoryBudget {
   collections = 0;
   /** Whether the process was near its limit at the last measurement, even without its garbage. */
   isShort = false;
+  /** What the rest of a large command in the log will need. A node cannot refuse that. */
+  reservedBytes: () => number = () => 0;
   readonly #clock: Clock;
   readonly #process: ProcessMemory | undefined;
   readonly #accounts = new Map<AccountName, Account[]>();
@@ -92,6 +96,16 @@ export class MemoryBudget {
     return this.#process?.privateBytes() ?? 0;
   }
 
+  /** Whether the process may allocate this much for something that it could refuse. */
+  hasSpaceFor(bytes: number): boolean {
+    return this.processBytes + bytes <= this.#lowered(this.plan.criticalBytes);
+  }
+
+  /** A size of the process from the plan, or less if the reserved bytes would not fit above it. */
+  #lowered(bytes: number): number {
+    return Math.min(bytes, this.plan.totalBytes * (1 - 2 * GROWTH_SHARE) - this.reservedBytes());
+  }
+
   #bytesOf(name: AccountName): number {
     return Math.round(
       this.#accounts.get(name)?.reduce((sum, owner) => sum + owner.bytes(), 0) ?? 0,
@@ -110,7 +124,7 @@ export class MemoryBudget {
   receives(bytes: number): boolean {
     const fits = this.allocates(bytes);
     this.relieve();
-    return fits || this.processBytes + bytes <= this.plan.criticalBytes;
+    return fits || this.hasSpaceFor(bytes);
   }
 
   /** Finds growth that nothing has announced. Call it between commands. */
@@ -121,7 +135,8 @@ export class MemoryBudget {
 
   #measure(comingBytes: number): boolean {
     if (this.#process === undefined) return true;
-    const { highBytes, criticalBytes, totalBytes, sharedBytes } = this.plan;
+    const { totalBytes, sharedBytes } = this.plan;
+    const highBytes = this.#lowered(this.plan.highBytes);
     this.#allocatedBytes = 0;
     let bytes = this.processBytes;
     this.#leastBytes = Math.min(this.#leastBytes, bytes);
@@ -135,7 +150,7 @@ export class MemoryBudget {
     }
     this.isShort = bytes > highBytes;
     this.#isSumDue ||= bytes > sharedBytes && ++this.#measurements % MEASUREMENTS_PER_SUM === 0;
-    return bytes + comingBytes <= criticalBytes;
+    return bytes + comingBytes <= this.#lowered(this.plan.criticalBytes);
   }
 
   /** Returns the size of the process afterwards. */
@@ -157,7 +172,21 @@ export class MemoryBudget {
     if (!this.#isReliefDue) return;
     this.#isReliefDue = false;
     this.#shrink(1);
-    if (this.processBytes + this.#comingBytes > this.plan.highBytes) this.#shrink(1 / 4);
+    if (this.processBytes + this.#comingBytes <= this.#lowered(this.plan.highBytes)) return;
+    this.#shrink(1 / 4);
+    this.#shed();
+  }
+
+  #shed(): void {
+    const { criticalBytes, totalBytes, limits } = this.plan;
+    let excessBytes = this.processBytes - this.#lowered(criticalBytes) - totalBytes * GROWTH_SHARE;
+    for (const name of Object.keys(ACCOUNTS) as AccountName[]) {
+      const before = this.#bytesOf(name);
+      const bytes = Math.min(excessBytes, before - limits[name] / 4);
+      if (bytes <= 0) continue;
+      for (const owner of this.#accounts.get(name)!) owner.shed?.(bytes);
+      excessBytes -= before - this.#bytesOf(name);
+    }
   }
 
   /** If the accounts together exceed what they share, none may exceed its own limit. */

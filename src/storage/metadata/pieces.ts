@@ -72,6 +72,15 @@ export class PiecesTable implements SideTable {
     return [...this.#unfinished.values()].reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
+  /** The memory for the rest of the largest command, and for two copies of it while it runs. */
+  get neededBytes(): number {
+    let most = 0;
+    for (const { total, bytes } of this.#unfinished.values()) {
+      most = Math.max(most, 3 * total - bytes);
+    }
+    return most;
+  }
+
   /** The commands that began before that of a node; all, if it has none. */
   before(node: number): CommandProgress[] {
     const at = this.nodes.indexOf(node);

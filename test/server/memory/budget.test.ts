@@ -64,3 +64,15 @@ test("when requests fill their account, the oldest grows until it stalls", () =>
   tick(200);
   expect([events, requests.bytes]).toEqual([["first stalled", "second proceeds"], 10 * MIB]);
 });
+
+test("the memory for a command in the log is reserved, at last by disconnecting readers", () => {
+  const { budget, mib } = setUp();
+  const shed: number[] = [];
+  mib.clients = 8;
+  budget.open("replies", { bytes: () => 60 * MIB, shed: (bytes) => shed.push(bytes / MIB) });
+  expect([budget.receives(100 * MIB), shed]).toEqual([true, []]);
+  budget.reservedBytes = () => 45 * MIB;
+  expect([budget.receives(100 * MIB), shed]).toEqual([false, []]);
+  budget.reservedBytes = () => 150 * MIB;
+  expect([budget.receives(10 * MIB), shed]).toEqual([false, [10]]);
+});

@@ -89,6 +89,12 @@ export class RequestReader {
     return true;
   }
 
+  /** Drops all input, and ends the current body. */
+  clear(): void {
+    this.#input = NOTHING;
+    this.end();
+  }
+
   /** The client has ended its side of the connection. */
   end(): void {
     this.#isEnded = true;
