@@ -4,11 +4,12 @@ import type { ClientRequest } from "../clients/request.ts";
 import { heldBytesOf } from "../clients/client_memory.ts";
 import { INDEXED_PATTERN_BYTES } from "../clients/patterns.ts";
 import type { MemoryBudget } from "../memory/budget.ts";
+import { waiterBytes } from "../blocked_clients/waiters.ts";
 
 /** Commands with fewer arguments are covered by the measurements of their input. */
 const ARGUMENTS_MIN = 64;
 /** From this size on, a request needs space for two more copies. */
-const LARGE_BYTES = 1024 * 1024;
+const LARGE_BYTES = 64 * 1024;
 const LISTING = /^(watch|[ps]?subscribe)$/;
 
 const TOO_MANY = new ErrorReply(
@@ -25,7 +26,7 @@ export function chargeRequest(
   request: ClientRequest,
 ): ErrorReply | undefined {
   const { bytes, command } = request;
-  if (bytes >= LARGE_BYTES && !budget.allocates(2 * bytes)) {
+  if (bytes >= LARGE_BYTES && (!budget.allocates(2 * bytes) || budget.isShort)) {
     // The second copy is brief, and may use the margin.
     const fits = budget.hasSpaceFor(bytes);
     // For a larger write, `command-memory-limit` decides.
@@ -43,9 +44,9 @@ function chargeNames(budget: MemoryBudget, request: ClientRequest): ErrorReply |
   const mayBlock = command.path !== "local" && command.waiting !== undefined;
   const nameBytes = LISTED_NAME_BYTES + (command.name === "psubscribe" ? INDEXED_PATTERN_BYTES : 0);
   const bytes = request.bytes + argv.length * nameBytes;
-  if (mayBlock && session.blocked === undefined) {
-    // Writes block in the log, and have their own account. A read has a second copy of its keys.
-    session.blockedBytes = command.path === "write" ? 0 : bytes + request.bytes;
+  if (!session.localRunning) {
+    // Writes block in the log, and have their own account.
+    session.blockedBytes = mayBlock && command.path === "read" ? waiterBytes(request) : 0;
   }
   if (argv.length < ARGUMENTS_MIN || !(mayBlock || LISTING.test(command.name))) return undefined;
   const fits = heldBytesOf(session) + bytes <= budget.plan.limits.clients;

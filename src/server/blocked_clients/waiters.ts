@@ -285,7 +285,7 @@ export class Waiters implements TouchListener {
   }
 }
 
-/** The memory of a blocked command of the log: its arguments, its row, and the ids of its keys. */
+/** The memory of a blocked command: its arguments, its row or condition, and the ids of its keys. */
 export function waiterBytes({ argv }: Pick<Waiter, "argv">): number {
   return argv.reduce((sum, { length }) => sum + LISTED_NAME_BYTES / 2 + 4 * length, 0);
 }

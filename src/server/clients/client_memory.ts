@@ -90,7 +90,7 @@ export function heldBytesOf(session: Session): number {
   const { transaction, watches, subscription, tracking, name, libName, libVersion } = session;
   let bytes = session.ownBufferBytes + (watches?.bytes ?? 0) + (subscription?.bytes ?? 0) +
     name.length + libName.length + libVersion.length + fieldsetsBytes(session.fieldsets);
-  if (session.blocked !== undefined) bytes += session.blockedBytes;
+  if (session.localRunning) bytes += session.blockedBytes;
   for (const prefix of tracking?.prefixes ?? []) bytes += TRACKED_PREFIX_BYTES + prefix.length;
   return bytes + (transaction?.memoryBytes ?? 0);
 }
