@@ -5,6 +5,8 @@ import type { Pending } from "./clients/session.ts";
 import type { Loop } from "./loop.ts";
 import type { ReadsOptions } from "./reads/reads.ts";
 import type { LocalReplies } from "./state_machine/local_replies.ts";
+import { LISTED_NAME_BYTES } from "../constants.ts";
+import { INPUT_FACTOR } from "./memory/budget.ts";
 
 /** All that a Raft group knows of this node's clients. */
 export interface GroupClients extends
@@ -12,7 +14,7 @@ export interface GroupClients extends
     LocalReplies,
     "pops" | "notifications" | "ownMessages" | "reply" | "expired" | "applied" | "tenantWorked"
   >,
-  Pick<ReadsOptions, "unread" | "complete" | "giveUp" | "toLog" | "countForTenant"> {
+  Pick<ReadsOptions, "unread" | "beforeRead" | "complete" | "giveUp" | "toLog" | "countForTenant"> {
   readonly blocking: LocalBlocking & Pick<Blocking, "waitsInSnapshot">;
   /** Runs a command of the group itself as that of a client. */
   readonly runStep: RunStep;
@@ -34,7 +36,7 @@ export interface GroupClients extends
 
 /** The clients of a loop. Its `connections` must exist; the other parts are reached when called. */
 export function groupClientsOf(loop: Loop, runStep: RunStep): GroupClients {
-  const { answers, blocking, pops, notifications } = loop.connections;
+  const { answers, blocking, pops, notifications, budget } = loop.connections;
   const timedOut = (pending: Pending) => loop.server.admission.separationGate.timedOut(pending);
   return {
     blocking,
@@ -44,6 +46,9 @@ export function groupClientsOf(loop: Loop, runStep: RunStep): GroupClients {
     ownMessages: answers.ownMessages,
     unread: answers.unread,
     reply: (pending, reply, durationMs) => loop.server.completeLogged(pending, reply, durationMs),
+    // One turn may run the reads of many clients, which keep names, or do not take their replies.
+    beforeRead: ({ bytes, argv }) =>
+      budget.receives(INPUT_FACTOR * bytes + (argv.length - 1) * LISTED_NAME_BYTES),
     complete: (pending, reply, durationMs) => answers.complete(pending, reply, durationMs, "wait"),
     giveUp: (pending, reply) => {
       pending.session.onGiveUp?.();

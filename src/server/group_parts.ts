@@ -213,6 +213,7 @@ export function buildReads(
   const { raft, ops, clock, time, metadata, link, identity, scheduler, clients } = options;
   const { blocking, countForTenant, unread, complete, giveUp, toLog } = clients;
   return new Reads({
+    beforeRead: clients.beforeRead,
     raft,
     ops,
     clock,

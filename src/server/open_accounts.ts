@@ -16,7 +16,7 @@ export function openAccounts(
   const { scripting, held, sessions, users, tenants, libraries, search, pieces } = metadata;
   const { backlog } = group.replicas;
   ops.work.memory.onGrowth = (bytes) => budget.allocates(bytes);
-  budget.reservedBytes = () => pieces.neededBytes;
+  budget.reservedBytes = () => Math.max(pieces.neededBytes, 2 * group.writes.large.nextBytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
   budget.open("scripts", { bytes: () => scripting.bytes, shrink: () => scripting.dropCompiled() });
   budget.open("tracking", { bytes: () => tracking.bytes, shrink: (to) => tracking.shrink(to) });

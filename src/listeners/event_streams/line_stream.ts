@@ -87,6 +87,7 @@ export class LineStream implements EventSource, MessageReader {
   }
 
   next(): string {
+    this.#options.messages.onCopy(2 * Math.min(this.#waitingChars, SLICE_CHARS));
     return this.isOver ? this.#lastText : this.#take(SLICE_CHARS);
   }
 

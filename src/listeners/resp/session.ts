@@ -69,7 +69,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #held: readonly Bytes[] | undefined;
   #protocolError: string | undefined;
   /** Set from when a request has become large until it has begun. */
-  #large: (RequestSender & { bytes: number }) | undefined;
+  #large: RequestSender | undefined;
   #paused = false;
   /** No more requests are accepted, and the connection closes after the pending replies. */
   #closing = false;
@@ -127,11 +127,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   override get ownBufferBytes(): number {
     const { bytes, replyBytes, messageBytes } = this.#queue;
     // A large request is in its own account while it is read.
-    const input = this.#large === undefined
-      ? this.queryBufferBytes
-      : this.#paused
-      ? this.#large.bytes
-      : 0;
+    const input = this.#large === undefined ? this.queryBufferBytes : 0;
     return input + this.outputBufferBytes - Math.min(bytes, replyBytes + messageBytes);
   }
 
@@ -416,15 +412,13 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #holdLarge(): boolean {
     if (this.#closing) return true;
     const large = this.#large ??= {
-      bytes: 0,
       proceed: () => this.#throttle(),
       stalled: () => {
         this.#server.clientMemory.evicted++;
         this.close(true);
       },
     };
-    large.bytes = this.#decoder.heldBytes;
-    return this.#server.budget.requests.hold(large, large.bytes);
+    return this.#server.budget.requests.hold(large, this.#decoder.heldBytes);
   }
 
   #releaseLarge(): void {

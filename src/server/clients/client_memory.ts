@@ -57,7 +57,11 @@ export class ClientMemory {
     const sessions = [...this.#sessions.values()];
     this.#evict(sessions, heldBytesOf, bytes);
     // Many other sockets may be read before these report their end.
-    for (const session of sessions) if (!this.#sessions.has(session.id)) session.release();
+    for (const session of sessions) {
+      if (this.#sessions.has(session.id)) continue;
+      session.closed = true;
+      session.release();
+    }
   }
 
   /** Disconnects the clients with the most unread output, until that has shrunk by `bytes`. */

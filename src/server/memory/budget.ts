@@ -75,7 +75,13 @@ export class MemoryBudget {
       bytesMax: plan.limits.requests,
       isBusy: () => this.isShort || this.#bytesOf("writes") > plan.limits.writes / 4,
     });
-    this.open("requests", { bytes: () => this.requests.bytes });
+    this.open("requests", {
+      bytes: () => this.requests.bytes,
+      // A request that waits for its turn has only its first bytes, and loses its connection last.
+      shrink: () => this.requests.shrink(2 * plan.limits.requests),
+      shed: (bytes) => this.requests.shrink(this.requests.bytes - bytes),
+    });
+    this.messages.onCopy = (bytes) => this.allocates(bytes);
     this.open("messages", {
       bytes: () => this.messages.bytes,
       shrink: (bytes) => this.messages.shrink(bytes),
@@ -177,14 +183,18 @@ export class MemoryBudget {
     this.#shed();
   }
 
+  /** Takes what exceeds the critical size from the accounts, in their order. */
   #shed(): void {
     const { criticalBytes, totalBytes, limits } = this.plan;
     let excessBytes = this.processBytes - this.#lowered(criticalBytes) - totalBytes * GROWTH_SHARE;
     for (const name of Object.keys(ACCOUNTS) as AccountName[]) {
       const before = this.#bytesOf(name);
-      const bytes = Math.min(excessBytes, before - limits[name] / 4);
+      const bytes = Math.min(excessBytes, before - limits[name] / 16);
       if (bytes <= 0) continue;
-      for (const owner of this.#accounts.get(name)!) owner.shed?.(bytes);
+      for (const owner of this.#accounts.get(name)!) {
+        if (owner.shed !== undefined) owner.shed(bytes);
+        else owner.shrink?.(owner.bytes() * (1 - bytes / before));
+      }
       excessBytes -= before - this.#bytesOf(name);
     }
   }

@@ -65,6 +65,13 @@ export class LargeRequests {
     if (this.#first?.sender === sender) this.#nextFirst();
   }
 
+  /** Ends the newest requests, until the others have at most this size. The oldest goes on. */
+  shrink(bytesMax: number): void {
+    for (const [sender, bytes] of [...this.#held].slice(1).reverse()) {
+      if (this.bytes > bytesMax && bytes > 0) sender.stalled();
+    }
+  }
+
   #nextFirst(): void {
     const [sender] = this.#held.keys();
     this.#first = sender && { sender, bytes: 0, checks: 0, idleChecks: 0 };

@@ -67,7 +67,7 @@ export function planMemory(
     garbageBytes: totalBytes - runtimeBytes - sharedBytes,
     sharedBytes,
     highBytes: totalBytes - marginBytes,
-    criticalBytes: totalBytes - marginBytes / 2,
+    criticalBytes: totalBytes - marginBytes * 3 / 4,
     commandBytes,
     limits: {
       cache: flags.cacheMb === undefined ? wholeMib(totalBytes / 16, 8, 128) : flags.cacheMb * MIB,

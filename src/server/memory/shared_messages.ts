@@ -22,6 +22,8 @@ export interface MessageReader {
 /** The account of messages that subscribers have not read yet. Each text is in memory once. */
 export class SharedMessages {
   bytes = 0;
+  /** Announces the copies that a subscriber makes to send a slice. */
+  onCopy: (bytes: number) => void = () => {};
   /** Subscribers add and remove themselves. */
   readonly readers: Set<MessageReader> = new Set();
   readonly #byText = new Map<string, SharedMessage>();

@@ -29,6 +29,8 @@ import { NO_SPACE_NOW, SHORT_OF_MEMORY, type UnreadReplies } from "../clients/un
 import type { Undo } from "../writes/undo.ts";
 
 export interface ReadsOptions {
+  /** Called between two reads. It may close sessions. */
+  readonly beforeRead?: (pending: Pending) => void;
   /** The limit for the memory of a command, in bytes. */
   readonly memoryBytes: () => number;
   readonly raft: RaftCore;
@@ -461,6 +463,7 @@ export class Reads {
       prefetchKeys(ops, reads, at);
       const pending = reads[at];
       const { session } = pending;
+      this.#options.beforeRead?.(pending);
       // A write is carried out although its client has gone.
       if (session.closed && pending.command.tries === undefined) {
         session.readEnds();

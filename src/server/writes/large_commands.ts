@@ -53,6 +53,11 @@ export class LargeCommands {
     return this.byTenant.total;
   }
 
+  /** The size of the first command; 0 without one. */
+  get nextBytes(): number {
+    return this.#waiting.at(0)?.bytes ?? 0;
+  }
+
   push(pending: Pending): void {
     this.#waiting.push(new LargeCommand(pending, this.#pieceBytes));
     this.byTenant.add(pending.db, pending.bytes);

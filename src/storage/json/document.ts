@@ -136,7 +136,7 @@ export class PagedJson extends PagedValue implements JsonOperations {
   }
 
   #parse(): Parsed {
-    this.work.memory.grows(this.heldBytes);
+    if (!this.work.memory.grows(this.heldBytes)) this.context.cache.dropDerived();
     const parts: Bytes[] = [];
     for (const walk = this.walk(JSON_TEXT, 0); walk.next();) parts.push(walk.value);
     const text = parts.join("");
