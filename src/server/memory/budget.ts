@@ -5,8 +5,12 @@ import { SharedMessages } from "./shared_messages.ts";
 
 /** The process is measured whenever this share of its memory has been allocated. */
 const STEP_SHARE = 1 / 256;
-/** A collection is repeated when the process has grown by this share, or after a pause. */
+/**
+ * A collection is repeated after a pause, or when the process has grown by these shares of its
+ * memory, and of the space that the last one has left.
+ */
 const GROWTH_SHARE = 1 / 32;
+const SPARE_SHARE = 0.4;
 /** That pause, as a multiple of the time that the collection took. */
 const PAUSE_FACTOR = 20;
 
@@ -147,7 +151,9 @@ export class MemoryBudget {
     let bytes = this.processBytes;
     this.#leastBytes = Math.min(this.#leastBytes, bytes);
     if (bytes + comingBytes > highBytes) {
-      const hasGrown = bytes + comingBytes - this.#leastBytes > totalBytes * GROWTH_SHARE;
+      const spareBytes = this.#lowered(Infinity) - this.#leastBytes;
+      const hasGrown = bytes + comingBytes - this.#leastBytes >
+        Math.max(totalBytes * GROWTH_SHARE, spareBytes * SPARE_SHARE);
       if (hasGrown || this.#clock.monotonicMs() >= this.#collectableMs) {
         bytes = this.#collect();
         this.#comingBytes = comingBytes;
@@ -177,9 +183,11 @@ export class MemoryBudget {
     if (this.#isSumDue) this.#endBorrowing();
     if (!this.#isReliefDue) return;
     this.#isReliefDue = false;
-    this.#shrink(1);
-    if (this.processBytes + this.#comingBytes <= this.#lowered(this.plan.highBytes)) return;
-    this.#shrink(1 / 4);
+    const overBytes = this.processBytes + this.#comingBytes - this.#lowered(this.plan.highBytes);
+    let freedBytes = this.#shrink(1);
+    if (freedBytes < overBytes) freedBytes += this.#shrink(1 / 4);
+    if (this.hasSpaceFor(this.#comingBytes)) return;
+    if (freedBytes > 4 * this.#stepBytes) this.isShort = this.#collect() > this.plan.highBytes;
     this.#shed();
   }
 
@@ -219,13 +227,14 @@ export class MemoryBudget {
     return before - this.#bytesOf(name);
   }
 
-  #shrink(share: number): void {
+  /** Returns the bytes that were freed. */
+  #shrink(share: number): number {
     let freedBytes = 0;
     for (const name of this.#accounts.keys()) {
       const bytesMax = ACCOUNTS[name] === "evicts" ? 0 : share * this.plan.limits[name];
       freedBytes += this.#shrinkAccount(name, bytesMax);
     }
-    if (freedBytes > 4 * this.#stepBytes) this.isShort = this.#collect() > this.plan.highBytes;
+    return freedBytes;
   }
 }
 
