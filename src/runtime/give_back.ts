@@ -3,7 +3,7 @@ import process from "node:process";
 import { setTimeout } from "node:timers";
 import { setFlagsFromString } from "node:v8";
 import { callC } from "./c_library.ts";
-import { collectGarbage, runtimeBytes } from "./memory.ts";
+import { collectGarbage, privateBytes, runtimeBytes } from "./memory.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 
 /** Collecting garbage among more than this would hold up others for long. */
@@ -32,14 +32,18 @@ const PURGE_MS = 10;
 let collector: ReturnType<typeof v8Collector>;
 
 /** Collects all garbage and returns its memory to the system. The loop stops for 30 ms or more. */
-export function collectAll(): void {
+export function collectAll(bytesMax: number): void {
   const { Bun } = globalThis as { Bun?: { sleepSync(ms: number): void } };
   if (Bun !== undefined) {
     collectGarbage();
     return Bun.sleepSync(PURGE_MS);
   }
-  (collector ??= v8Collector())?.({ type: "major", execution: "sync", flavor: "last-resort" });
-  if (RUNTIME_NAME === "deno") callC("malloc_trim", ["u64"], [[0]]);
+  // The second flavor also compacts the heap and drops compiled code, and takes far longer.
+  for (const flavor of ["regular", "last-resort"]) {
+    (collector ??= v8Collector())?.({ type: "major", execution: "sync", flavor });
+    if (RUNTIME_NAME === "deno") callC("malloc_trim", ["u64"], [[0]]);
+    if (privateBytes() <= bytesMax) return;
+  }
 }
 
 function shrinkHeap(): void {

@@ -24,8 +24,8 @@ export const INPUT_FACTOR = 3;
 export interface ProcessMemory {
   /** Its resident size in bytes, without the pages of files. */
   privateBytes(): number;
-  /** Collects all garbage, which stops the loop. */
-  collect(): void;
+  /** Collects garbage, which stops the loop. Slow steps are skipped below `bytesMax`. */
+  collect(bytesMax: number): void;
 }
 
 /** An owner of an account. It does its own counting. */
@@ -155,8 +155,8 @@ export class MemoryBudget {
       const hasGrown = bytes + comingBytes - this.#leastBytes >
         Math.max(totalBytes * GROWTH_SHARE, spareBytes * SPARE_SHARE);
       if (hasGrown || this.#clock.monotonicMs() >= this.#collectableMs) {
-        bytes = this.#collect();
         this.#comingBytes = comingBytes;
+        bytes = this.#collect();
         this.#isReliefDue ||= bytes + comingBytes > highBytes - 2 * totalBytes * GROWTH_SHARE;
       }
     }
@@ -168,7 +168,7 @@ export class MemoryBudget {
   /** Returns the size of the process afterwards. */
   #collect(): number {
     const startMs = this.#clock.monotonicMs();
-    this.#process!.collect();
+    this.#process!.collect(this.#lowered(this.plan.criticalBytes) - this.#comingBytes);
     this.collections++;
     const endMs = this.#clock.monotonicMs();
     this.#collectableMs = endMs + PAUSE_FACTOR * (endMs - startMs);
@@ -186,8 +186,9 @@ export class MemoryBudget {
     const overBytes = this.processBytes + this.#comingBytes - this.#lowered(this.plan.highBytes);
     let freedBytes = this.#shrink(1);
     if (freedBytes < overBytes) freedBytes += this.#shrink(1 / 4);
+    this.isShort = freedBytes + this.#comingBytes < overBytes;
     if (this.hasSpaceFor(this.#comingBytes)) return;
-    if (freedBytes > 4 * this.#stepBytes) this.isShort = this.#collect() > this.plan.highBytes;
+    if (freedBytes > 4 * this.#stepBytes) this.#collect();
     this.#shed();
   }
 
