@@ -80,6 +80,7 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
     identity,
     pieceBytes,
     memory,
+    memoryBytes: () => group.commandLimit.bytes,
     turns: new PieceTurns({
       earlier: () => options.metadata.pieces.before(identity.nodeId),
       bytesMax: () => group.commandLimit.bytes,

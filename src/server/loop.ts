@@ -178,6 +178,7 @@ export class Loop {
     tracking.flush();
     this.connections.deliveries.endTurn();
     this.server.admission.pacing.endTurn();
+    this.server.admission.largeReads.update();
     this.tenants.endTurn();
     answers.flush();
     answers.metrics.countTurn(this.#clock.monotonicMs() - startMs);

@@ -127,8 +127,12 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   override get ownBufferBytes(): number {
     const { bytes, replyBytes, messageBytes } = this.#queue;
     // A large request is in its own account while it is read.
-    const input = this.#large === undefined ? this.queryBufferBytes : 0;
+    const input = this.#large === undefined ? this.queryBufferBytes + this.#heldBytes : 0;
     return input + this.outputBufferBytes - Math.min(bytes, replyBytes + messageBytes);
+  }
+
+  get #heldBytes(): number {
+    return this.#held?.reduce((sum, { length }) => sum + length, 0) ?? 0;
   }
 
   get messageBytes(): number {

@@ -21,6 +21,7 @@ import { type Gate, Gates } from "./gates.ts";
 import { versionGate } from "./version_gate.ts";
 import { AbsenceGate } from "./absence_gate.ts";
 import { chargeRequest } from "./request_memory.ts";
+import { LargeReads } from "./large_reads.ts";
 
 /** Socket buffers hold less, so the end of a client that has left comes within this. */
 const READ_AHEAD_BYTES_MAX = 16 * 1024 * 1024;
@@ -70,6 +71,7 @@ export class Admission {
   readonly share: FairShare;
   readonly pacing: Pacing;
   readonly throttle: WriteThrottle;
+  readonly largeReads: LargeReads;
   readonly #memoryLimit: MemoryLimit;
   readonly #diskLimit: DiskLimit;
   readonly #options: AdmissionOptions;
@@ -96,6 +98,8 @@ export class Admission {
     this.share = new FairShare(common);
     this.pacing = answers.pacing = new Pacing(common);
     this.throttle = new WriteThrottle({ ...common, takesData: () => disk.takesData });
+    this.largeReads = new LargeReads(connections.budget.plan.limits.requests / 4, waiting);
+    connections.budget.open("requests", { bytes: () => this.largeReads.bytes });
     this.#diskLimit = new DiskLimit(common);
     this.#memoryLimit = new MemoryLimit({ ...common, limits: group.dataLimits });
     this.gates = new Gates([
@@ -146,11 +150,13 @@ export class Admission {
     const mustWait = this.gates.holdsBack(request) ||
       (mayWrite && this.throttle.holdsBack(request)) || // state.db lags behind its writes
       (mayWrite && this.#diskLimit.holdsBack(request)) || // disk space is being reclaimed
+      (!mayWrite && this.largeReads.holdsBack(request)) || // too many wait for their read index
       this.pacing.holdsBack(request); // slow scripts come first
     if (mustWait) return false;
 
     const isTaken = dispatch(this.gates.restricted(request));
     if (isTaken) tenant.admitted(request);
+    if (isTaken && !mayWrite) this.largeReads.admitted(request);
     return isTaken;
   }
 
@@ -187,6 +193,7 @@ export class Admission {
   #tick(nowMs: number): number {
     const dueMs = Math.min(this.pause.tick(nowMs), this.throttle.tick(nowMs));
     this.gates.review();
+    this.largeReads.update();
     return dueMs;
   }
 }

@@ -46,6 +46,13 @@ export class Outbox {
     return this.#unsent < this.#items.length;
   }
 
+  /** Whether the commands that are sent, and not applied yet, have this size. */
+  hasSent(bytes: number): boolean {
+    if (this.bytes < bytes) return false;
+    for (let at = this.#head; at < this.#unsent && bytes > 0; at++) bytes -= this.#at(at).bytes;
+    return bytes <= 0;
+  }
+
   push(pending: Pending): void {
     this.#items.push(pending);
     this.byTenant.add(pending.db, pending.bytes);

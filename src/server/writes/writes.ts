@@ -72,12 +72,16 @@ export interface WritesOptions {
   /** Size of the pieces of a large command; has a default. */
   readonly pieceBytes?: number;
   readonly turns?: PieceTurns;
+  /** `command-memory-limit`, which stands for the memory of the smallest member. */
+  readonly memoryBytes: () => number;
 }
 
 /** After this long without progress, commands sent to the leader are sent again. */
 const RESEND_AFTER_MS = 2000;
 /** Limit for segments of other nodes in one entry. */
 export const SEGMENTS_PER_ENTRY_MAX = 200;
+/** The forwarded commands that a leader queues, in windows. It drops more, which are sent again. */
+const WINDOWS_MAX = 5;
 /** The number of uncommitted entries at a time. More commands gather for the next entry. */
 const ENTRIES_IN_FLIGHT_MAX = 4;
 /** How long the notice of a commit waits for an entry that would carry it. */
@@ -237,7 +241,7 @@ export class Writes {
     const { identity, link, ops } = this.#options;
     // This node's clients may have seen entries that the leader lacks (docs/protocol.md, T2).
     if (ops.applied.term !== term) return;
-    while (leader !== 0 && this.outbox.hasUnsent) {
+    while (leader !== 0 && this.outbox.hasUnsent && !this.outbox.hasSent(this.#windowBytes)) {
       const batch = this.outbox.takeUnsent();
       const { nodeId, incarnation } = identity;
       const segment = encodeSegment({ node: nodeId, incarnation, ...batch });
@@ -245,6 +249,11 @@ export class Writes {
         return this.outbox.untake(batch);
       }
     }
+  }
+
+  /** What a node forwards at a time. The leader holds it twice: as it came, and decoded. */
+  get #windowBytes(): number {
+    return Math.max(BATCH_BYTES_MAX, this.#options.memoryBytes() / 8);
   }
 
   /** Whether all commands of a batch have `memory` durability. */
@@ -357,7 +366,8 @@ export class Writes {
     const next = this.#nextOf(segment);
     // There is a gap: earlier commands were dropped. Later ones must not overtake them.
     if (next !== undefined && firstSequence > next) return;
-    const isOver = this.#foreignBytes + bytes.length > UNCOMMITTED_BYTES_MAX ||
+    const isOver = this.#foreignBytes + bytes.length >
+        Math.min(UNCOMMITTED_BYTES_MAX, WINDOWS_MAX * this.#windowBytes) ||
       (bytes.length > SMALL_ENTRY_BYTES && !hasSpaceFor(this.waitingBytes + bytes.length));
     if (isOver) {
       this.#expected.set(from, { incarnation, next: firstSequence });

@@ -63,6 +63,7 @@ beforeEach(() => {
     defersExpiry: () => false,
     isHeldBack: () => isHeldBack,
     hasSpaceFor: () => true,
+    memoryBytes: () => 16 * 2 ** 20,
     schedule: () => turns++,
     withdraws: () => false,
     stillWaits: () => false,
@@ -417,4 +418,15 @@ test("a new leader dates no entry before it knows log time", () => {
   ops.setApplied({ ...ops.applied, term: 6 });
   writes.send();
   expect(proposedKeys()).toEqual(["a"]);
+});
+
+test("a follower forwards an eighth of the command limit at a time", () => {
+  for (const key of "abcdefg") {
+    writes.take(pendingOf(session, ["SET", key, "v".repeat(500_000)]));
+    writes.send();
+  }
+  expect(sent().length).toBe(5);
+  writes.settle(1);
+  writes.send();
+  expect(sent().at(-1)).toEndWith(": 6 fg");
 });
