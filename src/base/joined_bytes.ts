@@ -46,3 +46,26 @@ export function headOf(
   const from = first.length < length ? bytes : first;
   return fromUint8Array(toBuffer(from.slice(0, length)));
 }
+
+/** The arguments in parts of the latest large command, for as long as that is in use. */
+let running: WeakRef<readonly JoinedBytes[]> | undefined;
+
+/** Notes the large command that runs next, for `slicesOf`. */
+export function noteRunning(argv: readonly Bytes[]): void {
+  const joined = JOINED.get(argv);
+  running = joined && new WeakRef(joined);
+}
+
+/** Cuts a byte string into slices of a size. An argument of the running command is not joined. */
+export function* slicesOf(bytes: Bytes, size: number): Iterable<Bytes> {
+  let rest = "";
+  for (const part of partsOf(bytes, running?.deref()) ?? [bytes]) {
+    let at = 0;
+    for (let end = size - rest.length; end <= part.length; at = end, end += size) {
+      yield rest + part.slice(at, end);
+      rest = "";
+    }
+    rest += part.slice(at);
+  }
+  if (rest !== "") yield rest;
+}

@@ -195,7 +195,7 @@ export class MemoryBudget {
   /** Takes what exceeds the critical size from the accounts, in their order. */
   #shed(): void {
     const { criticalBytes, totalBytes, limits } = this.plan;
-    let excessBytes = this.processBytes - this.#lowered(criticalBytes) - totalBytes * GROWTH_SHARE;
+    let excessBytes = this.processBytes - this.#lowered(criticalBytes + totalBytes * GROWTH_SHARE);
     for (const name of Object.keys(ACCOUNTS) as AccountName[]) {
       const before = this.#bytesOf(name);
       const bytes = Math.min(excessBytes, before - limits[name] / 16);

@@ -2,6 +2,7 @@ import { countOnes } from "../../base/bit_counts.ts";
 import { type Bytes, freeMemory, sliceBytes, uninitializedBuffer } from "../../base/bytes.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import type { LongString } from "./types.ts";
+import { slicesOf } from "../../base/joined_bytes.ts";
 
 /** Strings of this size or more are stored in parts. */
 export const LONG_STRING_BYTES_MIN = 1024 * 1024;
@@ -74,9 +75,8 @@ export class PagedString extends PagedValue implements LongString {
     this.edit();
     const first = this.rankOf(STRING_PARTS, Math.ceil(value.length / PART_BYTES));
     let bytes = -this.deleteRanks(first, this.rankOf(STRING_PARTS + 1) - first);
-    for (let at = 0; at < value.length; at += PART_BYTES) {
-      bytes += this.#setPart(at / PART_BYTES, value.slice(at, at + PART_BYTES));
-    }
+    let number = 0;
+    for (const part of slicesOf(value, PART_BYTES)) bytes += this.#setPart(number++, part);
     this.changed(value.length - this.length, bytes);
   }
 

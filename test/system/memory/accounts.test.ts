@@ -62,7 +62,7 @@ const FILLS:
       "tracked keys",
       "tracking",
       (visitor) =>
-        kept(visitor, [["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ...withNames("EXISTS", 150)]),
+        kept(visitor, [["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ...withNames("EXISTS", 300)]),
     ],
     [
       "incomplete requests",
@@ -185,6 +185,8 @@ async function growthOf(
       .reduce((sum, [, bytes]) => sum + Number(bytes), 0);
   };
   await client.command("SET", "first", "write");
+  // Some garbage of the start survives the first collection.
+  await measure(server);
   const before = await measure(server);
   await fill(visitor, server);
   await until(async () => await counted(name) > 11 * MIB, "a filled account");
