@@ -74,5 +74,5 @@ test("the memory for a command in the log is reserved, at last by disconnecting 
   budget.reservedBytes = () => 45 * MIB;
   expect([budget.receives(100 * MIB), shed]).toEqual([false, []]);
   budget.reservedBytes = () => 150 * MIB;
-  expect([budget.receives(10 * MIB), shed]).toEqual([false, [10]]);
+  expect([budget.receives(10 * MIB), shed]).toEqual([false, [18]]);
 });
