@@ -33,11 +33,12 @@ export class ConnectionLimit {
   }
 
   /** Closes the newest connections, until the others have at most this much memory. */
-  shrink(bytesMax: number): void {
+  shrink(bytesMax: number, onClosed: () => void): void {
     for (const socket of [...this.#open.keys()].reverse()) {
       if (this.bytes <= bytesMax) return;
       this.#remove(socket);
       socket.destroy();
+      onClosed();
     }
   }
 

@@ -61,7 +61,7 @@ export class DescriptorBudget {
     this.#bytesMax = budget.plan.limits.connections;
     budget.open("connections", {
       bytes: () => this.#clients.bytes,
-      shed: (bytes) => this.#clients.shrink(this.#clients.bytes - bytes),
+      shed: (bytes) => this.#clients.shrink(this.#clients.bytes - bytes, budget.onEvicted),
     });
   }
 

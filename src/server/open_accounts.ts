@@ -16,6 +16,7 @@ export function openAccounts(
   const { scripting, held, sessions, users, tenants, libraries, search, pieces } = metadata;
   const { backlog } = group.replicas;
   ops.work.memory.onGrowth = (bytes) => budget.allocates(bytes);
+  budget.onEvicted = () => clientMemory.evicted++;
   budget.reservedBytes = () => Math.max(pieces.neededBytes, 2 * group.writes.large.nextBytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
   budget.open("scripts", { bytes: () => scripting.bytes, shrink: () => scripting.dropCompiled() });

@@ -64,6 +64,8 @@ export class HttpServer {
   #net: ClientPort | undefined;
   #onEmpty: (() => void) | undefined;
   readonly #connections: OpenConnections<HttpConnection>;
+  /** Those that may have buffers. Idle ones are removed when the buffers are counted. */
+  readonly #active = new Set<HttpConnection>();
   readonly #surroundings: HttpSurroundings;
   readonly #checkMs: number;
   #date = { second: 0, text: "" };
@@ -154,6 +156,7 @@ export class HttpServer {
     socket.on("data", (chunk: Buffer) => {
       this.#options.budget?.receives(chunk.length);
       connection.receive(chunk);
+      if (!connection.hasEnded) this.#active.add(connection);
     });
     socket.on("drain", () => connection.drained());
     socket.on("end", () => connection.endReceived());
@@ -161,6 +164,7 @@ export class HttpServer {
     socket.on("error", () => connection.cut());
     socket.on("close", () => {
       this.#connections.delete(connection);
+      this.#active.delete(connection);
       connection.gone();
       if (this.#connections.size === 0) this.#onEmpty?.();
     });
@@ -181,15 +185,20 @@ export class HttpServer {
 
   /** Closes the connections with the largest buffers. Returns the size of the others' buffers. */
   #shrink(bytesMax: number): number {
-    return dropLargest([...this.#connections], bytesMax, {
+    for (const each of this.#active) if (each.waitsFor === "request") this.#active.delete(each);
+    return dropLargest([...this.#active], bytesMax, {
       sizeOf: (connection) => connection.heldBytes,
-      drop: (connection) => this.#drop(connection),
+      drop: (connection) => {
+        this.#options.budget?.onEvicted();
+        this.#drop(connection);
+      },
     });
   }
 
   #drop(connection: HttpConnection): void {
     // The descriptor is free at once, but some runtimes report that later.
     this.#connections.delete(connection);
+    this.#active.delete(connection);
     connection.drop();
   }
 

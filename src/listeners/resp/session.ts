@@ -196,6 +196,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#closing = true;
     this.#dropOutput();
     this.release();
+    this.#decoder.clear();
     this.#held = undefined;
     this.dropDeferred();
   }
@@ -342,6 +343,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
         : this.execute(argv);
       if (!isTaken) {
         this.#held = argv;
+        if (this.#large !== undefined) this.#holdLarge();
         break;
       }
       this.#releaseLarge();
@@ -422,7 +424,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
         this.close(true);
       },
     };
-    return this.#server.budget.requests.hold(large, this.#decoder.heldBytes);
+    return this.#server.budget.requests.hold(large, this.#decoder.heldBytes + this.#heldBytes);
   }
 
   #releaseLarge(): void {

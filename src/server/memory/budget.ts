@@ -54,6 +54,8 @@ export class MemoryBudget {
   isShort = false;
   /** What the rest of a large command in the log will need. A node cannot refuse that. */
   reservedBytes: () => number = () => 0;
+  /** Counts a connection that an owner has closed for its memory. */
+  onEvicted: () => void = () => {};
   readonly #clock: Clock;
   readonly #process: ProcessMemory | undefined;
   readonly #accounts = new Map<AccountName, Account[]>();
