@@ -4,6 +4,7 @@ import { ConnectionLimit, type ConnectionLimits } from "../listeners/connection_
 import { descriptorLimit, listenBacklog, openDescriptors } from "../runtime/descriptors.ts";
 import { RUNTIME_NAME } from "../runtime/runtime.ts";
 import type { MemoryBudget } from "../server/memory/budget.ts";
+import type { RepeatedLines } from "../base/repeated_lines.ts";
 
 /** Assumed where the system does not say how many descriptors are open. */
 const OPEN_DEFAULT = 40;
@@ -28,7 +29,7 @@ export class DescriptorBudget {
   readonly #limit: number;
   readonly #clients: ConnectionLimit;
   readonly #refused: ConnectionLimit;
-  #bytesMax = Infinity;
+  #isOutOfMemory = (): boolean => false;
 
   constructor(limit = descriptorLimit(), open = openDescriptors() ?? OPEN_DEFAULT) {
     const share = (divisor: number, min: number, max: number) =>
@@ -57,8 +58,15 @@ export class DescriptorBudget {
   }
 
   /** Limits the connections by their memory too. */
-  openAccount(budget: MemoryBudget): void {
-    this.#bytesMax = budget.plan.limits.connections;
+  openAccount(budget: MemoryBudget, lines: RepeatedLines): void {
+    const bytes = budget.plan.limits.connections;
+    this.#isOutOfMemory = () => {
+      if (this.#clients.bytes < bytes) return false;
+      lines.log("warn", "connections fill their memory account: add memory, or use fewer", {
+        bytes,
+      });
+      return true;
+    };
     budget.open("connections", {
       bytes: () => this.#clients.bytes,
       shed: (bytes) => this.#clients.shrink(this.#clients.bytes - bytes, budget.onEvicted),
@@ -67,8 +75,7 @@ export class DescriptorBudget {
 
   /** The limits for all RESP listeners together. `clientsMax` is the current `maxclients`. */
   forResp(clientsMax: () => number): ConnectionLimits {
-    const max = () =>
-      Math.min(clientsMax(), this.#clients.bytes < this.#bytesMax ? Infinity : RESERVED_CLIENTS);
+    const max = () => Math.min(clientsMax(), this.#isOutOfMemory() ? RESERVED_CLIENTS : Infinity);
     return { served: new ConnectionLimit(max, this.#clients), refused: this.#refused };
   }
 

@@ -54,6 +54,7 @@ import { lostFileError, type OpenFiles } from "../storage/open_files.ts";
 import { AuditLog } from "../server/clients/audit_log.ts";
 import { proxyReport } from "./proxy_report.ts";
 import { BusySigns } from "../listeners/proxied/busy_signs.ts";
+import { RepeatedLines } from "../base/repeated_lines.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
 const STOP_GRACE_MS = 5000;
@@ -192,7 +193,7 @@ export class Node implements RunningServer {
     };
     const around = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
     this.#core = new NodeCore({ config, logger, storage, onWake, ...around });
-    this.#descriptors.openAccount(this.#core.budget);
+    this.#descriptors.openAccount(this.#core.budget, new RepeatedLines(logger, clock));
     const { services, cluster: { router: peers } } = this.#core;
     this.#router = new ShardRouter(this.#core, this.#parameters, this.#config.requestTimeoutMs);
     this.#diagnostics = new Diagnostics(this.#limits, clock, services);

@@ -2,6 +2,7 @@ import { expect, test } from "bun:test";
 import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
 import { MemoryBudget } from "../../../src/server/memory/budget.ts";
 import { planMemory } from "../../../src/server/memory/plan.ts";
+import { DescriptorBudget } from "../../../src/node/descriptor_budget.ts";
 
 const MIB = 2 ** 20;
 
@@ -75,4 +76,17 @@ test("the memory for a command in the log is reserved, at last by disconnecting 
   expect([budget.receives(100 * MIB), shed]).toEqual([false, []]);
   budget.reservedBytes = () => 150 * MIB;
   expect([budget.receives(10 * MIB), shed]).toEqual([false, [18]]);
+});
+
+test("connections that fill their account leave some for the other protocol, with a warning", () => {
+  const descriptors = new DescriptorBudget();
+  const warnings: string[] = [];
+  descriptors.openAccount(
+    setUp().budget,
+    { log: (_: string, text: string) => warnings.push(text) } as never,
+  );
+  const { served } = descriptors.forResp(() => 10_000);
+  while (!served.isFull) served.add({ on() {}, destroy() {} }, MIB);
+  expect([served.bytes, warnings]).toEqual([64 * MIB, [expect.stringContaining("add memory")]]);
+  expect(descriptors.forHttp().served.isFull).toBe(false);
 });
