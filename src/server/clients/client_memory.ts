@@ -3,6 +3,7 @@ import type { Session } from "./session.ts";
 import { TRACKED_PREFIX_BYTES } from "./tracked_prefixes.ts";
 import { fieldsetsBytes } from "../../commands/hashes/import.ts";
 import { dropLargest } from "../memory/budget.ts";
+import { OUTPUT_CHUNK_BYTES } from "../../constants.ts";
 
 /** Clients are measured at least this often. */
 const CHECK_MS = 100;
@@ -66,8 +67,10 @@ export class ClientMemory {
 
   /** Disconnects the clients with the most unread output, until that has shrunk by `bytes`. */
   shedOutput(bytes: number): void {
-    const sessions = [...this.#sessions.values()];
     const sizeOf = (session: Session) => session.outputBufferBytes;
+    const sessions = [...this.#sessions.values()].filter((each) =>
+      sizeOf(each) > OUTPUT_CHUNK_BYTES
+    );
     this.#evict(sessions, sizeOf, Math.max(0, this.#evict(sessions, sizeOf, Infinity) - bytes));
   }
 

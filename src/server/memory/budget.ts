@@ -202,10 +202,8 @@ export class MemoryBudget {
       const before = this.#bytesOf(name);
       const bytes = Math.min(excessBytes, before - limits[name] / 16);
       if (bytes <= 0) continue;
-      for (const owner of this.#accounts.get(name)!) {
-        if (owner.shed !== undefined) owner.shed(bytes);
-        else owner.shrink?.(owner.bytes() * (1 - bytes / before));
-      }
+      for (const owner of this.#accounts.get(name)!) owner.shed?.(bytes);
+      this.#shrinkAccount(name, before - bytes);
       excessBytes -= before - this.#bytesOf(name);
     }
   }
@@ -220,12 +218,14 @@ export class MemoryBudget {
     }
   }
 
-  /** Shrinks each owner by the same share. Returns the bytes that were freed. */
+  /** Shrinks the largest owners first. Returns the bytes that were freed. */
   #shrinkAccount(name: AccountName, bytesMax: number): number {
     const before = this.#bytesOf(name);
     if (before <= bytesMax) return 0;
-    for (const owner of this.#accounts.get(name)!) {
-      owner.shrink?.(owner.bytes() * bytesMax / before);
+    for (const owner of this.#accounts.get(name)!.toSorted((a, b) => b.bytes() - a.bytes())) {
+      const overBytes = this.#bytesOf(name) - bytesMax;
+      // What it keeps is for its small clients.
+      if (overBytes > 0) owner.shrink?.(Math.max(bytesMax / 4, owner.bytes() - overBytes));
     }
     return before - this.#bytesOf(name);
   }

@@ -90,3 +90,12 @@ test("connections that fill their account leave some for the other protocol, wit
   expect([served.bytes, warnings]).toEqual([64 * MIB, [expect.stringContaining("add memory")]]);
   expect(descriptors.forHttp().served.isFull).toBe(false);
 });
+
+test("an account shrinks by its largest owner, so a small client on another port stays", () => {
+  const { budget, mib } = setUp();
+  let smallBytes = 100;
+  budget.open("clients", { bytes: () => smallBytes, shrink: (bytes) => smallBytes = bytes });
+  mib.clients = 120;
+  budget.check();
+  expect([Math.round(mib.clients), smallBytes]).toEqual([32, 100]);
+});

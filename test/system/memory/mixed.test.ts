@@ -123,7 +123,9 @@ for (const [at, [runtime, count]] of SETUPS.entries()) {
       }
       let peakMb = 0;
       const sampler = setInterval(() => peakMb = Math.max(peakMb, ...groups.map(anonymousMb)), 10);
-      const failure = await mix(nodes, new Prng(SEED * SETUPS.length + at), history).catch(String);
+      const failure = await mix(nodes, new Prng(SEED * SETUPS.length + at), history).catch((
+        error,
+      ) => `${error}\n${nodes[0].output().slice(-1500)}`);
       clearInterval(sampler);
       console.log(`The largest node had ${peakMb} MB`);
       await sleep(100);
