@@ -246,4 +246,6 @@ export const SINCE = {
   scriptsWithinMemory: 10,
   /** So does the space for users, for definitions of indexes, and for blocked commands. */
   metadataWithinMemory: 10,
+  /** Pages of scans, and the expiry of an entry, end at a size. Lists of names count as memory. */
+  groupsByBytes: 10,
 } as const;

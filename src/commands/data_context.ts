@@ -39,6 +39,7 @@ import { TenantWork } from "./tenants/work.ts";
 import type { LoggedCounts } from "./pubsub/logged_counts.ts";
 import { runMetered } from "./tenants/metered.ts";
 import type { HeldView } from "./put_back.ts";
+import { UNCOUNTED_BYTES } from "../storage/groups.ts";
 
 /** The class of a keyspace event, as notify-keyspace-events selects them. */
 export type EventClass =
@@ -345,6 +346,14 @@ export class DataContext {
     this.replyBytesLeft -= bytes + REPLY_STRING_BYTES;
     if (this.replyBytesLeft < 0) throw new ReplyTooLong();
     if (!memory.fitsReply(bytes + REPLY_STRING_BYTES)) throw new NoMemoryForReply();
+  }
+
+  /** Like `take`, for a string that counts only if it is long. Returns the string. */
+  takeLong(text: Bytes): Bytes {
+    if (text.length > UNCOUNTED_BYTES && this.version >= SINCE.groupsByBytes) {
+      this.take(text.length);
+    }
+    return text;
   }
 
   /** The error if definitions of a kind, which have `bytes` on every node, may not grow. */

@@ -206,7 +206,7 @@ export interface RedisOperations {
    * page may be empty.
    */
   scan(db: number, cursor: number, count: number): ScanPage;
-  /** A page of keys, newest first. */
+  /** A page of keys, newest first. It ends early at SCAN_BYTES of names. */
   page(db: number, request: PageRequest): Page<ScannedKey>;
   /** Like `page`, and several times as fast for the keys that it passes. Equal on all nodes. */
   search(db: number, request: SearchRequest): Page<ScannedKey>;
@@ -235,7 +235,7 @@ export interface RedisOperations {
   nextExpiryMs(): number;
   /**
    * Up to `limit` keys that have expired by `timeMs`, or have such elements, earliest first. They
-   * include hidden keys, which must expire too.
+   * include hidden keys, which must expire too. They end early at GROUP_BYTES of names.
    */
   expired(timeMs: number, limit: number): readonly KeyName[];
 

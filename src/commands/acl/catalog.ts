@@ -11,6 +11,8 @@ import { isUnknownAt } from "../since.ts";
 export interface CatalogCommand {
   /** In lower case, as "config|get". */
   readonly name: Bytes;
+  /** Its position in the catalog. */
+  readonly number: number;
   readonly metadata: CommandMetadata;
   /** Without the leading @. */
   readonly categories: ReadonlySet<string>;
@@ -39,7 +41,13 @@ export async function loadCatalog(table: ReadonlyMap<string, Command>): Promise<
       const known = metadata[each.name];
       const categories = new Set(statusesOf(known.info[5]).map((category) => category.slice(1)));
       const names = each === command ? subcommands.map(({ name }) => name) : [];
-      made.set(each.name, { name: each.name, metadata: known, categories, subcommands: names });
+      made.set(each.name, {
+        name: each.name,
+        number: made.get(each.name)?.number ?? made.size,
+        metadata: known,
+        categories,
+        subcommands: names,
+      });
     }
   }
   return catalog = made;
@@ -80,13 +88,24 @@ export function kindOf(
 
 /** The commands that ACL rules allow, and the first arguments that they allow of other commands. */
 class CommandSet {
-  readonly names = new Set<Bytes>();
-  readonly firstArguments = new Map<Bytes, Bytes[]>();
+  /** A bit for each command, as each of many thousand selectors may have its own set. */
+  readonly #bits: Uint8Array;
+  #firstArguments: Map<Bytes, Bytes[]> | undefined;
   readonly #catalog: Catalog;
 
   constructor(catalog: Catalog, rules: readonly Bytes[]) {
     this.#catalog = catalog;
+    this.#bits = new Uint8Array(Math.ceil(catalog.size / 8));
     for (const rule of rules) this.#apply(rule);
+  }
+
+  has(name: Bytes): boolean {
+    const number = this.#catalog.get(name)?.number;
+    return number !== undefined && (this.#bits[number >> 3] & (1 << (number & 7))) !== 0;
+  }
+
+  hasFirstArgument(name: Bytes, argument: Bytes): boolean {
+    return this.#firstArguments?.get(name)?.includes(argument.toLowerCase()) === true;
   }
 
   #apply(rule: Bytes): void {
@@ -105,29 +124,31 @@ class CommandSet {
     const bar = name.lastIndexOf("|");
     if (bar < 0) return;
     const [of, argument] = [name.slice(0, bar), name.slice(bar + 1)];
-    const known = this.firstArguments.get(of) ?? [];
-    if (!known.includes(argument)) this.firstArguments.set(of, [...known, argument]);
+    this.#firstArguments ??= new Map();
+    const known = this.#firstArguments.get(of) ?? [];
+    if (!known.includes(argument)) this.#firstArguments.set(of, [...known, argument]);
   }
 
   #setAll(allows: boolean): void {
-    this.names.clear();
-    this.firstArguments.clear();
-    if (allows) { for (const name of this.#catalog.keys()) this.names.add(name); }
+    this.#bits.fill(allows ? 0xff : 0);
+    this.#firstArguments = undefined;
   }
 
   #change({ name, subcommands }: CatalogCommand, allows: boolean): void {
     for (const each of [name, ...subcommands]) {
-      if (allows) this.names.add(each);
-      else this.names.delete(each);
-      this.firstArguments.delete(each);
+      const { number } = this.#catalog.get(each)!;
+      if (allows) this.#bits[number >> 3] |= 1 << (number & 7);
+      else this.#bits[number >> 3] &= ~(1 << (number & 7));
+      this.#firstArguments?.delete(each);
     }
   }
 }
 
-/** The command set of each selector. Users with the same rules share a set. */
+/** The command set of each selector. Users with the same short rules share a set. */
 const SETS = new WeakMap<Selector, CommandSet>();
 const BY_RULES = new Map<Bytes, CommandSet>();
 const BY_RULES_MAX = 1000;
+const SHARED_RULES_BYTES_MAX = 1024;
 
 /** The commands that a selector allows. */
 export function commandsOf(catalog: Catalog, selector: Selector): CommandSet {
@@ -136,7 +157,7 @@ export function commandsOf(catalog: Catalog, selector: Selector): CommandSet {
   const rules = selector.commands.join(" ");
   const set = BY_RULES.get(rules) ?? new CommandSet(catalog, selector.commands);
   if (BY_RULES.size >= BY_RULES_MAX) BY_RULES.clear();
-  BY_RULES.set(rules, set);
+  if (rules.length <= SHARED_RULES_BYTES_MAX) BY_RULES.set(rules, set);
   SETS.set(selector, set);
   return set;
 }

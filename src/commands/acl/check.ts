@@ -46,7 +46,7 @@ export function denialOf(
 
 /** Rules written for Redis forbid flushes by these two names. */
 function mayFlush(catalog: Catalog, selector: Selector): boolean {
-  const { names } = commandsOf(catalog, selector);
+  const names = commandsOf(catalog, selector);
   return names.has("flushall") || names.has("flushdb") || selector.commands.includes("+sflush");
 }
 
@@ -161,10 +161,9 @@ function allowsCommand(
   argv: readonly Bytes[],
 ): boolean {
   if (command.path === "local" && command.noAuth === true) return true;
-  const { names, firstArguments } = commandsOf(catalog, selector);
-  if (names.has(command.name)) return true;
-  if (argv.length < 2) return false;
-  return firstArguments.get(command.name)?.includes(argv[1].toLowerCase()) === true;
+  const allowed = commandsOf(catalog, selector);
+  if (allowed.has(command.name)) return true;
+  return argv.length > 1 && allowed.hasFirstArgument(command.name, argv[1]);
 }
 
 function keysOf(

@@ -35,11 +35,15 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count === undefined) return hash === undefined ? null : randomField(context, hash);
   if (hash === undefined) return [];
   const all = () => livingParts(context, hash, "name");
-  const draw = (length: number) => Array.from({ length }, () => randomField(context, hash));
+  const draw = (length: number) =>
+    Array.from({ length }, () => context.takeLong(randomField(context, hash)));
   context.willSample(count, hash.size);
   const names = takeSample(count, hash.size, all, draw);
   if (!withValues) return names;
-  return new PairsReply(names.map((name) => [name, hash.get(name)?.value ?? null]));
+  return new PairsReply(names.map((name) => {
+    const field = hash.get(name);
+    return [name, field === undefined ? null : context.takeLong(field.value)];
+  }));
 }
 
 /** A random unexpired field. If most fields have expired, it may return an expired one. */
@@ -64,7 +68,7 @@ function hscan(context: DataContext, argv: readonly Bytes[]): Reply {
   const options = parseScanOptions(argv, 3, "hash");
   if (options instanceof ErrorReply) return options;
   const page = isCompact(context, record, hash)
-    ? { cursor: "0", found: Array.from(hash.entries(), ([name]) => name) }
+    ? { cursor: "0", found: Array.from(hash.entries(), ([name]) => context.takeLong(name)) }
     : elementsAt(context, cursor, options.count, hash);
   const found: Bytes[] = [];
   for (const name of page.found) {
@@ -74,7 +78,7 @@ function hscan(context: DataContext, argv: readonly Bytes[]): Reply {
       continue;
     }
     if (options.namesOnly) found.push(name);
-    else found.push(name, field.value);
+    else found.push(name, context.takeLong(field.value));
   }
   return [page.cursor, found];
 }

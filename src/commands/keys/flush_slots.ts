@@ -26,7 +26,10 @@ function sflush(context: DataContext, argv: readonly Bytes[]): Reply {
     context.onFlush();
   } else {
     const keys: Bytes[] = [];
-    for (const key of context.ops.keys(context.db)) if (isMeant[keySlot(key)] === 1) keys.push(key);
+    for (const key of context.ops.keys(context.db)) {
+      // The names of deleted keys stay in memory until the next flush.
+      if (isMeant[keySlot(key)] === 1) keys.push(context.takeLong(key));
+    }
     const remove = () => keys.forEach((key) => context.ops.del(context.db, key));
     if (context.version < SINCE.chargedForWhatItHolds) remove();
     else context.ops.work.memory.freeing(remove);

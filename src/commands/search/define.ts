@@ -7,7 +7,7 @@ import { Arguments, SearchError } from "./arguments.ts";
 import type { SearchCatalog } from "./index/catalog.ts";
 import { parseDefinition, withFields } from "./index/parse_schema.ts";
 import type { Definition } from "./index/schema.ts";
-import type { SearchIndex } from "./index/search_index.ts";
+import { countedBytes, type SearchIndex } from "./index/search_index.ts";
 import { UNKNOWN_INDEX } from "./lookup.ts";
 import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 
@@ -33,10 +33,10 @@ function indexOf(context: DataContext, name: Bytes): SearchIndex {
 }
 
 function checked(context: DataContext, definition: Definition): Definition {
-  const bytes = JSON.stringify(definition).length;
-  if (bytes > DEFINITION_BYTES_MAX) {
+  if (JSON.stringify(definition).length > DEFINITION_BYTES_MAX) {
     throw new SearchError(`The definition of an index may have ${DEFINITION_BYTES_MAX} bytes`);
   }
+  const bytes = countedBytes(definition);
   // Only their number limits small ones, so that no tenant can take the space of the others.
   if (bytes <= SMALL_BYTES) return definition;
   const catalog = catalogOf(context);

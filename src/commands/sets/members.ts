@@ -40,20 +40,20 @@ const ORDERED_SIZE_MAX = 512;
  * such sets in that order. Undefined for other sets. This does not depend on the set's encoding,
  * which each node configures itself: all nodes must give the same reply to a write.
  */
-function orderedIntegers(members: readonly Bytes[]): readonly Bytes[] | undefined {
-  if (members.length > ORDERED_SIZE_MAX) return undefined;
+function orderedIntegers(members: Iterable<Bytes>): readonly Bytes[] | undefined {
   const numbers = new Map<Bytes, Int64>();
   for (const member of members) {
     const number = parseInt64(member);
     if (number === undefined) return undefined;
     numbers.set(member, number);
   }
-  return [...members].sort((a, b) => numbers.get(a)! < numbers.get(b)! ? -1 : 1);
+  return [...numbers.keys()].sort((a, b) => numbers.get(a)! < numbers.get(b)! ? -1 : 1);
 }
 
 /** Returns the members in Redis's order, as far as it is defined. */
 export function inReplyOrder(members: readonly Bytes[]): readonly Bytes[] {
-  return members.length < 2 ? members : orderedIntegers(members) ?? members;
+  if (members.length < 2 || members.length > ORDERED_SIZE_MAX) return members;
+  return orderedIntegers(members) ?? members;
 }
 
 /** Returns all members of a set in Redis's order, as far as it is defined. */
@@ -198,11 +198,12 @@ function srandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (count === undefined) return set.random(random);
   if (-count > REPETITIONS_MAX) return TOO_MANY_REPETITIONS;
   context.willSample(count, set.size);
-  return count >= 0 ? sample(set, count, random) : draw(set, -count, random);
+  return count >= 0 ? sample(context, set, count) : draw(context, set, -count);
 }
 
-function draw(set: SetOperations, length: number, random: () => number): Bytes[] {
-  return Array.from({ length }, () => set.random(random));
+function draw(context: DataContext, set: SetOperations, length: number): Bytes[] {
+  const random = () => context.prng.next();
+  return Array.from({ length }, () => context.takeLong(set.random(random)));
 }
 
 function parseSampleSize(text: Bytes): number | ErrorReply {
@@ -213,19 +214,19 @@ function parseSampleSize(text: Bytes): number | ErrorReply {
 }
 
 /** Returns up to `count` distinct members. All choices are equally likely. */
-function sample(set: SetOperations, count: number, random: () => number): readonly Bytes[] {
-  if (count >= set.size) return membersOf(set);
+function sample(context: DataContext, set: SetOperations, count: number): readonly Bytes[] {
   if (count * 3 > set.size) {
-    const members = [...set.members()];
+    const members = Array.from(set.members(), (member) => context.takeLong(member));
+    if (count >= set.size) return inReplyOrder(members);
     for (let i = 0; i < count; i++) {
-      const other = i + Math.floor(random() * (members.length - i));
+      const other = i + Math.floor(context.prng.next() * (members.length - i));
       [members[i], members[other]] = [members[other], members[i]];
     }
     return members.slice(0, count);
   }
   const chosen = new Set<Bytes>();
   while (chosen.size < count) {
-    for (const member of draw(set, count - chosen.size, random)) chosen.add(member);
+    for (const member of draw(context, set, count - chosen.size)) chosen.add(member);
   }
   return [...chosen];
 }
@@ -241,7 +242,7 @@ function sscan(context: DataContext, argv: readonly Bytes[]): Reply {
   if (options instanceof ErrorReply) return options;
   const { pattern } = options;
   // Small sets of integers are returned at once, as in Redis.
-  const all = set.size <= ORDERED_SIZE_MAX ? orderedIntegers([...set.members()]) : undefined;
+  const all = set.size <= ORDERED_SIZE_MAX ? orderedIntegers(set.members()) : undefined;
   const page = all === undefined
     ? elementsAt(context, cursor, options.count, set)
     : { cursor: "0", found: all };

@@ -107,7 +107,9 @@ export function* membersByString(
 
 /** The number of members that `membersByString` returns. */
 export function countByString(zset: SortedSetOperations, range: StringRange): number {
-  if (zset.size <= SEARCHED_IN_TURN_MAX) return [...membersByString(zset, range)].length;
+  if (zset.size <= SEARCHED_IN_TURN_MAX) {
+    return Array.from(membersByString(zset, range), () => 0).length;
+  }
   const start = countBefore(zset, range.min, range.min.exclusive);
   return Math.max(0, countBefore(zset, range.max, !range.max.exclusive) - start);
 }
@@ -120,13 +122,15 @@ function firstInRange(zset: SortedSetOperations, range: StringRange, reverse: bo
     return start > stop ? -1 : (reverse ? stop : start);
   }
   if (isEmpty(range)) return -1;
-  const names = [...zset.range(0, zset.size - 1)].map(({ name }) => name);
-  if (isBefore(names[names.length - 1], range.min) || isBehind(names[0], range.max)) return -1;
+  const members = Array.from(zset.range(0, zset.size - 1), ({ name }) => ({
+    isBelow: isBefore(name, range.min),
+    isAbove: isBehind(name, range.max),
+  }));
+  if (members[members.length - 1].isBelow || members[0].isAbove) return -1;
   const rank = reverse
-    ? names.findLastIndex((name) => !isBehind(name, range.max))
-    : names.findIndex((name) => !isBefore(name, range.min));
-  const isIn = reverse ? !isBefore(names[rank], range.min) : !isBehind(names[rank], range.max);
-  return isIn ? rank : -1;
+    ? members.findLastIndex(({ isAbove }) => !isAbove)
+    : members.findIndex(({ isBelow }) => !isBelow);
+  return members[rank].isBelow || members[rank].isAbove ? -1 : rank;
 }
 
 function isEmpty({ min, max }: StringRange): boolean {

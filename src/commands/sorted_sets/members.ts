@@ -245,8 +245,11 @@ function zscan(context: DataContext, argv: readonly Bytes[]): Reply {
 /** Returns all members in order if Redis would store the sorted set as a listpack. */
 function compactMembers(zset: SortedSetOperations): readonly Bytes[] | undefined {
   if (zset.size > COMPACT_ENTRIES_MAX) return undefined;
-  const names = Array.from(zset.range(0, zset.size - 1), ({ name }) => name);
-  return names.every(({ length }) => length <= COMPACT_BYTES_MAX) ? names : undefined;
+  const names: Bytes[] = [];
+  for (const { name } of zset.range(0, zset.size - 1)) {
+    if (name.length <= COMPACT_BYTES_MAX) names.push(name);
+  }
+  return names.length === zset.size ? names : undefined;
 }
 
 /** The commands on single members of a sorted set. */

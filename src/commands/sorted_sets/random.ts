@@ -40,22 +40,21 @@ function zrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
 function oneMember(context: DataContext, key: Bytes): Reply {
   const zset = context.read(key, "zset");
   if (zset instanceof ErrorReply) return zset;
-  return zset === undefined ? null : randomMembers(context, zset, 1)[0].name;
+  if (zset === undefined) return null;
+  const [{ name }] = randomMembers(context, zset, 1);
+  return name;
 }
 
 function randomMembers(
   context: DataContext,
   zset: SortedSetOperations,
   length: number,
-): ScoredMember[] {
+): Iterable<ScoredMember> {
   return membersAt(zset, Array.from({ length }, () => context.prng.below(zset.size)));
 }
 
-function membersAt(zset: SortedSetOperations, ranks: readonly number[]): ScoredMember[] {
-  return ranks.map((rank) => {
-    const [member] = zset.range(rank, rank);
-    return member;
-  });
+function* membersAt(zset: SortedSetOperations, ranks: readonly number[]): Iterable<ScoredMember> {
+  for (const rank of ranks) yield* zset.range(rank, rank);
 }
 
 /**

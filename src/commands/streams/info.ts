@@ -92,7 +92,10 @@ function fullInfo(
   count: number,
   context: DataContext,
 ): readonly (readonly [Reply, Reply])[] {
-  const entries = firstOf(stream.range(ID_ZERO, ID_MAX), count).map(entryReply);
+  const entries = firstOf(stream.range(ID_ZERO, ID_MAX), count, (entry) => {
+    for (const word of entry.words) context.takeLong(word);
+    return entryReply(entry);
+  });
   const groups = stream.groups().map((group) => fullGroup(stream, group, count, context));
   return [["entries", entries], ["groups", groups]];
 }
@@ -101,21 +104,25 @@ function fullGroup(
   stream: StreamOperations,
   group: StreamGroup,
   count: number,
-  { wall: { offsetMs: wallAheadMs }, version }: DataContext,
+  context: DataContext,
 ): Reply {
-  const pending = firstOf(group.pendingFrom(ID_ZERO), count);
+  const { wall: { offsetMs: wallAheadMs }, version } = context;
+  const pending = firstOf(
+    group.pendingFrom(ID_ZERO),
+    count,
+    (
+      each,
+    ) => [idText(each), context.takeLong(each.consumer ?? ""), ...deliveryOf(each, wallAheadMs)],
+  );
   return new MapReply([
     ["name", group.name],
     ...positionOf(stream, group, version),
     ["pel-count", group.pendingCount],
     ...releasedCount(group, version),
-    [
-      "pending",
-      pending.map((each) => [idText(each), each.consumer ?? "", ...deliveryOf(each, wallAheadMs)]),
-    ],
+    ["pending", pending],
     [
       "consumers",
-      group.consumers().map((consumer) => fullConsumer(group, consumer, count, wallAheadMs)),
+      group.consumers().map((consumer) => fullConsumer(group, consumer, count, context)),
     ],
   ]);
 }
@@ -124,16 +131,21 @@ function fullConsumer(
   group: StreamGroup,
   consumer: StreamConsumer,
   count: number,
-  wallAheadMs: number,
+  context: DataContext,
 ): Reply {
+  const wallAheadMs = context.wall.offsetMs;
   const { seenAtMs, activeAtMs } = consumer;
-  const pending = firstOf(group.pendingFrom(ID_ZERO, consumer.name), count);
+  const pending = firstOf(
+    group.pendingFrom(ID_ZERO, consumer.name),
+    count,
+    (each) => [idText(each), ...deliveryOf(each, wallAheadMs)],
+  );
   return new MapReply([
-    ["name", consumer.name],
+    ["name", context.takeLong(consumer.name)],
     ["seen-time", seenAtMs + wallAheadMs],
     ["active-time", activeAtMs === NEVER_ACTIVE ? NEVER_ACTIVE : activeAtMs + wallAheadMs],
     ["pel-count", consumer.pendingCount],
-    ["pending", pending.map((each) => [idText(each), ...deliveryOf(each, wallAheadMs)])],
+    ["pending", pending],
   ]);
 }
 
@@ -197,11 +209,11 @@ function consumersInfo(context: DataContext, argv: readonly Bytes[]): Reply {
   );
 }
 
-/** Returns the first `count` items, or all for 0. */
-function firstOf<T>(items: Iterable<T>, count: number): T[] {
-  const first: T[] = [];
+/** Returns the replies for the first `count` items, or for all for 0. */
+function firstOf<T>(items: Iterable<T>, count: number, replyOf: (item: T) => Reply): Reply[] {
+  const first: Reply[] = [];
   for (const item of items) {
-    first.push(item);
+    first.push(replyOf(item));
     if (first.length === count) break;
   }
   return first;

@@ -83,7 +83,8 @@ function summary(group: StreamGroup): Reply {
   return [group.pendingCount, idText(firstPending), idText(lastPending), consumers];
 }
 
-function listPending({ nowMs, ops }: DataContext, group: StreamGroup, range: PendingRange): Reply {
+function listPending(context: DataContext, group: StreamGroup, range: PendingRange): Reply {
+  const { nowMs, ops } = context;
   const { idleMs, start, end, count, consumer } = range;
   const found: Reply[] = [];
   if (consumer !== undefined && group.consumer(consumer) === undefined) return found;
@@ -94,7 +95,12 @@ function listPending({ nowMs, ops }: DataContext, group: StreamGroup, range: Pen
     const elapsedMs = nowMs - entry.deliveredAtMs;
     if (idleMs !== 0 && elapsedMs < idleMs && entry.consumer !== undefined) continue;
     const idle = entry.consumer === undefined ? -1 : Math.max(0, elapsedMs);
-    found.push([idText(entry), entry.consumer ?? "", idle, signedOf(entry.deliveries)]);
+    found.push([
+      idText(entry),
+      context.takeLong(entry.consumer ?? ""),
+      idle,
+      signedOf(entry.deliveries),
+    ]);
     if (found.length === count) break;
   }
   return found;

@@ -316,6 +316,8 @@ function readHistory(
     const [entry] = stream.range(delivery, delivery);
     bounds.add(entry ?? { ...delivery, words: [] });
     for (const word of entry?.words ?? []) context.hold(ITEM_BYTES + word.length);
+    // Each delivery has a copy of the name.
+    context.takeLong(consumer);
     pending.push({ delivery, entry });
     if (pending.length === count) break;
   }

@@ -102,10 +102,11 @@ function* candidates(reading: Reading, conditions: readonly Condition[]): Task<B
   const keys = new Set(ops.labels.unindexed(db));
   for (const label of labels) {
     for (let from: Bytes | undefined = ""; from !== undefined;) {
-      const page = ops.labels.keys(db, label, from, KEYS_PER_STEP);
-      for (const key of page) {
+      const page: Bytes[] = [];
+      for (const key of ops.labels.keys(db, label, from, KEYS_PER_STEP)) {
         reading.hold(NAME_BYTES + key.length);
         keys.add(key);
+        page.push(key);
       }
       from = page.length < KEYS_PER_STEP ? undefined : `${page.at(-1)}\0`;
       if (reading.isOver(page.length)) yield;

@@ -1,6 +1,7 @@
 import type { Prng } from "../../base/prng.ts";
 import type { KeySample, KeySampler } from "../../storage/keys/key_sampler.ts";
 import type { EvictionPolicy } from "./policy.ts";
+import { SCAN_BYTES, SHORT_NAME_BYTES } from "../../storage/groups.ts";
 
 /** Redis's EVPOOL_SIZE. */
 const POOL_SIZE = 16;
@@ -40,16 +41,19 @@ export class Victims {
     if (by !== this.#by) this.#pool = [];
     this.#by = by;
     const random = () => this.#prng.next();
-    for (let left = samples; left > 0; left--) {
+    for (let left = samples, bytes = 0; left > 0 && bytes < SCAN_BYTES; left--) {
       const sample = sampler.draw(random, expires);
       if (sample === undefined || chosen.has(sample.key)) continue;
       if (by === "random") return sample;
+      bytes += sample.key.length;
       this.#add({ sample, score: scoreOf(sample, by) });
     }
     for (let best = this.#pool.pop(); best !== undefined; best = this.#pool.pop()) {
       const now = sampler.again(best.sample);
       // It was used, changed or deleted since it was drawn.
       if (now === undefined || scoreOf(now, by) < best.score || chosen.has(now.key)) continue;
+      // Each database has a pool, so none keeps long names.
+      if (this.#pool.some(isLong)) this.#pool = this.#pool.filter((each) => !isLong(each));
       return now;
     }
     return undefined;
@@ -64,6 +68,10 @@ export class Victims {
     pool.splice(at, 0, candidate);
     if (pool.length > POOL_SIZE) pool.shift();
   }
+}
+
+function isLong({ sample }: Candidate): boolean {
+  return sample.key.length > SHORT_NAME_BYTES;
 }
 
 function scoreOf({ idleS, uses, version }: KeySample, by: EvictionPolicy["by"]): number {

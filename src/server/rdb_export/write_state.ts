@@ -34,8 +34,9 @@ import { ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
 import type { ModuleTypeName } from "../../storage/types.ts";
 import { dueMs } from "../../storage/wall_offsets.ts";
 import { RdbOutput } from "./output.ts";
+import { GROUP_BYTES } from "../../storage/groups.ts";
 
-/** Collections with more elements are written one element after the other. */
+/** Collections with more elements, or long ones, are written one element after the other. */
 const WHOLE_ELEMENTS_MAX = 512;
 
 interface ViewedKey {
@@ -123,7 +124,7 @@ class StateWriter {
   }
 
   #key(viewed: ViewedKey): void {
-    const { type, expireAtMs, value, size } = viewed.record;
+    const { type, expireAtMs, value, size, dataBytes = 0 } = viewed.record;
     if (expireAtMs !== NO_EXPIRY && this.#isPast(expireAtMs)) return;
     const expires = type === "hash" && this.#read(viewed, "hash").nextExpiryMs !== NO_EXPIRY;
     if (type === "string") {
@@ -132,7 +133,7 @@ class StateWriter {
     } else if (type === "stream") this.#stream(viewed);
     else if (isModuleType(type)) this.#moduleValue(viewed, type);
     else if (expires && this.#isForValkey) this.#valkeyHash(viewed);
-    else if (size <= WHOLE_ELEMENTS_MAX) this.#whole(viewed);
+    else if (size <= WHOLE_ELEMENTS_MAX && dataBytes <= GROUP_BYTES) this.#whole(viewed);
     else if (expires) this.#expiringHash(viewed);
     else this.#elements(viewed);
   }

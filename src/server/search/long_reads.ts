@@ -24,6 +24,7 @@ import { InnerSession, type Submit } from "../clients/inner_session.ts";
 import type { Session } from "../clients/session.ts";
 import { ColdTask } from "../cold_data/cold_task.ts";
 import { DISK_READ_TIMEOUT } from "../errors.ts";
+import { isFull } from "../../storage/groups.ts";
 
 /** How long all long reads together may block the loop at a time. */
 const SLICE_MS = 4;
@@ -315,7 +316,7 @@ function readPoint(read: LongRead): DataCommand {
     const { ops, nowMs } = context;
     if (ops.nextExpiryMs() > nowMs) return OK;
     const due = ops.expired(nowMs, DUE_KEYS_MAX);
-    context.dueSeen = due.length === DUE_KEYS_MAX ||
+    context.dueSeen = isFull(due, DUE_KEYS_MAX) ||
       due.some(({ db, key }) => db === context.db && read.covers(key));
     return OK;
   };

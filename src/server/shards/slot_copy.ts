@@ -13,6 +13,7 @@ import { dueMs } from "../../storage/wall_offsets.ts";
 import { ChunkWriter } from "./chunks.ts";
 import type { ShardOptions } from "./options.ts";
 import { ReplyCopy } from "./reply_copy.ts";
+import { UNCOUNTED_BYTES } from "../../storage/groups.ts";
 
 /** With its last item, a chunk of this share of a piece mostly still fits into one. */
 const CHUNK_SHARE = 3 / 4;
@@ -23,7 +24,12 @@ const KEY_BYTES = 96;
 /** With this many unsent keys and entries, writers are slowed down, and then the copy fails. */
 const BACKLOG_HIGH = 8192;
 const BACKLOG_MAX = 100_000;
-const WHOLE_TREE = { from: [0, -Infinity, ""], to: [Infinity, 0, ""], isEmptied: true } as const;
+const WHOLE_TREE = {
+  from: [0, -Infinity, ""],
+  to: [Infinity, 0, ""],
+  isEmptied: true,
+  weight: 1,
+} as const;
 const WHOLE_ID = "";
 
 /** Entries that the target must get as they are when they are sent. */
@@ -32,6 +38,8 @@ interface EntryRange {
   readonly to: Position;
   /** Whether the target has already removed its own. */
   readonly isEmptied: boolean;
+  /** What it counts in the backlog. */
+  readonly weight: number;
 }
 
 /** A key that differs from the target's copy. */
@@ -68,7 +76,8 @@ export class SlotCopy implements RawObserver {
   /** The scanned keys whose first copy is not complete. */
   readonly #scanned = new Set<StaleKey>();
   readonly #sentDatabases = new Set<number>();
-  #rangeCount = 0;
+  /** The weight of all stale keys and their ranges. */
+  #weight = 0;
   #lastRangeId = 0;
   /** The applied index at the last chunk. An undo applies earlier entries again. */
   #index: number;
@@ -102,7 +111,7 @@ export class SlotCopy implements RawObserver {
   }
 
   get #backlog(): number {
-    return this.#stale.size + this.#rangeCount + this.#replies.backlog;
+    return this.#weight + this.#replies.backlog;
   }
 
   get #isObserving(): boolean {
@@ -124,6 +133,7 @@ export class SlotCopy implements RawObserver {
       if (before !== undefined && this.#isUnscanned(db, before)) return;
       if (before !== undefined) addCount(this.counts, db, -1, before.expireAtMs !== NO_EXPIRY);
       this.#stale.set(idOf(db, key), stale = { db, key, ranges: isWhole ? undefined : new Map() });
+      this.#weight += weightOf(key);
     }
     if (isWhole) this.#forgetRanges(stale);
   }
@@ -132,8 +142,9 @@ export class SlotCopy implements RawObserver {
     const ranges = this.#stale.get(idOf(db, key))?.ranges;
     if (ranges === undefined || !this.#isObserving) return;
     const id = from.every((part, at) => part === to[at]) ? from.join() : `${++this.#lastRangeId}`;
-    if (!ranges.has(id)) this.#rangeCount++;
-    ranges.set(id, { from, to, isEmptied: false });
+    const weight = weightOf(from[2], to[2]);
+    if (!ranges.has(id)) this.#weight += weight;
+    ranges.set(id, { from, to, isEmptied: false, weight });
   }
 
   emptied(db: number): void {
@@ -164,8 +175,10 @@ export class SlotCopy implements RawObserver {
       for (const [id, stale] of this.#stale) {
         if (chunk.isFull) break;
         this.#stale.delete(id);
-        if (this.#write(chunk, stale)) this.#forgetRanges(stale);
-        else this.#stale.set(id, stale);
+        if (this.#write(chunk, stale)) {
+          this.#forgetRanges(stale);
+          this.#weight -= weightOf(stale.key);
+        } else this.#stale.set(id, stale);
       }
       this.isDrained = hasAllReplies && !chunk.isFull;
     });
@@ -174,7 +187,7 @@ export class SlotCopy implements RawObserver {
   }
 
   #forgetRanges(stale: StaleKey): void {
-    this.#rangeCount -= stale.ranges?.size ?? 0;
+    for (const { weight } of stale.ranges?.values() ?? []) this.#weight -= weight;
     stale.ranges = undefined;
     this.#scanned.delete(stale);
   }
@@ -188,10 +201,11 @@ export class SlotCopy implements RawObserver {
         const stale = { db, key, ranges: undefined };
         this.#stale.set(idOf(db, key), stale);
         this.#scanned.add(stale);
+        this.#weight += weightOf(key);
       }
       if (next !== 0) return void this.#unscanned.set(db, next);
       this.#unscanned.delete(db);
-      if ((count -= found.length + 1) <= 0) return;
+      if ((count -= found.reduce((sum, { key }) => sum + weightOf(key), 1)) <= 0) return;
     }
   }
 
@@ -214,25 +228,30 @@ export class SlotCopy implements RawObserver {
   #writeEntries(chunk: ChunkWriter, stale: StaleKey, { type }: RawKey): boolean {
     const { db, key } = stale;
     chunk.open(key, type, stale.ranges === undefined);
-    if (stale.ranges === undefined) this.#rangeCount++;
+    if (stale.ranges === undefined) this.#weight += WHOLE_TREE.weight;
     const ranges = stale.ranges ??= new Map([[WHOLE_ID, WHOLE_TREE]]);
-    for (const [id, { from, to, isEmptied }] of ranges) {
+    for (const [id, { from, to, isEmptied, weight }] of ranges) {
       ranges.delete(id);
       if (!isEmptied) chunk.remove(type, from, to);
       const { bytes } = chunk;
       for (const entry of this.#ops.raw.entries(db, key, from, to)) {
         if (chunk.isFull && chunk.bytes > bytes) {
-          ranges.set(id, { from: entry.position, to, isEmptied: true });
+          ranges.set(id, { from: entry.position, to, isEmptied: true, weight });
           return false;
         }
         chunk.entry(type, entry);
       }
-      this.#rangeCount--;
+      this.#weight -= weight;
       if (id === WHOLE_ID) this.#scanned.delete(stale);
       if (chunk.isFull) break;
     }
     return ranges.size === 0;
   }
+}
+
+/** A key or a range with long names counts as several. */
+function weightOf(name: Bytes, other: Bytes = ""): number {
+  return 1 + Math.floor((name.length + other.length) / UNCOUNTED_BYTES);
 }
 
 function idOf(db: number, key: Bytes): string {

@@ -5,6 +5,7 @@ import type { ChangeRecorder } from "../../storage/metadata/change_recorder.ts";
 import type { Batch } from "../entries/batch.ts";
 import { expireHidden } from "../shards/target_steps.ts";
 import { holdsReplies, tenantOf } from "../../storage/databases.ts";
+import { GROUP_BYTES, limitAt } from "../../storage/groups.ts";
 
 /** The most keys and fields that one entry deletes. */
 const KEYS_MAX = 256;
@@ -36,8 +37,8 @@ export function expiryLimit(
 }
 
 /**
- * Deletes up to `limit` expired keys and hash fields; later entries delete the rest. Returns how
- * many of each were deleted.
+ * Deletes up to `limit` expired keys and hash fields, or fewer with long names; later entries
+ * delete the rest. Returns how many of each were deleted.
  */
 export function deleteExpired(
   context: DataContext,
@@ -49,6 +50,7 @@ export function deleteExpired(
   if (context.isReplica || limit === 0) return { keys: 0, fields: 0 };
   let [keys, fields] = [0, 0];
   let left = limit;
+  let fieldBytesLeft = limitAt(context.version, GROUP_BYTES);
   for (const { db, key } of ops.expired(logTimeMs, limit)) {
     const record = ops.find(db, key);
     if (holdsReplies(db)) {
@@ -59,9 +61,10 @@ export function deleteExpired(
       expireHidden(context, db, key);
       left--;
     } else if (record.expireAtMs > logTimeMs) {
-      const { seen, deleted } = deleteExpiredFields(context, db, key, left);
+      const { seen, deleted, bytes } = deleteExpiredFields(context, db, key, left);
       fields += deleted;
       left -= seen;
+      fieldBytesLeft -= bytes;
     } else if (!context.isPast(record.expireAtMs)) {
       // The wall clock was set back, so the key's absolute expiry time has not come yet.
       ops.setExpiry(db, key, context.asOfNow(record.expireAtMs));
@@ -75,7 +78,7 @@ export function deleteExpired(
       keys++;
       left--;
     }
-    if (left <= 0) break;
+    if (left <= 0 || fieldBytesLeft <= 0) break;
   }
   recorder.endCommand("");
   return { keys, fields };
@@ -86,7 +89,7 @@ function deleteExpiredFields(
   db: number,
   key: Bytes,
   limit: number,
-): { readonly seen: number; readonly deleted: number } {
+): { readonly seen: number; readonly deleted: number; readonly bytes: number } {
   const hash = context.ops.edit(db, key, "hash");
   const due = hash.expired(context.logTimeMs, limit);
   const names: Bytes[] = [];
@@ -103,5 +106,5 @@ function deleteExpiredFields(
   context.effects?.replace(db, key, deleted === 0 ? [] : [["HDEL", key, ...names]]);
   context.notifyFields("hexpired", key, names, db);
   if (hash.size === 0) context.notify("generic", "del", key, db);
-  return { seen: due.length, deleted };
+  return { seen: due.length, deleted, bytes: due.reduce((sum, name) => sum + name.length, 0) };
 }

@@ -50,14 +50,26 @@ export class CheckedTable {
 
   /** The rows that `clauses` select, such as "WHERE id > ?". Throws DamagedStateError. */
   select(clauses = "", ...params: SqlValue[]): SqlRow[] {
+    const rows = this.#select(clauses).all(...params);
+    for (const row of rows) this.verify(row);
+    return rows;
+  }
+
+  /** Like `select`, one row at a time. Do not write during the iteration. */
+  *iterate(clauses: string, ...params: SqlValue[]): Generator<SqlRow> {
+    for (const row of this.#select(clauses).iterate(...params)) {
+      this.verify(row);
+      yield row;
+    }
+  }
+
+  #select(clauses: string): SqlStatement {
     let statement = this.#selects.get(clauses);
     if (statement === undefined) {
       statement = this.#sql.prepare(`SELECT ${this.columns} FROM ${this.name} ${clauses}`);
       this.#selects.set(clauses, statement);
     }
-    const rows = statement.all(...params);
-    for (const row of rows) this.verify(row);
-    return rows;
+    return statement;
   }
 
   /** The values of a whole row in the order of the columns, without its checksum. */

@@ -4,6 +4,7 @@ import { NO_EXPIRY } from "../redis_operations.ts";
 import { encodingLimits } from "./encoding_limits.ts";
 import { BY_NAME, keyOfName, NamedCollection, type NamedElement } from "./named_collection.ts";
 import type { HashField, HashOperations } from "./types.ts";
+import { GROUP_BYTES, limitAt } from "../groups.ts";
 
 /** The expiries of fields, with the keys and names of the section BY_NAME. */
 export const FIELD_EXPIRIES = 1;
@@ -88,8 +89,10 @@ export class PagedHash extends NamedCollection implements HashOperations {
   expired(timeMs: number, limit: number): readonly Bytes[] {
     const names: Bytes[] = [];
     const walk = this.walkFrom(BY_EXPIRY);
-    while (names.length < limit && walk.next() && walk.key <= timeMs) {
+    let bytesLeft = limitAt(this.context.stateVersion, GROUP_BYTES);
+    while (names.length < limit && bytesLeft > 0 && walk.next() && walk.key <= timeMs) {
       names.push(unpackNumbers(walk.name, 1).rest);
+      bytesLeft -= walk.name.length;
     }
     return names;
   }

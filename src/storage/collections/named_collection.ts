@@ -18,6 +18,7 @@ import {
   sortByInsertion,
 } from "./insertion_order.ts";
 import type { CombinedElement, ElementPage } from "./types.ts";
+import { GROUP_BYTES, limitAt, SCAN_BYTES } from "../groups.ts";
 
 /** Collections with up to this many elements are listed in the order of insertion. */
 const INSERTION_ORDER_MAX = 1024;
@@ -104,6 +105,7 @@ export abstract class NamedCollection extends PagedValue {
       );
     }
     this.work.spend(size * units);
+    if (this.countedBytes > GROUP_BYTES) return this.#lazily(this.#byInsertion(), make, 0);
     const elements: NamedElement[] = [];
     for (const walk = this.walk(BY_NAME, 0); elements.length < size && walk.next();) {
       elements.push({ name: walk.name, insertion: walk.tag, value: walk.value });
@@ -119,6 +121,20 @@ export abstract class NamedCollection extends PagedValue {
     for (const element of elements) {
       this.work.spend(units);
       yield make(element);
+    }
+  }
+
+  /** Sorts the ranks of the elements, and then reads one at a time. */
+  *#byInsertion(): Iterable<NamedElement> {
+    const { size, cursor } = this;
+    const ranks = Array.from({ length: size }, (_, rank) => {
+      assertStored(this.seekRank(rank), "a collection has as many elements as it counts");
+      return { rank, insertion: cursor.leaf.tag(cursor.index) };
+    });
+    for (const { rank, insertion } of sortByInsertion(ranks)) {
+      this.seekRank(rank);
+      const { leaf, index } = cursor;
+      yield { name: leaf.name(index), insertion, value: leaf.value(index) };
     }
   }
 
@@ -139,10 +155,14 @@ export abstract class NamedCollection extends PagedValue {
     if (this.#isByInsertion) return pageByInsertion(this, request);
     const found: Bytes[] = [];
     let next = 0;
+    let bytesLeft = limitAt(this.context.stateVersion, SCAN_BYTES);
     for (const walk = this.walkBefore(BY_NAME, request.before); walk.next();) {
       // Names with the same hash are in the same page.
-      if (found.length >= request.count && walk.key !== next) return { next, found };
+      if ((found.length >= request.count || bytesLeft <= 0) && walk.key !== next) {
+        return { next, found };
+      }
       found.push(walk.name);
+      bytesLeft -= walk.name.length + (this.type === "hash" ? walk.valueLength : 0);
       next = walk.key;
     }
     return { next: 0, found };

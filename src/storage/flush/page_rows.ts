@@ -3,6 +3,7 @@ import { CacheMisses } from "../misses/cache_misses.ts";
 import type { Seek } from "../misses/types.ts";
 import type { StoredPages } from "../pages/page_store.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
+import { PAGE_BYTES } from "../pages/page.ts";
 
 /** A read of consecutive pages loads this many ahead for each one that it has loaded. */
 const AHEAD_FACTOR = 4;
@@ -10,13 +11,20 @@ const AHEAD_FACTOR = 4;
 /** Reads the table `page`, and deletes the pages of deleted values. It opens no transaction. */
 export class PageRows implements StoredPages {
   readonly #misses: CacheMisses;
+  readonly #onAllocate: (bytes: number) => void;
   readonly #pages: CheckedTable;
   readonly #purges: CheckedTable;
   readonly #find: SqlStatement;
   readonly #purge: SqlStatement;
   readonly #dropPurge: SqlStatement;
 
-  constructor(sql: SqlDatabase, misses: CacheMisses = new CacheMisses()) {
+  /** `onAllocate` announces the memory for a page with a long entry, and for its copies. */
+  constructor(
+    sql: SqlDatabase,
+    misses: CacheMisses = new CacheMisses(),
+    onAllocate: (bytes: number) => void = () => {},
+  ) {
+    this.#onAllocate = onAllocate;
     this.#misses = misses;
     this.#pages = new CheckedTable(sql, "page");
     this.#purges = new CheckedTable(sql, "purge_owner");
@@ -35,7 +43,9 @@ export class PageRows implements StoredPages {
     const row = this.#misses.read(pageAt(id), () => this.#find.get(id));
     if (row === undefined) return undefined;
     this.#pages.verify(row, this.#pages.checksumOf([id, owner, row.data]));
-    return row.data instanceof Uint8Array ? row.data : undefined;
+    if (!(row.data instanceof Uint8Array)) return undefined;
+    if (row.data.length > PAGE_BYTES) this.#onAllocate(2 * row.data.length);
+    return row.data;
   }
 
   readAhead(id: number, neighbor: (distance: number) => number | undefined): void {

@@ -1,11 +1,15 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { isFull } from "../groups.ts";
+
 /** The most rows that are read beyond those of a page. */
 const AHEAD_MAX = 512;
 
 interface Row {
   readonly id: number;
+  readonly key: Bytes;
 }
 
-/** Up to `limit` rows of a slot with an id below `before`, descending. */
+/** A group of up to `limit` rows of a slot with an id below `before`, descending. */
 type Read<T> = (slot: number, before: number, limit: number) => T[];
 
 /**
@@ -41,7 +45,7 @@ export class ReadAhead<T extends Row> {
     const count = limit + (isNext ? Math.min(2 * rows.length, AHEAD_MAX) : 0);
     this.#rows = this.#read(slot, before, count);
     [this.#slot, this.#before, this.#at] = [slot, before, 0];
-    this.#isEnd = this.#rows.length < count;
+    this.#isEnd = !isFull(this.#rows, count);
     return this.#rows.slice(0, limit);
   }
 

@@ -1,10 +1,11 @@
 import { type Bytes, toBuffer } from "../../base/bytes.ts";
-import { type CheckedTable, HEAD_COLUMNS } from "../checksums/checked_table.ts";
+import type { CheckedTable } from "../checksums/checked_table.ts";
 import type { ScannedKey } from "../redis_operations.ts";
 import { bytesFromSql, isText } from "../sqlite/bytes.ts";
 import { timeFromSql } from "../sqlite/time.ts";
-import type { SqlDatabase, SqlValue } from "../sqlite/types.ts";
+import type { SqlValue } from "../sqlite/types.ts";
 import type { KeyType, NameRange } from "../types.ts";
+import { KeyQuery, type KeySource } from "./key_query.ts";
 
 /** A row of `keys`: its id in the slot, and its name. */
 export interface NamedRow {
@@ -22,27 +23,27 @@ export type NameKind = typeof NAME_KINDS[number];
 /** The least blob. The empty name is a text. */
 const FIRST_BLOB = "\0";
 
-/** Reads the rows of `keys` in the order of their names, by the index `keys_by_name`. */
+/** Reads groups of rows of `keys` in the order of their names, by the index `keys_by_name`. */
 export class RowsByName {
   /** Each statement twice: for a range with an end, and for one without. */
   readonly #names;
   readonly #matching;
   readonly #keys: CheckedTable;
 
-  constructor(sql: SqlDatabase, keys: CheckedTable) {
+  constructor(source: KeySource, keys: CheckedTable) {
     this.#keys = keys;
     const both = (rest: string) =>
       [" AND key < ?", ""].map((end) =>
-        sql.prepare(`SELECT ${HEAD_COLUMNS} FROM keys WHERE slot = ? AND key >= ?${end} ${rest}`)
+        new KeyQuery(source, `WHERE slot = ? AND key >= ?${end} ${rest}`)
       );
-    this.#names = both("ORDER BY key LIMIT +? OFFSET ?");
-    this.#matching = both("AND instr(key, ?) > 0 ORDER BY key LIMIT +?");
+    this.#names = both("ORDER BY keys.key LIMIT +? OFFSET ?");
+    this.#matching = both("AND instr(key, ?) > 0 ORDER BY keys.key LIMIT +?");
   }
 
   /** Up to `limit` rows of a range, after the first `skipped` ones. */
   names(slot: number, kind: NameKind, range: NameRange, limit: number, skipped = 0): NamedRow[] {
     const bounds = boundsOf(kind, range);
-    return this.#names[bounds.length === 2 ? 0 : 1].all(slot, ...bounds, limit, skipped)
+    return this.#names[bounds.length === 2 ? 0 : 1].group(slot, ...bounds, limit, skipped)
       .map((row) => this.#keys.verifyHead(row))
       .map((row) => ({ id: Number(row.id), key: bytesFromSql(row.key) }));
   }
@@ -59,7 +60,7 @@ export class RowsByName {
     const bounds = boundsOf(kind, range);
     // Of two blobs, SQLite compares the bytes. It takes an empty one for NULL.
     const wanted = kind === "text" || part === "" ? part : toBuffer(part);
-    return this.#matching[bounds.length === 2 ? 0 : 1].all(slot, ...bounds, wanted, limit)
+    return this.#matching[bounds.length === 2 ? 0 : 1].group(slot, ...bounds, wanted, limit)
       .map((row) => this.#keys.verifyHead(row))
       .map((row) => ({
         id: Number(row.id),

@@ -6,9 +6,10 @@ import { rowsFrom } from "../misses/types.ts";
 import { ROW_ID, SLOT_STRIDE } from "../row_ids.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import { timeFromSql } from "../sqlite/time.ts";
-import type { SqlDatabase, SqlRow } from "../sqlite/types.ts";
+import type { SqlRow } from "../sqlite/types.ts";
 import type { KeyType } from "../types.ts";
 import { detailsFromSql } from "./details.ts";
+import { KeyQuery, type KeySource, nameSeek } from "./key_query.ts";
 
 /** A stored key that may be evicted. */
 export interface StoredSample {
@@ -23,8 +24,7 @@ export interface StoredSample {
   readonly size: number;
 }
 
-const COLUMNS =
-  `SELECT ${HEAD_COLUMNS}, version, length(value) AS value_bytes, owner, details FROM keys `;
+const COLUMNS = ["version", "length(value) AS value_bytes", "owner", "details"];
 
 /** Reads what evictions look at, without the values. */
 export class SampledRows {
@@ -33,27 +33,31 @@ export class SampledRows {
   readonly #keys: CheckedTable;
   readonly #misses: CacheMisses;
 
-  constructor(sql: SqlDatabase, keys: CheckedTable, misses: CacheMisses) {
+  constructor(source: KeySource, keys: CheckedTable, misses: CacheMisses) {
     this.#misses = misses;
     this.#keys = keys;
-    this.#page = sql.prepare(
-      COLUMNS + `WHERE rowid > ${ROW_ID} AND rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`,
+    this.#page = new KeyQuery(
+      source,
+      `WHERE rowid > ${ROW_ID} AND rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`,
+      COLUMNS,
     );
-    this.#one = sql.prepare(COLUMNS + "WHERE slot = ? AND key = ?");
+    this.#one = source.sql.prepare(
+      `SELECT ${HEAD_COLUMNS}, ${COLUMNS.join(", ")} FROM keys WHERE slot = ? AND key = ?`,
+    );
   }
 
-  /** Up to `limit` keys with an id below `before`, descending. */
+  /** A group of up to `limit` keys with an id below `before`, descending. */
   page(slot: number, before: number, limit: number): StoredSample[] {
     const id = Math.min(before, SLOT_STRIDE - 1);
     return this.#misses
-      .read(rowsFrom(slot, id, -limit), () => this.#page.all(slot, 0, slot, id, limit))
+      .read(rowsFrom(slot, id, -limit), () => this.#page.group(slot, 0, slot, id, limit))
       .map((row) => sampleOf(this.#keys.verifyHead(row)));
   }
 
   find(slot: number, key: Bytes): StoredSample | undefined {
     const name = bytesToSql(key);
     const row = this.#misses.read(
-      { tree: "keys_by_name", from: [slot, name], count: 1 },
+      nameSeek(slot, name),
       () => this.#one.get(slot, name),
     );
     return row && sampleOf(this.#keys.verifyHead(row));

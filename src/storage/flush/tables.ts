@@ -20,6 +20,8 @@ import { SampledRows } from "./sampled_rows.ts";
 import { prepareSchema, STATE_FORMAT } from "./schema.ts";
 import { CacheMisses } from "../misses/cache_misses.ts";
 import { rowIdOf, rowsFrom, type Seek } from "../misses/types.ts";
+import { isFull, SHORT_NAME_BYTES } from "../groups.ts";
+import { KeyQuery, type KeySource, nameSeek } from "./key_query.ts";
 
 type ScannedRow = ScannedKey & { readonly id: number };
 
@@ -86,10 +88,12 @@ const FIRST_OWNERS = `WHERE owner IS NOT NULL AND value >= x'01' AND rowid IN ($
 
 /**
  * All SQL statements for the data in state.db. It makes no decisions and opens no transaction. Each
- * read verifies what it returns, and throws DamagedStateError.
+ * read verifies what it returns, and throws DamagedStateError. A read of up to `limit` keys returns
+ * fewer if their names are long: `isFull` tells whether more may follow.
  */
-export class StateTables {
+export class StateTables implements KeySource {
   readonly sql: SqlDatabase;
+  readonly onAllocate: KeySource["onAllocate"];
   readonly misses: CacheMisses;
   readonly pages: PageRows;
   readonly samples: SampledRows;
@@ -120,17 +124,22 @@ export class StateTables {
   );
 
   /** Takes an open connection, and creates or checks its tables. */
-  constructor(sql: SqlDatabase, misses: CacheMisses = new CacheMisses()) {
+  constructor(
+    sql: SqlDatabase,
+    misses: CacheMisses = new CacheMisses(),
+    onAllocate: KeySource["onAllocate"] = () => {},
+  ) {
     assert(prepareSchema(sql) === STATE_FORMAT, "an older state.db is converted before it is used");
     this.sql = sql;
+    this.onAllocate = onAllocate;
     this.misses = misses;
-    this.pages = new PageRows(sql, misses);
+    this.pages = new PageRows(sql, misses, onAllocate);
     this.#keys = new CheckedTable(sql, "keys");
     this.#databases = new CheckedTable(sql, "database");
     this.#applied = new CheckedTable(sql, "applied");
     this.#purges = new CheckedTable(sql, "purge");
-    this.samples = new SampledRows(sql, this.#keys, misses);
-    this.byName = new RowsByName(sql, this.#keys);
+    this.samples = new SampledRows(this, this.#keys, misses);
+    this.byName = new RowsByName(this, this.#keys);
     this.#find = sql.prepare(`SELECT ${COLUMNS} FROM keys WHERE slot = ? AND key = ?`);
     const nearest = (where: string, order: "ASC" | "DESC") =>
       sql.prepare(
@@ -144,20 +153,22 @@ export class StateTables {
       fromSlot: nearest("slot >= ?", "ASC"),
     };
     // These have no second bound, at which a damaged id would end the scan unnoticed.
-    const heads = `SELECT ${HEAD_COLUMNS} FROM keys `;
-    this.#page = sql.prepare(heads + `WHERE rowid > ${ROW_ID} ORDER BY rowid LIMIT +?`);
-    this.#pageDown = sql.prepare(heads + `WHERE rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`);
-    this.#search = sql.prepare(
-      heads + `WHERE rowid < ${ROW_ID} AND rowid >= ${ROW_ID} ` +
+    this.#page = new KeyQuery(this, `WHERE rowid > ${ROW_ID} ORDER BY rowid LIMIT +?`);
+    this.#pageDown = new KeyQuery(this, `WHERE rowid < ${ROW_ID} ORDER BY rowid DESC LIMIT +?`);
+    this.#search = new KeyQuery(
+      this,
+      `WHERE rowid < ${ROW_ID} AND rowid >= ${ROW_ID} ` +
         "AND instr(CAST(key AS BLOB), ?) > 0 ORDER BY rowid DESC LIMIT +?",
     );
     // There are two statements so that both use the index. `(due_at_ms, id) > (?, ?)` would skip
     // all earlier keys with the same time on each read.
-    this.#expiriesAt = sql.prepare(
-      heads + `WHERE slot = ? AND due_at_ms = ? AND rowid > ${ROW_ID} ORDER BY rowid LIMIT +?`,
+    this.#expiriesAt = new KeyQuery(
+      this,
+      `WHERE slot = ? AND due_at_ms = ? AND rowid > ${ROW_ID} ORDER BY rowid LIMIT +?`,
     );
-    this.#expiriesAfter = sql.prepare(
-      heads + "WHERE slot = ? AND due_at_ms > ? ORDER BY keys.due_at_ms, rowid LIMIT +?",
+    this.#expiriesAfter = new KeyQuery(
+      this,
+      "WHERE slot = ? AND due_at_ms > ? ORDER BY keys.due_at_ms, rowid LIMIT +?",
     );
     this.#dropDatabase = sql.prepare("DELETE FROM database WHERE db = ?");
     this.#dropPurge = sql.prepare("DELETE FROM purge WHERE slot = ?");
@@ -167,9 +178,10 @@ export class StateTables {
   }
 
   find(slot: number, key: Bytes): StoredKey | undefined {
+    if (key.length > SHORT_NAME_BYTES) this.onAllocate(2 * key.length);
     const name = bytesToSql(key);
     const row = this.misses.read(
-      { tree: "keys_by_name", from: [slot, name], count: 1 },
+      nameSeek(slot, name),
       () => this.#find.get(slot, name) ?? this.#verifyAbsence(slot, name),
     );
     if (row === undefined) return undefined;
@@ -213,7 +225,7 @@ export class StateTables {
     const count = Math.max(0, Math.min(limit, last - after));
     const rows = this.misses.read(
       rowsFrom(slot, after, count + 1),
-      () => this.#page.all(slot, after, count),
+      () => this.#page.group(slot, after, count),
     );
     return this.#within(rows, slot, last).map((row) => ({
       id: Number(row.id),
@@ -224,11 +236,15 @@ export class StateTables {
   /** Up to `limit` keys that expire after a position (time, id), earliest first. */
   expiries(slot: number, afterMs: number, afterId: number, limit: number): StoredExpiry[] {
     const from = [slot, afterMs, rowIdOf(slot, afterId + 1)];
-    const rows = this.misses.read({ tree: "keys_by_due", from, count: limit }, () => {
-      const same = this.#expiriesAt.all(slot, afterMs, slot, afterId, limit);
-      if (same.length === limit) return same;
-      return same.concat(this.#expiriesAfter.all(slot, afterMs, limit - same.length));
+    return this.misses.read({ tree: "keys_by_due", from, count: limit }, () => {
+      const same = this.#due(this.#expiriesAt.group(slot, afterMs, slot, afterId, limit), slot);
+      if (isFull(same, limit)) return same;
+      const later = this.#expiriesAfter.group(slot, afterMs, limit - same.length);
+      return same.concat(this.#due(later, slot));
     });
+  }
+
+  #due(rows: SqlRow[], slot: number): StoredExpiry[] {
     for (const row of rows) {
       assertStored(this.#keys.verifyHead(row).slot === slot, "an index has the slot of each key");
     }
@@ -244,7 +260,7 @@ export class StateTables {
     const count = Math.min(limit, before);
     const rows = this.misses.read(
       rowsFrom(slot, before, -count),
-      () => this.#pageDown.all(slot, before, count),
+      () => this.#pageDown.group(slot, before, count),
     );
     return this.#scanned(rows, slot, before);
   }
@@ -253,7 +269,7 @@ export class StateTables {
   search(slot: number, { before, from, part, count }: SearchRequest): ScannedRow[] {
     const rows = this.misses.read(
       rowsFrom(slot, before, from - before),
-      () => this.#search.all(slot, before, slot, from, toBuffer(part), count),
+      () => this.#search.group(slot, before, slot, from, toBuffer(part), count),
     );
     return this.#scanned(rows, slot, before);
   }
@@ -345,9 +361,8 @@ export class StateTables {
 
   /** Deletes up to `limit` rows of a slot to purge. True when the slot is empty and free again. */
   purge(slot: number, limit: number): boolean {
-    for (const { owner } of this.#keys.select(FIRST_OWNERS, slot, 0, slot + 1, 0, limit)) {
-      this.pages.addPurge(Number(owner));
-    }
+    const rows = this.#keys.iterate(FIRST_OWNERS, slot, 0, slot + 1, 0, limit);
+    for (const owner of Array.from(rows, (row) => Number(row.owner))) this.pages.addPurge(owner);
     if (this.#purge.run(slot, 0, slot + 1, 0, limit) === limit) return false;
     this.#dropPurge.run(slot);
     return true;

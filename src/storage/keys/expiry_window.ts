@@ -1,7 +1,14 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { StateTables, StoredExpiry } from "../flush/tables.ts";
+import { isFull, nameBytes } from "../groups.ts";
+import type { KeptNames, NameReader } from "./kept_names.ts";
 
 const ROWS_PER_READ = 64;
+
+interface WindowContext {
+  readonly tables: StateTables;
+  readonly keptNames: KeptNames;
+}
 
 /** A place in the order of expiry. */
 export type ExpiryPosition = Pick<StoredExpiry, "dueAtMs" | "id">;
@@ -13,8 +20,8 @@ export const FIRST_POSITION: ExpiryPosition = { dueAtMs: -Infinity, id: 1 };
  * The stored keys of a slot that expire, earliest first, read in portions. Keys with a newer record
  * in memory are skipped.
  */
-export class ExpiryWindow {
-  readonly #tables: StateTables;
+export class ExpiryWindow implements NameReader {
+  readonly #context: WindowContext;
   readonly #slot: number;
   /** Whether memory has a newer record of the key than SQL. */
   readonly #isOverlaid: (key: Bytes) => boolean;
@@ -25,13 +32,13 @@ export class ExpiryWindow {
 
   /** All stored keys before `from` must be overlaid; without it, all of them. */
   constructor(
-    tables: StateTables,
+    context: WindowContext,
     slot: number,
     isOverlaid: (key: Bytes) => boolean,
     from: ExpiryPosition | undefined,
   ) {
     this.#unread = from;
-    this.#tables = tables;
+    this.#context = context;
     this.#slot = slot;
     this.#isOverlaid = isOverlaid;
   }
@@ -41,8 +48,20 @@ export class ExpiryWindow {
    * return to the keys that were skipped: during a mass expiry, these are tens of thousands.
    */
   afterFlush(flushed: ExpiryPosition | undefined, isOverlaid = this.#isOverlaid): ExpiryWindow {
-    const from = earlier(this.#rows.at(this.#head) ?? this.#unread, flushed);
-    return new ExpiryWindow(this.#tables, this.#slot, isOverlaid, from);
+    const from = earlier(this.#position, flushed);
+    return new ExpiryWindow(this.#context, this.#slot, isOverlaid, from);
+  }
+
+  /** The position of the first row that was not skipped, without its name. */
+  get #position(): ExpiryPosition | undefined {
+    const row = this.#rows.at(this.#head);
+    return row === undefined ? this.#unread : { dueAtMs: row.dueAtMs, id: row.id };
+  }
+
+  dropNames(): void {
+    this.#unread = this.#position;
+    this.#rows = [];
+    this.#head = 0;
   }
 
   /** The earliest key. Undefined when there is none. */
@@ -57,11 +76,11 @@ export class ExpiryWindow {
     }
   }
 
-  /** Up to `limit` keys that expire at or before `timeMs`, in order. */
-  due(timeMs: number, limit: number): StoredExpiry[] {
+  /** A group of up to `limit` keys that expire at or before `timeMs`, in order. */
+  due(timeMs: number, limit: number, bytesMax: number): StoredExpiry[] {
     const due: StoredExpiry[] = [];
     if (this.top === undefined) return due;
-    for (let at = this.#head; due.length < limit; at++) {
+    for (let at = this.#head, bytes = 0; due.length < limit && bytes < bytesMax; at++) {
       // A read removes the rows before the head, so the index is kept relative to the head.
       if (at === this.#rows.length) {
         const passed = at - this.#head;
@@ -70,7 +89,9 @@ export class ExpiryWindow {
       }
       const row = this.#rows[at];
       if (row.dueAtMs > timeMs) break;
-      if (!this.#isOverlaid(row.key)) due.push(row);
+      if (this.#isOverlaid(row.key)) continue;
+      due.push(row);
+      bytes += row.key.length;
     }
     return due;
   }
@@ -78,12 +99,13 @@ export class ExpiryWindow {
   #readMore(): boolean {
     if (this.#unread === undefined) return false;
     const { dueAtMs, id } = this.#unread;
-    const more = this.#tables.expiries(this.#slot, dueAtMs, id - 1, ROWS_PER_READ);
-    const last = more.at(ROWS_PER_READ - 1);
+    const more = this.#context.tables.expiries(this.#slot, dueAtMs, id - 1, ROWS_PER_READ);
+    const last = isFull(more, ROWS_PER_READ) ? more.at(-1) : undefined;
     this.#unread = last && { dueAtMs: last.dueAtMs, id: last.id + 1 };
     if (more.length === 0) return false;
     this.#rows = this.#rows.slice(this.#head).concat(more);
     this.#head = 0;
+    this.#context.keptNames.note(this, nameBytes(this.#rows));
     return true;
   }
 }

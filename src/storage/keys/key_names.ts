@@ -4,6 +4,7 @@ import type { ShardTable } from "../metadata/shards.ts";
 import type { ScannedKey } from "../redis_operations.ts";
 import type { FoldersRequest, NamePage, NameRange, NamesRequest } from "../types.ts";
 import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts";
+import { GROUP_BYTES, isFull, SCAN_BYTES, SHORT_NAME_BYTES } from "../groups.ts";
 
 /** Rows that are read at once to find the next folder. */
 const ROWS = 32;
@@ -45,6 +46,10 @@ export class KeyNames {
 
   /** See RedisOperations.names. */
   page({ from, to, part, count }: NamesRequest): NamePage<ScannedKey> {
+    // Among long names, the search for the end would pass far more of them than the page can have.
+    if (from.length > SHORT_NAME_BYTES) {
+      count = Math.min(count, Math.ceil(GROUP_BYTES / from.length));
+    }
     let end = to;
     for (const kind of NAME_KINDS) {
       const [row] = this.#rows.names(this.#slot, kind, { from, to: end }, 1, count);
@@ -55,6 +60,7 @@ export class KeyNames {
     for (const kind of NAME_KINDS) {
       const rows = this.#rows.matching(this.#slot, kind, { from, to: end }, part, limit);
       if (rows.length === limit) end = rows[limit - 1].key;
+      else if (isFull(rows, limit)) end = `${rows[rows.length - 1].key}\0`;
       for (const row of rows) {
         if (!this.#isAsStored(row)) continue;
         const record = this.#records.peek(row.key);
@@ -96,7 +102,7 @@ export class KeyNames {
 
   /**
    * Adds the first `count` entries of the rows. Returns where it stopped if it met too many rows of
-   * deleted keys.
+   * deleted keys, or long names.
    */
   #storedFolders(
     kind: NameKind,
@@ -108,11 +114,13 @@ export class KeyNames {
     let { from } = range;
     let found = 0;
     let gaps = 0;
+    let bytes = 0;
     while (found < count) {
       const rows = this.#rows.names(this.#slot, kind, { ...range, from }, ROWS);
       for (const row of rows) {
         // The rest of a folder that is known.
         if (row.key < from) continue;
+        if (bytes >= SCAN_BYTES) return from;
         from = `${row.key}\0`;
         if (!this.#isAsStored(row)) {
           if (++gaps === GAPS_MAX) return from;
@@ -120,13 +128,15 @@ export class KeyNames {
         }
         const entry = entryOf(row.key);
         entries.add(entry);
+        // A part of a string may keep all of it in memory.
+        bytes += row.key.length;
         if (++found === count) return undefined;
         if (entry === row.key) continue;
         const next = nameAfter(entry);
         if (next === undefined) return undefined;
         from = next;
       }
-      if (rows.length < ROWS) return undefined;
+      if (!isFull(rows, ROWS)) return undefined;
     }
     return undefined;
   }

@@ -4,9 +4,12 @@ import type { StateTables } from "../flush/tables.ts";
 import type { ScannedKey, ScanPage } from "../redis_operations.ts";
 import type { KeyType, Page, PageRequest, SearchRequest } from "../types.ts";
 import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts";
+import { isFull, limitAt, SCAN_BYTES } from "../groups.ts";
 
 /** The number of rows per read after many rows turned out to be deleted. */
 const ROWS_MORE = 256;
+/** The most rows of any read. */
+const ROWS_MAX = 2048;
 
 /** A key's type, with the bytes of a string or the number of elements. */
 export interface KeySize {
@@ -19,34 +22,48 @@ function sizeOf(record: CacheRecord): KeySize {
   return { type, size: record.has(TREE) ? record.size : record.valueBytes };
 }
 
+interface KeyPagesContext {
+  readonly tables: StateTables;
+  readonly stateVersion: number;
+}
+
 /** The keys of one slot by id. Records in memory override the rows in SQL. */
 export class KeyPages {
+  readonly #context: KeyPagesContext;
   readonly #tables: StateTables;
   readonly #slot: number;
   readonly #records: CachedKeys;
   readonly #created: CreatedKeys;
 
-  constructor(tables: StateTables, keys: CachedKeys) {
-    this.#tables = tables;
+  constructor(context: KeyPagesContext, keys: CachedKeys) {
+    this.#context = context;
+    this.#tables = context.tables;
     this.#slot = keys.slot;
     this.#records = keys;
     this.#created = keys.created;
+  }
+
+  /** A page ends when its names have this size, wherever the reads of rows end. */
+  get #bytesMax(): number {
+    return limitAt(this.#context.stateVersion, SCAN_BYTES);
   }
 
   /** A page from the newest key to the oldest. */
   down({ before, count, gapsMax }: PageRequest): Page<ScannedKey> {
     const { lastId, storedLastId } = this.#created;
     const found: ScannedKey[] = [];
+    let bytesLeft = this.#bytesMax;
     let next = 0;
     for (let id = Math.min(before - 1, lastId); id > storedLastId; id--) {
       const record = this.#created.at(id);
       if (record === undefined) continue;
-      if (found.length === count) return { next, found };
+      if (found.length === count || bytesLeft <= 0) return { next, found };
       found.push(scannedKey(record));
+      bytesLeft -= record.nameLength;
       next = id;
     }
     let gaps = 0;
-    let limit = count - found.length + 1;
+    let limit = Math.min(count - found.length + 1, ROWS_MAX);
     for (let from = Math.min(before, storedLastId + 1);;) {
       const rows = this.#tables.down.page(this.#slot, from, limit);
       for (const row of rows) {
@@ -55,14 +72,15 @@ export class KeyPages {
           if (++gaps >= gapsMax) return { next: row.id, found };
           continue;
         }
-        if (found.length === count) return { next, found };
+        if (found.length === count || bytesLeft <= 0) return { next, found };
         const { type, expireAtMs } = record ?? row;
         found.push({ key: row.key, type, expireAtMs });
+        bytesLeft -= row.key.length;
         next = row.id;
       }
-      if (rows.length < limit) return { next: 0, found };
+      if (!isFull(rows, limit)) return { next: 0, found };
       from = rows[rows.length - 1].id;
-      limit = ROWS_MORE;
+      limit = Math.min(Math.max(count - found.length + 1, ROWS_MORE), ROWS_MAX);
     }
   }
 
@@ -70,20 +88,24 @@ export class KeyPages {
   search({ before, from, part, count }: SearchRequest): Page<ScannedKey> {
     const { lastId, storedLastId } = this.#created;
     const found: ScannedKey[] = [];
+    let bytesLeft = this.#bytesMax;
     for (let id = Math.min(before - 1, lastId); id > storedLastId && id >= from; id--) {
       const record = this.#created.at(id);
       if (record === undefined || !record.name.includes(part)) continue;
-      if (found.push(scannedKey(record)) === count) return { next: id, found };
+      bytesLeft -= record.nameLength;
+      if (found.push(scannedKey(record)) === count || bytesLeft <= 0) return { next: id, found };
     }
+    const limit = Math.min(count, ROWS_MAX);
     for (let end = Math.min(before, storedLastId + 1); end > from;) {
-      const rows = this.#tables.search(this.#slot, { before: end, from, part, count });
+      const rows = this.#tables.search(this.#slot, { before: end, from, part, count: limit });
       for (const row of rows) {
         const record = this.#records.peek(row.key);
         if (record !== undefined && record.id !== row.id) continue;
         const key = record === undefined ? row : scannedKey(record);
-        if (found.push(key) === count) return { next: row.id, found };
+        bytesLeft -= row.key.length;
+        if (found.push(key) === count || bytesLeft <= 0) return { next: row.id, found };
       }
-      end = rows.length < count ? from : rows[count - 1].id;
+      end = isFull(rows, limit) ? rows[rows.length - 1].id : from;
     }
     return { next: from > 1 ? from : 0, found };
   }
@@ -125,20 +147,22 @@ export class KeyPages {
     const keys: Bytes[] = [];
     let left = limit;
     let from = after;
-    if (from < storedLastId) {
-      const rows = this.#tables.page(this.#slot, from, storedLastId, limit);
+    let bytesLeft = this.#bytesMax;
+    while (from < storedLastId) {
+      const rows = this.#tables.page(this.#slot, from, storedLastId, left);
+      from = isFull(rows, left) ? rows[rows.length - 1].id : storedLastId;
       for (const { id, key } of rows) {
         const record = this.#records.peek(key);
         if (record === undefined || record.id === id) keys.push(key);
+        if (--left === 0 || (bytesLeft -= key.length) <= 0) return { cursor: id, keys };
       }
-      if (rows.length === limit) return { cursor: rows[limit - 1].id, keys };
-      left -= rows.length;
-      from = storedLastId;
     }
     const last = Math.min(lastId, from + left);
     for (let id = from + 1; id <= last; id++) {
       const key = this.#created.at(id)?.name;
-      if (key !== undefined) keys.push(key);
+      if (key === undefined) continue;
+      keys.push(key);
+      if ((bytesLeft -= key.length) <= 0) return { cursor: id, keys };
     }
     return { cursor: last >= lastId ? 0 : last, keys };
   }

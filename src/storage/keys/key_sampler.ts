@@ -2,10 +2,12 @@ import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { ABSENT, type CacheRecord, PAGE } from "../cache/record.ts";
 import type { StoredSample } from "../flush/sampled_rows.ts";
-import type { StateTables } from "../flush/tables.ts";
+import type { StateTables, StoredExpiry } from "../flush/tables.ts";
 import { NO_EXPIRY } from "../redis_operations.ts";
+import type { NameReader } from "./kept_names.ts";
 import { USES_OF_NEW_KEY } from "./key_use.ts";
 import type { Keyspace } from "./keyspace.ts";
+import { isFull, nameBytes } from "../groups.ts";
 
 /** A key that may be evicted, and what this node knows of it. */
 export interface KeySample {
@@ -36,14 +38,14 @@ const ATTEMPTS = 64;
  * order of their rows, a few dozen at a time and round after round: a random row id would favor
  * keys that stand alone among deleted ones.
  */
-export class KeySampler {
+export class KeySampler implements NameReader {
   readonly #keyspace: Keyspace;
   readonly #tables: StateTables;
   /** Stored keys that were not in memory when they were read. */
   #rows: StoredSample[] = [];
   #before = Infinity;
   /** Stored keys with an expiry, and the position after them in the order of expiry. */
-  #expiring: Bytes[] = [];
+  #expiring: StoredExpiry[] = [];
   #afterMs = -Infinity;
   #afterId = 0;
   /** One of them whose lookup has stopped for the disk. */
@@ -85,7 +87,7 @@ export class KeySampler {
   #drawAny(random: () => number): KeySample | undefined {
     const keyspace = this.#keyspace;
     if (random() * keyspace.keys < keyspace.resident) return this.#drawCached(random);
-    if (this.#rows.length < ROWS) this.#readRows();
+    if (!isFull(this.#rows, ROWS)) this.#readRows();
     const row = takeRandom(this.#rows, random);
     // It may have been read, changed or deleted since.
     return row === undefined || keyspace.peek(row.key) !== undefined
@@ -110,20 +112,31 @@ export class KeySampler {
   #readRows(): void {
     const { slot } = this.#keyspace;
     const rows = this.#tables.samples.page(slot, this.#before, ROWS);
-    this.#before = rows.length < ROWS ? Infinity : rows[rows.length - 1].id;
+    this.#before = isFull(rows, ROWS) ? rows[rows.length - 1].id : Infinity;
     pushAll(this.#rows, rows.filter(({ key }) => this.#keyspace.peek(key) === undefined));
+    this.#noteNames();
+  }
+
+  #noteNames(): void {
+    this.#keyspace.context.keptNames.note(this, nameBytes(this.#rows) + nameBytes(this.#expiring));
+  }
+
+  dropNames(): void {
+    this.#rows = [];
+    this.#expiring = [];
   }
 
   #drawExpiring(random: () => number): KeySample | undefined {
-    if (this.#expiring.length < ROWS) {
+    if (!isFull(this.#expiring, ROWS)) {
       const rows = this.#tables.expiries(this.#keyspace.slot, this.#afterMs, this.#afterId, ROWS);
-      const last = rows.length < ROWS ? undefined : rows[rows.length - 1];
+      const last = isFull(rows, ROWS) ? rows.at(-1) : undefined;
       this.#afterMs = last?.dueAtMs ?? -Infinity;
       this.#afterId = last?.id ?? 0;
-      pushAll(this.#expiring, rows.map(({ key }) => key));
+      pushAll(this.#expiring, rows);
+      this.#noteNames();
     }
     for (let left = ATTEMPTS; left > 0; left--) {
-      const key = this.#drawn ??= takeRandom(this.#expiring, random);
+      const key = this.#drawn ??= takeRandom(this.#expiring, random)?.key;
       if (key === undefined) break;
       const sample = this.#find(key);
       this.#drawn = undefined;

@@ -17,10 +17,12 @@ import type { KeyType } from "../types.ts";
 import { type CachedKeys, CreatedKeys } from "./created_keys.ts";
 import { ExpiryQueue } from "./expiry_queue.ts";
 import { ExpiryWindow, FIRST_POSITION } from "./expiry_window.ts";
+import type { KeptNames } from "./kept_names.ts";
 import { KeyPages } from "./key_pages.ts";
 import { USES_OF_NEW_KEY } from "./key_use.ts";
 import type { Ledger } from "./ledger.ts";
 import { StoredNames } from "./stored_names.ts";
+import { firstGroup, GROUP_BYTES } from "../groups.ts";
 
 /** Redis's LAZYFREE_THRESHOLD: collections with more elements are worth freeing later. */
 const LAZY_ELEMENTS_MIN = 64;
@@ -31,6 +33,7 @@ const INLINE_BYTES_MAX = 1024;
 export interface KeyspaceContext extends ValueContext {
   readonly tables: StateTables;
   readonly ledger: Ledger;
+  readonly keptNames: KeptNames;
   readonly keyspaces: { noteChange(keyspace: Keyspace): void };
   readonly labels: Record<"changed" | "renamed", (keyspace: Keyspace, key: Bytes) => void>;
   /** Called before a key changes. `isReplaced`: it is created, overwritten or deleted. */
@@ -103,10 +106,10 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.dataBytes = row.dataBytes;
     this.hasRows = row.lastId > 0;
     this.created = new CreatedKeys(row.lastId, this.#findById);
-    this.pages = new KeyPages(tables, this);
+    this.pages = new KeyPages(context, this);
     this.#expiries = new ExpiryQueue(this.#findById);
     this.#frozenExpiries = new ExpiryQueue(this.#findById);
-    this.#window = new ExpiryWindow(tables, row.slot, (key) => {
+    this.#window = new ExpiryWindow(context, row.slot, (key) => {
       const record = this.peek(key);
       return record !== undefined && !cache.isClean(record);
     }, row.due === 0 ? undefined : FIRST_POSITION);
@@ -419,12 +422,13 @@ export class Keyspace implements ValueHost, CachedKeys {
     return next;
   }
 
-  /** The first `limit` keys that have expired by `timeMs` or have such elements, and maybe more. */
-  expired(timeMs: number, limit: number): StoredExpiry[] {
+  /** The first group of keys that have expired by `timeMs` or have such elements, and maybe more. */
+  expired(timeMs: number, limit: number, bytesMax: number = GROUP_BYTES): StoredExpiry[] {
     if (this.due === 0) return [];
-    const due = new Map(this.#window.due(timeMs, limit).map((row) => [row.id, row]));
+    const due = new Map(this.#window.due(timeMs, limit, bytesMax).map((row) => [row.id, row]));
     for (const queue of [this.#expiries, this.#frozenExpiries]) {
-      for (const { name, id, dueAtMs } of queue.due(timeMs, limit)) {
+      const records = firstGroup(queue.due(timeMs, limit), (each) => each.nameLength, bytesMax);
+      for (const { name, id, dueAtMs } of records) {
         due.set(id, { key: name, id, dueAtMs });
       }
     }

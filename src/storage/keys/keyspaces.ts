@@ -5,6 +5,7 @@ import { EMPTY_DATABASE, type StoredDatabase, type StoredExpiry } from "../flush
 import { type KeyName, NO_EXPIRY } from "../redis_operations.ts";
 import { SLOT_COUNT } from "../row_ids.ts";
 import { Keyspace, type KeyspaceContext } from "./keyspace.ts";
+import { firstGroup, GROUP_BYTES, limitAt } from "../groups.ts";
 
 type Totals = Readonly<Record<"keys" | "bytes", number>>;
 
@@ -177,18 +178,25 @@ export class Keyspaces {
     else if (before === this.#nextExpiryMs) this.#nextExpiryMs = undefined;
   }
 
-  /** Up to `limit` keys due by `timeMs`: the earliest first, then by database and creation. */
+  /** A group of keys due by `timeMs`: the earliest first, then by database and creation. */
   expired(timeMs: number, limit: number): readonly KeyName[] {
     if (this.nextExpiryMs() > timeMs) return [];
-    const due: (StoredExpiry & KeyName)[] = [];
+    const bytesMax = limitAt(this.#context.stateVersion, GROUP_BYTES);
+    let due: (StoredExpiry & KeyName)[] = [];
+    const earliest = () => {
+      due.sort((a, b) => a.dueAtMs - b.dueAtMs || a.db - b.db || a.id - b.id);
+      return firstGroup(due.slice(0, limit), ({ key }) => key.length, bytesMax);
+    };
+    let addedBytes = 0;
     for (const keyspace of this.bySpace.values()) {
       if (keyspace.earliestExpiryMs > timeMs) continue;
-      for (const { key, id, dueAtMs } of keyspace.expired(timeMs, limit)) {
+      for (const { key, id, dueAtMs } of keyspace.expired(timeMs, limit, bytesMax)) {
         due.push({ db: keyspace.db, key, id, dueAtMs });
+        addedBytes += key.length;
       }
+      if (addedBytes >= bytesMax) [due, addedBytes] = [earliest(), 0];
     }
-    due.sort((a, b) => a.dueAtMs - b.dueAtMs || a.db - b.db || a.id - b.id);
-    return due.slice(0, limit).map(({ db, key }) => ({ db, key }));
+    return earliest().map(({ db, key }) => ({ db, key }));
   }
 
   /** A flush begins. Returns what it writes of the databases. */

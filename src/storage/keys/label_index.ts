@@ -75,14 +75,12 @@ export class LabelIndex {
    * Up to `limit` keys with a label, in order, from the name `from` on. The caller must check their
    * labels, and add `unindexed`.
    */
-  keys(db: number, label: Label, from: Bytes, limit: number): Bytes[] {
+  *keys(db: number, label: Label, from: Bytes, limit: number): Iterable<Bytes> {
     const prefix = `${prefixOf(label)}0`;
-    const keys: Bytes[] = [];
     const walk = this.#tree(db).walkFrom(BY_LABEL, 0, prefix + from);
-    while (keys.length < limit && walk.next() && walk.name.startsWith(prefix)) {
-      keys.push(walk.name.slice(prefix.length));
+    while (limit-- > 0 && walk.next() && walk.name.startsWith(prefix)) {
+      yield walk.name.slice(prefix.length);
     }
-    return keys;
   }
 
   /** The keys that the running entry has changed, which may have any label. */

@@ -28,6 +28,7 @@ import type { KeyObserver } from "./index_store.ts";
 import { Keyspace, type KeyspaceContext } from "./keyspace.ts";
 import { Keyspaces } from "./keyspaces.ts";
 import { Ledger } from "./ledger.ts";
+import { KeptNames } from "./kept_names.ts";
 
 export interface OpenStateOptions extends FlushScheduleOptions {
   readonly hashSeed: number;
@@ -47,6 +48,7 @@ export interface OpenStateOptions extends FlushScheduleOptions {
 export class OpenState implements KeyspaceContext {
   readonly tables: StateTables;
   readonly ledger: Ledger;
+  readonly keptNames: KeptNames = new KeptNames();
   readonly cache: Cache;
   readonly pages: PageStore;
   readonly cursor: TreeCursor;
@@ -71,7 +73,7 @@ export class OpenState implements KeyspaceContext {
     const { flushWriter: writer, cacheBytes, spill, sideTables } = this.#options = options;
     const remote = writer && { writer, recorder: RecordedDatabase.of(sql) };
     if (remote !== undefined) sql = remote.recorder;
-    this.tables = new StateTables(sql, options.misses);
+    this.tables = new StateTables(sql, options.misses, (bytes) => options.work.memory.grows(bytes));
     const { applied, version } = this.tables.applied();
     this.applied = applied;
     this.work = options.work;

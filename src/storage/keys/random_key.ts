@@ -19,15 +19,20 @@ export function randomKeyOf(
   if (ops.applied.version < SINCE.randomKeyByPosition) {
     return legacyRandomKey(ops, db, random, lastId);
   }
-  const scaled = ops.size(db) <= RANDOM_PAGE ? lastId + random : random * lastId;
-  const place = Math.floor(scaled);
   const page = { count: RANDOM_PAGE, gapsMax: Infinity };
-  let { found } = ops.page(db, { ...page, before: place + 2 });
+  const isSmall = ops.size(db) <= RANDOM_PAGE;
+  let scaled = isSmall ? lastId + random : random * lastId;
+  let { found, next } = ops.page(db, { ...page, before: Math.floor(scaled) + 2 });
+  // Even a few long names may not fit on one page.
+  if (isSmall && next !== 0 && ops.applied.version >= SINCE.groupsByBytes) {
+    scaled = random * lastId;
+    ({ found } = ops.page(db, { ...page, before: Math.floor(scaled) + 2 }));
+  }
   // A page may have only hidden keys.
   for (let before = Infinity; found.length === 0 && before !== 0 && ops.size(db) > 0;) {
     ({ found, next: before } = ops.page(db, { ...page, before }));
   }
-  return found[Math.floor((scaled - place) * found.length)]?.key;
+  return found[Math.floor((scaled % 1) * found.length)]?.key;
 }
 
 /**

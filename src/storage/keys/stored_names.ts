@@ -3,6 +3,7 @@ import { SLOT_STRIDE } from "../row_ids.ts";
 import { StateTables } from "../flush/tables.ts";
 import { BackgroundReads } from "../misses/background_reads.ts";
 import { NameFilter } from "./name_filter.ts";
+import { isFull } from "../groups.ts";
 
 /** After this many lookups that found nothing, a page of names is read: that takes less time. */
 const LOOKUPS_PER_PAGE = 256;
@@ -75,6 +76,6 @@ export class StoredNames {
     );
     for (const { key } of rows) this.#filter.add(this.#hashOf(key));
     this.#afterId = rows.at(-1)?.id ?? 0;
-    this.#isComplete = rows.length < NAMES_PER_PAGE;
+    this.#isComplete = !isFull(rows, NAMES_PER_PAGE);
   }
 }

@@ -4,6 +4,7 @@ import { CheckedTable } from "../checksums/checked_table.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 import { type Change, type ChangeKind, ChangeRecorder, decodeChanges } from "./change_recorder.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
+import { firstGroup } from "../groups.ts";
 
 export type { Change, ChangeKind };
 
@@ -124,8 +125,9 @@ export class ChangesTable implements SideTable {
    */
   read(after: number): EntryChanges[] {
     if (after < this.#storedIndex) {
-      const rows = this.#sql.rows
-        .select("WHERE log_index > ? ORDER BY log_index LIMIT +?", after, ROWS_PER_READ)
+      const stored = this.#sql.rows
+        .iterate("WHERE log_index > ? ORDER BY log_index LIMIT +?", after, ROWS_PER_READ);
+      const rows = firstGroup(stored, ({ data }) => (data as Uint8Array).length)
         .filter((row) => Number(row.log_index) <= this.#storedIndex);
       if (rows.length > 0) {
         return rows.map((row) => ({
@@ -138,7 +140,8 @@ export class ChangesTable implements SideTable {
     for (const rows of [this.#frozen, this.#dirty]) {
       const start = firstBehind(rows, after);
       if (start === rows.length) continue;
-      return rows.slice(start, start + ROWS_PER_READ).map((row) => {
+      const next = rows.slice(start, start + ROWS_PER_READ);
+      return firstGroup(next, ({ from, to }) => to - from).map((row) => {
         const { index, timeMs, chunk, from, to } = row;
         return row.decoded ??= {
           index,

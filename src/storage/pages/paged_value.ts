@@ -12,6 +12,8 @@ import type { EntryValue, PackedPage } from "./page.ts";
 import type { PageStore } from "./page_store.ts";
 import type { TreeCursor } from "./tree.ts";
 import { Walk } from "./walk.ts";
+import { UNCOUNTED_BYTES } from "../groups.ts";
+import { SINCE } from "../../state_versions.ts";
 
 /** What all values of one state share. */
 export interface ValueContext {
@@ -102,6 +104,13 @@ export abstract class PagedValue {
   /** Counts `count` elements of the average size, which a command is about to collect. */
   protected willCollect(count: number): void {
     this.work.memory.hold(count * Math.floor(this.countedBytes / (this.size || 1)));
+  }
+
+  /** Checks that a list of names, with `bytes` so far, may take one more. Returns its new size. */
+  willList(bytes: number, { length }: Bytes): number {
+    if (length <= UNCOUNTED_BYTES || this.context.stateVersion < SINCE.groupsByBytes) return bytes;
+    this.work.memory.need(bytes + length);
+    return bytes + length;
   }
 
   /** The key's record, dirty. It creates a missing key. */

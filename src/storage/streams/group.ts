@@ -78,8 +78,10 @@ export class PagedGroup implements StreamGroup {
 
   consumers(): readonly StreamConsumer[] {
     const consumers: StreamConsumer[] = [];
+    let bytes = 0;
     for (const { name, tag, value } of this.#entries(CONSUMERS, this.#number)) {
       this.#stream.work.charge(CONSUMER_UNITS);
+      bytes = this.#stream.willList(bytes, name);
       consumers.push(this.#consumerOf(name, tag, value));
     }
     return consumers;

@@ -281,8 +281,10 @@ export class PagedStream extends PagedValue implements StreamOperations {
 
   groups(): readonly PagedGroup[] {
     const groups: PagedGroup[] = [];
+    let bytes = 0;
     for (const walk = this.walkFrom(GROUPS); walk.next();) {
       this.work.charge(VISIT_UNITS);
+      bytes = this.willList(bytes, walk.name);
       groups.push(new PagedGroup(this, walk.name, walk.tag));
     }
     return groups;

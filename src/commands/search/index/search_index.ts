@@ -61,10 +61,20 @@ const SCANNED_KEYS = 16;
 /** The key and the reason of `lastFailure` are cut to this length. */
 const FAILURE_TEXT_MAX = 256;
 
+/** The memory for a prefix in the catalog's lookup, and for a stop word in its set. */
+const PREFIX_BYTES = 256;
+const STOP_WORD_BYTES = 64;
+
+/** What a definition counts as memory, on every node alike. */
+export function countedBytes(definition: Definition): number {
+  return JSON.stringify(definition).length + definition.prefixes.length * PREFIX_BYTES +
+    (definition.stopWords?.length ?? 0) * STOP_WORD_BYTES;
+}
+
 /** One index: its definition, and the documents of this node. */
 export class SearchIndex {
   readonly definition: Definition;
-  /** The size of the definition as JSON. */
+  /** See `countedBytes`. */
   readonly definitionBytes: number;
   readonly tree: IndexTree;
   readonly progress: Progress;
@@ -84,7 +94,7 @@ export class SearchIndex {
     this.ops = ops;
     this.tree = tree;
     this.definition = JSON.parse(definition);
-    this.definitionBytes = JSON.stringify(this.definition).length;
+    this.definitionBytes = countedBytes(this.definition);
     this.progress = JSON.parse(progress);
     this.stopWords = new Set(this.definition.stopWords ?? STOP_WORDS);
     this.stem = stemmerOf(this.definition.language);

@@ -1,0 +1,35 @@
+import { GROUP_BYTES } from "../groups.ts";
+
+const BYTES_MAX = 4 * GROUP_BYTES;
+/** Each reader may keep this much without being counted. */
+const FREE_BYTES = 16 * 1024;
+
+/** Keeps names from state.db between commands, and can read them again. */
+export interface NameReader {
+  dropNames(): void;
+}
+
+/** Limits the names that expiry and eviction have read ahead, in all databases together. */
+export class KeptNames {
+  /** The size of each reader's names at its last read, the oldest first. */
+  readonly #readers = new Map<NameReader, number>();
+  #bytes = 0;
+
+  /** A reader has names of this size now. Others may have to drop theirs. */
+  note(reader: NameReader, bytes: number): void {
+    this.#remove(reader);
+    if (bytes <= FREE_BYTES) return;
+    for (const other of this.#readers.keys()) {
+      if (this.#bytes <= BYTES_MAX) break;
+      this.#remove(other);
+      other.dropNames();
+    }
+    this.#readers.set(reader, bytes);
+    this.#bytes += bytes;
+  }
+
+  #remove(reader: NameReader): void {
+    this.#bytes -= this.#readers.get(reader) ?? 0;
+    this.#readers.delete(reader);
+  }
+}
