@@ -209,6 +209,7 @@ export class RaftGroup {
       group: this,
       ops,
       log,
+      unwritten: options.unwritten,
       metadata,
       time,
       deadlines,

@@ -22,6 +22,7 @@ export interface GroupChecksOptions extends
     | "deadlines"
     | "scheduler"
     | "snapshots"
+    | "unwritten"
     | "requestTimeoutMs"
   > {
   readonly group: RaftGroup;
@@ -94,7 +95,9 @@ export class GroupChecks {
     const isBehind = expiryMs <= ops.applied.logTimeMs && ops.shards.paused === undefined;
     // The entries of clients delete expired keys too.
     const isStepDue = time.nowMs() - ops.applied.logTimeMs >= EXPIRY_STEP_MS;
-    if (!isBehind || (isStepDue && !group.coldExpiry.isLoading)) {
+    // The names of deleted keys stay in memory until they are flushed.
+    const awaitsFlush = this.#options.unwritten().isMuch && group.disk.takesData;
+    if (!isBehind || (isStepDue && !awaitsFlush && !group.coldExpiry.isLoading)) {
       group.writes.proposeTick();
       scheduler.schedule();
     }

@@ -11,6 +11,7 @@ type Group = Pick<
   | "versions"
   | "memory"
   | "commandLimit"
+  | "disk"
   | "drops"
   | "levels"
   | "dataLimits"
@@ -48,6 +49,7 @@ export class LeaderWork {
       levels,
       schedule,
       isAwaited: clients.isEvictionAwaited,
+      awaitsFlush: () => options.unwritten().reserveBytes < 0 && group.disk.takesData,
       isFollowing: () => metadata.source.isFollowing,
     }, group.dataLimits);
   }

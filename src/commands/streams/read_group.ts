@@ -210,7 +210,8 @@ function idleEntries(
   if (group === undefined) return idle;
   /** Returns false when there are enough. Deleted entries stay pending. */
   const add = (entry: PendingEntry) => {
-    if (stream.has(entry)) idle.push(entry);
+    // Each entry has a copy of its consumer's name, which may be long. A claim does not need it.
+    if (stream.has(entry)) idle.push({ ...entry, consumer: entry.consumer && "" });
     return idle.length === 0 || idle.length !== count;
   };
   if (wallMs >= idleMs) {

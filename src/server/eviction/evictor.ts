@@ -38,6 +38,8 @@ export interface EvictorOptions {
   readonly schedule: () => void;
   /** Whether clients of this node wait for space. */
   readonly isAwaited: () => boolean;
+  /** Whether memory is full of unflushed changes, to which the names of deleted keys would add. */
+  readonly awaitsFlush: () => boolean;
   /** While the cluster replicates from a Redis server, that server evicts the keys. */
   readonly isFollowing: () => boolean;
 }
@@ -124,7 +126,7 @@ export class Evictor {
   /** One entry at a time: the size is only known once it is applied. */
   get #isDue(): boolean {
     return this.#isLeader && this.#limits.watched.size > 0 && !this.#options.isFollowing() &&
-      this.#options.ops.applied.index >= this.#index;
+      this.#options.ops.applied.index >= this.#index && !this.#options.awaitsFlush();
   }
 
   /** The excess over a limit once the pending writes are applied and `freed` bytes are evicted. */
