@@ -239,11 +239,12 @@ interface Point {
 
 /** The members inside a shape. With ANY, the search stops when it has enough. */
 function pointsInside(
-  { ops }: DataContext,
+  context: DataContext,
   zset: SortedSetOperations,
   shape: Shape,
   { polygon, any, count }: Request,
 ): Point[] {
+  const { ops } = context;
   const limit = any ? count : 0;
   const metersTo = (position: Position) => {
     if (polygon === undefined) return distanceInside(shape, position);
@@ -257,7 +258,9 @@ function pointsInside(
       ops.work.charge(POINT_UNITS);
       const position = positionOf(score);
       const meters = metersTo(position);
-      if (meters !== undefined) points.push({ name, score, position, meters });
+      if (meters !== undefined) {
+        points.push({ name: context.takeLong(name), score, position, meters });
+      }
       if (limit > 0 && points.length >= limit) return points;
     }
   }

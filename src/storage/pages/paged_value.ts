@@ -15,6 +15,8 @@ import { Walk } from "./walk.ts";
 import { UNCOUNTED_BYTES } from "../groups.ts";
 import { SINCE } from "../../state_versions.ts";
 
+const LARGE_LEAF_BYTES = 64 * 1024;
+
 /** What all values of one state share. */
 export interface ValueContext {
   readonly cache: Cache;
@@ -240,6 +242,8 @@ export abstract class PagedValue {
       if (index < end) {
         if (leavesMax <= 0) return leaf.name(index);
         visit(leaf, index, end);
+        // Nothing is evicted meanwhile, so a leaf with a long entry counts as several.
+        leavesMax -= Math.floor(leaf.length / LARGE_LEAF_BYTES);
       }
       if (end < leaf.count || !cursor.nextLeaf()) return undefined;
     }

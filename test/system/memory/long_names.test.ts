@@ -4,15 +4,17 @@ import { afterAll, expect } from "bun:test";
 import { existsSync, rmdirSync } from "node:fs";
 import { killsIn, makeGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
-import { cleanupAll, sleep, startBalsa } from "../harness.ts";
+import { cleanupAll, type Server, sleep, startBalsa } from "../harness.ts";
 import { RespClient, textOf } from "../resp_client.ts";
 import { MIB } from "./consumers.ts";
 
 const KEYS = 110;
 const nameOf = (at: number) => `${at}`.padEnd(MIB, "x");
 const group = existsSync("/proc/self/cgroup") ? makeGroup(256) : undefined;
+let server: Server | undefined;
 
 afterAll(async () => {
+  await server?.kill9();
   await cleanupAll();
   if (group !== undefined) rmdirSync(group.path);
 });
@@ -20,11 +22,11 @@ afterAll(async () => {
 testWhere(group !== undefined, "cgroups")(
   "long names are listed, evicted and expired",
   async () => {
-    const { port } = await startBalsa({
+    server = await startBalsa({
       wrapper: group!.wrapper,
       args: ["--request-timeout", "60s"],
     });
-    const client = await RespClient.open(port);
+    const client = await RespClient.open(server.port);
     const shrinksTo = async (keys: number) => {
       while (!(Number(await client.command("DBSIZE")) <= keys)) await sleep(100);
     };
