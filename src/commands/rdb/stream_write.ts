@@ -8,8 +8,10 @@ import { hasNodeFields, type StreamNode } from "../../storage/streams/nodes.ts";
 import {
   NEVER_ACTIVE,
   type PendingEntry,
+  type StreamConsumer,
   type StreamContents,
   type StreamEntry,
+  type StreamGroup,
 } from "../../storage/streams/types.ts";
 import { PRODUCED_LIMITS } from "../../storage/streams/produced.ts";
 import { AMBIGUOUS_LENGTH_MIN, type BackLengthForm, isAmbiguousLength } from "./back_length.ts";
@@ -32,6 +34,30 @@ export interface StreamSource extends Omit<StreamContents, "entries"> {
   readonly entries: Iterable<StreamEntry>;
   /** Only for a stream that `isAmbiguous`: the server that is to load it. */
   readonly target?: RdbTarget;
+  /** These are written instead of `groups`. */
+  readonly storedGroups?: StoredGroups;
+}
+
+/** A group whose consumers and pending entries are read one by one. */
+interface WrittenGroup extends
+  Pick<
+    StreamGroup,
+    | "name"
+    | "lastId"
+    | "entriesRead"
+    | "pendingCount"
+    | "releasedCount"
+    | "released"
+    | "eachConsumer"
+  > {
+  /** It is called only with ID_ZERO. */
+  readonly pendingFrom: StreamGroup["pendingFrom"];
+}
+
+/** Groups that are read as they are written. Their times are moved as by `shiftGroups`. */
+export interface StoredGroups {
+  readonly each: () => Iterable<WrittenGroup>;
+  readonly shiftMs: number;
 }
 
 /** Whether the stream has a field or value whose element has two forms. It may read the entries. */
@@ -49,11 +75,15 @@ export function isAmbiguous({ nodes, entries }: Pick<StreamSource, "nodes" | "en
  * that format, instead of crashing later.
  */
 export function streamType(
-  { groups, produced, target }: Pick<StreamSource, "groups" | "produced" | "target">,
+  { groups, storedGroups, produced, target }: Pick<
+    StreamSource,
+    "groups" | "storedGroups" | "produced" | "target"
+  >,
 ) {
-  const isReleased = groups.some(({ pending }) =>
+  let isReleased = groups.some(({ pending }) =>
     pending.some(({ consumer }) => consumer === undefined)
   );
+  for (const group of storedGroups?.each() ?? []) isReleased ||= group.releasedCount > 0;
   if (isReleased || target === "redis-8.8") return RDB_TYPE.streamListpacks5;
   return produced === undefined ? RDB_TYPE.streamListpacks2 : RDB_TYPE.streamListpacks4;
 }
@@ -93,9 +123,15 @@ export function* streamParts(contents: StreamSource): Generator<Bytes> {
   assert(at === nodes.length && own.length === 0, "each entry belongs to a node");
   let parts = writeLength(length);
   for (const id of [lastId, first ?? ID_ZERO, maxDeletedId]) parts += writeId(id);
-  yield parts + writeLength(entriesAdded) + writeLength(groups.length);
+  const { storedGroups } = contents;
+  const groupCount = storedGroups === undefined ? groups.length : countOf(storedGroups.each());
+  yield parts + writeLength(entriesAdded) + writeLength(groupCount);
   const type = streamType(contents);
-  for (const group of groups) yield writeGroup(group, type);
+  if (storedGroups === undefined) {
+    for (const group of groups) yield [...groupParts(writtenGroup(group), type, 0)].join("");
+  } else {
+    for (const group of storedGroups.each()) yield* groupParts(group, type, storedGroups.shiftMs);
+  }
   if (type >= RDB_TYPE.streamListpacks4) yield writeProduced(contents.produced);
 }
 
@@ -138,33 +174,46 @@ function difference(a: Uint64, b: Uint64): Int64 {
   return BigInt.asIntN(64, BigInt(a) - BigInt(b));
 }
 
-function writeGroup(group: DumpedGroup, type: number): Bytes {
-  const { name, lastId, entriesRead, consumers, pending } = group;
-  const read = BigInt.asUintN(64, BigInt(entriesRead));
-  let parts = writeString(name) + writeId(lastId) + writeLength(read);
-  parts += writeLength(pending.length);
-  for (const entry of pending) {
-    const deliveredAtMs = entry.consumer === undefined ? 0 : entry.deliveredAtMs;
-    parts += rawId(entry) + writeTime(deliveredAtMs) + writeLength(entry.deliveries);
+function countOf(items: Iterable<unknown>): number {
+  let count = 0;
+  for (const _ of items) count++;
+  return count;
+}
+
+function writtenGroup({ consumers, pending, ...position }: DumpedGroup): WrittenGroup {
+  const byConsumer = Map.groupBy(pending, ({ consumer }) => consumer);
+  const pendingOf = (consumer?: Bytes): PendingEntry[] => byConsumer.get(consumer) ?? [];
+  return {
+    ...position,
+    pendingCount: pending.length,
+    releasedCount: pendingOf().length,
+    released: () => pendingOf().sort((a, b) => a.deliveredAtMs - b.deliveredAtMs),
+    pendingFrom: (_, consumer) => consumer === undefined ? pending : pendingOf(consumer),
+    eachConsumer: (): StreamConsumer[] =>
+      consumers.map((each) => ({ ...each, pendingCount: pendingOf(each.name).length })),
+  };
+}
+
+function* groupParts(group: WrittenGroup, type: number, shiftMs: number): Generator<Bytes> {
+  const read = BigInt.asUintN(64, BigInt(group.entriesRead));
+  yield writeString(group.name) + writeId(group.lastId) + writeLength(read);
+  yield writeLength(group.pendingCount);
+  for (const entry of group.pendingFrom(ID_ZERO)) {
+    const deliveredAtMs = entry.consumer === undefined ? 0 : entry.deliveredAtMs + shiftMs;
+    yield rawId(entry) + writeTime(deliveredAtMs) + writeLength(entry.deliveries);
   }
-  const released: PendingEntry[] = [];
-  const byConsumer = new Map<Bytes, PendingEntry[]>(consumers.map(({ name }) => [name, []]));
-  for (const entry of pending) {
-    (entry.consumer === undefined ? released : byConsumer.get(entry.consumer))?.push(entry);
+  yield writeLength(countOf(group.eachConsumer()));
+  for (const { name, seenAtMs, activeAtMs, pendingCount } of group.eachConsumer()) {
+    yield writeString(name) + writeTime(seenAtMs + shiftMs);
+    if (type >= RDB_TYPE.streamListpacks3) {
+      yield writeTime(activeAtMs === NEVER_ACTIVE ? NEVER_ACTIVE : activeAtMs + shiftMs);
+    }
+    yield writeLength(pendingCount);
+    for (const entry of group.pendingFrom(ID_ZERO, name)) yield rawId(entry);
   }
-  parts += writeLength(consumers.length);
-  for (const consumer of consumers) {
-    const own = byConsumer.get(consumer.name) ?? [];
-    parts += writeString(consumer.name) + writeTime(consumer.seenAtMs);
-    if (type >= RDB_TYPE.streamListpacks3) parts += writeTime(consumer.activeAtMs);
-    parts += writeLength(own.length);
-    for (const entry of own) parts += rawId(entry);
-  }
-  if (type < RDB_TYPE.streamListpacks5) return parts;
-  parts += writeLength(released.length);
-  released.sort((a, b) => a.deliveredAtMs - b.deliveredAtMs);
-  for (const entry of released) parts += rawId(entry);
-  return parts;
+  if (type < RDB_TYPE.streamListpacks5) return;
+  yield writeLength(group.releasedCount);
+  for (const entry of group.released()) yield rawId(entry);
 }
 
 /** The ids that producers gave XADD, by producer. */

@@ -121,7 +121,7 @@ function firstInRange(zset: SortedSetOperations, range: StringRange, reverse: bo
     const stop = countBefore(zset, range.max, !range.max.exclusive) - 1;
     return start > stop ? -1 : (reverse ? stop : start);
   }
-  if (isEmpty(range)) return -1;
+  if (isEmpty(range) || zset.size === 0) return -1;
   const members = Array.from(zset.range(0, zset.size - 1), ({ name }) => ({
     isBelow: isBefore(name, range.min),
     isAbove: isBehind(name, range.max),

@@ -6,7 +6,6 @@ import { AMBIGUOUS_LENGTH_MIN } from "../../commands/rdb/back_length.ts";
 import { VALKEY_VERSION_MIN, VERSION } from "../../commands/rdb/footer.ts";
 import {
   isAmbiguous,
-  shiftGroups,
   streamParts,
   type StreamSource,
   streamType,
@@ -257,7 +256,9 @@ class StateWriter {
 
   #stream(viewed: ViewedKey): void {
     const stored = this.#read(viewed, "stream");
-    const outline = stored.outline();
+    const shiftMs = this.#view.applied.wall.offsetMs;
+    const storedGroups = { each: () => stored.eachGroup(), shiftMs };
+    const outline = { ...stored.outline(false), storedGroups };
     const whole = () => ({ ...outline, entries: stored.range(ID_ZERO, ID_MAX) });
     let stream: StreamSource = whole();
     if (stream.nodes.some(({ bytes }) => bytes >= AMBIGUOUS_LENGTH_MIN)) {
@@ -266,9 +267,8 @@ class StateWriter {
       // The entries can be read only once.
       stream = { ...whole(), target };
     }
-    const groups = shiftGroups(stream.groups, this.#view.applied.wall.offsetMs);
     this.#begin(viewed, streamType(stream));
-    for (const part of streamParts({ ...stream, groups })) this.#output.raw(part);
+    for (const part of streamParts(stream)) this.#output.raw(part);
   }
 
   #isPast(expireAtMs: number): boolean {

@@ -108,11 +108,14 @@ export abstract class PagedValue {
     this.work.memory.hold(count * Math.floor(this.countedBytes / (this.size || 1)));
   }
 
-  /** Checks that a list of names, with `bytes` so far, may take one more. Returns its new size. */
-  willList(bytes: number, { length }: Bytes): number {
-    if (length <= UNCOUNTED_BYTES || this.context.stateVersion < SINCE.groupsByBytes) return bytes;
-    this.work.memory.need(bytes + length);
-    return bytes + length;
+  /** Collects items. Throws TooMuchMemory if their long names do not fit the running command. */
+  listNamed<T extends { readonly name: Bytes }>(items: Iterable<T>): T[] {
+    if (this.context.stateVersion < SINCE.groupsByBytes) return [...items];
+    let bytes = 0;
+    return Array.from(items, (item) => {
+      if (item.name.length > UNCOUNTED_BYTES) this.work.memory.need(bytes += item.name.length);
+      return item;
+    });
   }
 
   /** The key's record, dirty. It creates a missing key. */

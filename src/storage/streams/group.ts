@@ -77,14 +77,14 @@ export class PagedGroup implements StreamGroup {
   // --- consumers -----------------------------------------------------------------------------
 
   consumers(): readonly StreamConsumer[] {
-    const consumers: StreamConsumer[] = [];
-    let bytes = 0;
+    return this.#stream.listNamed(this.eachConsumer());
+  }
+
+  *eachConsumer(): Iterable<StreamConsumer> {
     for (const { name, tag, value } of this.#entries(CONSUMERS, this.#number)) {
       this.#stream.work.charge(CONSUMER_UNITS);
-      bytes = this.#stream.willList(bytes, name);
-      consumers.push(this.#consumerOf(name, tag, value));
+      yield this.#consumerOf(name, tag, value);
     }
-    return consumers;
   }
 
   consumer(name: Bytes): StreamConsumer | undefined {

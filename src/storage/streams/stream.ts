@@ -280,14 +280,14 @@ export class PagedStream extends PagedValue implements StreamOperations {
   // --- groups --------------------------------------------------------------------------------
 
   groups(): readonly PagedGroup[] {
-    const groups: PagedGroup[] = [];
-    let bytes = 0;
+    return this.listNamed(this.eachGroup());
+  }
+
+  *eachGroup(): Iterable<PagedGroup> {
     for (const walk = this.walkFrom(GROUPS); walk.next();) {
       this.work.charge(VISIT_UNITS);
-      bytes = this.willList(bytes, walk.name);
-      groups.push(new PagedGroup(this, walk.name, walk.tag));
+      yield new PagedGroup(this, walk.name, walk.tag);
     }
-    return groups;
   }
 
   group(name: Bytes): PagedGroup | undefined {
@@ -320,20 +320,12 @@ export class PagedStream extends PagedValue implements StreamOperations {
     return { ...this.outline(), entries };
   }
 
-  outline(): StreamContents {
+  outline(withGroups = true): StreamContents {
     return {
       ...this.#counters,
       entries: [],
       nodes: [...this.#nodes()],
-      groups: this.groups().map((group) => ({
-        name: group.name,
-        lastId: group.lastId,
-        entriesRead: group.entriesRead,
-        consumers: group.consumers().map(({ name, seenAtMs, activeAtMs }) => {
-          return { name, seenAtMs, activeAtMs };
-        }),
-        pending: [...group.pendingFrom(ID_ZERO)],
-      })),
+      groups: withGroups ? this.groups().map(contentsOf) : [],
       produced: this.produced.contents(),
     };
   }
@@ -374,4 +366,20 @@ function nextEntry(walk: Walk): StreamEntry | undefined {
 
 function nextNode(walk: Walk): StreamNode | undefined {
   return walk.next() ? unpackNode(idAt(walk.key, walk.name), walk.value) : undefined;
+}
+
+function contentsOf(group: PagedGroup): StreamContents["groups"][number] {
+  const { name, lastId, entriesRead } = group;
+  const consumers = group.consumers().map(({ name, seenAtMs, activeAtMs }) => ({
+    name,
+    seenAtMs,
+    activeAtMs,
+  }));
+  // Pending entries share the names of their consumers, which may be long.
+  const names = new Map(consumers.map(({ name }) => [name, name]));
+  const pending = Array.from(
+    group.pendingFrom(ID_ZERO),
+    (entry) => ({ ...entry, consumer: entry.consumer && names.get(entry.consumer) }),
+  );
+  return { name, lastId, entriesRead, consumers, pending };
 }

@@ -60,6 +60,8 @@ export interface StreamGroup {
 
   /** All consumers, sorted by name. */
   consumers(): readonly StreamConsumer[];
+  /** The same, one at a time. */
+  eachConsumer(): Iterable<StreamConsumer>;
   consumer(name: Bytes): StreamConsumer | undefined;
   /**
    * Sets the time of the consumer's last use, and with `activeAtMs` the time when it last received
@@ -146,6 +148,8 @@ export interface StreamOperations extends StreamCounters {
 
   /** All groups, sorted by name. */
   groups(): readonly StreamGroup[];
+  /** The same, one at a time. */
+  eachGroup(): Iterable<StreamGroup>;
   group(name: Bytes): StreamGroup | undefined;
   /** Creates a group that does not exist yet. */
   addGroup(name: Bytes, lastId: StreamId, entriesRead: Int64): void;
@@ -158,7 +162,7 @@ export interface StreamOperations extends StreamCounters {
   /** The whole content of the stream. */
   contents(): StreamContents;
   /** Like `contents`, but with no entries: `range` gives them without holding all at once. */
-  outline(): StreamContents;
+  outline(withGroups?: boolean): StreamContents;
   /** Fills an empty stream. */
   assign(contents: StreamContents): void;
 }

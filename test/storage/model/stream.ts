@@ -157,6 +157,10 @@ export class ModelStream extends ModelCollection implements StreamOperations {
     return keys.length === 0 ? 1 : radixNodes(keys);
   }
 
+  eachGroup(): Iterable<StreamGroup> {
+    return this.groups();
+  }
+
   groups(): readonly StreamGroup[] {
     return this.#groups.sort((a, b) => a.name < b.name ? -1 : 1);
   }
@@ -300,6 +304,10 @@ class ModelGroup implements StreamGroup {
   setPosition(lastId: StreamId, entriesRead: Int64): void {
     this.lastId = lastId;
     this.entriesRead = entriesRead;
+  }
+
+  eachConsumer(): Iterable<StreamConsumer> {
+    return this.consumers();
   }
 
   consumers(): readonly StreamConsumer[] {
