@@ -1,7 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import { freeMemory } from "../../base/bytes.ts";
 import { recordsOf } from "../cache/batch.ts";
-import { ABSENT, type CacheRecord, PAGE, STORED, TREE } from "../cache/record.ts";
+import { ABSENT, type CacheRecord, HEADER_BYTES, PAGE, STORED, TREE } from "../cache/record.ts";
 import { CheckedTable } from "../checksums/checked_table.ts";
 import { keyChecksum, keyHead } from "../checksums/checksum.ts";
 import { ROW_ID, SLOT_COUNT, SLOT_STRIDE } from "../row_ids.ts";
@@ -89,7 +89,7 @@ export class RecordWriter {
 
   #writeKey(record: CacheRecord): void {
     const slot = record.space % SLOT_COUNT;
-    if (record.has(ABSENT)) return void this.#delete.run(slot, bytesToSql(record.name));
+    if (record.has(ABSENT)) return void this.#delete.run(slot, nameOf(record));
     assert(record.id > 0 && record.id < SLOT_STRIDE, "ids of a slot stay within its range");
     const { id, type, version, expireAtMs } = record;
     const isTree = record.has(TREE);
@@ -99,7 +99,7 @@ export class RecordWriter {
     const due = timeToSql(record.dueAtMs);
     const owner = isTree ? record.owner : null;
     const details = detailsToSql(record);
-    const key = bytesToSql(record.name);
+    const key = nameOf(record);
     const head = keyHead(slot, id, key, type, expiry, due);
     const checksum = keyChecksum(head, version, value, owner, details);
     if (record.has(STORED)) {
@@ -112,6 +112,13 @@ export class RecordWriter {
     // A key that was deleted and created again replaces its old row by name.
     if (this.#insert.run(...row) === 0) this.#replace.run(...row);
   }
+}
+
+/** A long name is not copied. */
+function nameOf(record: CacheRecord): string | Uint8Array {
+  const { segment, at, nameLength } = record;
+  if (nameLength <= TEXT_LENGTH_MAX) return bytesToSql(record.name);
+  return new Uint8Array(segment.buffer, at + HEADER_BYTES, nameLength);
 }
 
 function blobOf({ segment, valueAt, valueLength }: CacheRecord): Uint8Array {

@@ -1,7 +1,7 @@
 import { type Bytes, toBuffer } from "../../base/bytes.ts";
 import type { CheckedTable } from "../checksums/checked_table.ts";
 import type { ScannedKey } from "../redis_operations.ts";
-import { bytesFromSql, isText } from "../sqlite/bytes.ts";
+import { isText, takeFromSql } from "../sqlite/bytes.ts";
 import { timeFromSql } from "../sqlite/time.ts";
 import type { SqlValue } from "../sqlite/types.ts";
 import type { KeyType, NameRange } from "../types.ts";
@@ -45,7 +45,7 @@ export class RowsByName {
     const bounds = boundsOf(kind, range);
     return this.#names[bounds.length === 2 ? 0 : 1].group(slot, ...bounds, limit, skipped)
       .map((row) => this.#keys.verifyHead(row))
-      .map((row) => ({ id: Number(row.id), key: bytesFromSql(row.key) }));
+      .map((row) => ({ id: Number(row.id), key: takeFromSql(row.key) }));
   }
 
   /** Up to `limit` rows of a range whose names have this part; "": all. */
@@ -64,7 +64,7 @@ export class RowsByName {
       .map((row) => this.#keys.verifyHead(row))
       .map((row) => ({
         id: Number(row.id),
-        key: bytesFromSql(row.key),
+        key: takeFromSql(row.key),
         type: row.type as KeyType,
         expireAtMs: timeFromSql(row.expire_at_ms),
       }));

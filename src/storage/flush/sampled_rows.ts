@@ -4,7 +4,7 @@ import { KEY_BYTES } from "../data_bytes.ts";
 import type { CacheMisses } from "../misses/cache_misses.ts";
 import { rowsFrom } from "../misses/types.ts";
 import { ROW_ID, SLOT_STRIDE } from "../row_ids.ts";
-import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
+import { bytesToSql, takeFromSql } from "../sqlite/bytes.ts";
 import { timeFromSql } from "../sqlite/time.ts";
 import type { SqlRow } from "../sqlite/types.ts";
 import type { KeyType } from "../types.ts";
@@ -65,7 +65,7 @@ export class SampledRows {
 }
 
 function sampleOf(row: SqlRow): StoredSample {
-  const key = bytesFromSql(row.key);
+  const key = takeFromSql(row.key);
   const details = row.owner === null ? undefined : detailsFromSql(row);
   const valueBytes = details?.elementBytes ?? Number(row.value_bytes);
   return {

@@ -7,7 +7,7 @@ import { PERMANENT_DATABASES } from "../databases.ts";
 import { assertStored } from "../errors.ts";
 import type { AppliedState, OriginState, ScannedKey } from "../redis_operations.ts";
 import { ID_IN_SLOT, ROW_ID } from "../row_ids.ts";
-import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
+import { bytesToSql, freeSql, takeFromSql } from "../sqlite/bytes.ts";
 import { readPragma } from "../sqlite/open.ts";
 import { timeFromSql } from "../sqlite/time.ts";
 import { type SqlDatabase, type SqlRow, type SqlValue } from "../sqlite/types.ts";
@@ -184,8 +184,9 @@ export class StateTables implements KeySource {
       nameSeek(slot, name),
       () => this.#find.get(slot, name) ?? this.#verifyAbsence(slot, name),
     );
-    if (row === undefined) return undefined;
+    if (row === undefined) return void freeSql(name);
     const head = keyHead(slot, row.id, name, row.type, row.expire_at_ms, row.due_at_ms);
+    freeSql(name);
     this.#keys.verify(row, keyChecksum(head, row.version, row.value, row.owner, row.details));
     return {
       id: Number(row.id),
@@ -202,7 +203,10 @@ export class StateTables implements KeySource {
    * absent if the entries on both sides agree with their rows.
    */
   #verifyAbsence(slot: number, name: SqlValue): undefined {
-    const verified = (row: SqlRow | undefined) => row && this.#keys.verifyHead(row);
+    const verified = (row: SqlRow | undefined) => {
+      if (row !== undefined) freeSql(this.#keys.verifyHead(row).key);
+      return row;
+    };
     const { before, after, beforeSlot, fromSlot } = this.#neighbors;
     const next = verified(after.get(slot, name));
     if (verified(before.get(slot, name)) !== undefined) return;
@@ -229,7 +233,7 @@ export class StateTables implements KeySource {
     );
     return this.#within(rows, slot, last).map((row) => ({
       id: Number(row.id),
-      key: bytesFromSql(row.key),
+      key: takeFromSql(row.key),
     }));
   }
 
@@ -251,7 +255,7 @@ export class StateTables implements KeySource {
     return rows.map((row) => ({
       dueAtMs: timeFromSql(row.due_at_ms),
       id: Number(row.id),
-      key: bytesFromSql(row.key),
+      key: takeFromSql(row.key),
     }));
   }
 
@@ -277,7 +281,7 @@ export class StateTables implements KeySource {
   #scanned(rows: SqlRow[], slot: number, before: number): ScannedRow[] {
     return this.#within(rows, slot, before).map((row) => ({
       id: Number(row.id),
-      key: bytesFromSql(row.key),
+      key: takeFromSql(row.key),
       type: row.type as KeyType,
       expireAtMs: timeFromSql(row.expire_at_ms),
     }));

@@ -1,4 +1,4 @@
-import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
+import { type Bytes, freeMemory, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import type { SqlValue } from "./types.ts";
 
 /** Longer byte strings are BLOBs. */
@@ -24,4 +24,17 @@ export function isText(bytes: Bytes): boolean {
 export function bytesFromSql(value: SqlValue): Bytes {
   if (typeof value === "string") return value;
   return value === null ? "" : fromUint8Array(value as Uint8Array);
+}
+
+/** Frees a long blob that is no longer used. V8 would first collect tens of megabytes of them. */
+export function freeSql(value: SqlValue): void {
+  if (value instanceof Uint8Array) freeMemory(value);
+}
+
+/** `bytesFromSql` for the last use of a value. */
+export function takeFromSql(value: SqlValue): Bytes {
+  if (typeof value === "string") return value;
+  const bytes = bytesFromSql(value);
+  freeSql(value);
+  return bytes;
 }
