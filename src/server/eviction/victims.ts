@@ -1,10 +1,12 @@
 import type { Prng } from "../../base/prng.ts";
 import type { KeySample, KeySampler } from "../../storage/keys/key_sampler.ts";
 import type { EvictionPolicy } from "./policy.ts";
-import { SCAN_BYTES, SHORT_NAME_BYTES } from "../../storage/groups.ts";
+import { GROUP_BYTES, SHORT_NAME_BYTES } from "../../storage/groups.ts";
 
 /** Redis's EVPOOL_SIZE. */
 const POOL_SIZE = 16;
+/** No more keys are drawn once their names have this size. */
+const POOL_BYTES = 2 * GROUP_BYTES;
 /** The number of keys sampled together for volatile-ttl. */
 const EARLIEST = 64;
 
@@ -41,7 +43,9 @@ export class Victims {
     if (by !== this.#by) this.#pool = [];
     this.#by = by;
     const random = () => this.#prng.next();
-    for (let left = samples, bytes = 0; left > 0 && bytes < SCAN_BYTES; left--) {
+    // Each draw of a long name may stop for the disk, so those of earlier attempts count too.
+    let bytes = this.#pool.reduce((sum, { sample }) => sum + sample.key.length, 0);
+    for (let left = samples; left > 0 && bytes < POOL_BYTES; left--) {
       const sample = sampler.draw(random, expires);
       if (sample === undefined || chosen.has(sample.key)) continue;
       if (by === "random") return sample;

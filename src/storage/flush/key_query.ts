@@ -1,5 +1,5 @@
 import { HEAD_COLUMNS } from "../checksums/checked_table.ts";
-import { firstGroup, SHORT_NAME_BYTES } from "../groups.ts";
+import { firstGroup, GROUP_BYTES, SHORT_NAME_BYTES } from "../groups.ts";
 import type { Seek } from "../misses/types.ts";
 import {
   type SqlDatabase,
@@ -34,6 +34,8 @@ export class KeyQuery {
   readonly #short: SqlStatement;
   readonly #any: SqlStatement;
   readonly #onAllocate: KeySource["onAllocate"];
+  /** The rows of the last group, if it ended at its size. */
+  #rowsMax = Infinity;
 
   /** Rows have HEAD_COLUMNS and `moreColumns`. `clauses` must sort by `keys.key`, not by `key`. */
   constructor(
@@ -48,18 +50,28 @@ export class KeyQuery {
     this.#any = select(HEAD_COLUMNS);
   }
 
+  /** How many of `count` rows are worth loading from a slow disk for the next group. */
+  likely(count: number): number {
+    return Math.min(count, this.#rowsMax);
+  }
+
   /** The rows, not verified. They may end before their LIMIT: see `isFull`. */
   group(...params: SqlValue[]): SqlRow[] {
+    this.#rowsMax = Infinity;
     try {
       return this.#short.all(...params);
     } catch (error) {
       if (!(error instanceof SqliteError) || error.code !== "SQLITE_TOOBIG") throw error;
     }
-    return firstGroup(this.#any.iterate(...params), ({ key }) => {
+    let totalBytes = 0;
+    const rows = firstGroup(this.#any.iterate(...params), ({ key }) => {
       const bytes = typeof key === "string" || key instanceof Uint8Array ? key.length : 0;
       // The blob, and the string that is made of it.
       this.#onAllocate(2 * bytes);
+      totalBytes += bytes;
       return bytes;
     });
+    if (totalBytes >= GROUP_BYTES) this.#rowsMax = rows.length;
+    return rows;
   }
 }

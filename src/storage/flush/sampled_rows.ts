@@ -50,7 +50,10 @@ export class SampledRows {
   page(slot: number, before: number, limit: number): StoredSample[] {
     const id = Math.min(before, SLOT_STRIDE - 1);
     return this.#misses
-      .read(rowsFrom(slot, id, -limit), () => this.#page.group(slot, 0, slot, id, limit))
+      .read(
+        rowsFrom(slot, id, -this.#page.likely(limit)),
+        () => this.#page.group(slot, 0, slot, id, limit),
+      )
       .map((row) => sampleOf(this.#keys.verifyHead(row)));
   }
 

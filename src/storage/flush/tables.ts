@@ -219,28 +219,21 @@ export class StateTables implements KeySource {
     );
   }
 
-  /** Verifies rows with HEAD_COLUMNS, and returns those of a slot with an id up to `last`. */
-  #within(rows: SqlRow[], slot: number, last: number): SqlRow[] {
-    return rows.filter((row) => this.#keys.verifyHead(row).slot === slot && Number(row.id) <= last);
-  }
-
   /** Up to `limit` keys with after < id <= `last`, ascending. */
   page(slot: number, after: number, last: number, limit: number): { id: number; key: Bytes }[] {
     const count = Math.max(0, Math.min(limit, last - after));
     const rows = this.misses.read(
-      rowsFrom(slot, after, count + 1),
+      rowsFrom(slot, after, this.#page.likely(count) + 1),
       () => this.#page.group(slot, after, count),
     );
-    return this.#within(rows, slot, last).map((row) => ({
-      id: Number(row.id),
-      key: takeFromSql(row.key),
-    }));
+    return this.#scanned(rows, slot, last);
   }
 
   /** Up to `limit` keys that expire after a position (time, id), earliest first. */
   expiries(slot: number, afterMs: number, afterId: number, limit: number): StoredExpiry[] {
     const from = [slot, afterMs, rowIdOf(slot, afterId + 1)];
-    return this.misses.read({ tree: "keys_by_due", from, count: limit }, () => {
+    const count = this.#expiriesAt.likely(this.#expiriesAfter.likely(limit));
+    return this.misses.read({ tree: "keys_by_due", from, count }, () => {
       const same = this.#due(this.#expiriesAt.group(slot, afterMs, slot, afterId, limit), slot);
       if (isFull(same, limit)) return same;
       const later = this.#expiriesAfter.group(slot, afterMs, limit - same.length);
@@ -263,7 +256,7 @@ export class StateTables implements KeySource {
   #readDown(slot: number, before: number, limit: number): ScannedRow[] {
     const count = Math.min(limit, before);
     const rows = this.misses.read(
-      rowsFrom(slot, before, -count),
+      rowsFrom(slot, before, -this.#pageDown.likely(count)),
       () => this.#pageDown.group(slot, before, count),
     );
     return this.#scanned(rows, slot, before);
@@ -278,13 +271,17 @@ export class StateTables implements KeySource {
     return this.#scanned(rows, slot, before);
   }
 
-  #scanned(rows: SqlRow[], slot: number, before: number): ScannedRow[] {
-    return this.#within(rows, slot, before).map((row) => ({
-      id: Number(row.id),
-      key: takeFromSql(row.key),
-      type: row.type as KeyType,
-      expireAtMs: timeFromSql(row.expire_at_ms),
-    }));
+  /** Verifies rows with HEAD_COLUMNS, and returns those of a slot with an id up to `last`. */
+  #scanned(rows: SqlRow[], slot: number, last: number): ScannedRow[] {
+    const scanned: ScannedRow[] = [];
+    for (const row of rows) {
+      const id = Number(row.id);
+      if (this.#keys.verifyHead(row).slot !== slot || id > last) continue;
+      const key = takeFromSql(row.key);
+      const expireAtMs = timeFromSql(row.expire_at_ms);
+      scanned.push({ id, key, type: row.type as KeyType, expireAtMs });
+    }
+    return scanned;
   }
 
   /** The rows of all databases, by id. */
