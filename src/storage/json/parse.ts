@@ -42,6 +42,8 @@ const ESCAPES: Readonly<Record<string, string>> = {
   r: "\r",
   t: "\t",
 };
+/** The parts of a string are joined in groups, as each `+` keeps an object of its own. */
+const PARTS_MAX = 4096;
 /** Integers with fewer digits are exact as a number. */
 const EXACT_DIGITS_MAX = 15;
 const INTEGER_MIN = -(2n ** 63n);
@@ -160,14 +162,16 @@ export class JsonReader {
     const text = this.#text;
     let start = ++this.at;
     let before = "";
+    let parts: Bytes[] | undefined;
     for (;;) {
       const code = text.charCodeAt(this.at);
       if (code === QUOTE) {
         const last = text.slice(start, this.at++);
-        return before === "" ? last : before + last;
+        return parts === undefined ? last : before + parts.join("") + last;
       }
       if (code === BACKSLASH) {
-        before += text.slice(start, this.at++) + this.#escape();
+        (parts ??= []).push(text.slice(start, this.at++), this.#escape());
+        if (parts.length >= PARTS_MAX) before += parts.splice(0).join("");
         start = this.at;
       } else if (code >= SPACE) {
         this.at++;

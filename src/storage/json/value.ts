@@ -170,6 +170,7 @@ const ESCAPED = /[\x00-\x1f"\\]/g;
 const ESCAPE_LENGTH = 6;
 
 function escapedLength(text: Bytes): number {
-  if (text.search(ESCAPED) < 0) return text.length;
-  return text.length + (text.match(ESCAPED) ?? []).length * (ESCAPE_LENGTH - 1);
+  let length = text.length;
+  for (ESCAPED.lastIndex = 0; ESCAPED.test(text);) length += ESCAPE_LENGTH - 1;
+  return length;
 }

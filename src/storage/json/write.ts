@@ -64,22 +64,9 @@ export function writeDouble(value: number): Bytes {
 
 // deno-lint-ignore no-control-regex -- control characters are escaped.
 const ESCAPED = /[\x00-\x1f"\\]/;
-// deno-lint-ignore no-control-regex -- control characters are escaped.
-const ALL_ESCAPED = /[\x00-\x1f"\\]/g;
-const SHORT_ESCAPES: Readonly<Record<string, string>> = {
-  '"': '\\"',
-  "\\": "\\\\",
-  "\b": "\\b",
-  "\f": "\\f",
-  "\n": "\\n",
-  "\r": "\\r",
-  "\t": "\\t",
-};
 
 /** Returns a string in quotes. */
 export function quoted(text: Bytes): Bytes {
   if (!ESCAPED.test(text)) return '"' + text + '"';
-  const escape = (char: string) =>
-    SHORT_ESCAPES[char] ?? "\\u" + char.charCodeAt(0).toString(16).padStart(4, "0");
-  return '"' + text.replace(ALL_ESCAPED, escape) + '"';
+  return JSON.stringify(text);
 }
