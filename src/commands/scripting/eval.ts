@@ -17,7 +17,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, readCommand, writeCommand } from "../define.ts";
 import { localContainer } from "../define_local.ts";
-import { errQuoting, helpReply } from "../help.ts";
+import { errQuoting, helpReply, oneLine } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { describeLimit } from "../tenants/limits.ts";
 import { type CommandTable, ScriptCalls } from "./calls.ts";
@@ -76,7 +76,7 @@ function replyOf(
   }
   if (line === undefined) return errQuoting(`Error running script ${name}, ${message}`);
   const reason = message === "" && version >= SINCE.redis88Scripts ? "ERR unknown error" : message;
-  const text = (reason + where).replace(/[\r\n]+$/, "").replace(/[\r\n]/g, " ");
+  const text = oneLine(reason + where);
   return calledErrors?.has(message) ? new CalledErrorReply(text) : new ErrorReply(text);
 }
 

@@ -20,6 +20,7 @@ import { flattened } from "../../resp/contents.ts";
 import { sized, uint32 } from "../../scripting/lua_engine.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { replyText } from "../numbers/double.ts";
+import { oneLine } from "../help.ts";
 
 const double = new Float64Array(1);
 const doubleBytes = new Uint8Array(double.buffer);
@@ -125,13 +126,6 @@ function integerOf(value: number): number | bigint {
   return OUT_OF_RANGE;
 }
 
-/**
- * Removes line breaks at the end and replaces the others by spaces, as the text must be one line.
- */
-function lineOf(text: Bytes): Bytes {
-  return /[\r\n]/.test(text) ? text.replace(/[\r\n]+$/, "").replace(/[\r\n]/g, " ") : text;
-}
-
 class Decoder {
   readonly #bytes: Bytes;
   readonly #calledErrors: ReadonlySet<Bytes> | undefined;
@@ -160,7 +154,7 @@ class Decoder {
       case "$":
         return this.#sized();
       case "+":
-        return new Status(lineOf(this.#sized()));
+        return new Status(oneLine(this.#sized()));
       case "-":
         return this.#error(this.#sized());
       case ",": {
@@ -188,7 +182,7 @@ class Decoder {
 
   #error(text: Bytes): Reply {
     const isCalled = this.#calledErrors?.has(text);
-    return isCalled ? new CalledErrorReply(lineOf(text)) : new ErrorReply(lineOf(text));
+    return isCalled ? new CalledErrorReply(oneLine(text)) : new ErrorReply(oneLine(text));
   }
 
   #verbatim(): Reply {
