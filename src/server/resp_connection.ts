@@ -1,6 +1,7 @@
 import type { Buffer } from "node:buffer";
 import { connect, isIP, type Socket } from "node:net";
 import { connect as connectTls, type ConnectionOptions } from "node:tls";
+import { withBackpressure } from "../runtime/tls_backpressure.ts";
 
 /** The longest delay that setTimeout accepts. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -98,5 +99,7 @@ function dial(address: RespAddress): Socket {
   if ("path" in address) return connect(address);
   const { host, port, tls } = address;
   if (tls === undefined) return connect({ host, port });
-  return connectTls({ host, port, ...isIP(host) ? {} : { servername: host }, ...tls });
+  return withBackpressure(
+    connectTls({ host, port, ...isIP(host) ? {} : { servername: host }, ...tls }),
+  );
 }

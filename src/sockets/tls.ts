@@ -9,6 +9,7 @@ import {
 } from "node:tls";
 import { tcpOptions } from "./node.ts";
 import type { TlsMaterial } from "./types.ts";
+import { withBackpressure } from "../runtime/tls_backpressure.ts";
 
 const MIN_VERSION = "TLSv1.2";
 
@@ -45,7 +46,7 @@ export function createTlsServer(
     handshakes.delete(ends);
     const isUntrusted = tls.authClients === "optional" && hasUntrustedCertificate(socket);
     if (secured === undefined || isUntrusted) socket.on("error", () => {}).destroy();
-    else secured(socket.setNoDelay(true));
+    else secured(withBackpressure(socket).setNoDelay(true));
   });
   server.on("connection", (socket: Socket) => {
     socket.on("error", () => {});
@@ -70,7 +71,7 @@ export function contextOptions({ cert, key, ca, policy }: TlsMaterial): SecureCo
 /** Opens a TLS connection, which fails unless an authority has signed the server's certificate. */
 export function connectTls(options: ConnectionOptions, keepAliveMs: number): TLSSocket {
   const socket = connect({ minVersion: MIN_VERSION, ...options, rejectUnauthorized: true });
-  return socket.setNoDelay(true).setKeepAlive(true, keepAliveMs);
+  return withBackpressure(socket).setNoDelay(true).setKeepAlive(true, keepAliveMs);
 }
 
 function endsOf({ remoteAddress, remotePort, localAddress }: Socket): string {

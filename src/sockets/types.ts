@@ -7,6 +7,8 @@ export interface StreamSocket {
   readonly remotePort?: number;
   readonly localAddress?: string;
   readonly localPort?: number;
+  /** Only for a stream of Node.js: what it has read ahead since it was paused. */
+  readonly readableLength?: number;
   /** The bytes that are not sent yet. */
   readonly writableLength: number;
   /** Whether to wait for `drain` before more is written. */
