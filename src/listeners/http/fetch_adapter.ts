@@ -16,6 +16,9 @@ const METHODS: ReadonlySet<string> = new Set([
 ]);
 export const EVENT_STREAM_TYPE = "text/event-stream";
 
+/** The sources of the streams of `toResponse`. Read directly, their pieces are not copied twice. */
+const sources = new WeakMap<ReadableStream, BodyStream>();
+
 /** Returns the request for Hono. Its body stays with the socket reader: see `BodyReader`. */
 export function toRequest({ method, target, headers }: HttpRequest): Request {
   const all = new Headers();
@@ -55,6 +58,7 @@ export function toResponse({ status, headers, body }: HttpResponse, method: stri
     },
     cancel: () => body.cancel(),
   }, { highWaterMark: 0 });
+  sources.set(stream, body);
   const framing: Record<string, Bytes> = { "Transfer-Encoding": "chunked" };
   if (body.bytes !== undefined) framing["Content-Length"] = String(body.bytes);
   return new Response(stream, { status, headers: { ...headers, ...framing } });
@@ -78,11 +82,14 @@ export async function fromResponse(response: Response): Promise<HttpResponse> {
     return new HttpResponse(status, headers, fromUint8Array(bytes));
   }
   const reader = body.getReader();
+  const source = sources.get(body);
   const { "Content-Length": length, ...unframed } = headers;
   const stream: BodyStream = {
     bytes: length === undefined ? undefined : Number(length),
     isEndless: headers["Content-Type"] === EVENT_STREAM_TYPE,
-    next: () => reader.read().then(({ value }) => value && fromUint8Array(value)),
+    next: source === undefined
+      ? () => reader.read().then(({ value }) => value && fromUint8Array(value))
+      : async () => await source.next(),
     // Cancelling a stream that has failed rejects with its error, which `next` has reported.
     cancel: () => void reader.cancel().catch(() => {}),
   };

@@ -22,7 +22,7 @@ export class HttpOutput {
   readonly #queue: OutputQueue;
   #stream: BodyStream | undefined;
   #inChunks = false;
-  /** The output of an event stream since it last returned to the event loop. */
+  /** The output of an event stream since it last waited for a turn. */
   #burstBytes = 0;
   /** Whether the stream is preparing its next piece. */
   #isAsking = false;
@@ -31,7 +31,10 @@ export class HttpOutput {
 
   constructor(socket: StreamSocket, scheduler: OutputScheduler) {
     this.#socket = socket;
-    this.#queue = new OutputQueue(socket, scheduler, () => this.#proceed());
+    this.#queue = new OutputQueue(socket, scheduler, () => {
+      this.#burstBytes = 0;
+      this.#proceed();
+    });
   }
 
   /** Whether there is output that the client has not received. */
@@ -80,7 +83,6 @@ export class HttpOutput {
 
   /** Writes more if the socket has space, or ends the response. */
   #proceed(): void {
-    this.#burstBytes = 0;
     while (this.#onSent !== undefined && !this.#isAsking && !this.#isFull()) {
       if (this.#stream === undefined) return this.#sent();
       const piece = this.#stream.next();
