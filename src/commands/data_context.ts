@@ -344,8 +344,10 @@ export class DataContext {
     const memory = this.ops.work.memory;
     if (this.isInScript || memory.isWriting) return memory.hold(bytes + ITEM_BYTES);
     this.replyBytesLeft -= bytes + REPLY_STRING_BYTES;
+    const fits = memory.fitsReply(bytes + REPLY_STRING_BYTES);
     if (this.replyBytesLeft < 0) throw new ReplyTooLong();
-    if (!memory.fitsReply(bytes + REPLY_STRING_BYTES)) throw new NoMemoryForReply();
+    // Only a caller that has set a limit expects an exception.
+    if (!fits && this.replyBytesLeft !== Infinity) throw new NoMemoryForReply();
   }
 
   /** Like `take`, for a string that counts only if it is long. Returns the string. */

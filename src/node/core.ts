@@ -109,6 +109,7 @@ export class NodeCore {
         const { heldBytes, derivedBytes, copiedBytes } = storage.ops.cache;
         return heldBytes - derivedBytes + copiedBytes;
       },
+      shrink: (bytes) => storage.ops.cache.shrink(bytes),
     });
     this.budget.open("documents", {
       bytes: () => storage.ops.cache.derivedBytes,

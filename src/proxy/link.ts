@@ -14,6 +14,9 @@ import type { Probe } from "./probe.ts";
 import type { StreamSocket } from "../sockets/types.ts";
 import { ByteQueue } from "./byte_queue.ts";
 
+/** The most input in one frame. A node charges a frame to its client only once it is complete. */
+const FRAME_BYTES = 64 * 1024;
+
 export interface LinkEvents {
   /** Output is complete up to a mark. */
   marked(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void;
@@ -76,7 +79,11 @@ export class Link {
   send(type: number, confirmed: number, logTimeMs: number, input?: Buffer): void {
     this.confirmed = confirmed;
     this.sent += input?.length ?? 0;
-    writeFrame(this.#socket, { type }, [confirmed, logTimeMs], input);
+    let rest = input;
+    for (; rest !== undefined && rest.length > FRAME_BYTES; rest = rest.subarray(FRAME_BYTES)) {
+      writeFrame(this.#socket, { type }, [confirmed, logTimeMs], rest.subarray(0, FRAME_BYTES));
+    }
+    writeFrame(this.#socket, { type }, [confirmed, logTimeMs], rest);
   }
 
   /** Stops or continues reading. */

@@ -69,6 +69,16 @@ export class RequestDecoder {
     return { argv: this.#argv ?? [], bytes: this.#requestBytes + Math.max(0, this.#bulkLength) };
   }
 
+  /** `heldBytes`, with the unused space of its buffer. */
+  get memoryBytes(): number {
+    return this.heldBytes + (this.#long?.spareBytes ?? 0);
+  }
+
+  /** `heldBytes`, with the rest of a bulk string that has begun. */
+  get expectedBytes(): number {
+    return this.heldBytes + (this.#long === undefined ? 0 : this.#bulkLength - this.#long.bytes);
+  }
+
   /** Drops all input. Nothing more can be decoded. */
   clear(): void {
     this.#buffer = this.#argv = this.#long = undefined;

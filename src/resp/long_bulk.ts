@@ -1,6 +1,7 @@
 import type { Buffer } from "node:buffer";
 import { type Bytes, freeMemory, growBuffer, sliceBytes } from "../base/bytes.ts";
 import { pushJoined } from "../base/joined_bytes.ts";
+import { INPUT_HIGH_WATER_BYTES } from "../constants.ts";
 
 /** The parts in which a longer bulk string is kept. */
 const PART_BYTES = 256 * 1024;
@@ -27,13 +28,22 @@ export class LongBulk {
     return this.bytes === this.#length;
   }
 
+  /** The unused part of its buffer. */
+  get spareBytes(): number {
+    return (this.#buffer?.length ?? 0) - this.#used;
+  }
+
   /** Adds what belongs to it from byte `at` of a chunk on. Returns the number of these bytes. */
   add(chunk: Buffer, at: number): number {
     const end = Math.min(chunk.length, at + this.#length - this.bytes);
     const bufferBytes = this.#length > WHOLE_BYTES_MAX ? PART_BYTES : this.#length;
     for (let from = at; from < end;) {
       const count = Math.min(end - from, bufferBytes - this.#used);
-      this.#buffer = growBuffer(this.#buffer, this.#used, this.#used + count, bufferBytes);
+      // A large request may have to wait after its first chunk.
+      const bytesMax = this.bytes === 0 && this.#length > INPUT_HIGH_WATER_BYTES
+        ? count
+        : bufferBytes;
+      this.#buffer = growBuffer(this.#buffer, this.#used, this.#used + count, bytesMax);
       chunk.copy(this.#buffer, this.#used, from, from + count);
       this.#used += count;
       this.bytes += count;

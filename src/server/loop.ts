@@ -174,13 +174,13 @@ export class Loop {
     const { answers, tracking } = this.connections;
     const startMs = this.#turnStartMs ?? this.#clock.monotonicMs();
     this.#turnStartMs = undefined;
-    this.connections.budget.relieve();
     tracking.flush();
     this.connections.deliveries.endTurn();
     this.server.admission.pacing.endTurn();
     this.server.admission.largeReads.update();
     this.tenants.endTurn();
     answers.flush();
+    this.connections.budget.relieve();
     answers.metrics.countTurn(this.#clock.monotonicMs() - startMs);
     // The next command may come after a long stall.
     answers.resetTurnClock();

@@ -5,6 +5,7 @@ import type { Connections } from "./connections.ts";
 import { SESSION_BYTES } from "./sessions/session_commands.ts";
 import type { LongReads } from "./search/long_reads.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
+import { pieceReserve } from "./memory/piece_reserve.ts";
 
 /** Connects the budget with the parts of the loop that hold memory. */
 export function openAccounts(
@@ -16,8 +17,11 @@ export function openAccounts(
   const { scripting, held, sessions, users, tenants, libraries, search, pieces } = metadata;
   const { backlog } = group.replicas;
   ops.work.memory.onGrowth = (bytes) => budget.allocates(bytes);
+  answers.unread.fitsProcess = (bytes) => budget.keepsReply(bytes);
   budget.onEvicted = () => clientMemory.evicted++;
-  budget.reservedBytes = () => Math.max(pieces.neededBytes, 2 * group.writes.large.nextBytes);
+  const reserve = pieceReserve(pieces, clock);
+  budget.reservedBytes = () => Math.max(reserve(), 2 * group.writes.large.nextBytes);
+  connections.monitors.shownBytesMax = budget.plan.commandBytes / 16;
   backlog.heldBytesMax = budget.plan.limits.backlog;
   budget.open("scripts", { bytes: () => scripting.bytes, shrink: () => scripting.dropCompiled() });
   budget.open("tracking", { bytes: () => tracking.bytes, shrink: (to) => tracking.shrink(to) });

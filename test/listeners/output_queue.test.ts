@@ -60,7 +60,8 @@ test("OutputQueue writes texts and replies in order, in slices, and counts what 
   queue.push("between");
   pushLong(queue, 3);
   expect(queue.bytes).toBe(expected.length);
-  expect(unread.bytes).toBe(expected.length - "beforebetween".length);
+  // The reply is in memory once.
+  expect(unread.bytes).toBe(encodeReply(LONG, 2).length);
   await until(() => unread.bytes === 0);
   expect(queue.bytes).toBe(0);
   expect(socket.writes.join("") === expected).toBe(true);

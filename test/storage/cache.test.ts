@@ -40,3 +40,31 @@ test("the index counts against the limit of the cache", () => {
   // A record has 72 bytes here, and 8 or more in the index.
   expect(heldBytes + heldBytes / 72 * 8).toBeLessThanOrEqual(limitBytes);
 });
+
+test("a cache shrinks to a quarter at most, and regains its limit with time", () => {
+  const limitBytes = 4 * 2 ** 20;
+  const cache = filledCache(limitBytes, [], false);
+  const fill = () => {
+    for (const name of namesOf(10_000)) {
+      cache.trim();
+      Object.assign(cache.add(hashOf(name, 1), 0, 0, name, 1000), {
+        valueLength: 1000,
+        usedAtS: cache.nowS,
+      });
+    }
+    return Math.round(4 * cache.heldBytes / limitBytes);
+  };
+  expect(fill()).toBe(4);
+  cache.shrink(0);
+  expect(cache.heldBytes).toBeLessThan(limitBytes * 0.3);
+  expect(fill()).toBe(1);
+  cache.setClock(cache.nowS + 30);
+  expect(fill()).toBe(4);
+});
+
+test("a cache that shrinks keeps its unflushed records", () => {
+  const cache = filledCache(4 * 2 ** 20, namesOf(40_000), true);
+  const { heldBytes } = cache;
+  cache.shrink(0);
+  expect(cache.heldBytes).toBe(heldBytes);
+});

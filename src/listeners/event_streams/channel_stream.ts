@@ -1,14 +1,20 @@
-import { type Bytes, utf8Decode } from "../../base/bytes.ts";
+import { type Bytes, isAscii, utf8Decode } from "../../base/bytes.ts";
 import type { PushReply } from "../../resp/reply.ts";
 import type { PubSub } from "../../server/clients/pubsub.ts";
 import { LineStream, type LineStreamOptions } from "./line_stream.ts";
+import type { SharedMessages } from "../../server/memory/shared_messages.ts";
 
 const MISSED = "messages of another node may have been lost";
+const TOO_LARGE = "a message is too large for the free memory of this node";
+
+/** From this size on, a payload that must be converted needs this multiple of free memory. */
+const LARGE_BYTES = 256 * 1024;
+const CONVERSION_FACTOR = 10;
 
 type Line = readonly [data: string, head: string];
 
-/** The line of each message, which all its subscribers share. */
-const LINES = new WeakMap<PushReply, Line>();
+/** The line of each message, which all its subscribers share; null if it is too large. */
+const LINES = new WeakMap<PushReply, Line | null>();
 
 /**
  * Streams the messages of channels or patterns, each in one line as `@upstash/redis` expects it:
@@ -26,7 +32,11 @@ export function channelStream(
     `event: error\ndata: error,${line(names[0])},${reason}\n\n`;
   return new LineStream(options, (stream) => {
     const subscription = pubsub.open({
-      receive: (message) => stream.sendLine(...messageLine(message)),
+      receive(message) {
+        const made = messageLine(message, options.messages);
+        if (made !== null) stream.sendLine(...made);
+        else if (!stream.isOver) stream.drop(TOO_LARGE);
+      },
       missed: () => stream.drop(MISSED),
     });
     for (const name of names) subscription.add(space, name);
@@ -43,12 +53,15 @@ export function channelStream(
   }, errorEvent);
 }
 
-function messageLine(message: PushReply): Line {
+function messageLine(message: PushReply, messages: SharedMessages): Line | null {
   const known = LINES.get(message);
   if (known !== undefined) return known;
   const [word, ...names] = message.items as readonly Bytes[];
   const payload = names.pop() as Bytes;
-  const made: Line = [
+  const fits = payload.length < LARGE_BYTES ||
+    (word === "message" && isAscii(payload) && !/[\r\n]/.test(payload)) ||
+    messages.onCopy(CONVERSION_FACTOR * payload.length);
+  const made: Line | null = !fits ? null : [
     payloadText(payload, word === "pmessage"),
     [word, ...names.map(line), ""].join(","),
   ];

@@ -10,6 +10,7 @@ import { Watches } from "../../server/clients/watches.ts";
 import { SHARD_ADDED } from "../../server/shards/request_route.ts";
 import type { ExecuteOptions, Outcome, Position } from "./types.ts";
 import type { Server } from "../../server/server.ts";
+import { LONG_OUTPUT_BYTES } from "../socket_writes.ts";
 
 /** The approximate speed of reading values from disk. */
 const READ_BYTES_PER_MS = 256 * 1024;
@@ -92,7 +93,8 @@ export class BatchSession extends Session {
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
     const { answers: { unread }, metrics } = this.#server;
     const bytes = memoryBytes(reply);
-    const isLong = this.#heldBytes + bytes > OUTPUT_CHUNK_BYTES;
+    const isLong = this.#heldBytes + bytes >
+      (this.#server.budget.isShort ? LONG_OUTPUT_BYTES : OUTPUT_CHUNK_BYTES);
     const refusal = isLong && onNoSpace
       ? unread.insteadOf(reply, bytes, onNoSpace, this.#heldBytes)
       : undefined;

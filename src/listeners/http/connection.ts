@@ -96,7 +96,8 @@ export class HttpConnection implements ClientConnection {
   /** The memory of its input and unsent output, without large bodies and long replies. */
   get heldBytes(): number {
     const requestBytes = Math.min(this.#receivedBytes, CHARGED_BYTES_MIN);
-    return Math.max(requestBytes, this.#reader.heldBytes) + this.#socket.writableLength;
+    const { readableLength = 0, writableLength } = this.#socket;
+    return Math.max(requestBytes, this.#reader.heldBytes) + readableLength + writableLength;
   }
 
   get waitsFor(): Waiting {

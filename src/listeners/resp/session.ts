@@ -10,7 +10,7 @@ import {
 import { ProtocolError, RequestDecoder, TOO_BIG } from "../../resp/decoder.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { PROTOCOL_ERROR_PREFIX } from "../../resp/errors.ts";
-import { ErrorReply, PushReply, type Reply } from "../../resp/reply.ts";
+import { ErrorReply, PushReply, type Reply, Status } from "../../resp/reply.ts";
 import { encodedBytes, memoryBytes } from "../../resp/reply_slices.ts";
 import type { OutputLimit } from "../../commands/config/types.ts";
 import { isSentinelCommand } from "../../commands/discovery/sentinel_port.ts";
@@ -33,10 +33,13 @@ import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfir
 import type { RequestSender } from "../../server/memory/large_requests.ts";
 import { HOLDER_BYTES, type MessageReader } from "../../server/memory/shared_messages.ts";
 import { INPUT_FACTOR } from "../../server/memory/budget.ts";
-import { messageParts } from "./message_parts.ts";
+import { type Message, messageBytes, messageParts } from "./message_parts.ts";
+import { LONG_OUTPUT_BYTES } from "../socket_writes.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
+/** About what a stream of Node.js still reads after it is paused. */
+const READ_AHEAD_BYTES = 128 * 1024;
 
 /**
  * When memory for replies is short, clients that read nothing of a long reply for this long are
@@ -127,12 +130,13 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   override get ownBufferBytes(): number {
     const { bytes, replyBytes, messageBytes } = this.#queue;
     // A large request is in its own account while it is read.
-    const input = this.#large === undefined ? this.queryBufferBytes + this.#heldBytes : 0;
+    const input = this.#large === undefined ? this.#inputBytes : 0;
     return input + this.outputBufferBytes - Math.min(bytes, replyBytes + messageBytes);
   }
 
-  get #heldBytes(): number {
-    return this.#held?.reduce((sum, { length }) => sum + length, 0) ?? 0;
+  get #inputBytes(): number {
+    const heldBytes = this.#held?.reduce((sum, { length }) => sum + length, 0) ?? 0;
+    return heldBytes + this.#decoder.memoryBytes + (this.#socket.readableLength ?? 0);
   }
 
   get messageBytes(): number {
@@ -144,7 +148,10 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   get outputBlocked(): boolean {
-    return !this.closed && this.outputBufferBytes > OUTPUT_HIGH_WATER_BYTES;
+    if (this.closed) return false;
+    // A node that is short of memory adds nothing to the output of a full socket.
+    return this.outputBufferBytes > OUTPUT_HIGH_WATER_BYTES ||
+      (this.#server.budget.isShort && this.#socket.writableNeedDrain);
   }
 
   /** Handles bytes from the socket. Their memory is given back if all of them are decoded. */
@@ -212,8 +219,15 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
     if (this.closed || this.#isAborted) return true;
-    if (reply instanceof PushReply && this.#share(reply)) return true;
-    if (!this.#turn.add(reply, this.protocol)) return this.#deliverLong(reply, onNoSpace);
+    const isMessage = reply instanceof PushReply ||
+      (this.monitor !== undefined && reply instanceof Status);
+    if (isMessage && this.#share(reply)) return true;
+    // Near the limit, medium replies are counted too, instead of gathering until the turn's end.
+    const isCounted = onNoSpace !== undefined && this.#server.budget.isShort &&
+      memoryBytes(reply) > LONG_OUTPUT_BYTES;
+    if (isCounted || !this.#turn.add(reply, this.protocol)) {
+      return this.#deliverLong(reply, onNoSpace);
+    }
     this.#pops?.queued(this.outputBytes);
     if (this.#turn.bytes > OUTPUT_CHUNK_BYTES) this.#send();
     return true;
@@ -223,14 +237,13 @@ export class RespSession extends Session implements ClientConnection, MessageRea
    * Queues a message as one copy for all its subscribers. Returns false if the connection has so
    * little output that it can have its own.
    */
-  #share(push: PushReply): boolean {
-    const payload = push.items[push.items.length - 1];
-    if (typeof payload !== "string") return false;
+  #share(push: Message): boolean {
+    const size = messageBytes(push, OUTPUT_CHUNK_BYTES / 2);
     const { budget, sessions, metrics } = this.#server;
     const copiedBytes = Math.max(COPIED_BYTES_MIN, budget.plan.limits.messages / 2 / sessions.size);
-    const isShort = payload.length < OUTPUT_CHUNK_BYTES / 2;
+    const isShort = size < OUTPUT_CHUNK_BYTES / 2;
     if (
-      isShort && this.#queue.bytes === 0 && this.outputBufferBytes + payload.length <= copiedBytes
+      isShort && this.#queue.bytes === 0 && this.outputBufferBytes + size <= copiedBytes
     ) return false;
     this.#send();
     if (this.#isAborted) return true;
@@ -284,6 +297,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#send();
     if (this.#queue.messageBytes > 0) this.#queue.writeMessages();
     this.#endIfDone();
+    // Each full socket keeps a copy, and thousands may be written in one turn.
+    if (this.#server.budget.isShort) this.#server.budget.relieve();
   }
 
   popReceiver(): PopReceiver {
@@ -406,7 +421,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #throttle(): void {
     if (this.closed) return;
     const stopped = this.#held !== undefined || !this.authenticated || this.outputBlocked;
-    const pause = this.#decoder.heldBytes > INPUT_HIGH_WATER_BYTES &&
+    const pause = this.#decoder.expectedBytes > INPUT_HIGH_WATER_BYTES &&
       (stopped ? !this.#server.admission.absenceGate.readsAhead(this) : !this.#holdLarge());
     if (pause === this.#paused) return;
     this.#paused = pause;
@@ -424,7 +439,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
         this.close(true);
       },
     };
-    return this.#server.budget.requests.hold(large, this.#decoder.heldBytes + this.#heldBytes);
+    const aheadBytes = this.#socket.readableLength === 0 ? READ_AHEAD_BYTES : 0;
+    return this.#server.budget.requests.hold(large, this.#inputBytes + aheadBytes);
   }
 
   #releaseLarge(): void {

@@ -350,6 +350,7 @@ export class Blocking implements LocalBlocking {
       context,
       attempt,
       ({ position }, reply) => this.#leaveReading(position, reply),
+      true,
     );
   }
 

@@ -171,21 +171,26 @@ export class Waiters implements TouchListener {
   /**
    * Serves the commands whose keys have changed, even if they change by serving others. `served` is
    * called with each command that is no longer blocked. As in Redis, each round handles all keys
-   * changed so far.
+   * changed so far. With `areReads`, equal commands in a row share one reply.
    */
   serve(
     context: DataContext,
     attempt: Attempt,
     served: (waiter: Waiter, reply: Reply) => void,
+    areReads = false,
   ): void {
+    let last: { readonly waiter: Waiter; readonly reply: Reply } | undefined;
     while (this.#ready.size > 0) {
       const ready = this.#ready;
       this.#ready = new Map();
       for (const [id, [db, key]] of ready) {
         for (const waiter of this.#queue(id, context.version >= SINCE.sharedWaitConditions)) {
-          const reply = attempt(() => tryAgain(context, waiter, db, key));
+          const reply: Reply | Waiting = last !== undefined && isSameCommand(last.waiter, waiter)
+            ? last.reply
+            : attempt(() => tryAgain(context, waiter, db, key));
           if (reply === "nothing" && !this.#hasStreams(id, context.version)) break;
           if (reply === "nothing" || reply instanceof Waiting) continue;
+          if (areReads) last = { waiter, reply };
           this.remove(waiter);
           served(waiter, reply);
         }
@@ -339,6 +344,11 @@ function tryAgain(
   const reply = waiting.tryServe(context, waiter.argv);
   context.wokenBy = undefined;
   return reply;
+}
+
+function isSameCommand({ db, argv }: Waiter, other: Waiter): boolean {
+  return db === other.db && argv.length === other.argv.length &&
+    argv.every((word, at) => word === other.argv[at]);
 }
 
 /** The index of `position` in a queue, or the index where it belongs. */

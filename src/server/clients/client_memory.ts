@@ -4,11 +4,14 @@ import { TRACKED_PREFIX_BYTES } from "./tracked_prefixes.ts";
 import { fieldsetsBytes } from "../../commands/hashes/import.ts";
 import { dropLargest } from "../memory/budget.ts";
 import { OUTPUT_CHUNK_BYTES } from "../../constants.ts";
+import { ARGUMENT_OVERHEAD_BYTES } from "../../resp/decoder.ts";
 
 /** Clients are measured at least this often. */
 const CHECK_MS = 100;
 /** Growth of less than this per client does not trigger an early measurement. */
 const BYTES_PER_CLIENT = 64;
+/** A read in progress, without its arguments. */
+const READ_BYTES = 200;
 
 /**
  * maxmemory-clients: while all clients take more memory, disconnects the one that takes most,
@@ -98,6 +101,9 @@ export function heldBytesOf(session: Session): number {
   let bytes = session.ownBufferBytes + (watches?.bytes ?? 0) + (subscription?.bytes ?? 0) +
     name.length + libName.length + libVersion.length + fieldsetsBytes(session.fieldsets);
   if (session.localRunning) bytes += session.blockedBytes;
+  for (const read of session.deferredReads) {
+    bytes += READ_BYTES + read.bytes + read.argv.length * ARGUMENT_OVERHEAD_BYTES;
+  }
   for (const prefix of tracking?.prefixes ?? []) bytes += TRACKED_PREFIX_BYTES + prefix.length;
-  return bytes + (transaction?.memoryBytes ?? 0);
+  return bytes + session.laterBytes + (transaction?.memoryBytes ?? 0);
 }

@@ -76,6 +76,11 @@ export class InProgress<T> {
     return this.#hasLarge;
   }
 
+  /** The size of the local commands that wait for earlier replies. */
+  get laterBytes(): number {
+    return this.#readyBytes;
+  }
+
   /** Reads that wait until the client has read its earlier replies. */
   get deferredReads(): readonly T[] {
     return this.#deferred;

@@ -273,12 +273,20 @@ export class Tracking implements TouchListener {
       return { scoped: key, tenant, name, by };
     });
     this.#changed.clear();
+    // Clients of one prefix get the same list, and so share one message.
+    let shared:
+      | { readonly keys: unknown; readonly tenant: TenantId; readonly names: Bytes[] }
+      | undefined;
     for (const { session, keys } of this.#prefixes.match(changed)) {
-      const noloop = session.tracking?.noloop;
-      this.#options.deliveries.run(session.tenantId, 0, () => {
-        const names = keys
-          .filter(({ tenant, by }) => tenant === session.tenantId && !(noloop && by === session))
-          .map(({ name }) => name).sort();
+      const tenant = session.tenantId;
+      const noloop = session.tracking?.noloop === true && keys.some(({ by }) => by === session);
+      this.#options.deliveries.run(tenant, 0, () => {
+        const names = !noloop && shared?.keys === keys && shared.tenant === tenant
+          ? shared.names
+          : keys
+            .filter((key) => key.tenant === tenant && !(noloop && key.by === session))
+            .map(({ name }) => name).sort();
+        if (!noloop) shared = { keys, tenant, names };
         if (names.length > 0) this.#send(session, names);
         return keys.length / 16 + names.length;
       });
@@ -288,7 +296,7 @@ export class Tracking implements TouchListener {
   #send(session: Session, keys: readonly Bytes[] | null): void {
     const { tracking, restriction } = session;
     if (tracking === undefined || session.closed) return;
-    if (restriction !== undefined && keys !== null) {
+    if (restriction !== undefined && keys?.some((key) => !seesKey(restriction, key))) {
       keys = keys.filter((key) => seesKey(restriction, key));
       if (keys.length === 0) return;
     }
@@ -304,9 +312,8 @@ export class Tracking implements TouchListener {
       }
       to = target;
     }
-    if (to.protocol === 3) this.#deliver(to, new PushReply(["invalidate", keys]));
-    else if (to !== session && to.type === "pubsub") {
-      this.#deliver(to, new PushReply(["message", CHANNEL, keys]));
+    if (to.protocol === 3 || (to !== session && to.type === "pubsub")) {
+      this.#deliver(to, invalidationOf(keys, to.protocol));
     }
   }
 
@@ -314,6 +321,16 @@ export class Tracking implements TouchListener {
     this.#options.answers.touch(session);
     session.deliver(message);
   }
+}
+
+const INVALIDATIONS = { 2: new WeakMap<object, PushReply>(), 3: new WeakMap<object, PushReply>() };
+
+/** The message for these keys. For one list of several keys, it is always the same object. */
+function invalidationOf(keys: readonly Bytes[] | null, protocol: 2 | 3): PushReply {
+  const message = (keys && INVALIDATIONS[protocol].get(keys)) ??
+    new PushReply(protocol === 3 ? ["invalidate", keys] : ["message", CHANNEL, keys]);
+  if (keys !== null && keys.length > 1) INVALIDATIONS[protocol].set(keys, message);
+  return message;
 }
 
 /** What was known of a key before a command changed it. */

@@ -46,8 +46,12 @@ export interface HeldReply {
 export class UnreadReplies {
   /** Limit for all unread replies together. */
   bytesMax = Infinity;
+  /** Whether the process has space for a reply of this size, whatever the limit. */
+  fitsProcess: (bytes: number) => boolean = () => true;
   #bytes = 0;
   readonly #values = new SharedValues();
+  /** The number of clients of each held reply that is no single value. */
+  readonly #holders = new Map<Reply, number>();
 
   get bytes(): number {
     return this.#bytes;
@@ -67,11 +71,11 @@ export class UnreadReplies {
     this.#bytes += bytes;
   }
 
-  /** Holds a reply of this size (`memoryBytes`). A single value counts once for all its clients. */
+  /** Holds a reply of this size (`memoryBytes`). It counts once for all its clients. */
   take(reply: Reply, bytes: number): HeldReply {
     if (typeof reply !== "string") {
-      this.hold(bytes);
-      return { reply, release: () => this.hold(-bytes) };
+      this.#countHolder(reply, bytes, 1);
+      return { reply, release: () => this.#countHolder(reply, bytes, -1) };
     }
     const value = this.#values.hold(reply);
     if (value.holders === 1) this.hold(bytes);
@@ -81,6 +85,14 @@ export class UnreadReplies {
     return { reply: value.text, release };
   }
 
+  #countHolder(reply: Reply, bytes: number, change: 1 | -1): void {
+    const before = this.#holders.get(reply) ?? 0;
+    const after = before + change;
+    if (after === 0) this.#holders.delete(reply);
+    else this.#holders.set(reply, after);
+    if (before === 0 || after === 0) this.hold(change * bytes);
+  }
+
   /** The error that replaces a reply without space; undefined if there is space. */
   insteadOf(
     reply: Reply,
@@ -88,6 +100,8 @@ export class UnreadReplies {
     onNoSpace: OnNoSpace,
     ownBytes = 0,
   ): ErrorReply | undefined {
+    if (this.#holders.has(reply)) return undefined;
+    if (!this.fitsProcess(bytes)) return onNoSpace === "lose" ? REPLY_DROPPED : SHORT_OF_MEMORY;
     if (onNoSpace !== "lose") return this.refusalOf(reply, bytes, ownBytes);
     return this.#bytes > this.bytesMax * (1 + WRITES_SHARE) ? REPLY_DROPPED : undefined;
   }

@@ -13,9 +13,21 @@ const GROWTH_SHARE = 1 / 32;
 const SPARE_SHARE = 0.4;
 /** That pause, as a multiple of the time that the collection took. */
 const PAUSE_FACTOR = 20;
+/** The least time between slow collections, unless memory is about to run out. */
+const THOROUGH_PAUSE_MS = 3000;
+
+/** While the size of a process near its limit changes, it is also measured at this interval. */
+const WATCH_MS = 2;
+
+/** Replies up to this size are kept even if the process has no space. */
+const SHORT_REPLY_BYTES = 4096;
 
 /** The accounts are added up at one of so many measurements, as that visits each client. */
 const MEASUREMENTS_PER_SUM = 8;
+
+const NAMES = Object.keys(ACCOUNTS) as AccountName[];
+const CACHES = NAMES.filter((name) => ACCOUNTS[name] === "evicts");
+const OTHERS = NAMES.filter((name) => !CACHES.includes(name));
 
 /** Input takes up to this many times its size when it is decoded, copied and logged. */
 export const INPUT_FACTOR = 3;
@@ -64,11 +76,17 @@ export class MemoryBudget {
   /** The least size of the process since the last collection, and when the next may follow. */
   #leastBytes = 0;
   #collectableMs = 0;
+  #thoroughMs = -Infinity;
   #isReliefDue = false;
   /** The allocation that has led to the last collection. */
   #comingBytes = 0;
   #isSumDue = false;
   #measurements = 0;
+  /** The replies that were made beyond the critical size since accounts could last shrink. */
+  #excessReplyBytes = 0;
+  /** The size that the last timer was set at, and whether that timer is running. */
+  #watchedBytes = 0;
+  #isWatching = false;
 
   /** Without `process`, only the limits of the accounts apply. */
   constructor(plan: MemoryPlan, clock: Clock, process?: ProcessMemory) {
@@ -84,7 +102,9 @@ export class MemoryBudget {
     this.open("requests", {
       bytes: () => this.requests.bytes,
       // A request that waits for its turn has only its first bytes, and loses its connection last.
-      shrink: () => this.requests.shrink(2 * plan.limits.requests),
+      shrink: () => {
+        if (!this.hasSpaceFor(0)) this.requests.shrink(2 * plan.limits.requests);
+      },
       shed: (bytes) => this.requests.shrink(this.requests.bytes - bytes),
     });
     this.messages.onCopy = (bytes) => this.allocates(bytes);
@@ -100,7 +120,7 @@ export class MemoryBudget {
   }
 
   get usage(): AccountUsage[] {
-    return (Object.keys(ACCOUNTS) as AccountName[])
+    return NAMES
       .map((name) => ({ name, bytes: this.#bytesOf(name), bytesMax: this.plan.limits[name] }));
   }
 
@@ -111,6 +131,17 @@ export class MemoryBudget {
   /** Whether the process may allocate this much for something that it could refuse. */
   hasSpaceFor(bytes: number): boolean {
     return this.processBytes + bytes <= this.#lowered(this.plan.criticalBytes);
+  }
+
+  /**
+   * Whether a reply that is already made may be kept. One log entry may answer any number of
+   * clients, and no account shrinks meanwhile.
+   */
+  keepsReply(bytes: number): boolean {
+    if (bytes <= SHORT_REPLY_BYTES || this.#leastBytes <= this.plan.criticalBytes) return true;
+    const fits = this.#excessReplyBytes < 4 * this.#stepBytes;
+    this.#excessReplyBytes += bytes;
+    return fits;
   }
 
   /** A size of the process from the plan, or less if the reserved bytes would not fit above it. */
@@ -163,14 +194,30 @@ export class MemoryBudget {
       }
     }
     this.isShort = bytes > highBytes;
+    if (bytes > highBytes - totalBytes * GROWTH_SHARE) this.#watch(bytes);
     this.#isSumDue ||= bytes > sharedBytes && ++this.#measurements % MEASUREMENTS_PER_SUM === 0;
     return bytes + comingBytes <= this.#lowered(this.plan.criticalBytes);
+  }
+
+  #watch(bytes: number): void {
+    if (this.#isWatching || bytes === this.#watchedBytes) return;
+    this.#isWatching = true;
+    this.#watchedBytes = bytes;
+    this.#clock.after(WATCH_MS, () => {
+      this.#isWatching = false;
+      this.check();
+    });
   }
 
   /** Returns the size of the process afterwards. */
   #collect(): number {
     const startMs = this.#clock.monotonicMs();
-    this.#process!.collect(this.#lowered(this.plan.criticalBytes) - this.#comingBytes);
+    const growthBytes = this.plan.totalBytes * GROWTH_SHARE;
+    const isThorough = this.#comingBytes > growthBytes ||
+      startMs - this.#thoroughMs >= THOROUGH_PAUSE_MS;
+    if (isThorough) this.#thoroughMs = startMs;
+    const bytesMax = this.plan.criticalBytes + (isThorough ? 0 : growthBytes);
+    this.#process!.collect(this.#lowered(bytesMax) - this.#comingBytes);
     this.collections++;
     const endMs = this.#clock.monotonicMs();
     this.#collectableMs = endMs + PAUSE_FACTOR * (endMs - startMs);
@@ -178,15 +225,17 @@ export class MemoryBudget {
   }
 
   /**
-   * If a collection has not freed enough, empties the caches, and takes back what other accounts
+   * If a collection has not freed enough, shrinks the caches, and takes back what other accounts
    * have borrowed. If the process is still near its limit, they keep a quarter of their own.
    */
   relieve(): void {
+    this.#excessReplyBytes = 0;
     if (this.#isSumDue) this.#endBorrowing();
     if (!this.#isReliefDue) return;
     this.#isReliefDue = false;
     const overBytes = this.processBytes + this.#comingBytes - this.#lowered(this.plan.highBytes);
-    let freedBytes = this.#shrink(1);
+    let freedBytes = this.#evict(overBytes + 2 * this.plan.totalBytes * GROWTH_SHARE) +
+      this.#shrink(1);
     if (freedBytes < overBytes) freedBytes += this.#shrink(1 / 4);
     this.isShort = freedBytes + this.#comingBytes < overBytes;
     if (this.hasSpaceFor(this.#comingBytes)) return;
@@ -198,9 +247,12 @@ export class MemoryBudget {
   #shed(): void {
     const { criticalBytes, totalBytes, limits } = this.plan;
     let excessBytes = this.processBytes - this.#lowered(criticalBytes + totalBytes * GROWTH_SHARE);
-    for (const name of Object.keys(ACCOUNTS) as AccountName[]) {
+    for (const name of NAMES) {
+      if (excessBytes <= 0) return;
       const before = this.#bytesOf(name);
-      const bytes = Math.min(excessBytes, before - limits[name] / 16);
+      // With no more than the excess, the next collection would be due at once.
+      const wantedBytes = Math.max(excessBytes, Math.min(before / 2, totalBytes * GROWTH_SHARE));
+      const bytes = Math.min(wantedBytes, before - limits[name] / 16);
       if (bytes <= 0) continue;
       for (const owner of this.#accounts.get(name)!) owner.shed?.(bytes);
       this.#shrinkAccount(name, before - bytes);
@@ -211,11 +263,8 @@ export class MemoryBudget {
   /** If the accounts together exceed what they share, none may exceed its own limit. */
   #endBorrowing(): void {
     this.#isSumDue = false;
-    const { usage } = this;
-    if (usage.reduce((sum, { bytes }) => sum + bytes, 0) <= this.plan.sharedBytes) return;
-    for (const { name, bytesMax } of usage) {
-      if (ACCOUNTS[name] !== "evicts") this.#shrinkAccount(name, bytesMax);
-    }
+    const bytes = NAMES.reduce((sum, name) => sum + this.#bytesOf(name), 0);
+    if (bytes > this.plan.sharedBytes) this.#shrink(1);
   }
 
   /** Shrinks the largest owners first. Returns the bytes that were freed. */
@@ -230,14 +279,20 @@ export class MemoryBudget {
     return before - this.#bytesOf(name);
   }
 
-  /** Returns the bytes that were freed. */
+  /** Takes up to this much from each cache. Returns the bytes that were freed. */
+  #evict(bytes: number): number {
+    return CACHES.reduce(
+      (sum, name) => sum + this.#shrinkAccount(name, Math.max(0, this.#bytesOf(name) - bytes)),
+      0,
+    );
+  }
+
+  /** Shrinks the other accounts to a share of their limits. Returns the bytes that were freed. */
   #shrink(share: number): number {
-    let freedBytes = 0;
-    for (const name of this.#accounts.keys()) {
-      const bytesMax = ACCOUNTS[name] === "evicts" ? 0 : share * this.plan.limits[name];
-      freedBytes += this.#shrinkAccount(name, bytesMax);
-    }
-    return freedBytes;
+    return OTHERS.reduce(
+      (sum, name) => sum + this.#shrinkAccount(name, share * this.plan.limits[name]),
+      0,
+    );
   }
 }
 

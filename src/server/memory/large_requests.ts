@@ -2,7 +2,9 @@ import type { Clock } from "../../base/clock.ts";
 
 /** Waiting requests are checked this often. Time is counted in checks, so a stall adds none. */
 const CHECK_MS = 10;
-/** On a busy node, the oldest request goes on after this many checks. */
+/** On a busy node, the oldest request grows by this share of the account at each check … */
+const BUSY_SHARE = 1 / 200;
+/** … and freely after this many. */
 const BUSY_CHECKS = 50;
 /** While others wait, the oldest must grow by so many bytes within so many checks. */
 const PROGRESS = { bytes: 64 * 1024, checks: 300 } as const;
@@ -79,12 +81,14 @@ export class LargeRequests {
 
   #grant(sender: RequestSender, moreBytes: number): boolean {
     const { isBusy, bytesMax } = this.#options;
-    const mayGrow = this.#first!.sender === sender
-      ? this.#first!.checks >= BUSY_CHECKS || !isBusy()
+    const { sender: first, checks } = this.#first!;
+    const bytes = this.#held.get(sender)! + moreBytes;
+    const mayGrow = first === sender
+      ? checks >= BUSY_CHECKS || bytes < checks * BUSY_SHARE * bytesMax || !isBusy()
       : this.bytes + moreBytes <= bytesMax && !isBusy();
     if (!mayGrow) return false;
     this.#waiting.delete(sender);
-    this.#held.set(sender, this.#held.get(sender)! + moreBytes);
+    this.#held.set(sender, bytes);
     this.bytes += moreBytes;
     return true;
   }

@@ -22,8 +22,8 @@ export interface MessageReader {
 /** The account of messages that subscribers have not read yet. Each text is in memory once. */
 export class SharedMessages {
   bytes = 0;
-  /** Announces the copies that a subscriber makes to send a slice. */
-  onCopy: (bytes: number) => void = () => {};
+  /** Announces the copies that a subscriber makes of a message. Returns whether they fit. */
+  onCopy: (bytes: number) => boolean = () => true;
   /** Subscribers add and remove themselves. */
   readonly readers: Set<MessageReader> = new Set();
   readonly #byText = new Map<string, SharedMessage>();

@@ -1,9 +1,10 @@
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { databaseNumber, type TenantId, tenantOf } from "../../storage/databases.ts";
 import { redacted } from "./redacted.ts";
 import type { Session } from "../clients/session.ts";
 import type { Deliveries } from "../clients/deliveries.ts";
+import { Buffer } from "node:buffer";
 
 /** Gets the commands of clients: a connection after MONITOR, or a stream of server-sent events. */
 export interface Monitor {
@@ -29,6 +30,8 @@ const ESCAPES: Readonly<Record<string, string>> = {
 
 /** Reports the commands that clients send to this node. */
 export class Monitors {
+  /** A line shows this much of a command's arguments, which escapes make up to four times as long. */
+  shownBytesMax = Infinity;
   readonly #wallUs: () => number;
   readonly #deliveries: Deliveries;
   readonly #monitors = new Map<TenantId, Set<Monitor>>();
@@ -81,7 +84,7 @@ export class Monitors {
     const nowUs = Math.floor(this.#wallUs());
     const seconds = Math.floor(nowUs / 1_000_000);
     const rest = String(nowUs % 1_000_000).padStart(6, "0");
-    const words = redacted(argv).map(represent).join(" ");
+    const words = shortened(redacted(argv), this.shownBytesMax).map(represent).join(" ");
     const line = `${seconds}.${rest} [${databaseNumber(db)} ${from}] ${words}`;
     this.#deliveries.run(tenantOf(db), line.length, () => {
       for (const monitor of monitors) monitor.receive(line);
@@ -90,11 +93,31 @@ export class Monitors {
   }
 }
 
+/** The first bytes of a command. What is left out is named as in the slow log. */
+function shortened(argv: readonly Bytes[], bytesMax: number): readonly Bytes[] {
+  let left = bytesMax;
+  const at = argv.findIndex(({ length }) => (left -= length) < 0);
+  if (at < 0) return argv;
+  const shown = [...argv.slice(0, at), `${argv[at].slice(0, left)}... (${-left} more bytes)`];
+  const more = argv.length - shown.length;
+  return more === 0 ? shown : [...shown, `... (${more} more arguments)`];
+}
+
+const ESCAPED = /[^ !#-[\]-~]/;
+const BYTE_TEXTS = Array.from({ length: 256 }, (_, code) => {
+  const char = String.fromCharCode(code);
+  return ESCAPED.test(char) ? ESCAPES[char] ?? `\\x${code.toString(16).padStart(2, "0")}` : char;
+});
+
 /** The bytes in double quotes, with the escapes of C. */
 function represent(bytes: Bytes): Bytes {
-  const escaped = bytes.replace(
-    /[^ !#-[\]-~]/g,
-    (char) => ESCAPES[char] ?? "\\x" + char.charCodeAt(0).toString(16).padStart(2, "0"),
-  );
-  return `"${escaped}"`;
+  if (!ESCAPED.test(bytes)) return `"${bytes}"`;
+  // `replace` would hold an object for each match.
+  const out = Buffer.allocUnsafe(4 * bytes.length);
+  let length = 0;
+  for (let at = 0; at < bytes.length; at++) {
+    const text = BYTE_TEXTS[bytes.charCodeAt(at) & 0xff];
+    for (let i = 0; i < text.length; i++) out[length++] = text.charCodeAt(i);
+  }
+  return `"${sliceBytes(out, 0, length)}"`;
 }

@@ -28,6 +28,10 @@ const FREE_BYTES_MIN = 1024 * 1024;
 const LARGE_BYTES = 1024 * 1024;
 /** … that is, until this many seconds after its last use. */
 const LARGE_IDLE_S = 4;
+/** `shrink` leaves at least this share of the limit … */
+const KEPT_SHARE = 1 / 4;
+/** … and this share returns in each second. */
+const RETURNING_SHARE = 1 / 32;
 
 /**
  * The clock of uses begins with this many seconds, about 48 days, as RESTORE may bring keys that
@@ -89,6 +93,8 @@ export class Cache {
   #hasSpilled = false;
   /** The number of segments that the hand must pass to remove the records of flushed databases. */
   #segmentsToPass = 0;
+  /** The part of the limit that `shrink` has taken away for now. */
+  #withheldBytes = 0;
   readonly #options: CacheOptions;
   readonly #slabs = new Slabs();
   readonly #table = new AddressTable();
@@ -96,6 +102,16 @@ export class Cache {
   constructor(options: CacheOptions) {
     this.#options = options;
     options.spill?.clear();
+  }
+
+  /** Advances `nowS`. */
+  setClock(nowS: number): void {
+    const returningBytes = Math.max(0, nowS - this.nowS) * RETURNING_SHARE *
+      this.#options.limitBytes;
+    if (this.#withheldBytes > 0) {
+      this.#withheldBytes = Math.max(0, Math.floor(this.#withheldBytes - returningBytes));
+    }
+    this.nowS = nowS;
   }
 
   /** Whether a flush has begun and is not committed yet. It may have failed. */
@@ -221,7 +237,7 @@ export class Cache {
     if (attachment === undefined && !record.has(ATTACHED)) return;
     if (attachment !== undefined && record.has(TREE) && !record.has(ATTACHED)) {
       const { derivedBytesMax = Infinity, limitBytes } = this.#options;
-      const bytesMax = Math.max(derivedBytesMax, limitBytes);
+      const bytesMax = Math.max(derivedBytesMax, limitBytes) - this.#withheldBytes;
       if (this.derivedBytes > bytesMax) this.dropDerived(bytesMax * 0.75);
     }
     this.#count(record, -1);
@@ -294,7 +310,7 @@ export class Cache {
 
   /** The part of the limit that the index leaves for records. */
   get #recordBytesMax(): number {
-    return this.#options.limitBytes - this.#table.addedBytes;
+    return this.#options.limitBytes - this.#withheldBytes - this.#table.addedBytes;
   }
 
   get #needsTrim(): boolean {
@@ -326,6 +342,15 @@ export class Cache {
     for (let steps = 0; (steps < stepsMax || bytes > 0) && this.#needsTrim; steps++) {
       bytes -= this.#pass(false);
     }
+  }
+
+  /** Lowers the limit to this size for some seconds, and evicts. It invalidates all pointers. */
+  shrink(bytes: number): void {
+    const { limitBytes } = this.#options;
+    const keptBytes = Math.ceil(Math.max(bytes, limitBytes * KEPT_SHARE + this.#table.addedBytes));
+    this.#withheldBytes = Math.max(this.#withheldBytes, limitBytes - keptBytes);
+    this.#addedBytes += 2 * Math.max(0, this.heldBytes - this.#recordBytesMax);
+    this.trim();
   }
 
   /** Drops the oldest attachments of trees, down to this size. It moves no record. */

@@ -225,7 +225,7 @@ export class StateStore {
 
   /** Sets the clock for the times when keys are used. `nowMs` is from a monotonic clock. */
   setClock(nowMs: number): void {
-    this.state.cache.nowS = START_S + Math.floor(nowMs / 1000);
+    this.state.cache.setClock(START_S + Math.floor(nowMs / 1000));
     this.misses.tick(nowMs);
   }
 
@@ -275,7 +275,10 @@ export class StateStore {
     this.state.cache.evictAll();
   }
 
-  get cache(): Pick<Cache, "heldBytes" | "derivedBytes" | "copiedBytes" | "dropDerived"> {
+  get cache(): Pick<
+    Cache,
+    "heldBytes" | "derivedBytes" | "copiedBytes" | "dropDerived" | "shrink"
+  > {
     return this.state.cache;
   }
 

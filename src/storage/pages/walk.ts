@@ -1,12 +1,13 @@
 import type { Buffer, Bytes } from "../../base/bytes.ts";
 import type { Cache } from "../cache/cache.ts";
 import { CacheRecord } from "../cache/record.ts";
-import { PackedPage } from "./page.ts";
+import { PackedPage, PAGE_BYTES } from "./page.ts";
 import type { TreeCursor } from "./tree.ts";
+import type { WorkMeter } from "../meters/work_meter.ts";
 
 /** The tree that a Walk reads. */
 interface Walked {
-  readonly context: { readonly cache: Cache };
+  readonly context: { readonly cache: Cache; readonly work: WorkMeter };
   readonly cursor: TreeCursor;
   readonly record: CacheRecord | undefined;
   seek(section: number, key: number, name: Bytes): boolean;
@@ -80,7 +81,10 @@ export class Walk {
   }
 
   get value(): Bytes {
-    return this.#page!.value(this.#index);
+    const value = this.#page!.value(this.#index);
+    // The copy takes memory even if no reply has it.
+    if (value.length > PAGE_BYTES) this.#tree.context.work.memory.grows(value.length);
+    return value;
   }
 
   /** Copies the value from its byte `skipped` on, as far as it fits. */

@@ -3,6 +3,7 @@ import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
 import { MemoryBudget } from "../../../src/server/memory/budget.ts";
 import { planMemory } from "../../../src/server/memory/plan.ts";
 import { DescriptorBudget } from "../../../src/node/descriptor_budget.ts";
+import { pieceReserve } from "../../../src/server/memory/piece_reserve.ts";
 
 const MIB = 2 ** 20;
 
@@ -98,4 +99,53 @@ test("an account shrinks by its largest owner, so a small client on another port
   mib.clients = 120;
   budget.check();
   expect([Math.round(mib.clients), smallBytes]).toEqual([32, 100]);
+});
+
+test("the cache gives what the process lacks, before any client is disconnected", () => {
+  const { budget, mib } = setUp();
+  mib.clients = 30;
+  let cacheBytes = 64 * MIB;
+  budget.open("cache", { bytes: () => cacheBytes, shrink: (bytes) => cacheBytes = bytes });
+  budget.receives(74 * MIB);
+  expect([cacheBytes / MIB, mib.clients]).toEqual([44, 30]);
+});
+
+test("near the limit, growth that nothing announces is found until the size is stable", () => {
+  const { budget, mib, tick } = setUp();
+  mib.garbage = 95;
+  budget.check();
+  mib.garbage = 110;
+  tick(1);
+  expect(mib.garbage).toBe(0);
+  mib.garbage = 95;
+  budget.check();
+  tick(1);
+  mib.garbage = 110;
+  tick(1);
+  expect(mib.garbage).toBe(110);
+});
+
+test("on a node that is short of memory, a request waits in proportion to its size", () => {
+  const { budget, tick } = setUp();
+  budget.isShort = true;
+  const checks = [0.5, 2, 15].map((mib) => {
+    let [count, isWaiting] = [0, true];
+    const sender = { proceed: () => void (isWaiting = false), stalled() {} };
+    budget.requests.hold(sender, mib * MIB);
+    for (; isWaiting && count < 100; count++) tick(1);
+    budget.requests.release(sender);
+    return count;
+  });
+  expect(checks).toEqual([7, 26, 50]);
+});
+
+test("a command whose pieces have stopped has no reserve until the next one", () => {
+  const pieces = { bytes: MIB, neededBytes: 44 * MIB };
+  let nowMs = 0;
+  const reserve = pieceReserve(pieces, { monotonicMs: () => nowMs });
+  expect(reserve()).toBe(44 * MIB);
+  nowMs = 60_000;
+  expect(reserve()).toBe(0);
+  pieces.bytes += MIB;
+  expect(reserve()).toBe(44 * MIB);
 });

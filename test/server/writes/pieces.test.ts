@@ -203,3 +203,17 @@ test("a command waits for the earlier one of another node, while that grows and 
   table.add(3, 0, 150, "a later one");
   expect(assembled(pieces)).toEqual([COMMANDS[0]]);
 });
+
+test("for memory, the latest waiting commands of clients are refused, and the others run", () => {
+  const [first, second, own, last] = ["a", "b", "c", "d"].map((key) =>
+    push(["SET", key, "v".repeat(500)])
+  );
+  for (const { session } of [first, second, last]) Object.assign(session, { connection: {} });
+  Object.assign(own.session, { connection: undefined });
+  large.feed();
+  const refused: string[] = [];
+  large.shrink(0, ({ argv }) => refused.push(argv[1]));
+  expect(refused).toEqual(["d", "b"]);
+  expect(assembled(new Pieces(new PiecesTable()))).toEqual([first.argv, own.argv]);
+  expect(large.bytes).toBe(0);
+});
