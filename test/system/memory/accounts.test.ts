@@ -91,6 +91,11 @@ const FILLS:
       await until(async () => await client.command("PUBLISH", "news", "") === 10, "subscribers");
       await visitor.run(times(70, (at) => ["PUBLISH", "news", `${at}`.padEnd(300_000)]));
     }],
+    ["reads behind an unread reply", "clients", async (visitor) => {
+      await visitor.run([["SET", "long", "x".repeat(8 * MIB)]]);
+      const reads = encoded([["GET", "long"], ...withNames("EXISTS", 3)]);
+      times(150, () => visitor.send(reads, false));
+    }],
     ["watched keys", "clients", (visitor) => kept(visitor, withNames("WATCH", 40))],
     ["subscriptions", "clients", (visitor) => kept(visitor, withNames("SUBSCRIBE", 40))],
     [

@@ -1,10 +1,11 @@
 /** Clients that make a node hold memory, each within the documented limits of 256 MB. */
 
 import { connect, type Socket } from "node:net";
-import { randomUUID } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import type { Prng } from "../../../src/base/prng.ts";
 import { type Server, sleep } from "../harness.ts";
 import { encodeCommand, RespClient } from "../resp_client.ts";
+import { connect as connectTls } from "node:tls";
 
 export const MIB: number = 2 ** 20;
 
@@ -25,16 +26,26 @@ export const DOCUMENT: string = JSON.stringify({
 export const SHORT_POST: string =
   `POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 64000\r\n\r\n${"x".repeat(60_000)}`;
 
+function binaryText(bytes: number): string {
+  return randomBytes(bytes).toString("latin1");
+}
+
 function uniqueText(bytes: number): string {
   return randomUUID().padEnd(bytes, "x");
 }
 
+export interface Ports extends Pick<Server, "port" | "httpPort"> {
+  readonly hasTls?: boolean;
+}
+
+const ANY_CERTIFICATE = { rejectUnauthorized: false };
+
 /** The connections of one consumer to one node. */
 export class Visitor {
-  readonly #node: Pick<Server, "port" | "httpPort">;
+  readonly #node: Ports;
   readonly #ending = new AbortController();
 
-  constructor(node: Pick<Server, "port" | "httpPort">) {
+  constructor(node: Ports) {
     this.#node = node;
   }
 
@@ -46,7 +57,11 @@ export class Visitor {
 
   /** Sends bytes on a new connection, which discards the replies or does not read them. */
   send(bytes: string | Uint8Array, reads = true, port: "port" | "httpPort" = "port"): Socket {
-    const socket = connect(this.#node[port], "127.0.0.1").on("error", () => {});
+    const address = { host: "127.0.0.1", port: this.#node[port] };
+    const socket = this.#node.hasTls
+      ? connectTls({ ...address, ...ANY_CERTIFICATE })
+      : connect(address);
+    socket.on("error", () => {});
     socket.write(bytes);
     if (reads) socket.resume();
     else socket.pause();
@@ -63,8 +78,9 @@ export class Visitor {
   }
 
   async post(path: string, body: string): Promise<void> {
-    const url = `http://127.0.0.1:${this.#node.httpPort}${path}`;
-    await (await fetch(url, { method: "POST", body, signal: this.#ending.signal })).arrayBuffer();
+    const url = `${this.#node.hasTls ? "https" : "http"}://127.0.0.1:${this.#node.httpPort}${path}`;
+    const options = { method: "POST", body, signal: this.#ending.signal, tls: ANY_CERTIFICATE };
+    await (await fetch(url, options)).arrayBuffer();
   }
 
   leave(): void {
@@ -138,11 +154,23 @@ export const CONSUMERS: Readonly<
     await visitor.run([["SET", "medium", "x".repeat(100_000)]]);
     await hold(visitor, 150, encoded(times(100, () => ["GET", "medium"])), false);
   },
+  "unread HTTP replies": async (visitor) => {
+    await visitor.run([["SET", "page", "x".repeat(400_000)]]);
+    const requests = "GET /get/page HTTP/1.1\r\nHost: localhost\r\n\r\n".repeat(30);
+    await gradually(10, 15, () => visitor.send(requests, false, "httpPort"));
+  },
   documents: (visitor, prng) =>
     visitor.run([
       ...times(40, () => ["JSON.SET", `catalog:${prng.below(200)}`, "$", DOCUMENT]),
       ["JSON.MGET", ...times(200, (at) => `catalog:${at}`), "$.views"],
     ]),
+  "long names": (visitor) =>
+    visitor.run([...times(200, () => ["SET", uniqueText(100_000), "v", "EX", "3"]), [
+      "SCAN",
+      "0",
+      "COUNT",
+      "1000",
+    ]]),
   tracking: (visitor) =>
     visitor.run([["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ...withNames("EXISTS", 250)]),
   subscribers: (visitor, prng) => {
@@ -154,6 +182,29 @@ export const CONSUMERS: Readonly<
     times(70, (at) => visitor.send(request, at < 5, "httpPort"));
     return publish(visitor, prng);
   },
+  monitors: async (visitor) => {
+    times(30, (at) => visitor.send("MONITOR\r\n", at === 0));
+    await sleep(300);
+    await visitor.run([["SET", "binary", binaryText(8 * MIB)]]);
+  },
+  "binary events": async (visitor) => {
+    visitor.send("GET /subscribe/binary HTTP/1.1\r\nHost: localhost\r\n\r\n", true, "httpPort");
+    await sleep(300);
+    await visitor.run([["PUBLISH", "binary", binaryText(15 * MIB)]]);
+  },
+  "tracked prefixes": async (visitor) => {
+    times(
+      500,
+      (at) => visitor.send("HELLO 3\r\nCLIENT TRACKING ON BCAST PREFIX shop:\r\n", at < 5),
+    );
+    await sleep(500);
+    await visitor.run([["MSET", ...times(1000, (at) => [`shop:${at}`.padEnd(1000), "v"]).flat()]]);
+  },
+  "escapes in JSON": (visitor) =>
+    visitor.run([["JSON.SET", "lines", "$", JSON.stringify("\n".repeat(2_000_000))], [
+      "JSON.GET",
+      "lines",
+    ]]),
   names: (visitor, prng) =>
     Promise.all(
       times(
@@ -182,6 +233,24 @@ export const CONSUMERS: Readonly<
         ]),
       );
     }),
+  "stream readers": async (visitor, prng) => {
+    const [key, inGroups] = [randomUUID(), prng.below(2) === 0];
+    const groups = times(500, (at) => `${at}`);
+    await visitor.run(groups.map((group) => ["XGROUP", "CREATE", key, group, "$", "MKSTREAM"]));
+    for (const group of groups) {
+      visitor.send(
+        inGroups
+          ? `XREADGROUP GROUP ${group} c BLOCK 0 STREAMS ${key} >\r\n`
+          : `XREAD BLOCK 0 STREAMS ${key} $\r\n`,
+      );
+    }
+    await sleep(1000);
+    await visitor.run([["XADD", key, "*", "f", uniqueText(prng.below(2) ? 200_000 : 400_000)], [
+      "DEL",
+      key,
+    ]]);
+    await sleep(500);
+  },
   definitions: (visitor) =>
     visitor.run(
       times(100, () => [

@@ -1,6 +1,6 @@
 /**
- * All kinds of consumers at random, on nodes in 256 MB. MIXED_SECONDS is the time for all four
- * tests, and MIXED_SEED chooses the consumers.
+ * All kinds of consumers at random: with and without TLS, and through a proxy. MIXED_SECONDS is the
+ * time for all four tests, MIXED_SEED chooses the consumers, and MIXED_MB is the memory of a node.
  */
 
 import { afterAll, expect } from "bun:test";
@@ -20,20 +20,29 @@ import {
   until,
 } from "../harness.ts";
 import { RespClient, textOf } from "../resp_client.ts";
-import { CONSUMERS, times, Visitor } from "./consumers.ts";
+import { CONSUMERS, type Ports, times, Visitor } from "./consumers.ts";
+import { startProxy } from "../proxy/harness.ts";
+import { TestCertificates } from "../cluster/certificates.ts";
 
 const DURATION_MS = Number(process.env.MIXED_SECONDS ?? 60) * 1000 / 4;
 const SEED = Number(process.env.MIXED_SEED ?? 1);
 const AT_ONCE = 3;
+const MEMORY_MB = Number(process.env.MIXED_MB ?? 256);
 /** The machine may be busy with other tests, so this tells only a slow node from a stuck one. */
 const UNSERVED_MS_MAX = 20_000;
+const REPORTED_MS = 2500;
 
 afterAll(cleanupAll);
 
-const probe = existsSync("/proc/self/cgroup") ? makeGroup(256) : undefined;
+const probe = existsSync("/proc/self/cgroup") ? makeGroup(MEMORY_MB) : undefined;
 if (probe !== undefined) rmdirSync(probe.path);
 
-async function start(runtime: Runtime, groups: readonly MemoryGroup[]): Promise<Server[]> {
+interface Node extends Server {
+  readonly tls: Ports;
+}
+
+async function start(runtime: Runtime, groups: readonly MemoryGroup[]): Promise<Node[]> {
+  const env = (await TestCertificates.make("localhost")).environmentOf("localhost", "off");
   const ports: number[] = [];
   for (const _ of groups) ports.push(await freePort());
   const join = [
@@ -43,13 +52,19 @@ async function start(runtime: Runtime, groups: readonly MemoryGroup[]): Promise<
     "3",
   ];
   return await Promise.all(
-    groups.map(({ wrapper }, at) =>
-      startBalsa({
-        runtime,
-        wrapper,
-        args: ["--peer-port", String(ports[at]), ...groups.length > 1 ? join : []],
-      })
-    ),
+    groups.map(async ({ wrapper }, at) => {
+      const tls = { port: await freePort(), httpPort: await freePort(), hasTls: true };
+      const args = [
+        "--tls-port",
+        `${tls.port}`,
+        `--https-port=${tls.httpPort}`,
+        "--tls-auth-clients=no",
+        "--peer-port",
+        String(ports[at]),
+        ...groups.length > 1 ? join : [],
+      ];
+      return { ...await startBalsa({ runtime, wrapper, env, args }), tls };
+    }),
   );
 }
 
@@ -60,13 +75,18 @@ function anonymousMb({ path }: MemoryGroup): number {
 }
 
 /** Writes and reads on one connection, with a last success after the end. Returns the longest gap. */
-async function smallClient(client: RespClient, isOver: () => boolean): Promise<number> {
+async function smallClient(
+  client: RespClient,
+  isOver: () => boolean,
+  onWait: (ms: number) => void,
+): Promise<number> {
   let longestMs = 0;
   for (let count = 0, servedMs = performance.now(); longestMs < UNSERVED_MS_MAX; count++) {
     const replies = await client.pipeline([["SET", "small", `${count}`], ["GET", "small"]]);
     longestMs = Math.max(longestMs, performance.now() - servedMs);
     for (const reply of replies) expect(String(textOf(reply))).not.toMatch(/OOM|BUSY|ERR/);
     if (replies[1] === `${count}`) {
+      onWait(performance.now() - servedMs);
       servedMs = performance.now();
       if (isOver()) break;
     }
@@ -75,20 +95,31 @@ async function smallClient(client: RespClient, isOver: () => boolean): Promise<n
   return longestMs;
 }
 
-async function mix(nodes: readonly Server[], prng: Prng, history: string[]): Promise<void> {
+async function mix(
+  nodes: readonly Node[],
+  proxy: Server,
+  prng: Prng,
+  history: string[],
+): Promise<void> {
   const client = await RespClient.open(nodes[0].port);
   await until(async () => await client.command("SET", "small", "") === "OK", "a leader");
   let isOver = false;
   const end = Promise.race([sleep(DURATION_MS), ...nodes.map(({ exited }) => exited)])
     .then(() => isOver = true);
   const left: string[] = [];
-  const consume = async () => {
+  const active: string[] = [];
+  const consume = async (slot: number) => {
     while (!isOver) {
       if (left.length === 0) left.push(...Object.keys(CONSUMERS));
       const [name] = left.splice(prng.below(left.length), 1);
       const at = prng.below(nodes.length);
-      const visitor = new Visitor(nodes[at]);
-      history.push(`${name} at node ${at}`);
+      const direct = [`at node ${at}`, nodes[at]] as const;
+      const [way, ports] = ([direct, direct, [`at node ${at} with TLS`, nodes[at].tls], [
+        "at the proxy",
+        proxy,
+      ]] as const)[prng.below(4)];
+      const visitor = new Visitor(ports);
+      history.push(active[slot] = `${name} ${way}`);
       // The node may refuse a consumer, or disconnect it.
       await Promise.race([
         CONSUMERS[name](visitor, new Prng(prng.nextUint32())).catch(() => {}),
@@ -98,7 +129,13 @@ async function mix(nodes: readonly Server[], prng: Prng, history: string[]): Pro
     }
   };
   const [longestMs] = await Promise.all([
-    smallClient(client, () => isOver),
+    smallClient(client, () => isOver, (ms) => {
+      if (ms >= REPORTED_MS) {
+        console.log(
+          `${new Date().toISOString()}: waited ${Math.round(ms)} ms beside ${active.join(", ")}`,
+        );
+      }
+    }),
     ...times(AT_ONCE, consume),
   ]);
   console.log(
@@ -112,25 +149,27 @@ const SETUPS = [["bun", 1], ["bun", 3], ["deno", 1], ["deno", 3]] as const;
 for (const [at, [runtime, count]] of SETUPS.entries()) {
   const canRun = probe !== undefined && balsaCommand(runtime) !== undefined;
   testWhere(canRun, `cgroups and ${runtime}`)(
-    `${count} on ${runtime}: no node dies in 256 MB`,
+    `${count} on ${runtime}: no node dies in ${MEMORY_MB} MB`,
     async () => {
-      const groups = times(count, () => makeGroup(256)!);
+      const groups = times(count, () => makeGroup(MEMORY_MB)!);
       const nodes = await start(runtime, groups);
+      const proxy = await startProxy(nodes.map(({ port }) => port));
       const history: string[] = [];
       const ended: string[] = [];
       for (const [at, node] of nodes.entries()) {
         node.exited.then(() => ended.push(`node ${at}: ${node.output().slice(-1500)}`));
       }
+      proxy.exited.then(() => ended.push(`the proxy: ${proxy.output().slice(-1500)}`));
       let peakMb = 0;
       const sampler = setInterval(() => peakMb = Math.max(peakMb, ...groups.map(anonymousMb)), 10);
-      const failure = await mix(nodes, new Prng(SEED * SETUPS.length + at), history).catch((
+      const failure = await mix(nodes, proxy, new Prng(SEED * SETUPS.length + at), history).catch((
         error,
       ) => `${error}\n${nodes[0].output().slice(-1500)}`);
       clearInterval(sampler);
       console.log(`The largest node had ${peakMb} MB`);
       await sleep(100);
       const found = { failure, ended: [...ended], kills: groups.map(killsIn) };
-      await Promise.all(nodes.map((node) => node.kill9()));
+      await Promise.all([proxy, ...nodes].map((each) => each.kill9()));
       for (const { path } of groups) rmdirSync(path);
       expect(found, `seed ${SEED}, after ${history.slice(-6).join(", ")}`)
         .toEqual({ failure: undefined, ended: [], kills: groups.map(() => 0) });
