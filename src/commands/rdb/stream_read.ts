@@ -42,7 +42,7 @@ export function readStream(reader: Reader, type: number): StreamContents {
   const counters = readCounters(reader, type, entries.length);
   const last = entries.at(-1);
   if (last !== undefined && compareIds(last, counters.lastId) > 0) throw new BadDump();
-  const counted = { ...counters, first: entries[0], length: entries.length };
+  const counted = { ...counters, firstEntryId: entries[0], length: entries.length };
   const groups: DumpedGroup[] = [];
   for (let left = reader.length(); left > 0; left--) {
     const name = reader.string();

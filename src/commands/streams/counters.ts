@@ -20,16 +20,16 @@ export function signedOf(value: number | bigint): Int64 {
 }
 
 /** Whether XDEL deleted an entry at or after this ID. */
-function hasDeletedAfter({ first, maxDeletedId }: Counted, id: StreamId): boolean {
+function hasDeletedAfter({ firstEntryId: first, maxDeletedId }: Counted, id: StreamId): boolean {
   return first !== undefined && !isZeroId(maxDeletedId) && compareIds(id, maxDeletedId) <= 0;
 }
 
 /** The properties of a stream that are needed here. */
-type Counted = Pick<StreamOperations, "first" | "length" | keyof StreamCounters>;
+type Counted = Pick<StreamOperations, "firstEntryId" | "length" | keyof StreamCounters>;
 
 /** The number of entries added up to this ID; READ_UNKNOWN when that is unknown. */
 function readCountAt(stream: Counted, id: StreamId): Int64 {
-  const { first, entriesAdded, maxDeletedId } = stream;
+  const { firstEntryId: first, entriesAdded, maxDeletedId } = stream;
   const isBeforeDeleted = first !== undefined && !isZeroId(id) && compareIds(id, maxDeletedId) < 0;
   return isBeforeDeleted && signedOf(entriesAdded) !== 0
     ? READ_UNKNOWN
@@ -38,7 +38,7 @@ function readCountAt(stream: Counted, id: StreamId): Int64 {
 
 /** Like `readCountAt`, but an ID before a deleted entry may have a count too. */
 export function estimatedReadCount(stream: Counted, id: StreamId): Int64 {
-  const { first, length, lastId, maxDeletedId } = stream;
+  const { firstEntryId: first, length, lastId, maxDeletedId } = stream;
   const added = signedOf(stream.entriesAdded);
   if (added === 0) return 0;
   const toLast = compareIds(id, lastId);
@@ -63,7 +63,7 @@ export function countRead(
 ): Int64 {
   if (version < SINCE.redis88Streams) return legacyCountRead(stream, id, before);
   // Entries that were trimmed or deleted before the group read them count as read.
-  const isNext = compareIds(position, stream.first ?? id) >= 0 &&
+  const isNext = compareIds(position, stream.firstEntryId ?? id) >= 0 &&
     !hasDeletedAfter(stream, position);
   if (before !== READ_UNKNOWN && isNext) return addInt64(before, 1) ?? READ_UNKNOWN;
   return stream.entriesAdded === 0 ? before : readCountAt(stream, id);
@@ -78,7 +78,7 @@ export function lagOf(
   const added = signedOf(stream.entriesAdded);
   if (added === 0) return 0;
   if (version < SINCE.redis88Streams) return legacyLagOf(stream, lastId, entriesRead);
-  const { first, maxDeletedId } = stream;
+  const { firstEntryId: first, maxDeletedId } = stream;
   if (first === undefined) return 0;
   if (compareIds(lastId, first) < 0 && compareIds(maxDeletedId, first) < 0) return stream.length;
   const isKnown = entriesRead !== READ_UNKNOWN && !hasDeletedAfter(stream, lastId);
@@ -117,5 +117,5 @@ function legacyLagOf(stream: Counted, lastId: StreamId, entriesRead: Int64): Int
 
 /** Redis 7.0 ignores deletions before the first entry. */
 function legacyHasDeletedAfter(stream: Counted, id: StreamId): boolean {
-  return hasDeletedAfter(stream, id) && compareIds(stream.first!, stream.maxDeletedId) <= 0;
+  return hasDeletedAfter(stream, id) && compareIds(stream.firstEntryId!, stream.maxDeletedId) <= 0;
 }

@@ -226,8 +226,8 @@ function xsetid(context: DataContext, argv: readonly Bytes[]): Reply {
   // Redis 7.0 accepts such an ID, so it may come from a source.
   const isChecked = context.version >= SINCE.redis88Arguments && !context.isFromSource;
   if (isChecked && compareIds(lastId, stream.maxDeletedId) < 0) return BELOW_LAST_DELETED;
-  if (stream.last !== undefined) {
-    if (compareIds(lastId, stream.last) < 0) return BELOW_TOP;
+  if (stream.lastEntryId !== undefined) {
+    if (compareIds(lastId, stream.lastEntryId) < 0) return BELOW_TOP;
     if (entriesAdded !== undefined && stream.length > entriesAdded) return BELOW_LENGTH;
   }
   stream.setCounters({

@@ -55,7 +55,7 @@ function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
     if (isOfOneKey && key !== context.wokenBy) continue;
     const stream = context.read(key, "stream");
     if (stream === undefined || stream instanceof ErrorReply) continue;
-    if (stream.last === undefined || compareIds(stream.last, ids[at]) <= 0) continue;
+    if (stream.lastEntryId === undefined || compareIds(stream.lastEntryId, ids[at]) <= 0) continue;
     bounds.begin(key);
     const entries = entriesAfter(context, stream, ids[at], count, bounds);
     if (entries.length > 0) found.push([key, entries]);
@@ -72,7 +72,9 @@ function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
 function readFrom(text: Bytes, stream: StreamOperations | undefined): StreamId | ErrorReply {
   if (text === "$") return stream?.lastId ?? ID_ZERO;
   // "+" of Redis 7.4: the last existing entry, or the next one if the stream is empty.
-  if (text === "+") return (stream?.last && idBefore(stream.last)) ?? stream?.lastId ?? ID_ZERO;
+  if (text === "+") {
+    return (stream?.lastEntryId && idBefore(stream.lastEntryId)) ?? stream?.lastId ?? ID_ZERO;
+  }
   return text === ">" ? GROUP_ID : parseId(text);
 }
 

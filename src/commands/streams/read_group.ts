@@ -102,7 +102,9 @@ function xreadgroupNoop(context: DataContext, argv: readonly Bytes[]): Reply | u
     const group = stream.group(request.group);
     if (group === undefined || mustNote(context, group, request.consumer)) return undefined;
     const position = group.lastId;
-    if (stream.last !== undefined && compareIds(stream.last, position) > 0) return undefined;
+    if (stream.lastEntryId !== undefined && compareIds(stream.lastEntryId, position) > 0) {
+      return undefined;
+    }
   }
   return NIL_ARRAY;
 }
@@ -156,7 +158,7 @@ function readSource(
   const idle = isNew && claimMs !== undefined
     ? idleEntries(context, read, groupName, claimMs, count)
     : [];
-  const hasNew = read.last !== undefined && compareIds(read.last, position) > 0;
+  const hasNew = read.lastEntryId !== undefined && compareIds(read.lastEntryId, position) > 0;
   if (isNew && !hasNew && idle.length === 0) return undefined;
   bounds.begin(key);
   if (bounds.isReached) return undefined;

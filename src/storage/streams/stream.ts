@@ -135,6 +135,14 @@ export class PagedStream extends PagedValue implements StreamOperations {
     return nextEntry(this.walkBefore(ENTRIES));
   }
 
+  get firstEntryId(): StreamId | undefined {
+    return nextId(this.walkFrom(ENTRIES));
+  }
+
+  get lastEntryId(): StreamId | undefined {
+    return nextId(this.walkBefore(ENTRIES));
+  }
+
   has(id: StreamId): boolean {
     this.work.charge(VISIT_UNITS);
     return this.seek(ENTRIES, idKey(id), idRest(id));
@@ -357,6 +365,10 @@ export class PagedStream extends PagedValue implements StreamOperations {
 
 /** The contents of a stream whose entries may come one by one. */
 type StreamSource = Omit<StreamContents, "entries"> & { readonly entries: Iterable<StreamEntry> };
+
+function nextId(walk: Walk): StreamId | undefined {
+  return walk.next() ? idAt(walk.key, walk.name) : undefined;
+}
 
 function nextEntry(walk: Walk): StreamEntry | undefined {
   if (!walk.next()) return undefined;

@@ -125,6 +125,9 @@ export interface StreamOperations extends StreamCounters {
   readonly length: number;
   readonly first: StreamEntry | undefined;
   readonly last: StreamEntry | undefined;
+  /** The ids of those entries, without a copy of their fields. */
+  readonly firstEntryId: StreamId | undefined;
+  readonly lastEntryId: StreamId | undefined;
   has(id: StreamId): boolean;
   /** The node in which Redis would store this entry. */
   nodeOf(id: StreamId): StreamNode | undefined;

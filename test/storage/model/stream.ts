@@ -60,6 +60,14 @@ export class ModelStream extends ModelCollection implements StreamOperations {
     return this.#entries[0];
   }
 
+  get firstEntryId(): StreamId | undefined {
+    return this.first;
+  }
+
+  get lastEntryId(): StreamId | undefined {
+    return this.last;
+  }
+
   get last(): StreamEntry | undefined {
     return this.#entries.at(-1);
   }
