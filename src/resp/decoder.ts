@@ -69,9 +69,10 @@ export class RequestDecoder {
     return { argv: this.#argv ?? [], bytes: this.#requestBytes + Math.max(0, this.#bulkLength) };
   }
 
-  /** `heldBytes`, with the unused space of its buffer. */
+  /** `heldBytes`, with the unused space of its buffers. */
   get memoryBytes(): number {
-    return this.heldBytes + (this.#long?.spareBytes ?? 0);
+    const decodedBytes = this.#buffer === undefined ? 0 : this.#at;
+    return this.heldBytes + decodedBytes + (this.#long?.spareBytes ?? 0);
   }
 
   /** `heldBytes`, with the rest of a bulk string that has begun. */

@@ -29,14 +29,24 @@ export function giveBackMemory(): void {
 /** Bun's allocator returns the free blocks of partly used pages only while their thread sleeps. */
 const PURGE_MS = 10;
 
+/** Bun drops its compiled code at most this often. It grows to 30 MB within minutes. */
+const SHRINK_PAUSE_MS = 15_000;
+
+let shrunkMs = -Infinity;
 let collector: ReturnType<typeof v8Collector>;
 
-/** Collects all garbage and returns its memory to the system. The loop stops for 30 ms or more. */
+/**
+ * Collects all garbage and returns its memory to the system. The loop stops for 30 ms or more. A
+ * process that still exceeds `bytesMax` also drops its compiled code.
+ */
 export function collectAll(bytesMax: number): void {
   const { Bun } = globalThis as { Bun?: { sleepSync(ms: number): void } };
   if (Bun !== undefined) {
     collectGarbage();
-    return Bun.sleepSync(PURGE_MS);
+    Bun.sleepSync(PURGE_MS);
+    if (privateBytes() <= bytesMax || performance.now() - shrunkMs < SHRINK_PAUSE_MS) return;
+    shrunkMs = performance.now();
+    return shrinkHeap();
   }
   // The second flavor also compacts the heap and drops compiled code, and takes far longer.
   for (const flavor of ["regular", "last-resort"]) {

@@ -120,8 +120,11 @@ export class MemoryBudget {
   }
 
   get usage(): AccountUsage[] {
-    return NAMES
-      .map((name) => ({ name, bytes: this.#bytesOf(name), bytesMax: this.plan.limits[name] }));
+    return NAMES.map((name) => ({
+      name,
+      bytes: this.#bytesOf(name),
+      bytesMax: this.plan.limits[name],
+    }));
   }
 
   get processBytes(): number {
