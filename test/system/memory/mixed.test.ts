@@ -27,6 +27,8 @@ import { TestCertificates } from "../cluster/certificates.ts";
 const DURATION_MS = Number(process.env.MIXED_SECONDS ?? 60) * 1000 / 4;
 const SEED = Number(process.env.MIXED_SEED ?? 1);
 const AT_ONCE = 3;
+/** A consumer that the node slows down makes way for the next after this time. */
+const CONSUMER_MS_MAX = 30_000;
 const MEMORY_MB = Number(process.env.MIXED_MB ?? 256);
 /** The machine may be busy with other tests, so this tells only a slow node from a stuck one. */
 const UNSERVED_MS_MAX = 20_000;
@@ -123,6 +125,7 @@ async function mix(
       // The node may refuse a consumer, or disconnect it.
       await Promise.race([
         CONSUMERS[name](visitor, new Prng(prng.nextUint32())).catch(() => {}),
+        sleep(CONSUMER_MS_MAX),
         end,
       ]);
       visitor.leave();
