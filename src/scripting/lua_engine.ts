@@ -68,12 +68,12 @@ export class LuaEngine {
     return (this.#instance?.memoryBytes ?? 0) + this.#imagesBytes;
   }
 
-  /** Forgets all compiled scripts, and the instance. No script may be running. */
+  /** Forgets all compiled scripts. No script may be running. */
   dropImages(): void {
     this.#images.clear();
     this.#oldest = new OldestKeys(this.#images);
     this.#imagesBytes = 0;
-    this.#latest = this.#instance = undefined;
+    this.#latest = undefined;
   }
 
   /** Compiles a script. For a library, the outcome has its functions or the error. */

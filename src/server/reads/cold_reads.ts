@@ -6,6 +6,9 @@ import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import { DISK_READ_TIMEOUT } from "../errors.ts";
 
+/** A read whose stopped runs have taken this long blocks instead: repeating it delays others more. */
+const REPEATED_MS_MAX = 1500;
+
 /** The reads of one session, of which the first waits for the disk. */
 interface Waiting {
   reads: Pending[];
@@ -13,6 +16,8 @@ interface Waiting {
   /** The first read, and how often it has stopped while it ran. */
   first: Pending;
   stops: number;
+  /** The duration of its repeated runs. */
+  spentMs: number;
   /** When its loads began, on the monotonic clock. */
   sinceMs: number;
 }
@@ -66,16 +71,26 @@ export class ColdReads {
     const isShared = again !== undefined && (isAgain || again.attempt.isReusable);
     const attempt = isShared ? again.attempt : this.#attemptOf(session);
     let stops = isAgain ? again.stops : 0;
+    const earlierMs = isAgain ? again.spentMs : 0;
+    const startMs = isAgain ? this.#options.clock.monotonicMs() : undefined;
     this.#options.loadData(attempt, pending);
     if (!attempt.isWaiting) {
-      if (stops++ >= STOPS_MAX || !mayStop(command)) {
+      if (stops++ >= STOPS_MAX || earlierMs >= REPEATED_MS_MAX || !mayStop(command)) {
         answer();
         return true;
       }
       if (attempt.run(answer)) return true;
     }
     const sinceMs = this.#options.clock.monotonicMs();
-    this.#waiting.set(session, { reads: [pending], attempt, first: pending, stops, sinceMs });
+    const spentMs = earlierMs + sinceMs - (startMs ?? sinceMs);
+    this.#waiting.set(session, {
+      reads: [pending],
+      attempt,
+      first: pending,
+      stops,
+      spentMs,
+      sinceMs,
+    });
     return false;
   }
 

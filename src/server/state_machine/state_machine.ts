@@ -35,6 +35,7 @@ import type { ReplayState } from "../replay_state.ts";
 import { SessionCommands } from "../sessions/session_commands.ts";
 import { migrateReplies } from "../../commands/transactions/idempotent.ts";
 import { textBytesMax } from "../../storage/meters/memory_meter.ts";
+import { INPUT_FACTOR } from "../memory/budget.ts";
 
 /** A command's position in the log. */
 export interface LogPosition {
@@ -153,6 +154,9 @@ export class StateMachine implements Applying {
    * throws is undone, and answered with an error.
    */
   apply(entry: Entry): void {
+    // No account shrinks between the entries of a turn, and a node cannot refuse one.
+    const fits = this.#ops.work.memory.grows(INPUT_FACTOR * entry.data.length);
+    if (!fits) this.#metadata.scripting.dropCompiled();
     this.#local.notifications.isHolding = true;
     for (let isDone = false; !isDone;) {
       try {
@@ -168,7 +172,7 @@ export class StateMachine implements Applying {
     if (spent.size > 0) spent.forEach((units, tenant) => this.#local.tenantWorked?.(tenant, units));
     this.undo.renew();
     // A node that catches up applies entries faster than it flushes, and each may take much.
-    this.#ops.flushBeyond(this.#context.memoryBytes);
+    this.#ops.flushBeyond(fits ? this.#context.memoryBytes : 0);
   }
 
   applyOnce(entry: Entry): void {
