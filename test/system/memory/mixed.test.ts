@@ -76,24 +76,31 @@ function anonymousMb({ path }: MemoryGroup): number {
   return Math.round(Number(bytes) / 2 ** 20);
 }
 
-/** Writes and reads on one connection, with a last success after the end. Returns the longest gap. */
+/** Writes and reads, with a last success after the end. Returns the longest gap. */
 async function smallClient(
-  client: RespClient,
+  port: number,
   isOver: () => boolean,
   onWait: (ms: number) => void,
 ): Promise<number> {
+  let client = await RespClient.open(port);
   let longestMs = 0;
   for (let count = 0, servedMs = performance.now(); longestMs < UNSERVED_MS_MAX; count++) {
-    const replies = await client.pipeline([["SET", "small", `${count}`], ["GET", "small"]]);
+    const replies = [await client.command("SET", "small", `${count}`)];
+    if (replies[0] === "OK") replies.push(await client.command("GET", "small"));
     longestMs = Math.max(longestMs, performance.now() - servedMs);
-    for (const reply of replies) expect(String(textOf(reply))).not.toMatch(/OOM|BUSY|ERR/);
     if (replies[1] === `${count}`) {
       onWait(performance.now() - servedMs);
       servedMs = performance.now();
       if (isOver()) break;
+    } else {
+      expect(String(textOf(replies.at(-1)!))).toMatch(/^-?(CLUSTERDOWN|TRYAGAIN|UNKNOWN) /);
+      // A node that has been without a leader for seconds closes the connection after its error.
+      client.close();
+      client = await RespClient.open(port);
     }
     await sleep(50);
   }
+  client.close();
   return longestMs;
 }
 
@@ -132,7 +139,7 @@ async function mix(
     }
   };
   const [longestMs] = await Promise.all([
-    smallClient(client, () => isOver, (ms) => {
+    smallClient(nodes[0].port, () => isOver, (ms) => {
       if (ms >= REPORTED_MS) {
         console.log(
           `${new Date().toISOString()}: waited ${Math.round(ms)} ms beside ${active.join(", ")}`,
