@@ -73,16 +73,19 @@ export class UnreadReplies {
 
   /** Holds a reply of this size (`memoryBytes`). It counts once for all its clients. */
   take(reply: Reply, bytes: number): HeldReply {
-    if (typeof reply !== "string") {
-      this.#countHolder(reply, bytes, 1);
-      return { reply, release: () => this.#countHolder(reply, bytes, -1) };
-    }
+    // A closure here must not use `reply`: the others would keep each client's copy in memory too.
+    if (typeof reply !== "string") return this.#takeObject(reply, bytes);
     const value = this.#values.hold(reply);
     if (value.holders === 1) this.hold(bytes);
     const release = () => {
       if (this.#values.release(value)) this.hold(-bytes);
     };
     return { reply: value.text, release };
+  }
+
+  #takeObject(reply: Reply, bytes: number): HeldReply {
+    this.#countHolder(reply, bytes, 1);
+    return { reply, release: () => this.#countHolder(reply, bytes, -1) };
   }
 
   #countHolder(reply: Reply, bytes: number, change: 1 | -1): void {
@@ -100,7 +103,7 @@ export class UnreadReplies {
     onNoSpace: OnNoSpace,
     ownBytes = 0,
   ): ErrorReply | undefined {
-    if (this.#holders.has(reply)) return undefined;
+    if (typeof reply !== "string" && this.#holders.has(reply)) return undefined;
     if (!this.fitsProcess(bytes)) return onNoSpace === "lose" ? REPLY_DROPPED : SHORT_OF_MEMORY;
     if (onNoSpace !== "lose") return this.refusalOf(reply, bytes, ownBytes);
     return this.#bytes > this.bytesMax * (1 + WRITES_SHARE) ? REPLY_DROPPED : undefined;

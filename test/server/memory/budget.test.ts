@@ -4,6 +4,8 @@ import { MemoryBudget } from "../../../src/server/memory/budget.ts";
 import { planMemory } from "../../../src/server/memory/plan.ts";
 import { DescriptorBudget } from "../../../src/node/descriptor_budget.ts";
 import { pieceReserve } from "../../../src/server/memory/piece_reserve.ts";
+import { FakeSession, pendingOf } from "../fakes.ts";
+import { heldBytesOf } from "../../../src/server/clients/client_memory.ts";
 
 const MIB = 2 ** 20;
 
@@ -148,4 +150,12 @@ test("a command whose pieces have stopped has no reserve until the next one", ()
   expect(reserve()).toBe(0);
   pieces.bytes += MIB;
   expect(reserve()).toBe(44 * MIB);
+});
+
+test("the reads that wait behind an unread reply count for their client", () => {
+  const session = new FakeSession();
+  session.defer(pendingOf(session, ["GET", "x".repeat(MIB)], 1000));
+  expect(heldBytesOf(session) / MIB).toBeCloseTo(1);
+  session.takeDeferred();
+  expect(heldBytesOf(session)).toBe(0);
 });
