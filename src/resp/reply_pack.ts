@@ -34,6 +34,23 @@ export function unpackReply(text: Bytes): Reply {
   return unpack(JSON.parse(text));
 }
 
+/**
+ * Like `packReply`, but appends the strings of the reply to `strings`, so that they are
+ * neither copied nor escaped.
+ */
+export function packReplyInto(reply: Reply, strings: Bytes[]): Bytes {
+  return JSON.stringify(pack(reply), (_, value) => {
+    if (typeof value !== "string") return value;
+    strings.push(value);
+    return "";
+  });
+}
+
+/** Restores a reply from the results of `packReplyInto`. */
+export function unpackReplyFrom(text: Bytes, strings: Iterator<Bytes>): Reply {
+  return unpack(JSON.parse(text, (_, value) => value === "" ? strings.next().value : value));
+}
+
 function pack(reply: Reply): Packed {
   if (reply === null || typeof reply === "string") return reply;
   if (typeof reply === "number") return reply;

@@ -38,7 +38,10 @@ export function openAccounts(
     shrink: (to) => clientMemory.shrink(to),
   });
   budget.open("pops", { bytes: () => held.bytes + held.table.dataBytes });
-  budget.open("sessions", { bytes: () => sessions.replyBytes + sessions.size * SESSION_BYTES });
+  budget.open("sessions", {
+    bytes: () => sessions.replyBytes + sessions.size * SESSION_BYTES,
+    shed: (bytes) => sessions.shed(bytes),
+  });
   budget.open("backlog", { bytes: () => backlog.bytes });
   budget.open("blocked", { bytes: () => waiters.bytes });
   budget.open("definitions", {

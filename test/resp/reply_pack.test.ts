@@ -14,7 +14,12 @@ import {
   SetReply,
   VerbatimReply,
 } from "../../src/resp/reply.ts";
-import { packReply, unpackReply } from "../../src/resp/reply_pack.ts";
+import {
+  packReply,
+  packReplyInto,
+  unpackReply,
+  unpackReplyFrom,
+} from "../../src/resp/reply_pack.ts";
 
 const REPLIES: readonly Reply[] = [
   null,
@@ -43,4 +48,11 @@ test("unpackReply returns what packReply was given, of every kind", () => {
   for (const reply of [...REPLIES, REPLIES]) {
     expect(unpackReply(packReply(reply))).toStrictEqual(reply);
   }
+});
+
+test("unpackReplyFrom returns what packReplyInto was given, from one list of strings", () => {
+  const [replies, strings] = [[...REPLIES, REPLIES], []];
+  const texts = replies.map((reply) => packReplyInto(reply, strings));
+  const source = strings.values();
+  expect(texts.map((text) => unpackReplyFrom(text, source))).toStrictEqual(replies);
 });

@@ -243,7 +243,7 @@ export function encodeArguments(argv: readonly Bytes[]): Bytes {
 /** The result of `encodeArguments` in parts, none of which is empty. */
 export function* encodeInParts(argv: readonly Bytes[]): Generator<Bytes, undefined> {
   const joined = joinedIn(argv);
-  const short = new ByteWriter(2 * PART_BYTES);
+  const short = new ByteWriter(Math.min(argumentsBytes(argv), 2 * PART_BYTES));
   short.uint32(argv.length);
   for (const argument of argv) {
     const isShort = argument.length < PART_BYTES / 2;

@@ -45,7 +45,7 @@ export interface Account {
   bytes(): number;
   /** Frees memory down to this size, or as far as it can. It is called between commands. */
   shrink?(bytes: number): void;
-  /** Frees this much by disconnecting clients that are within all limits, as the last resort. */
+  /** Frees this much at the cost of clients that are within all limits, as the last resort. */
   shed?(bytes: number): void;
 }
 

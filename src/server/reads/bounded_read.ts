@@ -2,9 +2,9 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
-import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
+import { ShortOfMemory, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { Reply } from "../../resp/reply.ts";
-import type { UnreadReplies } from "../clients/unread_replies.ts";
+import { SHORT_OF_MEMORY, type UnreadReplies } from "../clients/unread_replies.ts";
 
 /**
  * Runs a read on this node alone, where other commands may write. Returns an error if its reply
@@ -22,6 +22,7 @@ export function readWithin(
   try {
     return context.ops.work.memory.aside(context.memoryBytes, () => context.runRead(command, argv));
   } catch (error) {
+    if (error instanceof ShortOfMemory) return SHORT_OF_MEMORY;
     if (error instanceof TooMuchMemory) return tooMuchMemory(context.memoryBytes);
     return unread.refusalFor(error, ownBytes);
   } finally {

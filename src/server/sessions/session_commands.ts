@@ -102,7 +102,7 @@ export class SessionCommands implements WaitingSessions {
     context.beginCommand(logged.db, true);
     const reply = logged.argv[0] === EXEC_NAME
       ? runTransaction(context, logged.argv, ticket)
-      : readAside(context, logged, context.memoryBytes);
+      : readAside(context, logged, this.#table.replyBytesMax(context.memoryBytes));
     this.#keep(record, ticket, reply);
   }
 

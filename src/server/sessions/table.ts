@@ -1,11 +1,12 @@
 import { memoryBytes } from "../../resp/reply_slices.ts";
-import { decodeArguments, encodeArguments, type Origin, runId } from "../entries/batch.ts";
+import { decodeParts, encodeInParts, type Origin, runId } from "../entries/batch.ts";
 import { assert } from "../../base/assert.ts";
 import { SESSION_LIFE_MS } from "../../constants.ts";
-import { RowsTable } from "../../storage/metadata/rows_table.ts";
-import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
-import { packReply, unpackReply } from "../../resp/reply_pack.ts";
-import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import { type Encoder, StreamedTable } from "../../storage/metadata/streamed_table.ts";
+import { dropLargest } from "../memory/budget.ts";
+import type { TenantId } from "../../storage/databases.ts";
+import { packReplyInto, unpackReplyFrom } from "../../resp/reply_pack.ts";
+import type { Bytes } from "../../base/bytes.ts";
 import type { Reply } from "../../resp/reply.ts";
 
 /** Expired sessions are deleted by the first entry in each such period of log time. */
@@ -22,9 +23,11 @@ interface KeptReply {
   readonly number: number;
   readonly reply: Reply;
   readonly bytes: number;
+  /** The number of freezes before it was kept. */
+  readonly generation: number;
 }
 
-/** A proxy's session. All but `replies` and `position` is the same on every node. */
+/** A proxy's session. All but `replies` and `storedAs` is the same on every node. */
 export interface SessionRecord {
   readonly id: Bytes;
   readonly tenant: TenantId;
@@ -42,13 +45,13 @@ export interface SessionRecord {
   /** The pops that are held until the proxy confirms their replies, in order. */
   pops: Numbered[];
   /** The unconfirmed replies that this node has had memory for, in order. */
-  replies: KeptReply[];
-  /** Of its row; 0 until a flush has written one. */
-  position: number;
+  readonly replies: KeptReply[];
+  /** Its number in state.db; 0 until a flush has written it. */
+  storedAs: number;
 }
 
-/** The sessions of proxies. A record becomes a row only at a flush, when few replies are left. */
-export class SessionTable extends RowsTable {
+/** The sessions of proxies. A record is written only at a flush, when few replies are left. */
+export class SessionTable extends StreamedTable {
   /** The memory of all kept replies. */
   replyBytes = 0;
   readonly #records = new Map<Bytes, SessionRecord>();
@@ -56,16 +59,14 @@ export class SessionTable extends RowsTable {
   readonly #byBlocked = new Map<string, SessionRecord>();
   readonly #holding = new Set<SessionRecord>();
   readonly #changed = new Set<SessionRecord>();
+  #generation = 0;
 
   constructor() {
     super("session");
-    this.loaded = () => {
-      for (
-        const each of [this.#records, this.#counts, this.#byBlocked, this.#holding, this.#changed]
-      ) each.clear();
-      this.replyBytes = 0;
-      for (const [position, data] of this.rows) this.#enter(decode(position, data));
-    };
+  }
+
+  get frozenBytes(): number {
+    return this.replyBytes;
   }
 
   get size(): number {
@@ -108,7 +109,7 @@ export class SessionTable extends RowsTable {
       blocked: undefined,
       pops: [],
       replies: [],
-      position: 0,
+      storedAs: 0,
     });
   }
 
@@ -136,12 +137,24 @@ export class SessionTable extends RowsTable {
     return taken;
   }
 
-  /** Keeps a reply if it takes at most half of what is left of `bytesMax`. */
+  /** The size of the largest reply that is kept: half of what is left of `bytesMax`. */
+  replyBytesMax(bytesMax: number): number {
+    return (bytesMax - this.replyBytes) / 2;
+  }
+
   keep(record: SessionRecord, number: number, reply: Reply, bytesMax: number): void {
-    const kept = keptOf(number, reply);
-    if (this.replyBytes + 2 * kept.bytes > bytesMax) return;
+    const kept = keptOf(number, reply, this.#generation);
+    if (kept.bytes > this.replyBytesMax(bytesMax)) return;
     this.replyBytes += kept.bytes;
     record.replies.push(kept);
+  }
+
+  /** Frees this much from the sessions with the most replies, as if it had not kept them (S3). */
+  shed(bytes: number): void {
+    dropLargest([...this.all], Math.max(0, this.replyBytes - bytes), {
+      sizeOf: ({ replies }) => replies.reduce((sum, kept) => sum + kept.bytes, 0),
+      drop: (record) => this.forget(record, Infinity),
+    });
   }
 
   /** Forgets the replies up to a number. */
@@ -162,16 +175,23 @@ export class SessionTable extends RowsTable {
     this.#records.delete(record.id);
     this.#changed.delete(record);
     this.#counts.set(record.tenant, this.countOf(record.tenant) - 1);
-    if (record.position !== 0) this.delete(record.position);
+    if (record.storedAs !== 0) this.delete(record.storedAs);
   }
 
-  override freeze(): void {
+  protected loaded(values: Iterable<readonly [number, Bytes[]]>): void {
+    for (
+      const each of [this.#records, this.#counts, this.#byBlocked, this.#holding, this.#changed]
+    ) each.clear();
+    this.replyBytes = 0;
+    for (const [storedAs, parts] of values) this.#enter(decode(storedAs, parts));
+  }
+
+  protected *takeChanged(): Generator<readonly [number, Encoder]> {
+    const generation = this.#generation++;
     for (const record of this.#changed) {
-      if (record.position === 0) record.position = this.append(encode(record), DEFAULT_TENANT);
-      else this.set(record.position, encode(record));
+      yield [record.storedAs ||= this.newNumber(), encoderOf(record, generation)];
     }
     this.#changed.clear();
-    super.freeze();
   }
 
   #enter(record: SessionRecord): SessionRecord {
@@ -195,25 +215,39 @@ function countUpTo(items: readonly { readonly number: number }[], number: number
   return count;
 }
 
-function keptOf(number: number, reply: Reply): KeptReply {
-  return { number, reply, bytes: REPLY_BYTES + memoryBytes(reply) };
+function keptOf(number: number, reply: Reply, generation: number): KeptReply {
+  return { number, reply, bytes: REPLY_BYTES + memoryBytes(reply), generation };
 }
 
 function nameOf(origin: Origin): string {
   return `${runId(origin)}:${origin.sequence}`;
 }
 
-/** An argument list: the record as JSON, and then a number and a reply in turn. */
-function encode({ replies, position: _, ...shared }: SessionRecord): Bytes {
-  const kept = replies.flatMap(({ number, reply }) => [String(number), packReply(reply)]);
-  return encodeArguments([JSON.stringify(shared)].concat(kept));
+/**
+ * An argument list: the record as JSON, and for each reply its number, its structure and its
+ * strings. A reply that is forgotten during the flush is left out, so the flush does not hold it.
+ */
+function encoderOf(
+  { replies, storedAs: _, ...shared }: SessionRecord,
+  generation: number,
+): Encoder {
+  const json = JSON.stringify(shared);
+  return () => {
+    const words = [json];
+    for (const kept of replies) {
+      if (kept.generation > generation) break;
+      const at = words.push(String(kept.number), "") - 1;
+      words[at] = packReplyInto(kept.reply, words);
+    }
+    return encodeInParts(words);
+  };
 }
 
-function decode(position: number, data: Bytes): SessionRecord {
-  const words = decodeArguments(toBuffer(data));
-  const replies: KeptReply[] = [];
-  for (let at = 1; at < words.length; at += 2) {
-    replies.push(keptOf(Number(words[at]), unpackReply(words[at + 1])));
+function decode(storedAs: number, parts: readonly Bytes[]): SessionRecord {
+  const words = decodeParts(parts).values();
+  const record: SessionRecord = { ...JSON.parse(words.next().value!), replies: [], storedAs };
+  for (const number of words) {
+    record.replies.push(keptOf(Number(number), unpackReplyFrom(words.next().value!, words), 0));
   }
-  return { ...JSON.parse(words[0]), replies, position };
+  return record;
 }

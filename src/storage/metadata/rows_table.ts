@@ -7,6 +7,16 @@ import type { SideTableName } from "../table_catalog.ts";
 
 export type Row = readonly [position: number, data: Bytes, tenant: TenantId];
 
+/** Opens a table of such rows, and creates it in a new state.db. */
+export function openRows(sql: SqlDatabase, name: SideTableName): CheckedTable {
+  sql.exec(
+    `CREATE TABLE IF NOT EXISTS ${name}` +
+      "(position INTEGER PRIMARY KEY, data BLOB NOT NULL, " +
+      "tenant INTEGER NOT NULL, checksum INTEGER)",
+  );
+  return new CheckedTable(sql, name);
+}
+
 /** A table of numbered byte strings, all in memory too. The smaller side tables extend it. */
 export class RowsTable implements SideTable {
   /** Called when another state.db was loaded. */
@@ -64,12 +74,7 @@ export class RowsTable implements SideTable {
 
   load(sql: SqlDatabase): void {
     const name = this.#name;
-    sql.exec(
-      `CREATE TABLE IF NOT EXISTS ${name}` +
-        "(position INTEGER PRIMARY KEY, data BLOB NOT NULL, " +
-        "tenant INTEGER NOT NULL, checksum INTEGER)",
-    );
-    this.#stored = new CheckedTable(sql, name);
+    this.#stored = openRows(sql, name);
     this.#delete = sql.prepare(`DELETE FROM ${name} WHERE position = ?`);
     this.#changed = new Set();
     this.#frozen = [];

@@ -81,13 +81,16 @@ export class MemoryMeter {
     this.#isCounting = this.isWriting = this.#mayRefuse = false;
   }
 
-  /** Runs what only this node does within a write. It has a limit of its own, and keeps nothing. */
+  /**
+   * Runs what only this node does within a write, and keeps nothing. With a limit, it may also be
+   * refused because the process has no space.
+   */
   aside<T>(maxBytes: number, run: () => T): T {
     const { isWriting, kept, held, peak } = this;
     const [isCounting, max, scriptBytes] = [this.#isCounting, this.#max, this.#scriptBytes];
     const mayRefuse = this.#mayRefuse;
     this.begin(maxBytes, false);
-    this.#mayRefuse = false;
+    this.#mayRefuse = maxBytes < Infinity;
     try {
       return run();
     } finally {

@@ -143,6 +143,11 @@ export const CONSUMERS: Readonly<
     const commands = [["SET", `large:${mib}`, "x".repeat(mib * MIB)], ["GET", `large:${mib}`]];
     return visitor.run(commands, Math.floor(48 / mib));
   },
+  "binary replies": (visitor, prng) => {
+    const mib = [1, 3, 7][prng.below(3)];
+    const swap = ["GETSET", `bitmap:${mib}`, "\0".repeat(mib * MIB)];
+    return visitor.run([swap, swap], Math.floor(16 / mib));
+  },
   "incomplete requests": (visitor) =>
     hold(visitor, 40, encoded([["SET", "never", "x".repeat(8 * MIB)]]).subarray(0, -10)),
   "long replies": async (visitor) => {

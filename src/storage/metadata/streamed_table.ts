@@ -1,0 +1,118 @@
+import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import type { CheckedTable } from "../checksums/checked_table.ts";
+import { DEFAULT_TENANT } from "../databases.ts";
+import { freeSql, takeFromSql } from "../sqlite/bytes.ts";
+import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
+import type { SideTableName } from "../table_catalog.ts";
+import { openRows } from "./rows_table.ts";
+import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
+
+/** The rows of a value have the positions from its number times this. */
+const ROWS_PER_VALUE = 2 ** 24;
+
+/** Encodes a value as it was at the freeze. It is called again after a rollback. */
+export type Encoder = () => Iterable<Bytes>;
+
+/**
+ * A table of numbered values of any size, of which it keeps no copy. A value is encoded while a
+ * flush writes it, into short rows.
+ */
+export abstract class StreamedTable implements SideTable {
+  readonly #name: SideTableName;
+  /** The changes of the next transaction; undefined deletes a value. */
+  readonly #frozen = new Map<number, Encoder | undefined>();
+  #deleted: number[] = [];
+  /** The highest number so far, and the unused ones up to it. */
+  #last = 0;
+  #unused: number[] = [];
+  #writes: Iterator<number> | undefined;
+  #stored: CheckedTable | undefined;
+  #delete: SqlStatement | undefined;
+
+  constructor(name: SideTableName) {
+    this.#name = name;
+  }
+
+  /** Replaces all values with those of another state.db. */
+  protected abstract loaded(values: Iterable<readonly [number: number, parts: Bytes[]]>): void;
+
+  /** Returns the values that have changed since the last call. */
+  protected abstract takeChanged(): Iterable<readonly [number: number, encode: Encoder]>;
+
+  /** A positive number that no value has. */
+  protected newNumber(): number {
+    return this.#unused.pop() ?? ++this.#last;
+  }
+
+  protected delete(number: number): void {
+    this.#deleted.push(number);
+    this.#unused.push(number);
+  }
+
+  load(sql: SqlDatabase): void {
+    this.#stored = openRows(sql, this.#name);
+    this.#delete = sql.prepare(`DELETE FROM ${this.#name} WHERE position >= ? AND position < ?`);
+    this.#deleted = [];
+    this.#unused = [];
+    this.#last = 0;
+    this.committed();
+    this.loaded(this.#read());
+  }
+
+  *#read(): Generator<readonly [number: number, parts: Bytes[]]> {
+    let parts: Bytes[] = [];
+    for (const { position, data } of this.#stored!.iterate("ORDER BY position")) {
+      const number = Math.floor(Number(position) / ROWS_PER_VALUE);
+      if (number > this.#last) {
+        if (parts.length > 0) yield [this.#last, parts];
+        parts = [];
+        while (++this.#last < number) this.#unused.push(this.#last);
+      }
+      parts.push(takeFromSql(data));
+    }
+    if (parts.length > 0) yield [this.#last, parts];
+  }
+
+  freeze(): void {
+    for (const number of this.#deleted.splice(0)) this.#frozen.set(number, undefined);
+    for (const [number, encode] of this.takeChanged()) this.#frozen.set(number, encode);
+    this.rewind();
+  }
+
+  writeSome(): boolean {
+    this.#writes ??= this.#write();
+    for (let rows = 0, bytes = 0; rows < ROWS_PER_WRITE && bytes < BYTES_PER_WRITE; rows++) {
+      const written = this.#writes.next();
+      if (written.done) return true;
+      bytes += written.value;
+    }
+    return false;
+  }
+
+  /** Yields the bytes of each statement that it has run. */
+  *#write(): Generator<number> {
+    for (const [number, encode] of this.#frozen) {
+      let position = number * ROWS_PER_VALUE;
+      this.#delete!.run(position, position + ROWS_PER_VALUE);
+      yield 0;
+      for (const part of encode?.() ?? []) {
+        for (let at = 0; at < part.length; at += BYTES_PER_WRITE) {
+          const text = part.slice(at, at + BYTES_PER_WRITE);
+          const data = toBuffer(text);
+          this.#stored!.put(position++, data, DEFAULT_TENANT);
+          freeSql(data);
+          yield text.length;
+        }
+      }
+    }
+  }
+
+  rewind(): void {
+    this.#writes = undefined;
+  }
+
+  committed(): void {
+    this.#frozen.clear();
+    this.rewind();
+  }
+}
