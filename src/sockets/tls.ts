@@ -10,6 +10,7 @@ import {
 import { tcpOptions } from "./node.ts";
 import type { TlsMaterial } from "./types.ts";
 import { withBackpressure } from "../runtime/tls_backpressure.ts";
+import { RUNTIME_NAME } from "../runtime/runtime.ts";
 
 const MIN_VERSION = "TLSv1.2";
 
@@ -38,6 +39,8 @@ export function createTlsServer(
   const server = createServer({
     ...tcpOptions(keepAliveMs),
     ...contextOptions(tls),
+    // Deno's timer would hold a connection that closes amid its handshake for two minutes.
+    handshakeTimeout: RUNTIME_NAME === "deno" ? -1 : undefined,
     requestCert: tls.authClients !== "no",
     rejectUnauthorized: tls.authClients === "yes",
   }, (socket) => {
