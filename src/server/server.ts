@@ -90,6 +90,11 @@ export class Server {
     return this.#options.clock.monotonicMs();
   }
 
+  /** Call it at a session's end. On Deno, a reference to it would hold its socket's unsent output. */
+  ended(session: Session): void {
+    this.#backlog.review(session);
+  }
+
   /**
    * Handles one request of a session. The reply goes to session.deliver, now or later. Returns
    * false if the session's commands in progress come first: try again at session.resume().

@@ -176,6 +176,7 @@ export class BatchSession extends Session {
     // Release the replies now: the response that contains them counts them next, before anything
     // else runs.
     this.#held.release();
+    this.#server.ended(this);
     this.#resolve?.({ replies: this.#replies, position: this.#position });
     // Parts of the server refer to their latest session until another one comes.
     this.#commands = [];

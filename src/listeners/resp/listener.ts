@@ -208,6 +208,7 @@ export function register(
 ): () => void {
   const forget = (): void => {
     session.gone();
+    server.ended(session);
     server.access.disconnected(session);
     sessions.delete(session);
     server.sessions.delete(session.id);

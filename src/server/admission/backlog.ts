@@ -16,11 +16,17 @@ export class Backlog {
     if (own === 0 || own % STEP !== 0) return false;
     let total = 0;
     for (const each of this.#long.add(session)) {
-      // A client that does not read its replies holds up only itself.
-      const count = each.pendingLog + each.pendingReads - each.deferredReads.length;
-      if (count < STEP) this.#long.delete(each);
-      else if ((total += count) >= BACKLOG_MAX) return true;
+      if ((total += this.review(each)) >= BACKLOG_MAX) return true;
     }
     return false;
+  }
+
+  /** Returns a session's part of the backlog, and forgets one that has none. */
+  review(session: Session): number {
+    // A client that does not read its replies holds up only itself.
+    const count = session.pendingLog + session.pendingReads - session.deferredReads.length;
+    if (count >= STEP) return count;
+    this.#long.delete(session);
+    return 0;
   }
 }
