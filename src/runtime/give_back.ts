@@ -23,7 +23,7 @@ export function giveBackMemory(): void {
   setTimeout(unmapCode, COLLECTION_MS).unref();
   // Bun has an allocator of its own, and Node.js cannot call C.
   if (RUNTIME_NAME !== "deno") return;
-  for (const ms of TRIMS_MS) setTimeout(() => callC("malloc_trim", ["u64"], [[0]]), ms).unref();
+  for (const ms of TRIMS_MS) setTimeout(trimCHeap, ms).unref();
 }
 
 /** Bun's allocator returns the free blocks of partly used pages only while their thread sleeps. */
@@ -48,12 +48,22 @@ export function collectAll(bytesMax: number): void {
     shrunkMs = performance.now();
     return shrinkHeap();
   }
+  collector ??= v8Collector();
+  if (RUNTIME_NAME === "deno") {
+    // Deno ignores the flavor and always compacts the heap, which needs free memory first.
+    trimCHeap();
+    collector?.({});
+    return trimCHeap();
+  }
   // The second flavor also compacts the heap and drops compiled code, and takes far longer.
   for (const flavor of ["regular", "last-resort"]) {
-    (collector ??= v8Collector())?.({ type: "major", execution: "sync", flavor });
-    if (RUNTIME_NAME === "deno") callC("malloc_trim", ["u64"], [[0]]);
+    collector?.({ type: "major", execution: "sync", flavor });
     if (privateBytes() <= bytesMax) return;
   }
+}
+
+function trimCHeap(): void {
+  callC("malloc_trim", ["u64"], [[0]]);
 }
 
 function shrinkHeap(): void {
