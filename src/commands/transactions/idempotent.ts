@@ -10,6 +10,7 @@ import {
 } from "../../constants.ts";
 import { err, ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import { packReply, unpackReply } from "../../resp/reply_pack.ts";
+import { encodedBytes } from "../../resp/reply_slices.ts";
 import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
 import {
   fingerprint,
@@ -74,6 +75,7 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const print = fingerprint(db, inner);
   const known = findReply(context, key);
   if (known !== undefined) {
+    context.ops.work.memory.grows(READ_COPIES * known.reply.length);
     if (!known.fingerprint.startsWith(print)) return OTHER_COMMAND;
     const isLost = known.reply === NOT_KEPT && context.version >= SINCE.forgottenReplyUnknown;
     return isLost ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(known.reply);
@@ -86,8 +88,7 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const command = resolve(inner);
   assert(!(command instanceof ErrorReply) && command.path === "write", "it was looked at above");
   const reply = runNoted(context, command, inner);
-  const packed = packReply(reply);
-  const kept = packed.length > REMEMBERED_REPLY_BYTES_MAX ? NOT_KEPT : packed;
+  const kept = keptText(context, reply);
   // The reply moves with this slot, or with every slot if it has none.
   const route = context.version >= SINCE.shards ? routeOf(command, inner) : undefined;
   const slot = typeof route === "number" ? route : undefined;
@@ -103,6 +104,19 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
     reply: kept,
   });
   return reply;
+}
+
+/** A stored reply is copied from its row, into a string, and by the parser. */
+const READ_COPIES = 3;
+/** RESP is less than four times as long as a packed reply, so a longer one cannot be kept. */
+const ENCODED_BYTES_MAX = 4 * REMEMBERED_REPLY_BYTES_MAX;
+
+/** The text to store for a reply. Packing makes binary data up to six times as long. */
+function keptText({ ops }: DataContext, reply: Reply): Bytes {
+  if (encodedBytes(reply, 2, ENCODED_BYTES_MAX) > ENCODED_BYTES_MAX) return NOT_KEPT;
+  const packed = packReply(reply);
+  ops.work.memory.grows(packed.length);
+  return packed.length > REMEMBERED_REPLY_BYTES_MAX ? NOT_KEPT : packed;
 }
 
 function findReply(context: DataContext, key: Bytes): Remembered | undefined {
