@@ -157,6 +157,7 @@ export class ClusterNode {
       peers: () => this.#peers,
       clock: outside.clock,
       payloadBytesMax: FRAME_PAYLOAD_BYTES_MAX,
+      onPayload: (bytes) => this.#budget.allocates(INPUT_FACTOR * bytes),
       fatal: options.fatal,
     });
     this.#targets = new JoinTargets(config, outside);

@@ -34,6 +34,8 @@ export interface PeerShardLinksOptions {
   readonly peers: () => Peers;
   readonly clock: Clock;
   readonly payloadBytesMax: number;
+  /** Announces a request or response of this size, before it is encoded or decoded. */
+  readonly onPayload: (bytes: number) => void;
   readonly fatal: (error: unknown) => void;
 }
 
@@ -69,6 +71,7 @@ export class PeerShardLinks implements ShardLinks {
     const { payloadBytesMax, fatal } = this.#options;
     const frame = ({ type, payload }: Frame): void => {
       if (type !== FRAME.request) return;
+      this.#options.onPayload(payload.length);
       const [id, ...words] = wordsOf(payload);
       if (words.length === 0) return connection.close("it sent an invalid request");
       this.#answer!(words).then((reply) => {
@@ -106,6 +109,7 @@ export class PeerShardLinks implements ShardLinks {
       if (shard !== "" && connection.remote.clusterId !== shard) {
         throw new LinkError("it belongs to another shard", false);
       }
+      this.#options.onPayload(bytes);
       return await this.#exchange(link, connection, { words, timeoutMs });
     } finally {
       link.waitingBytes -= bytes;
@@ -146,6 +150,7 @@ export class PeerShardLinks implements ShardLinks {
     const { peers, clock } = this.#options;
     const handler: FrameHandler = {
       frame: ({ payload }) => {
+        this.#options.onPayload(payload.length);
         const [id, reply] = wordsOf(payload);
         link.answers++;
         link.waiting.get(id)?.(reply);

@@ -1,16 +1,13 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { beforeOf, cursorOf } from "../../../commands/keys/scan_cursor.ts";
 import { Moved } from "../../../commands/sharding/rules.ts";
-import { HTTP_BODY_BYTES_MAX } from "../../../constants.ts";
 import type { ExecuteOptions } from "../../../listeners/http/types.ts";
 import {
   AnnouncedReply,
   type Reply,
   SequenceReply,
   TransactionReply,
-  unknownOutcome,
 } from "../../../resp/reply.ts";
-import { memoryBytes } from "../../../resp/reply_slices.ts";
 import { type ClientTenant, DEFAULT_CLIENT_TENANT } from "../../../server/clients/client_tenant.ts";
 import { REMOVED } from "../../../server/shards/membership.ts";
 import { fromJson, toJson } from "../../../server/shards/shard_command.ts";
@@ -18,6 +15,7 @@ import type { TenantLogin } from "../../../server/tenants/named_tenant.ts";
 import type { SlotRun } from "../../../storage/metadata/shard_state.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
+import type { AnswerSpace } from "./answer_space.ts";
 import { BatchPops, type RelayedPops } from "./relayed_pops.ts";
 import type { ClientConnection } from "../../../server/clients/session.ts";
 
@@ -25,8 +23,6 @@ export type Argv = readonly Bytes[];
 
 /** Names the call between shards. */
 export const BATCH_CALL = "http";
-
-const TOO_LONG = unknownOutcome("The replies are too long for another shard: ask for less");
 
 /** The options of a request, with its tenant. */
 export type SenderOptions = ExecuteOptions & { readonly tenant: ClientTenant };
@@ -125,7 +121,7 @@ function decodeBatch(core: NodeCore, words: Argv, pops: BatchPops): Batch {
 export async function answerBatch(
   core: NodeCore,
   words: Argv,
-  relayed: RelayedPops,
+  { relayed, space }: { relayed: RelayedPops; space: AnswerSpace },
 ): Promise<Reply> {
   const pops = new BatchPops();
   const batch = decodeBatch(core, words, pops);
@@ -137,9 +133,10 @@ export async function answerBatch(
   const error = isKnown ? undefined : await core.tenants!.catchUp();
   if (error !== undefined) return error;
   const { replies, ...facts } = await runBatch(core, batch);
-  if (memoryBytes(replies) > HTTP_BODY_BYTES_MAX) {
+  const refusal = await space.admit(replies);
+  if (refusal !== undefined) {
     pops.replyLost();
-    return TOO_LONG;
+    return refusal;
   }
   return [toJson({ ...facts, ticket: relayed.keep(pops) }), replies.map(tagged)];
 }

@@ -10,6 +10,7 @@ import { routeOfRequest } from "../../../server/shards/request_route.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
 import { answerBatch, type Argv, BATCH_CALL } from "./batch.ts";
+import { AnswerSpace } from "./answer_space.ts";
 import { define, sharedPart } from "./definitions.ts";
 import { flush, gather, joinOf } from "./gathered.ts";
 import { inOneSlot, inSeveralSlots, type KeyedCommand, runKeyed, runTransaction } from "./keyed.ts";
@@ -47,9 +48,10 @@ export class ShardRouter {
   serve(): void {
     const { calls } = this.#core.shards!;
     const relayed = new RelayedPops();
+    const space = new AnswerSpace(this.#core.budget, this.#core.connections!.answers.unread);
     calls.on(
       BATCH_CALL,
-      (words) => this.isStopping ? STOPPING : answerBatch(this.#core, words, relayed),
+      (words) => this.isStopping ? STOPPING : answerBatch(this.#core, words, { relayed, space }),
     );
     calls.on(SETTLE_CALL, (words) => relayed.answer(words));
   }
