@@ -1,5 +1,10 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
+import type { MessageReader, SharedMessages } from "../../server/memory/shared_messages.ts";
+import { EventQueue } from "./event_queue.ts";
+
+/** A connection that does not read keeps a copy of this much. */
+const SLICE_CHARS = 16 * 1024;
 
 /** Sources return their text in pieces of about this size. */
 export const PIECE_CHARS = 128 * 1024;
@@ -13,7 +18,7 @@ export function lastEvent(type: "end" | "dropped", data: string): string {
 export interface EventSource {
   /**
    * Returns the available events, at most some hundred KB; "" without events. Called when the
-   * client can take more, so slow clients need no buffer.
+   * client can take more, and the queue of its stream is empty.
    */
   next(): string;
   /** Whether the stream ends after the last result of `next` is sent. */
@@ -30,6 +35,9 @@ export interface EventSource {
   close(): void;
 }
 
+/** Makes a source. It calls `wake` when it has new events, or has added some to `queue`. */
+export type SourceMaker = (wake: () => void, queue: EventQueue) => EventSource;
+
 /** The callbacks to the owner of a stream. */
 interface Keeper {
   readonly sent: (bytes: number) => void;
@@ -37,45 +45,65 @@ interface Keeper {
 }
 
 /** The body of a text/event-stream response. */
-export class EventStream implements BodyStream {
+export class EventStream implements BodyStream, MessageReader {
   readonly isEndless = true;
   readonly #source: EventSource;
   readonly #keeper: Keeper;
+  readonly #messages: SharedMessages;
+  readonly #queue: EventQueue;
   /** Set while the client waits for more events. */
   #supply: ((text: Bytes | undefined) => void) | undefined;
-  /** The text that the client has not read when the stream ends. */
-  #lastWords = "";
+  /** Whether the source has ended. The queue is still sent. */
   #isClosed = false;
+  /** Whether the queue was discarded too, perhaps within an event. */
+  #isCut = false;
   /** The number of beats since something was sent. Several beats make a heartbeat interval. */
   #silentBeats = 0;
   #stalledBeats = 0;
   /** Whether there are events that the client has not read. */
   #isBehind = false;
 
-  constructor(source: EventSource, keeper: Keeper) {
-    this.#source = source;
+  constructor(make: SourceMaker, messages: SharedMessages, keeper: Keeper) {
     this.#keeper = keeper;
+    this.#messages = messages;
+    this.#queue = new EventQueue(messages);
+    this.#source = make(() => this.wake(), this.#queue);
+    messages.readers.add(this);
   }
 
   next(): Bytes | undefined | Promise<Bytes | undefined> {
     this.#isBehind = false;
     this.#stalledBeats = 0;
-    if (this.#isClosed) return this.#takeLastWords();
-    const text = this.#source.next();
-    if (text !== "" || this.#source.isOver) return this.#given(text);
+    if (this.#isCut) return Promise.reject(new Error("The client of an event stream is too slow"));
+    const piece = this.#piece();
+    if (piece !== "") return piece;
     return new Promise((resolve) => {
       this.#supply = resolve;
     });
   }
 
   cancel(): void {
+    this.#supply = undefined;
     this.#close();
+    this.#queue.clear();
+    this.#messages.readers.delete(this);
+  }
+
+  get messageBytes(): number {
+    return this.#queue.chars;
+  }
+
+  /** Ends the stream after the current event. If it has ended already, its connection fails. */
+  dropForMemory(): void {
+    if (!this.#isClosed) return this.#dropAsTooSlow();
+    this.#isCut = true;
+    this.cancel();
   }
 
   /** Called by the source when there are new events. */
   wake(): void {
     if (this.#supply === undefined) this.#isBehind = true;
-    else this.#supplyWith(this.#source.next());
+    else this.#send("");
   }
 
   /**
@@ -86,48 +114,55 @@ export class EventStream implements BodyStream {
     if (this.#isClosed) return;
     if (this.#supply !== undefined) {
       this.#stalledBeats = 0;
-      if (++this.#silentBeats >= beats) this.#supplyWith(this.#source.heartbeat());
+      if (++this.#silentBeats >= beats) this.#send(this.#source.heartbeat());
       return;
     }
     this.#stalledBeats = this.#isBehind ? this.#stalledBeats + 1 : 0;
-    if (this.#stalledBeats >= stalls) this.end(this.#source.dropAsTooSlow());
+    if (this.#stalledBeats >= stalls) this.#dropAsTooSlow();
   }
 
   /** Ends the stream with the available events and one that gives the reason. */
   finish(reason: string): void {
-    if (!this.#isClosed) this.end(this.#source.ending(reason));
+    if (!this.#isClosed) this.#end(this.#source.ending(reason));
   }
 
-  /** Ends the stream with a last text. */
-  end(words: string): void {
-    if (this.#isClosed) return;
-    this.#lastWords = words;
-    const supply = this.#supply;
+  #dropAsTooSlow(): void {
+    this.#queue.keepBegun();
+    this.#end(this.#source.dropAsTooSlow());
+  }
+
+  #end(lastText: string): void {
     this.#close();
-    supply?.(this.#takeLastWords());
+    this.#send(lastText);
   }
 
-  #supplyWith(text: string): void {
-    if (text === "" && !this.#source.isOver) return;
+  /** Queues a text, and gives a waiting client its next piece. */
+  #send(text: string): void {
+    this.#queue.push(text);
     const supply = this.#supply;
+    if (supply === undefined) return;
+    const piece = this.#piece();
+    if (piece === "") return;
     this.#supply = undefined;
-    supply?.(this.#given(text));
+    supply(piece);
   }
 
-  #given(text: string): Bytes | undefined {
-    this.#silentBeats = 0;
-    if (!this.#source.isOver) return this.#encoded(text);
-    this.end(text);
-    return this.#takeLastWords();
-  }
-
-  #takeLastWords(): Bytes | undefined {
-    const words = this.#lastWords;
-    this.#lastWords = "";
-    return words === "" ? undefined : this.#encoded(words);
+  /** Returns "" without events, and undefined at the end. */
+  #piece(): Bytes | undefined {
+    if (this.#queue.chars === 0 && !this.#isClosed) {
+      this.#queue.push(this.#source.next());
+      this.#messages.onCopy(2 * this.#queue.chars);
+      if (this.#source.isOver) this.#close();
+    }
+    if (this.#queue.chars > 0) return this.#encoded(this.#queue.take(SLICE_CHARS));
+    if (!this.#isClosed) return "";
+    this.cancel();
+    return undefined;
   }
 
   #encoded(text: string): Bytes {
+    this.#silentBeats = 0;
+    this.#messages.onCopy(2 * text.length);
     const bytes = utf8Encode(text);
     this.#keeper.sent(bytes.length);
     return bytes;
@@ -136,7 +171,6 @@ export class EventStream implements BodyStream {
   #close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.#supply = undefined;
     this.#source.close();
     this.#keeper.closed(this, this.#source.isDropped);
   }

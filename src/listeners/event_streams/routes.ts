@@ -12,7 +12,7 @@ import { type Senders, UNAUTHORIZED } from "../http/senders.ts";
 import { type HttpExecutor, NOT_STARTED } from "../http/types.ts";
 import { changesSource } from "./changes_request.ts";
 import { channelStream } from "./channel_stream.ts";
-import type { EventSource } from "./event_stream.ts";
+import type { SourceMaker } from "./event_stream.ts";
 import { monitorStream } from "./monitor_stream.ts";
 import type { EventStreams } from "./streams.ts";
 import { ROUTE_ACCESS } from "../http/route_access.ts";
@@ -88,20 +88,20 @@ function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
   if (pubsub === undefined || monitors === undefined) throw new Refused(NOT_STARTED);
   const name = argv[0].toLowerCase();
   if (name === "monitor") {
-    const make = (wake: () => void) =>
-      monitorStream(monitors, tenant, { wake, waitingCharsMax, messages });
+    const make: SourceMaker = (wake, queue) =>
+      monitorStream(monitors, tenant, { wake, queue, waitingCharsMax, messages });
     return stream(c, options, make, isAllowed);
   }
   const space = name === "subscribe" ? "channel" : "pattern";
-  const make = (wake: () => void) =>
-    channelStream(pubsub, space, argv.slice(1), { wake, waitingCharsMax, messages });
+  const make: SourceMaker = (wake, queue) =>
+    channelStream(pubsub, space, argv.slice(1), { wake, queue, waitingCharsMax, messages });
   return stream(c, options, make, isAllowed);
 }
 
 function stream(
   c: HttpContext,
   options: EventRoutesOptions,
-  make: (wake: () => void) => EventSource,
+  make: SourceMaker,
   isAllowed: () => boolean,
 ): Response {
   const body = c.req.method === "HEAD" ? undefined : open(c, options, make, isAllowed);
@@ -113,12 +113,12 @@ function stream(
 /** Opens a stream, unless its sender has lost the permission. */
 function open(
   c: HttpContext,
-  { streams }: EventRoutesOptions,
-  make: (wake: () => void) => EventSource,
+  { streams, messages }: EventRoutesOptions,
+  make: SourceMaker,
   isAllowed: () => boolean,
 ): BodyStream {
   if (!isAllowed()) throw new Refused(UNAUTHORIZED);
   const tenant = senderTenant(c.get("sender").access);
   const hasChosenStale = asksForStale(c.get("incoming").headers);
-  return orRefuse(streams.open(make, { tenant, isAllowed, hasChosenStale }));
+  return orRefuse(streams.open(make, messages, { tenant, isAllowed, hasChosenStale }));
 }

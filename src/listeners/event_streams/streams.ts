@@ -7,7 +7,8 @@ import {
 import type { ClientTenant } from "../../server/clients/client_tenant.ts";
 import type { TenantId } from "../../server/tenants/ids.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
-import { type EventSource, EventStream } from "./event_stream.ts";
+import { EventStream, type SourceMaker } from "./event_stream.ts";
+import type { SharedMessages } from "../../server/memory/shared_messages.ts";
 import type { HttpCounts } from "../http/counts.ts";
 import { HttpProblem } from "../http/types.ts";
 
@@ -45,12 +46,10 @@ export class EventStreams {
     this.#counts = counts;
   }
 
-  /**
-   * Opens a stream for the source that `make` returns, or returns the error. The source calls
-   * `wake` when it has new events.
-   */
+  /** Opens a stream for the source that `make` returns, or returns the error. */
   open(
-    make: (wake: () => void) => EventSource,
+    make: SourceMaker,
+    messages: SharedMessages,
     client: StreamClient,
   ): BodyStream | HttpProblem {
     const { tenant } = client;
@@ -61,11 +60,7 @@ export class EventStreams {
       uncount();
       return problem;
     }
-    // The source may call `wake` before the stream exists. Its events are then read at the first
-    // pull.
-    let stream: EventStream | undefined = undefined;
-    const source = make(() => (stream as EventStream | undefined)?.wake());
-    stream = new EventStream(source, {
+    const stream = new EventStream(make, messages, {
       sent: (bytes) => this.#counts.bytesOut += bytes,
       closed: (which, isDropped) => {
         this.#forget(which, isDropped);
