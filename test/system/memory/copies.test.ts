@@ -100,11 +100,11 @@ denoTest("a pipeline may repeat idempotent writes with binary replies", async ()
   const value = "\0".repeat(170_000);
   await client.command("SET", "k", value);
   const commands = Array.from(
-    { length: 200 },
-    (_, at) => ["IDEMPOTENT", `${at % 40}`, "600000", "GETEX", "k", "PERSIST"],
+    { length: 360 },
+    (_, at) => ["IDEMPOTENT", `${at % 120}`, "600000", "GETEX", "k", "PERSIST"],
   );
-  for (const command of commands.slice(0, 40)) await client.command(...command);
-  await visitor.run(commands);
+  for (const command of commands.slice(0, 120)) await client.command(...command);
+  await Promise.all(commands.map((command) => client.command(...command)));
   expect(await client.command(...commands[0]) === value).toBe(true);
 });
 
