@@ -75,9 +75,9 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   const print = fingerprint(db, inner);
   const known = findReply(context, key);
   if (known !== undefined) {
-    context.ops.work.memory.grows(READ_COPIES * known.reply.length);
     if (!known.fingerprint.startsWith(print)) return OTHER_COMMAND;
     const isLost = known.reply === NOT_KEPT && context.version >= SINCE.forgottenReplyUnknown;
+    context.ops.work.memory.grows(known.reply.length);
     return isLost ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(known.reply);
   }
   if (context.version >= SINCE.repliesAsData) {
@@ -106,8 +106,6 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   return reply;
 }
 
-/** A stored reply is copied from its row, into a string, and by the parser. */
-const READ_COPIES = 3;
 /** RESP is less than four times as long as a packed reply, so a longer one cannot be kept. */
 const ENCODED_BYTES_MAX = 4 * REMEMBERED_REPLY_BYTES_MAX;
 

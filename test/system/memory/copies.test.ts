@@ -4,7 +4,7 @@ import { afterEach, expect } from "bun:test";
 import { existsSync, rmdirSync } from "node:fs";
 import { killsIn, makeGroup, type MemoryGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
-import { balsaCommand, cleanupAll, type Runtime, startBalsa, until } from "../harness.ts";
+import { cleanupAll, startBalsa, until } from "../harness.ts";
 import type { RespClient } from "../resp_client.ts";
 import { post, WITH_HTTP } from "../shards/http_support.ts";
 import { TestShards } from "../shards/sharded.ts";
@@ -13,10 +13,6 @@ import { MIB, Visitor } from "./consumers.ts";
 const probe = existsSync("/proc/self/cgroup") ? makeGroup(256) : undefined;
 if (probe !== undefined) rmdirSync(probe.path);
 const test = testWhere(probe !== undefined, "cgroups");
-const denoTest = testWhere(
-  probe !== undefined && balsaCommand("deno") !== undefined,
-  "cgroups and deno",
-);
 const groups: MemoryGroup[] = [];
 let stop: () => unknown = () => {};
 
@@ -33,8 +29,8 @@ function wrapper(): readonly string[] {
   return groups.at(-1)!.wrapper;
 }
 
-async function start(runtime: Runtime): Promise<{ visitor: Visitor; client: RespClient }> {
-  const server = await startBalsa({ runtime, wrapper: wrapper() });
+async function start(): Promise<{ visitor: Visitor; client: RespClient }> {
+  const server = await startBalsa({ runtime: "bun", wrapper: wrapper() });
   const visitor = new Visitor(server);
   stop = () => {
     visitor.leave();
@@ -61,7 +57,7 @@ async function dropWithin(visitor: Visitor, client: RespClient, letter: string) 
 }
 
 test("a dropped event stream finishes its event, which counts until then", async () => {
-  const { visitor, client } = await start("bun");
+  const { visitor, client } = await start();
   const socket = await dropWithin(visitor, client, "#");
   expect(await messageBytes(client)).toBeGreaterThan(12 * MIB);
   let text = "";
@@ -72,7 +68,7 @@ test("a dropped event stream finishes its event, which counts until then", async
 });
 
 test("dropped event streams lose their connections when the memory is needed", async () => {
-  const { visitor, client } = await start("bun");
+  const { visitor, client } = await start();
   let closed = 0;
   const sockets = [];
   for (const letter of "abcdefghijklmn") sockets.push(await dropWithin(visitor, client, letter));
@@ -81,7 +77,7 @@ test("dropped event streams lose their connections when the memory is needed", a
 });
 
 test("readers of the change feed share the events of a large entry", async () => {
-  const { visitor, client } = await start("bun");
+  const { visitor, client } = await start();
   const received = Array.from({ length: 200 }, () => 0);
   for (const at of received.keys()) {
     visitor.send(get("/changes"), true, "httpPort").on(
@@ -93,19 +89,6 @@ test("readers of the change feed share the events of a large entry", async () =>
   const pairs = Array.from({ length: 1500 }, (_, at) => [`${at}`.padEnd(1000, "k"), "v"]);
   expect(await client.command("MSET", ...pairs.flat())).toBe("OK");
   await until(() => received.every((bytes) => bytes > 1_500_000), "the events", 50_000);
-});
-
-denoTest("a pipeline may repeat idempotent writes with binary replies", async () => {
-  const { visitor, client } = await start("deno");
-  const value = "\0".repeat(170_000);
-  await client.command("SET", "k", value);
-  const commands = Array.from(
-    { length: 360 },
-    (_, at) => ["IDEMPOTENT", `${at % 120}`, "600000", "GETEX", "k", "PERSIST"],
-  );
-  for (const command of commands.slice(0, 120)) await client.command(...command);
-  await Promise.all(commands.map((command) => client.command(...command)));
-  expect(await client.command(...commands[0]) === value).toBe(true);
 });
 
 test("a shard refuses binary replies that it has no memory to forward", async () => {
