@@ -380,7 +380,7 @@ export class NodeCore {
       status: () => this.clusterView!.status(),
       deadlines: this.deadlines,
       clientPorts: clientPorts.byNode,
-      rdb: { write: (target) => storage.rdb.write(false, target), disk: storage.disk },
+      rdb: { write: (request) => storage.rdb.write(false, request), disk: storage.disk },
       budget: this.budget,
       schedule: (turn, sliceMs) => outside.schedule(turn, sliceMs),
       isStopped: () => this.#isStopped,

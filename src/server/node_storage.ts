@@ -52,6 +52,8 @@ import { type RdbFile, type RdbTask, writeRdbInWorker } from "./rdb_export/task.
 
 /** A log that is due for compaction fills this many of its databases. */
 const LOG_DATABASES = 4;
+/** The memory of a thread that reads all data. */
+const READER_THREAD_BYTES = 24 * 1024 * 1024;
 
 /** The open storage of one node. */
 export interface NodeStorage {
@@ -276,14 +278,24 @@ function assemble(
   const { disk, clock, logger, loader } = outside;
   const { log, ops, snapshots, faults } = open;
   const task = { statePath, driver: driver.name };
-  const scans = new StateScans({ ops, log, clock, task, run: outside.scanState });
+  const inThread = <T>(start: () => Promise<T>): Promise<T> => {
+    ops.work.memory.grows(READER_THREAD_BYTES);
+    return start();
+  };
+  const scans = new StateScans({
+    ops,
+    log,
+    clock,
+    task,
+    run: (task) => inThread(() => outside.scanState(task)),
+  });
   const rdb = new RdbFiles({
     ops,
     clock,
     disk,
     directory: snapshotsPath,
     task,
-    run: (task) => faults.watch(outside.writeRdb(task)),
+    run: (task) => faults.watch(inThread(() => outside.writeRdb(task))),
   });
   // A checkpoint fsyncs the WAL before it copies pages, and state.db before it starts the WAL over.
   const syncState = () => syncFileInBackground(disk, `${statePath}-wal`);

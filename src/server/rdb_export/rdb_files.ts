@@ -1,7 +1,6 @@
 import { join } from "node:path";
 import { randomBytes } from "node:crypto";
 import { type Clock, sleep } from "../../base/clock.ts";
-import type { RdbTarget } from "../../commands/rdb/value.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
 import type { SqlRedisOperations } from "../../storage/keys/sql_operations.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
@@ -21,11 +20,18 @@ export interface RdbFilesOptions {
   readonly run: (task: RdbTask) => Promise<RdbFile>;
 }
 
-/** Writes RDB files of the present state while it continues changing. */
+export interface RdbRequest extends Pick<RdbTask, "target" | "tenant"> {
+  /** Asked when it is the file's turn. */
+  readonly isWanted?: () => boolean;
+}
+
+/** Writes RDB files of the present state while it continues changing, one at a time. */
 export class RdbFiles {
   readonly #options: RdbFilesOptions;
   #stop = new SharedArrayBuffer(4);
-  readonly #running = new Map<Promise<unknown>, Float64Array>();
+  #running: { readonly file: Promise<RdbFile>; readonly progress: Float64Array } | undefined;
+  /** Resolves when all requested files have ended. */
+  #last: Promise<void> = Promise.resolve();
 
   constructor(options: RdbFilesOptions) {
     this.#options = options;
@@ -37,37 +43,43 @@ export class RdbFiles {
    * Rejects when the disk is full, or the node stops or installs a snapshot meanwhile: no file is
    * left then.
    */
-  async write(isKept = false, target?: RdbTarget, tenant?: string): Promise<RdbFile> {
-    const { disk, directory, task, run } = this.#options;
+  write(isKept = false, request: RdbRequest = {}): Promise<RdbFile> {
     const stop = this.#stop;
-    await this.#flushed(stop);
+    const earlier = this.#last;
+    const file = this.#flushed(stop).then(() => earlier).then(() =>
+      this.#write(isKept, request, stop)
+    );
+    this.#last = Promise.allSettled([earlier, file]).then(() => {});
+    return file;
+  }
+
+  async #write(
+    isKept: boolean,
+    { target, tenant, isWanted }: RdbRequest,
+    stop: SharedArrayBuffer,
+  ): Promise<RdbFile> {
+    const { disk, directory, task, run } = this.#options;
+    if (isWanted?.() === false) throw new Error("it has closed the connection");
+    throwIfStopped(stop);
     disk.makeDirectory(directory);
     const path = join(directory, `make-${randomBytes(8).toString("hex")}.rdb`);
     const progress = new SharedArrayBuffer(16);
-    const running = run({ ...task, path, isKept, target, tenant, progress, stop });
-    this.#running.set(running, new Float64Array(progress));
-    try {
-      return await running;
-    } finally {
-      this.#running.delete(running);
-    }
+    const file = run({ ...task, path, isKept, target, tenant, progress, stop });
+    this.#running = { file, progress: new Float64Array(progress) };
+    return await file.finally(() => this.#running = undefined);
   }
 
-  /** The keys written so far and in all, of the files that are being written. */
+  /** The keys written so far and in all, of the file that is being written. */
   get progress(): { readonly done: number; readonly total: number } {
-    const sum = { done: 0, total: 0 };
-    for (const [done, total] of this.#running.values()) {
-      sum.done += done;
-      sum.total += total;
-    }
-    return sum;
+    const [done = 0, total = 0] = this.#running?.progress ?? [];
+    return { done, total };
   }
 
-  /** Ends all files being written, before state.db is closed or replaced. */
+  /** Ends all requested files, before state.db is closed or replaced. */
   async stop(): Promise<void> {
     Atomics.store(new Int32Array(this.#stop), 0, 1);
     this.#stop = new SharedArrayBuffer(4);
-    await Promise.allSettled(this.#running.keys());
+    await Promise.allSettled([this.#running?.file]);
   }
 
   /** Waits until state.db has all that is applied now. */
@@ -78,10 +90,14 @@ export class RdbFiles {
     while (ops.durable.index < index) {
       ops.schedule.isUrgent = true;
       await sleep(clock, FLUSH_POLL_MS);
-      if (Atomics.load(new Int32Array(stop), 0) !== 0) throw new Error("the node stops");
+      throwIfStopped(stop);
       if (clock.monotonicMs() < deadlineMs) continue;
       const code = ops.diskFull ? "SQLITE_FULL" : "SQLITE_BUSY";
       throw new SqliteError("the latest writes cannot be written to state.db", code);
     }
   }
+}
+
+function throwIfStopped(stop: SharedArrayBuffer): void {
+  if (Atomics.load(new Int32Array(stop), 0) !== 0) throw new Error("the node stops");
 }

@@ -5,6 +5,7 @@ import { lowerPriority } from "../../runtime/priority.ts";
 import { errnoOf } from "../../storage/files.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import { type RdbTask, type RdbTaskResult, writeRdbNow } from "./task.ts";
+import { threadCollector } from "../../runtime/thread_garbage.ts";
 
 // The thread of writeRdbInWorker. It writes one file, answers and ends.
 assert(parentPort !== null, "the RDB worker is started as a worker");
@@ -15,7 +16,9 @@ run(workerData as RdbTask).then((result) => port.postMessage(result));
 
 async function run(task: RdbTask): Promise<RdbTaskResult> {
   try {
-    return { file: writeRdbNow(await loadSqlite(task.driver), task) };
+    return {
+      file: writeRdbNow(await loadSqlite(task.driver), task, { collect: threadCollector() }),
+    };
   } catch (error) {
     const message = messageOf(error);
     return { code: errnoOf(error) ?? "", message };

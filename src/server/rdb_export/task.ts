@@ -70,7 +70,7 @@ export function writeRdbInWorker(task: RdbTask): Promise<RdbFile> {
 export function writeRdbNow(
   driver: SqliteDriver,
   { statePath, path, isKept, target, tenant, progress, stop }: Omit<RdbTask, "driver">,
-  disk: Disk = SYSTEM_DISK,
+  { disk = SYSTEM_DISK, collect }: { disk?: Disk; collect?: (bytes: number) => void } = {},
 ): RdbFile {
   const flag = new Int32Array(stop);
   const isSynced = isKept || (disk.size(statePath) ?? 0) > UNSYNCED_BYTES_MAX;
@@ -89,6 +89,7 @@ export function writeRdbNow(
           if (isSynced) disk.sync(fd);
         }
         position += chunk.length;
+        collect?.(chunk.length);
       });
       const shared = new Float64Array(progress ?? new ArrayBuffer(16));
       const counts = writeState(view, output, {

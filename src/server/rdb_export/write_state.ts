@@ -37,6 +37,8 @@ import { GROUP_BYTES } from "../../storage/groups.ts";
 
 /** Collections with more elements, or long ones, are written one element after the other. */
 const WHOLE_ELEMENTS_MAX = 512;
+/** A string that is stored in parts is read in slices of this size. */
+const SLICE_BYTES = 64_000;
 
 interface ViewedKey {
   readonly db: number;
@@ -123,13 +125,11 @@ class StateWriter {
   }
 
   #key(viewed: ViewedKey): void {
-    const { type, expireAtMs, value, size, dataBytes = 0 } = viewed.record;
+    const { type, expireAtMs, size, dataBytes = 0 } = viewed.record;
     if (expireAtMs !== NO_EXPIRY && this.#isPast(expireAtMs)) return;
     const expires = type === "hash" && this.#read(viewed, "hash").nextExpiryMs !== NO_EXPIRY;
-    if (type === "string") {
-      this.#begin(viewed, RDB_TYPE.string);
-      this.#output.string(value);
-    } else if (type === "stream") this.#stream(viewed);
+    if (type === "string") this.#string(viewed);
+    else if (type === "stream") this.#stream(viewed);
     else if (isModuleType(type)) this.#moduleValue(viewed, type);
     else if (expires && this.#isForValkey) this.#valkeyHash(viewed);
     else if (size <= WHOLE_ELEMENTS_MAX && dataBytes <= GROUP_BYTES) this.#whole(viewed);
@@ -152,6 +152,16 @@ class StateWriter {
     output.byte(type);
     output.string(key);
     countKey(this.#counts, type, record.type);
+  }
+
+  #string(viewed: ViewedKey): void {
+    const { long } = viewed.record;
+    this.#begin(viewed, RDB_TYPE.string);
+    if (long === undefined) return this.#output.string(viewed.record.value);
+    this.#output.length(long.length);
+    for (let at = 0; at < long.length; at += SLICE_BYTES) {
+      this.#output.raw(long.read(at, at + SLICE_BYTES));
+    }
   }
 
   #whole(viewed: ViewedKey): void {

@@ -16,6 +16,7 @@ import type { StateVersions } from "../cluster/state_versions.ts";
 import { Backlog } from "./backlog.ts";
 import { STREAM, STREAM_NAME } from "./stream_command.ts";
 import { SINCE } from "../../state_versions.ts";
+import type { RdbRequest } from "../rdb_export/rdb_files.ts";
 
 const NEWLINE_MS = 1000;
 /** A node with a replica has failed if its ping is this late. */
@@ -51,7 +52,7 @@ export interface ReplicasOptions {
 
 /** Writes the data of one log index as an RDB file, and reads it. */
 export interface RdbSource {
-  readonly write: (target: RdbTarget) => Promise<RdbFile>;
+  readonly write: (request: RdbRequest) => Promise<RdbFile>;
   readonly disk: Disk;
 }
 
@@ -257,7 +258,7 @@ export class Replicas {
   async #sendOnlyFile(session: Session): Promise<void> {
     const { rdb } = this.#options;
     this.syncs.full++;
-    const file = await this.#meanwhile(session, rdb.write(DEFAULT_TARGET));
+    const file = await this.#meanwhile(session, rdb.write({ isWanted: () => !session.closed }));
     try {
       session.sendBytes(`$${file.bytes}\r\n`);
       await this.#sendFile(session, rdb.disk, file);
@@ -273,7 +274,9 @@ export class Replicas {
     const { backlog } = this;
     const { rdb, metadata: { stream } } = this.#options;
     const target = this.#targets.get(session) ?? DEFAULT_TARGET;
-    const made = rdb.write(target).finally(() => this.#step("made"));
+    const made = rdb.write({ target, isWanted: () => !session.closed }).finally(() =>
+      this.#step("made")
+    );
     const file = await this.#meanwhile(session, made);
     try {
       const { id } = this;

@@ -136,7 +136,7 @@ export class MemoryMachine implements Machine, DiskFaults {
       },
       writeRdb: async (task) => {
         await sleep(process.clock, 1 + this.random() * 30);
-        return writeRdbNow(this.driver, task, this.disk);
+        return writeRdbNow(this.driver, task, { disk: this.disk });
       },
     };
     return { path, outside };

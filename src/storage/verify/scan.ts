@@ -92,7 +92,7 @@ class StateScan {
         assertStored(row.slot === slot && row.is_indexed, "the indexes have each key");
         const value = row.owner === null ? row.value ?? "" : this.#scanTree(row, isCompared);
         if (isCompared) this.#add([db, row.key, row.type, row.expire_at_ms, value]);
-        this.#read(row.value);
+        this.#read(row.value, row.key);
         count++;
       }
       assertStored(count === keys, "a database has as many keys as it counts");
@@ -117,8 +117,11 @@ class StateScan {
     this.#digest = (this.#digest + values.reduce(mix, 0)) >>> 0;
   }
 
-  #read(value: SqlValue | undefined): void {
-    const isLong = typeof value === "string" || value instanceof Uint8Array;
-    this.#options.onRead?.(ROW_BYTES + (isLong ? value.length : 0));
+  #read(value: SqlValue | undefined, key?: SqlValue): void {
+    this.#options.onRead?.(ROW_BYTES + lengthOf(value) + lengthOf(key));
   }
+}
+
+function lengthOf(value: SqlValue | undefined): number {
+  return typeof value === "string" || value instanceof Uint8Array ? value.length : 0;
 }

@@ -77,7 +77,11 @@ export class ScanControl {
 }
 
 /** Verifies the last commit of state.db on this thread. Throws as `scanState` does. */
-export function scanNow(driver: SqliteDriver, task: ScanTask): ScanResult {
+export function scanNow(
+  driver: SqliteDriver,
+  task: ScanTask,
+  collect?: (bytes: number) => void,
+): ScanResult {
   const { statePath, withDigest, bytesPerSecond = Infinity } = task;
   const control = new ScanControl(task.control);
   const sql = driver.open(statePath, { synchronous: "normal", readOnly: true });
@@ -89,6 +93,7 @@ export function scanNow(driver: SqliteDriver, task: ScanTask): ScanResult {
     let [read, reported, stepStartMs] = [0, 0, performance.now()];
     const onRead = (bytes: number): void => {
       read += bytes;
+      collect?.(bytes);
       const workedMs = performance.now() - stepStartMs;
       if (workedMs < STEP_MS) return;
       const rateMs = 1000 * (read - reported) / bytesPerSecond;

@@ -152,7 +152,7 @@ test("only a file that is kept is synced, in small pieces up to its end", () => 
       },
     };
     const task = { statePath, path: join(path, "made.rdb"), isKept };
-    const { bytes } = writeRdbNow(driver, { ...task, stop: new SharedArrayBuffer(4) }, disk);
+    const { bytes } = writeRdbNow(driver, { ...task, stop: new SharedArrayBuffer(4) }, { disk });
     expect(bytes).toBeGreaterThan(value.length);
     expect(unsynced).toBe(isKept ? 0 : bytes);
     expect(Math.max(0, ...pieces)).toBeLessThanOrEqual(256 * 1024);

@@ -263,6 +263,10 @@ export const CONSUMERS: Readonly<
         ["FT.CREATE", randomUUID(), "PREFIX", "1", uniqueText(200_000), "SCHEMA", "f", "TAG"],
       ]).flat(),
     ),
+  "dumps and verifications": async (visitor, prng) => {
+    await visitor.run([prng.below(2) ? ["BGSAVE"] : ["RAFT.CLUSTER", "VERIFY"]]);
+    await sleep(2000);
+  },
   "failed logins": (visitor) =>
     visitor.run(times(40, () => ["AUTH", uniqueText(2 * MIB), "wrong"])),
   "HTTP values": (visitor) => {
