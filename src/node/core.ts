@@ -37,6 +37,7 @@ import { numbers } from "./peers/link.ts";
 import { sleep } from "../base/clock.ts";
 import { accessFacts } from "./health/access.ts";
 import { MemoryBudget } from "../server/memory/budget.ts";
+import { THREAD_BYTES } from "../server/memory/plan.ts";
 
 const BACKUPS = "backups";
 
@@ -110,6 +111,14 @@ export class NodeCore {
         return heldBytes - derivedBytes + copiedBytes;
       },
       shrink: (bytes) => storage.ops.cache.shrink(bytes),
+    });
+    this.budget.open("threads", {
+      bytes: () => THREAD_BYTES * (storage.rdb.threads + storage.scans.threads),
+      shed: () => {
+        const reason = "the node is short of memory: try again, or add memory";
+        if (storage.rdb.threads > 0) void storage.rdb.stop(reason);
+        storage.scans.stopDigests(reason);
+      },
     });
     this.budget.open("documents", {
       bytes: () => storage.ops.cache.derivedBytes,

@@ -49,11 +49,10 @@ import { makeMetadata, type Metadata, sideTablesOf } from "./metadata.ts";
 import { logBytesOn } from "./cluster/log_purger.ts";
 import { RdbFiles } from "./rdb_export/rdb_files.ts";
 import { type RdbFile, type RdbTask, writeRdbInWorker } from "./rdb_export/task.ts";
+import { THREAD_BYTES } from "./memory/plan.ts";
 
 /** A log that is due for compaction fills this many of its databases. */
 const LOG_DATABASES = 4;
-/** The memory of a thread that reads all data. */
-const READER_THREAD_BYTES = 24 * 1024 * 1024;
 
 /** The open storage of one node. */
 export interface NodeStorage {
@@ -279,7 +278,7 @@ function assemble(
   const { log, ops, snapshots, faults } = open;
   const task = { statePath, driver: driver.name };
   const inThread = <T>(start: () => Promise<T>): Promise<T> => {
-    ops.work.memory.grows(READER_THREAD_BYTES);
+    ops.work.memory.grows(THREAD_BYTES);
     return start();
   };
   const scans = new StateScans({

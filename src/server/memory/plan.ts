@@ -4,6 +4,8 @@ import { textBytesMax } from "../../storage/meters/memory_meter.ts";
 const MIB = 1024 * 1024;
 /** The heaps, threads and code of a busy node whose accounts are empty. */
 const RUNTIME_BYTES = 128 * MIB;
+/** The memory of a thread that reads all data. */
+export const THREAD_BYTES: number = 24 * MIB;
 
 /** Each account, and what happens when it is full. */
 export const ACCOUNTS = {
@@ -24,6 +26,7 @@ export const ACCOUNTS = {
   definitions: "refuses",
   cursors: "refuses",
   peers: "waits",
+  threads: "waits",
 } as const;
 
 export type AccountName = keyof typeof ACCOUNTS;
@@ -92,6 +95,8 @@ export function planMemory(
       cursors: commandBytes,
       // The pieces of large commands, and as much for output and subscriptions.
       peers: 2 * commandBytes,
+      // An RDB file, a verification, and the check of a snapshot.
+      threads: 3 * THREAD_BYTES,
     },
   };
 }

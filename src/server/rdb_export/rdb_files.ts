@@ -25,11 +25,22 @@ export interface RdbRequest extends Pick<RdbTask, "target" | "tenant"> {
   readonly isWanted?: () => boolean;
 }
 
+interface Running {
+  readonly file: Promise<RdbFile>;
+  readonly progress: Float64Array;
+}
+
+/** Ends the files that were requested before it was set. */
+interface Stop {
+  readonly flag: SharedArrayBuffer;
+  reason?: string;
+}
+
 /** Writes RDB files of the present state while it continues changing, one at a time. */
 export class RdbFiles {
   readonly #options: RdbFilesOptions;
-  #stop = new SharedArrayBuffer(4);
-  #running: { readonly file: Promise<RdbFile>; readonly progress: Float64Array } | undefined;
+  #stop: Stop = { flag: new SharedArrayBuffer(4) };
+  #running: Running | undefined;
   /** Resolves when all requested files have ended. */
   #last: Promise<void> = Promise.resolve();
 
@@ -56,7 +67,7 @@ export class RdbFiles {
   async #write(
     isKept: boolean,
     { target, tenant, isWanted }: RdbRequest,
-    stop: SharedArrayBuffer,
+    stop: Stop,
   ): Promise<RdbFile> {
     const { disk, directory, task, run } = this.#options;
     if (isWanted?.() === false) throw new Error("it has closed the connection");
@@ -64,9 +75,20 @@ export class RdbFiles {
     disk.makeDirectory(directory);
     const path = join(directory, `make-${randomBytes(8).toString("hex")}.rdb`);
     const progress = new SharedArrayBuffer(16);
-    const file = run({ ...task, path, isKept, target, tenant, progress, stop });
+    const file = run({ ...task, path, isKept, target, tenant, progress, stop: stop.flag });
     this.#running = { file, progress: new Float64Array(progress) };
-    return await file.finally(() => this.#running = undefined);
+    try {
+      return await file;
+    } catch (error) {
+      throwIfStopped(stop);
+      throw error;
+    } finally {
+      this.#running = undefined;
+    }
+  }
+
+  get threads(): number {
+    return this.#running === undefined ? 0 : 1;
   }
 
   /** The keys written so far and in all, of the file that is being written. */
@@ -75,15 +97,16 @@ export class RdbFiles {
     return { done, total };
   }
 
-  /** Ends all requested files, before state.db is closed or replaced. */
-  async stop(): Promise<void> {
-    Atomics.store(new Int32Array(this.#stop), 0, 1);
-    this.#stop = new SharedArrayBuffer(4);
+  /** Ends all requested files. Call it before state.db is closed or replaced. */
+  async stop(reason = "the node stops or installs a snapshot"): Promise<void> {
+    this.#stop.reason = reason;
+    Atomics.store(new Int32Array(this.#stop.flag), 0, 1);
+    this.#stop = { flag: new SharedArrayBuffer(4) };
     await Promise.allSettled([this.#running?.file]);
   }
 
   /** Waits until state.db has all that is applied now. */
-  async #flushed(stop: SharedArrayBuffer): Promise<void> {
+  async #flushed(stop: Stop): Promise<void> {
     const { ops, clock } = this.#options;
     const { index } = ops.applied;
     const deadlineMs = clock.monotonicMs() + FLUSH_WAIT_MS;
@@ -98,6 +121,6 @@ export class RdbFiles {
   }
 }
 
-function throwIfStopped(stop: SharedArrayBuffer): void {
-  if (Atomics.load(new Int32Array(stop), 0) !== 0) throw new Error("the node stops");
+function throwIfStopped(stop: Stop): void {
+  if (stop.reason !== undefined) throw new Error(stop.reason);
 }

@@ -80,9 +80,7 @@ export function writeRdbNow(
     try {
       let position = 0;
       const output = new RdbOutput((chunk) => {
-        if (Atomics.load(flag, 0) !== 0) {
-          throw new Error("the node is stopping or installing a snapshot");
-        }
+        if (Atomics.load(flag, 0) !== 0) throw new Error("the thread was stopped");
         for (let done = 0; done < chunk.length;) {
           const length = Math.min(SYNC_BYTES, chunk.length - done);
           done += disk.write(fd, chunk, done, length, position + done);

@@ -2,6 +2,7 @@ import { type Clock, sleep } from "../../base/clock.ts";
 import type { SqlRedisOperations } from "../keys/sql_operations.ts";
 import type { ScanResult } from "./scan.ts";
 import { ScanControl, type ScanTask } from "./task.ts";
+import { damageOf } from "../errors.ts";
 
 const POLL_MS = 5;
 /** A scan keeps the -wal file and often the log from being reused, so writes end its pauses. */
@@ -25,6 +26,8 @@ export interface StateScansOptions {
 export class StateScans {
   readonly #options: StateScansOptions;
   readonly #running = new Map<ScanControl, RunningScan>();
+  /** The running digests, and why they were given up. */
+  readonly #digests = new Map<ScanControl, Error | undefined>();
 
   constructor(options: StateScansOptions) {
     this.#options = options;
@@ -40,7 +43,24 @@ export class StateScans {
   /** Verifies the data of exactly the entry that was applied last, and returns their digest. */
   digest(control: ScanControl, bytesPerSecond: number | undefined): Promise<number> {
     const release = this.#options.ops.flushAndHold();
-    return this.#track(control, this.#digest(control, bytesPerSecond, release).finally(release));
+    this.#digests.set(control, undefined);
+    return this.#track(control, this.#digest(control, bytesPerSecond, release).finally(release))
+      .catch((error) => {
+        throw damageOf(error) === undefined ? this.#digests.get(control) ?? error : error;
+      })
+      .finally(() => this.#digests.delete(control));
+  }
+
+  get threads(): number {
+    return this.#running.size;
+  }
+
+  /** Makes the running digests fail. A check goes on, as another node may wait for its snapshot. */
+  stopDigests(reason: string): void {
+    for (const control of this.#digests.keys()) {
+      this.#digests.set(control, new Error(reason));
+      control.stop();
+    }
   }
 
   /** Makes the running scans yield to active clients, until their writes pile up. */

@@ -14,6 +14,7 @@ import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { takeOffset, type WallOffsets } from "../../../src/storage/wall_offsets.ts";
 import { LocalRunner } from "../../commands/local_runner.ts";
 import { bulkStrings } from "../../commands/redis_reference.ts";
+import { ScanControl } from "../../../src/storage/verify/task.ts";
 
 const driver = await loadSqlite();
 const NOW_MS = 1_000_000;
@@ -166,4 +167,25 @@ test("a stopped node leaves no file", async () => {
   await storage.rdb.stop();
   await expect(written).rejects.toThrow("the node stops");
   expect(readdirSync(storage.directory.snapshotsPath)).toEqual([]);
+});
+
+test("files wait for each other, and one that is no longer wanted is not written", async () => {
+  const first = storage.rdb.write();
+  const unwanted = storage.rdb.write(false, { isWanted: () => false }).catch(String);
+  const last = storage.rdb.write(false, { isWanted: () => storage.rdb.threads === 0 });
+  await Promise.all([first, last]);
+  expect(await unwanted).toContain("closed the connection");
+  expect(readdirSync(storage.directory.snapshotsPath)).toHaveLength(2);
+});
+
+test("stopped threads fail with the reason, and later ones run", async () => {
+  const { rdb, scans } = storage;
+  const file = rdb.write().catch(String);
+  while (rdb.threads === 0) await new Promise((resolve) => setImmediate(resolve));
+  const digest = scans.digest(new ScanControl(), undefined).catch(String);
+  scans.stopDigests("no memory");
+  await rdb.stop("no memory");
+  expect([await file, await digest]).toEqual(["Error: no memory", "Error: no memory"]);
+  expect(rdb.threads + scans.threads).toBe(0);
+  expect((await rdb.write()).bytes).toBeGreaterThan(0);
 });

@@ -3,7 +3,7 @@
 import { afterEach, expect, test } from "bun:test";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { cleanupAll, freePort, type Server, startBalsa, until } from "../harness.ts";
+import { cleanupAll, freePort, type Server, sleep, startBalsa, until } from "../harness.ts";
 import { DOCUMENT, encoded, MIB, SHORT_POST, times, Visitor, withNames } from "./consumers.ts";
 import type { AccountName } from "../../../src/server/memory/plan.ts";
 import { connect as connectTls } from "node:tls";
@@ -245,6 +245,24 @@ test.each(["plain", "tls"])("the memory of %s connections is in their account", 
   });
   // Sockets are outside the heap.
   expectTrue(resident);
+});
+
+test("the memory of a dump is in the account threads", async () => {
+  const server = await startBalsa(OPTIONS);
+  const client = await RespClient.open(server.port);
+  for (let at = 0; at < 8; at++) await client.command("SETRANGE", `${at}`, `${4 * MIB}`, "x");
+  await client.command("RAFT.SNAPSHOT");
+  const before = await measure(server);
+  let [counted, resident] = [0, 0];
+  await client.command("BGSAVE");
+  for (let isSaving = true; isSaving; await sleep(5)) {
+    const info = String(await client.command("INFO", "memory", "persistence"));
+    const field = (name: string) => Number(new RegExp(`${name}:(\\d+)`).exec(info)![1]);
+    counted = Math.max(counted, field("account_threads"));
+    resident = Math.max(resident, field("budget_process"));
+    isSaving = field("rdb_bgsave_in_progress") === 1;
+  }
+  expectTrue((resident - before.resident) / counted);
 });
 
 test("the memory of another node's subscriptions is in the account peers", async () => {
