@@ -38,6 +38,7 @@ import { sleep } from "../base/clock.ts";
 import { accessFacts } from "./health/access.ts";
 import { MemoryBudget } from "../server/memory/budget.ts";
 import { THREAD_BYTES } from "../server/memory/plan.ts";
+import { NO_MEMORY_FOR_THREAD } from "../storage/errors.ts";
 
 const BACKUPS = "backups";
 
@@ -115,9 +116,8 @@ export class NodeCore {
     this.budget.open("threads", {
       bytes: () => THREAD_BYTES * (storage.rdb.threads + storage.scans.threads),
       shed: () => {
-        const reason = "the node is short of memory: try again, or add memory";
-        if (storage.rdb.threads > 0) void storage.rdb.stop(reason);
-        storage.scans.stopDigests(reason);
+        if (storage.rdb.threads > 0) void storage.rdb.stop(NO_MEMORY_FOR_THREAD);
+        storage.scans.stopDigests(NO_MEMORY_FOR_THREAD);
       },
     });
     this.budget.open("documents", {

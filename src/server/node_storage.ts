@@ -277,24 +277,16 @@ function assemble(
   const { disk, clock, logger, loader } = outside;
   const { log, ops, snapshots, faults } = open;
   const task = { statePath, driver: driver.name };
-  const inThread = <T>(start: () => Promise<T>): Promise<T> => {
-    ops.work.memory.grows(THREAD_BYTES);
-    return start();
-  };
-  const scans = new StateScans({
-    ops,
-    log,
-    clock,
-    task,
-    run: (task) => inThread(() => outside.scanState(task)),
-  });
+  const admitsThread = () => ops.work.memory.grows(THREAD_BYTES);
+  const scans = new StateScans({ ops, log, clock, task, admitsThread, run: outside.scanState });
   const rdb = new RdbFiles({
     ops,
     clock,
     disk,
     directory: snapshotsPath,
     task,
-    run: (task) => faults.watch(inThread(() => outside.writeRdb(task))),
+    admitsThread,
+    run: (task) => faults.watch(outside.writeRdb(task)),
   });
   // A checkpoint fsyncs the WAL before it copies pages, and state.db before it starts the WAL over.
   const syncState = () => syncFileInBackground(disk, `${statePath}-wal`);

@@ -128,3 +128,6 @@ export function damageOf(error: unknown): Damage | undefined {
 
 /** An fsync has failed. StorageFaults has reported that, and refuses all later ones. */
 export class SyncError extends Error {}
+
+/** Why a dump or a verification has failed. */
+export const NO_MEMORY_FOR_THREAD = "the node is short of memory: try again, or add memory";

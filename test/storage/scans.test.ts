@@ -7,6 +7,7 @@ test("a scan yields to clients until their writes pile up", () => {
   const log = { endBytes: 5e9 };
   const controls: ScanControl[] = [];
   const scans = new StateScans({
+    admitsThread: () => true,
     ops: {} as never,
     log,
     clock: SYSTEM_CLOCK,

@@ -5,10 +5,14 @@ import type { Disk } from "../../storage/disk_interface.ts";
 import type { SqlRedisOperations } from "../../storage/keys/sql_operations.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
 import type { RdbFile, RdbTask } from "./task.ts";
+import { NO_MEMORY_FOR_THREAD } from "../../storage/errors.ts";
 
 /** How long a file may wait until state.db has all entries applied so far. */
 const FLUSH_WAIT_MS = 30_000;
 const FLUSH_POLL_MS = 2;
+/** How often and at what interval a file asks for the memory of its thread. */
+const SPACE_ATTEMPTS = 15;
+const SPACE_POLL_MS = 2000;
 
 export interface RdbFilesOptions {
   readonly ops: Pick<SqlRedisOperations, "applied" | "durable" | "schedule" | "diskFull">;
@@ -17,6 +21,8 @@ export interface RdbFilesOptions {
   /** The directory for files, which is emptied of them when the node starts. */
   readonly directory: string;
   readonly task: Pick<RdbTask, "statePath" | "driver">;
+  /** Announces the memory of a thread. Returns whether the process has space for it. */
+  readonly admitsThread: () => boolean;
   readonly run: (task: RdbTask) => Promise<RdbFile>;
 }
 
@@ -69,8 +75,12 @@ export class RdbFiles {
     { target, tenant, isWanted }: RdbRequest,
     stop: Stop,
   ): Promise<RdbFile> {
-    const { disk, directory, task, run } = this.#options;
+    const { disk, directory, task, run, clock, admitsThread } = this.#options;
     if (isWanted?.() === false) throw new Error("it has closed the connection");
+    for (let attempt = 1; stop.reason === undefined && !admitsThread(); attempt++) {
+      if (attempt === SPACE_ATTEMPTS) throw new Error(NO_MEMORY_FOR_THREAD);
+      await sleep(clock, SPACE_POLL_MS);
+    }
     throwIfStopped(stop);
     disk.makeDirectory(directory);
     const path = join(directory, `make-${randomBytes(8).toString("hex")}.rdb`);

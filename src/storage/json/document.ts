@@ -130,13 +130,16 @@ export class PagedJson extends PagedValue implements JsonOperations {
     if (record === undefined) return undefined;
     if (record.version === this.#version) return this.#parsed;
     this.work.memory.needValue(record.owner, record.elementBytes * LOADED_SHARE);
+    if (record.attachment === undefined) return this.#keep(this.#parse());
     this.#version = record.version;
-    return this.#parsed = record.attachment?.value as Parsed | undefined ??
-      this.#keep(this.#parse());
+    return this.#parsed = record.attachment.value as Parsed;
   }
 
   #parse(): Parsed {
-    if (!this.work.memory.grows(this.heldBytes)) this.context.cache.dropDerived();
+    const { cache } = this.context;
+    // A read is refused only if there are no other documents to make space.
+    if (cache.derivedBytes === 0) this.work.memory.copies(this.heldBytes);
+    else if (!this.work.memory.grows(this.heldBytes)) cache.dropDerived();
     const parts: Bytes[] = [];
     for (const walk = this.walk(JSON_TEXT, 0); walk.next();) parts.push(walk.value);
     const text = parts.join("");

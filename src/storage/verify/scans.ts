@@ -2,7 +2,7 @@ import { type Clock, sleep } from "../../base/clock.ts";
 import type { SqlRedisOperations } from "../keys/sql_operations.ts";
 import type { ScanResult } from "./scan.ts";
 import { ScanControl, type ScanTask } from "./task.ts";
-import { damageOf } from "../errors.ts";
+import { damageOf, NO_MEMORY_FOR_THREAD } from "../errors.ts";
 
 const POLL_MS = 5;
 /** A scan keeps the -wal file and often the log from being reused, so writes end its pauses. */
@@ -19,6 +19,8 @@ export interface StateScansOptions {
   readonly log: { readonly endBytes: number };
   readonly clock: Clock;
   readonly task: Pick<ScanTask, "statePath" | "driver">;
+  /** Announces the memory of a thread. Returns whether the process has space for it. */
+  readonly admitsThread: () => boolean;
   readonly run: (task: ScanTask) => Promise<ScanResult>;
 }
 
@@ -33,9 +35,10 @@ export class StateScans {
     this.#options = options;
   }
 
-  /** Verifies the last commit. */
+  /** Verifies the last commit, even if memory is short: another node may wait for its snapshot. */
   async check(): Promise<void> {
-    const { task, run } = this.#options;
+    const { task, run, admitsThread } = this.#options;
+    admitsThread();
     const control = new ScanControl();
     await this.#track(control, run({ ...task, withDigest: false, control: control.memory }));
   }
@@ -55,7 +58,7 @@ export class StateScans {
     return this.#running.size;
   }
 
-  /** Makes the running digests fail. A check goes on, as another node may wait for its snapshot. */
+  /** Makes the running digests fail. */
   stopDigests(reason: string): void {
     for (const control of this.#digests.keys()) {
       this.#digests.set(control, new Error(reason));
@@ -85,6 +88,7 @@ export class StateScans {
     const { index } = ops.applied;
     while (ops.flusher.isActive && !control.isStopped) await sleep(clock, POLL_MS);
     if (ops.durable.index === index && !control.isStopped) {
+      if (!this.#options.admitsThread()) throw new Error(NO_MEMORY_FOR_THREAD);
       const scan = run({ ...task, withDigest: true, bytesPerSecond, control: control.memory });
       while (!control.hasBegun) await Promise.race([scan, sleep(clock, POLL_MS)]);
       release();

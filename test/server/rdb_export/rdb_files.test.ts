@@ -189,3 +189,16 @@ test("stopped threads fail with the reason, and later ones run", async () => {
   expect(rdb.threads + scans.threads).toBe(0);
   expect((await rdb.write()).bytes).toBeGreaterThan(0);
 });
+
+test("without memory for a thread, a file waits and a digest fails", async () => {
+  const { memory } = storage.ops.work;
+  memory.onGrowth = () => false;
+  const file = storage.rdb.write();
+  await expect(storage.scans.digest(new ScanControl(), undefined)).rejects.toThrow(
+    "short of memory",
+  );
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(storage.rdb.threads).toBe(0);
+  memory.onGrowth = () => true;
+  expect((await file).bytes).toBeGreaterThan(0);
+});
