@@ -119,7 +119,13 @@ export class OutputQueue implements Outflow {
   #write(slice: readonly Bytes[]): void {
     const bytes = slice.reduce((sum, { length }) => sum + length, 0);
     this.bytes -= bytes;
-    writeParts(this.#socket, slice, bytes);
+    this.writeNow(slice, bytes);
+  }
+
+  /** Writes parts of this many `bytes` in all, before anything that is queued. */
+  writeNow(parts: readonly Bytes[], bytes: number): void {
+    this.#scheduler.onWrite(bytes);
+    writeParts(this.#socket, parts, bytes);
   }
 
   #sliceOfRun(run: MessageRun): Bytes {

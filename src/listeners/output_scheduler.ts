@@ -14,6 +14,8 @@ export interface Outflow {
  * between. Otherwise a fast client with a long reply would block all others.
  */
 export class OutputScheduler {
+  /** Announces a slice before it is written. */
+  onWrite: (bytes: number) => void = () => {};
   #waiting: Outflow[] = [];
   #isScheduled = false;
   /** The duration of the last turn. */

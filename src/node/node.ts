@@ -55,6 +55,7 @@ import { AuditLog } from "../server/clients/audit_log.ts";
 import { proxyReport } from "./proxy_report.ts";
 import { BusySigns } from "../listeners/proxied/busy_signs.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
+import { OUTPUT_FACTOR } from "../server/memory/budget.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
 const STOP_GRACE_MS = 5000;
@@ -193,6 +194,7 @@ export class Node implements RunningServer {
     };
     const around = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
     this.#core = new NodeCore({ config, logger, storage, onWake, ...around });
+    this.#scheduler.onWrite = (bytes) => this.#core.budget.allocates(OUTPUT_FACTOR * bytes);
     this.#descriptors.openAccount(this.#core.budget, new RepeatedLines(logger, clock));
     const { services, cluster: { router: peers } } = this.#core;
     this.#router = new ShardRouter(this.#core, this.#parameters, this.#config.requestTimeoutMs);

@@ -45,6 +45,8 @@ export interface PeersOptions {
   readonly heard: (from: number, word: Buffer) => void;
   /** A frame has arrived on a message connection. */
   readonly message: (from: number, frame: Frame) => void;
+  /** A payload of this size is about to be sent to a member. */
+  readonly sending?: (bytes: number) => void;
   /** A peer has opened a connection for requests or a snapshot. The handler gets its frames. */
   readonly accepted: (connection: PeerConnection) => FrameHandler;
 }
@@ -184,6 +186,7 @@ export class Peers {
 
   /** Sends on the message connection. Returns false if there is none. */
   send(to: number, type: number, payload: Uint8Array): boolean {
+    this.#options.sending?.(payload.length);
     return this.#members.get(to)?.connection?.send(type, payload) ?? false;
   }
 

@@ -120,3 +120,13 @@ test("OutputScheduler writes for all clients in turn, and lets others run in bet
   expect(order.slice(0, 9)).toEqual([0, 1, 2, 0, 1, 2, 0, 1, 2]);
   expect(others).toBeGreaterThan(5);
 });
+
+test("each slice is announced before its socket gets it", async () => {
+  const [socket, scheduler] = [new SlowSocket(Infinity), new OutputScheduler()];
+  const announced: number[] = [];
+  scheduler.onWrite = (bytes) => announced[socket.writes.length] = bytes;
+  const queue = makeQueue(socket, scheduler);
+  queue.push("x".repeat(2 * OUTPUT_CHUNK_BYTES));
+  await until(() => queue.bytes === 0);
+  expect(announced).toEqual([OUTPUT_CHUNK_BYTES, OUTPUT_CHUNK_BYTES]);
+});

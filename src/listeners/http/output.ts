@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { OUTPUT_CHUNK_BYTES, OUTPUT_HIGH_WATER_BYTES } from "../../constants.ts";
 import { type BodyStream, encodeHead, type HttpResponse } from "./protocol/response.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
-import { LONG_OUTPUT_BYTES, writeParts, writeShort } from "../socket_writes.ts";
+import { LONG_OUTPUT_BYTES, writeShort } from "../socket_writes.ts";
 import { OutputQueue } from "../output_queue.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 
@@ -134,6 +134,6 @@ export class HttpOutput {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     const hasHadTurn = this.isEndless && (this.#burstBytes += bytes) > OUTPUT_HIGH_WATER_BYTES;
     if (bytes > 2 * OUTPUT_CHUNK_BYTES || hasHadTurn) this.#queue.pushAll(parts);
-    else writeParts(this.#socket, parts, bytes);
+    else this.#queue.writeNow(parts, bytes);
   }
 }

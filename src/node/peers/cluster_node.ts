@@ -38,7 +38,7 @@ import { answerRequests, PeerRequests } from "./requests.ts";
 import { PeerRouter } from "./router.ts";
 import { MemberSearch } from "./search.ts";
 import { PeerShardLinks } from "./shard_links.ts";
-import { INPUT_FACTOR, type MemoryBudget } from "../../server/memory/budget.ts";
+import { INPUT_FACTOR, type MemoryBudget, OUTPUT_FACTOR } from "../../server/memory/budget.ts";
 
 const NOT_JOINED_NOTICE_MS = 30_000;
 const NOT_JOINED_HINT =
@@ -442,6 +442,7 @@ export class ClusterNode {
       removed: () => this.#members.refused(),
       word: () => this.#times.word(),
       heard: (from, word) => this.#times.heard(from, word),
+      sending: (bytes) => this.#budget.allocates(OUTPUT_FACTOR * bytes),
       message: (from, frame) => {
         this.#budget.allocates(INPUT_FACTOR * frame.payload.length);
         this.router.receive(from, frame);

@@ -31,6 +31,8 @@ const OTHERS = NAMES.filter((name) => !CACHES.includes(name));
 
 /** Input takes up to this many times its size when it is decoded, copied and logged. */
 export const INPUT_FACTOR = 3;
+/** Output is copied for its socket, and once more by TLS. */
+export const OUTPUT_FACTOR = 2;
 
 /** The memory of the real process. */
 export interface ProcessMemory {
