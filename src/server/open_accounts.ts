@@ -22,6 +22,7 @@ export function openAccounts(
   const reserve = pieceReserve(pieces, clock);
   budget.reservedBytes = () => Math.max(reserve(), 2 * group.writes.large.nextBytes);
   connections.monitors.shownBytesMax = budget.plan.commandBytes / 16;
+  connections.monitors.onCopy = (bytes) => budget.allocates(bytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
   budget.open("scripts", { bytes: () => scripting.bytes, shrink: () => scripting.dropCompiled() });
   budget.open("tracking", { bytes: () => tracking.bytes, shrink: (to) => tracking.shrink(to) });

@@ -18,6 +18,9 @@ export interface Monitor {
 const ADMIN =
   /^(acl\||client\|(kill|list|no-evict|pause|unblock|unpause)|config\||latency\||module\||slowlog\||raft\.|tenant\||(bgrewriteaof|bgsave|debug|failover|monitor|pfdebug|pfselftest|replicaof|save|shutdown|slaveof)$)/;
 
+/** A byte takes up to four characters, and a line is copied four times. */
+const LINE_FACTOR = 16;
+
 const ESCAPES: Readonly<Record<string, string>> = {
   "\\": "\\\\",
   '"': '\\"',
@@ -32,6 +35,8 @@ const ESCAPES: Readonly<Record<string, string>> = {
 export class Monitors {
   /** A line shows this much of a command's arguments, which escapes make up to four times as long. */
   shownBytesMax = Infinity;
+  /** Announces the memory for a line. */
+  onCopy: (bytes: number) => void = () => {};
   readonly #wallUs: () => number;
   readonly #deliveries: Deliveries;
   readonly #monitors = new Map<TenantId, Set<Monitor>>();
@@ -84,6 +89,8 @@ export class Monitors {
     const nowUs = Math.floor(this.#wallUs());
     const seconds = Math.floor(nowUs / 1_000_000);
     const rest = String(nowUs % 1_000_000).padStart(6, "0");
+    const bytes = argv.reduce((sum, { length }) => sum + length, 0);
+    this.onCopy(bytes + LINE_FACTOR * Math.min(bytes, this.shownBytesMax));
     const words = shortened(redacted(argv), this.shownBytesMax).map(represent).join(" ");
     const line = `${seconds}.${rest} [${databaseNumber(db)} ${from}] ${words}`;
     this.#deliveries.run(tenantOf(db), line.length, () => {
