@@ -47,7 +47,10 @@ export function valueBytesMax(): number {
 let statusFile: number | undefined;
 const status = Buffer.allocUnsafeSlow(4096);
 
-/** The resident bytes of this process. On Linux without pages of files, which it can drop. */
+/**
+ * The resident bytes of this process. On Linux without pages of files, which it can drop, and with
+ * its page tables, which take 5 MB on Deno.
+ */
 export function privateBytes(): number {
   try {
     statusFile ??= openSync("/proc/self/status", "r");
@@ -55,6 +58,6 @@ export function privateBytes(): number {
     statusFile = -1;
   }
   const length = statusFile < 0 ? 0 : readSync(statusFile, status, 0, status.length, 0);
-  const kb = /RssAnon:\s*(\d+)/.exec(status.toString("latin1", 0, length))?.[1];
-  return kb === undefined ? process.memoryUsage.rss() : Number(kb) * 1024;
+  const kb = /RssAnon:\s*(\d+)(?:.*?VmPTE:\s*(\d+))?/s.exec(status.toString("latin1", 0, length));
+  return kb === null ? process.memoryUsage.rss() : (Number(kb[1]) + Number(kb[2] ?? 0)) * 1024;
 }

@@ -248,10 +248,12 @@ export class MemoryBudget {
     this.#shed();
   }
 
-  /** Takes what exceeds the critical size from the accounts, in their order. */
+  /** Well beyond the critical size, takes what exceeds it from the accounts, in their order. */
   #shed(): void {
     const { criticalBytes, totalBytes, limits } = this.plan;
-    let excessBytes = this.processBytes - this.#lowered(criticalBytes + totalBytes * GROWTH_SHARE);
+    const { processBytes } = this;
+    if (processBytes <= this.#lowered(criticalBytes + totalBytes * GROWTH_SHARE)) return;
+    let excessBytes = processBytes - this.#lowered(criticalBytes);
     for (const name of NAMES) {
       if (excessBytes <= 0) return;
       const before = this.#bytesOf(name);
