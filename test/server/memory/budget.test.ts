@@ -81,6 +81,17 @@ test("the memory for a command in the log is reserved, at last by disconnecting 
   expect([budget.receives(10 * MIB), shed]).toEqual([false, [18]]);
 });
 
+test.each([[120, []], [124, [10]]])("with %d MB of replies, a node sheds %j", (replies, wanted) => {
+  const budget = new MemoryBudget(planMemory(256 * MIB), SYSTEM_CLOCK, {
+    privateBytes: () => (100 + replies) * MIB,
+    collect() {},
+  });
+  const shed: number[] = [];
+  budget.open("replies", { bytes: () => replies * MIB, shed: (bytes) => shed.push(bytes / MIB) });
+  budget.check();
+  expect(shed).toEqual([...wanted]);
+});
+
 test("connections that fill their account leave some for the other protocol, with a warning", () => {
   const descriptors = new DescriptorBudget();
   const warnings: string[] = [];
