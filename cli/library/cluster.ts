@@ -1,10 +1,10 @@
-import { createServer, type Server } from "node:net";
 import { join } from "node:path";
 import { maxOf } from "../../src/base/arrays.ts";
 import { ClusterProcess } from "./cluster_process.ts";
 import { addressOf, dataDirectory, randomToken } from "./node.ts";
 import { flagTextsOf, invocationOf } from "./settings.ts";
 import type { BalsaCluster, StartCluster } from "./types.ts";
+import { CLUSTER_PORTS, reserveBlock } from "./ports.ts";
 
 const NODES_DEFAULT = 3;
 const NODES_MAX = 9;
@@ -28,7 +28,8 @@ export const startCluster: StartCluster = async (options = {}) => {
   const texts = flagTextsOf(settings, PER_NODE);
   const data = await dataDirectory(texts.data);
   const token = texts.token ?? randomToken();
-  const [proxyPort, proxyHttpPort, ...ports] = await freePorts(2 + count * 3);
+  const block = await reserveBlock(CLUSTER_PORTS);
+  const [proxyPort, proxyHttpPort, ...ports] = block.ports.slice(0, 2 + count * 3);
   const secret = randomToken();
   const processes = Array.from({ length: count }, (_, i) => {
     const [port, httpPort, peerPort] = ports.slice(i * 3);
@@ -60,6 +61,7 @@ export const startCluster: StartCluster = async (options = {}) => {
     isClosed = true;
     await proxy?.kill();
     await Promise.all(processes.map((each) => each.stop()));
+    await block.release();
     await data.remove();
   };
   const cluster: BalsaCluster = {
@@ -130,19 +132,4 @@ async function ledTerm({ httpUrl, token }: BalsaCluster["nodes"][number]): Promi
   } catch {
     return 0;
   }
-}
-
-/** Finds distinct free ports. */
-async function freePorts(count: number): Promise<number[]> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, () =>
-      new Promise<Server>((resolve, reject) => {
-        const server = createServer();
-        server.on("error", reject);
-        server.listen(0, "127.0.0.1", () => resolve(server));
-      })),
-  );
-  const ports = servers.map((server) => (server.address() as { port: number }).port);
-  await Promise.all(servers.map((server) => new Promise((done) => server.close(done))));
-  return ports;
 }

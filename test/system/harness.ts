@@ -1,5 +1,4 @@
 import { type ChildProcess, spawn, spawnSync } from "node:child_process";
-import { randomInt } from "node:crypto";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { createServer } from "node:net";
 import { arch, platform, tmpdir } from "node:os";
@@ -7,6 +6,7 @@ import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { referenceProgram } from "../reference.ts";
 import { PROCESS_TUNING, SERVER_TUNING } from "./tuning.ts";
+import { reserveBlock } from "../../cli/library/ports.ts";
 
 /** The root directory of the repository. */
 export const ROOT = resolve(dirname(fileURLToPath(import.meta.url)), "../..");
@@ -103,20 +103,11 @@ const unusedPorts: number[] = [];
 
 /**
  * Returns consecutive ports that no other test process uses while this one runs, even while their
- * server is down. Listening on the first port of the block is the lock on it.
+ * server is down.
  */
 export async function reservePorts(): Promise<number[]> {
-  const start = randomInt(BLOCK_COUNT);
-  for (let i = 0; i < BLOCK_COUNT; i++) {
-    const lock = PORT_MIN + (start + i) % BLOCK_COUNT * BLOCK_PORTS;
-    const isLocked = await new Promise<boolean>((resolveLocked) => {
-      const server = createServer((socket) => socket.destroy());
-      server.on("error", () => resolveLocked(false));
-      server.listen(lock, "127.0.0.1", () => resolveLocked(true)).unref();
-    });
-    if (isLocked) return Array.from({ length: BLOCK_PORTS - 1 }, (_, at) => lock + 1 + at);
-  }
-  throw new Error(`Cannot find a free port between ${PORT_MIN} and ${PORT_MAX}`);
+  const { ports } = await reserveBlock({ first: PORT_MIN, size: BLOCK_PORTS, blocks: BLOCK_COUNT });
+  return [...ports];
 }
 
 /**

@@ -6,6 +6,7 @@ import { createClient } from "redis";
 import { type BalsaAddress, startBalsa, startCluster } from "../../../cli/library/index.ts";
 import { SCRIPT_TURNS } from "../../machine.ts";
 import { runToEnd } from "../../system/harness.ts";
+import { CLUSTER_PORTS, reserveBlock } from "../../../cli/library/ports.ts";
 
 const rest = ({ httpUrl, token }: BalsaAddress) => new Upstash({ url: httpUrl, token });
 
@@ -93,6 +94,17 @@ test("startCluster refuses numbers of nodes that make no cluster", async () => {
       `nodes: ${nodes} is not a whole number from 1 to 9`,
     );
   }
+});
+
+test("no other cluster or connection takes the ports of a stopped node", async () => {
+  await using cluster = await startCluster({ nodes: 1 });
+  const { port } = cluster.nodes[0];
+  // From here on, systems assign ports to outgoing connections and to listeners on port 0.
+  expect(port).toBeLessThan(32_768);
+  await cluster.kill(0);
+  const range = { first: port - port % CLUSTER_PORTS.size, size: CLUSTER_PORTS.size, blocks: 1 };
+  await expect(reserveBlock(range)).rejects.toThrow("Cannot find free ports");
+  await cluster.restart(0);
 });
 
 test("startCluster serves through the loss of its leader", async () => {
