@@ -92,7 +92,7 @@ describeWith("chromium")("tenants in the console", () => {
       expect(await page.locator("main").innerText()).not.toMatch(/foreign|NaN|Not permitted/);
     }
     await page.getByRole("link", { name: "Prompt" }).click();
-    await page.locator("main input").fill("TYPE own-key");
+    await page.getByPlaceholder("GET key").fill("TYPE own-key");
     await page.keyboard.press("Enter");
     await page.getByText("string", { exact: true }).waitFor();
     expect(refused).toEqual([]);
