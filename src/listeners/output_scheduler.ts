@@ -2,6 +2,8 @@ import { nextTurn } from "../runtime/next_turn.ts";
 
 /** How long long output is written before other work gets its turn. */
 const TURN_MS = 1;
+/** After slow work it gets this share of that time, or long replies would stay for minutes. */
+const SHARE_MIN = 1 / 8;
 
 /** The long output of a client. */
 export interface Outflow {
@@ -33,19 +35,21 @@ export class OutputScheduler {
   #schedule(): void {
     if (this.#isScheduled) return;
     this.#isScheduled = true;
-    nextTurn(() => this.#turn(), this.#turnMs);
+    const sinceMs = performance.now();
+    nextTurn(() => this.#turn(sinceMs), this.#turnMs);
   }
 
-  #turn(): void {
+  #turn(sinceMs: number): void {
     this.#isScheduled = false;
     const startMs = performance.now();
+    const turnMsMax = Math.max(TURN_MS, (startMs - sinceMs) * SHARE_MIN);
     const waiting = this.#waiting;
     let at = 0;
     do {
       const flow = waiting[at++];
       if (flow.writeSlice()) waiting.push(flow);
       this.#turnMs = performance.now() - startMs;
-    } while (at < waiting.length && this.#turnMs < TURN_MS);
+    } while (at < waiting.length && this.#turnMs < turnMsMax);
     this.#waiting = waiting.slice(at);
     if (this.#waiting.length > 0) this.#schedule();
   }

@@ -1,4 +1,4 @@
-import { beforeEach, expect, test } from "bun:test";
+import { beforeEach, expect, spyOn, test } from "bun:test";
 import type { Socket } from "node:net";
 import { OUTPUT_CHUNK_BYTES } from "../../src/constants.ts";
 import { OutputQueue } from "../../src/listeners/output_queue.ts";
@@ -130,3 +130,16 @@ test("each slice is announced before its socket gets it", async () => {
   await until(() => queue.bytes === 0);
   expect(announced).toEqual([OUTPUT_CHUNK_BYTES, OUTPUT_CHUNK_BYTES]);
 });
+
+test.each([[0, 1], [400, 50]])(
+  "after %d ms of other work, output gets %d ms",
+  async (otherMs, ms) => {
+    let nowMs = 0;
+    using _ = spyOn(performance, "now").mockImplementation(() => nowMs);
+    new OutputScheduler().add({ writeSlice: () => ++nowMs < otherMs + 100 });
+    nowMs = otherMs;
+    await until(() => nowMs > otherMs);
+    expect(nowMs - otherMs).toBe(ms);
+    await until(() => nowMs === otherMs + 100);
+  },
+);
