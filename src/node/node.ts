@@ -397,6 +397,7 @@ export class Node implements RunningServer {
       tls,
       logger: this.#logger,
       limits: this.#limits,
+      budget: this.#core.budget,
       connections: this.#respConnections,
       nextSessionId: () => ++this.#sessionIds,
       proxies: kind.isSentinel || kind.path !== undefined ? undefined : {

@@ -55,21 +55,28 @@ export interface ProxyAcceptOptions extends TunnelOptions, ProxyServices {
   acceptResp(tunnel: Tunnel): void;
 }
 
+export interface ProxyConnection {
+  /** Handles its bytes after MAGIC. */
+  receive(chunk: Buffer): void;
+  /** The size of the buffers that the client inside of it does not count. */
+  heldBytes(): number;
+  /** Closes it at once. The proxy moves its client. */
+  destroy(): void;
+}
+
 /** Whether the first bytes of a connection are a proxy's. */
 export function isFromProxy(chunk: Buffer): boolean {
   return chunk[0] === MAGIC.charCodeAt(0) && chunk.toString("latin1", 0, MAGIC.length) === MAGIC;
 }
 
-/** Serves a proxy's connection. Returns the receiver of its bytes after MAGIC. */
-export function acceptProxy(
-  socket: StreamSocket,
-  options: ProxyAcceptOptions,
-): (chunk: Buffer) => void {
+/** Serves a proxy's connection. */
+export function acceptProxy(socket: StreamSocket, options: ProxyAcceptOptions): ProxyConnection {
   const frames = new FrameInput(WINDOW_BYTES);
   let tunnel: Tunnel | undefined;
   let isRefused = false;
   const refuse = (): void => {
     isRefused = true;
+    frames.clear();
     socket.destroy();
   };
   const begin = (): void => {
@@ -90,14 +97,19 @@ export function acceptProxy(
   };
   socket.on("end", refuse);
   socket.on("error", refuse);
-  return (chunk) => {
+  const receive = (chunk: Buffer): void => {
+    if (isRefused) return;
     frames.push(chunk);
     while (!isRefused && frames.next()) {
       if (tunnel === undefined) begin();
       else tunnel.receive(frames);
     }
     if (frames.isTooLong) refuse();
+    else if (frames.heldBytes > 0) options.server.budget.receives(chunk.length);
   };
+  const heldBytes = (): number =>
+    frames.heldBytes + (tunnel?.isClosed === false ? 0 : socket.writableLength);
+  return { receive, heldBytes, destroy: refuse };
 }
 
 function helloOf(payload: Buffer): Hello | undefined {

@@ -99,6 +99,10 @@ export class Tunnel implements StreamSocket {
     return this.#progress;
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   get writableLength(): number {
     return this.#socket.writableLength;
   }

@@ -116,6 +116,8 @@ export interface Report extends NodeStanding {
 /** `type u8, flags u8, length u32`, then five f64, of which a type may use fewer. */
 const HEADER_BYTES = 46;
 const NUMBERS_AT = 6;
+/** The memory of a chunk besides its bytes. */
+const CHUNK_BYTES = 256;
 const NOTHING = Buffer.alloc(0);
 const scratch = Buffer.allocUnsafeSlow(64 * 1024);
 const view = new DataView(scratch.buffer, scratch.byteOffset, HEADER_BYTES);
@@ -167,12 +169,23 @@ export class FrameInput {
     this.#bytesMax = HEADER_BYTES + payloadBytesMax;
   }
 
+  /** The memory of an incomplete frame. */
+  get heldBytes(): number {
+    return this.#buffer.length + this.#chunksBytes + this.#chunks.length * CHUNK_BYTES;
+  }
+
   push(chunk: Buffer): void {
     if (this.#buffer.length === 0) this.#buffer = chunk;
     else {
       this.#chunks.push(chunk);
       this.#chunksBytes += chunk.length;
     }
+  }
+
+  /** Drops all input. */
+  clear(): void {
+    this.#buffer = NOTHING;
+    this.#end = this.#chunksBytes = this.#chunks.length = 0;
   }
 
   /** Goes to the next frame. Returns false if that is incomplete or too long. */

@@ -15,8 +15,14 @@ import { addressOf, isLoopback } from "../../runtime/addresses.ts";
 import { MAGIC } from "../proxied/wire.ts";
 import type { SessionOptions } from "../../server/clients/session.ts";
 import type { Tunnel } from "../proxied/tunnel.ts";
-import { acceptProxy, isFromProxy, type ProxyServices } from "../proxied/accept.ts";
+import {
+  acceptProxy,
+  isFromProxy,
+  type ProxyConnection,
+  type ProxyServices,
+} from "../proxied/accept.ts";
 import { ProxiedSession } from "./proxied_session.ts";
+import { dropLargest, type MemoryBudget } from "../../server/memory/budget.ts";
 
 export interface RespListenerOptions {
   readonly host: string;
@@ -25,6 +31,7 @@ export interface RespListenerOptions {
   readonly port: number;
   readonly logger: Logger;
   readonly limits: Limits;
+  readonly budget: MemoryBudget;
   /** Shared by all RESP listeners of the node. */
   readonly connections: ConnectionLimits;
   readonly nextSessionId: () => number;
@@ -43,8 +50,8 @@ export interface RespListenerOptions {
 /** The connections of a listener. */
 interface Accepted {
   readonly sessions: OpenConnections<RespSession>;
-  /** The sockets of proxies. A client inside of one is also among the sessions. */
-  readonly proxies: Set<StreamSocket>;
+  /** The connections of proxies. A client inside of one is also among the sessions. */
+  readonly proxies: Set<ProxyConnection>;
 }
 
 const IDLE_SWEEP_MS = 1000;
@@ -55,7 +62,7 @@ export class RespListener {
   readonly port: number;
   readonly #net: ClientPort;
   readonly #sessions: OpenConnections<RespSession>;
-  readonly #proxies: ReadonlySet<StreamSocket>;
+  readonly #proxies: ReadonlySet<ProxyConnection>;
 
   private constructor(
     net: ClientPort,
@@ -91,6 +98,7 @@ export class RespListener {
         return `-${MAXCLIENTS_REACHED}\r\n`;
       },
     });
+    openAccount(options.budget, accepted.proxies);
     return new RespListener(net, options, accepted);
   }
 
@@ -120,8 +128,21 @@ export class RespListener {
   /** Closes every connection at once. */
   closeAll(): void {
     for (const session of this.#sessions) session.dismiss(true);
-    for (const socket of this.#proxies) socket.destroy();
+    for (const proxy of this.#proxies) proxy.destroy();
   }
+}
+
+function openAccount(budget: MemoryBudget, proxies: Set<ProxyConnection>): void {
+  const shrink = (bytesMax: number): number =>
+    dropLargest([...proxies], bytesMax, {
+      sizeOf: (proxy) => proxy.heldBytes(),
+      drop: (proxy) => {
+        budget.onEvicted();
+        proxies.delete(proxy);
+        proxy.destroy();
+      },
+    });
+  budget.open("clients", { bytes: () => shrink(Infinity), shrink });
 }
 
 function checkTimeouts(session: RespSession, { idleTimeoutMs }: Limits): void {
@@ -155,23 +176,23 @@ function accept(
     register(server, sessions, inner, tunnel);
     tunnel.on("data", (chunk: Buffer) => inner.receive(chunk));
   };
-  let fromProxy: ((chunk: Buffer) => void) | undefined;
+  let proxy: ProxyConnection | undefined;
   socket.on("data", (chunk: Buffer) => {
-    if (fromProxy !== undefined) return fromProxy(chunk);
+    if (proxy !== undefined) return proxy.receive(chunk);
     if (session.traffic.reads > 0 || options.proxies === undefined || !isFromProxy(chunk)) {
       return session.receive(chunk);
     }
     forget();
-    proxies.add(socket);
-    socket.on("close", () => proxies.delete(socket));
-    fromProxy = acceptProxy(socket, {
+    proxy = acceptProxy(socket, {
       ...options.proxies,
       server,
       clock: SYSTEM_CLOCK,
       viewpoint: about,
       acceptResp,
     });
-    fromProxy(chunk.subarray(MAGIC.length));
+    proxies.add(proxy);
+    socket.on("close", () => proxies.delete(proxy!));
+    proxy.receive(chunk.subarray(MAGIC.length));
   });
 }
 

@@ -8,6 +8,8 @@ import { isInternal } from "../../storage/databases.ts";
 import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs, type WallOffsets } from "../../storage/wall_offsets.ts";
 import type { Writes } from "./writes.ts";
+import { limitAt } from "../../storage/groups.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 
 /** `RETIME_NAME, database, key …`: recomputes expiries at a time of day by the present clock. */
 export const RETIME_NAME = "\0retime";
@@ -19,24 +21,36 @@ export const RETIME: DataCommand = {
   path: "write",
   refusedOnReplica: false,
   run(context, [, db, ...keys]) {
-    for (const key of keys) retime(context, Number(db), key);
+    let bytesLeft = limitAt(context.version, context.memoryBytes / 2);
+    for (const key of keys) bytesLeft -= retime(context, Number(db), key, bytesLeft);
     return keys.length;
   },
 };
 
-function retime(context: DataContext, db: number, key: Bytes): void {
+/**
+ * Returns the size of the fields that it has rewritten. Those beyond `bytesMax` keep their position
+ * in the order of expiry.
+ */
+function retime(context: DataContext, db: number, key: Bytes, bytesMax: number): number {
   const { ops } = context;
   const record = ops.findWithoutUse(db, key);
-  if (record === undefined) return;
+  if (record === undefined) return 0;
   const expireAtMs = context.asOfNow(record.expireAtMs);
   if (expireAtMs !== record.expireAtMs) ops.setExpiry(db, key, expireAtMs);
-  if (record.type !== "hash") return;
+  if (record.type !== "hash") return 0;
   const hash = ops.edit(db, key, "hash");
-  if (hash.expired(Infinity, 1).length === 0) return;
-  for (const [name, field] of [...hash.entries()]) {
+  if (hash.expired(Infinity, 1).length === 0) return 0;
+  const changes: [name: Bytes, value: Bytes, atMs: number][] = [];
+  let bytes = 0;
+  for (const [name, field] of hash.entries()) {
+    if (bytes >= bytesMax) break;
     const atMs = context.asOfNow(field.expireAtMs);
-    if (atMs !== field.expireAtMs) hash.set(name, field.value, atMs);
+    if (atMs === field.expireAtMs) continue;
+    changes.push([name, field.value, atMs]);
+    bytes += ITEM_BYTES + name.length + field.value.length;
   }
+  for (const change of changes) hash.set(...change);
+  return bytes;
 }
 
 export interface LateKeysOptions {

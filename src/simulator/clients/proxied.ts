@@ -105,7 +105,7 @@ export class SimProxy {
       near.peer.destroy();
       return near;
     }
-    const receive = acceptProxy(near.peer, {
+    const { receive } = acceptProxy(near.peer, {
       server,
       clock: process!.clock,
       viewpoint: {},

@@ -6,6 +6,7 @@ import type { Prng } from "../../../src/base/prng.ts";
 import { type Server, sleep } from "../harness.ts";
 import { encodeCommand, RespClient } from "../resp_client.ts";
 import { connect as connectTls } from "node:tls";
+import { MAGIC, TO_NODE, WINDOW_BYTES } from "../../../src/listeners/proxied/wire.ts";
 
 export const MIB: number = 2 ** 20;
 
@@ -150,6 +151,12 @@ export const CONSUMERS: Readonly<
   },
   "incomplete requests": (visitor) =>
     hold(visitor, 40, encoded([["SET", "never", "x".repeat(8 * MIB)]]).subarray(0, -10)),
+  "incomplete frames": (visitor) => {
+    const frame = Buffer.alloc(WINDOW_BYTES, TO_NODE.hello);
+    frame.writeUInt32BE(WINDOW_BYTES, 2);
+    const bytes = Buffer.concat([Buffer.from(MAGIC), frame]);
+    return gradually(30, 30, () => visitor.send(bytes));
+  },
   "long replies": async (visitor) => {
     const push = ["RPUSH", "queue", ...times(200, () => "v".repeat(1000))];
     await visitor.run([...times(100, () => push), ["LTRIM", "queue", "0", "69999"]]);
