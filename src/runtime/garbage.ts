@@ -43,7 +43,7 @@ function isSmallMachine(): boolean {
 const V8_GROWTH = "--heap-growing-percent=30";
 /** Deno ignores flags that are set after its start. Its young generation would take 100 MB. */
 export const DENO_HEAP_OPTIONS: Readonly<Record<string, string>> = {
-  DENO_V8_FLAGS: `${V8_GROWTH},--max-semi-space-size=4`,
+  DENO_V8_FLAGS: `${V8_GROWTH},--max-semi-space-size=4,--expose-gc`,
 };
 
 /**

@@ -21,7 +21,6 @@ const TRIMS_MS = [0, 15_000, 30_000, 60_000];
 export function giveBackMemory(): void {
   if (runtimeBytes() <= COLLECTED_BYTES_MAX) shrinkHeap();
   setTimeout(unmapCode, COLLECTION_MS).unref();
-  // Bun has an allocator of its own, and Node.js cannot call C.
   if (RUNTIME_NAME !== "deno") return;
   for (const ms of TRIMS_MS) setTimeout(trimCHeap, ms).unref();
 }
@@ -32,8 +31,10 @@ const PURGE_MS = 10;
 /** Bun drops its compiled code at most this often. It grows to 30 MB within minutes. */
 const SHRINK_PAUSE_MS = 15_000;
 
+type Collector = (options: Record<string, string>) => void;
+
 let shrunkMs = -Infinity;
-let collector: ReturnType<typeof v8Collector>;
+let collector: Collector | undefined;
 
 /**
  * Collects all garbage and returns its memory to the system. The loop stops for 30 ms or more. A
@@ -48,32 +49,34 @@ export function collectAll(bytesMax: number): void {
     shrunkMs = performance.now();
     return shrinkHeap();
   }
-  collector ??= v8Collector();
-  if (RUNTIME_NAME === "deno") {
-    // Deno ignores the flavor and always compacts the heap, which needs free memory first.
-    trimCHeap();
-    collector?.({});
-    return trimCHeap();
-  }
-  // The second flavor also compacts the heap and drops compiled code, and takes far longer.
-  for (const flavor of ["regular", "last-resort"]) {
-    collector?.({ type: "major", execution: "sync", flavor });
-    if (privateBytes() <= bytesMax) return;
-  }
+  v8Collector()?.({ type: "major", execution: "sync", flavor: "regular" });
+  trimCHeap();
+  if (privateBytes() <= bytesMax) return;
+  shrinkHeap();
+  trimCHeap();
 }
 
+/** Bun has an allocator of its own, and Node.js cannot call C. */
 function trimCHeap(): void {
-  callC("malloc_trim", ["u64"], [[0]]);
+  if (RUNTIME_NAME === "deno") callC("malloc_trim", ["u64"], [[0]]);
 }
 
+/** Also compacts the heap and drops compiled code, which takes far longer than a collection. */
 function shrinkHeap(): void {
   const { Bun } = globalThis as { Bun?: { shrink(): void } };
   if (Bun !== undefined) Bun.shrink();
   else v8Collector()?.({ type: "major", execution: "sync", flavor: "last-resort" });
 }
 
-/** V8's `gc` function. Undefined in a release of Deno that ignores flags after its start. */
-function v8Collector(): ((options: Record<string, string>) => void) | undefined {
+/**
+ * V8's `gc` function. Deno has it only with DENO_HEAP_OPTIONS, and otherwise at best a substitute
+ * that always compacts the heap.
+ */
+function v8Collector(): Collector | undefined {
+  return collector ??= (globalThis as { gc?: Collector }).gc ?? exposeCollector();
+}
+
+function exposeCollector(): Collector | undefined {
   setFlagsFromString("--expose-gc");
   const gc = process.getBuiltinModule("node:vm").runInNewContext("globalThis.gc");
   setFlagsFromString("--no-expose-gc");
