@@ -13,6 +13,8 @@ const FLUSH_POLL_MS = 2;
 /** How often and at what interval a file asks for the memory of its thread. */
 const SPACE_ATTEMPTS = 15;
 const SPACE_POLL_MS = 2000;
+/** A request holds its connection in memory until its turn, even if that has closed. */
+const REQUESTS_MAX = 128;
 
 export interface RdbFilesOptions {
   readonly ops: Pick<SqlRedisOperations, "applied" | "durable" | "schedule" | "diskFull">;
@@ -47,6 +49,7 @@ export class RdbFiles {
   readonly #options: RdbFilesOptions;
   #stop: Stop = { flag: new SharedArrayBuffer(4) };
   #running: Running | undefined;
+  #requests = 0;
   /** Resolves when all requested files have ended. */
   #last: Promise<void> = Promise.resolve();
 
@@ -61,11 +64,15 @@ export class RdbFiles {
    * left then.
    */
   write(isKept = false, request: RdbRequest = {}): Promise<RdbFile> {
+    if (this.#requests === REQUESTS_MAX) {
+      return Promise.reject(new Error(`${REQUESTS_MAX} RDB files are waiting: try again later`));
+    }
+    this.#requests++;
     const stop = this.#stop;
     const earlier = this.#last;
     const file = this.#flushed(stop).then(() => earlier).then(() =>
       this.#write(isKept, request, stop)
-    );
+    ).finally(() => this.#requests--);
     this.#last = Promise.allSettled([earlier, file]).then(() => {});
     return file;
   }

@@ -52,6 +52,13 @@ const DECODED_BYTES = 400;
 /** A larger node may have long fields. */
 const DECODED_NODE_BYTES_MAX = 8192;
 
+/** The sizes of an entry that its readers share. One is held, outside of any account. */
+const SHARED_BYTES_MIN = 8192;
+const SHARED_BYTES_MAX = 1024 * 1024;
+
+/** The long entry that was read last: one XADD may wake any number of groups. */
+let shared: { readonly stream: Decoded; readonly entry: StreamEntry } | undefined;
+
 /** A stream. layout.ts describes its sections. */
 export class PagedStream extends PagedValue implements StreamOperations {
   get type(): "stream" {
@@ -149,10 +156,11 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   *range(from: StreamId, to: StreamId, reverse = false): Iterable<StreamEntry> {
+    const decoded = this.#decoded;
     const walk = reverse
       ? this.#upTo(ENTRIES, to)
       : this.walkFrom(ENTRIES, idKey(from), idRest(from));
-    for (let entry; (entry = nextEntry(walk)) !== undefined;) {
+    for (let entry; (entry = nextEntry(walk, decoded)) !== undefined;) {
       if (reverse ? compareIds(entry, from) < 0 : compareIds(entry, to) > 0) return;
       this.work.charge(VISIT_UNITS);
       yield entry;
@@ -182,6 +190,8 @@ export class PagedStream extends PagedValue implements StreamOperations {
 
   /** Returns the size of the entry, as maxmemory counts it. */
   #putEntry(entry: StreamEntry): number {
+    // After XSETID, an ID may be used again.
+    shared = undefined;
     const words = packWords(entry.words);
     this.put(ENTRIES, idKey(entry), idRest(entry), 0, words);
     return ELEMENT_BYTES + words.length;
@@ -370,10 +380,18 @@ function nextId(walk: Walk): StreamId | undefined {
   return walk.next() ? idAt(walk.key, walk.name) : undefined;
 }
 
-function nextEntry(walk: Walk): StreamEntry | undefined {
+/** With its stream, a long entry is shared. */
+function nextEntry(walk: Walk, stream?: Decoded): StreamEntry | undefined {
   if (!walk.next()) return undefined;
-  const { ms, seq } = idAt(walk.key, walk.name);
-  return { ms, seq, words: unpackWords(walk.value) };
+  const id = idAt(walk.key, walk.name);
+  const bytes = walk.valueLength;
+  const isShared = stream !== undefined && bytes >= SHARED_BYTES_MIN && bytes <= SHARED_BYTES_MAX;
+  if (isShared && shared?.stream === stream && compareIds(shared.entry, id) === 0) {
+    return shared.entry;
+  }
+  const entry = { ms: id.ms, seq: id.seq, words: unpackWords(walk.value) };
+  if (isShared) shared = { stream, entry };
+  return entry;
 }
 
 function nextNode(walk: Walk): StreamNode | undefined {

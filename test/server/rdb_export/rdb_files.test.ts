@@ -178,6 +178,13 @@ test("files wait for each other, and one that is no longer wanted is not written
   expect(readdirSync(storage.directory.snapshotsPath)).toHaveLength(2);
 });
 
+test("only so many files wait for their turn", async () => {
+  const request = () => storage.rdb.write(false, { isWanted: () => false }).catch(String);
+  const errors = await Promise.all(Array.from({ length: 130 }, request));
+  expect(errors.findIndex((error) => `${error}`.includes("try again later"))).toBe(128);
+  expect((await storage.rdb.write()).bytes).toBeGreaterThan(0);
+});
+
 test("stopped threads fail with the reason, and later ones run", async () => {
   const { rdb, scans } = storage;
   const file = rdb.write().catch(String);
