@@ -248,4 +248,10 @@ export const SINCE = {
   metadataWithinMemory: 10,
   /** Pages of scans, and the expiry of an entry, end at a size. Lists of names count as memory. */
   groupsByBytes: 10,
+  /**
+   * These count as memory: a list's elements by their real size, the matches of a JSON path, the
+   * arguments of a script's call, the texts of SORT BY, the escapes of a stream entry, and the rows
+   * of XINFO and XPENDING.
+   */
+  countedCopies: 10,
 } as const;

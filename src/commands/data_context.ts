@@ -41,6 +41,9 @@ import { runMetered } from "./tenants/metered.ts";
 import type { HeldView } from "./put_back.ts";
 import { UNCOUNTED_BYTES } from "../storage/groups.ts";
 
+/** The memory of a number or a short string in a reply. */
+const ROW_ITEM_BYTES = 24;
+
 /** The class of a keyspace event, as notify-keyspace-events selects them. */
 export type EventClass =
   | "generic"
@@ -356,6 +359,11 @@ export class DataContext {
       this.take(text.length);
     }
     return text;
+  }
+
+  /** Like `take`, for a row of a reply with this many numbers or short strings. */
+  takeRow(items: number): void {
+    if (this.version >= SINCE.countedCopies) this.take(items * ROW_ITEM_BYTES);
   }
 
   /** The error if definitions of a kind, which have `bytes` on every node, may not grow. */

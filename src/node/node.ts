@@ -196,9 +196,9 @@ export class Node implements RunningServer {
     this.#core = new NodeCore({ config, logger, storage, onWake, ...around });
     this.#scheduler.onWrite = (bytes) => this.#core.budget.allocates(OUTPUT_FACTOR * bytes);
     this.#descriptors.openAccount(this.#core.budget, new RepeatedLines(logger, clock));
-    const { services, cluster: { router: peers } } = this.#core;
+    const { services, budget, cluster: { router: peers } } = this.#core;
     this.#router = new ShardRouter(this.#core, this.#parameters, this.#config.requestTimeoutMs);
-    this.#diagnostics = new Diagnostics(this.#limits, clock, services);
+    this.#diagnostics = new Diagnostics(this.#limits, clock, services, budget.commandLogs);
     this.#stalls = new Stalls({
       workedMs: {
         "log-io": () => storage.log.metrics.blockedMs,

@@ -33,6 +33,8 @@ export interface ScriptHost {
   log(level: number, text: Bytes): void;
   /** Whether the heap may grow to this size; by default, up to SCRIPT_HEAP_BYTES_MAX_BEFORE. */
   mayGrow?(heapBytes: number): boolean;
+  /** Called before long arguments of a call are copied, with their size so far. It may throw. */
+  willCopy?(bytes: number): void;
   /** The seed of math.random, a 32-bit integer. */
   seed(): number;
 }
@@ -186,9 +188,10 @@ export class LuaInstance {
   #arguments(at: number, count: number): Bytes[] {
     const memory = this.#memory();
     const argv: Bytes[] = [];
-    for (let i = 0; i < count; i++) {
+    for (let i = 0, bytes = 0; i < count; i++) {
       const start = memory.readUInt32LE(at + i * 8);
       const length = memory.readUInt32LE(at + i * 8 + 4);
+      if (length !== IS_DOUBLE && (bytes += length) > PAGE_BYTES) this.#willCopy(bytes);
       argv.push(
         length === IS_DOUBLE
           ? this.host!.numberText(memory.readDoubleLE(start))
@@ -257,6 +260,14 @@ export class LuaInstance {
       return this.host?.mayGrow?.(heapBytes) ?? heapBytes <= SCRIPT_HEAP_BYTES_MAX_BEFORE;
     } catch (error) {
       throw new CallError("A script may not take more memory", { cause: error });
+    }
+  }
+
+  #willCopy(bytes: number): void {
+    try {
+      this.host!.willCopy?.(bytes);
+    } catch (error) {
+      throw new CallError("A script's call may not take more memory", { cause: error });
     }
   }
 

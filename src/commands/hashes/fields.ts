@@ -94,7 +94,10 @@ function hget(context: DataContext, argv: readonly Bytes[]): Reply {
 function hmget(context: DataContext, argv: readonly Bytes[]): Reply {
   const hash = context.read(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
-  return argv.slice(2).map((name) => findField(context, hash, name)?.value ?? null);
+  return argv.slice(2).map((name) => {
+    const field = findField(context, hash, name);
+    return field === undefined ? null : context.takeLong(field.value);
+  });
 }
 
 /** HDEL key field [field ...] */

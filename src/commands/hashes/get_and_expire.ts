@@ -44,7 +44,7 @@ function hgetdel(context: DataContext, argv: readonly Bytes[]): Reply {
   const values = fields.map((name) => {
     const field = findField(context, hash, name);
     if (field === undefined) return null;
-    const { value } = field;
+    const value = context.takeLong(field.value);
     hash.remove(name);
     removed.push(name);
     return value;
@@ -130,7 +130,7 @@ function hgetex(context: DataContext, argv: readonly Bytes[]): Reply {
   const values = fields.map((name) => {
     const field = findField(context, hash, name);
     if (field === undefined) return null;
-    const { value } = field;
+    const value = context.takeLong(field.value);
     if (expireAtMs === undefined && (!keep || field.expireAtMs === NO_EXPIRY)) return value;
     if (isPast) hash.remove(name);
     else hash.set(name, value, expireAtMs ?? NO_EXPIRY);

@@ -1,7 +1,13 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { DoubleReply, err, ErrorReply, type Reply, Status, wrongArity } from "../../resp/reply.ts";
-import { isInteger, JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
-import { type JsonLayout, layOut, writeJson } from "../../storage/json/write.ts";
+import {
+  heldBytesOf,
+  isInteger,
+  JsonObject,
+  type JsonValue,
+  numberOf,
+} from "../../storage/json/value.ts";
+import { type JsonLayout, layOut, layoutBytes, writeJson } from "../../storage/json/write.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand } from "../define.ts";
@@ -18,6 +24,8 @@ import {
   selectIn,
 } from "./documents.ts";
 import type { JsonPath } from "./paths/path.ts";
+import { SINCE } from "../../state_versions.ts";
+import type { Match } from "./paths/select.ts";
 
 const WRONG_FORMAT = err("wrong reply format");
 const COMPACT: JsonLayout = { indent: "", newline: "", space: "" };
@@ -51,11 +59,19 @@ function get(context: DataContext, argv: readonly Bytes[]): Reply {
   const root = readDocument(context, argv[1])?.root;
   if (root === undefined) return null;
   const isLegacy = parsed.every((path) => path.isLegacy);
-  const values = parsed.map((path) => valueAt(context, root, path, isLegacy));
+  let bytes = 0;
+  const values = parsed.map((path) => {
+    const matches = matchesAt(context, root, path, isLegacy);
+    if (paths.length > 1 || matches.length > 1) bytes = needValues(context, matches, bytes);
+    return valueOf(matches, isLegacy);
+  });
   if (values.includes(undefined)) return NO_PATH;
   const isCompact = layout.indent + layout.newline + layout.space === "";
-  const write = (value: JsonValue) =>
-    charged(context, isCompact ? writeJson(value) : layOut(value, layout));
+  const write = (value: JsonValue) => {
+    if (isCompact) return charged(context, writeJson(value));
+    if (context.version >= SINCE.countedCopies) context.hold(layoutBytes(value, layout));
+    return charged(context, layOut(value, layout));
+  };
   if (paths.length === 1) return write(values[0] as JsonValue);
   const byPath = new JsonObject();
   for (const [at, path] of paths.entries()) byPath.set(path, values[at] as JsonValue);
@@ -67,15 +83,30 @@ function charged(context: DataContext, text: Bytes): Bytes {
   return text;
 }
 
-/** The values at a path as an array; for a legacy path the first one, or undefined. */
-function valueAt(
+/** The matches that a reply shows: for a legacy path only the first one. */
+function matchesAt(
   context: DataContext,
   root: JsonValue,
   path: JsonPath,
   isLegacy: boolean,
-): JsonValue | undefined {
+): Match[] {
   const matches = selectIn(context, root, path);
+  return isLegacy ? matches.slice(0, 1) : matches;
+}
+
+/** Their values as an array; for a legacy path the value, or undefined. */
+function valueOf(matches: readonly Match[], isLegacy: boolean): JsonValue | undefined {
   return isLegacy ? matches[0]?.value : matches.map(({ value }) => value);
+}
+
+/**
+ * Checks that values fit besides `bytes`, and returns the sum. Those of a path such as `$..*`
+ * contain each other, and may be far larger than their document.
+ */
+function needValues({ ops, version }: DataContext, matches: readonly Match[], bytes = 0): number {
+  if (version < SINCE.countedCopies) return 0;
+  for (const { value } of matches) ops.work.memory.need(bytes += heldBytesOf(value) / 2);
+  return bytes;
 }
 
 /** JSON.MGET key [key ...] path */
@@ -84,7 +115,9 @@ function mget(context: DataContext, argv: readonly Bytes[]): Reply {
   return argv.slice(1, -1).map((key) => {
     const found = context.read(key, JSON_TYPE);
     if (found === undefined || found instanceof ErrorReply) return null;
-    const value = valueAt(context, found.root as JsonValue, path, path.isLegacy);
+    const matches = matchesAt(context, found.root as JsonValue, path, path.isLegacy);
+    if (matches.length > 1) needValues(context, matches);
+    const value = valueOf(matches, path.isLegacy);
     if (value === undefined) return null;
     const text = charged(context, writeJson(value));
     context.take(text.length);
@@ -97,7 +130,9 @@ function resp(context: DataContext, argv: readonly Bytes[]): Reply {
   const path = pathOf(context, argv[2]);
   const root = readDocument(context, argv[1])?.root;
   if (root === undefined) return null;
-  return eachReply(selectIn(context, root, path), path, NO_PATH, respOf);
+  const matches = matchesAt(context, root, path, path.isLegacy);
+  if (matches.length > 1) needValues(context, matches);
+  return eachReply(matches, path, NO_PATH, respOf);
 }
 
 /** A value as a reply: arrays begin with `[`, and objects with `{`. */

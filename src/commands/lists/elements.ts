@@ -174,10 +174,12 @@ function ltrim(context: DataContext, argv: readonly Bytes[]): Reply {
   const { start, stop } = clip(range, list.length);
   const kept = Math.max(0, stop - start + 1);
   const dropped = list.length - kept;
+  const values = kept > 0 && dropped > TRIM_ANEW_MIN && dropped > kept * 2
+    ? valuesToRebuild(context, list, start, kept)
+    : undefined;
   if (kept === 0) context.ops.del(context.db, argv[1]);
-  else if (dropped > TRIM_ANEW_MIN && dropped > kept * 2 && mayRebuild(context, kept)) {
-    replaceList(context, argv[1], list.range(start, stop));
-  } else {
+  else if (values !== undefined) replaceList(context, argv[1], values);
+  else {
     list.drop("tail", list.length - 1 - stop);
     list.drop("head", start);
   }
@@ -296,9 +298,20 @@ export const listCommands: readonly Command[] = [
   writeCommand("lrem", 4, lrem, { keys: FIRST_KEY, rewrite: verbatim, noopReply: lremNoop }),
 ];
 
-/**
- * Whether LTRIM may read the elements that stay, and store them again. Many need too much memory.
- */
-function mayRebuild({ version }: DataContext, kept: number): boolean {
-  return version < SINCE.commandMemoryLimit || kept <= TRIM_ANEW_MIN;
+/** The elements that LTRIM stores again as a new list; undefined if they need too much memory. */
+function valuesToRebuild(
+  { version, memoryBytes }: DataContext,
+  list: ListOperations,
+  start: number,
+  count: number,
+): Bytes[] | undefined {
+  if (version >= SINCE.commandMemoryLimit && count > TRIM_ANEW_MIN) return undefined;
+  if (version < SINCE.countedCopies) return list.range(start, start + count - 1);
+  const values: Bytes[] = [];
+  let bytesLeft = memoryBytes / 4;
+  for (const value of list.values(start)) {
+    if ((bytesLeft -= ITEM_BYTES + value.length) < 0) return undefined;
+    if (values.push(value) === count) break;
+  }
+  return values;
 }

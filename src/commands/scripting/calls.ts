@@ -171,6 +171,10 @@ export class ScriptCalls implements ScriptHost {
     return heapBytes <= (isLimited ? SCRIPT_HEAP_BYTES_MAX : SCRIPT_HEAP_BYTES_MAX_BEFORE);
   }
 
+  willCopy(bytes: number): void {
+    if (this.version >= SINCE.countedCopies) this.#memory.need(bytes);
+  }
+
   /** The script has ended with a result of this size. */
   ended(resultBytes: number): void {
     this.#memory.setScriptBytes(0);

@@ -81,10 +81,20 @@ function lookUp(table: Table, name: Bytes): Command | undefined {
 /** COMMAND; COMMAND INFO [command-name …] */
 function infoReply(table: Table, metadata: Metadata, argv: readonly Bytes[]): Reply {
   if (argv.length <= 2) return [...table.values()].map((command) => infoRow(metadata, command));
+  const rowOf = onceEach((command) => infoRow(metadata, command));
   return argv.slice(2).map((name) => {
     const command = lookUp(table, name);
-    return command === undefined ? null : infoRow(metadata, command);
+    return command === undefined ? null : rowOf(command);
   });
+}
+
+/** A request may repeat a name any number of times. Its replies are then the same object. */
+function onceEach(make: (command: Command) => Reply): (command: Command) => Reply {
+  const made = new Map<Command, Reply>();
+  return (command) => {
+    if (!made.has(command)) made.set(command, make(command));
+    return made.get(command)!;
+  };
 }
 
 function infoRow(metadata: Metadata, command: Command): Reply {
@@ -100,7 +110,8 @@ function docsReply(table: Table, metadata: Metadata, argv: readonly Bytes[]): Re
   const wanted = argv.length === 2
     ? [...table.values()]
     : argv.slice(2).map((name) => lookUp(table, name)).filter((found) => found !== undefined);
-  return new MapReply(wanted.map((command) => [command.name, docsOf(metadata, command)]));
+  const describe = onceEach((command) => docsOf(metadata, command));
+  return new MapReply(wanted.map((command) => [command.name, describe(command)]));
 }
 
 function docsOf(metadata: Metadata, command: Command): Reply {

@@ -31,6 +31,8 @@ const HELP_LINES = [
   "    Show information about the stream.",
 ];
 const FULL_COUNT_DEFAULT = 10;
+/** About the number of names and values that describe a group or a consumer. */
+const MAP_ITEMS = 12;
 
 /** XINFO STREAM key [FULL [COUNT count]] */
 function streamInfo(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -93,7 +95,8 @@ function fullInfo(
   context: DataContext,
 ): readonly (readonly [Reply, Reply])[] {
   const entries = firstOf(stream.range(ID_ZERO, ID_MAX), count, (entry) => {
-    for (const word of entry.words) context.takeLong(word);
+    context.takeRow(2);
+    if (context.version >= SINCE.countedCopies) context.takeAll(entry.words);
     return entryReply(entry);
   });
   const groups = stream.groups().map((group) => fullGroup(stream, group, count, context));
@@ -107,13 +110,11 @@ function fullGroup(
   context: DataContext,
 ): Reply {
   const { wall: { offsetMs: wallAheadMs }, version } = context;
-  const pending = firstOf(
-    group.pendingFrom(ID_ZERO),
-    count,
-    (
-      each,
-    ) => [idText(each), context.takeLong(each.consumer ?? ""), ...deliveryOf(each, wallAheadMs)],
-  );
+  context.takeRow(MAP_ITEMS);
+  const pending = firstOf(group.pendingFrom(ID_ZERO), count, (each) => {
+    context.takeRow(4);
+    return [idText(each), context.takeLong(each.consumer ?? ""), ...deliveryOf(each, wallAheadMs)];
+  });
   return new MapReply([
     ["name", group.name],
     ...positionOf(stream, group, version),
@@ -135,11 +136,11 @@ function fullConsumer(
 ): Reply {
   const wallAheadMs = context.wall.offsetMs;
   const { seenAtMs, activeAtMs } = consumer;
-  const pending = firstOf(
-    group.pendingFrom(ID_ZERO, consumer.name),
-    count,
-    (each) => [idText(each), ...deliveryOf(each, wallAheadMs)],
-  );
+  context.takeRow(MAP_ITEMS);
+  const pending = firstOf(group.pendingFrom(ID_ZERO, consumer.name), count, (each) => {
+    context.takeRow(3);
+    return [idText(each), ...deliveryOf(each, wallAheadMs)];
+  });
   return new MapReply([
     ["name", context.takeLong(consumer.name)],
     ["seen-time", seenAtMs + wallAheadMs],
@@ -181,7 +182,9 @@ function groupsInfo(context: DataContext, argv: readonly Bytes[]): Reply {
   const stream = context.read(argv[2], "stream");
   if (stream === undefined) return NO_SUCH_KEY;
   if (stream instanceof ErrorReply) return stream;
-  return stream.groups().map((group) =>
+  const groups = stream.groups();
+  context.takeRow(groups.length * MAP_ITEMS);
+  return groups.map((group) =>
     new MapReply([
       ["name", group.name],
       ["consumers", group.consumers().length],
@@ -199,7 +202,9 @@ function consumersInfo(context: DataContext, argv: readonly Bytes[]): Reply {
   const group = stream.group(argv[3]);
   if (group === undefined) return noGroupOf(argv[2], argv[3]);
   const sinceMs = (atMs: number) => Math.max(0, context.nowMs - atMs);
-  return group.consumers().map(({ name, pendingCount, seenAtMs, activeAtMs }) =>
+  const consumers = group.consumers();
+  context.takeRow(consumers.length * MAP_ITEMS);
+  return consumers.map(({ name, pendingCount, seenAtMs, activeAtMs }) =>
     new MapReply([
       ["name", name],
       ["pending", pendingCount],

@@ -95,6 +95,7 @@ function listPending(context: DataContext, group: StreamGroup, range: PendingRan
     const elapsedMs = nowMs - entry.deliveredAtMs;
     if (idleMs !== 0 && elapsedMs < idleMs && entry.consumer !== undefined) continue;
     const idle = entry.consumer === undefined ? -1 : Math.max(0, elapsedMs);
+    context.takeRow(4);
     found.push([
       idText(entry),
       context.takeLong(entry.consumer ?? ""),

@@ -104,6 +104,7 @@ export class EventStream implements BodyStream, MessageReader {
   wake(): void {
     if (this.#supply === undefined) this.#isBehind = true;
     else this.#send("");
+    this.#messages.added();
   }
 
   /**

@@ -31,7 +31,7 @@ import { TurnOutput } from "./turn_output.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
 import type { RequestSender } from "../../server/memory/large_requests.ts";
-import { HOLDER_BYTES, type MessageReader } from "../../server/memory/shared_messages.ts";
+import type { MessageReader } from "../../server/memory/shared_messages.ts";
 import { INPUT_FACTOR } from "../../server/memory/budget.ts";
 import { type Message, messageBytes, messageParts } from "./message_parts.ts";
 import { LONG_OUTPUT_BYTES } from "../socket_writes.ts";
@@ -254,11 +254,12 @@ export class RespSession extends Session implements ClientConnection, MessageRea
       const message = budget.messages.hold(part);
       this.#queue.pushMessage(budget.messages, message);
       bytes += part.length;
-      allocatedBytes += message.holders === 1 ? part.length : HOLDER_BYTES;
+      if (message.holders === 1) allocatedBytes += part.length;
     }
     metrics.bytesOut += bytes;
     this.traffic.bytesOut += bytes;
     this.#checkOutput(bytes, allocatedBytes);
+    budget.messages.added();
     return true;
   }
 

@@ -2,6 +2,7 @@ import type { Clock } from "../../base/clock.ts";
 import { LargeRequests } from "./large_requests.ts";
 import { type AccountName, ACCOUNTS, type MemoryPlan } from "./plan.ts";
 import { SharedMessages } from "./shared_messages.ts";
+import { CommandLogs } from "./command_logs.ts";
 
 /** The process is measured whenever this share of its memory has been allocated. */
 const STEP_SHARE = 1 / 256;
@@ -62,6 +63,7 @@ export class MemoryBudget {
   readonly plan: MemoryPlan;
   readonly requests: LargeRequests;
   readonly messages: SharedMessages = new SharedMessages();
+  readonly commandLogs: CommandLogs;
   /** The number of forced collections. */
   collections = 0;
   /** Whether the process was near its limit at the last measurement, even without its garbage. */
@@ -109,7 +111,10 @@ export class MemoryBudget {
       },
       shed: (bytes) => this.requests.shrink(this.requests.bytes - bytes),
     });
+    this.commandLogs = new CommandLogs(plan.limits.slowlog);
+    this.open("slowlog", { bytes: () => this.commandLogs.bytes });
     this.messages.onCopy = (bytes) => this.allocates(bytes);
+    this.messages.bytesMax = () => this.isShort ? plan.limits.messages : plan.sharedBytes;
     this.open("messages", {
       bytes: () => this.messages.bytes,
       shrink: (bytes) => this.messages.shrink(bytes),

@@ -27,6 +27,7 @@ export const ACCOUNTS = {
   cursors: "refuses",
   peers: "waits",
   threads: "waits",
+  slowlog: "evicts",
 } as const;
 
 export type AccountName = keyof typeof ACCOUNTS;
@@ -97,6 +98,7 @@ export function planMemory(
       peers: 2 * commandBytes,
       // An RDB file, a verification, and the check of a snapshot.
       threads: 3 * THREAD_BYTES,
+      slowlog: commandBytes / 4,
     },
   };
 }

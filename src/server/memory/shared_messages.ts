@@ -1,6 +1,6 @@
 /** The memory of a message besides its text, and of its place in the queue of a subscriber. */
 const MESSAGE_BYTES = 128;
-export const HOLDER_BYTES = 16;
+const HOLDER_BYTES = 16;
 
 /** From this size on, a payload is held apart from its head, which differs between patterns. */
 export const APART_BYTES_MIN = 1024;
@@ -24,6 +24,8 @@ export class SharedMessages {
   bytes = 0;
   /** Announces the copies that a subscriber makes of a message. Returns whether they fit. */
   onCopy: (bytes: number) => boolean = () => true;
+  /** The limit that `added` applies. */
+  bytesMax: () => number = () => Infinity;
   /** Subscribers add and remove themselves. */
   readonly readers: Set<MessageReader> = new Set();
   readonly #byText = new Map<string, SharedMessage>();
@@ -45,6 +47,13 @@ export class SharedMessages {
     if (--message.holders > 0) return;
     this.bytes -= MESSAGE_BYTES + message.text.length;
     this.#byText.delete(message.text);
+  }
+
+  /** Called after a subscriber has queued a message. One command may send millions. */
+  added(): void {
+    this.onCopy(HOLDER_BYTES);
+    const bytesMax = this.bytesMax();
+    if (this.bytes > bytesMax) this.shrink(bytesMax);
   }
 
   /** Drops the subscribers that are furthest behind, until the messages take at most `bytes`. */

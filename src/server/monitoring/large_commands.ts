@@ -5,15 +5,18 @@ import { encodedBytes } from "../../resp/reply_slices.ts";
 import type { Session } from "../clients/session.ts";
 import type { Limits, SizeLogLimits } from "../limits.ts";
 import { CommandLog } from "./slow_log.ts";
+import type { CommandLogs } from "../memory/command_logs.ts";
 
 /** The logs of COMMANDLOG for commands with large requests, and with large replies. */
 export class LargeCommandLogs {
-  readonly requests = new CommandLog();
-  readonly replies = new CommandLog();
+  readonly requests: CommandLog;
+  readonly replies: CommandLog;
   readonly #limits: Limits;
   readonly #clock: Clock;
 
-  constructor(limits: Limits, clock: Clock) {
+  constructor(limits: Limits, clock: Clock, account: CommandLogs) {
+    this.requests = new CommandLog(account);
+    this.replies = new CommandLog(account);
     this.#limits = limits;
     this.#clock = clock;
   }

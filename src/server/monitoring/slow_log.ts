@@ -6,6 +6,11 @@ import type { KeptWords, Limits } from "../limits.ts";
 import type { Session } from "../clients/session.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply } from "../../resp/reply.ts";
+import type { CommandLogs } from "../memory/command_logs.ts";
+
+/** The memory of an entry and of each of its words, besides their text. */
+const ENTRY_BYTES = 128;
+const WORD_BYTES = 48;
 
 /** How often commands were slow, and for how long. */
 export class SlowCounts {
@@ -22,8 +27,14 @@ export class SlowCounts {
 
 /** The latest commands that exceeded a limit, newest first. */
 export class CommandLog {
-  entries: SlowLogEntry[] = [];
+  readonly entries: SlowLogEntry[] = [];
+  bytes = 0;
+  readonly #account: CommandLogs | undefined;
   #nextId = 0;
+
+  constructor(account?: CommandLogs) {
+    this.#account = account;
+  }
 
   /** Adds an entry. `amount`: what exceeded the limit, in microseconds or bytes. */
   keep(
@@ -42,13 +53,30 @@ export class CommandLog {
         remoteAddress: session.remoteAddress,
         clientName: session.name,
       });
+      this.#count(bytesOf(this.entries[0]));
     }
-    if (this.entries.length > entriesMax) this.entries.length = entriesMax;
+    while (this.entries.length > entriesMax) this.#count(-bytesOf(this.entries.pop()!));
+  }
+
+  shrink(bytes: number): void {
+    while (this.bytes > bytes) this.#count(-bytesOf(this.entries.pop()!));
   }
 
   reset(): void {
-    this.entries = [];
+    this.shrink(0);
   }
+
+  #count(bytes: number): void {
+    this.bytes += bytes;
+    this.#account?.changed(this, bytes);
+  }
+}
+
+function bytesOf({ argv, clientName }: SlowLogEntry): number {
+  return argv.reduce(
+    (sum, word) => sum + WORD_BYTES + word.length,
+    ENTRY_BYTES + clientName.length,
+  );
 }
 
 /** The log of slow commands, with their counts since the start or the last CONFIG RESETSTAT. */

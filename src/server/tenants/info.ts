@@ -11,7 +11,7 @@ import type { TenantActivity } from "./activity.ts";
 export interface TenantInfoSources {
   readonly connections: Pick<
     Connections,
-    "access" | "answers" | "channels" | "deliveries" | "logins" | "waiting"
+    "access" | "answers" | "budget" | "channels" | "deliveries" | "logins" | "waiting"
   >;
   readonly group: Pick<
     RaftGroup,

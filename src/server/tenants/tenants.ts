@@ -74,7 +74,11 @@ export class Tenants implements TenantsView {
     for (const [id, activity] of this.#activities) {
       const tenant = this.table.withId(id);
       if (tenant !== undefined) activity.tenant = tenant;
-      else if (this.#activities.delete(id)) hubs.delete(id);
+      else {
+        this.#activities.delete(id);
+        hubs.delete(id);
+        activity.slowLog.reset();
+      }
     }
   }
 
@@ -84,7 +88,8 @@ export class Tenants implements TenantsView {
     if (activity !== undefined) return activity;
     const tenant = this.table.withId(id);
     if (tenant === undefined) return undefined;
-    activity = new TenantActivity(tenant, this.#options.connections.waiting);
+    const { waiting, budget } = this.#options.connections;
+    activity = new TenantActivity(tenant, waiting, budget.commandLogs);
     this.#activities.set(id, activity);
     return activity;
   }

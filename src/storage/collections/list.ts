@@ -57,16 +57,18 @@ export class PagedList extends PagedValue implements ListOperations {
     const count = Math.max(0, stop - start + 1);
     this.work.spend(count / 2);
     this.#spendOn(start);
-    this.willCollect(count);
-    return this.#read(start, count, false);
+    return this.#read(start, count, false, this.willCollect(count));
   }
 
-  #read(start: number, count: number, reverse: boolean): Bytes[] {
+  /** `heldBytes`: what the command has counted for the elements already. */
+  #read(start: number, count: number, reverse: boolean, heldBytes = 0): Bytes[] {
+    let bytesLeft = this.context.stateVersion < SINCE.countedCopies ? Infinity : heldBytes;
     const values: Bytes[] = [];
     for (
       const walk = this.walk(LIST_ELEMENTS, start, reverse);
       values.length < count && walk.next();
     ) {
+      if ((bytesLeft -= walk.valueLength) < 0) this.work.memory.need(-bytesLeft);
       values.push(walk.value);
       this.work.step();
     }
@@ -133,8 +135,8 @@ export class PagedList extends PagedValue implements ListOperations {
   }
 
   take(end: ListEnd, count: number): Bytes[] {
-    this.willCollect(count);
-    const taken = this.#read(end === "head" ? 0 : this.size - 1, count, end === "tail");
+    const heldBytes = this.willCollect(count);
+    const taken = this.#read(end === "head" ? 0 : this.size - 1, count, end === "tail", heldBytes);
     // The last element takes the key with it, and does not increase the version.
     const isAll = taken.length === this.size;
     this.drop(end, taken.length - Number(isAll));

@@ -28,6 +28,8 @@ export const JSON_PART_BYTES = 4000;
 
 /** The units of work for a change. */
 const CHANGE_UNITS = 32;
+/** The garbage of a change, besides its text. */
+const CHANGE_BYTES = 256;
 /**
  * A document counts for the memory meter with this share of its size, and in full only when it
  * grows. So it never becomes too large to be read and made smaller.
@@ -81,6 +83,7 @@ export class PagedJson extends PagedValue implements JsonOperations {
     const text = writeChange(change);
     parsed.heldBytes += applyChange(parsed.root, change);
     this.work.spend(CHANGE_UNITS);
+    this.work.memory.grows(CHANGE_BYTES + text.length);
     parsed.changeBytes += SLOT_BYTES + text.length;
     if (parsed.changeBytes > parsed.textBytes) {
       return this.#store(this.#rewrite(parsed.root, parsed.heldBytes));

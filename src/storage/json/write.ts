@@ -43,6 +43,16 @@ export function layOut(value: JsonValue, layout: JsonLayout, depth = 0): Bytes {
   return isObject ? `{${parts.join(",")}${end}}` : `[${parts.join(",")}${end}]`;
 }
 
+/** The most that a layout adds to the text of a value. */
+export function layoutBytes(value: JsonValue, layout: JsonLayout, depth = 0): number {
+  const lineBytes = layout.newline.length + depth * layout.indent.length + layout.space.length;
+  const items = value instanceof JsonObject ? value.values : value;
+  if (!Array.isArray(items)) return lineBytes;
+  let bytes = 2 * lineBytes;
+  for (const item of items) bytes += layoutBytes(item, layout, depth + 1);
+  return bytes;
+}
+
 function writeScalar(value: null | boolean | number | bigint | WholeDouble): Bytes {
   if (value instanceof WholeDouble) return writeDouble(value.value);
   if (typeof value !== "number" || Number.isInteger(value)) return String(value);

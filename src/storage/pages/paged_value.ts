@@ -8,11 +8,10 @@ import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import type { WorkMeter } from "../meters/work_meter.ts";
 import type { KeyType } from "../types.ts";
 import { copyTree } from "./copy_tree.ts";
-import type { EntryValue, PackedPage } from "./page.ts";
+import { type EntryValue, type PackedPage, PAGE_BYTES } from "./page.ts";
 import type { PageStore } from "./page_store.ts";
 import type { TreeCursor } from "./tree.ts";
 import { Walk } from "./walk.ts";
-import { UNCOUNTED_BYTES } from "../groups.ts";
 import { SINCE } from "../../state_versions.ts";
 
 const LARGE_LEAF_BYTES = 64 * 1024;
@@ -103,17 +102,19 @@ export abstract class PagedValue {
       : record.elementBytes + record.size * (ITEM_BYTES - ELEMENT_BYTES);
   }
 
-  /** Counts `count` elements of the average size, which a command is about to collect. */
-  protected willCollect(count: number): void {
-    this.work.memory.hold(count * Math.floor(this.countedBytes / (this.size || 1)));
+  /** Counts `count` elements of the average size before they are collected. Returns that count. */
+  protected willCollect(count: number): number {
+    const bytes = count * Math.floor(this.countedBytes / (this.size || 1));
+    this.work.memory.hold(bytes);
+    return bytes;
   }
 
-  /** Collects items. Throws TooMuchMemory if their long names do not fit the running command. */
+  /** Collects items. Throws TooMuchMemory if they do not fit the running command. */
   listNamed<T extends { readonly name: Bytes }>(items: Iterable<T>): T[] {
     if (this.context.stateVersion < SINCE.groupsByBytes) return [...items];
     let bytes = 0;
     return Array.from(items, (item) => {
-      if (item.name.length > UNCOUNTED_BYTES) this.work.memory.need(bytes += item.name.length);
+      this.work.memory.need(bytes += ITEM_BYTES + item.name.length);
       return item;
     });
   }
@@ -161,7 +162,10 @@ export abstract class PagedValue {
 
   /** The value of an entry. */
   valueAt(section: number, key: number, name: Bytes): Bytes | undefined {
-    return this.seek(section, key, name) ? this.cursor.leaf.value(this.cursor.index) : undefined;
+    if (!this.seek(section, key, name)) return undefined;
+    const value = this.cursor.leaf.value(this.cursor.index);
+    if (value.length > PAGE_BYTES) this.work.memory.grows(value.length);
+    return value;
   }
 
   /** Sets an entry. Returns whether it is new. */

@@ -11,6 +11,7 @@ import { compareIds, ID_MAX, ID_ZERO, idOf, type StreamId } from "./id.ts";
 import {
   COUNTERS,
   ENTRIES,
+  escapeBytes,
   GROUPS,
   idAt,
   idKey,
@@ -31,6 +32,8 @@ import type {
   StreamOperations,
   TrimRequest,
 } from "./types.ts";
+import { SINCE } from "../../state_versions.ts";
+import { SMALL_BYTES } from "../meters/memory_meter.ts";
 
 /** A tenant's units of work for an entry or a group that is visited. */
 const VISIT_UNITS = 12;
@@ -52,6 +55,8 @@ const DECODED_BYTES = 400;
 /** A larger node may have long fields. */
 const DECODED_NODE_BYTES_MAX = 8192;
 
+/** From this size on, an entry is measured before it is converted. */
+const LARGE_BYTES = 256 * 1024;
 /** The sizes of an entry that its readers share. One is held, outside of any account. */
 const SHARED_BYTES_MIN = 8192;
 const SHARED_BYTES_MAX = 1024 * 1024;
@@ -173,6 +178,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
   }
 
   append(entry: StreamEntry, limits: NodeLimits): void {
+    const words = this.#pack(entry);
     const { maxDeletedId, entriesAdded: added } = this.#counters;
     const node = withEntry(this.#lastNode, entry, limits);
     const counters = { lastId: node.lastId, maxDeletedId, entriesAdded: addUint64(added, 1) };
@@ -185,14 +191,32 @@ export class PagedStream extends PagedValue implements StreamOperations {
     decoded.lastNode = node.bytes <= DECODED_NODE_BYTES_MAX ? node : undefined;
     // The first node is unchanged unless it has all entries.
     if (node.live > root.size) decoded.firstLive = undefined;
-    this.changed(1, this.#putEntry(entry));
+    this.changed(1, this.#putEntry(entry, words));
+  }
+
+  /** Returns an entry as JSON, which takes up to six times its size. Throws TooMuchMemory. */
+  #pack({ words }: StreamEntry): Bytes {
+    if (this.context.stateVersion < SINCE.countedCopies) return packWords(words);
+    const { memory } = this.work;
+    let bytes = 0;
+    for (let at = 0; at < words.length; at++) bytes += words[at].length;
+    if (bytes >= LARGE_BYTES) {
+      memory.grows(bytes);
+      // A node stores the names of the fields once more.
+      const storedBytes = (word: Bytes, at: number) =>
+        (word.length + escapeBytes(word)) * (2 - at % 2);
+      memory.need(words.reduce((sum, word, at) => sum + storedBytes(word, at), bytes));
+    }
+    const packed = packWords(words);
+    if (packed.length - bytes > SMALL_BYTES) memory.keep(packed.length - bytes);
+    memory.grows(packed.length);
+    return packed;
   }
 
   /** Returns the size of the entry, as maxmemory counts it. */
-  #putEntry(entry: StreamEntry): number {
+  #putEntry(entry: StreamId, words: Bytes): number {
     // After XSETID, an ID may be used again.
     shared = undefined;
-    const words = packWords(entry.words);
     this.put(ENTRIES, idKey(entry), idRest(entry), 0, words);
     return ELEMENT_BYTES + words.length;
   }
@@ -353,7 +377,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
     for (const node of contents.nodes) this.#putNode(node);
     let [count, bytes] = [0, 0];
     for (const entry of contents.entries) {
-      bytes += this.#putEntry(entry);
+      bytes += this.#putEntry(entry, this.#pack(entry));
       count++;
       this.work.step();
     }

@@ -134,6 +134,11 @@ const FILLS:
           ),
         ),
     ],
+    ["slow commands", "slowlog", (visitor) =>
+      visitor.run([
+        ["CONFIG", "SET", "slowlog-log-slower-than", "0", "slowlog-max-len", "9999"],
+        ...times(3000, (at) => ["EXISTS", ...times(31, (word) => text(at * 31 + word, 100))]),
+      ])],
     ["aggregations", "cursors", (visitor) =>
       visitor.run([
         ["FT.CREATE", "index", "SCHEMA", "n", "NUMERIC"],

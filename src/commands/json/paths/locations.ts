@@ -5,28 +5,32 @@ import { locationOf, type Match } from "./select.ts";
 
 /** The locations of matches, as a tree. */
 interface Branch {
-  readonly inner: Map<Bytes | number, Branch>;
+  /** Most branches have none, and a map would triple their size. */
+  inner?: Map<Bytes | number, Branch>;
   /** The indexes of the matches that have this location. */
-  readonly matches: number[];
+  matches: number[];
 }
 
 function treeOf(matches: readonly Match[]): Branch {
-  const root: Branch = { inner: new Map(), matches: [] };
+  const root: Branch = { inner: undefined, matches: [] };
   for (const [index, match] of matches.entries()) {
     let branch = root;
     for (const step of locationOf(match)) {
+      branch.inner ??= new Map();
       let next = branch.inner.get(step);
-      if (next === undefined) branch.inner.set(step, next = { inner: new Map(), matches: [] });
+      if (next === undefined) branch.inner.set(step, next = { inner: undefined, matches: [] });
       branch = next;
     }
-    branch.matches.push(index);
+    // A first push would reserve space for many.
+    if (branch.matches.length === 0) branch.matches = [index];
+    else branch.matches.push(index);
   }
   return root;
 }
 
 /** Later elements come first, so that removing them moves no other. */
 function inOrder(branch: Branch): [Bytes | number, Branch][] {
-  return [...branch.inner].sort(([a], [b]) => {
+  return [...branch.inner ?? []].sort(([a], [b]) => {
     if (typeof a === "number") return (b as number) - a;
     const [x, y] = [indexOf(a), indexOf(b as Bytes)];
     if (x !== undefined && y !== undefined) return y - x;

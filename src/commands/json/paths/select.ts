@@ -1,5 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { STATE_VERSION_NEWEST } from "../../../state_versions.ts";
+import { SINCE, STATE_VERSION_NEWEST } from "../../../state_versions.ts";
 import type { JsonLocation } from "../../../storage/json/change.ts";
 import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
 import { isContainer, JsonObject, type JsonValue } from "../../../storage/json/value.ts";
@@ -29,6 +29,11 @@ const VISIT_UNITS = 4;
 
 /** Paths such as `$..*..*..*` have more matches than values. */
 const MATCHES_MAX = 2 ** 22;
+/** What a match counts as memory of a read, and of a write, which also sorts the locations. */
+const READ_MATCH_BYTES = 24;
+const WRITE_MATCH_BYTES = 80;
+/** Matches are counted in steps of this many. */
+const COUNTED_MATCHES = 1024;
 
 /**
  * Returns the values at a path, in the document's order. Throws PathError if there are too many.
@@ -118,7 +123,9 @@ export class Selection {
       throw new PathError(`ERR the path matches more than ${MATCHES_MAX} values`);
     }
     this.work?.charge(1);
-    found.push({ value, parent, step });
+    if (found.push({ value, parent, step }) % COUNTED_MATCHES !== 0) return;
+    const memory = this.version < SINCE.countedCopies ? undefined : this.work?.memory;
+    memory?.need(found.length * (memory.isWriting ? WRITE_MATCH_BYTES : READ_MATCH_BYTES));
   }
 }
 

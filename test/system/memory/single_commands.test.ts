@@ -1,0 +1,129 @@
+/** Short commands that would take more than a node's 256 MB. */
+
+import { expect } from "bun:test";
+import { startBalsa, until } from "../harness.ts";
+import { type RespClient, textOf } from "../resp_client.ts";
+import { encoded, MIB, times, Visitor } from "./consumers.ts";
+import { testIn256Mb } from "./small_node.ts";
+
+/** Commands count the same on all runtimes, so one is enough. */
+function test(title: string, run: (client: RespClient, visitor: Visitor) => Promise<void>): void {
+  testIn256Mb(title, async (options) => {
+    const server = await startBalsa({ ...options, args: ["--request-timeout=100s"] });
+    const visitor = new Visitor(server);
+    const client = await visitor.client();
+    await run(client, visitor);
+    expect(await client.command("INCR", "afterwards")).toBe(1);
+    visitor.leave();
+    await server.kill9();
+  }, ["bun"]);
+}
+
+async function expectOom(client: RespClient, ...lines: readonly string[]): Promise<void> {
+  for (const line of lines) {
+    const words = line.startsWith("EVAL ") ? ["EVAL", line.slice(5), "0"] : line.split(" ");
+    expect(`${textOf(await client.command(...words))}`.slice(0, 99), line.slice(0, 99)).toContain(
+      "OOM ",
+    );
+  }
+}
+
+test("a list's long elements count in full among many short ones", async (client) => {
+  for (let at = 0; at < 160; at++) await client.command("RPUSH", "k", "x".repeat(MIB));
+  await client.command("RPUSH", "k", ...times(20_000, String));
+  await expectOom(client, "LRANGE k 0 159", "LPOP k 160", "SORT k BY nosort LIMIT 0 160");
+  expect(await client.command("LTRIM", "k", "0", "160")).toBe("OK");
+  expect(await client.pipeline([["LLEN", "k"], ["RPOP", "k"]])).toEqual([161, "0"]);
+});
+
+test("the matches of a JSON path count", async (client) => {
+  await client.command("JSON.SET", "k", "$", JSON.stringify(times(400_000, (at) => at + 0.5)));
+  await expectOom(client, "JSON.NUMINCRBY k $[*] 1", "JSON.DEL k $[*]", "JSON.CLEAR k $[*]");
+  await expectOom(client, `JSON.TYPE k $[${times(10, () => "0:400000")}]`);
+  expect(await client.command("JSON.CLEAR", "k", "$[0:100000]")).toBe(100_000);
+});
+
+test("a script's arguments count each time that they repeat a string", async (client) => {
+  const fill = "local s, t = string.rep('x', 1e6), {} for i = 1, 300 do t[i] = s end";
+  for (const call of ["call('RPUSH'", "pcall('EXISTS'", "acl_check_cmd('DEL'"]) {
+    await expectOom(client, `EVAL ${fill} return redis.${call}, unpack(t))`);
+  }
+});
+
+test("a value counts each time that a command reads it", async (client, visitor) => {
+  const long = "x".repeat(MIB);
+  const repeated = (word: string) => times(400, () => word);
+  await client.command("HSET", "h", "f", long);
+  await client.command("RPUSH", "names", ...repeated("h"));
+  await client.command(
+    "JSON.SET",
+    "j",
+    "$",
+    `${"[".repeat(100)}"${long.repeat(3)}"${"]".repeat(100)}`,
+  );
+  await expectOom(
+    client,
+    `HGETEX h FIELDS 400 ${repeated("f").join(" ")}`,
+    "SORT names BY *->f ALPHA STORE sorted",
+    "JSON.GET j $..*",
+    "JSON.MGET j $..*",
+    `JSON.GET j INDENT ${long}`,
+    `JSON.GET j ${times(400, (at) => `$[0:${at + 1}]`).join(" ")}`,
+  );
+  expect(textOf(await client.command("HMGET", "h", ...repeated("f")))).toContain("ask for less");
+  for (const kind of ["INFO", "DOCS"]) {
+    const socket = visitor.send(encoded([["COMMAND", kind, ...times(50_000, () => "client")]]));
+    const head = await new Promise((resolve) => socket.once("data", resolve).on("close", resolve));
+    expect(`${head}`.slice(0, 10)).toMatch(/^\*(5|10)0000\r/);
+    socket.destroy();
+  }
+});
+
+test("a refused HGETDEL deletes nothing", async (client) => {
+  const names = times(20, String);
+  for (const name of names) await client.command("HSET", "h", name, "x".repeat(MIB));
+  await expectOom(client, `HGETDEL h FIELDS 20 ${names.join(" ")}`);
+  expect(await client.command("HLEN", "h")).toBe(20);
+});
+
+test("a stream entry counts with its escapes", async (client) => {
+  await expectOom(
+    client,
+    `XADD k 1 f ${"\0".repeat(15 * MIB)}`,
+    `XADD k 1 ${"f".repeat(15 * MIB)} v`,
+  );
+  expect(await client.command("XADD", "k", "1", "f", "\0".repeat(2 * MIB))).toBe("1-0");
+  expect(await client.command("XADD", "k", "2", "f", "x".repeat(15 * MIB))).toBe("2-0");
+});
+
+test("the rows of XINFO and XPENDING count", async (client) => {
+  await client.pipeline(times(10_000, () => ["XADD", "k", "*", "f", "v"]));
+  for (let at = 0; at < 50; at++) {
+    await client.command("XGROUP", "CREATE", "k", `${at}`, "0");
+    await client.command(
+      "EVAL",
+      `redis.call('XREADGROUP', 'GROUP', ${at}, 'c', 'STREAMS', 'k', '>')`,
+      "0",
+    );
+  }
+  await expectOom(client, "EVAL redis.call('XINFO', 'STREAM', 'k', 'FULL', 'COUNT', 0)");
+  const reply = await client.command("XINFO", "STREAM", "k", "FULL", "COUNT", "0");
+  expect(`${textOf(reply)}`.slice(0, 200)).toContain("ask for less");
+  await client.command("CONFIG", "SET", "command-memory-limit", "1mb");
+  await expectOom(client, "EVAL redis.call('XPENDING', 'k', 0, '-', '+', 10000)");
+});
+
+test("subscribers are dropped amid the events of one command", async (client, visitor) => {
+  await client.command("CONFIG", "SET", "notify-keyspace-events", "KEA");
+  times(500, () => visitor.send("PSUBSCRIBE __key*\r\n", false));
+  await until(async () => await client.command("PUBLISH", "__key", "") === 500, "subscribers");
+  expect(await client.command("MSET", ...times(60_000, String))).toBe("OK");
+  expect(await client.command("PUBLISH", "__key", "")).toBeLessThan(500);
+});
+
+test("a long slow log drops its oldest entries", async (client, visitor) => {
+  await client.command("CONFIG", "SET", "slowlog-log-slower-than", "0", "slowlog-max-len", "99999");
+  const command = ["EXISTS", ...times(31, (at) => `${at}`.padEnd(130))];
+  await visitor.run(times(5000, () => command));
+  expect(await client.command("SLOWLOG", "LEN")).toBeWithin(128, 2000);
+});
