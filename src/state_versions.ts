@@ -250,8 +250,8 @@ export const SINCE = {
   groupsByBytes: 10,
   /**
    * These count as memory: a list's elements by their real size, the matches of a JSON path, the
-   * arguments of a script's call, the texts of SORT BY, the escapes of a stream entry, and the rows
-   * of XINFO and XPENDING.
+   * arguments of a script's call, the texts of SORT BY, the escapes of stream entries and labels,
+   * and the rows of XINFO, XPENDING and geo searches, which drop those beyond COUNT early.
    */
   countedCopies: 10,
 } as const;

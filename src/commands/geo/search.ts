@@ -96,7 +96,7 @@ function search(form: Form): DataRun {
     const shape = { ...from, ...size };
     const points = sorted(pointsInside(context, zset, shape, request), request);
     if (storeKey === undefined) {
-      return points.map((point) => pointReply(point, shape, request, context.version));
+      return points.map((point) => pointReply(context, point, shape, request));
     }
     return storePoints(context, storeKey, points, shape, form, request);
   };
@@ -228,6 +228,10 @@ function conflictIn(
 
 /** A tenant's units of work for the position and distance of a member. */
 const POINT_UNITS = 8;
+/** A point takes as much memory as so many items of a reply, and so do its details. */
+const POINT_ITEMS = 3;
+/** With COUNT, the points beyond it are dropped whenever there are this many. */
+const POINTS_MAX = 16_384;
 
 /** A member inside the search area. */
 interface Point {
@@ -242,16 +246,20 @@ function pointsInside(
   context: DataContext,
   zset: SortedSetOperations,
   shape: Shape,
-  { polygon, any, count }: Request,
+  request: Request,
 ): Point[] {
-  const { ops } = context;
+  const { ops, version } = context;
+  const { polygon, any, count } = request;
+  const isPruned = count > 0 && version >= SINCE.countedCopies;
+  const pointsMax = isPruned ? Math.max(POINTS_MAX, 2 * count) : Infinity;
   const limit = any ? count : 0;
   const metersTo = (position: Position) => {
     if (polygon === undefined) return distanceInside(shape, position);
     ops.work.spend(Math.ceil(polygon.length / VERTICES_PER_UNIT));
     return isInPolygon(polygon, position) ? distanceMeters(shape, position) : undefined;
   };
-  const points: Point[] = [];
+  let points: Point[] = [];
+  let counted = 0;
   for (const { from, to } of polygon ? spansOfPolygon(shape, polygon) : spansOf(shape)) {
     const members = zset.range(zset.countBelow(from, false), zset.countBelow(to, false) - 1);
     for (const { name, score } of members) {
@@ -262,6 +270,8 @@ function pointsInside(
         points.push({ name: context.takeLong(name), score, position, meters });
       }
       if (limit > 0 && points.length >= limit) return points;
+      for (; counted < points.length; counted++) context.takeRow(POINT_ITEMS);
+      if (points.length === pointsMax) points = sorted(points, request);
     }
   }
   return points;
@@ -283,16 +293,17 @@ function compareMeters(a: Point, b: Point): number {
 }
 
 function pointReply(
+  context: DataContext,
   { name, score, position, meters }: Point,
   { unitMeters }: Shape,
   { withDist, withHash, withCoord }: Request,
-  version: number,
 ): Reply {
   if (!withDist && !withHash && !withCoord) return name;
+  context.takeRow(POINT_ITEMS);
   const reply: Reply[] = [name];
   if (withDist) reply.push(formatDistance(meters / unitMeters));
   if (withHash) reply.push(Math.trunc(score));
-  if (withCoord) reply.push(positionReply(position, version));
+  if (withCoord) reply.push(positionReply(position, context.version));
   return reply;
 }
 

@@ -15,6 +15,7 @@ import { nameAfter } from "../../storage/keys/key_names.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { SINCE } from "../../state_versions.ts";
 import { legacyElementsAt, legacyKeys, legacyScan } from "./legacy.ts";
+import { SHORT_NAME_BYTES } from "../../storage/groups.ts";
 
 const COUNT_DEFAULT = 10;
 const KEYS_PER_PAGE = 1000;
@@ -36,7 +37,11 @@ const INVALID_CURSOR = err("invalid cursor");
 function keys(context: DataContext, argv: readonly Bytes[]): Reply {
   const { isLocal, version, ops } = context;
   const { prefix, part } = literalsOf(argv[1]);
-  if (isLocal && prefix + part !== "") return keysByName(context, argv[1], prefix, part);
+  if (isLocal && prefix + part !== "") {
+    // They only narrow the search, and SQLite makes several copies of them.
+    const [from, inner] = [prefix, part].map((text) => text.slice(0, SHORT_NAME_BYTES));
+    return keysByName(context, argv[1], from, inner);
+  }
   const pattern = matchesAll(argv[1]) ? undefined : argv[1];
   const hasPages = isLocal || ops.work.isCalibrated || version >= SINCE.searchingScans;
   return hasPages ? keysById(context, pattern) : legacyKeys(context, pattern, PASSED_UNITS);

@@ -10,6 +10,7 @@ import type { Definition } from "./index/schema.ts";
 import { countedBytes, type SearchIndex } from "./index/search_index.ts";
 import { UNKNOWN_INDEX } from "./lookup.ts";
 import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
+import { jsonLength } from "../../base/json_size.ts";
 
 const INDEXES_MAX = 256;
 const ALIASES_MAX = 256;
@@ -33,7 +34,7 @@ function indexOf(context: DataContext, name: Bytes): SearchIndex {
 }
 
 function checked(context: DataContext, definition: Definition): Definition {
-  if (JSON.stringify(definition).length > DEFINITION_BYTES_MAX) {
+  if (jsonLength(definition) > DEFINITION_BYTES_MAX) {
     throw new SearchError(`The definition of an index may have ${DEFINITION_BYTES_MAX} bytes`);
   }
   const bytes = countedBytes(definition);

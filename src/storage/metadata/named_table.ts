@@ -4,6 +4,7 @@ import type { SideTable } from "./side_table.ts";
 import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 import { type SideTableName, TABLES } from "../table_catalog.ts";
+import { jsonLength } from "../../base/json_size.ts";
 
 /** A table of a few small named values, stored as JSON in state.db. All are in memory too. */
 export class NamedTable<T> implements SideTable {
@@ -108,5 +109,5 @@ export class NamedTable<T> implements SideTable {
 }
 
 function rowBytes(name: Bytes, value: unknown): number {
-  return value === undefined ? 0 : name.length + JSON.stringify(value).length;
+  return value === undefined ? 0 : name.length + jsonLength(value);
 }

@@ -118,19 +118,6 @@ export function packWords(words: readonly Bytes[]): Bytes {
   return JSON.stringify(words);
 }
 
-/** What JSON adds to each character. */
-const ESCAPE_BYTES = Uint8Array.from(
-  { length: 256 },
-  (_, code) => JSON.stringify(String.fromCharCode(code)).length - '"x"'.length,
-);
-
-/** What `packWords` adds to a word for its escapes. */
-export function escapeBytes(word: Bytes): number {
-  let bytes = 0;
-  for (let at = 0; at < word.length; at++) bytes += ESCAPE_BYTES[word.charCodeAt(at)];
-  return bytes;
-}
-
 /** Words without escapes are cut out at their quotes, several times as fast as by JSON.parse. */
 export function unpackWords(text: Bytes): readonly Bytes[] {
   if (!text.startsWith('["') || text.includes("\\")) return JSON.parse(text) as Bytes[];

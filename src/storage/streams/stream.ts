@@ -11,7 +11,6 @@ import { compareIds, ID_MAX, ID_ZERO, idOf, type StreamId } from "./id.ts";
 import {
   COUNTERS,
   ENTRIES,
-  escapeBytes,
   GROUPS,
   idAt,
   idKey,
@@ -34,6 +33,7 @@ import type {
 } from "./types.ts";
 import { SINCE } from "../../state_versions.ts";
 import { SMALL_BYTES } from "../meters/memory_meter.ts";
+import { escapeBytes } from "../../base/json_size.ts";
 
 /** A tenant's units of work for an entry or a group that is visited. */
 const VISIT_UNITS = 12;

@@ -96,6 +96,34 @@ test("a stream entry counts with its escapes", async (client) => {
   expect(await client.command("XADD", "k", "2", "f", "x".repeat(15 * MIB))).toBe("2-0");
 });
 
+test("definitions are measured without their JSON text", async (client) => {
+  const name = "\x01".repeat(15 * MIB);
+  expect(textOf(await client.command("FT.CREATE", "i", "SCHEMA", name, "TEXT"))).toContain(
+    "may have",
+  );
+  await expectOom(client, `ACL SETUSER u ~${name}`, `TS.CREATE t LABELS a ${name.slice(10 * MIB)}`);
+});
+
+test("a long pattern of KEYS is not passed to SQLite", async (client) => {
+  const name = "x".repeat(2000);
+  await client.command("MSET", `${name}a`, "v", `${name}b`, "v");
+  expect(await client.command("KEYS", `${name}a*`)).toEqual([`${name}a`]);
+  expect(await client.command("KEYS", "x".repeat(31 * MIB))).toEqual([]);
+});
+
+test("a geo search keeps only the nearest members, or counts all", async (client) => {
+  for (let from = 0; from < 200_000; from += 10_000) {
+    const members = times(10_000, (at) => [`${(from + at) / 1e5}`, "0", `${from + at}`]);
+    await client.command("GEOADD", "k", ...members.flat());
+  }
+  const search = "GEOSEARCHSTORE to k FROMLONLAT -1 0 BYRADIUS 999 km";
+  for (const [order, members] of [["ASC", ["0", "1"]], ["DESC", ["199998", "199999"]]]) {
+    expect(await client.command(...`${search} ${order} COUNT 2`.split(" "))).toBe(2);
+    expect(await client.command("ZRANGE", "to", "0", "-1")).toEqual(members);
+  }
+  await expectOom(client, `${search} COUNT 150000`);
+});
+
 test("the rows of XINFO and XPENDING count", async (client) => {
   await client.pipeline(times(10_000, () => ["XADD", "k", "*", "f", "v"]));
   for (let at = 0; at < 50; at++) {
