@@ -16,6 +16,7 @@ import { partialSort } from "../sort/partial_sort.ts";
 import { storeSortedSet } from "../sorted_sets/store.ts";
 import { type Commands, hasWord } from "../rewrite.ts";
 import { centerOf, isInPolygon, parsePolygon } from "./polygon.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 
 const NO_MEMBER = err("could not decode requested zset member");
 const COUNT_NOT_POSITIVE = err("COUNT must be > 0");
@@ -228,8 +229,6 @@ function conflictIn(
 
 /** A tenant's units of work for the position and distance of a member. */
 const POINT_UNITS = 8;
-/** A point takes as much memory as so many items of a reply, and so do its details. */
-const POINT_ITEMS = 3;
 /** With COUNT, the points beyond it are dropped whenever there are this many. */
 const POINTS_MAX = 16_384;
 
@@ -250,8 +249,8 @@ function pointsInside(
 ): Point[] {
   const { ops, version } = context;
   const { polygon, any, count } = request;
-  const isPruned = count > 0 && version >= SINCE.countedCopies;
-  const pointsMax = isPruned ? Math.max(POINTS_MAX, 2 * count) : Infinity;
+  const isCounted = version >= SINCE.countedCopies;
+  const pointsMax = isCounted && count > 0 ? Math.max(POINTS_MAX, 2 * count) : Infinity;
   const limit = any ? count : 0;
   const metersTo = (position: Position) => {
     if (polygon === undefined) return distanceInside(shape, position);
@@ -259,7 +258,6 @@ function pointsInside(
     return isInPolygon(polygon, position) ? distanceMeters(shape, position) : undefined;
   };
   let points: Point[] = [];
-  let counted = 0;
   for (const { from, to } of polygon ? spansOfPolygon(shape, polygon) : spansOf(shape)) {
     const members = zset.range(zset.countBelow(from, false), zset.countBelow(to, false) - 1);
     for (const { name, score } of members) {
@@ -270,7 +268,7 @@ function pointsInside(
         points.push({ name: context.takeLong(name), score, position, meters });
       }
       if (limit > 0 && points.length >= limit) return points;
-      for (; counted < points.length; counted++) context.takeRow(POINT_ITEMS);
+      if (isCounted) ops.work.memory.need(points.length * ITEM_BYTES);
       if (points.length === pointsMax) points = sorted(points, request);
     }
   }
@@ -299,11 +297,11 @@ function pointReply(
   { withDist, withHash, withCoord }: Request,
 ): Reply {
   if (!withDist && !withHash && !withCoord) return name;
-  context.takeRow(POINT_ITEMS);
   const reply: Reply[] = [name];
   if (withDist) reply.push(formatDistance(meters / unitMeters));
   if (withHash) reply.push(Math.trunc(score));
   if (withCoord) reply.push(positionReply(position, context.version));
+  context.takeRow(reply.length);
   return reply;
 }
 

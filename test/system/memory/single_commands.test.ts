@@ -112,16 +112,16 @@ test("a long pattern of KEYS is not passed to SQLite", async (client) => {
 });
 
 test("a geo search keeps only the nearest members, or counts all", async (client) => {
-  for (let from = 0; from < 200_000; from += 10_000) {
+  for (let from = 0; from < 50_000; from += 10_000) {
     const members = times(10_000, (at) => [`${(from + at) / 1e5}`, "0", `${from + at}`]);
     await client.command("GEOADD", "k", ...members.flat());
   }
-  const search = "GEOSEARCHSTORE to k FROMLONLAT -1 0 BYRADIUS 999 km";
-  for (const [order, members] of [["ASC", ["0", "1"]], ["DESC", ["199998", "199999"]]]) {
-    expect(await client.command(...`${search} ${order} COUNT 2`.split(" "))).toBe(2);
-    expect(await client.command("ZRANGE", "to", "0", "-1")).toEqual(members);
+  await client.command("CONFIG", "SET", "command-memory-limit", "2mb");
+  const search = "GEOSEARCH k FROMLONLAT -1 0 BYRADIUS 999 km";
+  for (const [order, members] of [["ASC", ["0", "1"]], ["DESC", ["49999", "49998"]]]) {
+    expect(await client.command(...`${search} ${order} COUNT 2`.split(" "))).toEqual(members);
   }
-  await expectOom(client, `${search} COUNT 150000`);
+  await expectOom(client, search);
 });
 
 test("the rows of XINFO and XPENDING count", async (client) => {
