@@ -37,6 +37,8 @@ function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   if (options instanceof ErrorReply) return options;
   const { pattern = "*", type, withTypes } = options;
   if (withTypes) return SYNTAX_ERROR;
+  // SQLite makes several copies of its literals.
+  if (context.isLocal) context.hold(4 * pattern.length);
   const { prefix, part, isWhole } = literalsOf(pattern);
   const from = cursor === "0" ? "" : cursor.slice(1);
   const range: NameRange = {

@@ -104,11 +104,12 @@ test("definitions are measured without their JSON text", async (client) => {
   await expectOom(client, `ACL SETUSER u ~${name}`, `TS.CREATE t LABELS a ${name.slice(10 * MIB)}`);
 });
 
-test("a long pattern of KEYS is not passed to SQLite", async (client) => {
+test("a long pattern of names is not passed to SQLite", async (client) => {
   const name = "x".repeat(2000);
   await client.command("MSET", `${name}a`, "v", `${name}b`, "v");
   expect(await client.command("KEYS", `${name}a*`)).toEqual([`${name}a`]);
   expect(await client.command("KEYS", "x".repeat(31 * MIB))).toEqual([]);
+  await expectOom(client, `SCANNAMES 0 MATCH ${"x".repeat(15 * MIB)}`);
 });
 
 test("a geo search keeps only the nearest members, or counts all", async (client) => {
