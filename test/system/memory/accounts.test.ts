@@ -264,7 +264,8 @@ test("the memory of a dump is in the account threads", async () => {
     const info = String(await client.command("INFO", "memory", "persistence"));
     const field = (name: string) => Number(new RegExp(`${name}:(\\d+)`).exec(info)![1]);
     counted = Math.max(counted, field("account_threads"));
-    resident = Math.max(resident, field("budget_process"));
+    // The garbage of these requests grows with the duration, and is not the thread's.
+    resident = Math.max(resident, (await measure(server)).resident);
     isSaving = field("rdb_bgsave_in_progress") === 1;
   }
   expectTrue((resident - before.resident) / counted);
