@@ -127,6 +127,8 @@ export class Reads {
   #confirmed: ConfirmedRound[] = [];
   readonly #age = new DataAge();
   #nextId: number;
+  /** `memoryBytes` for the running round. */
+  #memoryBytes = 0;
 
   constructor(options: ReadsOptions) {
     this.#options = options;
@@ -410,7 +412,7 @@ export class Reads {
     context.replyBytesLeft = unread.freeBytes;
     this.#calls.caller = pending.session;
     const memory = context.ops.work.memory;
-    const memoryBytes = this.#options.memoryBytes();
+    const memoryBytes = this.#memoryBytes;
     memory.begin(memoryBytes, false);
     try {
       return command.waiting === undefined
@@ -455,6 +457,7 @@ export class Reads {
     const context = this.#context;
     context.beginEntry(ops.applied, time.nowMs());
     context.readWallUs = time.wallUs();
+    this.#memoryBytes = this.#options.memoryBytes();
     const timer = this.#timer;
     timer.start();
     let spentMs = 0;
