@@ -49,6 +49,8 @@ export function collectAll(bytesMax: number): void {
     shrunkMs = performance.now();
     return shrinkHeap();
   }
+  // V8 needs free memory for the objects that it moves.
+  trimCHeap();
   v8Collector()?.({ type: "major", execution: "sync", flavor: "regular" });
   trimCHeap();
   if (privateBytes() <= bytesMax) return;
