@@ -4,6 +4,7 @@ import { type ErrorReply, type Reply, unknownOutcome } from "../../../resp/reply
 import { memoryBytes } from "../../../resp/reply_slices.ts";
 import type { UnreadReplies } from "../../../server/clients/unread_replies.ts";
 import type { MemoryBudget } from "../../../server/memory/budget.ts";
+import { escapeBytes } from "../../../base/json_size.ts";
 
 const TOO_LONG = unknownOutcome("The replies are too long for another shard: ask for less");
 const NO_MEMORY = unknownOutcome(
@@ -38,7 +39,7 @@ export class AnswerSpace {
     this.#unread.hold(bytes);
     while (this.#turnBytes > TURN_SHARE * this.#budget.plan.limits.peers) await this.#nextTurn;
     this.#unread.hold(-bytes);
-    const packedBytes = bytes + escapeBytes(replies);
+    const packedBytes = bytes + escapesIn(replies);
     if (!this.#budget.allocates(COPIES * packedBytes)) return NO_MEMORY;
     if (this.#turnBytes === 0) {
       this.#nextTurn = sleep(SYSTEM_CLOCK, 0).then(() => this.#turnBytes = 0);
@@ -48,13 +49,9 @@ export class AnswerSpace {
   }
 }
 
-/** The most that JSON adds for the control characters in the strings of a value. */
-function escapeBytes(value: unknown): number {
-  let bytes = 0;
-  if (typeof value === "string") {
-    for (let at = 0; at < value.length; at++) if (value.charCodeAt(at) < 0x20) bytes += 5;
-  } else if (typeof value === "object" && value !== null) {
-    for (const member of Object.values(value)) bytes += escapeBytes(member);
-  }
-  return bytes;
+/** What JSON adds for the escapes in the strings of a value. */
+function escapesIn(value: unknown): number {
+  if (typeof value === "string") return escapeBytes(value);
+  if (typeof value !== "object" || value === null) return 0;
+  return Object.values(value).reduce((sum: number, member) => sum + escapesIn(member), 0);
 }
