@@ -142,13 +142,19 @@ test("the rows of XINFO and XPENDING count", async (client) => {
   await expectOom(client, "EVAL redis.call('XPENDING', 'k', 0, '-', '+', 10000)");
 });
 
-test("subscribers are dropped amid the events of one command", async (client, visitor) => {
-  await client.command("CONFIG", "SET", "notify-keyspace-events", "KEA");
-  times(500, () => visitor.send("PSUBSCRIBE __key*\r\n", false));
-  await until(async () => await client.command("PUBLISH", "__key", "") === 500, "subscribers");
-  expect(await client.command("MSET", ...times(60_000, String))).toBe("OK");
-  expect(await client.command("PUBLISH", "__key", "")).toBeLessThan(500);
-});
+const SUBSCRIPTIONS = [
+  ["subscribers", "PSUBSCRIBE __key*\r\n", "port"],
+  ["event streams", "GET /psubscribe/__key* HTTP/1.1\r\nHost: localhost\r\n\r\n", "httpPort"],
+] as const;
+for (const [name, request, port] of SUBSCRIPTIONS) {
+  test(`${name} are dropped amid the events of one command`, async (client, visitor) => {
+    await client.command("CONFIG", "SET", "notify-keyspace-events", "KEA");
+    times(500, () => visitor.send(request, false, port));
+    await until(async () => await client.command("PUBLISH", "__key", "") === 500, "subscribers");
+    expect(await client.command("MSET", ...times(60_000, String))).toBe("OK");
+    expect(await client.command("PUBLISH", "__key", "")).toBeLessThan(500);
+  });
+}
 
 test("a long slow log drops its oldest entries", async (client, visitor) => {
   await client.command("CONFIG", "SET", "slowlog-log-slower-than", "0", "slowlog-max-len", "99999");
