@@ -31,6 +31,9 @@ export function bunHeapOptions(isSmall = isSmallMachine()): Readonly<Record<stri
     BUN_JSC_criticalGCMemoryThreshold: "2",
     // A concurrent full collection begins when the spare capacity is less than this share.
     BUN_JSC_minEdenToOldGenerationRatio: (1 / (2 + growth)).toFixed(3),
+    // Otherwise a collection drops the type profile of a method that has had few calls. That of
+    // `this` is not recorded again, so the method and its callers are deoptimized at each call.
+    BUN_JSC_thresholdForValueProfilePredictions: "0",
   };
 }
 

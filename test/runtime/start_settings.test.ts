@@ -1,7 +1,9 @@
-import { afterAll, expect } from "bun:test";
+import { afterAll, expect, test } from "bun:test";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { withoutRefusedOptions } from "../../src/runtime/bun_options.ts";
+import { bunServerVariables } from "../../src/runtime/start_settings.ts";
 import { testWhere } from "../machine.ts";
 import { balsaCommand, cleanupAll, freePort, launch, scratchDirectory } from "../system/harness.ts";
 
@@ -37,4 +39,21 @@ onLinux("a server starts on a Bun that refuses one of the variables", async () =
   const running = launch(words, "", {});
   await running.waitFor(/ready to accept connections/);
   expect(running.output()).toContain("does not start with BUN_JSC_gcMaxHeapSize");
+});
+
+test("a method stays optimized if the objects of its first calls have been collected", () => {
+  const script = `
+    import { noInline, numberOfDFGCompiles } from "bun:jsc";
+    class Client { #count = 1; count() { return this.#count; } }
+    class Other extends Client {}
+    const kept = [new Client(), new Other()];
+    noInline(Client.prototype.count);
+    (() => new Other().count() + new Client().count())();
+    await Bun.sleep(5);
+    Bun.gc(true);
+    for (let i = 0; i < 3e6; i++) kept[0].count();
+    console.log(numberOfDFGCompiles(Client.prototype.count));`;
+  const env = { ...withoutRefusedOptions(bunServerVariables()), BUN_JSC_useConcurrentJIT: "0" };
+  const { stdout } = Bun.spawnSync([process.execPath, "--eval", script], { env });
+  expect(String(stdout)).toBe("1\n");
 });
