@@ -16,6 +16,8 @@ export interface Clock {
    * A clock that never goes back, in milliseconds. It keeps running while the machine is suspended.
    */
   monotonicMs(): number;
+  /** As `monotonicMs` without the suspended time, where that is cheaper to read. */
+  readonly awakeMs?: () => number;
   /** Calls back once, after a delay in milliseconds. */
   after(delayMs: number, run: () => void): Timer;
 }
@@ -49,4 +51,9 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
   return new Promise((resolve) => {
     clock.after(delayMs, resolve);
   });
+}
+
+/** The clock that times commands, in milliseconds. Only its differences have a meaning. */
+export function stopwatchOf(clock: Clock): () => number {
+  return clock.awakeMs ?? (() => clock.monotonicMs());
 }

@@ -6,6 +6,8 @@ export class Histogram {
   readonly counts: Float64Array;
   sum = 0;
   count = 0;
+  /** The bucket of the last value. The next one is mostly near it. */
+  #latest = 0;
 
   constructor(bounds: readonly number[]) {
     this.bounds = bounds;
@@ -14,8 +16,10 @@ export class Histogram {
 
   observe(value: number): void {
     const { bounds } = this;
-    let bucket = 0;
+    let bucket = this.#latest;
+    while (bucket > 0 && value <= bounds[bucket - 1]) bucket--;
     while (bucket < bounds.length && value > bounds[bucket]) bucket++;
+    this.#latest = bucket;
     this.counts[bucket]++;
     this.sum += value;
     this.count++;

@@ -17,6 +17,7 @@ import { Absence } from "./clients/absence.ts";
 import { tenantOf } from "../storage/databases.ts";
 import { popDeliveryOf } from "./pops/mode.ts";
 import { PieceTurns } from "./writes/piece_turns.ts";
+import { stopwatchOf } from "../base/clock.ts";
 
 // What each part of a Raft group needs. A part may take the parts that `RaftGroup` builds before it,
 // and reaches later ones through callbacks.
@@ -201,7 +202,7 @@ export function buildMachine(group: RaftGroup, options: RaftGroupOptions): State
       writes.large.otherApplied();
       clients.applied(session);
     },
-    monotonicMs: () => clock.monotonicMs(),
+    monotonicMs: stopwatchOf(clock),
   }, { log: raft, logger });
 }
 

@@ -31,8 +31,8 @@ export function databaseId(tenant: TenantId, number: number): number {
 }
 
 export function tenantOf(db: number): TenantId {
-  if (holdsReplies(db)) return db - REPLIES_BASE;
-  return db < TENANTS_BASE ? DEFAULT_TENANT : Math.floor((db - TENANTS_BASE) / DATABASE_COUNT);
+  if (db < TENANTS_BASE) return DEFAULT_TENANT;
+  return holdsReplies(db) ? db - REPLIES_BASE : Math.floor((db - TENANTS_BASE) / DATABASE_COUNT);
 }
 
 /** The number by which clients select a database. */

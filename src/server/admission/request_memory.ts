@@ -42,13 +42,13 @@ export function chargeRequest(
 function chargeNames(budget: MemoryBudget, request: ClientRequest): ErrorReply | undefined {
   const { session, command, argv } = request;
   const mayBlock = command.path !== "local" && command.waiting !== undefined;
-  const nameBytes = LISTED_NAME_BYTES + (command.name === "psubscribe" ? INDEXED_PATTERN_BYTES : 0);
-  const bytes = request.bytes + argv.length * nameBytes;
   if (!session.localRunning) {
     // Writes block in the log, and have their own account.
     session.blockedBytes = mayBlock && command.path === "read" ? waiterBytes(request) : 0;
   }
   if (argv.length < ARGUMENTS_MIN || !(mayBlock || LISTING.test(command.name))) return undefined;
+  const nameBytes = LISTED_NAME_BYTES + (command.name === "psubscribe" ? INDEXED_PATTERN_BYTES : 0);
+  const bytes = request.bytes + argv.length * nameBytes;
   const fits = heldBytesOf(session) + bytes <= budget.plan.limits.clients;
   return fits && budget.allocates(bytes) ? undefined : TOO_MANY;
 }

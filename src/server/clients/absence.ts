@@ -79,7 +79,7 @@ export class Absence {
     const ranMs = this.#ranMs;
     this.#ranMs = nowMs;
     // An idle node sleeps.
-    if (nowMs - Math.max(ranMs, this.#options.deadlines.plannedMs) < AWAY_MS) return;
+    if (nowMs - ranMs < AWAY_MS || nowMs - this.#options.deadlines.plannedMs < AWAY_MS) return;
     this.#acceptStep = this.#step + ACCEPT_STEPS;
     this.#acceptedMs = Infinity;
     this.#beginReturn(ranMs, nowMs);

@@ -16,14 +16,12 @@ export class DefaultLevels {
   }
 
   consistencyOf(tenant: TenantId): Consistency {
-    return this.#own(tenant, "consistency") as Consistency | undefined ?? this.#consistency;
+    const { consistency } = this.#tenants.of(tenant).settings;
+    return consistency as Consistency | undefined ?? this.#consistency;
   }
 
   durabilityOf(tenant: TenantId): Durability {
-    return this.#own(tenant, "durability") as Durability | undefined ?? this.#durability;
-  }
-
-  #own(tenant: TenantId, name: string): string | undefined {
-    return this.#tenants.of(tenant).settings[name];
+    const { durability } = this.#tenants.of(tenant).settings;
+    return durability as Durability | undefined ?? this.#durability;
   }
 }

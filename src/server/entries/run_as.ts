@@ -34,6 +34,8 @@ export function checksUser(command: RunnableCommand, argv: readonly Bytes[]): bo
 
 /** The client's request alone, without the words that the log has before some scripts. */
 export function withoutUser(argv: readonly Bytes[]): readonly Bytes[] {
+  // Each prefix begins with a zero byte.
+  if (argv.length === 0 || argv[0].charCodeAt(0) !== 0) return argv;
   if (argv[0] === COUNTS_NAME) return withoutUser(argv.slice(2));
   if (argv[0] === FULL_NAME) return withoutUser(argv.slice(1));
   return argv[0] === AS_NAME ? argv.slice(2) : argv;

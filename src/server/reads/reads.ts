@@ -9,7 +9,7 @@ import type { NodeId, RaftCore } from "../../raft/types.ts";
 import { err, type ErrorReply, type Reply } from "../../resp/reply.ts";
 import { NOT_LOADED } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, stopwatchOf } from "../../base/clock.ts";
 import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../errors.ts";
 import { prefetchKeys } from "../entries/key_prefetch.ts";
 import type { Metadata } from "../metadata.ts";
@@ -133,7 +133,7 @@ export class Reads {
   constructor(options: ReadsOptions) {
     this.#options = options;
     this.#nextId = (options.incarnation % INCARNATIONS) * ROUNDS_PER_INCARNATION + 1;
-    this.#timer = new CallTimer(() => options.clock.monotonicMs());
+    this.#timer = new CallTimer(stopwatchOf(options.clock));
     const { scripting, metadata: { settings, tenants } } = options;
     this.#context = new DataContext(options.ops, options.prng, {
       scripting,
@@ -142,7 +142,7 @@ export class Reads {
       readPrng: options.prng,
     });
     this.#context.countForTenant = options.countForTenant;
-    this.#calls = new HeldCalls(scripting, () => options.clock.monotonicMs());
+    this.#calls = new HeldCalls(scripting, stopwatchOf(options.clock));
     this.noops = new Noops(options.ops, options.metadata.source);
     this.#cold = new ColdReads(options);
     this.#waitingReads = new WaitingReads({

@@ -28,12 +28,12 @@ export function asReadOfScript(
   scripting: ScriptSurroundings,
   { session, command, argv: request }: Call,
 ): readonly [DataCommand, readonly Bytes[]] | undefined {
-  if (request[0] === AS_NAME) return undefined;
+  if (command.path !== "write" || !command.runsScript || request[0] === AS_NAME) return undefined;
   const { name } = command;
   if (name === "fcall") {
     const flags = scripting.librariesOf(session.tenantId).find(request[1])?.[1].flags;
     if (!flags?.includes("no-writes")) return undefined;
-    return [{ ...command as DataCommand, path: "read" }, request];
+    return [{ ...command, path: "read" }, request];
   }
   const argv = readOf(scripting, session, name, request);
   if (argv === undefined) return undefined;
