@@ -17,7 +17,7 @@ export interface Clock {
    */
   monotonicMs(): number;
   /** As `monotonicMs` without the suspended time, where that is cheaper to read. */
-  readonly awakeMs?: () => number;
+  readonly stopwatchMs?: () => number;
   /** Calls back once, after a delay in milliseconds. */
   after(delayMs: number, run: () => void): Timer;
 }
@@ -55,5 +55,5 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
 
 /** The clock that times commands, in milliseconds. Only its differences have a meaning. */
 export function stopwatchOf(clock: Clock): () => number {
-  return clock.awakeMs ?? (() => clock.monotonicMs());
+  return clock.stopwatchMs ?? (() => clock.monotonicMs());
 }

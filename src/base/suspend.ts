@@ -26,7 +26,7 @@ export function suspendAware(system: Clock, bootTime: () => BootTime | undefined
     wallMs: () => system.wallMs(),
     wallUs: () => system.wallUs(),
     monotonicMs: () => elapsed.nowMs(),
-    awakeMs: () => system.monotonicMs(),
+    stopwatchMs: () => system.monotonicMs(),
     after: (delayMs, run) => elapsed.after(delayMs, run),
   };
 }

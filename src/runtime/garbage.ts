@@ -44,10 +44,11 @@ function isSmallMachine(): boolean {
 
 /** By default, V8's old generation grows to up to four times its live data. */
 const V8_GROWTH = "--heap-growing-percent=30";
+
 /** Deno ignores flags that are set after its start. Its young generation would take 100 MB. */
-export const DENO_HEAP_OPTIONS: Readonly<Record<string, string>> = {
-  DENO_V8_FLAGS: `${V8_GROWTH},--max-semi-space-size=4,--expose-gc`,
-};
+export function denoHeapOptions(isSmall = isSmallMachine()): Readonly<Record<string, string>> {
+  return { DENO_V8_FLAGS: `${V8_GROWTH},--max-semi-space-size=${isSmall ? 4 : 8},--expose-gc` };
+}
 
 /**
  * glibc's parameter for the most heaps. By default each thread has one, which keeps what it freed.

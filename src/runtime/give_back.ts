@@ -71,7 +71,7 @@ function shrinkHeap(): void {
 }
 
 /**
- * V8's `gc` function. Deno has it only with DENO_HEAP_OPTIONS, and otherwise at best a substitute
+ * V8's `gc` function. Deno has it only with `denoHeapOptions`, and otherwise at best a substitute
  * that always compacts the heap.
  */
 function v8Collector(): Collector | undefined {

@@ -5,7 +5,7 @@ import process from "node:process";
 import { withoutRefusedOptions } from "./bun_options.ts";
 import { addressOf, callC } from "./c_library.ts";
 import { FILE_READS_MAX } from "./file_reads.ts";
-import { bunHeapOptions, DENO_HEAP_OPTIONS } from "./garbage.ts";
+import { bunHeapOptions, denoHeapOptions } from "./garbage.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 import { raiseDescriptorLimit } from "./descriptors.ts";
 import { isDenoExecutable } from "./self_command.ts";
@@ -66,7 +66,7 @@ function variablesFor(isServer: boolean): Variables {
   const isLimited = (process.constrainedMemory() || Infinity) < totalmem();
   // An executable ignores DENO_V8_FLAGS, and has the options compiled in.
   return {
-    ...isServer && !isDenoExecutable() ? DENO_HEAP_OPTIONS : {},
+    ...isServer && !isDenoExecutable() ? denoHeapOptions() : {},
     ...isServer ? DENO_SERVER : {},
     ...isLimited ? DENO_LIMITED : {},
   };

@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from "bun:test";
-import type { Clock, Timer } from "../../src/base/clock.ts";
+import { type Clock, stopwatchOf, type Timer } from "../../src/base/clock.ts";
 import { type BootTime, suspendAware } from "../../src/base/suspend.ts";
 
 const HOUR_MS = 3_600_000;
@@ -111,4 +111,12 @@ test("timers count a suspension, fire once, and can be cancelled after it", () =
   expect(fired).toEqual([5, 1000, 60_000]);
   machine.pass(HOUR_MS);
   expect(fired).toEqual([5, 1000, 60_000]);
+});
+
+test("the duration of a command leaves out a suspension", () => {
+  const nowMs = stopwatchOf(clock);
+  const startMs = nowMs();
+  machine.pass(5);
+  machine.sleptMs += HOUR_MS;
+  expect(nowMs() - startMs).toBe(5);
 });

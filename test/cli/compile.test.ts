@@ -15,7 +15,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { DENO_HEAP_OPTIONS } from "../../src/runtime/garbage.ts";
+import { denoHeapOptions } from "../../src/runtime/garbage.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url).href);
 
@@ -106,9 +106,10 @@ describe("compile.sh", () => {
       expect(made).toMatchObject({ status: 0, stdout: "dist/balsa\n" });
       const program = readFileSync(join(tree, "dist/balsa"));
       expect(program.includes("state_worker.js")).toBe(true);
-      expect(program.includes(`"${DENO_HEAP_OPTIONS.DENO_V8_FLAGS.replaceAll(",", '","')}"]`)).toBe(
-        true,
-      );
+      expect(program.includes(`"${denoHeapOptions(true).DENO_V8_FLAGS.replaceAll(",", '","')}"]`))
+        .toBe(
+          true,
+        );
       expect(program.includes("ioredis")).toBe(false);
       const sum = createHash("sha256").update(program).digest("hex");
       expect(readFileSync(join(tree, "dist/SHA256SUMS"), "utf8")).toBe(`${sum}  balsa\n`);

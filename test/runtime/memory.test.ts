@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { totalmem } from "node:os";
 import { join } from "node:path";
-import { bunHeapOptions, DENO_HEAP_OPTIONS } from "../../src/runtime/garbage.ts";
+import { bunHeapOptions, denoHeapOptions } from "../../src/runtime/garbage.ts";
 import { unmapCode } from "../../src/runtime/give_back.ts";
 import { memoryBytes } from "../../src/runtime/memory.ts";
 import { SCRIPT_TURNS } from "../machine.ts";
@@ -53,7 +53,7 @@ for (const { runtime, script, isMissing, title } of SCRIPT_TURNS) {
 for (const { script, isMissing, title } of SCRIPT_TURNS) {
   test.skipIf(isMissing)(`old garbage is collected early on ${title}`, () => {
     const words = [...script.slice(1), join(ROOT, "test/runtime/garbage_run.ts")];
-    const env = { ...process.env, ...bunHeapOptions(true), ...DENO_HEAP_OPTIONS };
+    const env = { ...process.env, ...bunHeapOptions(true), ...denoHeapOptions(true) };
     const { stdout, stderr } = spawnSync(script[0], words, { encoding: "utf8", env });
     expect(stderr).toBe("");
     const { mostKept, collections } = JSON.parse(stdout);

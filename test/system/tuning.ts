@@ -1,6 +1,6 @@
 // Environment variables that save processor time in the servers of tests. Benchmarks get none.
 import { fileURLToPath } from "node:url";
-import { DENO_HEAP_OPTIONS } from "../../src/runtime/garbage.ts";
+import { denoHeapOptions } from "../../src/runtime/garbage.ts";
 import { bunServerVariables, DENO_SERVER } from "../../src/runtime/start_settings.ts";
 
 const IS_TEST = process.env.NODE_ENV === "test";
@@ -21,7 +21,7 @@ export const PROCESS_TUNING: Readonly<Record<string, string>> = !IS_TEST ? {} : 
   BUN_JSC_startupJITDeferralScale: "30",
   ...LATE_OPTIMIZATION,
   // With these set, a server on Deno need not start twice.
-  ...DENO_HEAP_OPTIONS,
+  ...denoHeapOptions(true),
   ...DENO_SERVER,
   NODE_COMPILE_CACHE: fileURLToPath(import.meta.resolve("../../node_modules/.cache/node")),
 };
