@@ -14,10 +14,13 @@ export function commandMemoryBytes(settings: SettingsTable): number {
 }
 
 /** The reply to a command that needs more than the limit. */
-export function tooMuchMemory(limitBytes: number): ErrorReply {
+export function tooMuchMemory(
+  limitBytes: number,
+  remedy: string = "Split the command",
+): ErrorReply {
   return new ErrorReply(
     `OOM command needs more memory than '${COMMAND_MEMORY}' (${limitBytes} bytes): nothing was ` +
-      "written. Split the command, or give each node more memory",
+      `written. ${remedy}, or give each node more memory`,
   );
 }
 

@@ -51,7 +51,12 @@ function parseSearch(argv: readonly Bytes[]): Search | ErrorReply {
 }
 
 /** Returns the indexes of the elements that match the search, in search order. */
-function indexesOf(list: ListOperations, value: Bytes, search: Search): number[] {
+function indexesOf(
+  context: DataContext,
+  list: ListOperations,
+  value: Bytes,
+  search: Search,
+): number[] {
   const { rank, count = 1, maxLength } = search;
   const reverse = rank < 0;
   const last = list.length - 1;
@@ -61,7 +66,9 @@ function indexesOf(list: ListOperations, value: Bytes, search: Search): number[]
     ? list.offsetsOf(value, reverse)
     : offsetsWithin(list.values(reverse ? last : 0, reverse), value, maxLength);
   for (const offset of offsets) {
-    if (skip-- <= 0 && found.push(reverse ? last - offset : offset) === count) break;
+    if (skip-- > 0) continue;
+    context.takeRow(0);
+    if (found.push(reverse ? last - offset : offset) === count) break;
   }
   return found;
 }
@@ -86,7 +93,7 @@ function lpos(context: DataContext, argv: readonly Bytes[]): Reply {
   if (search instanceof ErrorReply) return search;
   const list = context.read(argv[1], "list");
   if (list instanceof ErrorReply) return list;
-  const found = list === undefined ? [] : indexesOf(list, argv[2], search);
+  const found = list === undefined ? [] : indexesOf(context, list, argv[2], search);
   if (search.count !== undefined) return found;
   return found.length === 0 ? null : found[0];
 }

@@ -5,7 +5,12 @@ import { ENTRY_COMMANDS_MAX } from "../../constants.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { type Tenant, THE_DEFAULT_TENANT } from "../../storage/metadata/tenants.ts";
-import { ITEM_BYTES, SMALL_BYTES, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
+import {
+  ITEM_BYTES,
+  NameTooLong,
+  SMALL_BYTES,
+  TooMuchMemory,
+} from "../../storage/meters/memory_meter.ts";
 import { TooMuchWork, type WorkMeter } from "../../storage/meters/work_meter.ts";
 
 /**
@@ -42,7 +47,7 @@ export class WorkLimit {
     this.#isCalibrated = version >= SINCE.calibratedWork;
     this.tenants.beginBatch();
     this.#work.memory.end();
-    this.#work.memory.beginEntry();
+    this.#work.memory.beginEntry(version >= SINCE.nameLimits ? memoryBytes : Infinity);
     const hasLimit = version >= SINCE.workLimits;
     this.#entryLeft = hasLimit ? this.#work.unitsMax * ENTRY_COMMANDS_MAX : Infinity;
     this.#setAllowed(Infinity);
@@ -70,6 +75,7 @@ export class WorkLimit {
   refusalFor(error: unknown): ErrorReply | undefined {
     if (error instanceof TooMuchWork && this.#hasMaxWork) return tooMuchWork(this.#tenant);
     if (!(error instanceof TooMuchMemory)) return undefined;
+    if (error instanceof NameTooLong) return tooMuchMemory(this.#memoryBytes, error.message);
     const hadNearlyAll = this.#keptBytes <= this.#memoryBytes / 8;
     return hadNearlyAll ? tooMuchMemory(this.#memoryBytes) : NO_MEMORY_NOW;
   }

@@ -264,6 +264,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     let queuedAtMs = NO_EXPIRY;
     const wasDirty = !cache.change(record);
     if (record.has(ABSENT)) {
+      this.context.work.memory.checkNewKey(key);
       record.id = this.created.add(key, record.hash);
       record.uses = USES_OF_NEW_KEY;
       this.keys++;

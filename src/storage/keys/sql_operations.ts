@@ -180,6 +180,7 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     const source = valueOf(keyspace, key, type);
     const bytes = ITEM_BYTES + toKey.length + source.countedBytes;
     if (this.applied.version >= SINCE.refusalBeforeChanges) this.work.memory.need(bytes);
+    this.work.memory.checkNewKey(toKey);
     this.del(toDb, toKey);
     const target = this.#keyspace(toDb);
     this.work.spend(type === "string" ? size / 4 / 4096 : size / 8);

@@ -9,6 +9,9 @@ const FEW_BYTES = 64 * 1024;
 /** `onLarge` is called when an entry has counted this much. */
 const LARGE_BYTES = 4 * 1024 * 1024;
 
+/** Names up to this length are accepted under any limit. */
+export const FREE_NAME_BYTES: number = 512 * 1024;
+
 /** `onGrowth` is called in steps of this size. */
 const GROWTH_BYTES = 256 * 1024;
 
@@ -27,6 +30,9 @@ export class TooMuchMemory extends Error {
 
 /** Thrown when a read is within its limits, but the process is too near its own. */
 export class ShortOfMemory extends TooMuchMemory {}
+
+/** Thrown for a new name that later commands could not search past. The message is the remedy. */
+export class NameTooLong extends TooMuchMemory {}
 
 /**
  * Counts the memory of the running command in bytes of data, before it is allocated. As with work,
@@ -55,11 +61,13 @@ export class MemoryMeter {
   #mayRefuse = false;
   #max = Infinity;
   #scriptBytes = 0;
+  #namesLimitBytes = Infinity;
   /** What this entry has counted for each value that it changes. */
   readonly #values = new Map<number | string, number>();
 
-  /** A log entry begins. */
-  beginEntry(): void {
+  /** A log entry begins. The limits for new names are shares of `limitBytes`. */
+  beginEntry(limitBytes: number): void {
+    this.#namesLimitBytes = limitBytes;
     if (this.#values.size > 0) this.#values.clear();
   }
 
@@ -137,6 +145,38 @@ export class MemoryMeter {
     const total = ITEM_BYTES + key.length + bytes;
     if (total <= SMALL_BYTES && this.kept < FEW_BYTES) this.keep(total);
     else this.keepValue(`${db} ${key}`, total);
+  }
+
+  /** Checks the name of a new key. SQLite copies each whole name that a lookup compares. */
+  checkNewKey(key: Bytes): void {
+    if (key.length <= FREE_NAME_BYTES) return;
+    const bytesMax = this.#nameBytesMax(1 / 8);
+    if (key.length > bytesMax) this.#refuseName(key, `Use key names of at most ${bytesMax} bytes`);
+  }
+
+  /**
+   * Checks a new name by which a tree is sorted, and which most types store two or three times.
+   * Inner pages also repeat the prefix that it shares with a neighbour, and each change copies them.
+   */
+  checkSortedName(name: Bytes, isShared: (prefix: Bytes) => boolean): void {
+    const [bytesMax, sharedMax] = [this.#nameBytesMax(1 / 4), this.#nameBytesMax(1 / 32)];
+    if (name.length > bytesMax) {
+      this.#refuseName(name, `Use members and names of at most ${bytesMax} bytes`);
+    }
+    if (name.length > sharedMax && isShared(name.slice(0, sharedMax))) {
+      this.#refuseName(name, `Use members and names that differ in their first ${sharedMax} bytes`);
+    }
+  }
+
+  #nameBytesMax(share: number): number {
+    if (!this.isWriting || this.#max === Infinity) return Infinity;
+    return Math.max(FREE_NAME_BYTES, Math.floor(this.#namesLimitBytes * share));
+  }
+
+  #refuseName(name: Bytes, remedy: string): never {
+    // The change has begun, and only a command that has kept something is undone.
+    this.kept += name.length;
+    throw new NameTooLong(remedy);
   }
 
   /** Checks that a value fits which the cache takes and may drop again. */

@@ -4,13 +4,13 @@ import type { Cache } from "../cache/cache.ts";
 import type { CacheRecord } from "../cache/record.ts";
 import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { assertStored } from "../errors.ts";
-import { ITEM_BYTES } from "../meters/memory_meter.ts";
+import { FREE_NAME_BYTES, ITEM_BYTES } from "../meters/memory_meter.ts";
 import type { WorkMeter } from "../meters/work_meter.ts";
 import type { KeyType } from "../types.ts";
 import { copyTree } from "./copy_tree.ts";
 import { type EntryValue, type PackedPage, PAGE_BYTES } from "./page.ts";
 import type { PageStore } from "./page_store.ts";
-import type { TreeCursor } from "./tree.ts";
+import type { Position, TreeCursor } from "./tree.ts";
 import { Walk } from "./walk.ts";
 import { SINCE } from "../../state_versions.ts";
 
@@ -170,6 +170,7 @@ export abstract class PagedValue {
 
   /** Sets an entry. Returns whether it is new. */
   put(section: number, key: number, name: Bytes, tag: number, value: EntryValue): boolean {
+    if (name.length > FREE_NAME_BYTES) checkLongName(this, [section, key, name]);
     const isNew = !this.seekToEdit(section, key, name);
     this.cursor.put(tag, value);
     return isNew;
@@ -277,4 +278,13 @@ export abstract class PagedValue {
     this.context.cache.trim();
     return this.record;
   }
+}
+
+/** Throws NameTooLong if a new entry exceeds the limits for names. */
+function checkLongName(value: PagedValue, [section, key, name]: Position): void {
+  if (value.seek(section, key, name)) return;
+  value.work.memory.checkSortedName(name, (prefix) => {
+    const walk = value.walkFrom(section, key, prefix);
+    return walk.next() && walk.key === key && walk.name.startsWith(prefix);
+  });
 }

@@ -162,3 +162,42 @@ test("a long slow log drops its oldest entries", async (client, visitor) => {
   await visitor.run(times(5000, () => command));
   expect(await client.command("SLOWLOG", "LEN")).toBeWithin(128, 2000);
 });
+
+test("a new key's name has an eighth of the limit at most", async (client) => {
+  const long = "x".repeat(2 * MIB + 1);
+  await client.pipeline([["SET", "s", "1"], ["RPUSH", "l", "a"]]);
+  const lines = ["SET ? 1", "HSET ? f 1", "SETBIT ? 9000000 1", "MSET a 1 ? 1", "RPOPLPUSH l ?"];
+  for (const line of [...lines, "RENAME s ?", "RENAME l ?", "COPY s ?", "COPY l ?"]) {
+    const reply = await client.command(...line.replace("?", long).split(" "));
+    expect(textOf(reply), line).toMatch(/^OOM .* Use key names of at most 2097152 bytes/);
+  }
+  await expectOom(client, "EVAL redis.call('DEL','s') redis.pcall('INCR',string.rep('x',8e6))");
+  expect(await client.pipeline([["DBSIZE"], ["GET", "s"], ["LLEN", "l"]])).toEqual([2, "1", 1]);
+  expect(await client.command("INCR", long.slice(1))).toBe(1);
+  // An existing key stays usable under a lower limit.
+  await client.command("CONFIG", "SET", "command-memory-limit", "8mb");
+  await until(async () => `${await client.command("INFO", "memory")}`.includes("limit:8388608"));
+  expect(await client.command("INCR", long.slice(1))).toBe(2);
+  expect(await client.command("DEL", long.slice(1))).toBe(1);
+});
+
+test("names that are sorted have 4 MB at most, and differ within their first 512 kB", async (client) => {
+  const long = "x".repeat(2 * MIB);
+  for (const line of ["ZADD z 1 ?", "XGROUP CREATE x ? 0 MKSTREAM", "VADD v VALUES 1 1 ?"]) {
+    const add = async (name: string) =>
+      `${textOf(await client.command(...line.replace("?", name).split(" ")))}`;
+    expect(await add(`${long}5`)).toMatch(/^(1|OK)$/);
+    expect(await add(`b${long}${long}`)).toMatch(/^OOM .* at most 4194304 bytes/);
+    for (const last of "19") expect(await add(long + last)).toMatch(/^OOM .* first 524288 bytes/);
+    for (const first of "az") expect(await add(first + long)).toMatch(/^(1|OK)$/);
+  }
+  expect(await client.command("ZADD", "z", "2", `${long}1`)).toBe(1);
+  expect(await client.command("ZCARD", "z")).toBe(4);
+  expect(await client.command("VSETATTR", "v", `${long}5`, "{}")).toBe(1);
+});
+
+test("the matches of LPOS count", async (client) => {
+  for (let at = 0; at < 20; at++) await client.command("RPUSH", "k", ...times(20_000, () => "1"));
+  await expectOom(client, "EVAL return #redis.call('LPOS','k','1','COUNT','0')");
+  expect(await client.command("LPOS", "k", "1", "COUNT", "0")).toHaveLength(400_000);
+});
