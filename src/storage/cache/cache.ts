@@ -45,6 +45,8 @@ export interface CacheOptions {
   /** The attachments of trees take at most this much, besides the latest one. */
   readonly derivedBytesMax?: number;
   readonly spill?: SpillFile;
+  /** Announces an allocation. It must not use the cache. */
+  readonly onAllocate?: (bytes: number) => void;
   /** Whether a record still belongs to a key of a database, or may. */
   readonly isLive: (record: CacheRecord) => boolean;
   /** Called before a key that exists is evicted. */
@@ -84,6 +86,8 @@ export class Cache {
   #attachedBytes = 0;
   /** The part of `heldBytes` that is derived from trees, such as parsed documents. */
   derivedBytes = 0;
+  /** The attachments that the hand has found in use in this second. */
+  #keptBytes = 0;
   /** The size of the records and values that were added since the last `trim`. */
   #addedBytes = 0;
   /** Records of earlier generations are clean. */
@@ -96,11 +100,12 @@ export class Cache {
   /** The part of the limit that `shrink` has taken away for now. */
   #withheldBytes = 0;
   readonly #options: CacheOptions;
-  readonly #slabs = new Slabs();
+  readonly #slabs: Slabs;
   readonly #table = new AddressTable();
 
   constructor(options: CacheOptions) {
     this.#options = options;
+    this.#slabs = new Slabs(options.onAllocate);
     options.spill?.clear();
   }
 
@@ -111,6 +116,7 @@ export class Cache {
     if (this.#withheldBytes > 0) {
       this.#withheldBytes = Math.max(0, Math.floor(this.#withheldBytes - returningBytes));
     }
+    if (nowS !== this.nowS) this.#keptBytes = 0;
     this.nowS = nowS;
   }
 
@@ -317,7 +323,8 @@ export class Cache {
     const usedBytes = this.#slabs.usedBytes + this.#attachedBytes;
     if (usedBytes > this.#recordBytesMax || this.#slabs.isCrowded) {
       // Passing records that must all stay would free nothing.
-      const reclaimableBytes = usedBytes - this.dirtyBytes - this.frozenBytes;
+      const keptBytes = Math.min(this.#keptBytes, this.derivedBytes);
+      const reclaimableBytes = usedBytes - this.dirtyBytes - this.frozenBytes - keptBytes;
       if (reclaimableBytes * 8 > usedBytes || this.#mustSpill) return true;
     }
     const freeBytes = usedBytes - this.heldBytes;
@@ -393,7 +400,9 @@ export class Cache {
     }
     // Evicting begins below the limit, so that the hand finds enough that is free.
     const isShort = this.heldBytes > this.#recordBytesMax * 0.875 || this.#slabs.isCrowded;
-    const isUnused = evictsAll || (isShort && record.usedAtS < 0 && !this.#isKept(record));
+    const isKept = !evictsAll && this.#isKept(record);
+    if (isKept) this.#keptBytes += record.attachment!.bytes;
+    const isUnused = evictsAll || (isShort && record.usedAtS < 0 && !isKept);
     if (isClean && (isUnused || record.has(SPILLED))) {
       if (!record.has(PAGE | ABSENT)) onEvict(record);
       return this.remove(record);
@@ -481,7 +490,11 @@ export class Cache {
   #copyIfFrozen(record: CacheRecord): void {
     if (!this.#awaitsCopy(record)) return;
     const { isNeeded, batches } = this.#freeze as Freeze;
-    if (isNeeded(record)) batches.add(record);
+    if (isNeeded(record)) {
+      // The batch has one copy, and SQLite makes two more.
+      if (record.valueLength >= LARGE_BYTES) this.#options.onAllocate?.(3 * record.valueLength);
+      batches.add(record);
+    }
     record.generation = this.generation - 1;
     record.flags |= STORED;
   }

@@ -34,6 +34,12 @@ export class Slabs {
   #open: Segment | undefined;
   /** The offset of the hand in the oldest segment. */
   #hand = 0;
+  readonly #onAllocate: ((bytes: number) => void) | undefined;
+
+  /** `onAllocate` announces the memory of each new segment. */
+  constructor(onAllocate?: (bytes: number) => void) {
+    this.#onAllocate = onAllocate;
+  }
 
   /** Whether few numbers are left for segments. */
   get isCrowded(): boolean {
@@ -50,9 +56,9 @@ export class Slabs {
     const capacity = aligned(bytes);
     let segment = this.#open;
     if (capacity > SHARED_BYTES_MAX) {
-      segment = this.#add(new ArrayBuffer(capacity));
+      segment = this.#add(this.#newBuffer(capacity));
     } else if (segment === undefined || segment.used + capacity > SEGMENT_BYTES) {
-      segment = this.#open = this.#add(this.#spares.pop() ?? new ArrayBuffer(SEGMENT_BYTES));
+      segment = this.#open = this.#add(this.#spares.pop() ?? this.#newBuffer(SEGMENT_BYTES));
     }
     const record = new CacheRecord(segment, segment.used);
     record.capacity = capacity;
@@ -90,6 +96,11 @@ export class Slabs {
     if (isSpare) this.#spares.push(segment.bytes.buffer as ArrayBuffer);
     else freeMemory(segment.bytes);
     return true;
+  }
+
+  #newBuffer(bytes: number): ArrayBuffer {
+    this.#onAllocate?.(bytes);
+    return new ArrayBuffer(bytes);
   }
 
   #add(buffer: ArrayBuffer): Segment {

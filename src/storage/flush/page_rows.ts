@@ -3,7 +3,6 @@ import { CacheMisses } from "../misses/cache_misses.ts";
 import type { Seek } from "../misses/types.ts";
 import type { StoredPages } from "../pages/page_store.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
-import { PAGE_BYTES } from "../pages/page.ts";
 
 /** A read of consecutive pages loads this many ahead for each one that it has loaded. */
 const AHEAD_FACTOR = 4;
@@ -18,7 +17,7 @@ export class PageRows implements StoredPages {
   readonly #purge: SqlStatement;
   readonly #dropPurge: SqlStatement;
 
-  /** `onAllocate` announces the memory for a page with a long entry, and for its copies. */
+  /** `onAllocate` announces the memory for a page, and for its copies. */
   constructor(
     sql: SqlDatabase,
     misses: CacheMisses = new CacheMisses(),
@@ -44,7 +43,7 @@ export class PageRows implements StoredPages {
     if (row === undefined) return undefined;
     this.#pages.verify(row, this.#pages.checksumOf([id, owner, row.data]));
     if (!(row.data instanceof Uint8Array)) return undefined;
-    if (row.data.length > PAGE_BYTES) this.#onAllocate(2 * row.data.length);
+    this.#onAllocate(2 * row.data.length);
     return row.data;
   }
 

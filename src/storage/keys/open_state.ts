@@ -73,7 +73,8 @@ export class OpenState implements KeyspaceContext {
     const { flushWriter: writer, cacheBytes, spill, sideTables } = this.#options = options;
     const remote = writer && { writer, recorder: RecordedDatabase.of(sql) };
     if (remote !== undefined) sql = remote.recorder;
-    this.tables = new StateTables(sql, options.misses, (bytes) => options.work.memory.grows(bytes));
+    const onAllocate = (bytes: number) => options.work.memory.grows(bytes);
+    this.tables = new StateTables(sql, options.misses, onAllocate);
     const { applied, version } = this.tables.applied();
     this.applied = applied;
     this.work = options.work;
@@ -83,6 +84,7 @@ export class OpenState implements KeyspaceContext {
       limitBytes: cacheBytes,
       derivedBytesMax: options.documentBytes,
       spill,
+      onAllocate,
       isLive: (record) => isLive(record, this.keyspaces.bySpace, this.ledger.purges),
       onEvict: (record) => this.keyspaces.bySpace.get(record.space)?.evicted(record),
     });

@@ -311,16 +311,18 @@ export class TreeCursor {
 
   /** The lower bound of the entries from `at` on. For a leaf it is the shortest one. */
   #boundAt(page: PackedPage, at: number): Position {
-    const positionAt = (index: number): Position =>
-      index < 0 || index === page.count
-        ? [this.#section, this.#key, this.#name]
-        : [page.section(index), page.key(index), page.name(index)];
-    const [section, key, name] = positionAt(at);
-    if (page.level > 0) return [section, key, name];
-    const before = positionAt(at - 1);
+    if (page.level > 0) return [page.section(at), page.key(at), page.name(at)];
+    const isSought = (index: number) => index < 0 || index === page.count;
+    const [before, [section, key]] = [at - 1, at].map((index) =>
+      isSought(index) ? [this.#section, this.#key] : [page.section(index), page.key(index)]
+    );
     if (before[0] !== section || before[1] !== key) return [section, key, ""];
+    // Names may have megabytes, so they are copied only here.
+    const [lower, name] = [at - 1, at].map((index) =>
+      isSought(index) ? this.#name : page.name(index)
+    );
     let common = 0;
-    while (before[2].charCodeAt(common) === name.charCodeAt(common)) common++;
+    while (lower.charCodeAt(common) === name.charCodeAt(common)) common++;
     return [section, key, name.slice(0, common + 1)];
   }
 
