@@ -155,7 +155,7 @@ export class StateMachine implements Applying {
    */
   apply(entry: Entry): void {
     // No account shrinks between the entries of a turn, and a node cannot refuse one.
-    const fits = this.#ops.work.memory.grows(INPUT_FACTOR * entry.data.length);
+    const fits = this.announce(entry.data.length);
     if (!fits) this.#metadata.scripting.dropCompiled();
     this.#local.notifications.isHolding = true;
     for (let isDone = false; !isDone;) {
@@ -173,6 +173,11 @@ export class StateMachine implements Applying {
     this.undo.renew();
     // A node that catches up applies entries faster than it flushes, and each may take much.
     this.#ops.flushBeyond(fits ? this.#context.memoryBytes : 0);
+  }
+
+  /** Returns false if the process has no space for entries of this size. */
+  announce(entryBytes: number): boolean {
+    return this.#ops.work.memory.grows(INPUT_FACTOR * entryBytes);
   }
 
   applyOnce(entry: Entry): void {

@@ -60,6 +60,8 @@ export interface UndoOptions {
 export interface Applying {
   /** Applies the next entry. Throws what a command throws. */
   applyOnce(entry: Entry): void;
+  /** Announces the memory for entries of this size, which may collect garbage. */
+  announce(entryBytes: number): void;
   readonly replay: ReplayState;
 }
 
@@ -150,6 +152,8 @@ export class Undo {
     if (isCertain || this.#last.count === attemptsOf(pending)) {
       this.#fails(this.#last, error, refusal);
     }
+    // Until its stack is text, V8 keeps the objects of the frames, and so the whole cache.
+    if (error instanceof Error) error.stack = stackOf(error);
     this.#goBack(step.index - 1);
     this.#replay.continueWithSteps();
   }
@@ -242,10 +246,13 @@ export class Undo {
   #goBack(index: number): void {
     const ops = this.#ops;
     this.#replay.begin();
+    // The pieces of a large command are read again, while the last attempt's copies are garbage.
+    this.#applying.announce(ENTRIES_BYTES);
     ops.goBack();
     assert(ops.applied.index <= index, "state.db has nothing of what is undone");
     while (ops.applied.index < index) {
       const from = ops.applied.index + 1;
+      this.#applying.announce(ENTRIES_BYTES);
       const entries = this.#options.log.entries(from, index + 1, ENTRIES_BYTES) ?? [];
       if (entries.length === 0) throw new Error(`Cannot undo a command: entry ${from} is gone`);
       for (const entry of entries) {
@@ -256,6 +263,7 @@ export class Undo {
     }
     // After this, the next command that throws leaves little to apply again.
     ops.reload();
+    this.#applying.announce(ENTRIES_BYTES);
   }
 }
 
