@@ -124,3 +124,12 @@ export function isAscii(text: string): boolean {
   for (let at = 0; at < length; at++) bits |= text.charCodeAt(at);
   return bits < 0x80;
 }
+
+/** The number of bytes of a text that are among `chars`. */
+export function countChars(text: Bytes, chars: Bytes): number {
+  let count = 0;
+  for (const char of chars) {
+    for (let at = text.indexOf(char); at >= 0; at = text.indexOf(char, at + 1)) count++;
+  }
+  return count;
+}

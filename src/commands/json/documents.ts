@@ -1,6 +1,6 @@
-import { type Bytes, isAscii, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { type Bytes, countChars, isAscii, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { SINCE } from "../../state_versions.ts";
-import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
+import { ITEM_BYTES, SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
@@ -108,8 +108,11 @@ export function isUtf8(text: Bytes): boolean {
 }
 
 /** Parses a path. Without one, it is the legacy root. */
-export function pathOf({ version }: DataContext, text: Bytes = "."): JsonPath {
+export function pathOf({ ops, version }: DataContext, text: Bytes = "."): JsonPath {
   if (!isUtf8(text)) throw new Refusal(NOT_UTF8);
+  if (text.length > SMALL_BYTES && version >= SINCE.countedCopies) {
+    ops.work.memory.hold(ITEM_BYTES * countChars(text, ".,[&|"));
+  }
   return parsePath(text, version);
 }
 

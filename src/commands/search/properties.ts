@@ -9,6 +9,8 @@ import { foldCase } from "./index/text.ts";
 import type { SortKey } from "./query/execute.ts";
 import type { Candidate } from "./query/match.ts";
 import { partsOf, type Selection, type VectorTerm } from "./query/query.ts";
+import { SearchError } from "./arguments.ts";
+import { QUERY_BYTES_MAX } from "./query/parse_query.ts";
 
 /** The vector terms of a query whose distances have names, by these names. */
 export function distancesOf({ query, nearest }: Selection): Map<Bytes, VectorTerm> {
@@ -30,6 +32,9 @@ export function valuesOf(index: SearchIndex, source: Source, name: Bytes): reado
   const identifier = index.findField(name)?.identifier ?? name;
   if (index.definition.on === "JSON" && identifier === name && !name.startsWith("$")) {
     if (index.findField(name) === undefined) return [];
+  }
+  if (index.definition.on !== "HASH" && identifier.length > QUERY_BYTES_MAX) {
+    throw new SearchError(`A path is longer than ${QUERY_BYTES_MAX} bytes`);
   }
   try {
     return source.valuesAt(identifier);

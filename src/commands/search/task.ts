@@ -44,3 +44,9 @@ export interface LongRead {
 
 /** Thrown by a task that must start over, as what it was reading has been replaced. */
 export class Outdated extends Error {}
+
+/** Checks that memory fits which is needed only for the moment. Throws SearchError. */
+export function need(context: Pick<TaskContext, "hold">, bytes: number): void {
+  context.hold(bytes);
+  context.hold(-bytes);
+}

@@ -1,12 +1,13 @@
 /** Finds series by their labels. */
 
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, countChars } from "../../base/bytes.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import type { Label, PagedSeries } from "../../storage/time_series/series.ts";
 import { sorted } from "../search/sliced.ts";
 import { Outdated, type Task } from "../search/task.ts";
 import { refuse } from "./arguments.ts";
 import { type Reading, seriesAt } from "./reading.ts";
+import { SINCE } from "../../state_versions.ts";
 
 const NOT_READABLE = new ErrorReply(
   "NOPERM TSDB: current user doesn't have read permission to one or more keys that match the " +
@@ -15,16 +16,31 @@ const NOT_READABLE = new ErrorReply(
 const KEYS_PER_STEP = 64;
 /** About the memory of a key or a label in a reply, besides its bytes. */
 const NAME_BYTES = 100;
+const UNCOUNTED_VALUES = 10_000;
 
 /** `name=value`, `name=(a,b)` or their negation. Without `values`: `name=` or `name!=`. */
-export interface Condition {
+interface Condition {
   readonly name: Bytes;
   readonly values: readonly Bytes[] | undefined;
   /** Whether the series must have the label, with one of the values. Otherwise it must not. */
   readonly isWanted: boolean;
 }
 
-export function parseFilter(words: readonly Bytes[]): Condition[] {
+/** Gives the conditions of a filter to its query. */
+export type Filter = (reading: Reading) => readonly Condition[];
+
+/** Parses a filter; a long one only when its memory is counted. */
+export function parseFilter(words: readonly Bytes[]): Filter {
+  const values = words.reduce((sum, word) => sum + 1 + countChars(word, ","), 0);
+  const parsed = values > UNCOUNTED_VALUES ? undefined : parseConditions(words);
+  return (reading) => {
+    if (parsed !== undefined) return parsed;
+    if (reading.ops.applied.version >= SINCE.countedCopies) reading.hold(values * NAME_BYTES);
+    return parseConditions(words);
+  };
+}
+
+function parseConditions(words: readonly Bytes[]): Condition[] {
   const conditions = words.map(parseCondition);
   if (!conditions.some(isMatcher)) refuse("please provide at least one matcher");
   return conditions;
@@ -58,9 +74,10 @@ function matches(labels: readonly Label[], conditions: readonly Condition[]): bo
  */
 export function* eachMatch(
   reading: Reading,
-  conditions: readonly Condition[],
+  filter: Filter,
   visit: (series: PagedSeries, labels: readonly Label[]) => Task<void> | void,
 ): Task<void> {
+  const conditions = filter(reading);
   const { renames } = reading.ops.labels;
   const renamed: Bytes[] = [];
   const visited = new Set<Bytes | number>();

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { JsonSyntaxError, parseJson } from "../../storage/json/parse.ts";
+import { JsonSyntaxError, parsedBytes, parseJson } from "../../storage/json/parse.ts";
 import { JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
 import { quoted } from "../help.ts";
 import { isTrue, toNumber, type Value } from "../search/aggregate/values.ts";
@@ -7,6 +7,8 @@ import { SearchError } from "../search/arguments.ts";
 import { unescape } from "../search/index/text.ts";
 import { parseOperators } from "../search/operators.ts";
 import { QueryReader, QUOTED } from "../search/query/query_reader.ts";
+import { need, type TaskContext } from "../search/task.ts";
+import { QUERY_BYTES_MAX } from "../search/query/parse_query.ts";
 
 /** Returns undefined if the attributes lack a field that the expression names. */
 type Term = (attributes: JsonObject) => Value | undefined;
@@ -47,8 +49,28 @@ const LEVELS: readonly (readonly (readonly [RegExp, Operation])[])[] = [
   [[/\*\*/y, numeric(Math.pow)]],
 ];
 
-/** Parses the FILTER of VSIM into a test of an element's attribute. Throws SearchError. */
-export function parseFilter(text: Bytes): (attribute: Bytes) => boolean {
+/** The memory for parsing a filter, as a multiple of its text. */
+const PARSED_FACTOR = 8;
+/** Shorter attributes fit any node when they are parsed. */
+const UNCOUNTED_BYTES = 64 * 1024;
+
+/** Makes the test of an element's attribute for a search. */
+export type Filter = (context: TaskContext) => (name: Bytes, attribute: Bytes) => boolean;
+
+/** Parses the FILTER of VSIM; a long one only when its memory is counted. Throws SearchError. */
+export function parseFilter(text: Bytes): Filter {
+  const parsed = text.length > QUERY_BYTES_MAX ? undefined : parseTest(text);
+  return (context) => {
+    context.hold(PARSED_FACTOR * text.length);
+    const test = parsed ?? parseTest(text);
+    return (_, attribute) => {
+      if (attribute.length > UNCOUNTED_BYTES) need(context, parsedBytes(attribute));
+      return test(attribute);
+    };
+  };
+}
+
+function parseTest(text: Bytes): (attribute: Bytes) => boolean {
   let term: Term;
   try {
     term = parseTerm(new QueryReader(text));

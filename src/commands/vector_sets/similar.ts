@@ -14,7 +14,7 @@ import { scanNearest, type Scanner, takeAll } from "../search/query/scan.ts";
 import { Top } from "../search/query/top.ts";
 import { mapped } from "../search/sliced.ts";
 import { Outdated, type Task, type TaskContext } from "../search/task.ts";
-import { parseFilter } from "./filter.ts";
+import { type Filter, parseFilter } from "./filter.ts";
 import { fitted, integerOf, VECTOR_SET, vectorOf } from "./parse.ts";
 import { quantize } from "./quantize.ts";
 import { numberReply } from "./elements.ts";
@@ -137,7 +137,7 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Repl
     false,
     false,
   ];
-  let filter: ((attribute: Bytes) => boolean) | undefined;
+  let filter: Filter | undefined;
   while (!args.isEnd) {
     const option = args.keyword("");
     if (option === "WITHSCORES") withScores = true;
@@ -169,7 +169,7 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Repl
         : fitted(given, header),
       header.quantization,
     );
-    const accepts = filter && ((_: Bytes, attribute: Bytes) => filter(attribute));
+    const accepts = filter?.(context);
     const found = yield* nearest(context, argv[1], set, {
       direction,
       count,

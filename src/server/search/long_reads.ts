@@ -279,6 +279,7 @@ export class LongReads implements SearchView {
         return clock.monotonicMs() >= this.#sliceEndMs;
       },
       hold: (bytes) => {
+        if (bytes > 0 && bytes <= bytesMax) ops.work.memory.grows(bytes);
         running.heldBytes += bytes;
         if ((this.#heldBytes += bytes) <= bytesMax) return;
         throw new SearchError(running.heldBytes > bytesMax ? tooMuchMemory(bytesMax) : BUSY);

@@ -176,7 +176,10 @@ test("a new key's name has an eighth of the limit at most", async (client) => {
   expect(await client.command("INCR", long.slice(1))).toBe(1);
   // An existing key stays usable under a lower limit.
   await client.command("CONFIG", "SET", "command-memory-limit", "8mb");
-  await until(async () => `${await client.command("INFO", "memory")}`.includes("limit:8388608"));
+  await until(
+    async () => `${await client.command("INFO", "memory")}`.includes("limit:8388608"),
+    "the limit",
+  );
   expect(await client.command("INCR", long.slice(1))).toBe(2);
   expect(await client.command("DEL", long.slice(1))).toBe(1);
 });
@@ -200,4 +203,40 @@ test("the matches of LPOS count", async (client) => {
   for (let at = 0; at < 20; at++) await client.command("RPUSH", "k", ...times(20_000, () => "1"));
   await expectOom(client, "EVAL return #redis.call('LPOS','k','1','COUNT','0')");
   expect(await client.command("LPOS", "k", "1", "COUNT", "0")).toHaveLength(400_000);
+});
+
+test("long filters and paths count before they are parsed", async (client) => {
+  const list = `${"9,".repeat(3 * MIB)}9`;
+  await client.command("JSON.SET", "j", "$", "[]");
+  await client.command("VADD", "v", "VALUES", "1", "1", "e", "SETATTR", `{"a":[${list}],"b":1}`);
+  await expectOom(
+    client,
+    `TS.QUERYINDEX a=(${list})`,
+    `JSON.GET j $[${list}]`,
+    `JSON.DEL j $[${list}]`,
+  );
+  await expectOom(client, "VSIM v ELE e FILTER .b==1");
+  await client.command("VSETATTR", "v", "e", '{"b":9}');
+  const similar = (items: string) =>
+    client.command("VSIM", "v", "ELE", "e", "FILTER", `.b in [${items}]`);
+  expect(textOf(await similar(list))).toStartWith("OOM ");
+  expect(await similar(list.slice(0, 300_001))).toEqual(["e"]);
+  await client.command(..."FT.CREATE i ON JSON SCHEMA $.n AS n NUMERIC".split(" "));
+  expect(textOf(await client.command("FT.SEARCH", "i", "*", "RETURN", "1", `$[${list}]`)))
+    .toContain("path is longer");
+});
+
+test("the row of an aggregation counts while it is built", async (client) => {
+  await client.command(..."FT.CREATE i SCHEMA n NUMERIC".split(" "));
+  await client.command("HSET", "d", "n", "1", "b", "a,".repeat(3 * MIB));
+  const steps = (make: (at: number) => string) => times(50, make).join(" ");
+  await expectOom(
+    client,
+    `FT.AGGREGATE i * LOAD 1 @b ${steps((at) => `APPLY upper(@b) AS b${at}`)}`,
+    `FT.AGGREGATE i * LOAD 150 ${steps((at) => `@b AS b${at}`)}`,
+  );
+  const apply = (expression: string) =>
+    client.command(...`FT.AGGREGATE i * LOAD 1 @b APPLY ${expression} AS b`.split(" "));
+  expect(textOf(await apply("split(@b)"))).toContain("split makes at most");
+  expect(await apply("strlen(@b)")).toEqual([1, ["b", `${6 * MIB}`]]);
 });

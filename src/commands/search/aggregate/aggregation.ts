@@ -7,7 +7,7 @@ import { Candidate } from "../query/match.ts";
 import { parseQuery } from "../query/parse_query.ts";
 import { Outdated, type Task, type TaskContext } from "../task.ts";
 import type { Pipeline } from "./pipeline.ts";
-import type { Rows, StepContext } from "./steps.ts";
+import { type Rows, setCounted, type StepContext } from "./steps.ts";
 import { type Row, rowBytes, toNumber, type Value } from "./values.ts";
 
 /** A document, and the properties that its search gives it. */
@@ -129,7 +129,9 @@ export class Aggregation implements StepContext {
       const row = rowOf(candidate);
       const source = loadsAll || loaded.size > 0 ? index.source(key)! : undefined;
       const add = (name: Bytes, property: Bytes, text: Bytes | undefined) => {
-        if (text !== undefined && !row.has(name)) row.set(name, this.#typed(property, text));
+        if (text !== undefined && !row.has(name)) {
+          setCounted(this, row, name, this.#typed(property, text));
+        }
       };
       for (const [name, value] of loadsAll ? source!.entries() : []) {
         add(name, name, propertyText(index, [value], dialect));

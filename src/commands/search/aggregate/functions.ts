@@ -10,6 +10,7 @@ type Builtin = readonly [min: number, max: number, run: (args: readonly Value[])
 
 /** The longest text that `format` makes. */
 const TEXT_BYTES_MAX = 1024 * 1024;
+const PARTS_MAX = 500_000;
 const DAY_S = 86_400;
 
 function ofNumber(run: (number: number) => number): Builtin {
@@ -71,7 +72,7 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
   dayofyear: ofTime(({ dayOfYear }) => dayOfYear),
   timefmt: [1, 2, ([time, form = "%FT%TZ"]) => formatTime(toNumber(time), toText(form))],
   geodistance: [2, 4, (args) => {
-    const [a, b, c, d] = args.flatMap((value) => toText(value).split(",")).map(toNumber);
+    const [a, b, c, d] = args.flatMap((value) => toText(value).split(",", 4)).map(toNumber);
     const meters = distanceMeters({ longitude: a, latitude: b }, { longitude: c, latitude: d });
     return Math.round(meters * 100) / 100;
   }],
@@ -92,6 +93,7 @@ function split(text: Bytes, separators: Bytes, stripped: Bytes): Value {
     while (start < end && stripped.includes(text[start])) start++;
     while (end > start && stripped.includes(text[end - 1])) end--;
     if (end > start) parts.push(text.slice(start, end));
+    if (parts.length > PARTS_MAX) throw new SearchError(`split makes at most ${PARTS_MAX} parts`);
     start = at + 1;
   }
   return parts;

@@ -11,6 +11,8 @@ import {
   rowBytes,
   type Value,
 } from "./values.ts";
+import { need } from "../task.ts";
+import { SMALL_BYTES } from "../../../storage/meters/memory_meter.ts";
 
 /** Rows on their way through the steps. `undefined` asks the reader to end its slice. */
 export type Rows = Generator<Row | undefined, void>;
@@ -31,9 +33,18 @@ const SORTED_ROWS_MIN = 1024;
 /** The approximate memory of a group, and of each reducer in it. */
 const GROUP_BYTES = 256;
 
+/** Sets a property. Throws SearchError if a long value makes the row too large. */
+export function setCounted(context: StepContext, row: Row, name: Bytes, value: Value): void {
+  row.set(name, value);
+  if (bytesOf(value) > SMALL_BYTES) need(context, rowBytes(row));
+}
+
 export function applyStep(name: Bytes, expression: Expression): Step {
-  return function* (rows) {
-    for (const row of rows) yield row?.set(name, expression(row));
+  return function* (rows, context) {
+    for (const row of rows) {
+      if (row !== undefined) setCounted(context, row, name, expression(row));
+      yield row;
+    }
   };
 }
 

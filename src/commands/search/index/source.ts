@@ -19,8 +19,9 @@ export interface Source {
 
 /** The limit for a string that holds JSON. It is parsed after each write. */
 const STRING_BYTES_MAX = 1024 * 1024;
-const PATHS_MAX = 4096;
+const PATHS_BYTES_MAX = 128 * 1024;
 const paths = new Map<Bytes, JsonPath>();
+let pathsBytes = 0;
 
 /**
  * Returns the value of a key; undefined unless it has the type of the index. Throws IndexingError
@@ -67,7 +68,10 @@ function objectIn(ops: RedisOperations, db: number, key: Bytes): JsonObject | un
 function pathOf(text: Bytes): JsonPath {
   let path = paths.get(text);
   if (path !== undefined) return path;
-  if (paths.size === PATHS_MAX) paths.clear();
+  if ((pathsBytes += text.length) > PATHS_BYTES_MAX) {
+    paths.clear();
+    pathsBytes = text.length;
+  }
   paths.set(text, path = parsePath(text));
   return path;
 }
