@@ -167,6 +167,7 @@ export class ScriptCalls implements ScriptHost {
 
   mayGrow(heapBytes: number): boolean {
     this.#memory.setScriptBytes(heapBytes * HEAP_SHARE);
+    this.#memory.relieve();
     const isLimited = this.version >= SINCE.commandMemoryLimit;
     return heapBytes <= (isLimited ? SCRIPT_HEAP_BYTES_MAX : SCRIPT_HEAP_BYTES_MAX_BEFORE);
   }

@@ -60,6 +60,10 @@ export class StateStore {
     this.shards = options.shards ?? new SettingsTable().shards;
     const { stepsPerCheck, commandUnitsMax } = { ...WORK_LIMITS, ...options };
     this.work = new WorkMeter(stepsPerCheck, commandUnitsMax);
+    this.work.memory.onShort = () => {
+      this.state.cache.dropDerived();
+      this.state.cache.shrink(0);
+    };
     this.misses = new CacheMisses(options.loader);
     this.#checkpointer = options.checkpointer ?? new InlineCheckpointer(sql);
     this.state = this.#open(sql);

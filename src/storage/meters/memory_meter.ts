@@ -47,6 +47,10 @@ export class MemoryMeter {
    * process has no space, which differs between nodes, and so must not affect a write.
    */
   onGrowth: (bytes: number) => boolean = () => true;
+  /** Called by `relieve`. It may evict from the cache. */
+  onShort: () => void = () => {};
+  /** Whether `onGrowth` has last found no space. */
+  #isShort = false;
   #grownBytes = 0;
   #replyBytes = 0;
   /** Whether a write of the log is counted. */
@@ -210,7 +214,15 @@ export class MemoryMeter {
     const grownBytes = this.#grownBytes += bytes;
     if (grownBytes < GROWTH_BYTES) return true;
     this.#grownBytes = 0;
-    return this.onGrowth(grownBytes);
+    this.#isShort = !this.onGrowth(grownBytes);
+    return !this.#isShort;
+  }
+
+  /** Frees the cache if the process has no space. No record may be in use. */
+  relieve(): void {
+    if (!this.#isShort) return;
+    this.#isShort = false;
+    this.onShort();
   }
 
   /** Announces the copies of a value. Throws ShortOfMemory if a read has no space for them. */
