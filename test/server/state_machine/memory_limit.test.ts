@@ -155,3 +155,31 @@ test("a long range is removed from its first member to its last", () => {
   expect(apply(["ZREMRANGEBYRANK", "zset", "1", "-2"])).toBe(SIZE - 2);
   expect(apply(["ZRANGE", "zset", "0", "-1"])).toEqual(["m10000", "m14999"]);
 });
+
+test("a process without space drops its parsed documents for a write, and for a script", () => {
+  add("json");
+  setLimit(100 * LIMIT_BYTES);
+  const { ops } = nodes[0].storage;
+  const script = "redis.call('JSON.ARRLEN', 'json') return #string.rep('x', 4e6)";
+  for (const hasSpace of [true, false]) {
+    ops.work.memory.onGrowth = () => hasSpace;
+    expect(apply(["EVAL", script, "0"])).toBe(4e6);
+    expect(ops.cache.derivedBytes > 0).toBe(hasSpace);
+    expect(apply(["JSON.ARRLEN", "json"])).toBe(100);
+    expect(ops.cache.derivedBytes).toBeGreaterThan(0);
+    apply(["INCR", "n"]);
+    expect(ops.cache.derivedBytes > 0).toBe(hasSpace);
+  }
+});
+
+test("names have no limit until all nodes are upgraded", () => {
+  add();
+  setVersion(SINCE.nameLimits - 1);
+  const long = "x".repeat(600_000);
+  expect([apply(["INCR", long]), apply(["ZADD", "z", "1", long])]).toEqual([1, 1]);
+  setVersion(SINCE.nameLimits);
+  expect(apply(["INCR", `${long}y`])).toEqual(
+    tooMuchMemory(LIMIT_BYTES, "Use key names of at most 524288 bytes"),
+  );
+  expect([apply(["INCR", long]), apply(["ZREM", "z", long])]).toEqual([2, 1]);
+});
