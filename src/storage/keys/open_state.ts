@@ -135,11 +135,16 @@ export class OpenState implements KeyspaceContext {
   }
 
   get pending(): PendingChanges {
-    const { cache: { dirtyBytes, dirtyCount }, ledger: { addedBytes }, isUnfinished } = this;
+    const {
+      cache: { dirtyBytes, spilledBytes, dirtyCount },
+      ledger: { addedBytes },
+      isUnfinished,
+    } = this;
     let feedBytes = 0;
     for (const table of this.#options.sideTables) feedBytes += table.dirtyBytes ?? 0;
     return {
-      dirtyBytes,
+      // Writers wait for spilled pages too: see UnwrittenData.
+      dirtyBytes: dirtyBytes + spilledBytes,
       dirtyCount,
       addedBytes,
       feedBytes,
