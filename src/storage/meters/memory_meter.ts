@@ -160,7 +160,7 @@ export class MemoryMeter {
 
   /**
    * Checks a new name by which a tree is sorted, and which most types store two or three times.
-   * Inner pages also repeat the prefix that it shares with a neighbour, and each change copies them.
+   * Inner pages repeat the prefix that it shares with a neighbour, and each change copies them.
    */
   checkSortedName(name: Bytes, isShared: (prefix: Bytes) => boolean): void {
     const [bytesMax, sharedMax] = [this.#nameBytesMax(1 / 4), this.#nameBytesMax(1 / 32)];
