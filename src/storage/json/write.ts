@@ -8,24 +8,26 @@ export interface JsonLayout {
   readonly space: Bytes;
 }
 
+/** A concatenated text takes over ten times its size, until it is joined. */
+const JOINED_BYTES = 8192;
+
 /** Formats a value as JSON text without spaces. */
 export function writeJson(value: JsonValue): Bytes {
   if (typeof value === "string") return quoted(value);
-  if (Array.isArray(value)) {
-    let text = "[";
-    for (let at = 0; at < value.length; at++) {
-      if (at > 0) text += ",";
-      text += writeJson(value[at]);
-    }
-    return text + "]";
+  const isArray = Array.isArray(value);
+  if (!isArray && !(value instanceof JsonObject)) return writeScalar(value);
+  const items = isArray ? value : value.values;
+  let joined = "";
+  let text = isArray ? "[" : "{";
+  for (let at = 0; at < items.length; at++) {
+    if (text.length >= JOINED_BYTES) {
+      joined += [text, ","].join("");
+      text = "";
+    } else if (at > 0) text += ",";
+    if (!isArray) text += quoted(value.names[at]) + ":";
+    text += writeJson(items[at]);
   }
-  if (!(value instanceof JsonObject)) return writeScalar(value);
-  let text = "{";
-  for (let at = 0; at < value.size; at++) {
-    if (at > 0) text += ",";
-    text += quoted(value.names[at]) + ":" + writeJson(value.values[at]);
-  }
-  return text + "}";
+  return joined + text + (isArray ? "]" : "}");
 }
 
 /** Formats a value with line breaks, if the layout has any. `depth` is how far it is indented. */
