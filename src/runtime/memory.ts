@@ -1,5 +1,5 @@
 import { Buffer } from "node:buffer";
-import { openSync, readFileSync, readSync } from "node:fs";
+import { closeSync, openSync, readFileSync, readSync } from "node:fs";
 import { totalmem } from "node:os";
 import process from "node:process";
 import { getHeapStatistics } from "node:v8";
@@ -60,4 +60,12 @@ export function privateBytes(): number {
   const length = statusFile < 0 ? 0 : readSync(statusFile, status, 0, status.length, 0);
   const kb = /RssAnon:\s*(\d+)(?:.*?VmPTE:\s*(\d+))?/s.exec(status.toString("latin1", 0, length));
   return kb === null ? process.memoryUsage.rss() : (Number(kb[1]) + Number(kb[2] ?? 0)) * 1024;
+}
+
+/** `privateBytes` for a thread, whose open files would outlast it. */
+export function privateBytesOnce(): number {
+  const bytes = privateBytes();
+  if (statusFile! >= 0) closeSync(statusFile!);
+  statusFile = undefined;
+  return bytes;
 }

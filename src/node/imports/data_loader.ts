@@ -73,6 +73,8 @@ export class DataLoader {
     });
     try {
       this.#ops = new SqlRedisOperations(this.#sql, {
+        // Each document is used once.
+        documentBytes: 0,
         cacheBytes: this.#cacheBytes,
         now: () => 0,
         sideTables: [settings],

@@ -7,6 +7,7 @@ import { SqliteError } from "../../storage/sqlite/types.ts";
 import { startWorker } from "../../storage/workers/start.ts";
 import { RdbOutput } from "./output.ts";
 import { writeState } from "./write_state.ts";
+import { NO_MEMORY_FOR_THREAD } from "../../storage/errors.ts";
 
 /**
  * The growing file is synced after this many bytes. A longer fsync would delay those of the log,
@@ -17,6 +18,8 @@ const SYNC_BYTES = 256 * 1024;
  * A file that is soon removed is synced only if state.db is larger: others never reach the disk.
  */
 const UNSYNCED_BYTES_MAX = 256 * 2 ** 20;
+/** Smaller allocations are covered by the checks between chunks. */
+const LARGE_BYTES = 2 ** 20;
 
 /** The data that a worker starts with. */
 export interface RdbTask {
@@ -70,11 +73,16 @@ export function writeRdbInWorker(task: RdbTask): Promise<RdbFile> {
 export function writeRdbNow(
   driver: SqliteDriver,
   { statePath, path, isKept, target, tenant, progress, stop }: Omit<RdbTask, "driver">,
-  { disk = SYSTEM_DISK, collect }: { disk?: Disk; collect?: (bytes: number) => void } = {},
+  { disk = SYSTEM_DISK, collect }: { disk?: Disk; collect?: (bytes: number) => boolean } = {},
 ): RdbFile {
   const flag = new Int32Array(stop);
   const isSynced = isKept || (disk.size(statePath) ?? 0) > UNSYNCED_BYTES_MAX;
   const view = new StateView(driver, statePath, tenant);
+  // The loop can stop this thread only between two chunks, which is too late for a large value.
+  view.ops.work.memory.onGrowth = (bytes) => {
+    if (bytes >= LARGE_BYTES && collect?.(bytes) === false) throw new Error(NO_MEMORY_FOR_THREAD);
+    return true;
+  };
   try {
     const fd = disk.open(path, "w");
     try {

@@ -36,6 +36,8 @@ export class StateView {
       this.#sql.exec("BEGIN");
       const settings = new SettingsTable();
       this.ops = new SqlRedisOperations(this.#sql, {
+        // Each document is used once.
+        documentBytes: 0,
         cacheBytes: CACHE_BYTES,
         now: () => 0,
         sideTables: [settings],

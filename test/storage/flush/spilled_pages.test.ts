@@ -1,6 +1,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { STATE_VERSION_NEWEST } from "../../../src/state_versions.ts";
 import { ApplyingNode, removeAll } from "../../server/writes/applying_node.ts";
+import type { Cache } from "../../../src/storage/cache/cache.ts";
 
 afterAll(removeAll);
 
@@ -22,7 +23,7 @@ test("a flush is due whenever writers wait for one, also for spilled pages", asy
   // The deletion frees the changed pages in memory, but not those in the file.
   apply("HSET", "h", ...fields.map((word) => word.toUpperCase()));
   apply("DEL", "h");
-  ops.state.cache.evictAll();
+  (ops.cache as Cache).evictAll();
   for (let at = 0; !ops.unwritten.isMuch; at += 100) {
     apply("MSET", ...Array.from({ length: 100 }, (_, i) => [`${at + i}`, ""]).flat());
   }

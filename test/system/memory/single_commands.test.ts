@@ -240,3 +240,10 @@ test("the row of an aggregation counts while it is built", async (client) => {
   expect(textOf(await apply("split(@b)"))).toContain("split makes at most");
   expect(await apply("strlen(@b)")).toEqual([1, ["b", `${6 * MIB}`]]);
 });
+
+test("a dump keeps no document that it has written", async (client) => {
+  const document = JSON.stringify(times(30_000, (i) => ({ i, n: `x${i}` })));
+  await client.command("JSON.SET", "j", "$", document);
+  for (let at = 0; at < 40; at++) expect(await client.command("COPY", "j", `j${at}`)).toBe(1);
+  expect(await client.command("SAVE")).toBe("OK");
+});
