@@ -9,8 +9,10 @@ const FEW_BYTES = 64 * 1024;
 /** `onLarge` is called when an entry has counted this much. */
 const LARGE_BYTES = 4 * 1024 * 1024;
 
+/** The limit of a node in 256 MB. A lower one does not shorten names. */
+const NAMES_LIMIT_BYTES_MIN = 16 * 1024 * 1024;
 /** Names up to this length are accepted under any limit. */
-export const FREE_NAME_BYTES: number = 512 * 1024;
+export const FREE_NAME_BYTES: number = NAMES_LIMIT_BYTES_MIN / 32;
 
 /** `onGrowth` is called in steps of this size. */
 const GROWTH_BYTES = 256 * 1024;
@@ -174,7 +176,7 @@ export class MemoryMeter {
 
   #nameBytesMax(share: number): number {
     if (!this.isWriting || this.#max === Infinity) return Infinity;
-    return Math.max(FREE_NAME_BYTES, Math.floor(this.#namesLimitBytes * share));
+    return Math.floor(Math.max(NAMES_LIMIT_BYTES_MIN, this.#namesLimitBytes) * share);
   }
 
   #refuseName(name: Bytes, remedy: string): never {

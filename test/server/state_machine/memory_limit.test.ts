@@ -175,11 +175,11 @@ test("a process without space drops its parsed documents for a write, and for a 
 test("names have no limit until all nodes are upgraded", () => {
   add();
   setVersion(SINCE.nameLimits - 1);
-  const long = "x".repeat(600_000);
+  const long = "x".repeat(4_200_000);
   expect([apply(["INCR", long]), apply(["ZADD", "z", "1", long])]).toEqual([1, 1]);
   setVersion(SINCE.nameLimits);
   expect(apply(["INCR", `${long}y`])).toEqual(
-    tooMuchMemory(LIMIT_BYTES, "Use key names of at most 524288 bytes"),
+    tooMuchMemory(LIMIT_BYTES, "Use key names of at most 2097152 bytes"),
   );
   expect([apply(["INCR", long]), apply(["ZREM", "z", long])]).toEqual([2, 1]);
 });

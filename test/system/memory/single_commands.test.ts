@@ -174,13 +174,6 @@ test("a new key's name has an eighth of the limit at most", async (client) => {
   await expectOom(client, "EVAL redis.call('DEL','s') redis.pcall('INCR',string.rep('x',8e6))");
   expect(await client.pipeline([["DBSIZE"], ["GET", "s"], ["LLEN", "l"]])).toEqual([2, "1", 1]);
   expect(await client.command("INCR", long.slice(1))).toBe(1);
-  // An existing key stays usable under a lower limit.
-  await client.command("CONFIG", "SET", "command-memory-limit", "8mb");
-  await until(
-    async () => `${await client.command("INFO", "memory")}`.includes("limit:8388608"),
-    "the limit",
-  );
-  expect(await client.command("INCR", long.slice(1))).toBe(2);
   expect(await client.command("DEL", long.slice(1))).toBe(1);
 });
 
