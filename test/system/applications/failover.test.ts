@@ -17,6 +17,9 @@ const FOLDER = join(ROOT, "test/system/applications");
 /** Debian's packages are for Debian's Python. */
 const PYTHON = process.env.BALSA_PYTHON ?? "/usr/bin/python3";
 const FETCHERS = 4;
+/** What Sidekiq and Celery log when they have started, and after a job. */
+const WORKER_READY = /Running in ruby|celery@\S+ ready/;
+const JOB_DONE = /INFO: done|succeeded in/;
 
 afterAll(cleanupAll);
 
@@ -46,8 +49,11 @@ async function throughKill(
   };
   const run = (words: readonly string[]): Launched => launch(words, "", env);
   const working = worker && run(worker);
+  await working?.waitFor(WORKER_READY);
   const asking = run(client);
   await asking.waitFor(/sending/);
+  // Celery stops polling if a connection closes before its first BRPOP, with Redis too.
+  await working?.waitFor(JOB_DONE);
   await sleep(KILL_AFTER_MS);
   await store.killMaster();
   await asking.server.exited;
@@ -57,7 +63,9 @@ async function throughKill(
   const text = working?.output() ?? "";
   if (!lines.at(-1)?.startsWith("{")) throw new Error(`${asking.output()}\n${text}`);
   const outcome = JSON.parse(lines.at(-1)!);
-  if (process.env.BALSA_TEST_KEEP === "1") console.log(outcome, text);
+  if (process.env.BALSA_TEST_KEEP === "1" || outcome.missing.length > lostMax) {
+    console.log(outcome, text);
+  }
   return outcome;
 }
 
@@ -79,7 +87,18 @@ testWhere(works("sidekiq", "--version"), "Sidekiq")("Sidekiq does its jobs", asy
 testWhere(works(PYTHON, "-c", "import celery, redis"), "Celery")(
   "Celery does its tasks",
   async () => {
-    const worker = [PYTHON, "-m", "celery", "-A", "celery_tasks", "worker", "-c", "2"];
+    const worker = [
+      PYTHON,
+      "-m",
+      "celery",
+      "-A",
+      "celery_tasks",
+      "worker",
+      "-c",
+      "2",
+      "-l",
+      "info",
+    ];
     const client = [PYTHON, join(FOLDER, "celery_client.py")];
     const { sent, missing } = await throughKill(client, worker, 1);
     expect(sent).toBeGreaterThan(10);
