@@ -13,7 +13,7 @@ export interface Credentials {
   readonly name: string;
   readonly password: string;
   readonly url: string;
-  /** Absent if the node has no HTTP listener. */
+  /** Absent if the node has no HTTP listener, or is reached through a proxy. */
   readonly restUrl?: string;
   readonly token: string;
 }
@@ -27,13 +27,15 @@ export async function issueCredentials(
   // The password is returned only once, so nothing may fail after it.
   const info = await readInfo(client, "server");
   const isLocalOnly = isLoopback(/bind=([^,]*)/.exec(info.listener0 ?? "")?.[1] ?? "localhost");
+  const isProxied = info.proxied === "1";
   // A forwarded port, or the name in a certificate, is only known to work with the given host.
-  const isDirect = address.tls === undefined && Number(info.tcp_port) === address.port;
+  const isDirect = !isProxied && address.tls === undefined &&
+    Number(info.tcp_port) === address.port;
   const host = isLoopback(address.host) && isDirect && !isLocalOnly
     ? await advertisedHost(client) ?? address.host
     : address.host;
   const scheme = (address.tls ? ["https", "http"] : ["http", "https"])
-    .find((each) => Number(info[`${each}_port`]) > 0);
+    .find((each) => !isProxied && Number(info[`${each}_port`]) > 0);
   const fields = fieldsOf(await callTenant(client, words));
   const password = String(fields.get("password"));
   return {
@@ -54,7 +56,10 @@ async function advertisedHost(client: RespClient): Promise<string | undefined> {
 /** The lines for an application's settings. A missing REST URL is explained on stderr. */
 export function credentialLines({ url, restUrl, token }: Credentials): string[] {
   if (restUrl === undefined) {
-    console.error("There is no REST URL: this node reports no HTTP listener (--http-port).");
+    console.error(
+      "There is no REST URL: this server reports no HTTP listener (--http-port). " +
+        "Behind balsa proxy, use the proxy's --http-port.",
+    );
   }
   const rest = restUrl === undefined ? [] : [`UPSTASH_REDIS_REST_URL=${restUrl}`];
   return [url, ...rest, `UPSTASH_REDIS_REST_TOKEN=${token}`];

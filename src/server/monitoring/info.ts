@@ -108,6 +108,7 @@ function serverSection(sources: InfoSources): Lines {
     ["tcp_port", respPort],
     ["http_port", httpPort],
     ["https_port", httpsPort],
+    ["proxied", Number(sources.isProxied === true)],
     ["tenants", sources.tenantCount()],
     ["server_time_usec", group.wallMs() * 1000],
     ["uptime_in_seconds", uptimeSeconds],

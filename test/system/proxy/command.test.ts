@@ -70,6 +70,17 @@ test("it finds a node by DNS, verifies its certificate, and listens on a Unix so
   expect(await replyAt(distrusting.port, "PING")).toMatch(/^CLUSTERDOWN .*certificate/);
 });
 
+test("a tenant's URLs do not bypass the proxy", async () => {
+  const node = await startBalsa({ args: ["--http-port", `${await freePort()}`] });
+  const { port } = await startProxy([node.port]);
+  for (const action of ["add", "rotate"]) {
+    const { output } = await balsa("tenant", action, "shop", "--port", `${port}`);
+    expect(output).toContain(`@127.0.0.1:${port}\n`);
+    expect(output).not.toContain("REST_URL=");
+    expect(output).toContain("use the proxy's --http-port");
+  }
+});
+
 test("it names what it cannot serve", async () => {
   const proxy = await startProxy([(await startRedis()).port]);
   expect(await replyAt(proxy.port, "PING")).toMatch(/^CLUSTERDOWN .*0\.6\.0 or later/);
