@@ -15,6 +15,7 @@ import { takeOffset, type WallOffsets } from "../../../src/storage/wall_offsets.
 import { LocalRunner } from "../../commands/local_runner.ts";
 import { bulkStrings } from "../../commands/redis_reference.ts";
 import { ScanControl } from "../../../src/storage/verify/task.ts";
+import { NO_MEMORY_FOR_THREAD } from "../../../src/storage/errors.ts";
 
 const driver = await loadSqlite();
 const NOW_MS = 1_000_000;
@@ -158,6 +159,20 @@ test("only a file that is kept is synced, in small pieces up to its end", () => 
     expect(unsynced).toBe(isKept ? 0 : bytes);
     expect(Math.max(0, ...pieces)).toBeLessThanOrEqual(256 * 1024);
   }
+});
+
+test("an export stops before a value for which the process has no space", () => {
+  new LocalRunner(NOW_MS, storage.ops).exec(["RPUSH", "list", "x".repeat(3_000_000)], 2);
+  storage.ops.setApplied({ ...storage.ops.applied, index: 1 });
+  storage.ops.flushAll();
+  const { statePath } = storage.directory;
+  const task = { statePath, path: join(path, "made.rdb"), isKept: false };
+  const write = (freeBytes: number) =>
+    writeRdbNow(driver, { ...task, stop: new SharedArrayBuffer(4) }, {
+      collect: (bytes) => bytes <= freeBytes,
+    });
+  expect(() => write(2_000_000)).toThrow(NO_MEMORY_FOR_THREAD);
+  expect(write(20_000_000).bytes).toBeGreaterThan(3_000_000);
 });
 
 test("a stopped node leaves no file", async () => {

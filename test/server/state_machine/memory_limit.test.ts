@@ -183,3 +183,27 @@ test("names have no limit until all nodes are upgraded", () => {
   );
   expect([apply(["INCR", long]), apply(["ZREM", "z", long])]).toEqual([2, 1]);
 });
+
+test("a name above the limit keeps its score or TTL until the limit is raised", () => {
+  add();
+  setVersion(SINCE.nameLimits - 1);
+  setLimit(16 * 2 ** 20);
+  const long = "x".repeat(4_200_000);
+  apply(["ZADD", "z", "1", long]);
+  apply(["HSET", "h", long, "1"]);
+  expect(apply(["HEXPIRE", "h", "100", "FIELDS", "1", long])).toEqual([1]);
+  setVersion(SINCE.nameLimits);
+  const changes = [["ZADD", "z", "XX", "CH", "2", long], [
+    "HEXPIRE",
+    "h",
+    "200",
+    "GT",
+    "FIELDS",
+    "1",
+    long,
+  ]];
+  const refused = tooMuchMemory(16 * 2 ** 20, "Use members and names of at most 4194304 bytes");
+  expect(changes.map((argv) => apply(argv))).toEqual([refused, refused]);
+  setLimit(32 * 2 ** 20);
+  expect(changes.map((argv) => apply(argv))).toEqual([1, [1]]);
+});

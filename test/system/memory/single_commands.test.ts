@@ -177,6 +177,22 @@ test("a new key's name has an eighth of the limit at most", async (client) => {
   expect(await client.command("DEL", long.slice(1))).toBe(1);
 });
 
+test(
+  "a blocked move to a name above the limit fails, and leaves the element",
+  async (client, visitor) => {
+    const mover = await visitor.client();
+    for (const line of ["BRPOPLPUSH l ? 0", "BLMOVE l ? LEFT LEFT 0", "BLMOVEM l ? LEFT LEFT 0"]) {
+      const reply = mover.command(...line.replace("?", "x".repeat(2 * MIB + 1)).split(" "));
+      const isBlocked = async () =>
+        `${textOf(await client.command("INFO", "clients"))}`.includes("\nblocked_clients:1");
+      await until(isBlocked, line);
+      expect(await client.command("RPUSH", "l", "a")).toBe(1);
+      expect(textOf(await reply), line).toMatch(/^OOM .* Use key names of at most 2097152 bytes/);
+      expect(await client.pipeline([["LPOP", "l"], ["DBSIZE"]])).toEqual(["a", 0]);
+    }
+  },
+);
+
 test("names that are sorted have 4 MB at most, and differ within their first 512 kB", async (client) => {
   const long = "x".repeat(2 * MIB);
   for (const line of ["ZADD z 1 ?", "XGROUP CREATE x ? 0 MKSTREAM", "VADD v VALUES 1 1 ?"]) {
