@@ -49,6 +49,11 @@ export class RaftLog {
    * until another entry is committed at its index (figure 8).
    */
   #orphans: Entry[] = [];
+  /**
+   * Entries that were read from the store to be applied, until they are. After a pause the same
+   * objects are handed out, since the state machine keeps its progress with them.
+   */
+  #readToApply: readonly Entry[] = NO_ENTRIES;
 
   constructor(options: RaftOptions) {
     const reader = options.log;
@@ -165,6 +170,7 @@ export class RaftLog {
       if (entry.local !== undefined && entry.index > this.handed) this.#orphans.push(entry);
     }
     this.#tail.length = fromSlot;
+    this.#readToApply = NO_ENTRIES;
   }
 
   /** The entry. If it was truncated before, it gets its `local` back. */
@@ -223,6 +229,10 @@ export class RaftLog {
     assert(index <= this.handed, `entry ${index} was applied before it was handed out`);
     if (index <= this.applied) return;
     this.applied = index;
+    const read = this.#readToApply;
+    if (read.length > 0 && read[0].index <= index) {
+      this.#readToApply = read.slice(index + 1 - read[0].index);
+    }
     this.#release();
   }
 
@@ -286,9 +296,12 @@ export class RaftLog {
   takeCommitted(bytesMax: number): readonly Entry[] {
     const to = Math.max(this.durable, this.memoryCommit);
     if (this.handed >= to || this.isPaused) return NO_ENTRIES;
-    const entries = this.slice(this.handed + 1, to + 1, bytesMax);
+    const read = this.#readToApply;
+    const isRead = read.length > 0 && read[0].index === this.handed + 1;
+    const entries = isRead ? read : this.slice(this.handed + 1, to + 1, bytesMax);
     assert(entries !== undefined && entries.length > 0, `entry ${this.handed + 1} is not stored`);
     assert(entries[0].index === this.handed + 1, `the log returned entry ${entries[0].index}`);
+    if (entries[0].index < this.#tailFirst) this.#readToApply = entries;
     this.handed += entries.length;
     return entries;
   }

@@ -1,4 +1,4 @@
-import { describe, expect, test } from "bun:test";
+import { describe, expect, spyOn, test } from "bun:test";
 import { Raft } from "../../src/raft/raft.ts";
 import type { RaftOptions, Ready } from "../../src/raft/types.ts";
 import { MemoryLog } from "./memory_log.ts";
@@ -52,6 +52,25 @@ describe("Raft with one voter", () => {
     drain(raft, log);
     expect(raft.status()).toMatchObject({ role: "leader", term: 1, leader: 1, commit: 1 });
     expect(log.hardState).toMatchObject({ term: 1, votedFor: 1 });
+  });
+
+  test("reads the log once in a replay that pauses", () => {
+    const log = new MemoryLog();
+    const data = new Uint8Array(1);
+    const stored = [1, 2, 3].map((index) => ({ index, term: 1, kind: "normal" as const, data }));
+    log.append(stored, { term: 1, votedFor: 1, commit: 3 });
+    const raft = soleVoter(log);
+    const reads = spyOn(log, "entries");
+    const handed = [0, 0, 2, 3].map((applied) => {
+      const { committed } = raft.ready()!;
+      raft.applied(applied);
+      raft.pauseApplying();
+      raft.resumeApplying();
+      return committed.map(({ index }) => index);
+    });
+    expect(handed).toEqual([[1, 2, 3], [1, 2, 3], [1, 2, 3], [3]]);
+    expect(raft.ready()).toBeUndefined();
+    expect(reads).toHaveBeenCalledTimes(1);
   });
 
   test("commits when its own write completes, not before", () => {
