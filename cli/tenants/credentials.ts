@@ -57,8 +57,8 @@ async function advertisedHost(client: RespClient): Promise<string | undefined> {
 export function credentialLines({ url, restUrl, token }: Credentials): string[] {
   if (restUrl === undefined) {
     console.error(
-      "There is no REST URL: this server reports no HTTP listener (--http-port). " +
-        "Behind balsa proxy, use the proxy's --http-port.",
+      "No REST URL is printed: this is a proxy, or a node with no HTTP listener (--http-port). " +
+        "For a proxy's REST URL, use the proxy's --http-port.",
     );
   }
   const rest = restUrl === undefined ? [] : [`UPSTASH_REDIS_REST_URL=${restUrl}`];

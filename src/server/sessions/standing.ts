@@ -59,7 +59,7 @@ function judge(
     return ["unsupported", "the cluster has several shards: use a cluster client"];
   }
   if (applied.version < SINCE.proxySessions) {
-    return ["down", "all members must have started with 0.6.0 or later"];
+    return ["down", "it waits until all members have reported version 0.6.0 or later"];
   }
   if (separation !== undefined) return ["down", SEPARATION_TEXTS[separation]];
   if (group.isStopping) return ["down", "it stops"];
