@@ -2,13 +2,15 @@ import type { SharedMessage, SharedMessages } from "../../server/memory/shared_m
 
 export const EVENT_END = "\n\n";
 
+/** With one array each, all subscribers would copy their whole queue at the same event. */
+const BLOCK_EVENTS = 512;
+
 /** The unsent text of an event stream, in the account `messages`. */
 export class EventQueue {
   chars = 0;
   readonly #messages: SharedMessages;
-  /** The waiting events, long ones in three parts, are those from `#first` on. */
-  #events: (SharedMessage | undefined)[] = [];
-  #first = 0;
+  /** The waiting events, long ones in three parts. No block is empty. */
+  readonly #blocks: SharedMessage[][] = [];
   /** The number of characters of the first one that are sent. */
   #at = 0;
   /** Whether only a part of an event is sent. */
@@ -21,37 +23,43 @@ export class EventQueue {
   /** Adds whole events, or a part of one. */
   push(text: string): void {
     if (text === "") return;
-    this.#events.push(this.#messages.hold(text));
+    const event = this.#messages.hold(text);
+    const last = this.#blocks.at(-1);
+    if (last === undefined || last.length === BLOCK_EVENTS) this.#blocks.push([event]);
+    else last.push(event);
     this.chars += text.length;
   }
 
   /** Removes all but the rest of a partly sent event. */
   keepBegun(): void {
-    let end = this.#first;
-    for (let isOpen = this.#isInEvent; isOpen; end++) {
-      isOpen = !this.#events[end]!.text.endsWith(EVENT_END);
+    const kept: SharedMessage[] = [];
+    let isOpen = this.#isInEvent;
+    for (const block of this.#blocks.splice(0)) {
+      for (const event of block) {
+        if (isOpen) {
+          kept.push(event);
+          isOpen = !event.text.endsWith(EVENT_END);
+        } else {
+          this.chars -= event.text.length;
+          this.#messages.release(event);
+        }
+      }
     }
-    this.#removeFrom(end);
+    if (kept.length > 0) this.#blocks.push(kept);
   }
 
   clear(): void {
-    this.#removeFrom(this.#first);
-    this.chars = this.#at = 0;
     this.#isInEvent = false;
-  }
-
-  #removeFrom(position: number): void {
-    for (const event of this.#events.splice(position)) {
-      this.chars -= event!.text.length;
-      this.#messages.release(event!);
-    }
+    this.keepBegun();
+    this.chars = this.#at = 0;
   }
 
   /** Removes about this many characters of the oldest events. */
   take(chars: number): string {
     let text = "";
-    while (text.length < chars && this.#first < this.#events.length) {
-      const event = this.#events[this.#first]!;
+    while (text.length < chars && this.#blocks.length > 0) {
+      const block = this.#blocks[0];
+      const event = block[0];
       let end = Math.min(event.text.length, this.#at + chars - text.length);
       // A surrogate pair stays together.
       if (event.text.codePointAt(end - 1)! > 0xffff) end++;
@@ -59,14 +67,11 @@ export class EventQueue {
       this.#at = end % event.text.length;
       this.#isInEvent = this.#at > 0 || !event.text.endsWith(EVENT_END);
       if (this.#at > 0) break;
-      this.#events[this.#first++] = undefined;
+      block.shift();
+      if (block.length === 0) this.#blocks.shift();
       this.#messages.release(event);
     }
     this.chars -= text.length;
-    if (this.#first * 2 >= this.#events.length) {
-      this.#events = this.#events.slice(this.#first);
-      this.#first = 0;
-    }
     return text;
   }
 }

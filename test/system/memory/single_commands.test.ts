@@ -1,13 +1,17 @@
 /** Short commands that would take more than a node's 256 MB. */
 
 import { expect } from "bun:test";
-import { startBalsa, until } from "../harness.ts";
+import { type Runtime, startBalsa, until } from "../harness.ts";
 import { type RespClient, textOf } from "../resp_client.ts";
 import { encoded, MIB, times, Visitor } from "./consumers.ts";
 import { testIn256Mb } from "./small_node.ts";
 
-/** Commands count the same on all runtimes, so one is enough. */
-function test(title: string, run: (client: RespClient, visitor: Visitor) => Promise<void>): void {
+/** Commands count the same on all runtimes, so one is usually enough. */
+function test(
+  title: string,
+  run: (client: RespClient, visitor: Visitor) => Promise<void>,
+  runtimes: readonly Runtime[] = ["bun"],
+): void {
   testIn256Mb(title, async (options) => {
     const server = await startBalsa({ ...options, args: ["--request-timeout=100s"] });
     const visitor = new Visitor(server);
@@ -16,7 +20,7 @@ function test(title: string, run: (client: RespClient, visitor: Visitor) => Prom
     expect(await client.command("INCR", "afterwards")).toBe(1);
     visitor.leave();
     await server.kill9();
-  }, ["bun"]);
+  }, runtimes);
 }
 
 async function expectOom(client: RespClient, ...lines: readonly string[]): Promise<void> {
@@ -153,7 +157,7 @@ for (const [name, request, port] of SUBSCRIPTIONS) {
     await until(async () => await client.command("PUBLISH", "__key", "") === 500, "subscribers");
     expect(await client.command("MSET", ...times(60_000, String))).toBe("OK");
     expect(await client.command("PUBLISH", "__key", "")).toBeLessThan(500);
-  });
+  }, ["bun", "deno"]);
 }
 
 test("a long slow log drops its oldest entries", async (client, visitor) => {
