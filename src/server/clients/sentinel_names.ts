@@ -17,7 +17,7 @@ const SWITCHED = "+switch-master";
  * Subscribers learn of a new leader this much later than the clients that were waiting for its
  * address. ioredis never reconnects if it gets the message while it asks for the address.
  */
-const SWITCH_DELAY_MS = 250;
+export const SWITCH_DELAY_MS = 250;
 
 /**
  * The names under which clients ask a Sentinel for this cluster, and the messages about a new

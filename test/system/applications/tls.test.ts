@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { Cluster, Redis } from "ioredis";
 import { cleanupAll, freePort, sleep, until } from "../harness.ts";
 import { TestCertificates } from "../cluster/certificates.ts";
+import { announcedLeader } from "../cluster/announced_leader.ts";
 import { TestCluster } from "../cluster/cluster.ts";
 
 const HOST = "127.0.0.1";
@@ -25,6 +26,7 @@ test("clients with TLS find the next leader by Sentinel's and Cluster's commands
     node.args = [...node.args, "--tls-port", `${ports.at(-1)}`, ...files];
     node.start();
     await node.ready();
+    await announcedLeader(cluster);
   }
   const tls = { ca: readFileSync(folder.pathOf("ca")) };
   const places = ports.map((port) => ({ host: HOST, port }));

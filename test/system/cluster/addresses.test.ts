@@ -7,6 +7,7 @@ import { createSentinel } from "redis";
 import { testWith } from "../../machine.ts";
 import { cleanupAll, freePort, runToEnd, startBalsa, until } from "../harness.ts";
 import { type Decoded, RespClient, RespError } from "../resp_client.ts";
+import { announcedLeader } from "./announced_leader.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
 
 afterAll(cleanupAll);
@@ -196,7 +197,7 @@ describe("three nodes behind port mappings, with --always-master", () => {
   });
 
   test("Sentinel and Cluster clients follow a failover", async () => {
-    const leader = await cluster.leader();
+    const leader = await announcedLeader(cluster);
     const [follower] = await cluster.followers();
     const messages: string[] = [];
     const subscriber = new Redis(sentinelPorts[cluster.nodes.indexOf(follower)]);
@@ -218,7 +219,7 @@ describe("three nodes behind port mappings, with --always-master", () => {
   });
 
   test("the last leader keeps the slots while there is no leader", async () => {
-    const leader = await cluster.leader();
+    const leader = await announcedLeader(cluster);
     const [last] = await cluster.followers();
     await until(async () => (await slotsMaster(last))[1] === mapped.get(leader), "the leader");
     await leader.kill9();

@@ -4,6 +4,7 @@ import { Cluster, Redis } from "ioredis";
 import { createCluster, createSentinel } from "redis";
 import { cleanupAll, sleep, until } from "../harness.ts";
 import { type Decoded, RespClient } from "../resp_client.ts";
+import { announcedLeader } from "./announced_leader.ts";
 import { TestCluster } from "./cluster.ts";
 
 /** Clients that find the leader by the protocols of Redis Sentinel and Redis Cluster. */
@@ -75,7 +76,7 @@ test("a client that asks for the leader gets no dead one while the next is elect
 test(
   "SENTINEL names the leader at every node, and its subscribers are reported the next",
   async () => {
-    const leader = await cluster.leader();
+    const leader = await announcedLeader(cluster);
     const told: unknown[] = [];
     const [follower] = await cluster.followers();
     const subscriber = new Redis(follower.port);

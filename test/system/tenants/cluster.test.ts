@@ -1,6 +1,7 @@
 import { Database } from "bun:sqlite";
 import { afterAll, expect, test } from "bun:test";
 import { join } from "node:path";
+import { announcedLeader } from "../cluster/announced_leader.ts";
 import { equalStates, TestCluster } from "../cluster/cluster.ts";
 import { allConnected } from "../conversation.ts";
 import { cleanupAll, startBalsa, until } from "../harness.ts";
@@ -44,6 +45,7 @@ test("tenants work on every node, through a failover and on a new member", async
   await run(await login(second.port, password), "sentinel master shops");
 
   await cluster.lead(leader);
+  await announcedLeader(cluster);
   await leader.kill9();
   expect(await read(`shops 127.0.0.1 ${leader.port} `)).toContain("+switch-master");
   await until(async () => {
