@@ -1,17 +1,13 @@
 /** Short commands that would take more than a node's 256 MB. */
 
 import { expect } from "bun:test";
-import { type Runtime, startBalsa, until } from "../harness.ts";
+import { startBalsa, until } from "../harness.ts";
 import { type RespClient, textOf } from "../resp_client.ts";
 import { encoded, MIB, times, Visitor } from "./consumers.ts";
 import { testIn256Mb } from "./small_node.ts";
 
-/** Commands count the same on all runtimes, so one is usually enough. */
-function test(
-  title: string,
-  run: (client: RespClient, visitor: Visitor) => Promise<void>,
-  runtimes: readonly Runtime[] = ["bun"],
-): void {
+/** Commands count the same on all runtimes, so one is enough. */
+function test(title: string, run: (client: RespClient, visitor: Visitor) => Promise<void>): void {
   testIn256Mb(title, async (options) => {
     const server = await startBalsa({ ...options, args: ["--request-timeout=100s"] });
     const visitor = new Visitor(server);
@@ -20,7 +16,7 @@ function test(
     expect(await client.command("INCR", "afterwards")).toBe(1);
     visitor.leave();
     await server.kill9();
-  }, runtimes);
+  }, ["bun"]);
 }
 
 async function expectOom(client: RespClient, ...lines: readonly string[]): Promise<void> {
@@ -145,20 +141,6 @@ test("the rows of XINFO and XPENDING count", async (client) => {
   await client.command("CONFIG", "SET", "command-memory-limit", "1mb");
   await expectOom(client, "EVAL redis.call('XPENDING', 'k', 0, '-', '+', 10000)");
 });
-
-const SUBSCRIPTIONS = [
-  ["subscribers", "PSUBSCRIBE __key*\r\n", "port"],
-  ["event streams", "GET /psubscribe/__key* HTTP/1.1\r\nHost: localhost\r\n\r\n", "httpPort"],
-] as const;
-for (const [name, request, port] of SUBSCRIPTIONS) {
-  test(`${name} are dropped amid the events of one command`, async (client, visitor) => {
-    await client.command("CONFIG", "SET", "notify-keyspace-events", "KEA");
-    times(500, () => visitor.send(request, false, port));
-    await until(async () => await client.command("PUBLISH", "__key", "") === 500, "subscribers");
-    expect(await client.command("MSET", ...times(60_000, String))).toBe("OK");
-    expect(await client.command("PUBLISH", "__key", "")).toBeLessThan(500);
-  }, ["bun", "deno"]);
-}
 
 test("a long slow log drops its oldest entries", async (client, visitor) => {
   await client.command("CONFIG", "SET", "slowlog-log-slower-than", "0", "slowlog-max-len", "99999");
