@@ -257,4 +257,6 @@ export const SINCE = {
   countedCopies: 10,
   /** `command-memory-limit` bounds new key names, sorted names and their common prefixes. */
   nameLimits: 10,
+  /** Compiling a new script or library counts as memory, and registered functions have a limit. */
+  countedCompiling: 10,
 } as const;

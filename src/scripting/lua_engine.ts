@@ -45,6 +45,8 @@ export interface LuaSource {
  * result of a run depends only on the script, its inputs and the replies that it receives.
  */
 export class LuaEngine {
+  /** Called before Lua takes more memory. Returns false if the process has no space. */
+  onAllocation: (bytes: number) => boolean = () => true;
   readonly #unitsMax: number;
   #instance: LuaInstance | undefined;
   /** The initial memory of Lua without a script. */
@@ -68,17 +70,23 @@ export class LuaEngine {
     return (this.#instance?.memoryBytes ?? 0) + this.#imagesBytes;
   }
 
-  /** Forgets all compiled scripts. No script may be running. */
+  /** Forgets all compiled scripts. A running script does not need its image. */
   dropImages(): void {
     this.#images.clear();
     this.#oldest = new OldestKeys(this.#images);
     this.#imagesBytes = 0;
     this.#latest = undefined;
+    this.#largestBytes = 0;
+    if (this.memoryBytes > SCRIPT_INSTANCE_BYTES_KEPT) this.#instance = undefined;
   }
 
-  /** Compiles a script. For a library, the outcome has its functions or the error. */
-  compile(source: LuaSource): ScriptOutcome {
+  /**
+   * Compiles a script. For a library, the outcome has its functions or the error. `onHeap` is
+   * called before the heap grows, with the same sizes on every node, and may throw.
+   */
+  compile(source: LuaSource, onHeap?: (heapBytes: number) => void): ScriptOutcome {
     return this.#guard((instance) => {
+      instance.onCompilerHeap = onHeap;
       const empty = this.#freshImage(source);
       instance.restore(empty);
       instance.lua.set_budget(this.#unitsMax, 0);
@@ -88,6 +96,7 @@ export class LuaEngine {
       const status = source.kind === "script" ? lua.load(length) : lua.load_library(length);
       const outcome = outcomeOf(instance, status, this.#unitsMax);
       if (status === 0) {
+        this.#makeSpace(instance.state.length - empty.fresh.length);
         this.#keep(imageName(source.id, source), imageOf(empty.fresh, instance.state));
       }
       return outcome;
@@ -128,7 +137,7 @@ export class LuaEngine {
    * has grown too large is dropped.
    */
   #guard(run: (instance: LuaInstance) => ScriptOutcome): ScriptOutcome {
-    const instance = this.#instance ??= new LuaInstance();
+    const instance = this.#instance ??= new LuaInstance(this.#makeSpace.bind(this));
     this.#instance = undefined;
     let outcome: ScriptOutcome;
     try {
@@ -138,10 +147,17 @@ export class LuaEngine {
       if (!isStackOverflow(error)) throw error;
       return STACK_OVERFLOW;
     }
-    instance.host = undefined;
+    instance.host = instance.onCompilerHeap = undefined;
     const spareBytes = instance.memoryBytes - this.#largestBytes;
     if (spareBytes <= SCRIPT_INSTANCE_BYTES_KEPT) this.#instance = instance;
     return outcome;
+  }
+
+  #makeSpace(bytes: number): void {
+    if (this.onAllocation(bytes) || this.#images.size === 0) return;
+    this.dropImages();
+    // Only a collection frees them.
+    this.onAllocation(bytes);
   }
 
   #freshImage(source: LuaSource): ScriptImage {

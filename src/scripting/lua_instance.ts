@@ -90,6 +90,8 @@ type LuaFunction = (state: number, argument: number) => void;
 export class LuaInstance {
   /** The host of the current run; undefined while a script is compiled. */
   host: ScriptHost | undefined;
+  /** Called before the heap grows while a script is compiled. It may throw. */
+  onCompilerHeap: ((heapBytes: number) => void) | undefined;
   readonly lua: LuaExports;
   readonly #functions: (LuaFunction | undefined)[] = [];
   /** The start of the stack, which grows downwards. All other data is above it. */
@@ -97,8 +99,13 @@ export class LuaInstance {
   #view: Buffer;
   /** The memory from `#stackTop` on; empty after it has grown. */
   #words: Int32Array = new Int32Array(0);
+  readonly #onAllocation: ((bytes: number) => void) | undefined;
+  /** The largest heap so far. */
+  #heapBytes = 0;
 
-  constructor() {
+  /** `onAllocation` is called before the heap takes more of the process's memory. */
+  constructor(onAllocation?: (bytes: number) => void) {
+    this.#onAllocation = onAllocation;
     const instance = new WebAssembly.Instance(luaModule(), {
       host: this.#imports(),
       wasi_snapshot_preview1: NO_SYSTEM,
@@ -123,6 +130,7 @@ export class LuaInstance {
   /** Restores the state of an image, from this or another instance. */
   restore({ fresh, changes, tail }: ScriptImage): void {
     const start = this.#stackTop;
+    this.#announce(tail.length);
     this.#growTo(start + fresh.length + tail.length);
     const memory = this.#memory();
     memory.set(fresh, start);
@@ -161,6 +169,12 @@ export class LuaInstance {
   read(): Bytes {
     const start = this.lua.exchange();
     return sliceWord(this.#memory(), start, start + this.lua.exchange_used());
+  }
+
+  #announce(heapBytes: number): void {
+    if (heapBytes <= this.#heapBytes) return;
+    this.#onAllocation?.(heapBytes - this.#heapBytes);
+    this.#heapBytes = heapBytes;
   }
 
   /** Grows the memory to this size, as an image may come from a larger instance. */
@@ -257,7 +271,10 @@ export class LuaInstance {
 
   #mayGrow(heapBytes: number): boolean {
     try {
-      return this.host?.mayGrow?.(heapBytes) ?? heapBytes <= SCRIPT_HEAP_BYTES_MAX_BEFORE;
+      this.onCompilerHeap?.(heapBytes);
+      const may = this.host?.mayGrow?.(heapBytes) ?? heapBytes <= SCRIPT_HEAP_BYTES_MAX_BEFORE;
+      if (may) this.#announce(heapBytes);
+      return may;
     } catch (error) {
       throw new CallError("A script may not take more memory", { cause: error });
     }

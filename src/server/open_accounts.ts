@@ -17,6 +17,7 @@ export function openAccounts(
   const { scripting, held, sessions, users, tenants, libraries, search, pieces } = metadata;
   const { backlog } = group.replicas;
   ops.work.memory.onGrowth = (bytes) => budget.allocates(bytes);
+  scripting.onAllocation = (bytes) => ops.work.memory.grows(bytes);
   answers.unread.fitsProcess = (bytes) => budget.keepsReply(bytes);
   budget.onEvicted = () => clientMemory.evicted++;
   const reserve = pieceReserve(pieces, clock);
@@ -46,7 +47,9 @@ export function openAccounts(
   budget.open("backlog", { bytes: () => backlog.bytes });
   budget.open("blocked", { bytes: () => waiters.bytes });
   budget.open("definitions", {
-    bytes: () => users.bytes + tenants.bytes + libraries.dataBytes + search.definitionBytes,
+    bytes: () =>
+      users.bytes + tenants.bytes + libraries.dataBytes + scripting.registeredBytes +
+      search.definitionBytes,
   });
   budget.open("cursors", { bytes: () => longReads.cursors.heldBytes(clock.monotonicMs()) });
   budget.open("peers", { bytes: () => pieces.bytes + channels.remoteBytes });

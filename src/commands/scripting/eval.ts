@@ -21,6 +21,7 @@ import { errQuoting, helpReply, oneLine } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { describeLimit } from "../tenants/limits.ts";
 import { type CommandTable, ScriptCalls } from "./calls.ts";
+import { compile, compileMeterOf } from "./compile.ts";
 import { atVersion, parseHead, type ScriptHead, type SlotRule } from "./source.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { decodeFromScript, decodeStrings } from "./values.ts";
@@ -85,8 +86,8 @@ function sourceOf(sha1: Bytes, text: Bytes, head: ScriptHead): LuaSource {
 }
 
 /** Returns Redis's error if a script does not compile. */
-function compileError(surroundings: ScriptSurroundings, source: LuaSource): ErrorReply | undefined {
-  const { kind, bytes } = surroundings.engine.compile(source);
+function compileError(context: DataContext, source: LuaSource): ErrorReply | undefined {
+  const { kind, bytes } = compile(surroundingsOf(context).engine, source, compileMeterOf(context));
   if (kind === "done") return undefined;
   const { text } = decodeFromScript(bytes) as ErrorReply;
   return errQuoting(`Error compiling script (new function): ${text}`);
@@ -114,7 +115,7 @@ function ofText(
   if (head instanceof ErrorReply) return head;
   const source = sourceOf(sha1, text, head);
   if (textOf(context, sha1, isRead) === undefined) {
-    const error = compileError(surroundings, atVersion(source, context.version));
+    const error = compileError(context, atVersion(source, context.version));
     if (error !== undefined) return error;
     if (isRead) surroundings.keepToRead(context.tenantId, sha1, text);
     else {

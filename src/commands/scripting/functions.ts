@@ -6,7 +6,7 @@ import { type DataRun, readCommand, writeCommand } from "../define.ts";
 import { localContainer } from "../define_local.ts";
 import { hasRightFooter, WRONG_FOOTER } from "../keys/dump.ts";
 import { FOOTER_BYTES, withFooter } from "../rdb/footer.ts";
-import type { Libraries, Library } from "./library.ts";
+import type { Libraries, Library, LoadCharges } from "./library.ts";
 import { globMatches } from "../glob.ts";
 import { errQuoting, helpReply, unknownSubcommandOrArity } from "../help.ts";
 import { OptionParser } from "../option_parser.ts";
@@ -16,6 +16,7 @@ import { writeString } from "../rdb/writer.ts";
 import { keyCountOf, NOT_BUSY, runLua, surroundingsOf, WRITES } from "./eval.ts";
 import type { CommandTable } from "./calls.ts";
 import { verbatim } from "../rewrite.ts";
+import { compileMeterOf } from "./compile.ts";
 import { chargeLoad } from "./work.ts";
 import { slotRuleOf } from "./source.ts";
 
@@ -24,6 +25,10 @@ const DUMPED_LIBRARY = 245;
 
 function librariesOf(context: DataContext): Libraries {
   return surroundingsOf(context).librariesOf(context.tenantId);
+}
+
+function chargesOf(context: DataContext): LoadCharges {
+  return { meter: compileMeterOf(context), onCompiled: (outcome) => chargeLoad(context, outcome) };
 }
 
 /** FUNCTION LOAD [REPLACE] function-code */
@@ -37,7 +42,7 @@ function load(context: DataContext, argv: readonly Bytes[]): Reply {
     argv[argv.length - 1],
     replaces,
     context.version,
-    (outcome) => chargeLoad(context, outcome),
+    chargesOf(context),
   );
 }
 
@@ -118,18 +123,17 @@ function restore(context: DataContext, argv: readonly Bytes[]): Reply {
     return err("Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
   }
   if (!hasRightFooter(context, argv[2])) return WRONG_FOOTER;
-  const codes = readCodes(argv[2].slice(0, -FOOTER_BYTES));
+  const codes = readCodes(new Reader(argv[2].slice(0, -FOOTER_BYTES), 0, compileMeterOf(context)));
   if (codes instanceof ErrorReply) return codes;
   return librariesOf(context).restore(
     codes,
     policy,
     context.version,
-    (outcome) => chargeLoad(context, outcome),
+    chargesOf(context),
   ) ?? OK;
 }
 
-function readCodes(payload: Bytes): Bytes[] | ErrorReply {
-  const reader = new Reader(payload);
+function readCodes(reader: Reader): Bytes[] | ErrorReply {
   const codes: Bytes[] = [];
   try {
     while (!reader.isAtEnd) {

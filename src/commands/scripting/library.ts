@@ -9,7 +9,9 @@ import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import { traitsOf } from "../../storage/tenant_traits.ts";
 import type { RowsTable } from "../../storage/metadata/rows_table.ts";
+import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { errQuoting } from "../help.ts";
+import { compile } from "./compile.ts";
 import { decodeFromScript, decodeStrings, decodeTagged } from "./values.ts";
 import { atVersion } from "./source.ts";
 
@@ -27,7 +29,13 @@ export interface Library {
   readonly code: Bytes;
   readonly source: LuaSource;
   readonly functions: readonly LibraryFunction[];
+  /** Its memory besides the code. A short loop can register any number of functions. */
+  readonly registeredBytes: number;
 }
+
+/** The objects of a library, and those of a function. */
+const LIBRARY_BYTES = 600;
+const FUNCTION_BYTES = 300;
 
 const BAD_NAME = err(
   "Library names can only contain letters, numbers, or underscores(_) and must be at least one " +
@@ -69,8 +77,11 @@ function parseHead(code: Bytes): { name: Bytes; length: number } | ErrorReply {
 }
 
 /** Returns the functions that the code registered, or the error of its run. */
-function functionsOf({ kind, bytes }: ScriptOutcome): LibraryFunction[] | ErrorReply {
-  if (kind === "done") return registered(bytes);
+function functionsOf(
+  { kind, bytes }: ScriptOutcome,
+  meter?: WorkMeter,
+): LibraryFunction[] | ErrorReply {
+  if (kind === "done") return registered(bytes, meter);
   if (kind === "exhausted") return err("Error registering functions: ERR FUNCTION LOAD timeout");
   if (kind === "error") {
     return errQuoting(
@@ -84,15 +95,19 @@ function functionsOf({ kind, bytes }: ScriptOutcome): LibraryFunction[] | ErrorR
   return errQuoting(`Error registering functions: ${text}`);
 }
 
-function registered(bytes: Bytes): LibraryFunction[] | ErrorReply {
+function registered(bytes: Bytes, meter?: WorkMeter): LibraryFunction[] | ErrorReply {
   const functions: { name: Bytes; description: Bytes | null; flags: Bytes[] }[] = [];
   let isNamed = false;
+  meter?.memory.hold(LIBRARY_BYTES + bytes.length);
   for (const [tag, text] of decodeTagged(bytes)) {
-    if (tag === "*") functions.push({ name: text, description: null, flags: [] });
+    if (tag === "*") {
+      meter?.memory.hold(FUNCTION_BYTES);
+      functions.push({ name: text, description: null, flags: [] });
+    }
     const last = functions.at(-1);
     assert(last !== undefined, "a function's name comes first");
     if (tag !== "*" && isNamed) last.description = tag === "$" ? text : null;
-    else if (tag === "$") last.flags.push(text);
+    else if (tag === "$" && !last.flags.includes(text)) last.flags.push(text);
     isNamed = tag === "*";
   }
   if (functions.length === 0) return err("No functions registered");
@@ -100,8 +115,11 @@ function registered(bytes: Bytes): LibraryFunction[] | ErrorReply {
   return functions;
 }
 
-/** Counts the work of loading a library. */
-type OnCompiled = (outcome: ScriptOutcome) => void;
+/** Counts the memory and the work of a library that a client loads. */
+export interface LoadCharges {
+  readonly meter: WorkMeter | undefined;
+  onCompiled(outcome: ScriptOutcome): void;
+}
 
 /** Runs the code and returns its library, or Redis's error if it is invalid. */
 function readLibrary(
@@ -109,7 +127,7 @@ function readLibrary(
   code: Bytes,
   isTaken: (name: Bytes) => boolean,
   version: number,
-  onCompiled?: OnCompiled,
+  charges?: LoadCharges,
 ): Library | ErrorReply {
   const head = parseHead(code);
   if (head instanceof ErrorReply) return head;
@@ -117,14 +135,17 @@ function readLibrary(
   if (isTaken(name)) return err(`Library '${name}' already exists`);
   const id = `library ${sha1Hex(code)}`;
   const source: LuaSource = { id, kind: "library", text: code.slice(length) };
-  const outcome = engine.compile(atVersion(source, version));
-  onCompiled?.(outcome);
-  const functions = functionsOf(outcome);
-  return functions instanceof ErrorReply ? functions : { name, code, source, functions };
+  const outcome = compile(engine, atVersion(source, version), charges?.meter);
+  charges?.onCompiled(outcome);
+  const functions = functionsOf(outcome, charges?.meter);
+  if (functions instanceof ErrorReply) return functions;
+  const registeredBytes = LIBRARY_BYTES + outcome.bytes.length + functions.length * FUNCTION_BYTES;
+  return { name, code, source, functions, registeredBytes };
 }
 
 /** Libraries by name, and their functions by name in any case. */
 class LibrarySet {
+  registeredBytes = 0;
   readonly byName = new Map<Bytes, Library>();
   readonly #owners = new Map<Bytes, readonly [Library, LibraryFunction]>();
 
@@ -138,6 +159,7 @@ class LibrarySet {
 
   add(library: Library): void {
     this.byName.set(library.name, library);
+    this.registeredBytes += library.registeredBytes;
     for (const each of library.functions) {
       this.#owners.set(each.name.toLowerCase(), [library, each]);
     }
@@ -145,6 +167,7 @@ class LibrarySet {
 
   remove(library: Library): void {
     this.byName.delete(library.name);
+    this.registeredBytes -= library.registeredBytes;
     for (const { name } of library.functions) this.#owners.delete(name.toLowerCase());
   }
 
@@ -195,6 +218,11 @@ export class Libraries {
     return this.#libraries.functionCount;
   }
 
+  /** The memory besides the code; 0 until the libraries are first used. */
+  get registeredBytes(): number {
+    return this.#set?.registeredBytes ?? 0;
+  }
+
   /** Finds a function by its name in any case, with its library. */
   find(name: Bytes): readonly [Library, LibraryFunction] | undefined {
     return this.#libraries.findFunction(name);
@@ -205,7 +233,7 @@ export class Libraries {
     code: Bytes,
     replaces: boolean,
     version: number,
-    onCompiled?: OnCompiled,
+    charges?: LoadCharges,
   ): Bytes | ErrorReply {
     const set = this.#libraries;
     const library = readLibrary(
@@ -213,11 +241,12 @@ export class Libraries {
       code,
       (name) => !replaces && set.byName.has(name),
       version,
-      onCompiled,
+      charges,
     );
     if (library instanceof ErrorReply) return library;
     const old = set.byName.get(library.name);
-    const error = set.collision(library, old && [old]) ?? this.#refused([library], old && [old]);
+    const gone = old === undefined ? [] : [old];
+    const error = set.collision(library, gone) ?? this.#refused([library], gone, charges);
     if (error !== undefined) return error;
     if (old !== undefined) this.#remove(old);
     this.#add(library);
@@ -229,12 +258,12 @@ export class Libraries {
     codes: readonly Bytes[],
     policy: "flush" | "append" | "replace",
     version: number,
-    onCompiled?: OnCompiled,
+    charges?: LoadCharges,
   ): ErrorReply | undefined {
     const added = new LibrarySet();
     for (const code of codes) {
       const isTaken = (name: Bytes) => added.byName.has(name);
-      const library = readLibrary(this.#engine(), code, isTaken, version, onCompiled);
+      const library = readLibrary(this.#engine(), code, isTaken, version, charges);
       if (library instanceof ErrorReply) return library;
       const error = added.collision(library);
       if (error !== undefined) return error;
@@ -249,7 +278,7 @@ export class Libraries {
       const error = set.collision(library, gone);
       if (error !== undefined) return error;
     }
-    const error = this.#refused(libraries, gone);
+    const error = this.#refused(libraries, gone, charges);
     if (error !== undefined) return error;
     for (const library of gone) this.#remove(library);
     for (const library of libraries) this.#add(library);
@@ -268,14 +297,26 @@ export class Libraries {
     for (const library of this.all) this.#remove(library);
   }
 
-  #refused(added: readonly Library[], gone: readonly Library[] = []): ErrorReply | undefined {
-    const bytesOf = (libraries: readonly Library[]) =>
-      libraries.reduce((sum, { code }) => sum + code.length, 0);
-    const more = bytesOf(added) - bytesOf(gone);
+  #refused(
+    added: readonly Library[],
+    gone: readonly Library[],
+    charges?: LoadCharges,
+  ): ErrorReply | undefined {
+    const growth = (sizeOf: (library: Library) => number) =>
+      added.reduce((sum, each) => sum + sizeOf(each), 0) -
+      gone.reduce((sum, each) => sum + sizeOf(each), 0);
+    const more = growth(({ code }) => code.length);
     const ownMax = LIBRARIES_BYTES_MAX * traitsOf(this.#tenant).spaceShare;
     if (this.#bytes + more > ownMax) {
       return new ErrorReply(
         `OOM the function libraries of a tenant may have ${ownMax} bytes: delete one first`,
+      );
+    }
+    const registered = charges?.meter === undefined ? 0 : growth((each) => each.registeredBytes);
+    const registeredMax = Math.min(ownMax, LIBRARIES_BYTES_MAX);
+    if (registered > 0 && this.registeredBytes + registered > registeredMax) {
+      return new ErrorReply(
+        `OOM registered functions may take ${registeredMax} bytes: delete a library first`,
       );
     }
     return this.#table.dataBytes + more > LIBRARIES_BYTES_MAX ? FULL : undefined;

@@ -69,6 +69,8 @@ export class ScriptSurroundings {
   readonly #libraryTable: RowsTable;
   readonly #libraries = new Map<TenantId, Libraries>();
   outlets: ScriptOutlets = NOWHERE;
+  /** See LuaEngine. */
+  onAllocation: (bytes: number) => boolean = () => true;
   /**
    * The texts of scripts that ran on this node by EVAL_RO. They are not in the log, so other nodes
    * don't know them. By scoped SHA-1.
@@ -101,6 +103,13 @@ export class ScriptSurroundings {
     return this.table.bytes + this.#readHereBytes + this.engineBytes;
   }
 
+  /** The memory of the functions that the libraries of all tenants have registered. */
+  get registeredBytes(): number {
+    let bytes = 0;
+    for (const libraries of this.#libraries.values()) bytes += libraries.registeredBytes;
+    return bytes;
+  }
+
   /** Frees the compiled scripts. Each is compiled again at its next run. */
   dropCompiled(): void {
     engine?.dropImages();
@@ -109,6 +118,8 @@ export class ScriptSurroundings {
   /** Starts on first use. */
   get engine(): LuaEngine {
     engine ??= new LuaEngine();
+    // The nodes of one process take turns with it.
+    engine.onAllocation = this.onAllocation;
     return engine;
   }
 

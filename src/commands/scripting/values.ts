@@ -104,16 +104,14 @@ export function decodeFromScript(
 }
 
 /** Decodes a sequence of strings, each with its tag. */
-export function decodeTagged(bytes: Bytes): (readonly [tag: string, text: Bytes])[] {
+export function* decodeTagged(bytes: Bytes): Generator<readonly [tag: string, text: Bytes]> {
   const decoder = new Decoder(bytes);
-  const strings: (readonly [string, Bytes])[] = [];
-  while (!decoder.isAtEnd) strings.push(decoder.tagged());
-  return strings;
+  while (!decoder.isAtEnd) yield decoder.tagged();
 }
 
 /** Decodes a sequence of strings without their tags. */
 export function decodeStrings(bytes: Bytes): Bytes[] {
-  return decodeTagged(bytes).map(([, text]) => text);
+  return Array.from(decodeTagged(bytes), ([, text]) => text);
 }
 
 /** The result for numbers beyond 64 bits, as on x86-64. */

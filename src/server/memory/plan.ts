@@ -91,8 +91,8 @@ export function planMemory(
       backlog: Math.min(256 * MIB, 2 * commandBytes),
       connections: wholeMib(sharedBytes * 2 / 3, 16),
       blocked: commandBytes,
-      // Users, search indexes and function libraries.
-      definitions: 2 * textBytesMax(commandBytes) + LIBRARIES_BYTES_MAX,
+      // Users, search indexes, and the code and the functions of libraries.
+      definitions: 2 * textBytesMax(commandBytes) + 2 * LIBRARIES_BYTES_MAX,
       cursors: commandBytes,
       // The pieces of large commands, and as much for output and subscriptions.
       peers: 2 * commandBytes,

@@ -1,5 +1,5 @@
 import { assert, AssertionError } from "../../base/assert.ts";
-import { stackOf } from "../../base/errors.ts";
+import { ExpectedError, stackOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { NO_MEMORY_NOW } from "../../commands/memory_limit.ts";
 import type { Entry } from "../../raft/types.ts";
@@ -32,7 +32,7 @@ export const TOO_MUCH: ErrorReply = err(
 /**
  * Thrown by a command of the log that must have no effect after all. It is undone on every node.
  */
-export class Aborted extends Error {
+export class Aborted extends ExpectedError {
   readonly reply: ErrorReply;
 
   constructor(reply: ErrorReply) {
@@ -152,8 +152,6 @@ export class Undo {
     if (isCertain || this.#last.count === attemptsOf(pending)) {
       this.#fails(this.#last, error, refusal);
     }
-    // Until its stack is text, V8 keeps the objects of the frames, and so the whole cache.
-    if (error instanceof Error) error.stack = stackOf(error);
     this.#goBack(step.index - 1);
     this.#replay.continueWithSteps();
   }

@@ -83,8 +83,10 @@ export class ScriptsTable extends RowsTable {
 
   /** Adds a script that the tenant does not have yet. */
   add(tenant: TenantId, sha1: Bytes, text: Bytes, origin: ScriptOrigin = "loaded"): void {
-    const position = this.append((origin === "loaded" ? "" : EVALUATED) + sha1 + text, tenant);
-    this.#hold({ tenant, sha1, text, origin }, position);
+    const data = (origin === "loaded" ? "" : EVALUATED) + sha1 + text;
+    const position = this.append(data, tenant);
+    // As a slice of its row, the text is in memory only once.
+    this.#hold(scriptOf([position, data, tenant]), position);
     const pool = this.#pools[origin];
     while (pool.bytes > this.bytesMax) {
       const largest = [...pool.tenants.values()]

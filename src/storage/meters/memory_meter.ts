@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { ExpectedError } from "../../base/errors.ts";
 import { SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 
 /** What a key, an element or an argument counts besides its bytes. */
@@ -26,7 +27,7 @@ export function textBytesMax(commandBytes: number): number {
 }
 
 /** Thrown when a command needs more memory than it may take. */
-export class TooMuchMemory extends Error {
+export class TooMuchMemory extends ExpectedError {
   override name = "TooMuchMemory";
 }
 

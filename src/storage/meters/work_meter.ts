@@ -1,3 +1,4 @@
+import { ExpectedError } from "../../base/errors.ts";
 import { COMMAND_UNITS_MAX } from "../../constants.ts";
 import { traitsIn } from "../tenant_traits.ts";
 import { MemoryMeter } from "./memory_meter.ts";
@@ -25,7 +26,7 @@ export const TENANT_UNITS = {
 const OWED_FACTOR = 5;
 
 /** Thrown when a command of the log has done more work than one may. */
-export class TooMuchWork extends Error {}
+export class TooMuchWork extends ExpectedError {}
 
 /**
  * Counts work on the data, in two ways. `step` counts what this node does, so that long commands

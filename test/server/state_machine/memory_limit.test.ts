@@ -172,6 +172,25 @@ test("a process without space drops its parsed documents for a write, and for a 
   }
 });
 
+test("compiling counts once all nodes are upgraded, and only for new code", () => {
+  add();
+  const code = "local s = 'x' for i = 1, 17 do s = s .. s end";
+  const load = (name: string) => [
+    apply(["EVAL", `return 1 --${name.repeat(150_000)}`, "0"]),
+    apply([
+      "FUNCTION",
+      "LOAD",
+      `#!lua name=${name}\n${code} redis.register_function('${name}', function() return 1 end)`,
+    ]),
+  ];
+  setVersion(SINCE.countedCompiling - 1);
+  expect(load("a")).toEqual([1, "a"]);
+  setVersion(SINCE.countedCompiling);
+  expect(load("b")).toEqual([REFUSED, REFUSED]);
+  nodes[0].storage.metadata.scripting.dropCompiled();
+  expect([load("a")[0], apply(["FCALL", "a", "0"])]).toEqual([1, 1]);
+});
+
 test("names have no limit until all nodes are upgraded", () => {
   add();
   setVersion(SINCE.nameLimits - 1);

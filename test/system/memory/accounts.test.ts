@@ -134,6 +134,19 @@ const FILLS:
           ),
         ),
     ],
+    ...[1, 1000].map((count) =>
+      [
+        `libraries of ${count} functions`,
+        "definitions",
+        (visitor: Visitor) =>
+          visitor.run(times(Math.floor(40_000 / (count + 2)), (at) => [
+            "FUNCTION",
+            "LOAD",
+            `#!lua name=l${at}\nlocal function f() end ` +
+            `for i = 1, ${count} do redis.register_function('f${at}_' .. i, f) end`,
+          ])),
+      ] as const
+    ),
     ["slow commands", "slowlog", (visitor) =>
       visitor.run([
         ["CONFIG", "SET", "slowlog-log-slower-than", "0", "slowlog-max-len", "9999"],
