@@ -11,7 +11,7 @@ import { testIn256Mb } from "./small_node.ts";
 /** Returns the kinds of replies to a series of commands: "ok", or the code of an error. */
 type Send = (count: number, make: (at: number) => string[]) => Promise<string[]>;
 
-function test(title: string, run: (send: Send) => Promise<void>): void {
+function test(title: string, run: (send: Send, client: RespClient) => Promise<void>): void {
   testIn256Mb(title, async (options) => {
     const args = ["--request-timeout=100s"];
     const server = await startBalsa({ ...options, args });
@@ -23,7 +23,7 @@ function test(title: string, run: (send: Send) => Promise<void>): void {
         kinds.add(reply instanceof RespError ? reply.text.split(" ")[0] : "ok");
       }
       return [...kinds];
-    });
+    }, client);
     const libraries = await client.command("FUNCTION", "STATS");
     await server.kill9();
 
@@ -59,12 +59,16 @@ test("the heap of a library counts while it loads", async (send) => {
   expect(await send(24, (at) => ["FCALL", `f${at % 12}`, "0"])).toEqual(["ok"]);
 });
 
-test("the heap of a stopped script is freed before earlier ones run again", async (send) => {
+test("a stopped script is freed before earlier ones run again", async (send, client) => {
   const script = (mb: number) =>
     `redis.call('INCR', 'n') local t = {} for i = 1, ${mb} do t[i] = string.rep('y', 1e6) .. i end`;
   await send(20, (at) => ["SET", `k${at}`, "x".repeat(MIB)]);
-  const replies = await send(8, (at) => ["EVAL", script(at % 2 === 0 ? 50 : 80), "0"]);
-  expect(replies).toEqual(["ok", "OOM"]);
+  await send(5, (at) => load(at, `redis.register_function(name, f) --${"x".repeat(3 * MIB)}`));
+  for (let round = 1; round <= 3; round++) {
+    const replies = await client.pipeline([55, 80].map((mb) => ["EVAL", script(mb), "0"]));
+    expect(replies).toMatchObject([null, { text: expect.stringMatching(/^OOM /) }]);
+    expect(await client.command("GET", "n")).toBe(`${round}`);
+  }
 });
 
 test("a compressed library counts before it is unpacked", async (send) => {
