@@ -252,11 +252,11 @@ export const SINCE = {
    * These count as memory: a list's elements by their real size, the matches of a JSON path, the
    * arguments of a script's call, the texts of SORT BY, the escapes of stream entries and labels,
    * and the rows of LPOS, XINFO, XPENDING and geo searches, which drop those beyond COUNT
-   * early. So do long JSON paths and filters of time series.
+   * early. So do long JSON paths, filters of time series, and the parts of an ACL rule.
    */
   countedCopies: 10,
   /** `command-memory-limit` bounds new key names, sorted names and their common prefixes. */
   nameLimits: 10,
-  /** Compiling a new script or library counts as memory, and registered functions have a limit. */
+  /** Compiling new Lua code counts as memory. Its `#!` line and its functions have limits. */
   countedCompiling: 10,
 } as const;

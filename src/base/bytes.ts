@@ -1,4 +1,4 @@
-import { Buffer } from "node:buffer";
+import { Buffer, isUtf8 as isUtf8Buffer } from "node:buffer";
 import { LOOPED_ASCII_MAX, writeByDetour, writeByLoop } from "./latin1_detour.ts";
 
 /**
@@ -123,6 +123,10 @@ export function isAscii(text: string): boolean {
   let bits = 0;
   for (let at = 0; at < length; at++) bits |= text.charCodeAt(at);
   return bits < 0x80;
+}
+
+export function isUtf8(bytes: Bytes): boolean {
+  return isAscii(bytes) || isUtf8Buffer(toBuffer(bytes));
 }
 
 /** The number of bytes of a text that are among `chars`. */

@@ -82,11 +82,13 @@ export class Automaton {
   }
 
   /** Whether any part of a text matches. `work` is charged for the steps that are visited. */
-  isIn(chars: ArrayLike<string>, work?: WorkMeter): boolean {
+  isIn(text: string, work?: WorkMeter): boolean {
     let pending: number[] = [];
     let before: string | undefined;
-    for (let at = 0; at <= chars.length; at++) {
-      const char = at < chars.length ? chars[at] : undefined;
+    for (let at = 0; at <= text.length; at++) {
+      let char = at < text.length ? text[at] : undefined;
+      // A surrogate pair is one character.
+      if (char !== undefined && text.codePointAt(at)! > 0xffff) char += text[++at];
       const position = ++this.#position;
       const following: number[] = [];
       let visited = 0;

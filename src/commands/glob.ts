@@ -1,3 +1,4 @@
+import { withoutEscapes } from "../base/byte_text.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { WorkMeter } from "../storage/meters/work_meter.ts";
 
@@ -52,7 +53,7 @@ export function literalsOf(pattern: Bytes): GlobLiterals {
     const isEnd = at >= pattern.length;
     if (code === BACKSLASH) at++;
     if (!isEnd && code !== STAR && code !== QUESTION && code !== OPEN) continue;
-    const literal = pattern.slice(start, at).replace(/\\(.)/gs, "$1");
+    const literal = withoutEscapes(pattern.slice(start, at));
     if (prefix === undefined) prefix = literal;
     else if (literal.length > part.length) part = literal;
     if (isEnd) return { prefix, part, isWhole: start === 0 };

@@ -1,4 +1,5 @@
-import { type Bytes, sliceBytes, toBuffer } from "../base/bytes.ts";
+import { withoutLineBreaks } from "../base/byte_text.ts";
+import type { Bytes } from "../base/bytes.ts";
 import { err, ErrorReply, type Reply, Status } from "../resp/reply.ts";
 
 /** The reply of `NAME HELP`: Redis's first line, `lines`, and the line about HELP itself. */
@@ -25,15 +26,10 @@ export function noGroup(text: Bytes): ErrorReply {
 }
 
 export function oneLine(text: Bytes): Bytes {
-  if (!/[\r\n]/.test(text)) return text;
-  // A regular expression for the trailing ones would take quadratic time.
-  const bytes = toBuffer(text);
-  let end = 0;
-  for (let at = 0; at < bytes.length; at++) {
-    if (text[at] === "\r" || text[at] === "\n") bytes[at] = " ".charCodeAt(0);
-    else end = at + 1;
-  }
-  return sliceBytes(bytes, 0, end);
+  // A regular expression for the trailing line breaks would take quadratic time.
+  let end = text.length;
+  while (text[end - 1] === "\r" || text[end - 1] === "\n") end--;
+  return withoutLineBreaks(text.slice(0, end));
 }
 
 /** Client bytes as C's `%.{limit}s` prints them: up to the first NUL, at most `limit` bytes. */

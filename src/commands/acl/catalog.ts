@@ -76,7 +76,7 @@ export function kindOf(
   name: Bytes,
   version: number,
 ): CommandKind {
-  const [first, second, ...rest] = name.split("|");
+  const [first, second, ...rest] = name.split("|", 3);
   const command = table.get(first);
   if (command === undefined || isUnknownAt(version, command)) return undefined;
   if (rest.length > 0) return undefined;

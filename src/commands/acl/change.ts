@@ -1,5 +1,5 @@
 import { assert } from "../../base/assert.ts";
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, countChars } from "../../base/bytes.ts";
 import { DEFAULT_USER_NAME, USERS_MAX } from "../../constants.ts";
 import { err, OK, type Reply } from "../../resp/reply.ts";
 import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
@@ -23,7 +23,7 @@ import type { DataContext } from "../data_context.ts";
 import { writeCommand } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { NodeView } from "../local_context.ts";
-import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
+import { ITEM_BYTES, SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 
 /** ACL SETUSER and ACL DELUSER. They go through the log, so every node has the same users. */
 export function aclChangeCommands(
@@ -104,6 +104,7 @@ function change(
     return errQuoting(`Unmatched parenthesis in acl selector starting at '${start}'.`);
   }
   for (const rule of rules) {
+    if (context.version >= SINCE.countedCopies) context.hold(ITEM_BYTES * countChars(rule, " ,"));
     try {
       user = withRule(user, rule, knows);
     } catch (error) {

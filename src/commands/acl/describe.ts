@@ -49,7 +49,7 @@ export function describeCommands({ commands }: Selector): Bytes {
   const kept: Bytes[] = [];
   for (const rule of commands.toReversed()) {
     const name = rule.slice(1);
-    if (!later.has(name) && !later.has(name.split("|")[0])) kept.push(rule);
+    if (!later.has(name) && !later.has(name.split("|", 1)[0])) kept.push(rule);
     later.add(name);
   }
   return kept.reverse().join(" ");

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { headOf } from "../../base/joined_bytes.ts";
 import { SINCE } from "../../state_versions.ts";
 import { hashPassword } from "../../storage/metadata/users.ts";
 import { MODULE_TYPES } from "../module_types.ts";
@@ -156,7 +157,10 @@ export function withRule(user: User, rule: Bytes, known: Vocabulary): User {
   if (first === ">" || first === "#") return withPassword(user, rule);
   if (first === "<" || first === "!") return withoutPassword(user, rule);
   if (first === "(" && rule.endsWith(")")) {
-    const rules = rule.slice(1, -1).split(" ").filter((word) => word !== "");
+    // A slice would keep the whole rule in memory.
+    const rules = rule.slice(1, -1).split(" ").filter((word) => word !== "").map((word) =>
+      headOf(word, Infinity)
+    );
     const selector = rules.reduce((made, word) => narrowed(made, word, known), NO_SELECTOR);
     return { ...user, selectors: [...user.selectors, selector] };
   }

@@ -1,3 +1,4 @@
+import { lowerAscii } from "../../base/byte_text.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Uint64 } from "../../base/uint64.ts";
 import { type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
@@ -16,10 +17,6 @@ const STEP_BYTES = 400;
 
 /** Takes a value, and the same in lower case if case is ignored. */
 type Test = (value: Bytes, folded: Bytes) => boolean;
-
-function lowerAscii(text: Bytes): Bytes {
-  return text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
-}
 
 function testOf(kind: string, text: Bytes, ignoresCase: boolean, work: WorkMeter): Test {
   if (kind === "re") {

@@ -6,6 +6,9 @@ import type { ConfigParameter, IneffectiveSetting } from "./types.ts";
 import { globMatches } from "../glob.ts";
 import { errQuoting, quoted } from "../help.ts";
 
+/** Enough for a limit and a policy for each database. */
+const VALUE_BYTES_MAX = 1024 * 1024;
+
 /** Called with a parameter's name and new value after a change. */
 export type ConfigListener = (name: string, value: Bytes) => void;
 
@@ -95,6 +98,9 @@ export class ConfigStore {
     }
     const changes: ConfigChange[] = [];
     for (const [name, [parameter, text]] of wanted) {
+      if (text.length > VALUE_BYTES_MAX) {
+        return failed(name, `a value may have at most ${VALUE_BYTES_MAX} bytes`);
+      }
       const parsed = parameter.type.parse(text, this.#valueOf(parameter));
       if ("error" in parsed) return failed(name, parsed.error);
       if (this.#fitted(parameter, parsed.value) !== parsed.value) {

@@ -55,7 +55,10 @@ const OTHER_OPTIONS: ReadonlyMap<string, Parse> = new Map<string, Parse>([
 /** An option that selects the clients with all of its letters. */
 function letters(name: string, valid: RegExp, of: (client: ClientView) => string): Parse {
   return (value, _context, title) => {
-    if (valid.test(value)) return (client) => [...value].every((each) => of(client).includes(each));
+    if (valid.test(value)) {
+      const wanted = [...new Set(value)];
+      return (client) => wanted.every((each) => of(client).includes(each));
+    }
     const filter = title.startsWith("NOT-") ? title : "provided";
     return errQuoting(`Unknown ${name} found in the ${filter} filter: ${quoted(value)}`);
   };

@@ -1,4 +1,4 @@
-import { type Bytes, countChars, isAscii, utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { type Bytes, countChars, isUtf8 } from "../../base/bytes.ts";
 import { SINCE } from "../../state_versions.ts";
 import { ITEM_BYTES, SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
@@ -103,15 +103,11 @@ export function valueOf(context: DataContext, text: Bytes): JsonValue {
   }
 }
 
-export function isUtf8(text: Bytes): boolean {
-  return isAscii(text) || utf8Encode(utf8Decode(text)) === text;
-}
-
 /** Parses a path. Without one, it is the legacy root. */
 export function pathOf({ ops, version }: DataContext, text: Bytes = "."): JsonPath {
   if (!isUtf8(text)) throw new Refusal(NOT_UTF8);
   if (text.length > SMALL_BYTES && version >= SINCE.countedCopies) {
-    ops.work.memory.hold(ITEM_BYTES * countChars(text, ".,[&|"));
+    ops.work.memory.hold(ITEM_BYTES * countChars(text, ".,[&|\\"));
   }
   return parsePath(text, version);
 }

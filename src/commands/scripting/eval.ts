@@ -22,7 +22,14 @@ import { optionName, parseOffset } from "../parse.ts";
 import { describeLimit } from "../tenants/limits.ts";
 import { type CommandTable, ScriptCalls } from "./calls.ts";
 import { compile, compileMeterOf } from "./compile.ts";
-import { atVersion, parseHead, type ScriptHead, type SlotRule } from "./source.ts";
+import {
+  atVersion,
+  hasLongHead,
+  LONG_HEAD,
+  parseHead,
+  type ScriptHead,
+  type SlotRule,
+} from "./source.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { decodeFromScript, decodeStrings } from "./values.ts";
 import { chargeRun } from "./work.ts";
@@ -111,10 +118,12 @@ function ofText(
 ): Found | ErrorReply {
   const surroundings = surroundingsOf(context);
   const sha1 = nameOfScript(text);
+  const isNew = textOf(context, sha1, isRead) === undefined;
+  if (isNew && context.version >= SINCE.countedCompiling && hasLongHead(text)) return LONG_HEAD;
   const head = parseHead(text);
   if (head instanceof ErrorReply) return head;
   const source = sourceOf(sha1, text, head);
-  if (textOf(context, sha1, isRead) === undefined) {
+  if (isNew) {
     const error = compileError(context, atVersion(source, context.version));
     if (error !== undefined) return error;
     if (isRead) surroundings.keepToRead(context.tenantId, sha1, text);

@@ -13,7 +13,7 @@ import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { errQuoting } from "../help.ts";
 import { compile } from "./compile.ts";
 import { decodeFromScript, decodeStrings, decodeTagged } from "./values.ts";
-import { atVersion } from "./source.ts";
+import { atVersion, hasLongHead, LONG_HEAD } from "./source.ts";
 
 /** A function that a library has registered. */
 export interface LibraryFunction {
@@ -129,6 +129,7 @@ function readLibrary(
   version: number,
   charges?: LoadCharges,
 ): Library | ErrorReply {
+  if (charges?.meter !== undefined && hasLongHead(code)) return LONG_HEAD;
   const head = parseHead(code);
   if (head instanceof ErrorReply) return head;
   const { name, length } = head;

@@ -36,6 +36,17 @@ const FLAGS: ReadonlySet<Bytes> = new Set([
   "allow-key-locking",
 ]);
 
+/** The line is split as an inline command is, which takes many times its size. */
+const HEAD_BYTES_MAX = 64 * 1024;
+export const LONG_HEAD: ErrorReply = err(
+  `A first line that begins with #! may have at most ${HEAD_BYTES_MAX} bytes`,
+);
+
+/** Whether the `#!` line is too long for a new script or library. */
+export function hasLongHead(text: Bytes): boolean {
+  return text.startsWith("#!") && text.indexOf("\n") > HEAD_BYTES_MAX;
+}
+
 const NO_SHEBANG: ScriptHead = {
   hasShebang: false,
   isReadOnly: false,

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
+import { LIBRARIES_BYTES_MAX, SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { scopedName, splitScopedName, type TenantId } from "../../storage/databases.ts";
 import type { RowsTable } from "../../storage/metadata/rows_table.ts";
@@ -87,10 +87,27 @@ export class ScriptSurroundings {
   librariesOf(tenant: TenantId): Libraries {
     let libraries = this.#libraries.get(tenant);
     if (libraries === undefined) {
-      libraries = new Libraries(tenant, this.#libraryTable, () => this.engine);
+      libraries = new Libraries(tenant, this.#libraryTable, () => {
+        this.#evictLibraries(tenant);
+        return this.engine;
+      });
       this.#libraries.set(tenant, libraries);
     }
     return libraries;
+  }
+
+  /**
+   * Forgets the functions of other tenants while all together exceed the limit. As after a restart,
+   * their code registers them again at the next use.
+   */
+  #evictLibraries(current: TenantId): void {
+    let bytes = this.registeredBytes;
+    for (const [tenant, { registeredBytes }] of this.#libraries) {
+      if (bytes <= LIBRARIES_BYTES_MAX) return;
+      if (tenant === current) continue;
+      this.#libraries.delete(tenant);
+      bytes -= registeredBytes;
+    }
   }
 
   /** The memory that Lua takes. */

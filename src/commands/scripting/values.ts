@@ -1,3 +1,4 @@
+import { withoutLineBreaks } from "../../base/byte_text.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import {
   AnnouncedReply,
@@ -160,7 +161,7 @@ class Decoder {
         return new DoubleReply(Number.isNaN(value) ? "nan" : replyText(value, this.#version));
       }
       case "(":
-        return new BigNumberReply(this.#sized().replace(/[\r\n]/g, " "));
+        return new BigNumberReply(withoutLineBreaks(this.#sized()));
       case "=":
         return this.#verbatim();
       case "t":

@@ -1,8 +1,9 @@
+import { withoutEscapes } from "../../base/byte_text.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { type Arguments, SearchError } from "./arguments.ts";
 import type { TextField } from "./index/schema.ts";
 import type { SearchIndex } from "./index/search_index.ts";
-import { foldCase, unescape, WORD } from "./index/text.ts";
+import { foldCase, WORD } from "./index/text.ts";
 import type { Candidate } from "./query/match.ts";
 import { partsOf, type Query, type WordQuery } from "./query/query.ts";
 
@@ -134,7 +135,7 @@ function wordsIn(
   return Array.from(text.matchAll(WORD), ({ 0: written, index: start }) => {
     let isMatch = known.get(written);
     if (isMatch === undefined) {
-      const word = foldCase(unescape(written));
+      const word = foldCase(withoutEscapes(written));
       isMatch = !candidate.index.stopWords.has(word) &&
         own.some((query) => candidate.isWord(query, field, word));
       known.set(written, isMatch);

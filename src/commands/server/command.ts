@@ -70,7 +70,7 @@ function help(_context: LocalContext): Reply {
 
 /** Finds a command by its full name in any case, as "get" or "Client|List". */
 function lookUp(table: Table, name: Bytes): Command | undefined {
-  const [first, second, ...rest] = name.toLowerCase().split("|");
+  const [first, second, ...rest] = name.toLowerCase().split("|", 3);
   const command = table.get(first);
   if (second === undefined || command === undefined || rest.length > 0) {
     return rest.length > 0 ? undefined : command;

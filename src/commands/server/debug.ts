@@ -1,3 +1,4 @@
+import { withoutLineBreaks } from "../../base/byte_text.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import {
   AnnouncedReply,
@@ -99,7 +100,7 @@ function debug({ node, client }: LocalContext, argv: readonly Bytes[]): Reply {
       case "pause-cron":
         return OK;
       case "error":
-        return new ErrorReply(argv[2].replace(/[\r\n]/g, " "));
+        return new ErrorReply(withoutLineBreaks(argv[2]));
       case "protocol":
         return protocolSample(optionName(argv[2]), client.protocol);
     }

@@ -1,10 +1,10 @@
+import { withoutEscapes } from "../../base/byte_text.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { JsonSyntaxError, parsedBytes, parseJson } from "../../storage/json/parse.ts";
 import { JsonObject, type JsonValue, numberOf } from "../../storage/json/value.ts";
 import { quoted } from "../help.ts";
 import { isTrue, toNumber, type Value } from "../search/aggregate/values.ts";
 import { SearchError } from "../search/arguments.ts";
-import { unescape } from "../search/index/text.ts";
 import { parseOperators } from "../search/operators.ts";
 import { QueryReader, QUOTED } from "../search/query/query_reader.ts";
 import { need, type TaskContext } from "../search/task.ts";
@@ -114,7 +114,7 @@ function parseTerm(reader: QueryReader): Term {
 
   function literal(): Value {
     const text = reader.match(QUOTED);
-    if (text !== undefined) return unescape(text);
+    if (text !== undefined) return withoutEscapes(text);
     const word = reader.require(/-?\d+\.?\d*(?:e[+-]?\d+)?|true\b|false\b|null\b/y);
     return word === "null" ? null : word === "true" ? 1 : Number(word) || 0;
   }

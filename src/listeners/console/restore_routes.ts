@@ -12,6 +12,7 @@ import { BACKUP_COMMAND } from "../http/route_access.ts";
 const FIND = "/backups/restore";
 const WRITE = "/backups/restore/write";
 const CANCEL = "/backups/restore/cancel";
+const PARAMETERS_BYTES_MAX = 1024 * 1024;
 
 /** The pages of a restore of keys, with the parameters that each takes. */
 const PARAMETERS: Readonly<Record<string, readonly string[]>> = {
@@ -111,6 +112,9 @@ function databaseProblem(db: Bytes, count: number): HttpProblem | undefined {
 
 /** The parameters by name. Each has a value, is known, and is there once. */
 function parametersOf(text: Bytes, known: readonly string[]): Map<string, Bytes> | HttpProblem {
+  if (text.length > PARAMETERS_BYTES_MAX) {
+    return new HttpProblem(413, `ERR parameters may have at most ${PARAMETERS_BYTES_MAX} bytes`);
+  }
   const given = new Map<string, Bytes>();
   for (const pair of text.split("&")) {
     const words = queryArguments(pair);

@@ -12,6 +12,8 @@ import type { Channels } from "./channels.ts";
 const NAME_DEFAULT = "mymaster";
 /** Clients rarely use more than one; messages go out under each. */
 const NAMES_MAX = 16;
+/** A longer name is answered, but not remembered. */
+const NAME_BYTES_MAX = 1024;
 const SWITCHED = "+switch-master";
 /**
  * Subscribers learn of a new leader this much later than the clients that were waiting for its
@@ -44,7 +46,7 @@ export class SentinelNames implements SentinelView {
   isMaster({ db }: ClientView, name: Bytes): boolean {
     if (this.#only !== "") return name === this.#only;
     const names = this.#namesIn(this.#channels.of(tenantOf(db)));
-    if (names.size <= NAMES_MAX) names.add(name);
+    if (names.size <= NAMES_MAX && name.length <= NAME_BYTES_MAX) names.add(name);
     return true;
   }
 

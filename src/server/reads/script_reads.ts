@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
 import { type DataCommand, inOneShape, type RunnableCommand } from "../../commands/command.ts";
-import { parseHead, type ScriptHead } from "../../commands/scripting/source.ts";
+import { hasLongHead, parseHead, type ScriptHead } from "../../commands/scripting/source.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import { WRITES } from "../../commands/scripting/eval.ts";
 import { resolve } from "../../commands/table.ts";
@@ -135,6 +135,7 @@ function flagsOf(
   const text = name === "eval"
     ? argv[1]
     : scripting.table.find(session.tenantId, argv[1].toLowerCase()) ?? "";
+  if (hasLongHead(text)) return undefined;
   const head = parseHead(text);
   return head instanceof ErrorReply || !head.hasShebang ? undefined : head;
 }

@@ -343,7 +343,7 @@ export class Replicas {
 /** What an option of REPLCONF shows of the replica. Only Valkey names its version. */
 function targetOf(name: string, value: Bytes, known: RdbTarget | undefined): RdbTarget | undefined {
   if (name === "version") {
-    const [major, minor] = value.split(".").map(Number);
+    const [major, minor] = value.split(".", 2).map(Number);
     if (major === 9 && minor === 0) return "valkey-9.0";
     return major >= 9 ? "valkey-9.1" : "redis-7.0";
   }

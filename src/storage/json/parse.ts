@@ -1,4 +1,4 @@
-import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import { type Bytes, countChars, utf8Encode } from "../../base/bytes.ts";
 import { doubleValue, JsonObject, type JsonValue } from "./value.ts";
 
 /** Arrays and objects may be nested this deep, also those of a whole document. */
@@ -256,7 +256,7 @@ export class JsonReader {
   /** Throws. The error's position is `ahead` characters after the current one. */
   #fail(what: string, ahead: number): never {
     const before = this.#text.slice(0, this.at + ahead);
-    const line = before.split("\n").length;
+    const line = countChars(before, "\n") + 1;
     const column = before.length - before.lastIndexOf("\n") - 1;
     throw new JsonSyntaxError(`${what} at line ${line} column ${column}`);
   }

@@ -34,7 +34,7 @@ async function start(restores: KeyRestores | undefined) {
         : "none" as const,
     refusal: () => new ErrorReply("NOPERM not for ann"),
   };
-  const options = { tokens: [TOKEN], readonlyTokens: ["reader"], restores };
+  const options = { tokens: [TOKEN], readonlyTokens: ["reader"], restores, bodyBytesMax: 2 ** 21 };
   const server = await serveFake({ ...executor, users }, options);
   const ask = async (method: string, target: string, body = "", token = TOKEN) => {
     const headers = { Authorization: `Bearer ${token}` };
@@ -91,6 +91,9 @@ test("a restore of keys refuses bad input, and users who may not make a backup",
     const [status, { error: text }] = await ask("POST", PATH + path, body);
     expect([status, text]).toEqual([400, expect.stringMatching(error)]);
   }
+  expect(await ask("POST", PATH, "&".repeat(2 ** 20))).toEqual([413, {
+    error: "ERR parameters may have at most 1048576 bytes",
+  }]);
   expect((await ask("GET", `${PATH}/write`))[0]).toBe(405);
   expect((await ask("DELETE", PATH))[0]).toBe(405);
   for (

@@ -5,6 +5,7 @@ import { withFooter } from "../../../src/commands/rdb/footer.ts";
 import { writeLength } from "../../../src/commands/rdb/writer.ts";
 import { startBalsa } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
+import { issue, login } from "../tenants/logins.ts";
 import { MIB } from "./consumers.ts";
 import { testIn256Mb } from "./small_node.ts";
 
@@ -88,4 +89,19 @@ test("the functions that libraries register count", async (send) => {
     expect(await send(1, () => ["FUNCTION", "FLUSH"])).toEqual(["ok"]);
     expect(await send(30, (at) => load(at, code))).toEqual(["ok", "OOM"]);
   }
+});
+
+testIn256Mb("the functions of many tenants are registered again on demand", async (options) => {
+  const server = await startBalsa(options);
+  const admin = await RespClient.open(server.port);
+  const code = "for i = 1, 6000 do redis.register_function('F' .. i, f) end";
+  const clients: RespClient[] = [];
+  for (let at = 0; at < 100; at++) {
+    clients.push(await login(server.port, await issue(admin, `add t${at}`)));
+    expect(await clients[at].command(...load(at, code))).toBe(`l${at}`);
+  }
+  expect(await clients[0].command("FCALL", "F6000", "0")).toBe(1);
+  expect(await clients[1].command("FUNCTION", "DELETE", "l1")).toBe("OK");
+  expect(await clients[1].command("FUNCTION", "LIST")).toEqual([]);
+  await server.kill9();
 });

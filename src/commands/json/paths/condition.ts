@@ -3,6 +3,7 @@ import { SINCE } from "../../../state_versions.ts";
 import { areEqual, isContainer, type JsonValue, numberOf } from "../../../storage/json/value.ts";
 import type { Comparison, Condition, Operand, Segment } from "./path.ts";
 import { Pattern } from "./pattern.ts";
+import { ITEM_BYTES } from "../../../storage/meters/memory_meter.ts";
 import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
 
 /** Finds the values that paths in filters mean. */
@@ -29,10 +30,19 @@ export function holds(condition: Condition, value: JsonValue, finder: ValueFinde
       const left = valuesOf(condition.left, value, finder);
       const right = valuesOf(condition.right, value, finder);
       if (finder.work?.isCalibrated) finder.work.charge(unitsOf(left, condition.comparison, right));
+      if (condition.comparison === "=~") needPatterns(right, finder);
       return finder.version >= SINCE.redis88Json
         ? compareLists(left, condition.comparison, right)
         : legacyCompare(left, condition.comparison, right);
     }
+  }
+}
+
+/** Checks that the command has the memory to compile each pattern. Throws TooMuchMemory. */
+function needPatterns(patterns: readonly JsonValue[], { version, work }: ValueFinder): void {
+  if (version < SINCE.countedCopies) return;
+  for (const pattern of patterns) {
+    if (typeof pattern === "string") work?.memory.need(pattern.length * ITEM_BYTES);
   }
 }
 

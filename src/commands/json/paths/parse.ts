@@ -114,13 +114,15 @@ class PathParser {
   /** Reads a string. A backslash precedes quotes, backslashes and the escapes of JSON. */
   #quoted(quote: string): Bytes {
     let text = "";
-    for (this.#at++; this.#text[this.#at] !== quote; this.#at++) {
+    let start = ++this.#at;
+    for (; this.#text[this.#at] !== quote; this.#at++) {
       const char = this.#text[this.#at];
       if (char === undefined) this.#fail(quote);
-      text += char === "\\" ? this.#escaped() : char;
+      if (char !== "\\") continue;
+      text += this.#text.slice(start, this.#at) + this.#escaped();
+      start = this.#at + 1;
     }
-    this.#at++;
-    return text;
+    return text + this.#text.slice(start, this.#at++);
   }
 
   #escaped(): Bytes {

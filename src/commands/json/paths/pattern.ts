@@ -77,7 +77,7 @@ export class Pattern {
     if (text.length * this.#steps > WORK_MAX) {
       throw new PathError("ERR the pattern and the text of a filter are too long");
     }
-    return this.#automaton.isIn([...text]);
+    return this.#automaton.isIn(text);
   }
 
   /** The count decides which patterns a write accepts, so it is the same in every release. */

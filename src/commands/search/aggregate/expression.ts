@@ -1,6 +1,6 @@
+import { withoutEscapes } from "../../../base/byte_text.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import { SearchError, shown } from "../arguments.ts";
-import { unescape } from "../index/text.ts";
 import { parseOperators } from "../operators.ts";
 import { QueryReader, QUOTED } from "../query/query_reader.ts";
 import { FUNCTIONS } from "./functions.ts";
@@ -65,14 +65,14 @@ export function parseExpression(text: Bytes, uses: (property: Bytes) => void): E
     }
     const property = reader.match(/@((?:[\w\x80-\xff]|\\[^])+)/y);
     if (property !== undefined) {
-      const name = unescape(property);
+      const name = withoutEscapes(property);
       uses(name);
       return (row) => row.get(name) ?? null;
     }
     const number = reader.match(/(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?|inf\b/iy);
     const quoted = number ?? reader.match(QUOTED);
     if (quoted === undefined) return call(reader.require(/\w+/y).toLowerCase(), parts.expression);
-    const value = number === undefined ? unescape(quoted) : toNumber(number);
+    const value = number === undefined ? withoutEscapes(quoted) : toNumber(number);
     return () => value;
   }
 

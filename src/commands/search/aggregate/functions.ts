@@ -10,6 +10,7 @@ type Builtin = readonly [min: number, max: number, run: (args: readonly Value[])
 
 /** The longest text that `format` makes. */
 const TEXT_BYTES_MAX = 1024 * 1024;
+const TIME_FORMAT_BYTES_MAX = 256 * 1024;
 const PARTS_MAX = 500_000;
 const DAY_S = 86_400;
 
@@ -116,6 +117,9 @@ function format(form: Bytes, args: Value[]): Bytes {
 function formatTime(seconds: number, form: Bytes): Value {
   const time = utcTime(seconds);
   if (time === undefined || form === "") return null;
+  if (form.length > TIME_FORMAT_BYTES_MAX) {
+    throw new SearchError(`A format of timefmt may have ${TIME_FORMAT_BYTES_MAX} bytes`);
+  }
   const [, Y, m, d, H, M, S] = /^(.+)-(..)-(..)T(..):(..):(..)/.exec(time.iso)!;
   const parts = new Map(Object.entries({
     ...{ Y, m, d, H, M, S, y: Y.slice(-2), F: `${Y}-${m}-${d}`, T: `${H}:${M}:${S}`, "%": "%" },

@@ -1,8 +1,7 @@
-import type { Bytes } from "../../../base/bytes.ts";
+import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
 import { SINCE } from "../../../state_versions.ts";
 import { COMPONENT_TYPES, type ComponentName } from "../../../storage/vectors/components.ts";
 import { DIMENSIONS_MAX } from "../../../storage/vectors/kernels.ts";
-import { isUtf8 } from "../../json/documents.ts";
 import { parsePath } from "../../json/paths/parse.ts";
 import { PathError } from "../../json/paths/path.ts";
 import { Arguments, SearchError, shown, unsupported } from "../arguments.ts";

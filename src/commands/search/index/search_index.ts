@@ -1,4 +1,5 @@
 import type { Bytes } from "../../../base/bytes.ts";
+import { headOf } from "../../../base/joined_bytes.ts";
 import { type Stemmer, stemmerOf } from "../../../base/stemmer.ts";
 import { assertStored } from "../../../storage/errors.ts";
 import type { IndexStore, IndexTree } from "../../../storage/keys/index_store.ts";
@@ -218,8 +219,8 @@ export class SearchIndex {
       if (!(error instanceof IndexingError || error instanceof PathError)) throw error;
       this.progress.failures++;
       this.progress.lastFailure = [
-        key.slice(0, FAILURE_TEXT_MAX),
-        error.message.slice(0, FAILURE_TEXT_MAX),
+        headOf(key, FAILURE_TEXT_MAX),
+        headOf(error.message, FAILURE_TEXT_MAX),
       ];
       return undefined;
     }

@@ -1,8 +1,8 @@
-import type { Bytes } from "../../../base/bytes.ts";
+import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
 import { JsonSyntaxError, parseJson } from "../../../storage/json/parse.ts";
 import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
 import type { RedisOperations } from "../../../storage/redis_operations.ts";
-import { isUtf8, JSON_TYPE } from "../../json/documents.ts";
+import { JSON_TYPE } from "../../json/documents.ts";
 import { parsePath } from "../../json/paths/parse.ts";
 import type { JsonPath } from "../../json/paths/path.ts";
 import { select } from "../../json/paths/select.ts";

@@ -1,4 +1,5 @@
-import { type Bytes, isAscii, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
+import { lowerAscii, withoutEscapes } from "../../../base/byte_text.ts";
+import { type Bytes, isAscii, isUtf8, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
 import { LANGUAGES } from "../../../base/stemmer.ts";
 import { SearchError, shown } from "../arguments.ts";
 
@@ -14,22 +15,14 @@ export const WORD = /(?:[\w\x80-\xff]|\\[^])+/g;
 /** Converts UTF-8 to lower case. In other bytes, only ASCII letters change. */
 export function foldCase(text: Bytes): Bytes {
   if (isAscii(text)) return text.toLowerCase();
-  const decoded = utf8Decode(text);
-  return utf8Encode(decoded) === text
-    ? utf8Encode(decoded.toLowerCase())
-    : text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
-}
-
-/** Removes the backslashes that escape characters. */
-export function unescape(text: Bytes): Bytes {
-  return text.includes("\\") ? text.replace(/\\([^])/g, "$1") : text;
+  return isUtf8(text) ? utf8Encode(utf8Decode(text).toLowerCase()) : lowerAscii(text);
 }
 
 /** The words of a text in lower case, without stop words. */
 export function wordsOf(text: Bytes, stopWords: ReadonlySet<Bytes>): Bytes[] {
   const words: Bytes[] = [];
   for (const [found] of text.matchAll(WORD)) {
-    const word = foldCase(unescape(found));
+    const word = foldCase(withoutEscapes(found));
     if (!stopWords.has(word)) words.push(word);
   }
   return words;
@@ -40,7 +33,7 @@ export function firstStopWord(
   text: Bytes,
   stopWords: ReadonlySet<Bytes>,
 ): RegExpExecArray | undefined {
-  return [...text.matchAll(WORD)].find(([found]) => stopWords.has(foldCase(unescape(found))));
+  return [...text.matchAll(WORD)].find(([found]) => stopWords.has(foldCase(withoutEscapes(found))));
 }
 
 /** Returns the name of a language that has a stemmer. Throws SearchError. */

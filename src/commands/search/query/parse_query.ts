@@ -1,3 +1,4 @@
+import { withoutEscapes } from "../../../base/byte_text.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import { type Stemmer } from "../../../base/stemmer.ts";
 import { COMPONENT_TYPES } from "../../../storage/vectors/components.ts";
@@ -8,7 +9,7 @@ import { SearchError, shown, unsupported } from "../arguments.ts";
 import { normalTag } from "../index/document.ts";
 import type { Field, TagField, TextField, VectorField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
-import { firstStopWord, foldCase, unescape, wordsOf } from "../index/text.ts";
+import { firstStopWord, foldCase, wordsOf } from "../index/text.ts";
 import { comparison, geoQuery, rangeQuery } from "./conditions.ts";
 import { affixPattern, caseless, fuzzyPattern, spellingsOf, wildcardPattern } from "./patterns.ts";
 import { FIRST_DIALECT, LATER_DIALECTS, type Precedence } from "./precedence.ts";
@@ -47,6 +48,8 @@ export interface QueryOptions {
 /** The most results of VSIM, and the highest offset of SEARCH.QUERY. */
 export const RESULTS_MAX = 10_000;
 export const QUERY_BYTES_MAX = 256 * 1024;
+/** As much as an index takes of one key. A parameter counts at each use. */
+const PARAMETER_BYTES_MAX = 1024 * 1024;
 export const DEPTH_MAX = 64;
 export const TERMS_MAX = 4096;
 /** Shorter prefixes, suffixes and infixes match nothing, as in RediSearch. */
@@ -90,6 +93,7 @@ class QueryParser {
   readonly #reader: QueryReader;
   readonly #precedence: Precedence;
   #terms = 0;
+  #parameterBytes = 0;
 
   constructor(index: SearchIndex, text: Bytes, options: QueryOptions) {
     this.#index = index;
@@ -157,7 +161,7 @@ class QueryParser {
     }
     if (reader.accept("@")) return this.#fieldQuery(fields, depth);
     if (reader.match(/ismissing\s*\(\s*@/iy) !== undefined) {
-      const field = this.#index.field(unescape(reader.require(FIELD_NAME)));
+      const field = this.#index.field(withoutEscapes(reader.require(FIELD_NAME)));
       reader.expect(")");
       requireFlag(field, "INDEXMISSING", "ismissing");
       return { kind: "missing", field };
@@ -178,7 +182,7 @@ class QueryParser {
     const fields: Field[] = [];
     do {
       reader.accept("@");
-      fields.push(this.#index.field(unescape(reader.require(FIELD_NAME))));
+      fields.push(this.#index.field(withoutEscapes(reader.require(FIELD_NAME))));
     } while (reader.accept("|"));
     const [field] = fields;
     if (fields.every((each) => each.type === "TEXT")) {
@@ -224,6 +228,9 @@ class QueryParser {
   #parameter(name: Bytes): Bytes {
     const value = this.#options.params.get(name);
     if (value === undefined) throw new SearchError(`No such parameter ${shown(name)}`);
+    if ((this.#parameterBytes += value.length) > PARAMETER_BYTES_MAX) {
+      throw new SearchError(`A query may use ${PARAMETER_BYTES_MAX} bytes of parameters`);
+    }
     return value;
   }
 
@@ -254,7 +261,7 @@ class QueryParser {
     const quoted = reader.match(QUOTED);
     const text = quoted ?? reader.require(TAG_TEXT);
     const value = quoted === undefined ? this.#named(text) : undefined;
-    const tag = normalTag(field, value === undefined ? unescape(text) : unescapeValue(value));
+    const tag = normalTag(field, value === undefined ? withoutEscapes(text) : unescapeValue(value));
     const isOpenRight = reader.accept("*");
     if (!isOpenLeft && !isOpenRight) {
       return (keepsCase ? [tag] : spellingsOf(tag)).map((term) => ({ kind: "exact", term }));
@@ -295,7 +302,7 @@ class QueryParser {
     const name = reader.match(PARAMETER);
     const word = foldCase(
       name === undefined
-        ? unescape(reader.match(NUMBER_WORD) ?? reader.require(WORD))
+        ? withoutEscapes(reader.match(NUMBER_WORD) ?? reader.require(WORD))
         : unescapeValue(this.#parameter(name)),
     );
     if (marks !== undefined) {
@@ -344,7 +351,7 @@ class QueryParser {
     const count = numberIn("KNN", this.#value());
     checkNearestCount(count, this.#options.resultsMax);
     reader.expect("@");
-    const field = this.#index.field(unescape(reader.require(FIELD_NAME)));
+    const field = this.#index.field(withoutEscapes(reader.require(FIELD_NAME)));
     if (field.type !== "VECTOR") {
       throw new SearchError(`${shown(field.name)} is not a VECTOR field`);
     }
@@ -354,7 +361,7 @@ class QueryParser {
       term = withVectorOption(
         term,
         name === "as" ? "yield_distance_as" : name,
-        unescape(this.#value()),
+        withoutEscapes(this.#value()),
       );
     }
     for (const [name, value] of this.#attributes()) term = withVectorOption(term, name, value);

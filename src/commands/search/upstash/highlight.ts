@@ -1,6 +1,5 @@
-import type { Bytes } from "../../../base/bytes.ts";
+import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
 import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
-import { isUtf8 } from "../../json/documents.ts";
 import { type Arguments, SearchError, shown } from "../arguments.ts";
 import { FIELDS_MAX, limited } from "../index/parse_schema.ts";
 import type { TextField } from "../index/schema.ts";

@@ -1,7 +1,6 @@
-import type { Bytes } from "../../../base/bytes.ts";
+import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
 import { JsonSyntaxError, parseJson } from "../../../storage/json/parse.ts";
 import { JsonObject, type JsonValue, numberOf } from "../../../storage/json/value.ts";
-import { isUtf8 } from "../../json/documents.ts";
 import { SearchError, shown } from "../arguments.ts";
 import { DEPTH_MAX, QUERY_BYTES_MAX } from "../query/parse_query.ts";
 

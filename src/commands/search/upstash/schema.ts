@@ -1,6 +1,5 @@
-import type { Bytes } from "../../../base/bytes.ts";
+import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
 import { quoted } from "../../../storage/json/write.ts";
-import { isUtf8 } from "../../json/documents.ts";
 import { type Arguments, SearchError, shown, unsupported } from "../arguments.ts";
 import { FIELDS_MAX, limited, oneOf, PREFIXES_MAX } from "../index/parse_schema.ts";
 import type { Definition, Field, ValueType } from "../index/schema.ts";

@@ -1,0 +1,44 @@
+/**
+ * Changes of byte strings of any length. `replace` with a global pattern takes up to 100 bytes for
+ * each match, so it is only for short texts.
+ */
+
+import { type Bytes, isAscii, sliceBytes, toBuffer } from "./bytes.ts";
+
+const SPACE = 32;
+const UPPER_A = 65;
+const UPPER_Z = 90;
+const LOWER_A = 97;
+const BACKSLASH = 92;
+
+/** Converts ASCII letters to lower case, and keeps all other bytes. */
+export function lowerAscii(text: Bytes): Bytes {
+  if (isAscii(text)) return text.toLowerCase();
+  const bytes = toBuffer(text);
+  for (let at = 0; at < bytes.length; at++) {
+    if (bytes[at] >= UPPER_A && bytes[at] <= UPPER_Z) bytes[at] += LOWER_A - UPPER_A;
+  }
+  return sliceBytes(bytes, 0, bytes.length);
+}
+
+/** Replaces each CR and LF with a space. */
+export function withoutLineBreaks(text: Bytes): Bytes {
+  if (!/[\r\n]/.test(text)) return text;
+  const bytes = toBuffer(text);
+  for (let at = 0; at < bytes.length; at++) {
+    if (text[at] === "\r" || text[at] === "\n") bytes[at] = SPACE;
+  }
+  return sliceBytes(bytes, 0, bytes.length);
+}
+
+/** Removes the backslashes that escape characters. */
+export function withoutEscapes(text: Bytes): Bytes {
+  if (!text.includes("\\")) return text;
+  const bytes = toBuffer(text);
+  let end = 0;
+  for (let at = 0; at < bytes.length; at++) {
+    if (bytes[at] === BACKSLASH && at + 1 < bytes.length) at++;
+    bytes[end++] = bytes[at];
+  }
+  return sliceBytes(bytes, 0, end);
+}
