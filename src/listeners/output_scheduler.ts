@@ -19,6 +19,7 @@ export class OutputScheduler {
   /** Announces a slice before it is written. */
   onWrite: (bytes: number) => void = () => {};
   #waiting: Outflow[] = [];
+  /** Also true during a turn, which takes the outputs that are added meanwhile. */
   #isScheduled = false;
   /** The duration of the last turn. */
   #turnMs = 0;
@@ -40,7 +41,6 @@ export class OutputScheduler {
   }
 
   #turn(sinceMs: number): void {
-    this.#isScheduled = false;
     const startMs = performance.now();
     const turnMsMax = Math.max(TURN_MS, (startMs - sinceMs) * SHARE_MIN);
     const waiting = this.#waiting;
@@ -51,6 +51,7 @@ export class OutputScheduler {
       this.#turnMs = performance.now() - startMs;
     } while (at < waiting.length && this.#turnMs < turnMsMax);
     this.#waiting = waiting.slice(at);
+    this.#isScheduled = false;
     if (this.#waiting.length > 0) this.#schedule();
   }
 }

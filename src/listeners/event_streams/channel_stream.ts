@@ -1,4 +1,4 @@
-import { type Bytes, isAscii, utf8Decode } from "../../base/bytes.ts";
+import { type Bytes, countChars, isAscii, utf8Decode } from "../../base/bytes.ts";
 import type { PushReply } from "../../resp/reply.ts";
 import type { PubSub } from "../../server/clients/pubsub.ts";
 import { LineStream, type LineStreamOptions } from "./line_stream.ts";
@@ -10,6 +10,8 @@ const TOO_LARGE = "a message is too large for the free memory of this node";
 /** From this size on, a payload that must be converted needs this multiple of free memory. */
 const LARGE_BYTES = 256 * 1024;
 const CONVERSION_FACTOR = 10;
+/** And this much for each line, and each item that is parsed as JSON. */
+const ITEM_BYTES = 100;
 
 type Line = readonly [data: string, head: string];
 
@@ -58,15 +60,23 @@ function messageLine(message: PushReply, messages: SharedMessages): Line | null 
   if (known !== undefined) return known;
   const [word, ...names] = message.items as readonly Bytes[];
   const payload = names.pop() as Bytes;
-  const fits = payload.length < LARGE_BYTES ||
-    (word === "message" && isAscii(payload) && !/[\r\n]/.test(payload)) ||
-    messages.onCopy(CONVERSION_FACTOR * payload.length);
+  const bytes = conversionBytes(payload, word === "pmessage") +
+    conversionBytes(names.at(-1)!, false);
+  const fits = bytes === 0 || messages.onCopy(bytes);
   const made: Line | null = !fits ? null : [
     payloadText(payload, word === "pmessage"),
     [word, ...names.map(line), ""].join(","),
   ];
   LINES.set(message, made);
   return made;
+}
+
+/** The free memory that a large text needs to become a part of a line; 0 for other texts. */
+function conversionBytes(text: Bytes, isParsed: boolean): number {
+  if (text.length < LARGE_BYTES) return 0;
+  const bytes = CONVERSION_FACTOR * text.length;
+  if (isParsed || /[\r\n]/.test(text)) return bytes + ITEM_BYTES * countChars(text, "[{,\r\n");
+  return isAscii(text) ? 0 : bytes;
 }
 
 /** Formats a name for use within a line. */

@@ -12,6 +12,8 @@ export const CHARGED_BYTES_MIN = 64 * 1024;
 /** The memory of a parsed item besides its text. */
 const ITEM_BYTES = 64;
 const COMMA = 0x2c;
+const BRACKET = 0x5b;
+const BRACE = 0x7b;
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 
@@ -125,11 +127,12 @@ export class BodyReader {
   }
 }
 
-/** About how many items a JSON text has. */
+/** About how many items a JSON text has. An array or an object counts four more. */
 function itemsOf(body: Buffer): number {
   let items = 0;
-  for (let at = 0; at < body.length && items < JSON_ITEMS_MAX; at++) {
+  for (let at = 0; at < body.length && items < 5 * JSON_ITEMS_MAX; at++) {
     if (body[at] === COMMA) items++;
+    else if (body[at] === BRACKET || body[at] === BRACE) items += 4;
     else if (body[at] === QUOTE) at = closingQuote(body, at);
   }
   return items;

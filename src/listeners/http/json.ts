@@ -1,3 +1,4 @@
+import { headOf } from "../../base/joined_bytes.ts";
 import type { Buffer } from "node:buffer";
 import * as v from "valibot";
 import { type Bytes, freeMemory, isAscii, sliceBytes, utf8Encode } from "../../base/bytes.ts";
@@ -22,7 +23,7 @@ function parseBody<Parsed>(
   body: Buffer,
   what: string,
   quick: (value: unknown) => Parsed | undefined,
-  slow: (value: unknown) => Parsed | HttpProblem,
+  slow: (value: unknown, numbers: Iterator<string>) => Parsed | HttpProblem,
 ): Parsed | HttpProblem {
   const parsed = body.length <= QUICK_BYTES_MAX ? quick(parseAscii(body)) : undefined;
   if (parsed !== undefined) return parsed;
@@ -34,7 +35,7 @@ function parseBody<Parsed>(
     freeMemory(body);
     const unbounded = boundsProblem(text);
     if (unbounded !== undefined) return refuse(unbounded);
-    return quick(JSON.parse(text)) ?? slow(JSON.parse(text, keepNumberText as Reviver));
+    return quick(JSON.parse(text)) ?? slow(JSON.parse(text), numbersIn(text));
   } catch (error) {
     const isLocated = error instanceof SyntaxError && text.length <= LOCATED_LENGTH_MAX;
     const hint = /^\s*[^\s[]/.test(text) ? `. ${JSON_EXAMPLES}` : "";
@@ -56,29 +57,24 @@ function parseAscii(body: Buffer): unknown {
   }
 }
 
-type Reviver = (key: string, value: unknown) => unknown;
-
-/** A number as it was written, since "1.0" and "12345678901234567890" must not change. */
-class NumberText {
-  readonly text: string;
-  constructor(text: string) {
-    this.text = text;
+/**
+ * The numbers of a valid JSON text as they were written, since "1.0" and "12345678901234567890"
+ * must not change. For a reviver with their source, Bun would take 500 bytes for each array.
+ */
+function* numbersIn(text: string): Generator<string> {
+  const token = /"|[-\d][-+.\deE]*/g;
+  for (let found; (found = token.exec(text)) !== null;) {
+    if (found[0] === '"') token.lastIndex = closingQuote(text, found.index) + 1;
+    // A slice would keep the whole text in memory.
+    else yield headOf(found[0], Infinity);
   }
 }
 
-/**
- * A reviver for JSON.parse. Engines without the third argument (Node before 22) lose digits beyond
- * 2^53.
- */
-function keepNumberText(_key: string, value: unknown, context?: { source?: string }): unknown {
-  return typeof value === "number" ? new NumberText(context?.source ?? String(value)) : value;
-}
-
-type Argument = string | boolean | NumberText;
+type Argument = string | boolean | number;
 
 // A custom check per argument, as a union of schemas takes ten times as long.
 const argumentSchema = v.custom<Argument>(
-  (input) => typeof input === "string" || typeof input === "boolean" || input instanceof NumberText,
+  (input) => typeof input === "string" || typeof input === "boolean" || typeof input === "number",
   (issue) => argumentProblem(issue.input),
 );
 const commandSchema = v.pipe(
@@ -90,19 +86,21 @@ const pipelineSchema = v.pipe(
   v.minLength(1, "empty pipeline request"),
 );
 
-function commandOfAny(value: unknown): Bytes[] | HttpProblem {
+function commandOfAny(value: unknown, numbers: Iterator<string>): Bytes[] | HttpProblem {
   const result = v.safeParse(commandSchema, value, { abortEarly: true });
-  return result.success ? result.output.map(argumentBytes) : schemaProblem(result.issues[0]);
+  return result.success ? wordsOf(result.output, numbers) : schemaProblem(result.issues[0]);
 }
 
-function pipelineOfAny(value: unknown): Bytes[][] | HttpProblem {
+function pipelineOfAny(value: unknown, numbers: Iterator<string>): Bytes[][] | HttpProblem {
   const result = v.safeParse(pipelineSchema, value, { abortEarly: true });
   if (!result.success) return schemaProblem(result.issues[0]);
-  return result.output.map((row) => row.map(argumentBytes));
+  return result.output.map((row) => wordsOf(row, numbers));
 }
 
-function argumentBytes(argument: Argument): Bytes {
-  return utf8Encode(argument instanceof NumberText ? argument.text : String(argument));
+function wordsOf(row: readonly Argument[], numbers: Iterator<string>): Bytes[] {
+  return row.map((each) =>
+    typeof each === "number" ? numbers.next().value : utf8Encode(String(each))
+  );
 }
 
 /**
@@ -125,7 +123,6 @@ function notAnArray(what: string, input: unknown): string {
 
 function kindOf(input: unknown): string {
   if (input === null) return "null";
-  if (input instanceof NumberText) return "a number";
   return typeof input === "object" ? "an object" : `a ${typeof input}`;
 }
 
@@ -151,6 +148,7 @@ function pipelineOfStrings(value: unknown): Bytes[][] | undefined {
 export function boundsProblem(text: string): string | undefined {
   let depth = 0;
   let items = 1;
+  let containers = 0;
   for (let at = 0; at < text.length; at++) {
     const char = text[at];
     if (char === '"') {
@@ -158,6 +156,7 @@ export function boundsProblem(text: string): string | undefined {
     } else if (char === ",") {
       if (++items > JSON_ITEMS_MAX) return `more than ${JSON_ITEMS_MAX} items`;
     } else if (char === "[" || char === "{") {
+      if (containers++ > JSON_ITEMS_MAX) return `more than ${JSON_ITEMS_MAX} arrays and objects`;
       if (++depth > DEPTH_MAX) return `nested deeper than ${DEPTH_MAX} levels`;
     } else if (char === "]" || char === "}") {
       depth--;

@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { contentsOf, flattened } from "../../resp/contents.ts";
 import { AnnouncedReply, ByProtocolReply, type Reply } from "../../resp/reply.ts";
 import { encodedBytes } from "../../resp/reply_slices.ts";
-import { textJson, valueJson } from "./reply.ts";
+import { textIn, textJson, valueJson } from "./reply.ts";
 
 /** Replies up to this size are written at once. */
 const WHOLE_BYTES_MAX = 16 * 1024;
@@ -64,8 +64,9 @@ export class JsonSlices {
   #begin(reply: Reply): string {
     if (reply instanceof AnnouncedReply) return this.#begin(reply.reply);
     if (reply instanceof ByProtocolReply) return this.#begin(reply.resp2);
-    if (typeof reply === "string" && reply.length > WHOLE_BYTES_MAX) {
-      this.#text = reply;
+    const text = textIn(reply);
+    if (text !== undefined && text.length > WHOLE_BYTES_MAX) {
+      this.#text = text;
       this.#textAt = 0;
       return '"';
     }

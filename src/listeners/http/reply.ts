@@ -50,12 +50,17 @@ export function valueJson(reply: Reply, base64: boolean): string {
   return objectJson(reply as Exclude<Reply, readonly Reply[]>, base64);
 }
 
+/** The text of a reply that is written as a JSON string. */
+export function textIn(reply: Reply): Bytes | undefined {
+  if (typeof reply === "string") return reply;
+  if (reply instanceof Status || reply instanceof ErrorReply) return reply.text;
+  if (reply instanceof DoubleReply || reply instanceof VerbatimReply) return reply.text;
+  return reply instanceof BigNumberReply ? reply.digits : undefined;
+}
+
 function objectJson(reply: Reply, base64: boolean): string {
-  if (reply instanceof Status || reply instanceof ErrorReply) return textJson(reply.text, base64);
-  if (reply instanceof DoubleReply || reply instanceof VerbatimReply) {
-    return textJson(reply.text, base64);
-  }
-  if (reply instanceof BigNumberReply) return textJson(reply.digits, base64);
+  const text = textIn(reply);
+  if (text !== undefined) return textJson(text, base64);
   if (reply instanceof NilArray) return "null";
   if (reply instanceof BooleanReply) return reply.value ? "1" : "0";
   if (reply instanceof SetReply || reply instanceof PushReply) {

@@ -110,11 +110,12 @@ function* jsonParts(replies: readonly Reply[], isBatch: boolean, isBase64: boole
   if (isBatch) yield "[";
   for (const [at, reply] of replies.entries()) {
     if (at > 0) yield ",";
-    if (reply instanceof ErrorReply || !isLong(reply)) {
+    if (!isLong(reply)) {
       yield replyJson(reply, isBase64);
     } else {
-      yield '{"result":';
-      yield* partsOf(new JsonSlices(reply, isBase64));
+      const isError = reply instanceof ErrorReply;
+      yield isError ? '{"error":' : '{"result":';
+      yield* partsOf(new JsonSlices(reply, isBase64 && !isError));
       yield "}";
     }
   }

@@ -80,7 +80,7 @@ export class HttpResponses {
     const status = reply instanceof ErrorReply ? errorStatus(reply) : 200;
     let lines = this.#lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
     if (status !== 200) lines += STATUS_LINES[status] ?? "";
-    if (isLong(reply)) return this.#long([reply], format, lines, false);
+    if (isLong(reply)) return new HttpResponse(status, lines, this.#long([reply], format, false));
     if (format === "resp2") return new HttpResponse(status, lines, encodeReply(reply, 2));
     return new HttpResponse(status, lines, replyBytes(reply, format === "base64"));
   }
@@ -88,7 +88,7 @@ export class HttpResponses {
   /** Returns the response to a pipeline: always 200, with a result or error for each command. */
   batch(replies: readonly Reply[], format: ReplyFormat, position?: Position): HttpResponse {
     const lines = this.#lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
-    if (areLong(replies)) return this.#long(replies, format, lines, true);
+    if (areLong(replies)) return new HttpResponse(200, lines, this.#long(replies, format, true));
     let bytes = "";
     if (format === "resp2") {
       for (const reply of replies) bytes += encodeReply(reply, 2);
@@ -111,18 +111,12 @@ export class HttpResponses {
   }
 
   /** Long replies are encoded while the client reads them. */
-  #long(
-    replies: readonly Reply[],
-    format: ReplyFormat,
-    lines: Bytes,
-    isBatch: boolean,
-  ): HttpResponse {
+  #long(replies: readonly Reply[], format: ReplyFormat, isBatch: boolean): BodyStream {
     const sent = (bytes: number) => {
       this.#counts.bytesOut += bytes;
     };
     const { unread } = this.#executor;
-    const body = replyBody(replies, { format, isBatch, scheduler: this.#scheduler, unread, sent });
-    return new HttpResponse(200, lines, body);
+    return replyBody(replies, { format, isBatch, scheduler: this.#scheduler, unread, sent });
   }
 }
 

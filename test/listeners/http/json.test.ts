@@ -26,6 +26,17 @@ describe("parseCommand", () => {
     ]);
   });
 
+  test("finds the numbers of a pipeline among strings with digits and escapes", () => {
+    const body = String.raw`[["1\"2",3.0,"\\",-0],[true,1E+400,"-4",false,5e-1]]`;
+    expect(parsePipeline(Buffer.from(body))).toEqual([['1"2', "3.0", "\\", "-0"], [
+      "true",
+      "1E+400",
+      "-4",
+      "false",
+      "5e-1",
+    ]]);
+  });
+
   test("takes items up to a limit", () => {
     const most = Buffer.from(`[${Array(JSON_ITEMS_MAX).fill('""').join(",")}]`);
     expect(parseCommand(most)).toHaveLength(JSON_ITEMS_MAX);
