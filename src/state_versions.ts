@@ -252,7 +252,8 @@ export const SINCE = {
    * These count as memory: a list's elements by their real size, the matches of a JSON path, the
    * arguments of a script's call, the texts of SORT BY, the escapes of stream entries and labels,
    * and the rows of LPOS, XINFO, XPENDING and geo searches, which drop those beyond COUNT
-   * early. So do long JSON paths, filters of time series, and the parts of an ACL rule.
+   * early. So do long JSON paths, filters of time series, and the parts of an ACL rule. The size
+   * of an index definition is checked before it is parsed.
    */
   countedCopies: 10,
   /** `command-memory-limit` bounds new key names, sorted names and their common prefixes. */

@@ -5,18 +5,26 @@
 
 import { type Bytes, isAscii, sliceBytes, toBuffer } from "./bytes.ts";
 
+const LETTERS = 26;
 const SPACE = 32;
 const UPPER_A = 65;
-const UPPER_Z = 90;
 const LOWER_A = 97;
 const BACKSLASH = 92;
 
 /** Converts ASCII letters to lower case, and keeps all other bytes. */
 export function lowerAscii(text: Bytes): Bytes {
-  if (isAscii(text)) return text.toLowerCase();
+  return isAscii(text) ? text.toLowerCase() : withLetters(text, UPPER_A, LOWER_A);
+}
+
+/** Converts ASCII letters to upper case, and keeps all other bytes. */
+export function upperAscii(text: Bytes): Bytes {
+  return withLetters(text, LOWER_A, UPPER_A);
+}
+
+function withLetters(text: Bytes, fromA: number, toA: number): Bytes {
   const bytes = toBuffer(text);
   for (let at = 0; at < bytes.length; at++) {
-    if (bytes[at] >= UPPER_A && bytes[at] <= UPPER_Z) bytes[at] += LOWER_A - UPPER_A;
+    if (bytes[at] >= fromA && bytes[at] < fromA + LETTERS) bytes[at] += toA - fromA;
   }
   return sliceBytes(bytes, 0, bytes.length);
 }

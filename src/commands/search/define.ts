@@ -1,3 +1,4 @@
+import { SINCE } from "../../state_versions.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import type { DataContext } from "../data_context.ts";
@@ -33,10 +34,20 @@ function indexOf(context: DataContext, name: Bytes): SearchIndex {
   return index;
 }
 
-function checked(context: DataContext, definition: Definition): Definition {
-  if (jsonLength(definition) > DEFINITION_BYTES_MAX) {
+function checkSize(bytes: number): void {
+  if (bytes > DEFINITION_BYTES_MAX) {
     throw new SearchError(`The definition of an index may have ${DEFINITION_BYTES_MAX} bytes`);
   }
+}
+
+/** The arguments after an index's name. Parsing takes many times their size, so that is checked. */
+export function definitionArguments({ version }: DataContext, argv: readonly Bytes[]): Arguments {
+  if (version >= SINCE.countedCopies) checkSize(argv.reduce((sum, { length }) => sum + length, 0));
+  return new Arguments(argv, 2);
+}
+
+function checked(context: DataContext, definition: Definition): Definition {
+  checkSize(jsonLength(definition));
   const bytes = countedBytes(definition);
   // Only their number limits small ones, so that no tenant can take the space of the others.
   if (bytes <= SMALL_BYTES) return definition;
@@ -67,7 +78,7 @@ export function ftCreate(context: DataContext, argv: readonly Bytes[]): Reply {
   if (catalogOf(context).find(context.db, argv[1])) return INDEX_EXISTS;
   createIndex(
     context,
-    parseDefinition(context.db, argv[1], new Arguments(argv, 2), context.version),
+    parseDefinition(context.db, argv[1], definitionArguments(context, argv), context.version),
   );
   return OK;
 }
@@ -75,7 +86,7 @@ export function ftCreate(context: DataContext, argv: readonly Bytes[]): Reply {
 /** FT.ALTER index [SKIPINITIALSCAN] SCHEMA ADD field … */
 export function ftAlter(context: DataContext, argv: readonly Bytes[]): Reply {
   const index = indexOf(context, argv[1]);
-  const args = new Arguments(argv, 2);
+  const args = definitionArguments(context, argv);
   const scans = !args.accept("SKIPINITIALSCAN");
   if (!args.accept("SCHEMA") || !args.accept("ADD")) {
     throw new SearchError("FT.ALTER must be followed by SCHEMA ADD");

@@ -1,3 +1,4 @@
+import { INDEXED_BYTES_MAX } from "./index/document.ts";
 import { withoutEscapes } from "../../base/byte_text.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { type Arguments, SearchError } from "./arguments.ts";
@@ -72,6 +73,8 @@ export class Excerpts {
       const [marks, shortens] = [this.#highlighted, this.#summarized]
         .map((names) => names !== undefined && (names.length === 0 || names.includes(property)));
       if (field?.type !== "TEXT" || !(marks || shortens)) return text;
+      // A text that is too long for the index only shares the name of its field.
+      if (text.length > INDEXED_BYTES_MAX) return text;
       const words = wordsIn(candidate, field, queries, text);
       const part = (first: number, end: number, from: number, to: number) => {
         let written = "";

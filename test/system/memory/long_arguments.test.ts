@@ -1,16 +1,16 @@
 /** Long arguments that a command splits into many parts, or of which it keeps a short part. */
 
 import { expect } from "bun:test";
-import { startBalsa } from "../harness.ts";
+import { startBalsa, until } from "../harness.ts";
 import { RespClient, textOf } from "../resp_client.ts";
 import { MIB, times } from "./consumers.ts";
 import { testIn256Mb } from "./small_node.ts";
 
-function test(title: string, run: (client: RespClient) => Promise<void>): void {
+function test(title: string, run: (client: RespClient, url: string) => Promise<void>): void {
   testIn256Mb(title, async (options) => {
     const server = await startBalsa({ ...options, args: ["--request-timeout=100s"] });
     try {
-      await run(await RespClient.open(server.port));
+      await run(await RespClient.open(server.port), `http://127.0.0.1:${server.httpPort}`);
     } finally {
       await server.kill9();
     }
@@ -69,6 +69,51 @@ test("a text with millions of characters to replace gets a reply", async (client
     ["127.0.0.1", "SENTINEL", "GET-MASTER-ADDR-BY-NAME", filled("a,")],
   ]);
   expect(await client.command("SENTINEL", "MASTERS")).toHaveLength(1);
+});
+
+test("a search with a long definition or field gets a reply", async (client) => {
+  const words = (line: string) => line.split(" ");
+  const create = words("SEARCH.CREATE u ON JSON PREFIX 1 j EXISTSOK SCHEMA");
+  const aggregate = (steps: string) => words(`FT.AGGREGATE i * LOAD 1 x ${steps}`);
+  await expectReplies(client, [
+    ["may have", ...words(`FT.CREATE i ON JSON SCHEMA $${filled(".a")} AS a TAG`)],
+    ["1", ...create, "a.t", "TEXT"],
+    ["may have", ...create, filled("\x01"), "TEXT"],
+    ["OK", "JSON.SET", "j", "$", `{"a":{"t":"b"},"a.t":"${filled("b ", 5)}"}`],
+    ["<em>b</em>", ...words('SEARCH.QUERY u {"a.t":"b"} HIGHLIGHT FIELDS 1 a.t')],
+    ["OK", ...words("FT.CREATE i SCHEMA indexed AS t TEXT")],
+    ["2", "HSET", "h", "indexed", "b", "t", filled("b ", 5)],
+    ["b b b", ...words("FT.SEARCH i b HIGHLIGHT")],
+    ["2", "DEL", "h", "j"],
+    ["1", "HSET", "h", "x", filled("\x01", 5)],
+    ["memory", ...aggregate("GROUPBY 4 @x @x @x @x")],
+    ["may have", ...aggregate(`GROUPBY 0 REDUCE SUM 1 ${filled("@a")}`)],
+    ["0", "HSET", "h", "x", filled("a\xff,", 1)],
+    ["memory", ...aggregate(`APPLY format(${times(40, () => "split(@x)")}) AS x`)],
+    ["A\xff,A\xff", ...aggregate("APPLY upper(@x) AS x")],
+  ]);
+});
+
+test("long texts pass through HTTP or are refused", async (client, url) => {
+  const post = async (body: string) => {
+    const response = await fetch(url, { method: "POST", body });
+    return { status: response.status, ...await response.json() };
+  };
+  const returned = (field: string) =>
+    post(JSON.stringify(["EVAL_RO", `return {${field} = redis.call('GET', 'k')}`, "0"]));
+  const text = filled("\x01", 5);
+  await client.command("SET", "k", text);
+  expect((await returned("ok")).result === text).toBe(true);
+  const { status, error } = await returned("err");
+  expect([status, error.endsWith(text)]).toEqual([400, true]);
+  for (const mib of [1, 5]) {
+    expect((await post(`[${filled("[[[[[[[[]]]]]]]],", mib)}1]`)).status).toBeOneOf([400, 503]);
+  }
+
+  const stream = await fetch(`${url}/psubscribe/c*`);
+  await until(async () => await client.command("PUBLISH", "c", "1") === 1, "the subscription");
+  await client.command("PUBLISH", "c", filled("[", 4) + filled("]", 4));
+  expect(await stream.text()).toContain("a message is too large");
 });
 
 test("a user does not keep the rules that were reset", async (client) => {

@@ -1,13 +1,23 @@
+import { SMALL_BYTES } from "../../../storage/meters/memory_meter.ts";
+import { need, type TaskContext } from "../task.ts";
 import { withoutEscapes } from "../../../base/byte_text.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import { SearchError, shown } from "../arguments.ts";
 import { parseOperators } from "../operators.ts";
 import { QueryReader, QUOTED } from "../query/query_reader.ts";
 import { FUNCTIONS } from "./functions.ts";
-import { compareValues, isTrue, type Row, toNumber, toText, type Value } from "./values.ts";
+import {
+  bytesOf,
+  compareValues,
+  isTrue,
+  type Row,
+  toNumber,
+  toText,
+  type Value,
+} from "./values.ts";
 
 /** Computes a value from a row. May throw SearchError. */
-export type Expression = (row: Row) => Value;
+export type Expression = (row: Row, context: Pick<TaskContext, "hold">) => Value;
 
 type Operation = (a: Value, b: Value) => Value;
 
@@ -55,13 +65,15 @@ const LEVELS: readonly (readonly (readonly [RegExp, Operation])[])[] = [
 /** Parses an expression of APPLY or FILTER. `uses` is called with each property in it. */
 export function parseExpression(text: Bytes, uses: (property: Bytes) => void): Expression {
   const reader = new QueryReader(text);
+  /** The size of what functions have returned for the current row. */
+  let madeBytes = 0;
 
   function operand(parts: { operand(): Expression; expression(): Expression }): Expression {
     const sign = reader.match(/[!+-]/y);
     if (sign !== undefined) {
       const inner = parts.operand();
-      if (sign === "!") return (row) => Number(!isTrue(inner(row)));
-      return (row) => (sign === "+" ? ADD : SUBTRACT)(0, inner(row));
+      if (sign === "!") return (row, context) => Number(!isTrue(inner(row, context)));
+      return (row, context) => (sign === "+" ? ADD : SUBTRACT)(0, inner(row, context));
     }
     const property = reader.match(/@((?:[\w\x80-\xff]|\\[^])+)/y);
     if (property !== undefined) {
@@ -88,13 +100,22 @@ export function parseExpression(text: Bytes, uses: (property: Bytes) => void): E
     if (args.length < min || args.length > max) {
       throw new SearchError(`Wrong number of arguments for the function ${shown(name)}`);
     }
-    return (row) => run(args.map((each) => each(row)));
+    return (row, context) => {
+      const value = run(args.map((each) => each(row, context)));
+      if ((madeBytes += bytesOf(value)) > SMALL_BYTES) need(context, madeBytes);
+      return value;
+    };
   }
 
-  return parseOperators<Expression, Operation>(reader, {
+  const whole = parseOperators<Expression, Operation>(reader, {
     levels: LEVELS,
     isLastRightToLeft: false,
-    combine: (operation, left, right) => (row) => operation(left(row), right(row)),
+    combine: (operation, left, right) => (row, context) =>
+      operation(left(row, context), right(row, context)),
     operand,
   });
+  return (row, context) => {
+    madeBytes = 0;
+    return whole(row, context);
+  };
 }

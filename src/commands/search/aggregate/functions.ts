@@ -1,4 +1,5 @@
-import { type Bytes, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
+import { upperAscii } from "../../../base/byte_text.ts";
+import { type Bytes, isUtf8, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
 import { type UtcTime, utcTime } from "../../../base/utc_time.ts";
 import { distanceMeters } from "../../geo/distance.ts";
 import { SearchError, shown } from "../arguments.ts";
@@ -45,7 +46,7 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
   log: ofNumber(Math.log),
   log2: ofNumber(Math.log2),
   lower: ofText(1, 1, foldCase),
-  upper: ofText(1, 1, (text) => utf8Encode(utf8Decode(text).toUpperCase())),
+  upper: ofText(1, 1, upperCase),
   strlen: ofText(1, 1, (text) => text.length),
   startswith: ofText(2, 2, (text, [prefix]) => Number(text.startsWith(toText(prefix)))),
   contains: ofText(2, 2, (text, [part]) => occurrences(text, toText(part))),
@@ -78,6 +79,10 @@ export const FUNCTIONS: ReadonlyMap<string, Builtin> = new Map(Object.entries<Bu
     return Math.round(meters * 100) / 100;
   }],
 }));
+
+function upperCase(text: Bytes): Bytes {
+  return isUtf8(text) ? utf8Encode(utf8Decode(text).toUpperCase()) : upperAscii(text);
+}
 
 function occurrences(text: Bytes, part: Bytes): number {
   if (part === "") return text.length + 1;

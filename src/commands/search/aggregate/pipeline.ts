@@ -1,3 +1,4 @@
+import { QUERY_BYTES_MAX } from "../query/parse_query.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import { Arguments, SearchError, shown } from "../arguments.ts";
 import { CommonOptions } from "../options.ts";
@@ -118,6 +119,9 @@ export class Pipeline extends CommonOptions {
       }
       const name = outer.keyword("REDUCE");
       const words = outer.list(name);
+      if (words.some(({ length }) => length > QUERY_BYTES_MAX)) {
+        throw new SearchError(`An argument of REDUCE may have ${QUERY_BYTES_MAX} bytes`);
+      }
       const args = new Arguments(words);
       const make = parseReducer(name, args, () => this.#property(args, name));
       if (!args.isEnd) throw args.unknown();

@@ -1,3 +1,4 @@
+import { jsonLength } from "../../../base/json_size.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import { mapped, sorted } from "../sliced.ts";
 import type { Expression } from "./expression.ts";
@@ -42,15 +43,15 @@ export function setCounted(context: StepContext, row: Row, name: Bytes, value: V
 export function applyStep(name: Bytes, expression: Expression): Step {
   return function* (rows, context) {
     for (const row of rows) {
-      if (row !== undefined) setCounted(context, row, name, expression(row));
+      if (row !== undefined) setCounted(context, row, name, expression(row, context));
       yield row;
     }
   };
 }
 
 export function filterStep(expression: Expression): Step {
-  return function* (rows) {
-    for (const row of rows) if (row === undefined || isTrue(expression(row))) yield row;
+  return function* (rows, context) {
+    for (const row of rows) if (row === undefined || isTrue(expression(row, context))) yield row;
   };
 }
 
@@ -79,9 +80,9 @@ export function groupStep(
         continue;
       }
       for (const values of combinations(properties.map((name) => row.get(name) ?? null))) {
-        const key = JSON.stringify(
-          values.map((value) => value === null ? null : identityOf(value)),
-        );
+        const identities = values.map((value) => value === null ? null : identityOf(value));
+        if (bytesOf(identities) > SMALL_BYTES) need(context, jsonLength(identities));
+        const key = JSON.stringify(identities);
         let group = groups.get(key);
         if (group === undefined) {
           context.hold(GROUP_BYTES * (1 + reducers.length) + key.length + bytesOf(values));

@@ -36,7 +36,7 @@ export interface Extracted {
 export class IndexingError extends Error {}
 
 /** The limit for the indexed values of a key other than vectors, in bytes and in values. */
-const INDEXED_BYTES_MAX = 1024 * 1024;
+export const INDEXED_BYTES_MAX = 1024 * 1024;
 const VALUES_MAX = 65_535;
 
 /** Reads the fields of a key. Throws IndexingError or PathError. */

@@ -1,3 +1,4 @@
+import { INDEXED_BYTES_MAX } from "../index/document.ts";
 import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
 import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
 import { type Arguments, SearchError, shown } from "../arguments.ts";
@@ -53,6 +54,8 @@ export class Highlight {
       }
       const found = marks.get(path);
       if (found === undefined || typeof value !== "string" || !isUtf8(value)) return value;
+      // A text that is too long for the index only shares the name of its field.
+      if (value.length > INDEXED_BYTES_MAX) return value;
       return replaceTokens(found.field, value, (written, word) => {
         if (!found.tests.some((test) => test(word))) return written;
         context.hold(open.length + close.length);

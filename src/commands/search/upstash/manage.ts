@@ -8,7 +8,13 @@ import { globMatches } from "../../glob.ts";
 import { quoted } from "../../help.ts";
 import type { LocalContext } from "../../local_context.ts";
 import { Arguments, SearchError, shown } from "../arguments.ts";
-import { catalogOf, createIndex, ftAliasdel, ftAliasupdate } from "../define.ts";
+import {
+  catalogOf,
+  createIndex,
+  definitionArguments,
+  ftAliasdel,
+  ftAliasupdate,
+} from "../define.ts";
 import type { DanglingAlias } from "../index/catalog.ts";
 import type { Definition, Field } from "../index/schema.ts";
 import { readCatalog } from "../info.ts";
@@ -20,7 +26,11 @@ const DANGLING_BYTES_MAX = 256 * 1024;
 
 /** SEARCH.CREATE index ON type PREFIX count prefix … [option …] SCHEMA field type [option …] … */
 export function create(context: DataContext, argv: readonly Bytes[]): Reply {
-  const { definition, mayExist } = parseCreate(context.db, argv[1], new Arguments(argv, 2));
+  const { definition, mayExist } = parseCreate(
+    context.db,
+    argv[1],
+    definitionArguments(context, argv),
+  );
   const existing = catalogOf(context).find(context.db, argv[1])?.definition;
   if (existing === undefined) {
     createIndex(context, definition);
