@@ -358,6 +358,7 @@ testWithRelease.each(WITH_SHARDS)(
       await node.kill9();
       await upgrade(node, release);
       await untilVersion(node, STATE_VERSION_NEWEST);
+      await shards.announced(node);
       await expectKeys();
     }
     await shards.move(1, 0, 8192, 12_000);

@@ -36,12 +36,13 @@ export class RedirectTargets {
     const isReached = ({ address }: ShardNode) => calls.reaches(id, address);
     const isPending = ({ address }: ShardNode) => this.#dialedMs.get(address) === Infinity;
     const leader = members.find(({ isLeader }) => isLeader);
-    if (leader !== undefined && isReached(leader)) {
-      // A machine that has lost its power has closed no connection.
-      if (!this.#tested.has(nodes) && !isPending(leader)) this.#dial(id, leader.address);
+    // New hints outdate the last result: a node may be back, or have lost its power, which closes
+    // no connection.
+    if (leader !== undefined && !this.#tested.has(nodes) && !isPending(leader)) {
       this.#tested.add(nodes);
-      return isPending(leader);
+      this.#dial(id, leader.address);
     }
+    if (leader !== undefined && isReached(leader)) return isPending(leader);
     const hasFailed = leader === undefined || this.#failed.has(leader.address);
     for (const { address, isConnected } of hasFailed ? members : [leader]) {
       const idleMs = clock.monotonicMs() - (this.#dialedMs.get(address) ?? -Infinity);

@@ -93,6 +93,25 @@ test("shards with data from before they were added are added again", async () =>
   expect(await textOf(b, "GET", all.keyOn(0))).toMatch(/^(MOVED|CLUSTERDOWN)/);
 }, SLOW_MS);
 
+test("clients are sent to a restarted shard as soon as it has reported", async () => {
+  const all = await TestShards.start(2);
+  const [a, b] = all.nodes;
+  const key = all.keyOn(1);
+  for (let round = 0; round < 5; round++) {
+    await b.kill9();
+    await untilReply(a, `GET ${key}`, /^CLUSTERDOWN/);
+    b.start();
+    // These requests keep the last failed attempt to connect recent.
+    await until(async () => {
+      await a.command("GET", key);
+      return b.output.split("ready to accept connections").length > round + 2;
+    }, "the restart");
+    expect(await b.command("GET", key)).toBeNull();
+    await all.announced(b);
+    expect(await textOf(a, "GET", key)).toStartWith("MOVED");
+  }
+}, SLOW_MS);
+
 test("no client is sent to another cluster at a shard's address", async () => {
   const all = await TestShards.start(2);
   const [a, b] = all.nodes;
@@ -119,6 +138,7 @@ test("no client is sent to another cluster at a shard's address", async () => {
   await fill(all);
   await b.kill9();
   await restart(b);
+  await all.announced(b);
   await untilHealthy(a);
   await expectWhole(all);
 }, SLOW_MS);

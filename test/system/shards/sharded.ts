@@ -100,6 +100,17 @@ export class TestShards {
     }, "equal slot tables");
   }
 
+  /** Waits until the first shard knows a master's epoch, which grows with a restart. */
+  announced(master: ClusterNode): Promise<void> {
+    const line = RegExp(`:${master.port}@\\S+ (?:myself,)?master - \\d+ \\d+ (\\d+) connected`);
+    return until(async () => {
+      const both = [master, this.node(0)];
+      const tables = await Promise.all(both.map((node) => node.command("CLUSTER", "NODES")));
+      const epochs = new Set(tables.map((table) => line.exec(String(table))?.[1]));
+      return epochs.size === 1 && !epochs.has(undefined);
+    }, "equal epochs");
+  }
+
   /** Sends a command to the first shard, and follows a redirection. */
   async command(...argv: string[]): Promise<Decoded> {
     const reply = await this.node(0).command(...argv);
