@@ -63,6 +63,8 @@ export class BodyReader {
   ): Promise<T> {
     const declared = body.length === "chunked" ? 0 : body.length;
     const charge = new BodyCharge(this.#limits.budget, this.#limits.timeoutMs);
+    // A waiting request would keep the buffers of its closed socket, which no account counts.
+    body.abandoned?.then(() => charge.cancel());
     try {
       if (declared >= CHARGED_BYTES_MIN && !await charge.add(declared)) return await run(TOO_MANY);
       const whole = await this.#receive(body, declared, charge);

@@ -4,13 +4,13 @@ import type { LargeRequests, RequestSender } from "../../server/memory/large_req
 
 /** The share of one HTTP request in the account of large requests. */
 export class BodyCharge implements RequestSender {
-  proceed: () => void = () => {};
   /** Called every few seconds while others wait for this request. */
   onStalled: () => void = () => {};
   readonly #requests: LargeRequests;
   readonly #budget: MemoryBudget;
   readonly #timeoutMs: number;
   #bytes = 0;
+  #endWait: ((hasSpace: boolean) => void) | undefined;
 
   constructor(budget: MemoryBudget, timeoutMs: number) {
     this.#budget = budget;
@@ -28,9 +28,9 @@ export class BodyCharge implements RequestSender {
     this.#bytes += bytes;
     return this.#requests.hold(this, before, bytes) || new Promise((resolve) => {
       const timer = setTimeout(() => resolve(false), this.#timeoutMs);
-      this.proceed = () => {
+      this.#endWait = (hasSpace) => {
         clearTimeout(timer);
-        resolve(true);
+        resolve(hasSpace);
       };
     });
   }
@@ -39,6 +39,15 @@ export class BodyCharge implements RequestSender {
   reach(bytes: number): boolean {
     if (!this.#budget.receives(2 * (bytes - this.#bytes))) return false;
     return this.#requests.hold(this, this.#bytes = bytes) || !this.#requests.isOverdrawn;
+  }
+
+  proceed(): void {
+    this.#endWait?.(true);
+  }
+
+  /** Makes a waiting `add` return false. */
+  cancel(): void {
+    this.#endWait?.(false);
   }
 
   stalled(): void {

@@ -143,7 +143,7 @@ export class HttpConnection implements ClientConnection {
   gone(): void {
     this.#isClosing = this.#inputEnded = true;
     this.#pops?.closed(this.#responses + (this.#output.awaitsOnlySocket ? 1 : 0));
-    this.#reader.end();
+    this.#reader.clear();
     this.#output.cancel();
   }
 
@@ -221,6 +221,8 @@ export class HttpConnection implements ClientConnection {
       : this.#isFinishing || this.#reader.isInBody;
     const staysOpen = keepsAlive && !isUnframed && !isDismissed && this.#reader.skipBody();
     this.#isLast = !staysOpen;
+    // An event stream must notice the end of its client, even behind an unread body.
+    if (this.#isLast) this.#throttle();
     this.looks = 0;
     const form = { isHead: method === "HEAD", isOld, staysOpen };
     if (form.isHead || response.status !== 200) this.#pops?.replyLost();
@@ -254,9 +256,11 @@ export class HttpConnection implements ClientConnection {
     this.#socket.end();
   }
 
-  /** Stops reading from a client while many of its received bytes wait. */
+  /** Stops reading from a client while its body waits for a handler, or many received bytes do. */
   #throttle(): void {
-    if (this.#isClosing || this.#reader.heldBytes <= INPUT_HIGH_WATER_BYTES) return this.#readOn();
+    const isAhead = this.#reader.heldBytes > INPUT_HIGH_WATER_BYTES ||
+      (this.#reader.isBodyWaiting && !this.#isLast);
+    if (this.#isClosing || !isAhead) return this.#readOn();
     this.#isPaused = true;
     this.#socket.pause();
   }

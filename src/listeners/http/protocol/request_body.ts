@@ -19,6 +19,8 @@ export interface RequestBody {
   readonly length: BodyLength;
   /** The whole body, if it arrived together with the head. */
   readonly whole: Buffer | undefined;
+  /** Resolves if the connection closes before `receive` is called. */
+  readonly abandoned?: Promise<void>;
   /** Starts passing the body to `receiver`. */
   receive(receiver: BodyReceiver): void;
 }
@@ -50,6 +52,8 @@ export class HeldBody implements RequestBody {
 export class IncomingBody implements RequestBody {
   readonly length: BodyLength;
   readonly whole = undefined;
+  readonly abandoned: Promise<void>;
+  readonly abandon: () => void;
   readonly #onAsked: () => void;
   readonly #chunks: ChunkedDecoder | undefined;
   #missingBytes: number;
@@ -58,6 +62,7 @@ export class IncomingBody implements RequestBody {
   /** `onAsked` is called when a handler starts reading the body. */
   constructor(length: BodyLength, onAsked: () => void) {
     this.length = length;
+    ({ promise: this.abandoned, resolve: this.abandon } = Promise.withResolvers<void>());
     this.#onAsked = onAsked;
     this.#chunks = length === "chunked" ? new ChunkedDecoder() : undefined;
     this.#missingBytes = length === "chunked" ? 0 : length;

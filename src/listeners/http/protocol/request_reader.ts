@@ -47,6 +47,11 @@ export class RequestReader {
     return this.#body !== undefined;
   }
 
+  /** Whether no handler has begun to read that body. */
+  get isBodyWaiting(): boolean {
+    return this.#body?.isAsked === false;
+  }
+
   push(chunk: Buffer): void {
     if (this.#failure !== undefined) return;
     this.#input = this.#input.length === 0 ? chunk : Buffer.concat([this.#input, chunk]);
@@ -92,6 +97,7 @@ export class RequestReader {
   /** Drops all input, and ends the current body. */
   clear(): void {
     this.#input = NOTHING;
+    if (this.isBodyWaiting) this.#body!.abandon();
     this.end();
   }
 

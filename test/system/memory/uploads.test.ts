@@ -1,0 +1,52 @@
+/** Many large request bodies at once, which wait for their turns. */
+
+import { expect } from "bun:test";
+import { TestCertificates } from "../cluster/certificates.ts";
+import { freePort, startBalsa, until } from "../harness.ts";
+import { startProxy } from "../proxy/harness.ts";
+import { RespClient } from "../resp_client.ts";
+import { MIB, times, Visitor } from "./consumers.ts";
+import { testIn256Mb } from "./small_node.ts";
+
+const BODY = Buffer.alloc(2 * MIB, "x");
+const HEAD = "POST /set/upload HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n" +
+  `Content-Length: ${BODY.length}\r\n\r\n`;
+
+/** Resolves to the status of the response, or to "" if the connection closes without one. */
+function upload(visitor: Visitor, how: "write" | "end" = "write"): Promise<string> {
+  return new Promise((done) => {
+    const socket = visitor.send(HEAD, true, "httpPort");
+    socket.on("data", (chunk) => done(`${chunk}`.split(" ")[1])).on("close", () => done(""));
+    socket[how](BODY);
+  });
+}
+
+testIn256Mb("a node survives 500 concurrent uploads over HTTPS", async (options) => {
+  const env = (await TestCertificates.make("localhost")).environmentOf("localhost", "off");
+  const httpPort = await freePort();
+  const args = [`--https-port=${httpPort}`, "--tls-auth-clients=no"];
+  const server = await startBalsa({ ...options, env, args });
+  const visitor = new Visitor({ port: 0, httpPort, hasTls: true });
+  expect(await Promise.all(times(500, () => upload(visitor)))).toContain("200");
+  const client = await RespClient.open(server.port);
+  expect(await client.command("EXISTS", "upload")).toBe(1);
+  await until(async () => await upload(visitor) === "200", "the end of the overload");
+  visitor.leave();
+  await server.kill9();
+});
+
+testIn256Mb(
+  "uploads that wait are complete, also half-closed or through a proxy",
+  async (options) => {
+    const server = await startBalsa(options);
+    const proxy = await startProxy([server.port]);
+    for (const [ports, how] of [[server, "end"], [proxy, "write"]] as const) {
+      const visitor = new Visitor(ports);
+      expect(await Promise.all(times(12, () => upload(visitor, how)))).toEqual(
+        times(12, () => "200"),
+      );
+      visitor.leave();
+    }
+    await Promise.all([proxy.kill9(), server.kill9()]);
+  },
+);
