@@ -13,21 +13,30 @@ const UTF8_MARK = [0xef, 0xbb, 0xbf];
  */
 export function decodeText(bytes: Uint8Array): string {
   const encoding = encodingOf(bytes);
-  if (encoding === "utf-8" && isUtf8(bytes)) {
-    // Deno's TextDecoder would take three times the memory.
-    const text = asBuffer(bytes).toString();
-    return text.startsWith("\ufeff") ? text.slice(1) : text;
-  }
+  // Deno's TextDecoder would take three times the memory.
+  if (encoding === "utf-8") return asBuffer(asValidUtf8(bytes)).toString();
   try {
     return new TextDecoder(encoding, { fatal: true }).decode(bytes);
   } catch {
-    const start = new TextDecoder(encoding).decode(bytes.subarray(0, LOCATED_BYTES_MAX), {
-      stream: true,
-    });
-    const at = start.indexOf("\ufffd");
-    const position = at < 0 ? "" : `${positionIn(start, at)}: `;
-    throw new Error(`${position}this is not in ${encoding.toUpperCase()}: save the text as UTF-8`);
+    throw encodingError(bytes);
   }
+}
+
+/** The text of `decodeText` in UTF-8. It copies only UTF-16. */
+export function asValidUtf8(bytes: Uint8Array): Uint8Array {
+  const utf8 = asUtf8(bytes);
+  if (!isUtf8(utf8)) throw encodingError(bytes);
+  return utf8;
+}
+
+function encodingError(bytes: Uint8Array): Error {
+  const encoding = encodingOf(bytes);
+  const start = new TextDecoder(encoding).decode(bytes.subarray(0, LOCATED_BYTES_MAX), {
+    stream: true,
+  });
+  const at = start.indexOf("\ufffd");
+  const position = at < 0 ? "" : `${positionIn(start, at)}: `;
+  return new Error(`${position}this is not in ${encoding.toUpperCase()}: save the text as UTF-8`);
 }
 
 /**
@@ -68,7 +77,7 @@ export async function* streamAsUtf8(chunks: AsyncIterable<Uint8Array>): AsyncGen
   else if (decoder !== undefined) yield transcode();
 }
 
-function encodingOf([first, second]: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
+export function encodingOf({ 0: first, 1: second }: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
   if (first === 0xff && second === 0xfe || first > 0 && second === 0) return "utf-16le";
   if (first === 0xfe && second === 0xff || first === 0 && second > 0) return "utf-16be";
   return "utf-8";

@@ -1,4 +1,5 @@
 import { Buffer } from "node:buffer";
+import { encodingOf } from "../../base/decode_text.ts";
 import { HTTP_BODIES_MAX, HTTP_BODY_BYTES_PER_S_MIN } from "../../constants.ts";
 import type { RequestBody } from "./protocol/request_body.ts";
 import type { HttpCounts } from "./counts.ts";
@@ -25,6 +26,12 @@ export interface BodyLimits {
   readonly budget: MemoryBudget;
 }
 
+/** The copies of a body while it is parsed. Decoded text may take two bytes for each. */
+const COPIES = { value: 2, commands: 2, json: 4, utf16: 7 } as const;
+
+/** What a body is: a plain value, commands in JSON, or any other JSON. */
+export type BodyKind = "value" | "commands" | "json";
+
 type Body = Buffer | HttpProblem;
 
 /** Reads request bodies. Large ones wait for space in the account of requests. */
@@ -43,7 +50,7 @@ export class BodyReader {
    * Returns the whole body. An incomplete or too slow body gives an error, never a shorter value.
    */
   read(body: RequestBody): Body | Promise<Body> {
-    return this.atOnce(body) ?? this.use(body, true, (whole) => whole);
+    return this.atOnce(body) ?? this.use(body, "json", (whole) => whole);
   }
 
   /** Returns a short body that has arrived, or the error for a long one. Otherwise call `use`. */
@@ -58,7 +65,7 @@ export class BodyReader {
   /** Passes the body to `run`. It is charged with its parsed size until that has settled. */
   async use<T>(
     body: RequestBody,
-    isJson: boolean,
+    kind: BodyKind,
     run: (body: Body) => T | Promise<T>,
   ): Promise<T> {
     const declared = body.length === "chunked" ? 0 : body.length;
@@ -69,8 +76,7 @@ export class BodyReader {
       if (declared >= CHARGED_BYTES_MIN && !await charge.add(declared)) return await run(TOO_MANY);
       const whole = await this.#receive(body, declared, charge);
       const isLarge = !(whole instanceof HttpProblem) && whole.length >= CHARGED_BYTES_MIN;
-      const fits = !isLarge ||
-        await charge.add(2 * whole.length + (isJson ? itemsOf(whole) * ITEM_BYTES : 0));
+      const fits = !isLarge || await charge.add(parsedBytes(whole, kind));
       return await run(fits ? whole : TOO_MANY);
     } finally {
       charge.release();
@@ -127,6 +133,12 @@ export class BodyReader {
     });
     return promise;
   }
+}
+
+function parsedBytes(body: Buffer, kind: BodyKind): number {
+  if (kind === "value") return COPIES.value * body.length;
+  const copies = COPIES[encodingOf(body) === "utf-8" ? kind : "utf16"];
+  return copies * body.length + itemsOf(body) * ITEM_BYTES;
 }
 
 /** About how many items a JSON text has. An array or an object counts four more. */

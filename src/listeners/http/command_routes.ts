@@ -3,7 +3,7 @@ import { Hono } from "hono";
 import { pushAll } from "../../base/arrays.ts";
 import { freeMemory, fromUint8Array } from "../../base/bytes.ts";
 import { pathArguments, queryArguments, type RequestTarget } from "./arguments.ts";
-import type { BodyReader } from "./body.ts";
+import type { BodyKind, BodyReader } from "./body.ts";
 import type { HttpCommands } from "./commands.ts";
 import { type HttpEnv, isRefusal, Refused, send } from "./context.ts";
 import { emptyBodyProblem, trailingSlashesProblem } from "./empty_arguments.ts";
@@ -73,7 +73,7 @@ export class CommandRequests {
       pushAll(argv, options);
       return commands.one(argv, sender, withPathExamples);
     }
-    return this.#withBody(request, sender, false, (body, current) => {
+    return this.#withBody(request, sender, "value", (body, current) => {
       const problem = body.length === 0 ? emptyBodyProblem(request, argv, options) : undefined;
       if (problem !== undefined) return responses.refusal(problem);
       if (body.length > 0) argv.push(fromUint8Array(body));
@@ -86,7 +86,7 @@ export class CommandRequests {
   /** Answers a request for one of JSON_PATHS. */
   inJson(request: HttpRequest, path: string, sender: Sender): Answer {
     const { commands, responses } = this.#options;
-    return this.#withBody(request, sender, true, (body, current) => {
+    return this.#withBody(request, sender, "commands", (body, current) => {
       if (path === "/") {
         const argv = parseCommand(body);
         return argv instanceof HttpProblem ? responses.refusal(argv) : commands.one(argv, current);
@@ -103,14 +103,14 @@ export class CommandRequests {
   #withBody(
     request: HttpRequest,
     sender: Sender,
-    isJson: boolean,
+    kind: BodyKind,
     run: (body: Buffer, sender: Sender) => Answer,
   ): Answer {
     const { bodies, senders, responses } = this.#options;
     const body = bodies.atOnce(request.body);
     if (body instanceof HttpProblem) return responses.refusal(body);
     if (body !== undefined) return run(body, sender);
-    return bodies.use(request.body, isJson, (whole) => {
+    return bodies.use(request.body, kind, (whole) => {
       const current = senders.renew(sender);
       if (isRefusal(current)) return responses.refusal(current);
       return whole instanceof HttpProblem ? responses.refusal(whole) : run(whole, current);

@@ -1,12 +1,13 @@
 import { headOf } from "../../base/joined_bytes.ts";
 import type { Buffer } from "node:buffer";
 import * as v from "valibot";
-import { type Bytes, freeMemory, isAscii, sliceBytes, utf8Encode } from "../../base/bytes.ts";
+import { type Bytes, freeMemory, utf8Decode } from "../../base/bytes.ts";
 import { decodeText } from "../../base/decode_text.ts";
 import { closingQuote, jsonProblem } from "../../base/json_text.ts";
 import { HttpProblem } from "./types.ts";
 import { messageOf } from "../../base/errors.ts";
 import { JSON_EXAMPLES } from "./examples.ts";
+import { jsonBytes } from "./json_bytes.ts";
 
 /** Parses a command from a body such as `["SET","key",1]`. */
 export function parseCommand(body: Buffer): Bytes[] | HttpProblem {
@@ -25,35 +26,21 @@ function parseBody<Parsed>(
   quick: (value: unknown) => Parsed | undefined,
   slow: (value: unknown, numbers: Iterator<string>) => Parsed | HttpProblem,
 ): Parsed | HttpProblem {
-  const parsed = body.length <= QUICK_BYTES_MAX ? quick(parseAscii(body)) : undefined;
-  if (parsed !== undefined) return parsed;
   const refuse = (why: string) => new HttpProblem(400, `ERR failed to parse ${what}: ${why}`);
   if (body.length === 0) return refuse("the body is empty (EOF)");
+  const isLocated = body.length <= LOCATED_BYTES_MAX;
   let text = "";
   try {
-    text = decodeText(body);
-    freeMemory(body);
-    const unbounded = boundsProblem(text);
+    text = jsonBytes(body);
+    if (!isLocated) freeMemory(body);
+    const unbounded = text.length > QUICK_BYTES_MAX ? boundsProblem(text) : undefined;
     if (unbounded !== undefined) return refuse(unbounded);
-    return quick(JSON.parse(text)) ?? slow(JSON.parse(text), numbersIn(text));
+    const value: unknown = JSON.parse(text);
+    return quick(value) ?? slow(value, numbersIn(text));
   } catch (error) {
-    const isLocated = error instanceof SyntaxError && text.length <= LOCATED_LENGTH_MAX;
     const hint = /^\s*[^\s[]/.test(text) ? `. ${JSON_EXAMPLES}` : "";
-    return refuse((isLocated ? jsonProblem(text) : messageOf(error)) + hint);
-  }
-}
-
-/**
- * Parses a short text of ASCII characters. Returns undefined for any other text, and for invalid
- * JSON.
- */
-function parseAscii(body: Buffer): unknown {
-  const text = sliceBytes(body, 0, body.length);
-  if (!isAscii(text)) return undefined;
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
+    if (!(error instanceof SyntaxError)) return refuse(messageOf(error));
+    return refuse((isLocated ? jsonProblem(decodeText(body)) : utf8Decode(error.message)) + hint);
   }
 }
 
@@ -98,9 +85,7 @@ function pipelineOfAny(value: unknown, numbers: Iterator<string>): Bytes[][] | H
 }
 
 function wordsOf(row: readonly Argument[], numbers: Iterator<string>): Bytes[] {
-  return row.map((each) =>
-    typeof each === "number" ? numbers.next().value : utf8Encode(String(each))
-  );
+  return row.map((each) => typeof each === "number" ? numbers.next().value : String(each));
 }
 
 /**
@@ -129,11 +114,7 @@ function kindOf(input: unknown): string {
 /** The fast path without a schema, for a non-empty array of strings. */
 function commandOfStrings(value: unknown): Bytes[] | undefined {
   if (!Array.isArray(value) || value.length === 0) return undefined;
-  for (let index = 0; index < value.length; index++) {
-    if (typeof value[index] !== "string") return undefined;
-    value[index] = utf8Encode(value[index]);
-  }
-  return value;
+  return value.every((each) => typeof each === "string") ? value : undefined;
 }
 
 function pipelineOfStrings(value: unknown): Bytes[][] | undefined {
@@ -173,7 +154,7 @@ const QUICK_BYTES_MAX = 4 * 1024;
  * Longer texts get an error without a position: finding it takes twenty times as long as parsing,
  * and would block other clients.
  */
-const LOCATED_LENGTH_MAX = 64 * 1024;
+const LOCATED_BYTES_MAX = 64 * 1024;
 /** The most items in a JSON body: the arguments of all its commands. */
 export const JSON_ITEMS_MAX = 1024 * 1024;
 const DEPTH_MAX = 16;

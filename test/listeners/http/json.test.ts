@@ -58,6 +58,30 @@ describe("parseCommand", () => {
     );
   });
 
+  test("takes and refuses the same strings as JSON.parse, for any four pieces", () => {
+    const pieces = [
+      "é",
+      "€",
+      "😀",
+      ...String.raw`a \ " u00e9 \u007f \u0080 \u07FF \u0800 \ud83d \uDE00 \udbff \u12 \ufeff`
+        .split(" "),
+    ];
+    const pairs = pieces.flatMap((first) => pieces.map((second) => first + second));
+    const expectedOf = (text: string) => {
+      try {
+        return Buffer.from(JSON.parse(text)[0]).toString("latin1");
+      } catch {
+        return undefined;
+      }
+    };
+    const texts = pairs.flatMap((first) => pairs.map((second) => `["${first}${second}"]`));
+    const different = texts.filter((text) => {
+      const parsed = parseCommand(Buffer.from(text));
+      return (parsed instanceof HttpProblem ? undefined : parsed[0]) !== expectedOf(text);
+    });
+    expect(different).toEqual([]);
+  });
+
   test("reads UTF-16 and byte-order marks; says what to change in other encodings", () => {
     const text = '["SET","caf\u00e9",1.50]';
     const littleEndian = Buffer.from(text, "utf16le");

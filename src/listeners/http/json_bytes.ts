@@ -1,0 +1,74 @@
+import { Buffer } from "node:buffer";
+import { asBuffer, type Bytes, freeMemory, sliceBytes } from "../../base/bytes.ts";
+import { asValidUtf8 } from "../../base/decode_text.ts";
+
+const BACKSLASH = 0x5c;
+const LETTER_U = 0x75;
+/** The length of an escape such as `\u20ac`. */
+const ESCAPE_BYTES = 6;
+const REPLACEMENT_CHARACTER = 0xfffd;
+/** The high bits of the first byte in UTF-8, by the number of bytes that follow. */
+const LEADING_BITS = [0, 0xc0, 0xe0, 0xf0];
+
+/**
+ * The text of a JSON body from which `JSON.parse` returns strings as UTF-8 bytes. A decoded text
+ * with a single wide character takes twice the memory, and so do the strings parsed from it. Throws
+ * as `decodeText` does.
+ */
+export function jsonBytes(body: Buffer): Bytes {
+  const utf8 = asBuffer(asValidUtf8(body));
+  const plain = withoutWideEscapes(utf8);
+  const text = sliceBytes(plain, 0, plain.length);
+  if (plain !== utf8) freeMemory(new Uint8Array(plain.buffer));
+  return text;
+}
+
+/** Replaces the escapes of non-ASCII characters with their UTF-8, in a copy if there are any. */
+function withoutWideEscapes(json: Buffer): Buffer {
+  let at = firstWideEscape(json);
+  if (at < 0) return json;
+  const out = Buffer.allocUnsafeSlow(json.length);
+  let length = json.copy(out, 0, 0, at);
+  while (at < json.length) {
+    let code = escapeAt(json, at);
+    if (code < 0x80) {
+      if (json[at] === BACKSLASH && at + 1 < json.length) out[length++] = json[at++];
+      out[length++] = json[at++];
+      continue;
+    }
+    at += ESCAPE_BYTES;
+    if (code >= 0xd800 && code <= 0xdfff) {
+      const low = escapeAt(json, at);
+      const isPair = code < 0xdc00 && low >= 0xdc00 && low <= 0xdfff;
+      code = isPair ? 0x10000 + (code - 0xd800 << 10) + low - 0xdc00 : REPLACEMENT_CHARACTER;
+      if (isPair) at += ESCAPE_BYTES;
+    }
+    let following = code < 0x800 ? 1 : code < 0x10000 ? 2 : 3;
+    out[length++] = LEADING_BITS[following] | code >> 6 * following;
+    while (following-- > 0) out[length++] = 0x80 | code >> 6 * following & 0x3f;
+  }
+  return out.subarray(0, length);
+}
+
+function firstWideEscape(json: Buffer): number {
+  for (let at = json.indexOf(BACKSLASH); at >= 0 && at < json.length; at++) {
+    if (json[at] !== BACKSLASH) continue;
+    if (escapeAt(json, at) >= 0x80) return at;
+    at++;
+  }
+  return -1;
+}
+
+/** The code unit of the `\u` escape at this index, or -1. */
+function escapeAt(json: Buffer, at: number): number {
+  if (json[at] !== BACKSLASH || json[at + 1] !== LETTER_U) return -1;
+  let code = 0;
+  for (let digit = at + 2; digit < at + ESCAPE_BYTES; digit++) {
+    const byte = json[digit];
+    const lower = byte | 0x20;
+    if (byte >= 0x30 && byte <= 0x39) code = code << 4 | byte - 0x30;
+    else if (lower >= 0x61 && lower <= 0x66) code = code << 4 | lower - 0x61 + 10;
+    else return -1;
+  }
+  return code;
+}
