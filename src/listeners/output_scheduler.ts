@@ -4,6 +4,8 @@ import { nextTurn } from "../runtime/next_turn.ts";
 const TURN_MS = 1;
 /** After slow work it gets this share of that time, or long replies would stay for minutes. */
 const SHARE_MIN = 1 / 8;
+/** A turn ends when this much waits for its end, as no account shrinks while that is written. */
+const DEFERRED_BYTES_MAX = 1024 * 1024;
 
 /** The long output of a client. */
 export interface Outflow {
@@ -23,6 +25,7 @@ export class OutputScheduler {
   #isScheduled = false;
   /** The duration of the last turn. */
   #turnMs = 0;
+  #deferredBytes = 0;
 
   /**
    * Adds an output, which is written until it is empty or its socket is full. Must be added only
@@ -31,6 +34,11 @@ export class OutputScheduler {
   add(flow: Outflow): void {
     this.#waiting.push(flow);
     this.#schedule();
+  }
+
+  /** Counts a slice that was made in this turn, and is written after it. */
+  countDeferred(bytes: number): void {
+    this.#deferredBytes += bytes;
   }
 
   #schedule(): void {
@@ -45,11 +53,14 @@ export class OutputScheduler {
     const turnMsMax = Math.max(TURN_MS, (startMs - sinceMs) * SHARE_MIN);
     const waiting = this.#waiting;
     let at = 0;
+    this.#deferredBytes = 0;
     do {
       const flow = waiting[at++];
       if (flow.writeSlice()) waiting.push(flow);
       this.#turnMs = performance.now() - startMs;
-    } while (at < waiting.length && this.#turnMs < turnMsMax);
+    } while (
+      at < waiting.length && this.#turnMs < turnMsMax && this.#deferredBytes < DEFERRED_BYTES_MAX
+    );
     this.#waiting = waiting.slice(at);
     this.#isScheduled = false;
     if (this.#waiting.length > 0) this.#schedule();

@@ -69,6 +69,7 @@ export function replyBody(
     }
     const slice = format === "resp2" ? text : utf8Encode(text);
     sent(slice.length);
+    scheduler.countDeferred(slice.length);
     return slice;
   };
   return {

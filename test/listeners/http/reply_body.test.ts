@@ -99,3 +99,16 @@ test("replyBody writes a pipeline's answer in each form", async () => {
     expect(sentBytes).toBe(expected.length);
   }
 });
+
+test("after slow work, one turn encodes only a few of many waiting bodies", async () => {
+  const scheduler = new OutputScheduler();
+  let encodedBytes = 0;
+  const sent = (bytes: number) => encodedBytes += bytes;
+  const options = { format: "json", isBatch: false, scheduler, unread: undefined, sent } as const;
+  const reply = "x".repeat(400_000);
+  const slices = Array.from({ length: 200 }, () => replyBody([reply], options).next());
+  Bun.sleepSync(400);
+  await slices[0];
+  expect(encodedBytes).toBeWithin(1, 2 * 2 ** 20);
+  expect(await Promise.all(slices)).not.toContain(undefined);
+});
