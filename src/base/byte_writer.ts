@@ -1,5 +1,5 @@
 import { Buffer } from "node:buffer";
-import { type Bytes, type LatinBuffer, writeBytes } from "./bytes.ts";
+import { type Bytes, freeMemory, type LatinBuffer, writeBytes } from "./bytes.ts";
 
 /**
  * Writes numbers (big-endian) and strings one after the other into a buffer that grows. It takes a
@@ -51,7 +51,7 @@ export class ByteWriter {
     this.#buffer.set(array, at);
   }
 
-  /** The written bytes, without a copy: they are valid until `clear`. */
+  /** The written bytes, without a copy: they are valid until the next write or `clear`. */
   get written(): Buffer {
     const buffer = this.#buffer;
     return this.length === buffer.length ? buffer : buffer.subarray(0, this.length);
@@ -66,7 +66,23 @@ export class ByteWriter {
   clear(): void {
     this.length = 0;
     if (this.#buffer.length === this.#initialBytes) return;
+    freeMemory(this.#buffer);
     this.#buffer = Buffer.allocUnsafeSlow(this.#initialBytes);
+  }
+
+  /** Returns `written`, and starts again. A buffer that has grown then belongs to the caller. */
+  detach(): Buffer {
+    const { written } = this;
+    this.length = 0;
+    if (this.#buffer.length > this.#initialBytes) {
+      this.#buffer = Buffer.allocUnsafeSlow(this.#initialBytes);
+    }
+    return written;
+  }
+
+  /** Grows in one step for this many more bytes. */
+  reserve(count: number): void {
+    this.length = this.#take(count);
   }
 
   /** Makes space for more bytes. Returns where they begin. */
@@ -78,8 +94,9 @@ export class ByteWriter {
   }
 
   #grow(used: number): void {
-    const grown = Buffer.allocUnsafeSlow(Math.max(this.length, this.#buffer.length * 2));
+    const grown = Buffer.allocUnsafeSlow(this.length + this.#buffer.length);
     this.#buffer.copy(grown, 0, 0, used);
+    freeMemory(this.#buffer);
     this.#buffer = grown;
   }
 }

@@ -14,10 +14,13 @@ export function openAccounts(
   { group, waiters, longReads }: { group: RaftGroup; waiters: Waiters; longReads: LongReads },
 ): void {
   const { tracking, answers, clientMemory, channels } = connections;
-  const { scripting, held, sessions, users, tenants, libraries, search, pieces } = metadata;
+  const { scripting, held, sessions, users, tenants, libraries, search, pieces, changes } =
+    metadata;
   const { backlog } = group.replicas;
   ops.work.memory.onGrowth = (bytes) => budget.allocates(bytes);
   scripting.onAllocation = (bytes) => ops.work.memory.grows(bytes);
+  changes.entryBytesMax = budget.plan.commandBytes / 2;
+  changes.recorder.onAllocate = (bytes) => ops.work.memory.grows(bytes);
   answers.unread.fitsProcess = (bytes) => budget.keepsReply(bytes);
   budget.onEvicted = () => clientMemory.evicted++;
   const reserve = pieceReserve(pieces, clock);
@@ -25,6 +28,10 @@ export function openAccounts(
   connections.monitors.shownBytesMax = budget.plan.commandBytes / 16;
   connections.monitors.onCopy = (bytes) => budget.allocates(bytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
+  budget.open("documents", {
+    bytes: () => changes.recent.bytes,
+    shrink: () => changes.recent.clear(),
+  });
   budget.open("scripts", { bytes: () => scripting.bytes, shrink: () => scripting.dropCompiled() });
   budget.open("tracking", { bytes: () => tracking.bytes, shrink: (to) => tracking.shrink(to) });
   budget.open("writes", {

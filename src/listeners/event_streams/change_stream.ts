@@ -19,6 +19,12 @@ export interface ChangeFilter {
   readonly sees: (db: number) => boolean;
 }
 
+export interface ChangeStreamOwner {
+  readonly onClose: () => void;
+  /** Announces memory. Returns whether the process has space for it. */
+  readonly hasSpace: (bytes: number) => boolean;
+}
+
 export const NO_FEED: HttpProblem = notWithShards(
   "The change feed",
   "subscribe to the keyspace notifications of each shard",
@@ -65,6 +71,7 @@ export class ChangeStream implements EventSource {
   readonly #changes: ChangeSource;
   readonly #filter: ChangeFilter;
   readonly #onClose: () => void;
+  readonly #hasSpace: (bytes: number) => boolean;
   #cursor: ChangeCursor;
   #isOpened = false;
 
@@ -72,8 +79,9 @@ export class ChangeStream implements EventSource {
     changes: ChangeSource,
     cursor: ChangeCursor,
     filter: ChangeFilter,
-    onClose: () => void,
+    { onClose, hasSpace }: ChangeStreamOwner,
   ) {
+    this.#hasSpace = hasSpace;
     this.#changes = changes;
     this.#cursor = cursor;
     this.#filter = filter;
@@ -89,7 +97,7 @@ export class ChangeStream implements EventSource {
       // The id resets the reader's position, as another shard's log may be the one that remains.
       return `${text}id: 0\n${dropped(NO_FEED.text.slice("ERR ".length))}`;
     }
-    while (text.length < PIECE_CHARS) {
+    for (;;) {
       const index = this.#changes.timelines.indexOf(this.#cursor.index);
       const gone = goneProblem(this.#changes, this.#cursor);
       if (gone !== undefined) {
@@ -101,10 +109,9 @@ export class ChangeStream implements EventSource {
       if (entries.length === 0) return text;
       for (const entry of entries) {
         text += this.#eventsOf(entry);
-        if (text.length >= PIECE_CHARS) break;
+        if (text.length >= PIECE_CHARS || this.isOver) return text;
       }
     }
-    return text;
   }
 
   heartbeat(): string {
@@ -126,34 +133,51 @@ export class ChangeStream implements EventSource {
     this.#onClose();
   }
 
+  /** The next events of an entry, up to the size of a piece. */
   #eventsOf(entry: EntryChanges): string {
     const { changes } = entry;
     const index = this.#changes.timelines.positionOf(entry.index);
-    const from = index === this.#cursor.index ? this.#cursor.seen : 0;
-    this.#cursor = { index, seen: Infinity };
-    const events = formatted(entry, index);
+    const shared = sharedEvents(entry, index);
     let text = "";
-    for (let at = from; at < changes.length; at++) {
-      if (concerns(changes[at], this.#filter)) text += events[at];
+    let at = index === this.#cursor.index ? this.#cursor.seen : 0;
+    for (; at < changes.length && text.length < PIECE_CHARS; at++) {
+      if (!concerns(changes[at], this.#filter)) continue;
+      const { key } = changes[at];
+      if (key.length >= LONG_KEY_BYTES && !this.#hasSpace(conversionBytes(key))) {
+        this.isOver = this.isDropped = true;
+        text += dropped("a key is too large for the free memory of this node");
+        break;
+      }
+      const isShared = at < SHARED.events && key.length <= SHARED.keyBytes;
+      text += isShared ? shared[at] ??= eventOf(entry, index, at) : eventOf(entry, index, at);
     }
+    this.#cursor = { index, seen: at < changes.length ? at : Infinity };
     return text;
   }
 }
 
-/** The formatted events by entry. Up-to-date readers all need the same entries. */
-const FORMATTED = new WeakMap<EntryChanges, { index: number; events: readonly string[] }>();
+/** A key of this size needs free memory for its event. */
+const LONG_KEY_BYTES = 256 * 1024;
+/** So many events of an entry are formatted once for all readers, if their keys are short. */
+const SHARED = { events: 4096, keyBytes: 256 } as const;
 
-/** The events of an entry at the position `index`, which changes if a loss is reported late. */
-function formatted(entry: EntryChanges, index: number): readonly string[] {
-  const known = FORMATTED.get(entry);
-  if (known?.index === index) return known.events;
-  const { timeMs, changes } = entry;
-  const events = changes.map((change, at) => {
-    const id = at === changes.length - 1 ? `${index}` : `${index}-${at}`;
-    return `id: ${id}\ndata: ${changeJson(index, timeMs, change)}\n\n`;
-  });
-  FORMATTED.set(entry, { index, events });
-  return events;
+/** A byte may become six characters of two bytes each, and the text is copied several times. */
+function conversionBytes(key: Bytes): number {
+  return key.length * (/[^ -~]/.test(key) ? 60 : 8);
+}
+
+/** The formatted events by entry. Up-to-date readers all need the same entries. */
+const FORMATTED = new WeakMap<EntryChanges, { index: number; events: string[] }>();
+
+/** The events so far of an entry at position `index`, which changes after a late loss report. */
+function sharedEvents(entry: EntryChanges, index: number): string[] {
+  if (FORMATTED.get(entry)?.index !== index) FORMATTED.set(entry, { index, events: [] });
+  return FORMATTED.get(entry)!.events;
+}
+
+function eventOf({ timeMs, changes }: EntryChanges, index: number, at: number): string {
+  const id = at === changes.length - 1 ? `${index}` : `${index}-${at}`;
+  return `id: ${id}\ndata: ${changeJson(index, timeMs, changes[at])}\n\n`;
 }
 
 /** Whether a change passes the filter. A change of a whole database concerns every prefix. */

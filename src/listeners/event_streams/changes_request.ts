@@ -9,6 +9,7 @@ interface ChangesReader {
   /** The changes up to this index are those of data that the reader's tenant no longer has. */
   readonly replacedAt: number;
   readonly sees: (db: number) => boolean;
+  readonly hasSpace: (bytes: number) => boolean;
 }
 
 /**
@@ -20,7 +21,7 @@ export function changesSource(
   changes: ChangeSource | undefined,
   query: string,
   headers: HttpRequest["headers"],
-  { appliedIndex, replacedAt, sees }: ChangesReader,
+  { appliedIndex, replacedAt, sees, hasSpace }: ChangesReader,
 ): ((wake: () => void) => EventSource) | HttpProblem {
   if (changes === undefined) return NOT_STARTED;
   if (changes.isSharded) return NO_FEED;
@@ -37,7 +38,11 @@ export function changesSource(
   const gone = goneProblem(changes, cursor, replacedAt);
   if (gone !== undefined) return gone;
   const prefix = given.get("prefix") ?? "";
-  return (wake) => new ChangeStream(changes, cursor, { prefix, sees }, changes.follow(wake));
+  return (wake) =>
+    new ChangeStream(changes, cursor, { prefix, sees }, {
+      onClose: changes.follow(wake),
+      hasSpace,
+    });
 }
 
 function parameters(query: string): Map<string, string> | HttpProblem {

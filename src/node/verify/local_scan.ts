@@ -88,7 +88,7 @@ export class LocalScan {
 
   async #scanLog(): Promise<void> {
     const { storage, clock, index, bytesPerSecond = Infinity } = this.#options;
-    const { log, disk, directory } = storage;
+    const { log, ops, disk, directory } = storage;
     const pause = async (bytes: number): Promise<void> => {
       await sleep(clock, 1000 * bytes / bytesPerSecond);
       if (this.#control.isStopped) throw new Error("the scan was stopped");
@@ -96,6 +96,7 @@ export class LocalScan {
     await pause(0);
     for (let next = 0, bytes = 0; (next = Math.max(next, log.firstIndex)) <= index;) {
       const { last, dataBytes } = log.verifyRow(next);
+      ops.work.memory.grows(dataBytes);
       next = last + 1;
       if ((bytes += Math.max(dataBytes, LOG_ROW_BYTES)) < LOG_STEP_BYTES) continue;
       await pause(bytes);

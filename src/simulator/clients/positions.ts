@@ -90,7 +90,7 @@ export class PositionClients {
       feed,
       { index: given.position, seen: Infinity },
       ALL_KEYS,
-      noop,
+      { onClose: noop, hasSpace: () => true },
     );
     const text = stream.next();
     const fate = this.#judge(given, node);

@@ -11,10 +11,17 @@ const CACHE_SHARE_MAX = 1 / 16;
 export class RecordBatches {
   readonly #spill: SpillFile | undefined;
   readonly #batchBytes: number;
+  readonly #onAllocate: ((bytes: number) => void) | undefined;
   readonly #full: ArrayBuffer[] = [];
   #open: Segment | undefined;
 
-  constructor(spill: SpillFile | undefined, cacheBytes: number) {
+  /** `onAllocate` announces the memory of each new batch. */
+  constructor(
+    spill: SpillFile | undefined,
+    cacheBytes: number,
+    onAllocate?: (bytes: number) => void,
+  ) {
+    this.#onAllocate = onAllocate;
     this.#batchBytes = aligned(Math.min(BATCH_BYTES, cacheBytes * CACHE_SHARE_MAX));
     this.#spill = spill;
   }
@@ -39,9 +46,7 @@ export class RecordBatches {
     if (this.#open !== undefined && this.#open.used + capacity > this.#open.bytes.length) {
       this.close();
     }
-    const segment = this.#open ??= new Segment(
-      new ArrayBuffer(Math.max(this.#batchBytes, capacity)),
-    );
+    const segment = this.#open ??= this.#newBatch(capacity);
     const copy = new CacheRecord(segment, segment.used);
     record.segment.bytes.copy(segment.bytes, copy.at, record.at, record.at + record.length);
     copy.capacity = capacity;
@@ -50,6 +55,13 @@ export class RecordBatches {
     if (text !== undefined) writeBytes(segment.bytes, text, copy.valueAt);
     else if (record.has(SPILLED)) this.#spill!.read(record, segment.bytes, copy.valueAt);
     segment.used += capacity;
+  }
+
+  #newBatch(recordBytes: number): Segment {
+    const bytes = Math.max(this.#batchBytes, recordBytes);
+    // SQLite makes two more copies of a record.
+    this.#onAllocate?.(bytes + 2 * recordBytes);
+    return new Segment(new ArrayBuffer(bytes));
   }
 
   /** Ends the open batch, so that `take` returns it. */

@@ -432,7 +432,8 @@ export class Cache {
   /** Freezes the dirty records, along with those of a flush that failed. */
   freeze(isNeeded: (record: CacheRecord) => boolean): void {
     const segments = this.#slabs.queue.filter(({ generation }) => generation >= this.#cleanBelow);
-    const batches = new RecordBatches(this.#options.spill, this.#options.limitBytes);
+    const { spill, limitBytes, onAllocate } = this.#options;
+    const batches = new RecordBatches(spill, limitBytes, onAllocate);
     this.#freeze = { batches, isNeeded, segments: segments.reverse(), at: 0 };
     this.generation += 2;
     this.frozenBytes += this.dirtyBytes;
@@ -490,11 +491,7 @@ export class Cache {
   #copyIfFrozen(record: CacheRecord): void {
     if (!this.#awaitsCopy(record)) return;
     const { isNeeded, batches } = this.#freeze as Freeze;
-    if (isNeeded(record)) {
-      // The batch has one copy, and SQLite makes two more.
-      if (record.valueLength >= LARGE_BYTES) this.#options.onAllocate?.(3 * record.valueLength);
-      batches.add(record);
-    }
+    if (isNeeded(record)) batches.add(record);
     record.generation = this.generation - 1;
     record.flags |= STORED;
   }

@@ -72,8 +72,11 @@ export class OpenState implements KeyspaceContext {
   constructor(sql: SqlDatabase, options: OpenStateOptions, former?: OpenState) {
     const { flushWriter: writer, cacheBytes, spill, sideTables } = this.#options = options;
     const remote = writer && { writer, recorder: RecordedDatabase.of(sql) };
-    if (remote !== undefined) sql = remote.recorder;
     const onAllocate = (bytes: number) => options.work.memory.grows(bytes);
+    if (remote !== undefined) {
+      sql = remote.recorder;
+      remote.recorder.onAllocate = onAllocate;
+    }
     this.tables = new StateTables(sql, options.misses, onAllocate);
     const { applied, version } = this.tables.applied();
     this.applied = applied;

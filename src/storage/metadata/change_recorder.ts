@@ -1,5 +1,5 @@
 import { ByteWriter } from "../../base/byte_writer.ts";
-import type { Bytes } from "../../base/bytes.ts";
+import type { Buffer, Bytes } from "../../base/bytes.ts";
 import { readWord } from "../../base/word.ts";
 import { WIDE_DATABASE } from "../databases.ts";
 
@@ -30,9 +30,20 @@ export interface Change {
   readonly key: Bytes;
 }
 
+/** The changes of one log entry. */
+export interface EntryChanges {
+  /** The log index of the entry. */
+  readonly index: number;
+  /** The entry's log time, Unix milliseconds. */
+  readonly timeMs: number;
+  readonly changes: readonly Change[];
+}
+
 const KINDS: readonly ChangeKind[] = ["set", "del", "expired", "flush", "swap"];
 /** The memory for the changes of an entry that is kept for the next one. */
-const KEPT_BYTES = 64 * 1024;
+export const KEPT_BYTES: number = 64 * 1024;
+/** The most that a change takes besides its command and key. */
+const HEADER_BYTES_MAX = 11;
 /** Up to this many changes of a command are compared one by one; more are found by a Set. */
 const COMPARED_MAX = 16;
 
@@ -53,6 +64,8 @@ export class ChangeRecorder {
   readonly #data = new ByteWriter(KEPT_BYTES);
   /** Called for each change as it happens. Undefined when no listener is needed. */
   listener: ((kind: TouchKind, db: number, key: Bytes) => void) | undefined;
+  /** Announces the memory for changes that are recorded or read. */
+  onAllocate: (bytes: number) => void = () => {};
 
   touch(touched: TouchKind, db: number, key: Bytes): void {
     this.touchCount++;
@@ -82,6 +95,14 @@ export class ChangeRecorder {
       for (let at = 0; at < count; at++) this.#marks[at] = markOf(this.#keys[at]);
     }
     const data = this.#data;
+    let bytes = 0;
+    for (let at = 0; at < count; at++) {
+      if (lasts?.[at] !== 0) bytes += HEADER_BYTES_MAX + name.length + this.#keys[at].length;
+    }
+    if (bytes > KEPT_BYTES) {
+      this.onAllocate(bytes);
+      data.reserve(bytes);
+    }
     for (let at = 0; at < count; at++) {
       if (lasts === undefined ? this.#comesAgain(at) : lasts[at] === 0) continue;
       data.uint8(KINDS.indexOf(this.#kinds[at]));
@@ -130,14 +151,12 @@ export class ChangeRecorder {
     this.#keys = [];
   }
 
-  /** Returns the encoded changes since the last call, "" when there were none. */
-  take(): Bytes {
-    const { text } = this.#data;
-    this.#data.clear();
+  /** The encoded changes since the last call. Up to KEPT_BYTES, the next ones overwrite them. */
+  take(): Buffer {
     this.#forget();
     // Keys may be long.
     this.#keys.fill("");
-    return text;
+    return this.#data.detach();
   }
 }
 

@@ -1,21 +1,20 @@
 import { Buffer } from "node:buffer";
-import { freeMemory, fromUint8Array, sliceBytes, writeBytes } from "../../base/bytes.ts";
+import { asBuffer, freeMemory, sliceBytes } from "../../base/bytes.ts";
 import { CheckedTable } from "../checksums/checked_table.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
-import { type Change, type ChangeKind, ChangeRecorder, decodeChanges } from "./change_recorder.ts";
+import {
+  type Change,
+  type ChangeKind,
+  ChangeRecorder,
+  decodeChanges,
+  type EntryChanges,
+  KEPT_BYTES,
+} from "./change_recorder.ts";
 import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
+import { RecentChanges } from "./recent_changes.ts";
 import { firstGroup } from "../groups.ts";
 
-export type { Change, ChangeKind };
-
-/** The changes of one log entry. */
-export interface EntryChanges {
-  /** The log index of the entry. */
-  readonly index: number;
-  /** The entry's log time, Unix milliseconds. */
-  readonly timeMs: number;
-  readonly changes: readonly Change[];
-}
+export type { Change, ChangeKind, EntryChanges };
 
 /** A row that is not written yet. Its data are the bytes [from, to) of a chunk. */
 interface Row {
@@ -26,8 +25,6 @@ interface Row {
   readonly to: number;
   /** The size of all rows ever written up to and including this one, in bytes. */
   readonly endBytes: number;
-  /** It is decoded only once, as many readers ask for it. */
-  decoded?: EntryChanges;
 }
 
 /**
@@ -53,6 +50,9 @@ CREATE TABLE IF NOT EXISTS changes_trimmed(
 /** The estimated size of a row without its data, in bytes. */
 const ROW_BYTES = 32;
 const ROWS_PER_READ = 64;
+const READ_BYTES = 128 * 1024;
+/** Reading rows takes up to this many times their size. */
+const DECODING_FACTOR = 4;
 
 /**
  * The changes of the latest log entries, about `bytesMax` bytes, for the change feed. They are part
@@ -62,7 +62,12 @@ export class ChangesTable implements SideTable {
   readonly recorder = new ChangeRecorder();
   /** Called when there are new changes to read. */
   onEntry: (() => void) | undefined;
+  readonly recent: RecentChanges = new RecentChanges();
+  /** A larger entry is trimmed at its flush: writing its row takes four times its size. */
+  entryBytesMax = Infinity;
   readonly #bytesMax: number;
+  /** The current flush deletes the rows whose `endBytes` are at most this. */
+  #limit = 0;
   #dirty: Row[] = [];
   #frozen: Row[] = [];
   #written = 0;
@@ -101,13 +106,13 @@ export class ChangesTable implements SideTable {
   /** Stores the changes recorded since the last call as those of this entry. */
   endEntry(index: number, timeMs: number): void {
     const data = this.recorder.take();
-    if (data === "") return;
+    if (data.length === 0) return;
     this.#endBytes += data.length + ROW_BYTES;
     const last = this.#dirty.at(-1);
     const fits = last !== undefined && last.to + data.length <= last.chunk.length;
-    const chunk = fits ? last.chunk : Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, data.length));
+    const chunk = fits ? last.chunk : chunkFor(data);
     const from = fits ? last.to : 0;
-    writeBytes(chunk, data, from);
+    if (fits) chunk.set(data, from);
     this.#dirty.push({
       index,
       timeMs,
@@ -124,31 +129,39 @@ export class ChangesTable implements SideTable {
    * must be at least `trimmedIndex`.
    */
   read(after: number): EntryChanges[] {
+    const known = this.recent.find(after);
+    if (known !== undefined) return known;
+    const rows = this.#rowsAfter(after);
+    const bytes = rows.reduce((sum, { from, to }) => sum + to - from, 0);
+    this.recorder.onAllocate(DECODING_FACTOR * bytes);
+    const entries = rows.map(({ index, timeMs, chunk, from, to }) => ({
+      index,
+      timeMs,
+      changes: decodeChanges(sliceBytes(chunk, from, to)),
+    }));
+    this.recent.add(after, entries, bytes);
+    return entries;
+  }
+
+  #rowsAfter(after: number): Omit<Row, "endBytes">[] {
     if (after < this.#storedIndex) {
       const stored = this.#sql.rows
         .iterate("WHERE log_index > ? ORDER BY log_index LIMIT +?", after, ROWS_PER_READ);
-      const rows = firstGroup(stored, ({ data }) => (data as Uint8Array).length)
+      const rows = firstGroup(stored, ({ data }) => (data as Uint8Array).length, READ_BYTES)
         .filter((row) => Number(row.log_index) <= this.#storedIndex);
       if (rows.length > 0) {
-        return rows.map((row) => ({
-          index: Number(row.log_index),
-          timeMs: Number(row.log_time_ms),
-          changes: decodeChanges(fromUint8Array(row.data as Uint8Array)),
-        }));
+        return rows.map((row) => {
+          const chunk = asBuffer(row.data as Uint8Array);
+          const [index, timeMs] = [Number(row.log_index), Number(row.log_time_ms)];
+          return { index, timeMs, chunk, from: 0, to: chunk.length };
+        });
       }
     }
     for (const rows of [this.#frozen, this.#dirty]) {
       const start = firstBehind(rows, after);
       if (start === rows.length) continue;
       const next = rows.slice(start, start + ROWS_PER_READ);
-      return firstGroup(next, ({ from, to }) => to - from).map((row) => {
-        const { index, timeMs, chunk, from, to } = row;
-        return row.decoded ??= {
-          index,
-          timeMs,
-          changes: decodeChanges(sliceBytes(chunk, from, to)),
-        };
-      });
+      return firstGroup(next, ({ from, to }) => to - from, READ_BYTES);
     }
     return [];
   }
@@ -185,6 +198,8 @@ export class ChangesTable implements SideTable {
     this.#frozen = [];
     this.#written = 0;
     this.#isTrimmed = false;
+    this.#limit = 0;
+    this.recent.clear();
     this.recorder.take();
     this.onEntry?.();
   }
@@ -194,12 +209,15 @@ export class ChangesTable implements SideTable {
     this.#dirty = [];
     this.#written = 0;
     this.#isTrimmed = false;
+    const last = this.#frozen.at(-1);
+    const tooLarge = this.#frozen.findLast(({ from, to }) => to - from > this.entryBytesMax);
+    if (last === undefined) return;
+    this.#limit = Math.max(this.#limit, last.endBytes - this.#bytesMax, tooLarge?.endBytes ?? 0);
     // Rows that would be deleted at once are not written.
-    const limit = this.#limit;
-    const start = this.#frozen.findIndex(({ endBytes }) => endBytes > limit);
-    if (start <= 0) return;
+    const start = this.#frozen.findLastIndex(({ endBytes }) => endBytes <= this.#limit) + 1;
+    if (start === 0) return;
     this.#trimmedIndex = this.#trimmedBefore = this.#frozen[start - 1].index;
-    const kept = this.#frozen[start].chunk;
+    const kept = this.#frozen.at(start)?.chunk;
     for (const { chunk } of this.#frozen.splice(0, start)) if (chunk !== kept) freeMemory(chunk);
   }
 
@@ -226,15 +244,10 @@ export class ChangesTable implements SideTable {
     const last = this.#frozen[this.#frozen.length - 1];
     if (last !== undefined) this.#storedIndex = last.index;
     for (const { chunk } of this.#frozen) freeMemory(chunk);
+    this.#limit = 0;
     this.#frozen = [];
     this.#written = 0;
     this.#trimmedBefore = this.#trimmedIndex;
-  }
-
-  /** Rows whose `endBytes` is at most this limit are too old, by the frozen rows. */
-  get #limit(): number {
-    const last = this.#frozen[this.#frozen.length - 1];
-    return last === undefined ? 0 : last.endBytes - this.#bytesMax;
   }
 
   /**
@@ -255,6 +268,14 @@ export class ChangesTable implements SideTable {
     this.#sql.trimmed.put(1, this.#trimmedIndex);
     return true;
   }
+}
+
+/** A new chunk that begins with the recorder's data. Long data are not copied. */
+function chunkFor(data: Buffer): Buffer {
+  if (data.length > KEPT_BYTES) return Buffer.from(data.buffer);
+  const chunk = Buffer.allocUnsafeSlow(Math.max(CHUNK_BYTES, data.length));
+  chunk.set(data);
+  return chunk;
 }
 
 /** The position of the first row with an index above `after`. The rows are in ascending order. */

@@ -71,11 +71,14 @@ export class MemoryMeter {
   #namesLimitBytes = Infinity;
   /** What this entry has counted for each value that it changes. */
   readonly #values = new Map<number | string, number>();
+  /** The same for the keys of each database. An ID with both would be a copy of the name. */
+  readonly #keys = new Map<number, Map<Bytes, number>>();
 
   /** A log entry begins. The limits for new names are shares of `limitBytes`. */
   beginEntry(limitBytes: number): void {
     this.#namesLimitBytes = limitBytes;
     if (this.#values.size > 0) this.#values.clear();
+    if (this.#keys.size > 0) this.#keys.clear();
   }
 
   /** A command begins that may count `maxBytes`. */
@@ -141,17 +144,23 @@ export class MemoryMeter {
   keepValue(id: number | string, bytes: number): void {
     if (!this.isWriting) return;
     if (bytes <= SMALL_BYTES && this.kept < FEW_BYTES) return this.keep(bytes);
-    const before = this.#values.get(id) ?? 0;
+    this.#keepOnce(this.#values, id, bytes);
+  }
+
+  #keepOnce<Id>(counted: Map<Id, number>, id: Id, bytes: number): void {
+    const before = counted.get(id) ?? 0;
     if (bytes <= before) return;
-    this.#values.set(id, bytes);
+    counted.set(id, bytes);
     this.keep(bytes - before);
   }
 
   /** `keepValue` for a key with a string of `bytes` in its row. */
   keepKey(db: number, key: Bytes, bytes: number): void {
     const total = ITEM_BYTES + key.length + bytes;
-    if (total <= SMALL_BYTES && this.kept < FEW_BYTES) this.keep(total);
-    else this.keepValue(`${db} ${key}`, total);
+    if (total <= SMALL_BYTES && this.kept < FEW_BYTES) return this.keep(total);
+    if (!this.isWriting) return;
+    if (!this.#keys.has(db)) this.#keys.set(db, new Map());
+    this.#keepOnce(this.#keys.get(db)!, key, total);
   }
 
   /** Checks the name of a new key. SQLite copies each whole name that a lookup compares. */

@@ -2,6 +2,10 @@ import { ReadTransaction } from "./read_transaction.ts";
 import { type Recording, RecordingWriter } from "./recording.ts";
 import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "./types.ts";
 
+const LONG_BYTES = 4096;
+/** The recording has one copy of a parameter, and SQLite makes two more. */
+const COPIES = 3;
+
 /**
  * A connection that can record statements for another thread to run. While `isOn`, `run` records
  * the statement and its parameters and returns that one row changed.
@@ -9,6 +13,8 @@ import type { SqlDatabase, SqlRow, SqlStatement, SqlValue } from "./types.ts";
  */
 export class RecordedDatabase implements SqlDatabase {
   isOn = false;
+  /** Announces the memory for the copies of a long parameter. */
+  onAllocate: (bytes: number) => void = () => {};
   /** The text of each statement. Its index is its number. */
   readonly texts: string[] = [];
   /** Any statement but a SELECT ends it. */
@@ -71,6 +77,10 @@ class RecordedStatement implements SqlStatement {
   }
 
   run(...params: SqlValue[]): number {
+    for (const value of params) {
+      const bytes = typeof value === "string" || value instanceof Uint8Array ? value.length : 0;
+      if (bytes >= LONG_BYTES) this.#database.onAllocate(COPIES * bytes);
+    }
     if (!this.#database.isOn) return this.#ready().run(...params);
     this.#database.writer.statement(this.number, params);
     return 1;

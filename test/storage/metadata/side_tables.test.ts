@@ -184,6 +184,34 @@ test("stored changes are not trimmed by a flush that fails", () => {
   state.ops.close();
 });
 
+test.each([0, 1])(
+  "a flush trims too large an entry, with %d after it",
+  (later) => {
+    let fails = false;
+    const state = new State(newPath(), Infinity, failingWhile(() => fails));
+    state.metadata.changes.entryBytesMax = 150_000;
+    const [long, tooLong] = ["a".repeat(100_000), "b".repeat(200_000)];
+    state.set(long);
+    state.set("short");
+    state.ops.flushAll();
+    state.set(tooLong);
+    const all = [long, "short", tooLong].map((key, at) => `${at + 1} set 0:${key} by set`);
+    expect(state.changes(0)).toEqual(all);
+    if (later > 0) state.set("k");
+    fails = true;
+    expect(() => state.ops.flushAll()).toThrow("full");
+    fails = false;
+    state.ops.flushAll();
+    state.ops.close();
+    const again = new State(state.path);
+    if (later === 0) again.set("k");
+    again.ops.flushAll();
+    expect(again.metadata.changes.trimmedIndex).toBe(3);
+    expect(again.changes(0)).toEqual(["4 set 0:k by set"]);
+    again.ops.close();
+  },
+);
+
 test("a flush that fails is written again, whole", () => {
   let fails = false;
   const state = new State(newPath(), 4000, failingWhile(() => fails));

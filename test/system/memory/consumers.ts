@@ -194,6 +194,14 @@ export const CONSUMERS: Readonly<
     times(70, (at) => visitor.send(request, at < 5, "httpPort"));
     return publish(visitor, prng);
   },
+  "change feeds": async (visitor, prng) => {
+    const request = "GET /changes HTTP/1.1\r\nHost: localhost\r\n\r\n";
+    times(20, (at) => visitor.send(request, at < 3, "httpPort"));
+    const [count, bytes] = [[30_000, 20], [70, 100_000], [140, 100_000]][prng.below(3)];
+    const names = times(count, () => binaryText(bytes));
+    await visitor.run([["MSET", ...names.flatMap((name) => [name, "v"])], ["DEL", ...names]]);
+    await sleep(1000);
+  },
   monitors: async (visitor) => {
     times(30, (at) => visitor.send("MONITOR\r\n", at === 0));
     await sleep(300);
@@ -277,7 +285,7 @@ export const CONSUMERS: Readonly<
   "failed logins": (visitor) =>
     visitor.run(times(40, () => ["AUTH", uniqueText(2 * MIB), "wrong"])),
   "HTTP values": (visitor) => {
-    const body = JSON.stringify(["SET", "posted", "x".repeat(15 * MIB)]);
+    const body = JSON.stringify(["SET", "posted", `${"x".repeat(15 * MIB)}€`, "EX", 1000]);
     return Promise.all(times(2, () => visitor.post("/", body)));
   },
   "HTTP pipelines": (visitor) => {

@@ -1,0 +1,46 @@
+import type { EntryChanges } from "./change_recorder.ts";
+
+const READS_MAX = 4;
+/** The memory of a decoded change besides its key. */
+const CHANGE_BYTES = 128;
+
+interface Read {
+  readonly after: number;
+  readonly entries: readonly EntryChanges[];
+  readonly bytes: number;
+}
+
+/**
+ * The latest reads of the change feed, decoded. Up-to-date readers all ask for the same entries,
+ * and each asks for a large entry many times.
+ */
+export class RecentChanges {
+  /** The least recently used comes first. */
+  #reads: Read[] = [];
+
+  get bytes(): number {
+    return this.#reads.reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
+  /** Some of the entries that follow an index, if a read has them. */
+  find(after: number): EntryChanges[] | undefined {
+    const at = this.#reads.findLastIndex((read) =>
+      read.after <= after && after < read.entries.at(-1)!.index
+    );
+    if (at < 0) return undefined;
+    const [read] = this.#reads.splice(at, 1);
+    this.#reads.push(read);
+    return read.entries.filter(({ index }) => index > after);
+  }
+
+  add(after: number, entries: readonly EntryChanges[], encodedBytes: number): void {
+    if (entries.length === 0) return;
+    const count = entries.reduce((sum, { changes }) => sum + changes.length, 0);
+    this.#reads.push({ after, entries, bytes: encodedBytes + count * CHANGE_BYTES });
+    if (this.#reads.length > READS_MAX) this.#reads.shift();
+  }
+
+  clear(): void {
+    this.#reads = [];
+  }
+}
