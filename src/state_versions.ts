@@ -260,4 +260,6 @@ export const SINCE = {
   nameLimits: 10,
   /** Compiling new Lua code counts as memory. Its `#!` line and its functions have limits. */
   countedCompiling: 10,
+  /** `command-memory-limit` bounds what one entry adds to the stream for Redis replicas. */
+  streamWithinMemory: 10,
 } as const;

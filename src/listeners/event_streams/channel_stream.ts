@@ -4,7 +4,7 @@ import type { PubSub } from "../../server/clients/pubsub.ts";
 import { LineStream, type LineStreamOptions } from "./line_stream.ts";
 import type { SharedMessages } from "../../server/memory/shared_messages.ts";
 
-const MISSED = "messages of another node may have been lost";
+const MISSED = "messages may have been lost";
 const TOO_LARGE = "a message is too large for the free memory of this node";
 
 /** From this size on, a payload that must be converted needs this multiple of free memory. */
@@ -12,6 +12,9 @@ const LARGE_BYTES = 256 * 1024;
 const CONVERSION_FACTOR = 10;
 /** And this much for each line, and each item that is parsed as JSON. */
 const ITEM_BYTES = 100;
+
+/** The garbage of any line. Most is that of a failed `JSON.parse`. */
+const LINE_BYTES = 1024;
 
 type Line = readonly [data: string, head: string];
 
@@ -62,7 +65,7 @@ function messageLine(message: PushReply, messages: SharedMessages): Line | null 
   const payload = names.pop() as Bytes;
   const bytes = conversionBytes(payload, word === "pmessage") +
     conversionBytes(names.at(-1)!, false);
-  const fits = bytes === 0 || messages.onCopy(bytes);
+  const fits = messages.onCopy(LINE_BYTES + bytes) || bytes === 0;
   const made: Line | null = !fits ? null : [
     payloadText(payload, word === "pmessage"),
     [word, ...names.map(line), ""].join(","),
@@ -100,6 +103,7 @@ function oneLine(json: string): string {
 }
 
 function isJson(text: string): boolean {
+  if (!/^\s*([-\d"[{]|true|false|null)/.test(text)) return false;
   try {
     JSON.parse(text);
     return true;

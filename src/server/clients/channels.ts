@@ -114,7 +114,12 @@ export class Channels {
 
   /** This node has skipped entries, whose scripts and keyspace events may have sent messages. */
   entriesSkipped(): void {
-    this.#closeMissing([...this.hubs.keys()].flatMap((id) => [String(id), ALL_SPACES, "", "0"]));
+    this.missedHere([...this.hubs.keys()]);
+  }
+
+  /** Closes this node's subscribers of some tenants, as they may have missed messages. */
+  missedHere(tenants: readonly TenantId[]): void {
+    this.#closeMissing(tenants.flatMap((id) => [String(id), ALL_SPACES, "", "0"]));
   }
 
   #closeMissing(words: readonly Bytes[]): void {

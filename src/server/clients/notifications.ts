@@ -5,6 +5,7 @@ import type { Channels } from "./channels.ts";
 import type { Session } from "./session.ts";
 import type { Tracking } from "./tracking.ts";
 import type { Watchers } from "./watches.ts";
+import type { MemoryBudget } from "../memory/budget.ts";
 import { ReplayState } from "../replay_state.ts";
 
 /** Notifies this node's clients of the effects of commands as they are applied. */
@@ -41,7 +42,21 @@ export function noNotifications(): Notifications {
   };
 }
 
+/** The memory of a held message besides its texts. */
+const MESSAGE_BYTES = 192;
+/** This much is held even if the process has no space. */
+const HELD_BYTES_MIN = 4 * 1024 * 1024;
+
+interface Message {
+  readonly tenant: TenantId;
+  readonly space: "channel" | "shard";
+  readonly channel: Bytes;
+  readonly message: Bytes;
+  readonly isForAll: boolean;
+}
+
 export interface ClientNotificationsOptions {
+  readonly budget: Pick<MemoryBudget, "allocates" | "plan">;
   readonly channels: Channels;
   readonly publishToShards: ShardsView["publish"];
   readonly tracking: Tracking;
@@ -57,7 +72,10 @@ export class ClientNotifications implements Notifications {
   readonly replay: ReplayState;
   isHolding = false;
   readonly #options: ClientNotificationsOptions;
-  #held: (() => void)[] = [];
+  #held: Message[] = [];
+  #heldBytes = 0;
+  /** The tenants whose messages did not fit. Their subscribers are closed instead. */
+  #missed: TenantId[] = [];
 
   constructor(options: ClientNotificationsOptions) {
     this.#options = options;
@@ -84,26 +102,52 @@ export class ClientNotifications implements Notifications {
   ): void {
     const hub = this.#options.channels.hubs.get(tenant);
     if (this.replay.isActive || (hub === undefined && !isForAll)) return;
-    const send = (): void => {
-      this.#options.channels.deliver(tenant, space, channel, message);
-      if (isForAll) this.#options.publishToShards(tenant, channel, message);
-    };
-    if (this.isHolding) this.#held.push(send);
-    else send();
+    const held = { tenant, space, channel, message, isForAll };
+    if (!this.isHolding) return this.#send(held);
+    // Messages for other shards count toward the memory of their command.
+    if (isForAll || this.#admits(held)) this.#held.push(held);
+  }
+
+  /** Keyspace events count for no command's limit, as only some nodes have subscribers. */
+  #admits({ tenant, channel, message }: Message): boolean {
+    if (this.#missed.includes(tenant)) return false;
+    const { budget } = this.#options;
+    const bytes = MESSAGE_BYTES + channel.length + message.length;
+    const bytesMax = budget.allocates(bytes) ? budget.plan.sharedBytes / 2 : HELD_BYTES_MIN;
+    if (this.#heldBytes > bytesMax) {
+      this.#missed.push(tenant);
+      this.#held = this.#held.filter((each) => each.isForAll || each.tenant !== tenant);
+      return false;
+    }
+    this.#heldBytes += bytes;
+    return true;
+  }
+
+  #send({ tenant, space, channel, message, isForAll }: Message): void {
+    this.#options.channels.deliver(tenant, space, channel, message);
+    if (isForAll) this.#options.publishToShards(tenant, channel, message);
   }
 
   get hasMessages(): boolean {
-    return this.#held.length > 0;
+    return this.#held.length > 0 || this.#missed.length > 0;
   }
 
   release(): void {
-    const held = this.#held;
+    const [held, missed] = [this.#held.reverse(), this.#missed];
+    this.#forget();
+    if (missed.length > 0) this.#options.channels.missedHere(missed);
+    // Each becomes garbage once it is sent.
+    while (held.length > 0) this.#send(held.pop()!);
+  }
+
+  #forget(): void {
     this.#held = [];
-    for (const send of held) send();
+    this.#missed = [];
+    this.#heldBytes = 0;
   }
 
   retract(): void {
-    this.#held = [];
+    this.#forget();
     this.#options.tracking.retract();
     this.#options.watchers.retract();
   }

@@ -17,6 +17,8 @@ import { TrackedPrefixes } from "./tracked_prefixes.ts";
 
 /** The channel that notifies subscribed RESP2 connections of changed keys. */
 const CHANNEL = "__redis__:invalidate";
+/** The memory of a due message besides its key. */
+const DUE_BYTES = 128;
 
 export interface TrackingOfNodeOptions {
   readonly config: Pick<ConfigStore, "follow">;
@@ -54,6 +56,7 @@ export class Tracking implements TouchListener {
   readonly #prefixes = new TrackedPrefixes();
   /** The changed keys to send to each client; null: everything has changed. */
   #due: (readonly [Session, readonly Bytes[] | null])[] = [];
+  #dueBytes = 0;
   /** Changed keys for clients that track by prefix, and the session that changed each last. */
   readonly #changed = new Map<Bytes, Session | undefined>();
   /** For `retract`: the number of due messages before the command, and its changes since. */
@@ -200,7 +203,10 @@ export class Tracking implements TouchListener {
     if (kind === "swap" || kind === "flush" || isSignalOnly(kind)) return;
     const key = scopedName(tenantOf(db), name);
     const [isNew, by] = [!this.#changed.has(key), this.#changed.get(key)];
-    this.#before.push({ key, isNew, by, readers: this.#invalidate(key, this.#current) });
+    const readers = this.#invalidate(key, this.#current);
+    // A script may change one key a million times.
+    if (!isNew && by === this.#current && readers === undefined) return;
+    this.#before.push({ key, isNew, by, readers });
     this.#changed.set(key, this.#current);
     this.#options.schedule();
   }
@@ -251,14 +257,21 @@ export class Tracking implements TouchListener {
     return readers;
   }
 
-  #sendInvalidation(session: Session, keys: readonly Bytes[] | null): void {
+  #sendInvalidation(session: Session, keys: readonly [Bytes] | null): void {
     this.#due.push([session, keys]);
     this.#options.schedule();
+    this.#dueBytes += DUE_BYTES + (keys?.[0].length ?? 0);
+    if (this.#dueBytes <= this.#options.bytesMax) return;
+    // These clients drop their whole caches instead, even if the command is undone.
+    this.#due = [...new Set(this.#due.map(([each]) => each))].map((each) => [each, null]);
+    this.#dueBefore = this.#due.length;
+    this.#dueBytes = 0;
   }
 
   /** The loop turn ends: notifies clients of changed keys. */
   flush(): void {
     const due = this.#due;
+    this.#dueBytes = 0;
     if (due.length === 0 && this.#changed.size === 0) return;
     this.#due = [];
     this.#dueBefore = 0;

@@ -36,6 +36,7 @@ export class SharedMessages {
     if (message === undefined) {
       this.#byText.set(text, message = { text, holders: 0 });
       this.bytes += MESSAGE_BYTES + text.length;
+      this.onCopy(MESSAGE_BYTES + text.length);
     }
     message.holders++;
     this.bytes += HOLDER_BYTES;

@@ -23,6 +23,12 @@ import { legacyRewriteOf } from "./legacy.ts";
 
 /** An entry that adds more than this begins a new stream: a full sync then costs less memory. */
 const ENTRY_BYTES_MAX = 384 * 2 ** 20;
+/** On small nodes, that limit is a multiple of `command-memory-limit`, but no less than this. */
+const SMALL_NODE = { factor: 1.25, bytesMin: 20 * 2 ** 20 } as const;
+/** Commands are joined in groups, as each takes ten times its size until then. */
+const GROUP_COMMANDS = 1024;
+/** `#endCommand` must be able to tell so many commands apart. */
+const APART_COMMANDS = 3;
 /** About what the protocol adds to a word. */
 const WORD_BYTES = 8;
 
@@ -31,6 +37,8 @@ export interface EffectsListener {
   idleChanged(): void;
   /** A write could not be added, so a new stream has begun. */
   failed(error: unknown): void;
+  /** Announces the memory for a copy of commands. */
+  allocates(bytes: number): void;
 }
 
 /** A changed key, or an emptied or exchanged database. */
@@ -56,12 +64,15 @@ export class Effects implements EffectsView, TouchListener {
   #version = 0;
   /** The bytes that the entry has added. */
   #bytes = 0;
+  #bytesMax = ENTRY_BYTES_MAX;
   /** Why the stream lacks a write of the entry. */
   #failure: Error | undefined;
   #trimmed: StreamId[] = [];
   #touched = new Map<string, Touched>();
   /** What the running logged command has added to the stream. */
   #commands: Bytes[] = [];
+  /** Where the next group begins in them. */
+  #groupAt = APART_COMMANDS;
   #text: Bytes = "";
   /** The database that is selected in the stream; -1: none that all replicas know of. */
   #db = -1;
@@ -86,7 +97,12 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   /** An entry begins. Returns the receiver of its commands; undefined while the stream is off. */
-  beginEntry(version: number): Effects | undefined {
+  beginEntry(version: number, commandBytes: number): Effects | undefined {
+    const fittingBytes = Math.max(SMALL_NODE.bytesMin, SMALL_NODE.factor * commandBytes);
+    this.#bytesMax = Math.min(
+      ENTRY_BYTES_MAX,
+      version < SINCE.streamWithinMemory ? Infinity : fittingBytes,
+    );
     this.#version = version;
     this.#bytes = 0;
     this.#failure = undefined;
@@ -94,7 +110,7 @@ export class Effects implements EffectsView, TouchListener {
     const { isOn, syncs, db } = this.#table.state;
     this.#text = "";
     this.#db = syncs > 0 ? -1 : db;
-    this.#commands = [];
+    this.#takeCommands();
     this.#touched.clear();
     if (isOn !== this.#isOn) {
       this.#isOn = isOn;
@@ -159,9 +175,9 @@ export class Effects implements EffectsView, TouchListener {
   #endCommand(context: DataContext): void {
     const isOfCommand = this.#commands.length > 0;
     if (this.#touched.size > 0) this.#addContents(context, false, !isOfCommand);
-    const commands = this.#commands;
-    if (commands.length === 0) return;
-    this.#commands = [];
+    if (this.#commands.length === 0) return;
+    const commands = this.#takeCommands();
+    this.#listener.allocates(lengthOf(commands));
     if (!isOfCommand) {
       this.#text += commands.join("");
       return;
@@ -172,7 +188,14 @@ export class Effects implements EffectsView, TouchListener {
     const isOne = commands.length === 1;
     this.#text += isOne
       ? commands[0]
-      : encodeRequest(["MULTI"]) + commands.join("") + encodeRequest(["EXEC"]);
+      : [encodeRequest(["MULTI"]), ...commands, encodeRequest(["EXEC"])].join("");
+  }
+
+  #takeCommands(): Bytes[] {
+    const commands = this.#commands;
+    this.#commands = [];
+    this.#groupAt = APART_COMMANDS;
+    return commands;
   }
 
   cannotReplicate(db: number, reason: string): void {
@@ -184,7 +207,12 @@ export class Effects implements EffectsView, TouchListener {
   }
 
   add(command: readonly Bytes[]): void {
-    this.#commands.push(encodeRequest(command));
+    const text = encodeRequest(command);
+    this.#listener.allocates(text.length);
+    if (this.#commands.push(text) < this.#groupAt + GROUP_COMMANDS) return;
+    const group = this.#commands.splice(this.#groupAt++);
+    this.#listener.allocates(lengthOf(group));
+    this.#commands.push(group.join(""));
   }
 
   /** The entry is applied. */
@@ -194,6 +222,7 @@ export class Effects implements EffectsView, TouchListener {
     this.#text = "";
     if (!this.#isOn) return;
     if (this.#failure !== undefined) {
+      this.#takeCommands();
       this.#table.restart();
       return this.#listener.failed(this.#failure);
     }
@@ -205,14 +234,16 @@ export class Effects implements EffectsView, TouchListener {
 
   #addTo(db: number, command: readonly Bytes[]): void {
     for (const { length } of command) this.#bytes += length + WORD_BYTES;
-    if (this.#bytes > ENTRY_BYTES_MAX && this.#version >= SINCE.exactReplication) {
-      this.#failure ??= new Error(`a write has more than ${ENTRY_BYTES_MAX / 2 ** 20} MiB`);
+    if (this.#bytes > this.#bytesMax && this.#version >= SINCE.exactReplication) {
+      this.#failure ??= new Error(
+        `a write has more than ${Math.floor(this.#bytesMax / 2 ** 20)} MiB`,
+      );
       return;
     }
     const select = db === this.#db ? "" : encodeRequest(["SELECT", String(db)]);
     this.#db = db;
     if (select !== "") this.#commands.push(select);
-    this.#commands.push(encodeRequest(command));
+    this.add(command);
   }
 
   /** `isAlone`: what it adds is in no transaction yet. */
@@ -232,6 +263,10 @@ export class Effects implements EffectsView, TouchListener {
     }
     context.db = selected;
   }
+}
+
+function lengthOf(texts: readonly Bytes[]): number {
+  return texts.reduce((sum, { length }) => sum + length, 0);
 }
 
 /** Returns what a replica receives for a command that has changed something. */

@@ -224,7 +224,7 @@ export class StateMachine implements Applying {
     state.digest = crc32(data, state.digest);
     context.beginEntry(state);
     context.isReplica = this.#metadata.source.isFollowing;
-    context.effects = this.#local.effects?.beginEntry(state.version);
+    context.effects = this.#local.effects?.beginEntry(state.version, context.memoryBytes);
     context.entryPrng = new Prng(batch.seed);
   }
 

@@ -53,11 +53,12 @@ test("a defect in the stream for replicas fails no write, and begins a new strea
   const backlog = new Backlog();
   const effects = new Effects(table, backlog, {
     idleChanged: () => {},
+    allocates: () => {},
     failed: (error) => failures.push(String(error)),
   });
   const context = { db: 0, version: 5, ops: { findWithoutUse: defect } } as unknown as DataContext;
   const apply = (index: number, argv: readonly string[]) => {
-    effects.beginEntry(5);
+    effects.beginEntry(5, Infinity);
     effects.touched("set", 0, "k");
     effects.ran(context, 0, findCommand(argv[0]) as DataCommand, argv, 1);
     effects.endCommand(context);

@@ -1,0 +1,78 @@
+/** A script that changes little, but whose calls are each passed on, on a node in 256 MB. */
+
+import { expect } from "bun:test";
+import { startBalsa, until } from "../harness.ts";
+import { Visitor } from "./consumers.ts";
+import { testIn256Mb } from "./small_node.ts";
+
+const COUNT = "for i = 2, ARGV[1] do redis.call('INCR', 'counter') end " +
+  "return redis.call('INCR', 'counter')";
+const ARGS = ["--request-timeout=100s"];
+
+/** Collects what a connection receives. */
+function listen(visitor: Visitor, request: string, port: "port" | "httpPort" = "port") {
+  const heard = { text: "", isClosed: false };
+  visitor.send(request, true, port)
+    .on("data", (chunk) => heard.text += chunk.toString("latin1"))
+    .on("close", () => heard.isClosed = true);
+  return heard;
+}
+
+testIn256Mb("a Redis replica gets all calls, or must sync again", async (options) => {
+  const server = await startBalsa({ ...options, args: ARGS });
+  const visitor = new Visitor(server);
+  const client = await visitor.client();
+  const replica = listen(visitor, "PSYNC ? -1\r\n");
+  await until(() => replica.text.includes("REDIS0"), "the full sync");
+  expect(await client.command("EVAL", COUNT, "0", "700000")).toBe(700_000);
+  await until(() => replica.text.slice(-200).includes("EXEC"), "the transaction", 60_000, 200);
+  const calls = "*2\r\n$4\r\nINCR\r\n$7\r\ncounter\r\n".repeat(700_000);
+  expect(replica.text.includes(`$1\r\n0\r\n${calls}*1\r\n$4\r\nEXEC`)).toBe(true);
+  expect(await client.command("EVAL", COUNT, "0", "900000")).toBe(1_600_000);
+  await until(() => replica.isClosed, "the end of the stream");
+  await server.kill9();
+});
+
+const SUBSCRIPTIONS = [
+  ["a subscriber", "PSUBSCRIBE __key*\r\n", "port"],
+  ["an event stream", "GET /psubscribe/__key* HTTP/1.1\r\nHost: localhost\r\n\r\n", "httpPort"],
+] as const;
+
+for (const [name, request, port] of SUBSCRIPTIONS) {
+  testIn256Mb(`${name} gets all keyspace events, or is dropped`, async (options) => {
+    const server = await startBalsa({ ...options, args: ARGS });
+    const visitor = new Visitor(server);
+    const client = await visitor.client();
+    await client.command("CONFIG", "SET", "notify-keyspace-events", "KEA");
+    for (let round = 0; round < 2; round++) {
+      const heard = listen(visitor, request, port);
+      await until(() => heard.text.includes("psubscribe"), "the subscription");
+      expect(await client.command("EVAL", COUNT, "0", "20000")).toBeNumber();
+      await until(() => heard.text.split("@").length === 40_001, "the events");
+      expect(await client.command("EVAL", COUNT, "0", "700000")).toBeNumber();
+      await until(() => heard.isClosed || heard.text.includes("event: dropped"), "the end");
+    }
+    visitor.leave();
+    await server.kill9();
+  });
+}
+
+testIn256Mb("a tracking client gets one invalidation for many calls", async (options) => {
+  const server = await startBalsa({ ...options, args: ARGS });
+  const visitor = new Visitor(server);
+  const reads = "local p = string.rep('x', 500) for i = 1, 500000 do redis.call('GET', p .. i) end";
+  const heard = listen(visitor, `HELLO 3\r\nCLIENT TRACKING ON\r\nEVAL "${reads}" 0\r\n`);
+  await until(
+    () => heard.text.includes("invalidate\r\n_\r\n") || heard.isClosed,
+    "a flush",
+    100_000,
+  );
+  expect(heard.isClosed).toBe(false);
+  const prefixed = listen(visitor, "HELLO 3\r\nCLIENT TRACKING ON BCAST\r\n");
+  await until(() => prefixed.text.includes("+OK"), "tracking");
+  const client = await visitor.client();
+  expect(await client.command("EVAL", COUNT, "0", "700000")).toBe(700_000);
+  await until(() => prefixed.text.split("counter").length === 2, "the invalidation");
+  visitor.leave();
+  await server.kill9();
+});
