@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { asBuffer, type Bytes, freeMemory, sliceBytes } from "../../base/bytes.ts";
 import { asValidUtf8 } from "../../base/decode_text.ts";
 
+const SHORT_BYTES = 1024 * 1024;
 const BACKSLASH = 0x5c;
 const LETTER_U = 0x75;
 /** The length of an escape such as `\u20ac`. */
@@ -17,19 +18,17 @@ const LEADING_BITS = [0, 0xc0, 0xe0, 0xf0];
  */
 export function jsonBytes(body: Buffer): Bytes {
   const utf8 = asBuffer(asValidUtf8(body));
-  const plain = withoutWideEscapes(utf8);
-  const text = sliceBytes(plain, 0, plain.length);
-  if (plain !== utf8) freeMemory(new Uint8Array(plain.buffer));
-  return text;
+  // A string is searched faster, but a long one would be a copy too many.
+  const short = utf8.length <= SHORT_BYTES ? sliceBytes(utf8, 0, utf8.length) : undefined;
+  if ((short ?? utf8).includes("\\u")) return withoutWideEscapes(utf8);
+  return short ?? sliceBytes(utf8, 0, utf8.length);
 }
 
-/** Replaces the escapes of non-ASCII characters with their UTF-8, in a copy if there are any. */
-function withoutWideEscapes(json: Buffer): Buffer {
-  let at = firstWideEscape(json);
-  if (at < 0) return json;
-  const out = Buffer.allocUnsafeSlow(json.length);
-  let length = json.copy(out, 0, 0, at);
-  while (at < json.length) {
+/** Replaces the escapes of non-ASCII characters with their UTF-8. */
+function withoutWideEscapes(json: Buffer): Bytes {
+  const out = Buffer.allocUnsafe(json.length);
+  let length = 0;
+  for (let at = 0; at < json.length;) {
     let code = escapeAt(json, at);
     if (code < 0x80) {
       if (json[at] === BACKSLASH && at + 1 < json.length) out[length++] = json[at++];
@@ -47,16 +46,9 @@ function withoutWideEscapes(json: Buffer): Buffer {
     out[length++] = LEADING_BITS[following] | code >> 6 * following;
     while (following-- > 0) out[length++] = 0x80 | code >> 6 * following & 0x3f;
   }
-  return out.subarray(0, length);
-}
-
-function firstWideEscape(json: Buffer): number {
-  for (let at = json.indexOf(BACKSLASH); at >= 0 && at < json.length; at++) {
-    if (json[at] !== BACKSLASH) continue;
-    if (escapeAt(json, at) >= 0x80) return at;
-    at++;
-  }
-  return -1;
+  const text = sliceBytes(out, 0, length);
+  freeMemory(out);
+  return text;
 }
 
 /** The code unit of the `\u` escape at this index, or -1. */
