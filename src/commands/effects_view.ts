@@ -30,6 +30,11 @@ export interface EffectsView {
   trimmed(id: StreamId): void;
   /** The stream cannot express a change in this database, so replicas need a full sync. */
   cannotReplicate(db: number, reason: string): void;
+  /**
+   * Whether a rewrite may build this much. If not, replicas need a full sync. The size must be the
+   * same on every node.
+   */
+  admits(bytes: number): boolean;
   /** The next command selects its database, whichever is selected. */
   selectAnew(): void;
   /** Adds a command that changes no data. */

@@ -17,7 +17,7 @@ export function rewriteExpiries(
   _: Reply,
   context: DataContext,
 ): Commands {
-  const { present, removal } = fieldsNow(context, argv[1], namedFields(argv, 1));
+  const { present, removal } = fieldsNow(context, argv[1], namedFields(argv, 1), false);
   const lasting = present.filter(({ expireAtMs }) => expireAtMs === NO_EXPIRY).map(({ name }) =>
     name
   );
@@ -49,7 +49,7 @@ function rewriteFields(
   key: Bytes,
   names: readonly Bytes[],
 ): Commands {
-  const { present, removal } = fieldsNow(context, key, names);
+  const { present, removal } = fieldsNow(context, key, names, true);
   return [...assignments(key, present), ...removal];
 }
 
@@ -63,18 +63,21 @@ function fieldsNow(
   context: DataContext,
   key: Bytes,
   names: readonly Bytes[],
+  withValues: boolean,
 ): { readonly present: readonly DumpedField[]; readonly removal: Commands } {
   const hash = context.ops.collection(context.db, key, "hash");
   const present: DumpedField[] = [];
   const absent: Bytes[] = [];
+  let bytes = 0;
   for (const name of names) {
     const field = hash?.get(name);
-    if (field === undefined) absent.push(name);
-    else {present.push({
-        name,
-        value: field.value,
-        expireAtMs: context.wallTimeOf(field.expireAtMs),
-      });}
+    if (field === undefined) {
+      absent.push(name);
+      continue;
+    }
+    const value = withValues ? field.value : "";
+    if (context.effects?.admits(bytes += value.length) === false) break;
+    present.push({ name, value, expireAtMs: context.wallTimeOf(field.expireAtMs) });
   }
   return { present, removal: absent.length === 0 ? [] : [["HDEL", key, ...absent]] };
 }

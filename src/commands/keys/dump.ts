@@ -210,11 +210,16 @@ export const dumpCommands: readonly Command[] = [
 ];
 
 /** Checks that the command may read the whole value. Throws TooMuchMemory. */
-function needWhole({ ops, db }: DataContext, key: Bytes, record: KeyRecord): void {
+function needWhole(context: DataContext, key: Bytes, record: KeyRecord): void {
+  const bytes = wholeBytes(context, key, record);
+  context.ops.work.memory.need(bytes);
+  context.ops.work.charge(bytes / 8);
+}
+
+/** What a value counts when it is read whole. */
+export function wholeBytes({ ops, db }: DataContext, key: Bytes, record: KeyRecord): number {
   const stream = record.type === "stream" ? ops.collection(db, key, "stream") : undefined;
-  const bytes = stream?.countedBytes ?? record.long?.length ?? record.dataBytes ?? 0;
-  ops.work.memory.need(bytes);
-  ops.work.charge(bytes / 8);
+  return stream?.countedBytes ?? record.long?.length ?? record.dataBytes ?? 0;
 }
 
 /** A checksum of zeros was wrong, and the first release knew only the versions up to Redis 7.4's. */

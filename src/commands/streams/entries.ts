@@ -1,3 +1,4 @@
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { type Int64, parseInt64 } from "../../base/int64.ts";
 import { UINT64_MAX } from "../../base/uint64.ts";
@@ -280,6 +281,7 @@ function trimCommands(
   // ACKED leaves the entries that are still needed, and continues after them.
   const inner = trimmed.filter((id) => first !== undefined && compareIds(id, first) > 0);
   const groups = references === "delref" ? stream.groups() : [];
+  if (context.effects?.admits(groups.length * trimmed.length * ITEM_BYTES) === false) return [];
   return [
     trimToFirst(context, key),
     ...withIds(["XDEL", key], inner),

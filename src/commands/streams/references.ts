@@ -1,3 +1,4 @@
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, type Reply, SYNTAX_ERROR, WRONG_TYPE } from "../../resp/reply.ts";
 import {
@@ -190,7 +191,7 @@ function nodeFrom(stream: StreamOperations, id: StreamId | undefined): StreamNod
 function rewriteDeletion(
   argv: readonly Bytes[],
   _reply: Reply,
-  { ops, db }: DataContext,
+  { ops, db, effects }: DataContext,
 ): Commands | undefined {
   const [command, key] = argv;
   const own = command.toLowerCase() === "xackdel" ? argv[2] : undefined;
@@ -201,6 +202,7 @@ function rewriteDeletion(
   const groups = stream.groups().filter(({ name }) =>
     options.references === "delref" || name === own
   );
+  if (effects?.admits(groups.length * ids.length * ITEM_BYTES) === false) return [];
   return [
     ...groups.flatMap((group) =>
       withIds(["XACK", key, group.name], ids.filter((id) => group.pending(id) === undefined))

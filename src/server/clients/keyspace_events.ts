@@ -12,6 +12,7 @@ import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Channels } from "./channels.ts";
 import type { ClientNotifications } from "./notifications.ts";
+import { MESSAGE_BYTES } from "./publish_flow.ts";
 import type { Touches, TouchListener } from "./touches.ts";
 
 /** The letter of each class in notify-keyspace-events. */
@@ -36,6 +37,8 @@ const LETTERS: Readonly<Record<EventClass, string>> = {
 const ALL = "g$lshzxetda";
 /** The letters that choose channels: two for keys, and four for the fields of hashes. */
 const CHANNELS = /[KESTIV]/;
+/** A key miss waits for each other node in two messages, each with a frame and a record. */
+const MISS_COPIES = 4;
 
 export interface KeyspaceEventsOptions {
   readonly channels: Channels;
@@ -108,13 +111,16 @@ export class KeyspaceEvents implements TouchListener {
     const letters = this.#letters.get(tenant);
     if (!letters?.includes(LETTERS[eventClass])) return;
     const has = (letter: string) => letters.includes(letter);
-    const { channels, notifications } = this.#options;
+    const { channels, notifications, ops } = this.#options;
     const pubsub = channels.of(tenant);
     const send = (channel: Bytes, payload: Bytes) =>
       eventClass === "miss"
         ? pubsub.publish("channel", channel, payload)
         : notifications.publish(tenant, "channel", channel, payload);
     if (eventClass !== "miss" && !pubsub.isHeard) return;
+    if (eventClass === "miss") {
+      ops.work.memory.sends(channels.peerCount * MISS_COPIES * (MESSAGE_BYTES + key.length));
+    }
     if (has("K")) send(`__keyspace@${db}__:${key}`, event);
     if (has("E")) send(`__keyevent@${db}__:${event}`, key);
     if (fields === undefined) return;

@@ -55,6 +55,10 @@ interface Message {
   readonly isForAll: boolean;
 }
 
+function bytesOf({ channel, message }: Message): number {
+  return MESSAGE_BYTES + channel.length + message.length;
+}
+
 export interface ClientNotificationsOptions {
   readonly budget: Pick<MemoryBudget, "allocates" | "plan">;
   readonly channels: Channels;
@@ -109,14 +113,16 @@ export class ClientNotifications implements Notifications {
   }
 
   /** Keyspace events count for no command's limit, as only some nodes have subscribers. */
-  #admits({ tenant, channel, message }: Message): boolean {
+  #admits(message: Message): boolean {
+    const { tenant } = message;
     if (this.#missed.includes(tenant)) return false;
     const { budget } = this.#options;
-    const bytes = MESSAGE_BYTES + channel.length + message.length;
+    const bytes = bytesOf(message);
     const bytesMax = budget.allocates(bytes) ? budget.plan.sharedBytes / 2 : HELD_BYTES_MIN;
     if (this.#heldBytes > bytesMax) {
       this.#missed.push(tenant);
       this.#held = this.#held.filter((each) => each.isForAll || each.tenant !== tenant);
+      this.#heldBytes = this.#held.reduce((sum, each) => sum + bytesOf(each), 0);
       return false;
     }
     this.#heldBytes += bytes;

@@ -1,3 +1,4 @@
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Command, RunnableCommand } from "../../commands/command.ts";
 import type {
@@ -52,8 +53,9 @@ export class ObservedCalls implements CallOutlet {
   release(): void {}
 }
 
-/** With more calls than this, they are reported although the read may run again. */
+/** With more calls or bytes than this, they are reported although the read may run again. */
 const HELD_MAX = 10_000;
+const HELD_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
  * Holds back the calls of a script in a read until it is certain that the read counts: one that is
@@ -64,6 +66,7 @@ export class HeldCalls implements CallObserver {
   readonly #scripting: ScriptSurroundings;
   readonly #timer: CallTimer;
   #held: ((outlet: CallOutlet) => void)[] = [];
+  #heldBytes = 0;
 
   /** `nowMs`: milliseconds of a monotonic clock. */
   constructor(scripting: ScriptSurroundings, nowMs: () => number) {
@@ -79,6 +82,7 @@ export class HeldCalls implements CallObserver {
     const durationMs = this.#timer.lap();
     // The reply may be large, and only errors matter.
     const kept = reply instanceof ErrorReply ? reply : null;
+    for (const { length } of argv) this.#heldBytes += ITEM_BYTES + length;
     this.#hold((outlet) => outlet.report(command, argv, db, durationMs, kept));
   }
 
@@ -88,7 +92,7 @@ export class HeldCalls implements CallObserver {
 
   #hold(report: (outlet: CallOutlet) => void): void {
     this.#held.push(report);
-    if (this.#held.length >= HELD_MAX) this.release();
+    if (this.#held.length >= HELD_MAX || this.#heldBytes > HELD_BYTES_MAX) this.release();
   }
 
   release(): void {
@@ -98,11 +102,12 @@ export class HeldCalls implements CallObserver {
       calls.caller = this.caller;
       this.#held.forEach((report) => report(calls));
     }
-    this.#held = [];
+    this.drop();
   }
 
   /** Forgets the calls that were held back: the read will run again. */
   drop(): void {
     if (this.#held.length > 0) this.#held = [];
+    this.#heldBytes = 0;
   }
 }

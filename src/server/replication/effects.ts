@@ -4,7 +4,7 @@ import type { EffectsView, Replicated } from "../../commands/effects_view.ts";
 import { hashContentOf } from "../../commands/hashes/rewrites.ts";
 import type { Commands, Rewrite } from "../../commands/rewrite.ts";
 import type { Waiting } from "../../commands/waiting_part.ts";
-import { dumpPayload, valueOf } from "../../commands/keys/dump.ts";
+import { dumpPayload, valueOf, wholeBytes } from "../../commands/keys/dump.ts";
 import { needsNewerVersion } from "../../commands/rdb/write.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
@@ -202,6 +202,18 @@ export class Effects implements EffectsView, TouchListener {
     if (traitsIn(db).reachesReplicas) this.#failure ??= new Error(reason);
   }
 
+  admits(bytes: number): boolean {
+    return this.#version < SINCE.streamWithinMemory || this.#fits(bytes);
+  }
+
+  #fits(moreBytes: number): boolean {
+    if (this.#bytes + moreBytes <= this.#bytesMax) return true;
+    this.#failure ??= new Error(
+      `a write has more than ${Math.floor(this.#bytesMax / 2 ** 20)} MiB`,
+    );
+    return false;
+  }
+
   selectAnew(): void {
     this.#db = -1;
   }
@@ -234,14 +246,10 @@ export class Effects implements EffectsView, TouchListener {
 
   #addTo(db: number, command: readonly Bytes[]): void {
     for (const { length } of command) this.#bytes += length + WORD_BYTES;
-    if (this.#bytes > this.#bytesMax && this.#version >= SINCE.exactReplication) {
-      this.#failure ??= new Error(
-        `a write has more than ${Math.floor(this.#bytesMax / 2 ** 20)} MiB`,
-      );
-      return;
-    }
+    if (this.#version >= SINCE.exactReplication && !this.#fits(0)) return;
     const select = db === this.#db ? "" : encodeRequest(["SELECT", String(db)]);
     this.#db = db;
+    if (this.#version >= SINCE.streamWithinMemory) this.#bytes += select.length;
     if (select !== "") this.#commands.push(select);
     this.add(command);
   }
@@ -286,6 +294,7 @@ function contentOf(context: DataContext, key: Bytes, isExpiryOnly: boolean): Com
   const expires = record.expireAtMs !== NO_EXPIRY;
   const atMs = expires ? String(Math.floor(context.wallTimeOf(record.expireAtMs))) : "0";
   if (isExpiryOnly) return [expires ? ["PEXPIREAT", key, atMs] : ["PERSIST", key]];
+  if (context.effects?.admits(wholeBytes(context, key, record)) === false) return [];
   if (record.type === "string") {
     return [["SET", key, record.value, ...expires ? ["PXAT", atMs] : []]];
   }

@@ -1,3 +1,4 @@
+import { UNCOUNTED_BYTES } from "../groups.ts";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import { KEY_BYTES } from "../data_bytes.ts";
 import { KEY_TYPES, type KeyType } from "../types.ts";
@@ -251,6 +252,7 @@ export class CacheRecord {
   }
 
   get name(): Bytes {
+    if (this.nameLength > UNCOUNTED_BYTES) this.segment.onCopy?.(this.nameLength);
     return sliceBytes(this.segment.bytes, this.at + HEADER_BYTES, this.detailsAt);
   }
 

@@ -22,9 +22,12 @@ export class Segment {
   generation = 0;
   /** The attachments of its records, by offset. */
   attachments: Map<number, Attachment> | undefined;
+  /** Announces a copy of a long name. */
+  readonly onCopy: ((bytes: number) => void) | undefined;
 
   /** The size of `buffer` must be a multiple of 8. */
-  constructor(buffer: ArrayBuffer, number = 0) {
+  constructor(buffer: ArrayBuffer, number = 0, onCopy?: (bytes: number) => void) {
+    this.onCopy = onCopy;
     this.buffer = buffer;
     this.bytes = Buffer.from(buffer);
     this.view = new DataView(buffer);

@@ -36,7 +36,7 @@ export class Slabs {
   #hand = 0;
   readonly #onAllocate: ((bytes: number) => void) | undefined;
 
-  /** `onAllocate` announces the memory of each new segment. */
+  /** `onAllocate` announces the memory of each new segment, and of copies from it. */
   constructor(onAllocate?: (bytes: number) => void) {
     this.#onAllocate = onAllocate;
   }
@@ -106,7 +106,7 @@ export class Slabs {
   #add(buffer: ArrayBuffer): Segment {
     const number = this.#freeNumbers.pop() ?? this.#byNumber.length;
     assert(number < SEGMENTS_MAX, "the cache has an address for each record");
-    const segment = this.#byNumber[number] = new Segment(buffer, number);
+    const segment = this.#byNumber[number] = new Segment(buffer, number, this.#onAllocate);
     this.queue.push(segment);
     return segment;
   }

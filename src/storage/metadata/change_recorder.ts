@@ -46,6 +46,9 @@ export const KEPT_BYTES: number = 64 * 1024;
 const HEADER_BYTES_MAX = 11;
 /** Up to this many changes of a command are compared one by one; more are found by a Set. */
 const COMPARED_MAX = 16;
+/** The memory of a change besides its key, and that of all before replaced ones are dropped. */
+const TOUCH_BYTES = 48;
+const TOUCHED_BYTES_MAX = 4 * 1024 * 1024;
 
 /**
  * Collects the changes of one log entry, each key once per command. A change is stored as `kind u8,
@@ -59,6 +62,7 @@ export class ChangeRecorder {
   /** The number of calls of `touch` since the start. */
   touchCount = 0;
   #count = 0;
+  #bytesLeft = TOUCHED_BYTES_MAX;
   /** Equal for equal keys. Comparing numbers is several times as fast as comparing the keys. */
   readonly #marks = new Int32Array(COMPARED_MAX);
   readonly #data = new ByteWriter(KEPT_BYTES);
@@ -81,6 +85,21 @@ export class ChangeRecorder {
     this.#kinds[at] = kind;
     this.#dbs[at] = db;
     this.#keys[at] = key;
+    if ((this.#bytesLeft -= TOUCH_BYTES + key.length) < 0) this.#dropReplaced();
+  }
+
+  /** A command may change a few keys in turn a million times, each with a new copy of its name. */
+  #dropReplaced(): void {
+    const lasts = this.#lasts();
+    const isLast = (_: unknown, at: number) => lasts[at] === 1;
+    this.#kinds = this.#kinds.filter(isLast);
+    this.#dbs = this.#dbs.filter(isLast);
+    this.#keys = this.#keys.filter(isLast);
+    this.#count = this.#keys.length;
+    this.#bytesLeft = this.#keys.reduce(
+      (sum, { length }) => sum + TOUCH_BYTES + length / 2,
+      TOUCHED_BYTES_MAX,
+    );
   }
 
   /**
@@ -145,6 +164,7 @@ export class ChangeRecorder {
 
   #forget(): void {
     this.#count = 0;
+    this.#bytesLeft = TOUCHED_BYTES_MAX;
     if (this.#keys.length <= COMPARED_MAX) return;
     this.#kinds = [];
     this.#dbs = [];

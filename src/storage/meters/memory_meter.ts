@@ -242,6 +242,11 @@ export class MemoryMeter {
     if (!this.grows(bytes) && bytes >= GROWTH_BYTES && this.#mayRefuse) throw new ShortOfMemory();
   }
 
+  /** Announces what a read sends besides its reply. Throws ShortOfMemory if that grows too much. */
+  sends(bytes: number): void {
+    if (!this.fitsReply(bytes) && this.#mayRefuse) throw new ShortOfMemory();
+  }
+
   /** Whether the process has space for more of a read's reply. A short reply always has. */
   fitsReply(bytes: number): boolean {
     this.#replyBytes += bytes;

@@ -77,3 +77,12 @@ test.each([
   ops.work.memory.onGrowth = () => true;
   expect(reply()).not.toBe(SHORT_OF_MEMORY);
 });
+
+test("the copies of long names in the cache are announced", () => {
+  const names = Array.from({ length: 20 }, (_, at) => at + LONG);
+  for (const name of names) run("SET", name, "v");
+  let announced = 0;
+  ops.work.memory.onGrowth = (bytes) => (announced += bytes) > 0;
+  for (const name of names) expect(ops.find(0, name)?.value).toBe("v");
+  expect(announced).toBeGreaterThanOrEqual(names.length * LONG.length);
+});

@@ -2,7 +2,8 @@
 
 import { expect } from "bun:test";
 import { startBalsa, until } from "../harness.ts";
-import { Visitor } from "./consumers.ts";
+import { textOf } from "../resp_client.ts";
+import { MIB, times, Visitor } from "./consumers.ts";
 import { testIn256Mb } from "./small_node.ts";
 
 const COUNT = "for i = 2, ARGV[1] do redis.call('INCR', 'counter') end " +
@@ -76,3 +77,65 @@ testIn256Mb("a tracking client gets one invalidation for many calls", async (opt
   visitor.leave();
   await server.kill9();
 });
+
+function loop(count: number, body: string, command = "EVAL"): string[] {
+  const start = "local r, long = redis.call, string.rep('x', 10000)";
+  return [command, `${start} for i = 1, ${count} do ${body} end`, "0"];
+}
+
+const GROUPS = [
+  loop(20_000, "r('XADD', 's', i, 'f', 1)"),
+  loop(250, "r('XGROUP', 'CREATE', 's', i, 0)"),
+];
+const FIELD = ["f", "x".repeat(MIB)];
+
+/** Commands to prepare, a command, and whether a Redis replica must sync again after it. */
+const CASES: Record<string, [string[][], string[], boolean]> = {
+  "compaction into a long name": [
+    [loop(
+      1,
+      "r('TS.CREATE', 's') r('TS.CREATE', long) " +
+        "r('TS.CREATERULE', 's', long, 'AGGREGATION', 'avg', 1)",
+    )],
+    loop(40_000, "r('TS.ADD', 's', i, i)"),
+    false,
+  ],
+  "a read-only script with long arguments": [
+    [],
+    loop(9000, "r('ECHO', long .. long .. long .. i)", "EVAL_RO"),
+    false,
+  ],
+  "HEXPIRE of long values": [
+    [["HSET", "h", ...FIELD]],
+    ["HEXPIRE", "h", "9999", "FIELDS", "400", ...times(400, () => "f")],
+    false,
+  ],
+  "HSETEX of one field many times": [
+    [],
+    ["HSETEX", "h", "FIELDS", "401", ...times(800, () => "f"), ...FIELD],
+    true,
+  ],
+  "XTRIM with many groups": [GROUPS, ["XTRIM", "s", "MAXLEN", "0", "DELREF"], true],
+  "XDELEX with many groups": [
+    GROUPS,
+    ["XDELEX", "s", "DELREF", "IDS", "20000", ...times(20_000, (at) => `${at + 1}`)],
+    true,
+  ],
+};
+
+for (const [name, [before, command, syncsAgain]] of Object.entries(CASES)) {
+  testIn256Mb(`${name} fits while a Redis replica follows`, async (options) => {
+    const server = await startBalsa({ ...options, args: ARGS });
+    const visitor = new Visitor(server);
+    const client = await visitor.client();
+    await visitor.run(before);
+    const replica = listen(visitor, "PSYNC ? -1\r\n");
+    await until(() => replica.text.includes("REDIS0"), "the full sync");
+    expect(`${textOf(await client.command(...command))}`).not.toMatch(/ERR|OOM|UNKNOWN/);
+    await client.command("SET", "afterwards", "v");
+    await until(() => replica.isClosed || replica.text.includes("afterwards"), "the stream");
+    expect(replica.isClosed).toBe(syncsAgain);
+    visitor.leave();
+    await server.kill9();
+  }, ["bun"]);
+}
