@@ -33,7 +33,10 @@ export class ColdEntries {
     if (!misses.isSlow && this.#attempt === undefined) return false;
     const attempt = this.#attempt ??= new Attempt(misses, true, this.#schedule);
     if (attempt.isWaiting) return this.isPaused = true;
-    if (misses.isSlow) this.#load(attempt, entries[at]);
+    if (misses.isSlow) {
+      this.#load(attempt, entries[at]);
+      this.#loadExpired(attempt, entries[at]);
+    }
     if (!attempt.isWaiting) {
       if (at === entries.length - 1 || !attempt.isReusable) this.#attempt = undefined;
       return false;
@@ -41,6 +44,8 @@ export class ColdEntries {
     for (let left = COMMANDS_AHEAD_MAX; left > 0 && ++at < entries.length && !attempt.isFull;) {
       left -= 1 + this.#load(attempt, entries[at]);
     }
+    // Until they are applied, all these entries would find the same keys.
+    this.#loadExpired(attempt, entries[at] ?? entries[at - 1]);
     return this.isPaused = true;
   }
 
@@ -56,7 +61,7 @@ export class ColdEntries {
   #load(attempt: Attempt, entry: Entry): number {
     if (entry.kind !== "normal") return 0;
     const ops = this.#ops;
-    const batch = (entry as { local?: Batch }).local ??= decodeBatch(entry.data);
+    const batch = this.#batchOf(entry);
     let count = 0;
     const needed = batch.segments.flatMap(({ node, commands }) => {
       count += commands.length;
@@ -65,12 +70,23 @@ export class ColdEntries {
       return commands.filter(({ argv }) => findCommand(argv[0] ?? "")?.path !== "read");
     });
     loadCommands(attempt, ops, batch, needed);
+    return count;
+  }
+
+  #loadExpired(attempt: Attempt, entry: Entry): void {
+    if (entry.kind !== "normal") return;
+    const ops = this.#ops;
+    const batch = this.#batchOf(entry);
     attempt.run(() => {
       const logTimeMs = Math.floor(batch.timeMs);
       if (ops.nextExpiryMs() > logTimeMs) return;
       const limit = expiryLimit({ ops, logTimeMs, version: ops.applied.version }, batch);
       if (limit > 0) loadKeys(attempt, ops, ops.expired(logTimeMs, limit));
     });
-    return count;
+  }
+
+  #batchOf(entry: Entry): Batch {
+    if (entry.local === undefined) this.#ops.work.memory.grows(entry.data.length);
+    return (entry as { local?: Batch }).local ??= decodeBatch(entry.data);
   }
 }
