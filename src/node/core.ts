@@ -351,6 +351,7 @@ export class NodeCore {
       log,
       applied: ops.applied.index,
       ...RAFT_DEFAULTS,
+      unappliedBytesMax: config.memory.commandBytes / 2,
       mayHaveForgotten: log.hasUnsynced,
       noopData: numbers(log.identity.runs[0] ?? 0),
       random: () => randomFraction(entropy),

@@ -6,13 +6,15 @@ const NO_ENTRIES: readonly Entry[] = Object.freeze([]);
 /** Replaces entries that left the tail, so that their memory can be freed. */
 const FREED: Entry = { index: 0, term: 0, kind: "noop", data: new Uint8Array(0) };
 const COMPACT_SLOTS = 1024;
+/** The memory of an entry besides its data. */
+const ENTRY_BYTES = 256;
 
 /**
  * The log as the core sees it: the durable part, read through LogReader, and a tail in memory.
  *
  * The tail holds each entry until it is both durable and applied. So the core never
  * asks the log reader for an entry that may be missing, and the proposer's `local` stays with its
- * entry.
+ * entry. Only if applying falls behind by `unappliedBytesMax`, durable entries leave it earlier.
  *
  *     firstIndex - 1 <= applied <= handed <= max(min(commit, persisted), memoryCommit)
  *     visible <= lastIndex, persisted <= written <= lastIndex, tailFirst <= persisted + 1
@@ -26,6 +28,10 @@ export class RaftLog {
   /** Set while a snapshot waits to be installed. The reader's entries are void until then. */
   #base: { readonly index: number; readonly term: number } | undefined;
   readonly #persists: PersistQueue;
+  readonly #unappliedBytesMax: number;
+  /** The memory of the first entries of the tail, which are durable, and their number. */
+  #durableBytes = 0;
+  #durableCount = 0;
 
   lastIndex: number;
   lastTerm: number;
@@ -58,6 +64,7 @@ export class RaftLog {
   constructor(options: RaftOptions) {
     const reader = options.log;
     this.#reader = reader;
+    this.#unappliedBytesMax = options.unappliedBytesMax ?? Infinity;
     this.lastIndex = reader.lastIndex;
     this.#tailFirst = reader.lastIndex + 1;
     this.lastTerm = this.#readTerm(reader.lastIndex);
@@ -196,6 +203,7 @@ export class RaftLog {
     this.#cutTail(this.#head);
     this.#tail.length = 0;
     this.#head = 0;
+    this.#durableBytes = this.#durableCount = 0;
     this.#tailFirst = meta.index + 1;
     this.#base = { index: meta.index, term: meta.term };
     this.lastIndex = meta.index;
@@ -306,10 +314,17 @@ export class RaftLog {
     return entries;
   }
 
-  /** Frees the entries that are applied and durable. */
+  /** Frees the entries that are durable, and either applied or too many. */
   #release(): void {
-    const last = Math.min(this.applied, this.durable);
-    while (this.#tailFirst <= last && this.#head < this.#tail.length) {
+    while (this.#tailFirst + this.#durableCount <= this.durable) {
+      this.#durableBytes += ENTRY_BYTES + this.#tail[this.#head + this.#durableCount++].data.length;
+    }
+    const bytesMax = this.#base === undefined ? this.#unappliedBytesMax : Infinity;
+    while (
+      this.#durableCount > 0 && (this.#tailFirst <= this.applied || this.#durableBytes > bytesMax)
+    ) {
+      this.#durableBytes -= ENTRY_BYTES + this.#tail[this.#head].data.length;
+      this.#durableCount--;
       this.#tail[this.#head++] = FREED;
       this.#tailFirst++;
     }

@@ -320,6 +320,11 @@ export interface RaftOptions {
   /** With older or more unsynced entries than this, a node counts only synced ones. No default limit. */
   readonly unsyncedMsMax?: number;
   readonly unsyncedBytesMax?: number;
+  /**
+   * The memory for committed entries that wait to be applied. Older ones are read from the store
+   * again, without their `local`. No default limit.
+   */
+  readonly unappliedBytesMax?: number;
   /** Whether the last run may have crashed with entries that counted before they were synced. */
   readonly mayHaveForgotten?: boolean;
   /** How long a majority that may have forgotten entries waits for the other voters; 0 unless given. */

@@ -73,6 +73,24 @@ describe("Raft with one voter", () => {
     expect(reads).toHaveBeenCalledTimes(1);
   });
 
+  test("keeps only the latest entries in memory while applying is paused", () => {
+    const log = new MemoryLog();
+    const raft = soleVoter(log, { unappliedBytesMax: 3.5 * MEGABYTE });
+    raft.tick(5);
+    drain(raft, log);
+    for (let round = 0; round < 2; round++) {
+      raft.pauseApplying();
+      for (let at = 0; at < 10; at++) {
+        raft.propose(new Uint8Array(MEGABYTE).fill(at), "kept");
+        drain(raft, log);
+      }
+      raft.resumeApplying();
+      const applied = drain(raft, log).flatMap(({ committed }) => committed);
+      expect(applied.map(({ data }) => data[0])).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
+      expect(applied.filter(({ local }) => local === "kept").length).toBeWithin(3, 5);
+    }
+  });
+
   test("commits when its own write completes, not before", () => {
     const log = new MemoryLog();
     const raft = soleVoter(log);
