@@ -237,6 +237,8 @@ export class Oracle {
   }
 
   #checkEntry(id: NodeId, termBefore: number, entry: Entry): void {
+    // A majority that has started from older directories may use a term again.
+    if (this.hasLost && !this.timelines.areDisksIntact) return;
     const { index, term } = entry;
     const sum = sumOf(entry);
     const key = index * TERMS + term;
