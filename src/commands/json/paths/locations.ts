@@ -7,30 +7,30 @@ import { locationOf, type Match } from "./select.ts";
 interface Branch {
   /** Most branches have none, and a map would triple their size. */
   inner?: Map<Bytes | number, Branch>;
-  /** The indexes of the matches that have this location. */
-  matches: number[];
+  /** The index of the first match that has this location. */
+  match?: number;
 }
 
-function treeOf(matches: readonly Match[]): Branch {
-  const root: Branch = { inner: undefined, matches: [] };
+/** `repeats` gets the index of the first match for each later one with the same location. */
+function treeOf(matches: readonly Match[], repeats?: Map<number, number>): Branch {
+  const root: Branch = { inner: undefined, match: undefined };
   for (const [index, match] of matches.entries()) {
     let branch = root;
     for (const step of locationOf(match)) {
       branch.inner ??= new Map();
       let next = branch.inner.get(step);
-      if (next === undefined) branch.inner.set(step, next = { inner: undefined, matches: [] });
+      if (next === undefined) branch.inner.set(step, next = { inner: undefined, match: undefined });
       branch = next;
     }
-    // A first push would reserve space for many.
-    if (branch.matches.length === 0) branch.matches = [index];
-    else branch.matches.push(index);
+    if (branch.match === undefined) branch.match = index;
+    else repeats?.set(index, branch.match);
   }
   return root;
 }
 
 /** Later elements come first, so that removing them moves no other. */
-function inOrder(branch: Branch): [Bytes | number, Branch][] {
-  return [...branch.inner ?? []].sort(([a], [b]) => {
+function inOrder(branch: Branch): (Bytes | number)[] {
+  return [...branch.inner?.keys() ?? []].sort((a, b) => {
     if (typeof a === "number") return (b as number) - a;
     const [x, y] = [indexOf(a), indexOf(b as Bytes)];
     if (x !== undefined && y !== undefined) return y - x;
@@ -51,8 +51,8 @@ function indexOf(name: Bytes): number | undefined {
 export function outermost(matches: readonly Match[]): JsonLocation[] {
   const locations: JsonLocation[] = [];
   const visit = (branch: Branch, location: JsonLocation) => {
-    if (branch.matches.length > 0) locations.push(location);
-    else for (const [step, inner] of inOrder(branch)) visit(inner, [...location, step]);
+    if (branch.match !== undefined) locations.push(location);
+    else for (const step of inOrder(branch)) visit(branch.inner!.get(step)!, location.concat(step));
   };
   visit(treeOf(matches), []);
   return locations;
@@ -67,15 +67,15 @@ export function changeEach<T>(
   matches: readonly Match[],
   change: (value: JsonValue, location: JsonLocation, index: number) => T,
 ): T[] {
-  const results: T[] = [];
+  const results: T[] = new Array(matches.length);
   const visit = (branch: Branch, location: JsonLocation) => {
-    for (const [step, inner] of inOrder(branch)) visit(inner, [...location, step]);
-    if (branch.matches.length === 0) return;
-    const [first] = branch.matches;
-    const result = change(matches[first].value, location, first);
-    for (const index of branch.matches) results[index] = result;
+    for (const step of inOrder(branch)) visit(branch.inner!.get(step)!, location.concat(step));
+    const { match } = branch;
+    if (match !== undefined) results[match] = change(matches[match].value, location, match);
   };
-  visit(treeOf(matches), []);
+  const repeats = new Map<number, number>();
+  visit(treeOf(matches, repeats), []);
+  for (const [index, first] of repeats) results[index] = results[first];
   return results;
 }
 
