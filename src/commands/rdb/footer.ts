@@ -36,7 +36,12 @@ export function withFooter(
   work?: WorkMeter,
 ): Bytes {
   const parts = [content, littleEndian(version, 2)].flat();
-  return [...parts, crc64(parts, work)].join("");
+  // The checksum makes each part a flat string, and the result is another copy.
+  const bytes = parts.reduce((sum, { length }) => sum + length, 0);
+  work?.memory.copies(bytes);
+  const checksum = crc64(parts, work);
+  work?.memory.copies(bytes);
+  return [...parts, checksum].join("");
 }
 
 /** The version that a payload names. */

@@ -91,7 +91,7 @@ export function streamType(
 /** Writes a stream without deleted entries, in the format that `streamType` returns. */
 export function writeStream(contents: StreamSource, work?: WorkMeter): Bytes[] {
   const parts: Bytes[] = [];
-  for (const part of streamParts(contents)) {
+  for (const part of streamParts(contents, work)) {
     parts.push(part);
     work?.step(part.length / BYTES_PER_STEP);
   }
@@ -101,7 +101,7 @@ export function writeStream(contents: StreamSource, work?: WorkMeter): Bytes[] {
 /**
  * Like `writeStream`, but returns the bytes in parts, each with the entries of one node at most.
  */
-export function* streamParts(contents: StreamSource): Generator<Bytes> {
+export function* streamParts(contents: StreamSource, work?: WorkMeter): Generator<Bytes> {
   const { lastId, maxDeletedId, entriesAdded, groups } = contents;
   const form = contents.target === "redis-8.8" || contents.target === "valkey-9.1"
     ? "short"
@@ -116,6 +116,7 @@ export function* streamParts(contents: StreamSource): Generator<Bytes> {
     own.push(entry);
     length++;
     if (own.length < nodes[at].live) continue;
+    work?.memory.copies(2 * nodes[at].bytes);
     yield writeString(rawId(nodes[at])) + writeString(writeNode(nodes[at], own, form));
     at++;
     own = [];
