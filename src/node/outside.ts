@@ -8,7 +8,7 @@ import { type Names, namesOf, SYSTEM_NAMES } from "../transport/names.ts";
 import { type Net, SYSTEM_NET } from "../transport/net.ts";
 import { secureNet } from "../transport/secure_net.ts";
 import type { ProcessMemory } from "../server/memory/budget.ts";
-import { privateBytes } from "../runtime/memory.ts";
+import { heapBytes, privateBytes } from "../runtime/memory.ts";
 
 /**
  * What a node uses of the outside world, except its disk (server/node_storage.ts). The simulator in
@@ -35,7 +35,7 @@ export const SYSTEM: Outside = {
   uptime,
   schedule: nextTurn,
   rest: giveBackMemory,
-  memory: { privateBytes, collect: collectAll },
+  memory: { privateBytes, heapBytes, collect: collectAll },
 };
 
 /** The real outside world, with the DNS servers and the TLS between nodes that are configured. */

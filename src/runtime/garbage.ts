@@ -45,9 +45,16 @@ function isSmallMachine(): boolean {
 /** By default, V8's old generation grows to up to four times its live data. */
 const V8_GROWTH = "--heap-growing-percent=30";
 
+/**
+ * V8's limit on a large machine. On a smaller one it would be half of the memory, which is less than
+ * the accounts may take. The first collection would wait for a share of the limit.
+ */
+const V8_OLD_SPACE = "--max-old-space-size=4096,--initial-old-space-size=32";
+
 /** Deno ignores flags that are set after its start. Its young generation would take 100 MB. */
 export function denoHeapOptions(isSmall = isSmallMachine()): Readonly<Record<string, string>> {
-  return { DENO_V8_FLAGS: `${V8_GROWTH},--max-semi-space-size=${isSmall ? 4 : 8},--expose-gc` };
+  const youngSpace = `--max-semi-space-size=${isSmall ? 4 : 8}`;
+  return { DENO_V8_FLAGS: `${V8_GROWTH},${youngSpace},${V8_OLD_SPACE},--expose-gc` };
 }
 
 /**
@@ -64,6 +71,8 @@ export function limitGarbage(): void {
   setFlagsFromString(V8_GROWTH);
   // The young generation would grow to 40 MB or more under load, without making anything faster.
   setFlagsFromString("--semi-space-growth-factor=1");
+  // The budget's own collections would count, and end a process whose heap has a fifth left.
+  setFlagsFromString("--no-detect-ineffective-gcs-near-heap-limit");
 }
 
 let collections = 0;

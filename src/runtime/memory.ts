@@ -5,6 +5,7 @@ import process from "node:process";
 import { getHeapStatistics } from "node:v8";
 import { minOf } from "../base/arrays.ts";
 import { cgroupLimitBytes } from "./cgroup.ts";
+import { RUNTIME_NAME } from "./runtime.ts";
 
 /** Bytes of memory that this process may use: the machine's, or less by its cgroups or ulimit. */
 export function memoryBytes(): number {
@@ -40,7 +41,16 @@ export function collectGarbage(): void {
 
 /** Most bytes that the runtime allows for values: V8 has a limit, however large the machine. */
 export function valueBytesMax(): number {
-  return process.versions.bun === undefined ? getHeapStatistics().heap_size_limit : Infinity;
+  if (RUNTIME_NAME === "bun") return Infinity;
+  // The reported limit includes up to 192 MB for young values, whatever this flag says.
+  const flags = RUNTIME_NAME === "node" ? [process.env.NODE_OPTIONS, ...process.execArgv] : [];
+  const mib = /.*--max[-_]old[-_]space[-_]size=(\d+)/s.exec(flags.join(" "))?.[1];
+  return Math.min(getHeapStatistics().heap_size_limit, Number(mib) * 2 ** 20 || Infinity);
+}
+
+/** The bytes that count toward `valueBytesMax`, garbage included. */
+export function heapBytes(): number {
+  return RUNTIME_NAME === "bun" ? 0 : getHeapStatistics().used_heap_size;
 }
 
 /** Linux's description of this process; -1 where it cannot be read. */

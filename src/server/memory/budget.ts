@@ -29,6 +29,11 @@ const MEASUREMENTS_PER_SUM = 8;
 const NAMES = Object.keys(ACCOUNTS) as AccountName[];
 const CACHES = NAMES.filter((name) => ACCOUNTS[name] === "evicts");
 const OTHERS = NAMES.filter((name) => !CACHES.includes(name));
+/** Without the accounts of commands and tasks in progress. */
+const HELD = OTHERS.filter((name) => !["requests", "writes", "peers", "threads"].includes(name));
+
+/** A command takes up to this many times its limit, such as for the heap of a script. */
+const COMMAND_FACTOR = 4;
 
 /** Input takes up to this many times its size when it is decoded, copied and logged. */
 export const INPUT_FACTOR = 3;
@@ -39,6 +44,8 @@ export const OUTPUT_FACTOR = 2;
 export interface ProcessMemory {
   /** Its resident size in bytes, without the pages of files. */
   privateBytes(): number;
+  /** The size of its heap, on a runtime that limits that. */
+  heapBytes?(): number;
   /** Collects garbage, which stops the loop. Slow steps are skipped below `bytesMax`. */
   collect(bytesMax: number): void;
 }
@@ -97,7 +104,7 @@ export class MemoryBudget {
     this.plan = plan;
     this.#clock = clock;
     this.#process = process;
-    this.#stepBytes = plan.totalBytes * STEP_SHARE;
+    this.#stepBytes = plan.scaleBytes * STEP_SHARE;
     this.requests = new LargeRequests({
       clock,
       bytesMax: plan.limits.requests,
@@ -138,9 +145,15 @@ export class MemoryBudget {
     return this.#process?.privateBytes() ?? 0;
   }
 
+  /** The size that the plan applies to: that of the process, or more if its heap is fuller. */
+  #size(processBytes = this.processBytes): number {
+    const { baseBytes, factor } = this.plan.heap;
+    return Math.max(processBytes, baseBytes + factor * (this.#process?.heapBytes?.() ?? 0));
+  }
+
   /** Whether the process may allocate this much for something that it could refuse. */
   hasSpaceFor(bytes: number): boolean {
-    return this.processBytes + bytes <= this.#lowered(this.plan.criticalBytes);
+    return this.#size() + bytes <= this.#lowered(this.plan.criticalBytes);
   }
 
   /**
@@ -156,7 +169,7 @@ export class MemoryBudget {
 
   /** A size of the process from the plan, or less if the reserved bytes would not fit above it. */
   #lowered(bytes: number): number {
-    return Math.min(bytes, this.plan.totalBytes * (1 - 2 * GROWTH_SHARE) - this.reservedBytes());
+    return Math.min(bytes, this.plan.ceilingBytes - this.reservedBytes());
   }
 
   #bytesOf(name: AccountName): number {
@@ -188,24 +201,26 @@ export class MemoryBudget {
 
   #measure(comingBytes: number): boolean {
     if (this.#process === undefined) return true;
-    const { totalBytes, sharedBytes } = this.plan;
+    const { scaleBytes, heldBytes } = this.plan;
     const highBytes = this.#lowered(this.plan.highBytes);
     this.#allocatedBytes = 0;
-    let bytes = this.processBytes;
+    const { processBytes } = this;
+    let bytes = this.#size(processBytes);
     this.#leastBytes = Math.min(this.#leastBytes, bytes);
     if (bytes + comingBytes > highBytes) {
       const spareBytes = this.#lowered(Infinity) - this.#leastBytes;
       const hasGrown = bytes + comingBytes - this.#leastBytes >
-        Math.max(totalBytes * GROWTH_SHARE, spareBytes * SPARE_SHARE);
+        Math.max(scaleBytes * GROWTH_SHARE, spareBytes * SPARE_SHARE);
       if (hasGrown || this.#clock.monotonicMs() >= this.#collectableMs) {
         this.#comingBytes = comingBytes;
         bytes = this.#collect();
-        this.#isReliefDue ||= bytes + comingBytes > highBytes - 2 * totalBytes * GROWTH_SHARE;
+        this.#isReliefDue ||= bytes + comingBytes > highBytes - 2 * scaleBytes * GROWTH_SHARE;
       }
     }
     this.isShort = bytes > highBytes;
-    if (bytes > highBytes - totalBytes * GROWTH_SHARE) this.#watch(bytes);
-    this.#isSumDue ||= bytes > sharedBytes && ++this.#measurements % MEASUREMENTS_PER_SUM === 0;
+    if (bytes > highBytes - scaleBytes * GROWTH_SHARE) this.#watch(bytes);
+    this.#isSumDue ||= processBytes > heldBytes &&
+      ++this.#measurements % MEASUREMENTS_PER_SUM === 0;
     return bytes + comingBytes <= this.#lowered(this.plan.criticalBytes);
   }
 
@@ -222,7 +237,7 @@ export class MemoryBudget {
   /** Returns the size of the process afterwards. */
   #collect(): number {
     const startMs = this.#clock.monotonicMs();
-    const growthBytes = this.plan.totalBytes * GROWTH_SHARE;
+    const growthBytes = this.plan.scaleBytes * GROWTH_SHARE;
     const isThorough = this.#comingBytes > growthBytes ||
       startMs - this.#thoroughMs >= THOROUGH_PAUSE_MS;
     if (isThorough) this.#thoroughMs = startMs;
@@ -231,7 +246,7 @@ export class MemoryBudget {
     this.collections++;
     const endMs = this.#clock.monotonicMs();
     this.#collectableMs = endMs + PAUSE_FACTOR * (endMs - startMs);
-    return this.#leastBytes = this.processBytes;
+    return this.#leastBytes = this.#size();
   }
 
   /**
@@ -243,8 +258,8 @@ export class MemoryBudget {
     if (this.#isSumDue) this.#endBorrowing();
     if (!this.#isReliefDue) return;
     this.#isReliefDue = false;
-    const overBytes = this.processBytes + this.#comingBytes - this.#lowered(this.plan.highBytes);
-    let freedBytes = this.#evict(overBytes + 2 * this.plan.totalBytes * GROWTH_SHARE) +
+    const overBytes = this.#size() + this.#comingBytes - this.#lowered(this.plan.highBytes);
+    let freedBytes = this.#evict(overBytes + 2 * this.plan.scaleBytes * GROWTH_SHARE) +
       this.#shrink(1);
     if (freedBytes < overBytes) freedBytes += this.#shrink(1 / 4);
     this.isShort = freedBytes + this.#comingBytes < overBytes;
@@ -255,15 +270,15 @@ export class MemoryBudget {
 
   /** Well beyond the critical size, takes what exceeds it from the accounts, in their order. */
   #shed(): void {
-    const { criticalBytes, totalBytes, limits } = this.plan;
-    const { processBytes } = this;
-    if (processBytes <= this.#lowered(criticalBytes + totalBytes * GROWTH_SHARE)) return;
-    let excessBytes = processBytes - this.#lowered(criticalBytes);
+    const { criticalBytes, scaleBytes, limits } = this.plan;
+    const sizeBytes = this.#size();
+    if (sizeBytes <= this.#lowered(criticalBytes + scaleBytes * GROWTH_SHARE)) return;
+    let excessBytes = sizeBytes - this.#lowered(criticalBytes);
     for (const name of NAMES) {
       if (excessBytes <= 0) return;
       const before = this.#bytesOf(name);
       // With no more than the excess, the next collection would be due at once.
-      const wantedBytes = Math.max(excessBytes, Math.min(before / 2, totalBytes * GROWTH_SHARE));
+      const wantedBytes = Math.max(excessBytes, Math.min(before / 2, scaleBytes * GROWTH_SHARE));
       const bytes = Math.min(wantedBytes, before - limits[name] / 16);
       if (bytes <= 0) continue;
       for (const owner of this.#accounts.get(name)!) owner.shed?.(bytes);
@@ -272,11 +287,21 @@ export class MemoryBudget {
     }
   }
 
-  /** If the accounts together exceed what they share, none may exceed its own limit. */
+  /**
+   * If the accounts together exceed what they share, none may exceed its own limit. They also leave
+   * space for the next command, which may be short, and within which they cannot shrink.
+   */
   #endBorrowing(): void {
     this.#isSumDue = false;
-    const bytes = NAMES.reduce((sum, name) => sum + this.#bytesOf(name), 0);
-    if (bytes > this.plan.sharedBytes) this.#shrink(1);
+    const { sharedBytes, heldBytes, commandBytes, ceilingBytes } = this.plan;
+    const bytes = this.#sumOf(NAMES);
+    if (bytes > sharedBytes) this.#shrink(1);
+    if (bytes <= heldBytes || this.#size() + COMMAND_FACTOR * commandBytes <= ceilingBytes) return;
+    for (const share of [1, 1 / 4]) if (this.#sumOf(HELD) > heldBytes) this.#shrink(share, HELD);
+  }
+
+  #sumOf(names: readonly AccountName[]): number {
+    return names.reduce((sum, name) => sum + this.#bytesOf(name), 0);
   }
 
   /** Shrinks the largest owners first. Returns the bytes that were freed. */
@@ -300,8 +325,8 @@ export class MemoryBudget {
   }
 
   /** Shrinks the other accounts to a share of their limits. Returns the bytes that were freed. */
-  #shrink(share: number): number {
-    return OTHERS.reduce(
+  #shrink(share: number, names: readonly AccountName[] = OTHERS): number {
+    return names.reduce(
       (sum, name) => sum + this.#shrinkAccount(name, share * this.plan.limits[name]),
       0,
     );

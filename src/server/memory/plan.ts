@@ -7,6 +7,9 @@ const RUNTIME_BYTES = 128 * MIB;
 /** The memory of a thread that reads all data. */
 export const THREAD_BYTES: number = 24 * MIB;
 
+/** V8 ends a process whose heap stays above this share of its limit, despite collections. */
+const HEAP_SHARE = 0.8;
+
 /** Each account, and what happens when it is full. */
 export const ACCOUNTS = {
   cache: "evicts",
@@ -40,10 +43,18 @@ export interface MemoryPlan {
   readonly garbageBytes: number;
   /** What the accounts share. Their limits add up to more, as they are seldom full together. */
   readonly sharedBytes: number;
+  /** What clients may hold between commands, so that the largest command finds space. */
+  readonly heldBytes: number;
   /** From this size of the process on, the node frees memory and slows down. */
   readonly highBytes: number;
   /** No reply is built beyond this size of the process. */
   readonly criticalBytes: number;
+  /** The size that a reserved command may lead to. */
+  readonly ceilingBytes: number;
+  /** What steps and margins are shares of: the memory, or twice the heap's limit if that is less. */
+  readonly scaleBytes: number;
+  /** A heap of `n` bytes is as near its limit as a process of `baseBytes + factor * n`. */
+  readonly heap: { readonly baseBytes: number; readonly factor: number };
   /** The default of `command-memory-limit`. */
   readonly commandBytes: number;
   readonly limits: Readonly<Record<AccountName, number>>;
@@ -63,15 +74,22 @@ export function planMemory(
   // Data take up to eight times their size on the way to disk.
   const commandBytes = wholeMib(Math.min((totalBytes - RUNTIME_BYTES) / 8, heapBytes / 4), 4);
   const repliesBytes = wholeMib(Math.min(totalBytes / 8, heapBytes / 2), 64);
+  const scaleBytes = Math.min(totalBytes, 2 * heapBytes);
+  const baseBytes = Math.floor((totalBytes - scaleBytes) * 7 / 8);
+  const fullBytes = baseBytes + scaleBytes;
   // Space for the pages of the executable, and for what is allocated between two measurements.
-  const marginBytes = Math.max(Math.floor(totalBytes / 8), Math.min(56 * MIB, totalBytes / 4));
+  const marginBytes = Math.max(Math.floor(scaleBytes / 8), Math.min(56 * MIB, scaleBytes / 4));
   return {
     totalBytes,
     runtimeBytes,
     garbageBytes: totalBytes - runtimeBytes - sharedBytes,
     sharedBytes,
-    highBytes: totalBytes - marginBytes,
-    criticalBytes: totalBytes - marginBytes * 3 / 4,
+    heldBytes: 3 * commandBytes + 32 * MIB,
+    highBytes: fullBytes - marginBytes,
+    criticalBytes: fullBytes - marginBytes * 3 / 4,
+    ceilingBytes: fullBytes - scaleBytes / 16,
+    scaleBytes,
+    heap: { baseBytes, factor: scaleBytes / (HEAP_SHARE * heapBytes) },
     commandBytes,
     limits: {
       cache: flags.cacheMb === undefined ? wholeMib(totalBytes / 16, 8, 128) : flags.cacheMb * MIB,

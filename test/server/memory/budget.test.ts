@@ -50,6 +50,21 @@ test("an account gives back what it has borrowed, but not within a command", () 
   expect([budget.isShort, mib.clients]).toEqual([false, 32]);
 });
 
+test.each([[512, 256], [8192, 4096], [262_144, 4096], [8192, 256]])(
+  "in %d MB, a heap stays below four fifths of its limit of %d MB",
+  (mb, heapMb) => {
+    let bytes = 0;
+    const budget = new MemoryBudget(planMemory(mb * MIB, heapMb * MIB), SYSTEM_CLOCK, {
+      privateBytes: () => 100 * MIB + bytes,
+      heapBytes: () => bytes,
+      collect() {},
+    });
+    while (budget.allocates(MIB)) bytes += MIB;
+    expect(bytes / MIB / heapMb).toBeWithin(0.7, 0.8);
+    expect(budget.isShort).toBe(true);
+  },
+);
+
 test("when requests fill their account, the oldest grows until it stalls", () => {
   const { budget: { requests }, tick } = setUp();
   const events: string[] = [];

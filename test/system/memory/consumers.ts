@@ -1,4 +1,4 @@
-/** Clients that make a node hold memory, each within the documented limits of 256 MB. */
+/** Clients that make a node hold memory, each within the documented limits. */
 
 import { connect, type Socket } from "node:net";
 import { randomBytes, randomUUID } from "node:crypto";
@@ -45,9 +45,12 @@ const ANY_CERTIFICATE = { rejectUnauthorized: false };
 export class Visitor {
   readonly #node: Ports;
   readonly #ending = new AbortController();
+  /** How many times larger than in 256 MB a command may be. */
+  readonly scale: number;
 
-  constructor(node: Ports) {
+  constructor(node: Ports, scale = 1) {
     this.#node = node;
+    this.scale = scale;
   }
 
   async client(): Promise<RespClient> {
@@ -141,16 +144,23 @@ export const CONSUMERS: Readonly<
     visitor.run(times(15_000, () => ["IDEMPOTENT", randomUUID(), "120000", "INCR", "orders"])),
   "large values": (visitor, prng) => {
     const mib = [1, 4, 15][prng.below(3)];
-    const commands = [["SET", `large:${mib}`, "x".repeat(mib * MIB)], ["GET", `large:${mib}`]];
+    const commands = [["SET", `large:${mib}`, "x".repeat(mib * MIB * visitor.scale)], [
+      "GET",
+      `large:${mib}`,
+    ]];
     return visitor.run(commands, Math.floor(48 / mib));
   },
   "binary replies": (visitor, prng) => {
     const mib = [1, 3, 7][prng.below(3)];
-    const swap = ["GETSET", `bitmap:${mib}`, "\0".repeat(mib * MIB)];
+    const swap = ["GETSET", `bitmap:${mib}`, "\0".repeat(mib * MIB * visitor.scale)];
     return visitor.run([swap, swap], Math.floor(16 / mib));
   },
   "incomplete requests": (visitor) =>
-    hold(visitor, 40, encoded([["SET", "never", "x".repeat(8 * MIB)]]).subarray(0, -10)),
+    hold(
+      visitor,
+      40,
+      encoded([["SET", "never", "x".repeat(8 * MIB * visitor.scale)]]).subarray(0, -10),
+    ),
   "incomplete frames": (visitor) => {
     const frame = Buffer.alloc(WINDOW_BYTES, TO_NODE.hello);
     frame.writeUInt32BE(WINDOW_BYTES, 2);
@@ -158,7 +168,7 @@ export const CONSUMERS: Readonly<
     return gradually(30, 30, () => visitor.send(bytes));
   },
   "long replies": async (visitor) => {
-    const push = ["RPUSH", "queue", ...times(200, () => "v".repeat(1000))];
+    const push = ["RPUSH", "queue", ...times(200, () => "v".repeat(1000 * visitor.scale))];
     await visitor.run([...times(100, () => push), ["LTRIM", "queue", "0", "69999"]]);
     await visitor.run([["LRANGE", "queue", "0", "-1"], ["LRANGE", "queue", "0", "40000"]], 2);
   },
@@ -184,7 +194,11 @@ export const CONSUMERS: Readonly<
       "1000",
     ]]),
   tracking: (visitor) =>
-    visitor.run([["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ...withNames("EXISTS", 250)]),
+    visitor.run([
+      ["HELLO", "3"],
+      ["CLIENT", "TRACKING", "ON"],
+      ...withNames("EXISTS", 250 * visitor.scale),
+    ]),
   subscribers: (visitor, prng) => {
     times(100, (at) => visitor.send("SUBSCRIBE news\r\n", at < 5));
     return publish(visitor, prng);
@@ -198,19 +212,19 @@ export const CONSUMERS: Readonly<
     const request = "GET /changes HTTP/1.1\r\nHost: localhost\r\n\r\n";
     times(20, (at) => visitor.send(request, at < 3, "httpPort"));
     const [count, bytes] = [[30_000, 20], [70, 100_000], [140, 100_000]][prng.below(3)];
-    const names = times(count, () => binaryText(bytes));
+    const names = times(count * visitor.scale, () => binaryText(bytes));
     await visitor.run([["MSET", ...names.flatMap((name) => [name, "v"])], ["DEL", ...names]]);
     await sleep(1000);
   },
   monitors: async (visitor) => {
     times(30, (at) => visitor.send("MONITOR\r\n", at === 0));
     await sleep(300);
-    await visitor.run([["SET", "binary", binaryText(8 * MIB)]]);
+    await visitor.run([["SET", "binary", binaryText(8 * MIB * visitor.scale)]]);
   },
   "binary events": async (visitor) => {
     visitor.send("GET /subscribe/binary HTTP/1.1\r\nHost: localhost\r\n\r\n", true, "httpPort");
     await sleep(300);
-    await visitor.run([["PUBLISH", "binary", binaryText(15 * MIB)]]);
+    await visitor.run([["PUBLISH", "binary", binaryText(15 * MIB * visitor.scale)]]);
   },
   "tracked prefixes": async (visitor) => {
     times(
@@ -221,15 +235,23 @@ export const CONSUMERS: Readonly<
     await visitor.run([["MSET", ...times(1000, (at) => [`shop:${at}`.padEnd(1000), "v"]).flat()]]);
   },
   "escapes in JSON": (visitor) =>
-    visitor.run([["JSON.SET", "lines", "$", JSON.stringify("\n".repeat(2_000_000))], [
-      "JSON.GET",
-      "lines",
-    ]]),
+    visitor.run([
+      ["JSON.SET", "lines", "$", JSON.stringify("\n".repeat(2_000_000 * visitor.scale))],
+      [
+        "JSON.GET",
+        "lines",
+      ],
+    ]),
   names: (visitor, prng) =>
     Promise.all(
       times(
         4,
-        () => hold(visitor, 1, encoded(withNames(prng.below(2) ? "WATCH" : "SUBSCRIBE", 70))),
+        () =>
+          hold(
+            visitor,
+            1,
+            encoded(withNames(prng.below(2) ? "WATCH" : "SUBSCRIBE", 70 * visitor.scale)),
+          ),
       ),
     ),
   transactions: (visitor) =>
@@ -238,7 +260,13 @@ export const CONSUMERS: Readonly<
     visitor.run(
       times(
         150,
-        (at) => [at % 2 ? "EVAL" : "EVAL_RO", `return #'${randomUUID().repeat(3000)}'`, "0"],
+        (
+          at,
+        ) => [
+          at % 2 ? "EVAL" : "EVAL_RO",
+          `return #'${randomUUID().repeat(3000 * visitor.scale)}'`,
+          "0",
+        ],
       ),
     ),
   connections: (visitor) => gradually(40, 100, () => visitor.send("PING\r\n")),
@@ -285,7 +313,13 @@ export const CONSUMERS: Readonly<
   "failed logins": (visitor) =>
     visitor.run(times(40, () => ["AUTH", uniqueText(2 * MIB), "wrong"])),
   "HTTP values": (visitor) => {
-    const body = JSON.stringify(["SET", "posted", `${"x".repeat(15 * MIB)}€`, "EX", 1000]);
+    const body = JSON.stringify([
+      "SET",
+      "posted",
+      `${"x".repeat(15 * MIB * visitor.scale)}€`,
+      "EX",
+      1000,
+    ]);
     return Promise.all(times(2, () => visitor.post("/", body)));
   },
   "HTTP pipelines": (visitor) => {

@@ -7,6 +7,7 @@ import { afterAll, expect } from "bun:test";
 import { existsSync, readFileSync, rmdirSync } from "node:fs";
 import process from "node:process";
 import { Prng } from "../../../src/base/prng.ts";
+import { planMemory } from "../../../src/server/memory/plan.ts";
 import { killsIn, makeGroup, type MemoryGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
 import {
@@ -20,7 +21,7 @@ import {
   until,
 } from "../harness.ts";
 import { RespClient, textOf } from "../resp_client.ts";
-import { CONSUMERS, type Ports, times, Visitor } from "./consumers.ts";
+import { CONSUMERS, MIB, type Ports, times, Visitor } from "./consumers.ts";
 import { startProxy } from "../proxy/harness.ts";
 import { TestCertificates } from "../cluster/certificates.ts";
 
@@ -30,6 +31,7 @@ const AT_ONCE = 3;
 /** A consumer that the node slows down makes way for the next after this time. */
 const CONSUMER_MS_MAX = 30_000;
 const MEMORY_MB = Number(process.env.MIXED_MB ?? 256);
+const SCALE = Math.floor(planMemory(MEMORY_MB * MIB).commandBytes / (16 * MIB));
 /** The machine may be busy with other tests, so this tells only a slow node from a stuck one. */
 const UNSERVED_MS_MAX = 20_000;
 const REPORTED_MS = 2500;
@@ -127,7 +129,7 @@ async function mix(
         "at the proxy",
         proxy,
       ]] as const)[prng.below(4)];
-      const visitor = new Visitor(ports);
+      const visitor = new Visitor(ports, SCALE);
       history.push(active[slot] = `${name} ${way}`);
       // The node may refuse a consumer, or disconnect it.
       await Promise.race([

@@ -4,26 +4,35 @@ import { killsIn, makeGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
 import { balsaCommand, cleanupAll, type Runtime } from "../harness.ts";
 
-/**
- * Defines a test for each runtime. It gets the options of `startBalsa` for a cgroup of 256 MB,
- * and fails if a process was killed there.
- */
-export function testIn256Mb(
+type TestInGroup = (
   title: string,
   run: (options: { runtime: Runtime; wrapper: readonly string[] }) => Promise<void>,
-  runtimes: readonly Runtime[] = ["bun", "deno"],
-): void {
-  for (const runtime of runtimes) {
-    const group = existsSync("/proc/self/cgroup") ? makeGroup(256) : undefined;
-    afterAll(async () => {
-      await cleanupAll();
-      if (group !== undefined) rmdirSync(group.path);
-    });
-    testWhere(group !== undefined && balsaCommand(runtime) !== undefined, `cgroups and ${runtime}`)(
-      `${title} on ${runtime}`,
-      () =>
-        run({ runtime, wrapper: group!.wrapper }).finally(() => expect(killsIn(group!)).toBe(0)),
-      180_000,
-    );
-  }
+  runtimes?: readonly Runtime[],
+) => void;
+
+/**
+ * Defines a test for each runtime. It gets the options of `startBalsa` for a cgroup of this size,
+ * and fails if a process was killed there.
+ */
+export function testInMb(mb: number): TestInGroup {
+  return (title, run, runtimes = ["bun", "deno"]) => {
+    for (const runtime of runtimes) {
+      const group = existsSync("/proc/self/cgroup") ? makeGroup(mb) : undefined;
+      afterAll(async () => {
+        await cleanupAll();
+        if (group !== undefined) rmdirSync(group.path);
+      });
+      testWhere(
+        group !== undefined && balsaCommand(runtime) !== undefined,
+        `cgroups and ${runtime}`,
+      )(
+        `${title} on ${runtime}`,
+        () =>
+          run({ runtime, wrapper: group!.wrapper }).finally(() => expect(killsIn(group!)).toBe(0)),
+        180_000,
+      );
+    }
+  };
 }
+
+export const testIn256Mb: TestInGroup = testInMb(256);
