@@ -120,7 +120,7 @@ export class ColdWrites {
       return send(pending);
     }
     const attempt = waiting?.attempt ?? earlier ?? this.#attemptOf(session);
-    loadData(attempt, ops, pending, command);
+    if (waiting === undefined || attempt.isReusable) loadData(attempt, ops, pending, command);
     if (waiting === undefined) {
       if (!attempt.isWaiting) return send(pending);
       waiting = { commands: [], bytes: 0, attempt, sinceMs: clock.monotonicMs() };

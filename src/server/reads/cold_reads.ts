@@ -59,7 +59,8 @@ export class ColdReads {
     const waiting = this.isEmpty ? undefined : this.#waiting.get(pending.session);
     if (waiting === undefined) return false;
     waiting.reads.push(pending);
-    this.#options.loadData(waiting.attempt, pending);
+    // This is repeated at each wait, so it must not visit all of a long pipeline.
+    if (waiting.attempt.isReusable) this.#options.loadData(waiting.attempt, pending);
     return true;
   }
 
