@@ -256,7 +256,10 @@ export const SINCE = {
    * of an index definition is checked before it is parsed.
    */
   countedCopies: 10,
-  /** `command-memory-limit` bounds new key names, sorted names and their common prefixes. */
+  /**
+   * `command-memory-limit` bounds new key names, sorted names and their common prefixes. It also
+   * bounds the heap of a script whose arguments are long.
+   */
   nameLimits: 10,
   /** Compiling new Lua code counts as memory. Its `#!` line and its functions have limits. */
   countedCompiling: 10,

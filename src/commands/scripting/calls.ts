@@ -166,6 +166,7 @@ export class ScriptCalls implements ScriptHost {
   }
 
   mayGrow(heapBytes: number): boolean {
+    this.#memory.needWithinLimit(heapBytes * HEAP_SHARE);
     this.#memory.setScriptBytes(heapBytes * HEAP_SHARE);
     this.#memory.relieve();
     const isLimited = this.version >= SINCE.commandMemoryLimit;

@@ -293,7 +293,9 @@ export class MemoryBudget {
    */
   #endBorrowing(): void {
     this.#isSumDue = false;
-    const { sharedBytes, heldBytes, commandBytes, ceilingBytes } = this.plan;
+    const { sharedBytes, commandBytes, ceilingBytes } = this.plan;
+    // The arguments of a large command, half of its reserve, are held while it runs.
+    const heldBytes = this.plan.heldBytes - this.reservedBytes() / 2;
     const bytes = this.#sumOf(NAMES);
     if (bytes > sharedBytes) this.#shrink(1);
     if (bytes <= heldBytes || this.#size() + COMMAND_FACTOR * commandBytes <= ceilingBytes) return;

@@ -10,10 +10,10 @@ const FEW_BYTES = 64 * 1024;
 /** `onLarge` is called when an entry has counted this much. */
 const LARGE_BYTES = 4 * 1024 * 1024;
 
-/** The limit of a node in 256 MB. A lower one does not shorten names. */
-const NAMES_LIMIT_BYTES_MIN = 16 * 1024 * 1024;
+/** The limit of a node in 256 MB. A lower one does not change what `beginEntry` limits. */
+const LIMIT_BYTES_MIN = 16 * 1024 * 1024;
 /** Names up to this length are accepted under any limit. */
-export const FREE_NAME_BYTES: number = NAMES_LIMIT_BYTES_MIN / 32;
+export const FREE_NAME_BYTES: number = LIMIT_BYTES_MIN / 32;
 
 /** `onGrowth` is called in steps of this size. */
 const GROWTH_BYTES = 256 * 1024;
@@ -68,15 +68,15 @@ export class MemoryMeter {
   #mayRefuse = false;
   #max = Infinity;
   #scriptBytes = 0;
-  #namesLimitBytes = Infinity;
+  #limitBytes = Infinity;
   /** What this entry has counted for each value that it changes. */
   readonly #values = new Map<number | string, number>();
   /** The same for the keys of each database. An ID with both would be a copy of the name. */
   readonly #keys = new Map<number, Map<Bytes, number>>();
 
-  /** A log entry begins. The limits for new names are shares of `limitBytes`. */
+  /** A log entry begins. `limitBytes` applies to new names, and to `needWithinLimit`. */
   beginEntry(limitBytes: number): void {
-    this.#namesLimitBytes = limitBytes;
+    this.#limitBytes = limitBytes;
     if (this.#values.size > 0) this.#values.clear();
     if (this.#keys.size > 0) this.#keys.clear();
   }
@@ -186,13 +186,20 @@ export class MemoryMeter {
 
   #nameBytesMax(share: number): number {
     if (!this.isWriting || this.#max === Infinity) return Infinity;
-    return Math.floor(Math.max(NAMES_LIMIT_BYTES_MIN, this.#namesLimitBytes) * share);
+    return Math.floor(Math.max(LIMIT_BYTES_MIN, this.#limitBytes) * share);
   }
 
   #refuseName(name: Bytes, remedy: string): never {
     // The change has begun, and only a command that has kept something is undone.
     this.kept += name.length;
     throw new NameTooLong(remedy);
+  }
+
+  /** Checks what a write must fit into the limit itself, without the allowance for its arguments. */
+  needWithinLimit(bytes: number): void {
+    if (this.isWriting && bytes > Math.max(LIMIT_BYTES_MIN, this.#limitBytes)) {
+      throw new TooMuchMemory("The command needs more memory than it may take");
+    }
   }
 
   /** Checks that a value fits which the cache takes and may drop again. */

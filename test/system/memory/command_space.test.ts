@@ -3,6 +3,7 @@
 import { expect } from "bun:test";
 import { planMemory } from "../../../src/server/memory/plan.ts";
 import { sleep, startBalsa } from "../harness.ts";
+import { textOf } from "../resp_client.ts";
 import { encoded, MIB, times, Visitor, withNames } from "./consumers.ts";
 import { testInMb } from "./small_node.ts";
 
@@ -44,6 +45,20 @@ test("a write may dump the largest stream entry", async (options) => {
   await occupy(visitor, 30);
   const replies = await client.pipeline([["MULTI"], ["INCR", "n"], ["DUMP", "s"], ["EXEC"]]);
   expect((replies[3] as string[])[1].length).toBeGreaterThan(bytes);
+  visitor.leave();
+  await node.kill9();
+});
+
+test("a long argument does not raise the limit of a script's heap", async (options) => {
+  const node = await startBalsa({ ...options, args: ["--request-timeout=100s"] });
+  const visitor = new Visitor(node);
+  const client = await visitor.client();
+  await occupy(visitor, 36);
+  const text = `[${'{"id":1,"n":"abcd"},'.repeat((LIMIT_MIB - 3) * MIB / 20)}1]`;
+  const store = (value: string) =>
+    client.command("EVAL", `return redis.call('SET', 'k', ${value})`, "0", text);
+  expect(textOf(await store("#cjson.decode(ARGV[1])"))).toStartWith("OOM ");
+  expect(await store("ARGV[1]")).toBe("OK");
   visitor.leave();
   await node.kill9();
 });
