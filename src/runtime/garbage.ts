@@ -46,8 +46,8 @@ function isSmallMachine(): boolean {
 const V8_GROWTH = "--heap-growing-percent=30";
 
 /**
- * V8's limit on a large machine. On a smaller one it would be half of the memory, which is less than
- * the accounts may take. The first collection would wait for a share of the limit.
+ * V8's limit on a large machine. On a smaller one it would be half of the memory, which is less
+ * than the accounts may take. The first collection would wait for a share of the limit.
  */
 const V8_OLD_SPACE = "--max-old-space-size=4096,--initial-old-space-size=32";
 

@@ -51,7 +51,7 @@ export interface MemoryPlan {
   readonly criticalBytes: number;
   /** The size that a reserved command may lead to. */
   readonly ceilingBytes: number;
-  /** What steps and margins are shares of: the memory, or twice the heap's limit if that is less. */
+  /** What steps and margins are shares of: the memory, but at most twice the heap's limit. */
   readonly scaleBytes: number;
   /** A heap of `n` bytes is as near its limit as a process of `baseBytes + factor * n`. */
   readonly heap: { readonly baseBytes: number; readonly factor: number };

@@ -195,7 +195,7 @@ export class MemoryMeter {
     throw new NameTooLong(remedy);
   }
 
-  /** Checks what a write must fit into the limit itself, without the allowance for its arguments. */
+  /** Checks that a write fits into the limit itself, without the allowance for its arguments. */
   needWithinLimit(bytes: number): void {
     if (this.isWriting && bytes > Math.max(LIMIT_BYTES_MIN, this.#limitBytes)) {
       throw new TooMuchMemory("The command needs more memory than it may take");

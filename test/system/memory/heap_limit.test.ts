@@ -36,7 +36,7 @@ testInMb(512)("full accounts and the largest values fit into the heap", async (o
 
 testInMb(2048)("the plan follows the heap limit that flags have set", async (options) => {
   const isNode = options.runtime === "node";
-  const env = isNode ? { NODE_OPTIONS: "--max-old-space-size=200" } : {};
+  const env = isNode ? { NODE_OPTIONS: "--max-old-space-size=200" } : undefined;
   const node = await startBalsa({ ...options, env });
   const info = await (await new Visitor(node).client()).command("INFO", "memory");
   await node.kill9();
