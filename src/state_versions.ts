@@ -17,7 +17,7 @@
 /** The version of release 0.1.0. */
 export const STATE_VERSION_FIRST: number = 1;
 /** The newest version that this release knows. Since 0.3.0, each release adds one version. */
-export const STATE_VERSION_NEWEST: number = 10;
+export const STATE_VERSION_NEWEST: number = 11;
 
 /** Each change of behaviour, with the version that introduced it. */
 export const SINCE = {
@@ -265,4 +265,6 @@ export const SINCE = {
   countedCompiling: 10,
   /** `command-memory-limit` bounds what one entry adds to the stream for Redis replicas. */
   streamWithinMemory: 10,
+
+  // Version 11, in release 0.7.0.
 } as const;
