@@ -265,6 +265,5 @@ export const SINCE = {
   countedCompiling: 10,
   /** `command-memory-limit` bounds what one entry adds to the stream for Redis replicas. */
   streamWithinMemory: 10,
-
   // Version 11, in release 0.7.0.
 } as const;

@@ -16,6 +16,7 @@ export const RELEASES: readonly Release[] = [
   { name: "0.3.0", commit: "dcc3877", stateVersion: 7 },
   { name: "0.4.0", commit: "aa61f42", stateVersion: 8 },
   { name: "0.5.0", commit: "5210f20", stateVersion: 9 },
+  { name: "0.6.0", commit: "8cdd85e", stateVersion: 10 },
 ];
 
 /** The only release that stored elements in rows. */
