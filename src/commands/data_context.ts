@@ -70,9 +70,6 @@ export type CountedEvent = "hits" | "misses" | "expired" | "evicted";
 /** Thrown when the reply of a read on this node grows too long. */
 export class ReplyTooLong extends Error {}
 
-/** Thrown when a reply is within that limit, but the process is too near its own. */
-export class NoMemoryForReply extends ReplyTooLong {}
-
 /** The settings of a client that change what its reads do. */
 export interface ReadSettings {
   readonly noTouch: boolean;
@@ -259,6 +256,22 @@ export class DataContext {
     return this.#readWork.read(tenant, this.ops.work, () => runMetered(this, command, argv));
   }
 
+  /**
+   * Runs a read within or between the commands of the log, whose reply may take `replyBytes`. Other
+   * nodes may skip it or stop it elsewhere, so it leaves no trace here, even if it throws.
+   */
+  readAside(command: DataCommand, argv: readonly Bytes[], replyBytes: number): Reply {
+    const { db, isLocal, isInScript, isFull, subscribers, replyBytesLeft, ops: { work } } = this;
+    const read = () => this.runRead(command, argv);
+    this.isLocal = true;
+    this.replyBytesLeft = replyBytes;
+    try {
+      return work.aside(() => work.memory.aside(this.memoryBytes, read));
+    } finally {
+      Object.assign(this, { db, isLocal, isInScript, isFull, subscribers, replyBytesLeft });
+    }
+  }
+
   /** Random numbers. Other nodes leave out reads, so these do not draw from those of the entry. */
   get prng(): Prng {
     return this.isLocal ? this.#readPrng : this.entryPrng;
@@ -344,13 +357,11 @@ export class DataContext {
    * ReplyTooLong above the limit. In writes and scripts it counts as memory of the command.
    */
   take(bytes: number): void {
-    const memory = this.ops.work.memory;
+    const { memory, pressure } = this.ops.work;
     if (this.isInScript || memory.isWriting) return memory.hold(bytes + ITEM_BYTES);
     this.replyBytesLeft -= bytes + REPLY_STRING_BYTES;
-    const fits = memory.fitsReply(bytes + REPLY_STRING_BYTES);
     if (this.replyBytesLeft < 0) throw new ReplyTooLong();
-    // Only a caller that has set a limit expects an exception.
-    if (!fits && this.replyBytesLeft !== Infinity) throw new NoMemoryForReply();
+    pressure.copies(bytes + REPLY_STRING_BYTES);
   }
 
   /** Like `take`, for a string that counts only if it is long. Returns the string. */

@@ -68,6 +68,6 @@ export function noted<R extends Reply | Waiting>(
   context.hasSeenExpired = false;
   const reply = run();
   // Not every node makes the stream for replicas.
-  context.ops.work.memory.aside(Infinity, () => effects.ran(context, db, command, argv, reply));
+  context.ops.work.memory.uncounted(() => effects.ran(context, db, command, argv, reply));
   return reply;
 }

@@ -46,7 +46,7 @@ export interface LuaSource {
  */
 export class LuaEngine {
   /** Called before Lua takes more memory. Returns false if the process has no space. */
-  onAllocation: (bytes: number) => boolean = () => true;
+  onAllocate: (bytes: number) => boolean = () => true;
   readonly #unitsMax: number;
   #instance: LuaInstance | undefined;
   /** The initial memory of Lua without a script. */
@@ -154,10 +154,10 @@ export class LuaEngine {
   }
 
   #makeSpace(bytes: number): void {
-    if (this.onAllocation(bytes) || this.#images.size === 0) return;
+    if (this.onAllocate(bytes) || this.#images.size === 0) return;
     this.dropImages();
     // Only a collection frees them.
-    this.onAllocation(bytes);
+    this.onAllocate(bytes);
   }
 
   #freshImage(source: LuaSource): ScriptImage {

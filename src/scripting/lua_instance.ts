@@ -99,13 +99,13 @@ export class LuaInstance {
   #view: Buffer;
   /** The memory from `#stackTop` on; empty after it has grown. */
   #words: Int32Array = new Int32Array(0);
-  readonly #onAllocation: ((bytes: number) => void) | undefined;
+  readonly #onAllocate: ((bytes: number) => void) | undefined;
   /** The largest heap so far. */
   #heapBytes = 0;
 
-  /** `onAllocation` is called before the heap takes more of the process's memory. */
-  constructor(onAllocation?: (bytes: number) => void) {
-    this.#onAllocation = onAllocation;
+  /** `onAllocate` is called before the heap takes more of the process's memory. */
+  constructor(onAllocate?: (bytes: number) => void) {
+    this.#onAllocate = onAllocate;
     const instance = new WebAssembly.Instance(luaModule(), {
       host: this.#imports(),
       wasi_snapshot_preview1: NO_SYSTEM,
@@ -173,7 +173,7 @@ export class LuaInstance {
 
   #announce(heapBytes: number): void {
     if (heapBytes <= this.#heapBytes) return;
-    this.#onAllocation?.(heapBytes - this.#heapBytes);
+    this.#onAllocate?.(heapBytes - this.#heapBytes);
     this.#heapBytes = heapBytes;
   }
 

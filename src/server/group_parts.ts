@@ -182,7 +182,7 @@ export function buildMachine(group: RaftGroup, options: RaftGroupOptions): State
   const effects = new Effects(metadata.stream, replicas.backlog, {
     idleChanged: () => touches.update(),
     failed: (error) => replicas.failed(error),
-    allocates: (bytes) => ops.work.memory.grows(bytes),
+    onAllocate: (bytes) => ops.work.pressure.grows(bytes),
   });
   touches.add(effects);
   return new StateMachine(ops, metadata, waiters, {

@@ -277,7 +277,7 @@ function assemble(
   const { disk, clock, logger, loader } = outside;
   const { log, ops, snapshots, faults } = open;
   const task = { statePath, driver: driver.name };
-  const admitsThread = () => ops.work.memory.grows(THREAD_BYTES);
+  const admitsThread = () => ops.work.pressure.grows(THREAD_BYTES);
   const scans = new StateScans({ ops, log, clock, task, admitsThread, run: outside.scanState });
   const rdb = new RdbFiles({
     ops,

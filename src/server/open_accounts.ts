@@ -17,16 +17,16 @@ export function openAccounts(
   const { scripting, held, sessions, users, tenants, libraries, search, pieces, changes } =
     metadata;
   const { backlog } = group.replicas;
-  ops.work.memory.onGrowth = (bytes) => budget.allocates(bytes);
-  scripting.onAllocation = (bytes) => ops.work.memory.grows(bytes);
+  ops.work.pressure.onAllocate = (bytes) => budget.allocates(bytes);
+  scripting.onAllocate = (bytes) => ops.work.pressure.grows(bytes);
   changes.entryBytesMax = budget.plan.commandBytes / 2;
-  changes.recorder.onAllocate = (bytes) => ops.work.memory.grows(bytes);
+  changes.recorder.onAllocate = (bytes) => ops.work.pressure.grows(bytes);
   answers.unread.fitsProcess = (bytes) => budget.keepsReply(bytes);
   budget.onEvicted = () => clientMemory.evicted++;
   const reserve = pieceReserve(pieces, clock);
   budget.reservedBytes = () => Math.max(reserve(), 2 * group.writes.large.nextBytes);
   connections.monitors.shownBytesMax = budget.plan.commandBytes / 16;
-  connections.monitors.onCopy = (bytes) => budget.allocates(bytes);
+  connections.monitors.onAllocate = (bytes) => budget.allocates(bytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
   budget.open("documents", {
     bytes: () => changes.recent.bytes,

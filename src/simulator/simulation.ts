@@ -73,7 +73,7 @@ const CONVERGE_MS = 60_000;
  * again. Also the size of a slow command.
  */
 const STALLED_MS = 6500;
-const LARGE_BYTES = 300;
+const UNSPLIT_BYTES_MAX = 300;
 /**
  * While others write, a large command is committed piece by piece. A slow network takes this long.
  */
@@ -361,7 +361,7 @@ class Simulation {
       const { argv, sinceMs } = oldest;
       const text = argv.join(" ");
       // Some commands are blocked until they are served. A large one has its time for each piece.
-      if (/^BLPOP .* 9\d+$/.test(text) || text.length > LARGE_BYTES) continue;
+      if (/^BLPOP .* 9\d+$/.test(text) || text.length > UNSPLIT_BYTES_MAX) continue;
       const { isBlocked = false, longestStopMs = 0 } = node.process ?? {};
       if (isBlocked || sinceMs > limitMs - Math.max(0, longestStopMs - STALLED_MS / 2)) continue;
       this.#stuck("every request is answered in its time", `${text}, sent at ${sinceMs}`);

@@ -38,9 +38,9 @@ export function withFooter(
   const parts = [content, littleEndian(version, 2)].flat();
   // The checksum makes each part a flat string, and the result is another copy.
   const bytes = parts.reduce((sum, { length }) => sum + length, 0);
-  work?.memory.copies(bytes);
+  work?.pressure.copies(bytes);
   const checksum = crc64(parts, work);
-  work?.memory.copies(bytes);
+  work?.pressure.copies(bytes);
   return [...parts, checksum].join("");
 }
 

@@ -116,7 +116,7 @@ export function* streamParts(contents: StreamSource, work?: WorkMeter): Generato
     own.push(entry);
     length++;
     if (own.length < nodes[at].live) continue;
-    work?.memory.copies(2 * nodes[at].bytes);
+    work?.pressure.copies(2 * nodes[at].bytes);
     yield writeString(rawId(nodes[at])) + writeString(writeNode(nodes[at], own, form));
     at++;
     own = [];

@@ -172,7 +172,7 @@ function writeList(
       bytes = 0;
     }
     bytes += length + 8;
-    work?.memory.copies(2 * length);
+    work?.pressure.copies(2 * length);
     work?.step();
   };
   // No form of such an element is read by all servers, but a node without a listpack is.

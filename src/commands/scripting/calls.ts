@@ -168,7 +168,7 @@ export class ScriptCalls implements ScriptHost {
   mayGrow(heapBytes: number): boolean {
     this.#memory.needWithinLimit(heapBytes * HEAP_SHARE);
     this.#memory.setScriptBytes(heapBytes * HEAP_SHARE);
-    this.#memory.relieve();
+    this.#context.ops.work.pressure.relieve();
     const isLimited = this.version >= SINCE.commandMemoryLimit;
     return heapBytes <= (isLimited ? SCRIPT_HEAP_BYTES_MAX : SCRIPT_HEAP_BYTES_MAX_BEFORE);
   }

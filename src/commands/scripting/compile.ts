@@ -20,6 +20,6 @@ export function compileMeterOf({ version, ops }: DataContext): WorkMeter | undef
 export function compile(engine: LuaEngine, source: LuaSource, meter?: WorkMeter): ScriptOutcome {
   return engine.compile(source, (heapBytes) => {
     meter?.memory.need(source.text.length * TEXT_FACTOR + heapBytes * HEAP_SHARE);
-    meter?.memory.relieve();
+    meter?.pressure.relieve();
   });
 }

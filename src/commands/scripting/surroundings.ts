@@ -70,7 +70,7 @@ export class ScriptSurroundings {
   readonly #libraries = new Map<TenantId, Libraries>();
   outlets: ScriptOutlets = NOWHERE;
   /** See LuaEngine. */
-  onAllocation: (bytes: number) => boolean = () => true;
+  onAllocate: (bytes: number) => boolean = () => true;
   /**
    * The texts of scripts that ran on this node by EVAL_RO. They are not in the log, so other nodes
    * don't know them. By scoped SHA-1.
@@ -136,7 +136,7 @@ export class ScriptSurroundings {
   get engine(): LuaEngine {
     engine ??= new LuaEngine();
     // The nodes of one process take turns with it.
-    engine.onAllocation = this.onAllocation;
+    engine.onAllocate = this.onAllocate;
     return engine;
   }
 

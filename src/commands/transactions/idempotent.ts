@@ -77,7 +77,7 @@ function run(resolve: Resolve, context: DataContext, argv: readonly Bytes[]): Re
   if (known !== undefined) {
     if (!known.fingerprint.startsWith(print)) return OTHER_COMMAND;
     const isLost = known.reply === NOT_KEPT && context.version >= SINCE.forgottenReplyUnknown;
-    context.ops.work.memory.grows(known.reply.length);
+    context.ops.work.pressure.grows(known.reply.length);
     return isLost ? unknownOutcome(NOT_KEPT_TEXT) : unpackReply(known.reply);
   }
   if (context.version >= SINCE.repliesAsData) {
@@ -113,7 +113,7 @@ const ENCODED_BYTES_MAX = 4 * REMEMBERED_REPLY_BYTES_MAX;
 function keptText({ ops }: DataContext, reply: Reply): Bytes {
   if (encodedBytes(reply, 2, ENCODED_BYTES_MAX) > ENCODED_BYTES_MAX) return NOT_KEPT;
   const packed = packReply(reply);
-  ops.work.memory.grows(packed.length);
+  ops.work.pressure.grows(packed.length);
   return packed.length > REMEMBERED_REPLY_BYTES_MAX ? NOT_KEPT : packed;
 }
 

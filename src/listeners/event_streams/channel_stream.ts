@@ -8,7 +8,7 @@ const MISSED = "messages may have been lost";
 const TOO_LARGE = "a message is too large for the free memory of this node";
 
 /** From this size on, a payload that must be converted needs this multiple of free memory. */
-const LARGE_BYTES = 256 * 1024;
+const CHECKED_BYTES_MIN = 256 * 1024;
 const CONVERSION_FACTOR = 10;
 /** And this much for each line, and each item that is parsed as JSON. */
 const ITEM_BYTES = 100;
@@ -65,7 +65,7 @@ function messageLine(message: PushReply, messages: SharedMessages): Line | null 
   const payload = names.pop() as Bytes;
   const bytes = conversionBytes(payload, word === "pmessage") +
     conversionBytes(names.at(-1)!, false);
-  const fits = messages.onCopy(LINE_BYTES + bytes) || bytes === 0;
+  const fits = messages.onAllocate(LINE_BYTES + bytes) || bytes === 0;
   const made: Line | null = !fits ? null : [
     payloadText(payload, word === "pmessage"),
     [word, ...names.map(line), ""].join(","),
@@ -76,7 +76,7 @@ function messageLine(message: PushReply, messages: SharedMessages): Line | null 
 
 /** The free memory that a large text needs to become a part of a line; 0 for other texts. */
 function conversionBytes(text: Bytes, isParsed: boolean): number {
-  if (text.length < LARGE_BYTES) return 0;
+  if (text.length < CHECKED_BYTES_MIN) return 0;
   const bytes = CONVERSION_FACTOR * text.length;
   if (isParsed || /[\r\n]/.test(text)) return bytes + ITEM_BYTES * countChars(text, "[{,\r\n");
   return isAscii(text) ? 0 : bytes;

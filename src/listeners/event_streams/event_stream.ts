@@ -152,7 +152,7 @@ export class EventStream implements BodyStream, MessageReader {
   #piece(): Bytes | undefined {
     if (this.#queue.chars === 0 && !this.#isClosed) {
       this.#queue.push(this.#source.next());
-      this.#messages.onCopy(2 * this.#queue.chars);
+      this.#messages.onAllocate(2 * this.#queue.chars);
       if (this.#source.isOver) this.#close();
     }
     if (this.#queue.chars > 0) return this.#encoded(this.#queue.take(SLICE_CHARS));
@@ -163,7 +163,7 @@ export class EventStream implements BodyStream, MessageReader {
 
   #encoded(text: string): Bytes {
     this.#silentBeats = 0;
-    this.#messages.onCopy(2 * text.length);
+    this.#messages.onAllocate(2 * text.length);
     const bytes = utf8Encode(text);
     this.#keeper.sent(bytes.length);
     return bytes;

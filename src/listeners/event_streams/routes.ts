@@ -69,7 +69,7 @@ function changes(c: HttpContext, options: EventRoutesOptions): Response {
     tenantOf(db) === tenant && !isInternal(db) &&
     (readable === "all" || readable.has(databaseNumber(db)));
   const appliedIndex = executor.state().index;
-  const reader = { appliedIndex, replacedAt, sees, hasSpace: options.messages.onCopy };
+  const reader = { appliedIndex, replacedAt, sees, hasSpace: options.messages.onAllocate };
   const make = orRefuse(changesSource(executor.changes, query, headers, reader));
   return stream(c, options, make, () => {
     const now = readableBy(sender.accessNow());

@@ -96,7 +96,7 @@ export class LocalScan {
     await pause(0);
     for (let next = 0, bytes = 0; (next = Math.max(next, log.firstIndex)) <= index;) {
       const { last, dataBytes } = log.verifyRow(next);
-      ops.work.memory.grows(dataBytes);
+      ops.work.pressure.grows(dataBytes);
       next = last + 1;
       if ((bytes += Math.max(dataBytes, LOG_ROW_BYTES)) < LOG_STEP_BYTES) continue;
       await pause(bytes);

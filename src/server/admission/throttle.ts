@@ -11,7 +11,7 @@ import type { WaitQueue } from "../clients/wait_queue.ts";
 /** Share of the reserve: a client with more unflushed data than this must wait … */
 const SHARE_MAX = 1 / 16;
 /** … and so must a client whose command writes this much at once, whatever it wrote before. */
-const LARGE_BYTES = 1024 * 1024;
+const BULK_WRITE_BYTES = 1024 * 1024;
 /** The number of arguments of a request that are looked up as keys. */
 const ARGUMENTS_MAX = 256;
 /** The approximate size of a written element. */
@@ -97,13 +97,13 @@ export class WriteThrottle {
       const record = this.#ops.findWithoutUse(db, word);
       if (record !== undefined) bytes += lengthOf(record) + record.size * ELEMENT_BYTES;
     }
-    return bytes > LARGE_BYTES;
+    return bytes > BULK_WRITE_BYTES;
   }
 }
 
 /** Whether a command writes enough by itself to use up the reserve of the other clients. */
 function bringsMuch({ argv, bytes }: ClientRequest): boolean {
-  return bytes + argv.length * ELEMENT_BYTES > LARGE_BYTES;
+  return bytes + argv.length * ELEMENT_BYTES > BULK_WRITE_BYTES;
 }
 
 /** Whether a request writes as much as it reads. */

@@ -119,7 +119,7 @@ export class KeyspaceEvents implements TouchListener {
         : notifications.publish(tenant, "channel", channel, payload);
     if (eventClass !== "miss" && !pubsub.isHeard) return;
     if (eventClass === "miss") {
-      ops.work.memory.sends(channels.peerCount * MISS_COPIES * (MESSAGE_BYTES + key.length));
+      ops.work.pressure.copies(channels.peerCount * MISS_COPIES * (MESSAGE_BYTES + key.length));
     }
     if (has("K")) send(`__keyspace@${db}__:${key}`, event);
     if (has("E")) send(`__keyevent@${db}__:${event}`, key);

@@ -1,6 +1,7 @@
-import { NoMemoryForReply, ReplyTooLong } from "../../commands/data_context.ts";
+import { ReplyTooLong } from "../../commands/data_context.ts";
 import { err, ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../resp/reply.ts";
 import { SharedValues } from "./shared_values.ts";
+import { ShortOfMemory } from "../../storage/meters/memory_pressure.ts";
 
 /** If other clients hold less than this share of the space, a reply is too long by itself. */
 const BLAMED_SHARE = 1 / 16;
@@ -15,12 +16,8 @@ const WRITES_SHARE = 1 / 2;
  */
 export type OnNoSpace = "refuse" | "wait" | "lose";
 
-/** Refuses a reply that would have space if other clients had read theirs. */
-export const NO_SPACE_NOW = new ErrorReply(
-  "TRYAGAIN Replies that other clients have not read leave no memory for this one",
-);
-
-export const SHORT_OF_MEMORY: ErrorReply = new ErrorReply(
+/** Refuses a reply that may have space later, such as when other clients have read theirs. */
+export const NO_SPACE_NOW: ErrorReply = new ErrorReply(
   "TRYAGAIN This node has too little free memory for this reply: try again, or ask for less",
 );
 
@@ -104,7 +101,7 @@ export class UnreadReplies {
     ownBytes = 0,
   ): ErrorReply | undefined {
     if (typeof reply !== "string" && this.#holders.has(reply)) return undefined;
-    if (!this.fitsProcess(bytes)) return onNoSpace === "lose" ? REPLY_DROPPED : SHORT_OF_MEMORY;
+    if (!this.fitsProcess(bytes)) return onNoSpace === "lose" ? REPLY_DROPPED : NO_SPACE_NOW;
     if (onNoSpace !== "lose") return this.refusalOf(reply, bytes, ownBytes);
     return this.#bytes > this.bytesMax * (1 + WRITES_SHARE) ? REPLY_DROPPED : undefined;
   }
@@ -124,7 +121,7 @@ export class UnreadReplies {
 
   /** The refusal of a command that stopped as its reply got too long. Throws any other error. */
   refusalFor(error: unknown, ownBytes = 0): ErrorReply {
-    if (error instanceof NoMemoryForReply) return SHORT_OF_MEMORY;
+    if (error instanceof ShortOfMemory) return NO_SPACE_NOW;
     if (error instanceof ReplyTooLong) return this.#refusal(0, ownBytes);
     throw error;
   }

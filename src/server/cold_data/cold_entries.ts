@@ -86,7 +86,7 @@ export class ColdEntries {
   }
 
   #batchOf(entry: Entry): Batch {
-    if (entry.local === undefined) this.#ops.work.memory.grows(entry.data.length);
+    if (entry.local === undefined) this.#ops.work.pressure.grows(entry.data.length);
     return (entry as { local?: Batch }).local ??= decodeBatch(entry.data);
   }
 }

@@ -120,7 +120,7 @@ export class MemoryBudget {
     });
     this.commandLogs = new CommandLogs(plan.limits.slowlog);
     this.open("slowlog", { bytes: () => this.commandLogs.bytes });
-    this.messages.onCopy = (bytes) => this.allocates(bytes);
+    this.messages.onAllocate = (bytes) => this.allocates(bytes);
     this.messages.bytesMax = () => this.isShort ? plan.limits.messages : plan.sharedBytes;
     this.open("messages", {
       bytes: () => this.messages.bytes,

@@ -23,7 +23,7 @@ export interface MessageReader {
 export class SharedMessages {
   bytes = 0;
   /** Announces the copies that a subscriber makes of a message. Returns whether they fit. */
-  onCopy: (bytes: number) => boolean = () => true;
+  onAllocate: (bytes: number) => boolean = () => true;
   /** The limit that `added` applies. */
   bytesMax: () => number = () => Infinity;
   /** Subscribers add and remove themselves. */
@@ -36,7 +36,7 @@ export class SharedMessages {
     if (message === undefined) {
       this.#byText.set(text, message = { text, holders: 0 });
       this.bytes += MESSAGE_BYTES + text.length;
-      this.onCopy(MESSAGE_BYTES + text.length);
+      this.onAllocate(MESSAGE_BYTES + text.length);
     }
     message.holders++;
     this.bytes += HOLDER_BYTES;
@@ -52,7 +52,7 @@ export class SharedMessages {
 
   /** Called after a subscriber has queued a message. One command may send millions. */
   added(): void {
-    this.onCopy(HOLDER_BYTES);
+    this.onAllocate(HOLDER_BYTES);
     const bytesMax = this.bytesMax();
     if (this.bytes > bytesMax) this.shrink(bytesMax);
   }

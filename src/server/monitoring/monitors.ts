@@ -36,7 +36,7 @@ export class Monitors {
   /** A line shows this much of a command's arguments, which escapes make up to four times as long. */
   shownBytesMax = Infinity;
   /** Announces the memory for a line. */
-  onCopy: (bytes: number) => void = () => {};
+  onAllocate: (bytes: number) => void = () => {};
   readonly #wallUs: () => number;
   readonly #deliveries: Deliveries;
   readonly #monitors = new Map<TenantId, Set<Monitor>>();
@@ -90,7 +90,7 @@ export class Monitors {
     const seconds = Math.floor(nowUs / 1_000_000);
     const rest = String(nowUs % 1_000_000).padStart(6, "0");
     const bytes = argv.reduce((sum, { length }) => sum + length, 0);
-    this.onCopy(bytes + LINE_FACTOR * Math.min(bytes, this.shownBytesMax));
+    this.onAllocate(bytes + LINE_FACTOR * Math.min(bytes, this.shownBytesMax));
     const words = shortened(redacted(argv), this.shownBytesMax).map(represent).join(" ");
     const line = `${seconds}.${rest} [${databaseNumber(db)} ${from}] ${words}`;
     this.#deliveries.run(tenantOf(db), line.length, () => {

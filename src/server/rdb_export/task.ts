@@ -19,7 +19,7 @@ const SYNC_BYTES = 256 * 1024;
  */
 const UNSYNCED_BYTES_MAX = 256 * 2 ** 20;
 /** Smaller allocations are covered by the checks between chunks. */
-const LARGE_BYTES = 2 ** 20;
+const CHECKED_BYTES_MIN = 2 ** 20;
 
 /** The data that a worker starts with. */
 export interface RdbTask {
@@ -79,8 +79,10 @@ export function writeRdbNow(
   const isSynced = isKept || (disk.size(statePath) ?? 0) > UNSYNCED_BYTES_MAX;
   const view = new StateView(driver, statePath, tenant);
   // The loop can stop this thread only between two chunks, which is too late for a large value.
-  view.ops.work.memory.onGrowth = (bytes) => {
-    if (bytes >= LARGE_BYTES && collect?.(bytes) === false) throw new Error(NO_MEMORY_FOR_THREAD);
+  view.ops.work.pressure.onAllocate = (bytes) => {
+    if (bytes >= CHECKED_BYTES_MIN && collect?.(bytes) === false) {
+      throw new Error(NO_MEMORY_FOR_THREAD);
+    }
     return true;
   };
   try {

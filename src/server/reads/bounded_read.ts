@@ -2,9 +2,9 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
-import { ShortOfMemory, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
+import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { Reply } from "../../resp/reply.ts";
-import { SHORT_OF_MEMORY, type UnreadReplies } from "../clients/unread_replies.ts";
+import type { UnreadReplies } from "../clients/unread_replies.ts";
 
 /**
  * Runs a read on this node alone, where other commands may write. Returns an error if its reply
@@ -17,18 +17,10 @@ export function readWithin(
   argv: readonly Bytes[],
   ownBytes = 0,
 ): Reply {
-  context.replyBytesLeft = unread.freeBytes;
-  const { db } = context;
   try {
-    return context.ops.work.memory.aside(context.memoryBytes, () => context.runRead(command, argv));
+    return context.readAside(command, argv, unread.freeBytes);
   } catch (error) {
-    if (error instanceof ShortOfMemory) return SHORT_OF_MEMORY;
     if (error instanceof TooMuchMemory) return tooMuchMemory(context.memoryBytes);
     return unread.refusalFor(error, ownBytes);
-  } finally {
-    // A script may have been interrupted.
-    context.isInScript = false;
-    context.db = db;
-    context.replyBytesLeft = Infinity;
   }
 }

@@ -2,7 +2,7 @@ import type { Prng } from "../../base/prng.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { DataContext, type Notifier, ReplyTooLong } from "../../commands/data_context.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
-import { ShortOfMemory, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
+import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import { ageMaxMs, isStale } from "../../commands/levels.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
@@ -25,8 +25,9 @@ import { WaitingReads } from "./waiting_reads.ts";
 import { CHANGES, Noops } from "./noops.ts";
 import { isReadNoMore } from "./script_reads.ts";
 import type { Pending, Session } from "../clients/session.ts";
-import { NO_SPACE_NOW, SHORT_OF_MEMORY, type UnreadReplies } from "../clients/unread_replies.ts";
+import { NO_SPACE_NOW, type UnreadReplies } from "../clients/unread_replies.ts";
 import type { Undo } from "../writes/undo.ts";
+import { ShortOfMemory } from "../../storage/meters/memory_pressure.ts";
 
 export interface ReadsOptions {
   /** Called between two reads. It may close sessions. */
@@ -421,7 +422,7 @@ export class Reads {
     } catch (error) {
       if (error === NOT_LOADED) throw error;
       pending.session.onGiveUp?.();
-      if (error instanceof ShortOfMemory) return SHORT_OF_MEMORY;
+      if (error instanceof ShortOfMemory) return NO_SPACE_NOW;
       if (error instanceof TooMuchMemory) return tooMuchMemory(memoryBytes);
       return error instanceof ReplyTooLong ? unread.refusalFor(error) : undo().readThrew(error);
     } finally {

@@ -38,7 +38,7 @@ export interface EffectsListener {
   /** A write could not be added, so a new stream has begun. */
   failed(error: unknown): void;
   /** Announces the memory for a copy of commands. */
-  allocates(bytes: number): void;
+  onAllocate(bytes: number): void;
 }
 
 /** A changed key, or an emptied or exchanged database. */
@@ -177,7 +177,7 @@ export class Effects implements EffectsView, TouchListener {
     if (this.#touched.size > 0) this.#addContents(context, false, !isOfCommand);
     if (this.#commands.length === 0) return;
     const commands = this.#takeCommands();
-    this.#listener.allocates(lengthOf(commands));
+    this.#listener.onAllocate(lengthOf(commands));
     if (!isOfCommand) {
       this.#text += commands.join("");
       return;
@@ -220,10 +220,10 @@ export class Effects implements EffectsView, TouchListener {
 
   add(command: readonly Bytes[]): void {
     const text = encodeRequest(command);
-    this.#listener.allocates(text.length);
+    this.#listener.onAllocate(text.length);
     if (this.#commands.push(text) < this.#groupAt + GROUP_COMMANDS) return;
     const group = this.#commands.splice(this.#groupAt++);
-    this.#listener.allocates(lengthOf(group));
+    this.#listener.onAllocate(lengthOf(group));
     this.#commands.push(group.join(""));
   }
 

@@ -121,7 +121,7 @@ export class LongReads implements SearchView {
     // In the log, the indexes have yet to follow the earlier commands of the entry, and the keys
     // that have expired. As at the end of an entry, that counts for no limit.
     const memory = context.ops.work.memory;
-    memory.aside(Infinity, () => this.catalog.endEntry());
+    memory.uncounted(() => this.catalog.endEntry());
     this.#step = { context, budget };
     try {
       return command();
@@ -279,7 +279,7 @@ export class LongReads implements SearchView {
         return clock.monotonicMs() >= this.#sliceEndMs;
       },
       hold: (bytes) => {
-        if (bytes > 0 && bytes <= bytesMax) ops.work.memory.grows(bytes);
+        if (bytes > 0 && bytes <= bytesMax) ops.work.pressure.grows(bytes);
         running.heldBytes += bytes;
         if ((this.#heldBytes += bytes) <= bytesMax) return;
         throw new SearchError(running.heldBytes > bytesMax ? tooMuchMemory(bytesMax) : BUSY);

@@ -89,20 +89,12 @@ export function readAside(
   bytesMax: number,
 ): Reply {
   if (argv.length === 0 || bytesMax <= 0) return NOT_KEPT;
-  const { isLocal, ops: { work } } = context;
-  const read = () => context.runRead(resolve(argv) as DataCommand, argv);
   context.db = db;
-  context.isLocal = true;
-  context.replyBytesLeft = bytesMax;
   try {
-    return work.aside(() => work.memory.aside(context.memoryBytes, read));
+    return context.readAside(resolve(argv) as DataCommand, argv, bytesMax);
   } catch (error) {
     if (damageOf(error) !== undefined) throw error;
     return NOT_KEPT;
-  } finally {
-    context.isLocal = isLocal;
-    context.isInScript = false;
-    context.replyBytesLeft = Infinity;
   }
 }
 

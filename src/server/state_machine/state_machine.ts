@@ -177,7 +177,7 @@ export class StateMachine implements Applying {
 
   /** Returns false if the process has no space for entries of this size. */
   announce(entryBytes: number): boolean {
-    return this.#ops.work.memory.grows(INPUT_FACTOR * entryBytes);
+    return this.#ops.work.pressure.grows(INPUT_FACTOR * entryBytes);
   }
 
   applyOnce(entry: Entry): void {

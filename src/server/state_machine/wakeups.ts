@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { DataContext, NoMemoryForReply } from "../../commands/data_context.ts";
+import { DataContext } from "../../commands/data_context.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Attempt, Waiters } from "../blocked_clients/waiters.ts";
@@ -17,7 +17,8 @@ import { Undo } from "../writes/undo.ts";
 import type { LocalReplies } from "./local_replies.ts";
 import { type Progress, Steps } from "./steps.ts";
 import { WorkLimit } from "./work_limit.ts";
-import { SHORT_OF_MEMORY } from "../clients/unread_replies.ts";
+import { NO_SPACE_NOW } from "../clients/unread_replies.ts";
+import { ShortOfMemory } from "../../storage/meters/memory_pressure.ts";
 
 export interface WakeupsOptions {
   readonly ops: RedisOperations;
@@ -93,15 +94,11 @@ export class Wakeups {
   }
 
   readonly #attemptRead: Attempt = (run) => {
-    const context = this.#context;
-    context.replyBytesLeft = Number.MAX_SAFE_INTEGER;
     try {
       return this.#ops.work.memory.aside(Infinity, run);
     } catch (error) {
-      context.beginCommand(0, true);
-      return error instanceof NoMemoryForReply ? SHORT_OF_MEMORY : this.#undo.readThrew(error);
-    } finally {
-      context.replyBytesLeft = Infinity;
+      this.#context.beginCommand(0, true);
+      return error instanceof ShortOfMemory ? NO_SPACE_NOW : this.#undo.readThrew(error);
     }
   };
 

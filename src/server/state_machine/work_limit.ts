@@ -68,7 +68,7 @@ export class WorkLimit {
     let ownBytes = 2 * SMALL_BYTES;
     for (let at = 0; at < argv.length; at++) ownBytes += ITEM_BYTES + argv[at].length;
     this.#ownBytes = ownBytes;
-    this.#work.memory.relieve();
+    this.#work.pressure.relieve();
     this.#work.memory.begin(ownBytes + this.#memoryBytes - this.#keptBytes, true);
   }
 

@@ -25,9 +25,9 @@ const COPY_STEPS = 128;
  */
 const FREE_BYTES_MIN = 1024 * 1024;
 /** Rebuilding an attachment of this size takes milliseconds, so it stays while it is in use … */
-const LARGE_BYTES = 1024 * 1024;
+const COSTLY_BYTES = 1024 * 1024;
 /** … that is, until this many seconds after its last use. */
-const LARGE_IDLE_S = 4;
+const COSTLY_IDLE_S = 4;
 /** `shrink` leaves at least this share of the limit … */
 const KEPT_SHARE = 1 / 4;
 /** … and this share returns in each second. */
@@ -423,8 +423,8 @@ export class Cache {
   }
 
   #isKept(record: CacheRecord): boolean {
-    if (!record.has(TREE) || (record.attachment?.bytes ?? 0) < LARGE_BYTES) return false;
-    return this.nowS - Math.abs(record.usedAtS) < LARGE_IDLE_S;
+    if (!record.has(TREE) || (record.attachment?.bytes ?? 0) < COSTLY_BYTES) return false;
+    return this.nowS - Math.abs(record.usedAtS) < COSTLY_IDLE_S;
   }
 
   // --- flushes -------------------------------------------------------------------------------

@@ -252,7 +252,7 @@ export class CacheRecord {
   }
 
   get name(): Bytes {
-    if (this.nameLength > UNCOUNTED_BYTES) this.segment.onCopy?.(this.nameLength);
+    if (this.nameLength > UNCOUNTED_BYTES) this.segment.onAllocate?.(this.nameLength);
     return sliceBytes(this.segment.bytes, this.at + HEADER_BYTES, this.detailsAt);
   }
 

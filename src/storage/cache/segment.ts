@@ -23,11 +23,11 @@ export class Segment {
   /** The attachments of its records, by offset. */
   attachments: Map<number, Attachment> | undefined;
   /** Announces a copy of a long name. */
-  readonly onCopy: ((bytes: number) => void) | undefined;
+  readonly onAllocate: ((bytes: number) => void) | undefined;
 
   /** The size of `buffer` must be a multiple of 8. */
-  constructor(buffer: ArrayBuffer, number = 0, onCopy?: (bytes: number) => void) {
-    this.onCopy = onCopy;
+  constructor(buffer: ArrayBuffer, number = 0, onAllocate?: (bytes: number) => void) {
+    this.onAllocate = onAllocate;
     this.buffer = buffer;
     this.bytes = Buffer.from(buffer);
     this.view = new DataView(buffer);

@@ -43,7 +43,7 @@ export class PagedString extends PagedValue implements LongString {
     if (start >= last) return "";
     // Reading makes half as many copies as writing does.
     this.work.memory.need((last - start) / 2);
-    this.work.memory.copies((last - start) * 1.5);
+    this.work.pressure.copies((last - start) * 1.5);
     const out = uninitializedBuffer(last - start);
     let done = start;
     const walk = this.walkFrom(STRING_PARTS, Math.floor(start / PART_BYTES));

@@ -83,7 +83,7 @@ export class PagedJson extends PagedValue implements JsonOperations {
     const text = writeChange(change);
     parsed.heldBytes += applyChange(parsed.root, change);
     this.work.spend(CHANGE_UNITS);
-    this.work.memory.grows(CHANGE_BYTES + text.length);
+    this.work.pressure.grows(CHANGE_BYTES + text.length);
     parsed.changeBytes += SLOT_BYTES + text.length;
     if (parsed.changeBytes > parsed.textBytes) {
       return this.#store(this.#rewrite(parsed.root, parsed.heldBytes));
@@ -141,8 +141,8 @@ export class PagedJson extends PagedValue implements JsonOperations {
   #parse(): Parsed {
     const { cache } = this.context;
     // A read is refused only if there are no other documents to make space.
-    if (cache.derivedBytes === 0) this.work.memory.copies(this.heldBytes);
-    else if (!this.work.memory.grows(this.heldBytes)) cache.dropDerived();
+    if (cache.derivedBytes === 0) this.work.pressure.copies(this.heldBytes);
+    else if (!this.work.pressure.grows(this.heldBytes)) cache.dropDerived();
     const parts: Bytes[] = [];
     for (const walk = this.walk(JSON_TEXT, 0); walk.next();) parts.push(walk.value);
     const text = parts.join("");

@@ -176,7 +176,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     const { value, details } = row;
     const isTree = details !== undefined && details.owner !== 0;
     const isInline = isTree || value.length <= INLINE_BYTES_MAX;
-    if (!isInline) this.context.work.memory.grows(2 * value.length);
+    if (!isInline) this.context.work.pressure.grows(2 * value.length);
     const record = this.#add(key, (isTree ? DETAILS_BYTES : 0) + (isInline ? value.length : 0));
     record.flags = isTree ? STORED | TREE : STORED;
     record.id = row.id;

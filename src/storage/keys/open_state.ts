@@ -72,7 +72,7 @@ export class OpenState implements KeyspaceContext {
   constructor(sql: SqlDatabase, options: OpenStateOptions, former?: OpenState) {
     const { flushWriter: writer, cacheBytes, spill, sideTables } = this.#options = options;
     const remote = writer && { writer, recorder: RecordedDatabase.of(sql) };
-    const onAllocate = (bytes: number) => options.work.memory.grows(bytes);
+    const onAllocate = (bytes: number) => options.work.pressure.grows(bytes);
     if (remote !== undefined) {
       sql = remote.recorder;
       remote.recorder.onAllocate = onAllocate;

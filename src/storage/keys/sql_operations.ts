@@ -188,7 +188,7 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     this.work.memory.keep(bytes);
     // A long string takes its expiry without a further version.
     if (type === "string") target.putTree(toKey, type, "raw", expireAtMs);
-    this.work.memory.aside(Infinity, () => source.copyTo(valueOf(target, toKey, type)));
+    this.work.memory.uncounted(() => source.copyTo(valueOf(target, toKey, type)));
     if (type !== "string" && expireAtMs !== NO_EXPIRY) this.setExpiry(toDb, toKey, expireAtMs);
     return true;
   }

@@ -60,7 +60,7 @@ export class StateStore {
     this.shards = options.shards ?? new SettingsTable().shards;
     const { stepsPerCheck, commandUnitsMax } = { ...WORK_LIMITS, ...options };
     this.work = new WorkMeter(stepsPerCheck, commandUnitsMax);
-    this.work.memory.onShort = () => {
+    this.work.pressure.onShort = () => {
       this.state.cache.dropDerived();
       this.state.cache.shrink(0);
     };

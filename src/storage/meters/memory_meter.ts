@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ExpectedError } from "../../base/errors.ts";
 import { SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
+import type { MemoryPressure } from "./memory_pressure.ts";
 
 /** What a key, an element or an argument counts besides its bytes. */
 export const ITEM_BYTES = 64;
@@ -8,15 +9,12 @@ export const ITEM_BYTES = 64;
 export const SMALL_BYTES = 2048;
 const FEW_BYTES = 64 * 1024;
 /** `onLarge` is called when an entry has counted this much. */
-const LARGE_BYTES = 4 * 1024 * 1024;
+const HEAVY_BYTES = 4 * 1024 * 1024;
 
 /** The limit of a node in 256 MB. A lower one does not change what `beginEntry` limits. */
 const LIMIT_BYTES_MIN = 16 * 1024 * 1024;
 /** Names up to this length are accepted under any limit. */
 export const FREE_NAME_BYTES: number = LIMIT_BYTES_MIN / 32;
-
-/** `onGrowth` is called in steps of this size. */
-const GROWTH_BYTES = 256 * 1024;
 
 /**
  * The space for the scripts of one origin, for the users, or for the definitions of indexes, in a
@@ -31,9 +29,6 @@ export class TooMuchMemory extends ExpectedError {
   override name = "TooMuchMemory";
 }
 
-/** Thrown when a read is within its limits, but the process is too near its own. */
-export class ShortOfMemory extends TooMuchMemory {}
-
 /** Thrown for a new name that later commands could not search past. The message is the remedy. */
 export class NameTooLong extends TooMuchMemory {}
 
@@ -45,17 +40,6 @@ export class NameTooLong extends TooMuchMemory {}
 export class MemoryMeter {
   /** Called when a write of the log has counted several megabytes. It must not use the data. */
   onLarge: () => void = () => {};
-  /**
-   * Called before commands allocate this much. It must not use the data. Returns false if the
-   * process has no space, which differs between nodes, and so must not affect a write.
-   */
-  onGrowth: (bytes: number) => boolean = () => true;
-  /** Called by `relieve`. It may evict from the cache. */
-  onShort: () => void = () => {};
-  /** Whether `onGrowth` has last found no space. */
-  #isShort = false;
-  #grownBytes = 0;
-  #replyBytes = 0;
   /** Whether a write of the log is counted. */
   isWriting = false;
   /** What the running command keeps until the next flush, and what it holds for the moment. */
@@ -64,8 +48,6 @@ export class MemoryMeter {
   /** The most that the running command has counted at a time. */
   peak = 0;
   #isCounting = false;
-  /** Whether the command is a read that only this node runs. */
-  #mayRefuse = false;
   #max = Infinity;
   #scriptBytes = 0;
   #limitBytes = Infinity;
@@ -73,6 +55,12 @@ export class MemoryMeter {
   readonly #values = new Map<number | string, number>();
   /** The same for the keys of each database. An ID with both would be a copy of the name. */
   readonly #keys = new Map<number, Map<Bytes, number>>();
+  readonly #pressure: MemoryPressure;
+
+  /** All that is counted is also announced to `pressure`. */
+  constructor(pressure: MemoryPressure) {
+    this.#pressure = pressure;
+  }
 
   /** A log entry begins. `limitBytes` applies to new names, and to `needWithinLimit`. */
   beginEntry(limitBytes: number): void {
@@ -85,9 +73,8 @@ export class MemoryMeter {
   begin(maxBytes: number, isWriting: boolean): void {
     this.#isCounting = true;
     this.isWriting = isWriting;
-    this.#mayRefuse = !isWriting;
+    this.#pressure.readBytes = isWriting ? undefined : 0;
     this.#max = maxBytes;
-    this.#replyBytes = 0;
     this.kept =
       this.held =
       this.peak =
@@ -96,26 +83,32 @@ export class MemoryMeter {
   }
 
   end(): void {
-    this.#isCounting = this.isWriting = this.#mayRefuse = false;
+    this.#isCounting = this.isWriting = false;
+    this.#pressure.readBytes = undefined;
   }
 
-  /**
-   * Runs what only this node does within a write, and keeps nothing. With a limit, it may also be
-   * refused because the process has no space.
-   */
+  /** Runs a read of this node within another command, with a limit of its own. */
   aside<T>(maxBytes: number, run: () => T): T {
     const { isWriting, kept, held, peak } = this;
     const [isCounting, max, scriptBytes] = [this.#isCounting, this.#max, this.#scriptBytes];
-    const mayRefuse = this.#mayRefuse;
+    const { readBytes } = this.#pressure;
     this.begin(maxBytes, false);
-    this.#mayRefuse = maxBytes < Infinity;
     try {
       return run();
     } finally {
       this.begin(max, isWriting);
-      [this.#isCounting, this.#scriptBytes, this.#mayRefuse] = [isCounting, scriptBytes, mayRefuse];
+      [this.#isCounting, this.#scriptBytes] = [isCounting, scriptBytes];
+      this.#pressure.readBytes = readBytes;
       [this.kept, this.held, this.peak] = [kept, held, peak];
     }
+  }
+
+  /** Runs a step that counts for no limit, and that no pressure stops. */
+  uncounted<T>(run: () => T): T {
+    return this.aside(Infinity, () => {
+      this.#pressure.readBytes = undefined;
+      return run();
+    });
   }
 
   /** Runs removals, which no limit refuses: they are the remedy for a key that is too large. */
@@ -223,40 +216,8 @@ export class MemoryMeter {
     if (total > this.#max) {
       throw new TooMuchMemory("The command needs more memory than it may take");
     }
-    if (total >= LARGE_BYTES && this.peak < LARGE_BYTES && this.isWriting) this.onLarge();
-    this.grows(total - this.peak);
+    if (total >= HEAVY_BYTES && this.peak < HEAVY_BYTES && this.isWriting) this.onLarge();
+    this.#pressure.grows(total - this.peak);
     this.peak = total;
-  }
-
-  /** Announces memory that counts for no limit of the command. Returns as `onGrowth`. */
-  grows(bytes: number): boolean {
-    const grownBytes = this.#grownBytes += bytes;
-    if (grownBytes < GROWTH_BYTES) return true;
-    this.#grownBytes = 0;
-    this.#isShort = !this.onGrowth(grownBytes);
-    return !this.#isShort;
-  }
-
-  /** Frees the cache if the process has no space. No record may be in use. */
-  relieve(): void {
-    if (!this.#isShort) return;
-    this.#isShort = false;
-    this.onShort();
-  }
-
-  /** Announces the copies of a value. Throws ShortOfMemory if a read has no space for them. */
-  copies(bytes: number): void {
-    if (!this.grows(bytes) && bytes >= GROWTH_BYTES && this.#mayRefuse) throw new ShortOfMemory();
-  }
-
-  /** Announces what a read sends besides its reply. Throws ShortOfMemory if that grows too much. */
-  sends(bytes: number): void {
-    if (!this.fitsReply(bytes) && this.#mayRefuse) throw new ShortOfMemory();
-  }
-
-  /** Whether the process has space for more of a read's reply. A short reply always has. */
-  fitsReply(bytes: number): boolean {
-    this.#replyBytes += bytes;
-    return this.grows(bytes) || this.#replyBytes < GROWTH_BYTES;
   }
 }

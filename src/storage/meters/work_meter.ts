@@ -2,6 +2,7 @@ import { ExpectedError } from "../../base/errors.ts";
 import { COMMAND_UNITS_MAX } from "../../constants.ts";
 import { traitsIn } from "../tenant_traits.ts";
 import { MemoryMeter } from "./memory_meter.ts";
+import { MemoryPressure } from "./memory_pressure.ts";
 
 /** The number of items sorted at a time, which takes some ten milliseconds. */
 const SORTED_AT_ONCE = 32_768;
@@ -51,7 +52,8 @@ export class WorkMeter {
   broughtBytes = 0;
   /** The keys that the running command has listed, if it is calibrated. */
   listedKeys = 0;
-  readonly memory = new MemoryMeter();
+  readonly pressure: MemoryPressure = new MemoryPressure();
+  readonly memory: MemoryMeter = new MemoryMeter(this.pressure);
   /** What `spendOnce` has counted for the running write. */
   readonly #counted = new Set<string>();
   readonly #steps: number;
@@ -126,14 +128,15 @@ export class WorkMeter {
     if (this.#counted.add(`${db} ${key}`).size > size) this.spend(units);
   }
 
-  /** Runs what this node does for its own clients only, without a limit. */
+  /** Runs what only this node does. However that ends, it counts for no limit of the command. */
   aside<T>(run: () => T): T {
-    const { left, broughtBytes, listedKeys, owed, owedMax } = this;
-    this.left = Infinity;
-    const result = run();
-    [this.left, this.broughtBytes, this.listedKeys] = [left, broughtBytes, listedKeys];
-    [this.owed, this.owedMax] = [owed, owedMax];
-    return result;
+    const { left, broughtBytes, listedKeys, owed, owedMax, changes } = this;
+    this.left = this.owedMax = Infinity;
+    try {
+      return this.memory.uncounted(run);
+    } finally {
+      Object.assign(this, { left, broughtBytes, listedKeys, owed, owedMax, changes });
+    }
   }
 
   /** Counts bytes that are copied. */

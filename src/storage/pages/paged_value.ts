@@ -164,7 +164,7 @@ export abstract class PagedValue {
   valueAt(section: number, key: number, name: Bytes): Bytes | undefined {
     if (!this.seek(section, key, name)) return undefined;
     const value = this.cursor.leaf.value(this.cursor.index);
-    if (value.length > PAGE_BYTES) this.work.memory.grows(value.length);
+    if (value.length > PAGE_BYTES) this.work.pressure.grows(value.length);
     return value;
   }
 

@@ -83,7 +83,7 @@ export class Walk {
   get value(): Bytes {
     const value = this.#page!.value(this.#index);
     // The copy takes memory even if no reply has it.
-    if (value.length > PAGE_BYTES) this.#tree.context.work.memory.grows(value.length);
+    if (value.length > PAGE_BYTES) this.#tree.context.work.pressure.grows(value.length);
     return value;
   }
 

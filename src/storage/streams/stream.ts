@@ -56,7 +56,7 @@ const DECODED_BYTES = 400;
 const DECODED_NODE_BYTES_MAX = 8192;
 
 /** From this size on, an entry is measured before it is converted. */
-const LARGE_BYTES = 256 * 1024;
+const MEASURED_BYTES_MIN = 256 * 1024;
 /** The sizes of an entry that its readers share. One is held, outside of any account. */
 const SHARED_BYTES_MIN = 8192;
 const SHARED_BYTES_MAX = 1024 * 1024;
@@ -197,11 +197,11 @@ export class PagedStream extends PagedValue implements StreamOperations {
   /** Returns an entry as JSON, which takes up to six times its size. Throws TooMuchMemory. */
   #pack({ words }: StreamEntry): Bytes {
     if (this.context.stateVersion < SINCE.countedCopies) return packWords(words);
-    const { memory } = this.work;
+    const { memory, pressure } = this.work;
     let bytes = 0;
     for (let at = 0; at < words.length; at++) bytes += words[at].length;
-    if (bytes >= LARGE_BYTES) {
-      memory.grows(bytes);
+    if (bytes >= MEASURED_BYTES_MIN) {
+      pressure.grows(bytes);
       // A node stores the names of the fields once more.
       const storedBytes = (word: Bytes, at: number) =>
         (word.length + escapeBytes(word)) * (2 - at % 2);
@@ -209,7 +209,7 @@ export class PagedStream extends PagedValue implements StreamOperations {
     }
     const packed = packWords(words);
     if (packed.length - bytes > SMALL_BYTES) memory.keep(packed.length - bytes);
-    memory.grows(packed.length);
+    pressure.grows(packed.length);
     return packed;
   }
 

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { DataCommand } from "../../../src/commands/command.ts";
 import { resolve } from "../../../src/commands/table.ts";
-import { SHORT_OF_MEMORY, UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
+import { NO_SPACE_NOW, UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
 import { readWithin } from "../../../src/server/reads/bounded_read.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
@@ -37,7 +37,7 @@ afterEach(() => {
 test("the readers of a long stream entry share one copy", () => {
   run("XADD", "s", "1", "f", LONG);
   let announced = 0;
-  ops.work.memory.onGrowth = (bytes) => (announced += bytes) > 0;
+  ops.work.pressure.onAllocate = (bytes) => (announced += bytes) > 0;
   const id = { ms: 1, seq: 0 };
   for (let reader = 0; reader < 100; reader++) {
     const [entry] = ops.collection(0, "s", "stream")!.range(id, id);
@@ -65,7 +65,7 @@ test.each([
   [["SETRANGE", "k", "2000000", "x"], ["GET", "k"]],
   [["RPUSH", "k", ...Array(5000).fill("x".repeat(500))], ["LRANGE", "k", "0", "-1"]],
 ])("without space a write runs, and a long read in a transaction is refused: %#", (write, read) => {
-  ops.work.memory.onGrowth = () => false;
+  ops.work.pressure.onAllocate = () => false;
   expect(run(...write)).toMatch(/^[+:]/);
   ops.setApplied({ ...ops.applied, index: 1 });
   ops.flushAll();
@@ -73,16 +73,16 @@ test.each([
   const unread = new UnreadReplies();
   unread.bytesMax = runner.context.memoryBytes = 1e8;
   const reply = () => readWithin(unread, runner.context, resolve(read) as DataCommand, read);
-  expect(reply() === SHORT_OF_MEMORY).toBe(true);
-  ops.work.memory.onGrowth = () => true;
-  expect(reply()).not.toBe(SHORT_OF_MEMORY);
+  expect(reply() === NO_SPACE_NOW).toBe(true);
+  ops.work.pressure.onAllocate = () => true;
+  expect(reply()).not.toBe(NO_SPACE_NOW);
 });
 
 test("the copies of long names in the cache are announced", () => {
   const names = Array.from({ length: 20 }, (_, at) => at + LONG);
   for (const name of names) run("SET", name, "v");
   let announced = 0;
-  ops.work.memory.onGrowth = (bytes) => (announced += bytes) > 0;
+  ops.work.pressure.onAllocate = (bytes) => (announced += bytes) > 0;
   for (const name of names) expect(ops.find(0, name)?.value).toBe("v");
   expect(announced).toBeGreaterThanOrEqual(names.length * LONG.length);
 });

@@ -213,14 +213,14 @@ test("stopped threads fail with the reason, and later ones run", async () => {
 });
 
 test("without memory for a thread, a file waits and a digest fails", async () => {
-  const { memory } = storage.ops.work;
-  memory.onGrowth = () => false;
+  const { pressure } = storage.ops.work;
+  pressure.onAllocate = () => false;
   const file = storage.rdb.write();
   await expect(storage.scans.digest(new ScanControl(), undefined)).rejects.toThrow(
     "short of memory",
   );
   await new Promise((resolve) => setImmediate(resolve));
   expect(storage.rdb.threads).toBe(0);
-  memory.onGrowth = () => true;
+  pressure.onAllocate = () => true;
   expect((await file).bytes).toBeGreaterThan(0);
 });

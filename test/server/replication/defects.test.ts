@@ -53,7 +53,7 @@ test("a defect in the stream for replicas fails no write, and begins a new strea
   const backlog = new Backlog();
   const effects = new Effects(table, backlog, {
     idleChanged: () => {},
-    allocates: () => {},
+    onAllocate: () => {},
     failed: (error) => failures.push(String(error)),
   });
   const context = { db: 0, version: 5, ops: { findWithoutUse: defect } } as unknown as DataContext;

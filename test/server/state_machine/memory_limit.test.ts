@@ -162,7 +162,7 @@ test("a process without space drops its parsed documents for a write, and for a 
   const { ops } = nodes[0].storage;
   const script = "redis.call('JSON.ARRLEN', 'json') return #string.rep('x', 4e6)";
   for (const hasSpace of [true, false]) {
-    ops.work.memory.onGrowth = () => hasSpace;
+    ops.work.pressure.onAllocate = () => hasSpace;
     expect(apply(["EVAL", script, "0"])).toBe(4e6);
     expect(ops.cache.derivedBytes > 0).toBe(hasSpace);
     expect(apply(["JSON.ARRLEN", "json"])).toBe(100);

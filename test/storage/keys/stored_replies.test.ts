@@ -25,7 +25,7 @@ test("a long reply that is loaded ahead of its command is announced to the budge
   first.close();
   const ops = open();
   let announced = 0;
-  ops.work.memory.onGrowth = (bytes) => (announced += bytes) > 0;
+  ops.work.pressure.onAllocate = (bytes) => (announced += bytes) > 0;
   ops.load(repliesOf(DEFAULT_TENANT), "k");
   ops.close();
   expect(announced).toBeGreaterThan(reply.length);

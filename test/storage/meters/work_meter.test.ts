@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
+import { ShortOfMemory } from "../../../src/storage/meters/memory_pressure.ts";
 
 test("sorts many items as one sort does, and reports it on the way", () => {
   const prng = new Prng(1);
@@ -15,4 +16,23 @@ test("sorts many items as one sort does, and reports it on the way", () => {
     expect(work.sorted(items, compare).every((item, i) => item === expected[i])).toBe(true);
     expect(told >= Math.floor(length / 40_000)).toBe(true);
   }
+});
+
+test("what a node does for itself neither meets nor changes a write's limits, even if it throws", () => {
+  const work = new WorkMeter();
+  work.pressure.onAllocate = () => false;
+  work.calibrate(work.left = 100);
+  work.memory.begin(1000, true);
+  const state = () => JSON.stringify(work);
+  const before = state();
+  expect(() =>
+    work.aside(() => {
+      work.list(0, 1e6, 1e6);
+      work.charge(1e6);
+      work.memory.hold(1e6);
+      work.memory.aside(Infinity, () => work.pressure.copies(1e6));
+    })
+  ).toThrow(ShortOfMemory);
+  expect(state()).toBe(before);
+  expect(() => work.pressure.copies(1e6)).not.toThrow();
 });

@@ -203,7 +203,7 @@ export class SearchCatalog implements KeyObserver {
       // A term that the index has already is only compared.
       let newTermsMax = work.broughtBytes / 2;
       for (const key of keys) {
-        const { bytes, values, terms } = work.memory.aside(Infinity, () => index.measure(key));
+        const { bytes, values, terms } = work.memory.uncounted(() => index.measure(key));
         const newTerms = Math.min(terms, newTermsMax);
         newTermsMax -= newTerms;
         work.spend(bytes * BYTE_UNITS + values * VALUE_UNITS + newTerms * TERM_UNITS);
