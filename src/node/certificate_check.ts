@@ -1,5 +1,6 @@
 import { Buffer } from "node:buffer";
 import { createPrivateKey, X509Certificate } from "node:crypto";
+import { maxOf } from "../base/arrays.ts";
 import { contentOf, partsOf } from "../base/der_parts.ts";
 import type { TlsMaterial } from "../sockets/types.ts";
 
@@ -53,6 +54,39 @@ export function defectsOf(material: TlsMaterial, use: CertificateUse): readonly 
     ...chain.path.flatMap((each, at) => [...defectsOfOne(each, at === 0, use)]),
     ...problem === undefined ? [] : [{ kind: "chain", text: problem } as const],
   ];
+}
+
+/** The end of a certificate's validity. */
+export interface Expiry {
+  /** Unix time. */
+  readonly atMs: number;
+  /** The name of the CA that it belongs to; undefined for the node's own certificate. */
+  readonly authority?: string;
+}
+
+/** The first expiry among the node's certificate, its issuers, and the CAs of its clients. */
+export function firstExpiry(material: TlsMaterial, nowMs: number): Expiry {
+  const [own, ...issuers] = chainOf(material, nowMs).path;
+  const authorities = certificatesIn(material.ca);
+  const expiryOf = (ca: X509Certificate): Expiry => {
+    // The file may also have its renewed certificate.
+    const same = authorities.filter((each) =>
+      each.subject === ca.subject && keyOf(each) === keyOf(ca)
+    );
+    const atMs = maxOf([ca, ...same].map(({ validTo }) => Date.parse(validTo)));
+    return { atMs, authority: oneLine(ca.subject) };
+  };
+  const ofClients = material.authClients === "no" ? [] : authorities.map(expiryOf);
+  // Beside a valid CA, an expired one is taken to be replaced.
+  const valid = ofClients.filter(({ atMs }) => atMs >= nowMs);
+  return [...issuers.map(expiryOf), ...valid.length > 0 ? valid : ofClients].reduce(
+    (first, each) => each.atMs <= first.atMs ? each : first,
+    { atMs: Date.parse(own.validTo) },
+  );
+}
+
+function keyOf({ publicKey }: X509Certificate): string {
+  return publicKey.export({ type: "spki", format: "pem" }).toString();
 }
 
 function* defectsOfOne(
@@ -161,7 +195,7 @@ function hasIssued(issuer: X509Certificate, certificate: X509Certificate): boole
 }
 
 /** Parses each certificate of a PEM file. Throws if one is damaged or cut off. */
-function certificatesIn(pem: Buffer | undefined): X509Certificate[] {
+export function certificatesIn(pem: Buffer | undefined): X509Certificate[] {
   const blocks = pem?.toString("latin1").split(/(?=-----BEGIN [A-Z0-9 ]*CERTIFICATE-----)/) ?? [];
   return blocks.filter((block) => /^-----BEGIN [A-Z0-9 ]*CERTIFICATE-/.test(block)).map((block) => {
     try {

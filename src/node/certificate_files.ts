@@ -7,7 +7,13 @@ import type { Logger } from "../base/log.ts";
 import type { TlsMaterial } from "../sockets/types.ts";
 import type { SourceTls, TlsConfig } from "../server/config.ts";
 import { readPemBlocks } from "../runtime/text_file.ts";
-import { checkLoads, type Defect, defectsOf } from "./certificate_check.ts";
+import {
+  checkLoads,
+  type Defect,
+  defectsOf,
+  type Expiry,
+  firstExpiry,
+} from "./certificate_check.ts";
 import { CERTIFICATE_NOTICE_MS } from "./health/problems.ts";
 import type { CertificateFacts } from "./health/report.ts";
 
@@ -26,8 +32,8 @@ export class CertificateError extends Error {
  */
 export class CertificateFiles {
   #material: TlsMaterial;
-  /** The end of the validity of the certificate in use, as Unix time. */
-  #expiresMs = Infinity;
+  /** Of the certificates in use, the one that expires first. */
+  #expiry: Expiry = { atMs: Infinity };
   /** The defects of the certificate in use. */
   #defects: readonly Defect[] = [];
   /** Why the current content of the files is not in use; undefined if it is. */
@@ -62,11 +68,12 @@ export class CertificateFiles {
 
   /** The facts for the health model. */
   get facts(): CertificateFacts {
-    // The expiry of the node's own certificate is a problem of its own.
-    const isExpired = this.#expiresMs < SYSTEM_CLOCK.wallMs();
+    // An expiry is a problem of its own.
+    const isExpired = this.#expiry.atMs < SYSTEM_CLOCK.wallMs();
     const defects = this.#defects.filter(({ kind }) => !isExpired || kind !== "expired");
     return {
-      certificateExpiresMs: this.#expiresMs,
+      certificateExpiresMs: this.#expiry.atMs,
+      certificateAuthority: this.#expiry.authority,
       certificateDefect: defects.length === 0 ? undefined : textOf(defects),
       certificateRejection: this.#rejection,
     };
@@ -98,16 +105,19 @@ export class CertificateFiles {
     const nowMs = SYSTEM_CLOCK.wallMs();
     const before = textOf(this.#defects);
     const isDue = nowMs >= this.#reviewMs;
-    if (!isDue && before === "" && nowMs < this.#expiresMs) return;
+    if (!isDue && before === "" && nowMs < this.#expiry.atMs) return;
+    this.#expiry = firstExpiry(this.#material, nowMs);
     this.#defects = this.#defectsOf(this.#material);
     const reason = textOf(this.#defects);
     if (!isDue && reason === before) return;
     this.#reviewMs = nowMs + DAY_MS;
-    const { validTo: until } = new X509Certificate(this.#material.cert);
-    this.#expiresMs = Date.parse(until);
+    const { atMs, authority } = this.#expiry;
     if (reason !== "") this.#logger.error("the TLS certificate in use is invalid", { reason });
-    else if (this.#expiresMs - nowMs <= CERTIFICATE_NOTICE_MS) {
-      this.#logger.warn("the TLS certificate expires soon", { until });
+    else if (atMs - nowMs <= CERTIFICATE_NOTICE_MS) {
+      this.#logger.warn("the TLS certificate expires soon", {
+        until: new Date(atMs).toISOString(),
+        authority,
+      });
     }
   }
 

@@ -4,6 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CertificateFolder } from "../../cli/certs/folder.ts";
 import type { Logger } from "../../src/base/log.ts";
+import { firstExpiry } from "../../src/node/certificate_check.ts";
 import { CertificateFiles } from "../../src/node/certificate_files.ts";
 import { cleanupAll, scratchDirectory } from "../system/harness.ts";
 
@@ -51,4 +52,27 @@ test("the log speaks of a certificate that expires soon, and of one that has exp
     files.stop();
     expect(lines.join("\n")).toMatch(said);
   }
+});
+
+test("the first expiry counts, among the certificates that a node relies on", async () => {
+  const [own, ending, ended] = await Promise.all([0, 3640, 3660].map(async (ageDays) => {
+    const folder = new CertificateFolder(scratchDirectory(), Date.now() - ageDays * 86_400_000);
+    await folder.certify(await folder.makeAuthority(), { name: "a", hosts: ["a"] }, ageDays + 100);
+    return folder;
+  }));
+  const expiry = (
+    issuer: CertificateFolder,
+    cas: CertificateFolder[],
+    authClients: "yes" | "no",
+  ) => {
+    const [cert, key] = [readFileSync(issuer.pathOf("a")), readFileSync(issuer.pathOf("a", "key"))];
+    const ca = Buffer.concat(cas.map((each) => readFileSync(each.pathOf("ca"))));
+    const { atMs, authority } = firstExpiry({ cert, key, ca, authClients }, Date.now());
+    return `${authority ? "CA" : "own"} ${Math.round((atMs - Date.now()) / 86_400_000)}`;
+  };
+  expect(expiry(ending, [own, ending], "no")).toBe("CA 10");
+  expect(expiry(own, [own, ending], "no")).toBe("own 100");
+  expect(expiry(own, [own, ending], "yes")).toBe("CA 10");
+  expect(expiry(own, [own, ended], "yes")).toBe("own 100");
+  expect(expiry(own, [ended], "yes")).toBe("CA -10");
 });

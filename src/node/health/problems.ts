@@ -453,17 +453,23 @@ function* nodes(facts: HealthFacts): Problems {
   for (const [member, own] of reports(facts)) {
     const {
       certificateExpiresMs = Infinity,
+      certificateAuthority,
       certificateDefect,
       certificateRejection,
       stoppedServices,
     } = own;
     const leftMs = certificateExpiresMs - facts.nowMs;
     if (leftMs <= CERTIFICATE_NOTICE_MS) {
+      const what = certificateAuthority === undefined
+        ? "TLS certificate"
+        : `CA ${certificateAuthority}`;
       yield problem(
         leftMs > 0 ? "certificate_expiring" : "certificate_expired",
-        `the TLS certificate of ${nameOf(member)} ${leftMs > 0 ? "expires" : "expired"} at ` +
+        `the ${what} of ${nameOf(member)} ${leftMs > 0 ? "expires" : "expired"} at ` +
           new Date(certificateExpiresMs).toISOString(),
-        "Replace its certificate and key files. The node loads them without a restart.",
+        certificateAuthority === undefined
+          ? "Replace its certificate and key files. The node loads them without a restart."
+          : "Replace the CA on all nodes, proxies and clients: balsa certs --help has the steps.",
         member.id,
       );
     }

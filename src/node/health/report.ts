@@ -38,8 +38,10 @@ const NodeFactsSchema = v.object({
   exceededLimits: v.array(v.object({ db: optionalNumber, maxBytes: number })),
   /** `min-replicas-to-write`; absent unless it refuses writes. */
   unmetReplicasMin: optionalNumber,
-  /** The end of the TLS certificate's validity, as Unix time; absent without TLS. */
+  /** The first expiry of a certificate that the node relies on, as Unix time; absent without TLS. */
   certificateExpiresMs: v.optional(v.pipe(number, v.minValue(0), v.maxValue(8.64e15))),
+  /** The name of the CA, if that certificate is not the node's own. */
+  certificateAuthority: v.optional(v.string()),
   /** Why clients or nodes would reject the TLS certificate in use. */
   certificateDefect: v.optional(v.string()),
   /** Why the node does not use the current content of its certificate files. */
