@@ -3,13 +3,13 @@ import { join } from "node:path";
 import * as v from "valibot";
 import type { Flag, FlagTable } from "../flag.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
+import { ClusterFolder } from "../init/cluster_folder.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
-import { CertificateFolder, type Owner } from "./folder.ts";
+import { CertificateFolder, DAYS_DEFAULT, type Owner } from "./folder.ts";
 
-/** Some clients reject certificates with a longer validity. */
-export const DAYS_DEFAULT = 825;
 const DAYS_MAX = 3650;
+const DAY_MS = 86_400_000;
 /** The certificate for clients that need one. */
 const CLIENT: Owner = { name: "client", hosts: [] };
 /** Added to each node certificate, so that local clients can verify it. */
@@ -18,7 +18,11 @@ const NAME =
   /^(?:\*\.)?[a-z0-9_](?:[a-z0-9_-]*[a-z0-9])?(?:\.[a-z0-9_](?:[a-z0-9_-]*[a-z0-9])?)*$/i;
 
 const CERTS_FLAGS = {
-  out: { kind: kinds.name("DIR"), help: "output directory", notInEnvironment: true },
+  out: {
+    kind: kinds.name("DIR"),
+    help: "output directory, or that of balsa init",
+    notInEnvironment: true,
+  },
   host: {
     kind: hosts(),
     help: "names and addresses of one node; repeat for each node",
@@ -37,6 +41,18 @@ const CERTS_FLAGS = {
     help: "replace the certificates in DIR: all, or those of --host",
     notInEnvironment: true,
   },
+  "new-ca": {
+    kind: kinds.toggle(),
+    default: false,
+    help: "begin to replace the CA: add a new one to ca.pem",
+    notInEnvironment: true,
+  },
+  "drop-old-ca": {
+    kind: kinds.toggle(),
+    default: false,
+    help: "finish replacing the CA: remove the old one from ca.pem",
+    notInEnvironment: true,
+  },
 } as const satisfies FlagTable & Record<string, Flag<unknown>>;
 
 /** `balsa certs`. Returns the exit code. */
@@ -49,8 +65,40 @@ export async function certs(args: readonly string[]): Promise<number> {
   const { out, renew, days } = settings;
   if (out === undefined) throw new UsageError("certs needs --out DIR");
   const named = [...settings.host ?? [], ...positionals.map((each) => ownerOf(each))];
-  const folder = new CertificateFolder(out, Date.now());
-  const owners = renew ? toRenew(folder, named) : toMake(folder, named);
+  const { "new-ca": addsCa, "drop-old-ca": dropsCa } = settings;
+  if ([addsCa, dropsCa, renew || named.length > 0].filter(Boolean).length > 1) {
+    throw new UsageError("--new-ca and --drop-old-ca are steps of their own: see --help");
+  }
+  const cluster = ClusterFolder.find(out);
+  const path = cluster?.certificates ?? out;
+  const folder = new CertificateFolder(path, Date.now());
+  if ((addsCa || dropsCa) && !folder.hasAuthority) throw new UsageError(`${out} has no CA`);
+  if (addsCa) {
+    await folder.makeAuthority();
+    console.log(
+      `${folder.pathOf("ca")}  both CAs; when all machines and clients have it, run --renew`,
+    );
+  } else if (dropsCa) {
+    await folder.dropFormerAuthorities();
+    console.log(`${folder.pathOf("ca")}  the new CA alone`);
+  } else if (renew) {
+    await issue(folder, toRenew(folder, named), days);
+  } else {
+    await issue(folder, toMake(folder, named), days);
+    console.log(usageOf(path, named[0].name));
+  }
+  for (const changed of cluster?.distribute() ?? []) {
+    console.log(`${changed}  is updated: install its certificate files on its machine`);
+  }
+  return 0;
+}
+
+/** Makes the certificates, and the CA if there is none. */
+async function issue(
+  folder: CertificateFolder,
+  owners: readonly Owner[],
+  days: number,
+): Promise<void> {
   const isNew = !folder.hasAuthority;
   const authority = isNew ? await folder.makeAuthority() : await folder.readAuthority();
   if (isNew) {
@@ -62,9 +110,9 @@ export async function certs(args: readonly string[]): Promise<number> {
     const what = owner.hosts.length === 0 ? "clients" : (names.join(", ") || "this machine");
     console.log(`${folder.pathOf(owner.name)}  for ${what}, until ${until}`);
   }
-  const example = owners.find(({ hosts }) => hosts.length > 0);
-  if (!renew && example !== undefined) console.log(usageOf(out, example.name));
-  return 0;
+  if (!isNew && folder.authorityEnd.getTime() < Date.now() + days * DAY_MS) {
+    console.error("balsa: the certificates end early, with their CA: --new-ca replaces it");
+  }
 }
 
 /** The text of `balsa certs --help`. */
@@ -75,7 +123,11 @@ export function certsHelp(): string {
     "Creates a CA (ca.pem, ca.key), a certificate and key for each node (named after its first",
     "NAME), and a pair for clients (client.pem, client.key). An existing CA in DIR is reused.",
     "Files are replaced only with --renew, which keeps a node's names unless several are given.",
-    "Running nodes reload changed files automatically.",
+    "In a directory of balsa init, the folders of nodes and proxies get the new files too.",
+    "Running nodes and proxies reload changed files automatically.",
+    "",
+    "To replace the CA, run --new-ca, --renew and --drop-old-ca. After each of them, install the",
+    "changed files on all nodes, proxies and clients.",
     "",
     flagHelp(CERTS_FLAGS),
   ].join("\n");

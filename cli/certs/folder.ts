@@ -4,6 +4,7 @@ import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "n
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { messageOf } from "../../src/base/errors.ts";
+import { certificatesIn } from "../../src/node/certificate_check.ts";
 import { UsageError } from "../usage_error.ts";
 import { type Authority, certify, importKey, makeAuthority, makeKeys } from "./x509.ts";
 import { readPemFile } from "../../src/runtime/text_file.ts";
@@ -13,6 +14,8 @@ const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS = 3650;
 /** Certificates are backdated to allow for clock skew. */
 const EARLIER_MS = DAY_MS;
+/** macOS and iOS reject a server certificate with a longer validity, including the backdating. */
+export const DAYS_DEFAULT = 825;
 
 /** The owner of a certificate: a node, or a client, which has no hosts. */
 export interface Owner {
@@ -20,7 +23,10 @@ export interface Owner {
   readonly hosts: readonly string[];
 }
 
-/** A folder with an authority and the certificates that it has signed: NAME.pem with NAME.key. */
+/**
+ * A folder with an authority and the certificates that it has signed: NAME.pem with NAME.key. While
+ * the authority is being replaced, the former ones follow it in ca.pem.
+ */
 export class CertificateFolder {
   readonly #path: string;
   readonly #nowMs: number;
@@ -54,6 +60,7 @@ export class CertificateFolder {
       });
   }
 
+  /** Makes the authority that signs from now on. Former ones stay trusted. */
   async makeAuthority(): Promise<Authority> {
     mkdirSync(this.#path, { recursive: true });
     const keys = await makeKeys();
@@ -62,14 +69,39 @@ export class CertificateFolder {
       { name: `Balsa authority ${id}`, ...this.#validFor(AUTHORITY_DAYS) },
       keys,
     );
-    await this.#write(AUTHORITY, certificate, keys.privateKey);
+    const former = this.hasAuthority ? this.#read(AUTHORITY).map(({ raw }) => raw) : [];
+    await this.#write(AUTHORITY, [certificate, ...former], keys.privateKey);
     return { certificate, key: keys.privateKey };
+  }
+
+  /** Ends the trust in former authorities. Throws UsageError if a certificate needs one. */
+  async dropFormerAuthorities(): Promise<void> {
+    const [current, ...former] = this.#read(AUTHORITY);
+    if (former.length === 0) throw new UsageError("there is no old CA: begin with --new-ca");
+    const old = this.owners().find(({ name }) => this.#read(name)[0].issuer !== current.subject);
+    if (old !== undefined) {
+      throw new UsageError(
+        `${this.pathOf(old.name)} needs the old CA: first run --renew, and install the files`,
+      );
+    }
+    await this.#write(AUTHORITY, [current.raw]);
+  }
+
+  /** The end of the authority's validity. No certificate lasts longer. */
+  get authorityEnd(): Date {
+    return new Date(this.#read(AUTHORITY)[0].validTo);
+  }
+
+  #read(name: string): X509Certificate[] {
+    const certificates = certificatesIn(readPemFile(this.pathOf(name)));
+    if (certificates.length > 0) return certificates;
+    throw new UsageError(`${this.pathOf(name)} has no certificate`);
   }
 
   /** Throws UsageError if the folder's authority cannot sign. */
   async readAuthority(): Promise<Authority> {
     try {
-      const certificate = new X509Certificate(readPemFile(this.pathOf(AUTHORITY))).raw;
+      const certificate = this.#read(AUTHORITY)[0].raw;
       const text = readPemFile(this.pathOf(AUTHORITY, "key")).toString("latin1");
       const base64 = /-----BEGIN PRIVATE KEY-----([^-]+)-----END/.exec(text)?.[1];
       if (base64 === undefined) throw new Error("it holds no private key in PKCS #8");
@@ -87,27 +119,34 @@ export class CertificateFolder {
   async certify(authority: Authority, { name, hosts }: Owner, days: number): Promise<Date> {
     const keys = await makeKeys();
     const { validTo } = new X509Certificate(authority.certificate);
+    if (Date.parse(validTo) < this.#nowMs) {
+      throw new UsageError("the CA has expired: replace it with balsa certs --new-ca");
+    }
     const valid = this.#validFor(days);
     const until = new Date(Math.min(valid.until.getTime(), Date.parse(validTo)));
     const certificate = await certify(authority, { name, hosts, ...valid, until }, keys);
-    await this.#write(name, certificate, keys.privateKey);
+    await this.#write(name, [certificate], keys.privateKey);
     return until;
   }
 
   #validFor(days: number): { readonly from: Date; readonly until: Date } {
     const nowMs = this.#nowMs;
-    return { from: new Date(nowMs - EARLIER_MS), until: new Date(nowMs + days * DAY_MS) };
+    const fromMs = nowMs - EARLIER_MS;
+    // The last second counts as part of the validity.
+    const latestMs = days <= DAYS_DEFAULT ? fromMs + DAYS_DEFAULT * DAY_MS - 1000 : Infinity;
+    return { from: new Date(fromMs), until: new Date(Math.min(nowMs + days * DAY_MS, latestMs)) };
   }
 
-  async #write(name: string, certificate: Uint8Array, key: CryptoKey): Promise<void> {
-    const secret = new Uint8Array(await crypto.subtle.exportKey("pkcs8", key));
-    const files = [
-      [this.pathOf(name, "key"), pem("PRIVATE KEY", secret), 0o600],
-      [this.pathOf(name), pem("CERTIFICATE", certificate), 0o644],
-    ] as const;
+  async #write(name: string, certificates: readonly Uint8Array[], key?: CryptoKey): Promise<void> {
+    const chain = certificates.map((each) => pem("CERTIFICATE", each)).join("");
+    const files = [{ path: this.pathOf(name), text: chain, mode: 0o644 }];
+    if (key !== undefined) {
+      const text = pem("PRIVATE KEY", new Uint8Array(await crypto.subtle.exportKey("pkcs8", key)));
+      files.unshift({ path: this.pathOf(name, "key"), text, mode: 0o600 });
+    }
     // Replace the files atomically, as a node may read them at any time.
-    for (const [path, text, mode] of files) writeFileSync(`${path}.new`, text, { mode });
-    for (const [path] of files) renameSync(`${path}.new`, path);
+    for (const { path, text, mode } of files) writeFileSync(`${path}.new`, text, { mode });
+    for (const { path } of files) renameSync(`${path}.new`, path);
   }
 }
 

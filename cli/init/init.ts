@@ -1,34 +1,51 @@
 import { randomBytes } from "node:crypto";
-import { copyFileSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import * as fs from "node:fs";
 import { join } from "node:path";
-import { isWildcard } from "../../src/base/wildcard.ts";
-import { DAYS_DEFAULT, ownerOf } from "../certs/certs.ts";
-import { CertificateFolder, type Owner } from "../certs/folder.ts";
+import { hostPort } from "../../src/runtime/listen_error.ts";
+import { readTextFile } from "../../src/runtime/text_file.ts";
+import { CertificateFolder, DAYS_DEFAULT } from "../certs/folder.ts";
 import type { FlagTable } from "../flag.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
-import { isLoopback, parseAddress } from "../peer_address.ts";
 import { SERVE_FLAGS, VOTERS_MAX } from "../serve/flags.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
+import { CERTIFICATES, ClusterFolder, NODE_FILE, PROXY_FILE } from "./cluster_folder.ts";
 import {
-  CERTIFICATES,
-  type ClusterPlan,
-  configText,
-  ENVIRONMENT_TEXT,
-  nextSteps,
-} from "./texts.ts";
+  addressesOf,
+  addressList,
+  DEFAULT_PORTS,
+  machineOf,
+  nodeIn,
+  type PlannedNode,
+  planNodes,
+  type Ports,
+} from "./plan.ts";
+import * as texts from "./texts.ts";
+
+const PORT = kinds.integer("PORT", 1, 65_535);
 
 const INIT_FLAGS = {
   nodes: {
-    kind: kinds.name("HOST,…"),
+    kind: kinds.name("HOST[:PORT],…"),
     help: "the address or name of each machine, as nodes and clients reach it",
     isRepeatable: true,
   },
-  out: { kind: kinds.name("DIR"), help: "output directory, new or empty" },
+  out: { kind: kinds.name("DIR"), help: "the cluster's directory; new or empty for --nodes" },
+  "add-node": { kind: kinds.name("HOST[:PORT]"), help: "write the folder of a further node" },
+  "add-proxy": {
+    kind: kinds.name("HOST[:PORT]"),
+    help: "write the folder of the proxy on an application's machine",
+  },
+  port: { kind: PORT, help: "RESP port where HOST has none", defaultText: "6379" },
+  "https-port": { kind: PORT, help: "HTTPS port", defaultText: "8443, moved with the RESP port" },
+  "peer-port": { kind: PORT, help: "port for other nodes", defaultText: "RESP port + 10000" },
   "backup-to": SERVE_FLAGS["backup-to"],
 } as const satisfies FlagTable;
 
 const SECRET_BYTES = 24;
+const ENVIRONMENT_FILE = "balsa.env";
+/** The port of a proxy whose machine has a node at the usual one. */
+const PROXY_PORT_BESIDE_NODE = 7379;
 
 /** `balsa init`. Returns the exit code. */
 export async function init(args: readonly string[]): Promise<number> {
@@ -37,92 +54,146 @@ export async function init(args: readonly string[]): Promise<number> {
     console.log(initHelp());
     return 0;
   }
-  const { nodes, out } = settings;
-  if (nodes === undefined || out === undefined || positionals.length > 0) {
-    throw new UsageError("init takes --nodes A,B,C, with commas and no blanks, and --out DIR");
+  const { nodes, out, "add-node": node, "add-proxy": proxy, "backup-to": backupTo } = settings;
+  const tasks = [nodes, node, proxy].filter((each) => each !== undefined);
+  if (tasks.length !== 1 || out === undefined || positionals.length > 0) {
+    throw new UsageError(
+      "init takes --out DIR, and one of --nodes A,B,C (with commas and no blanks), " +
+        "--add-node HOST and --add-proxy HOST",
+    );
   }
-  const plan: ClusterPlan = {
-    nodes: nodesOf(nodes),
-    password: randomBytes(SECRET_BYTES).toString("hex"),
-    secret: randomBytes(SECRET_BYTES).toString("hex"),
-    backupTo: settings["backup-to"],
-  };
-  if (existsSync(out) && readdirSync(out).length > 0) {
-    throw new UsageError(`${out} is not empty, and init overwrites nothing: name a new directory`);
+  const ports = { resp: settings.port, https: settings["https-port"], peer: settings["peer-port"] };
+  if (nodes !== undefined) {
+    await create(out, planNodes({ list: nodes, flag: "--nodes" }, ports), backupTo);
+    return 0;
   }
-  await writeFolders(out, plan);
-  if (plan.nodes.length < 3) {
-    console.error("balsa: it takes three nodes to survive the loss of one");
+  if (backupTo !== undefined) throw new UsageError("--backup-to: only with --nodes");
+  const cluster = ClusterFolder.find(out);
+  if (cluster === undefined || cluster.nodes.length === 0) {
+    throw new UsageError(`${out} lacks the folders that balsa init --nodes writes`);
   }
-  console.log(nextSteps(out, plan));
+  if (node !== undefined) await addNodes(cluster, node, ports);
+  if (proxy !== undefined) addProxy(cluster, proxy, ports);
   return 0;
 }
 
 function initHelp(): string {
   return [
-    "Usage: balsa init --nodes A,B,C --out DIR",
+    "Usage: balsa init --out DIR --nodes A,B,C",
+    "       balsa init --out DIR --add-node HOST",
+    "       balsa init --out DIR --add-proxy HOST",
     "",
-    "Prepares a cluster with a password and TLS. Writes a folder for each node, with its settings,",
-    "secrets and certificates, and prints the next steps. It overwrites nothing.",
+    "Prepares a cluster with a password and TLS. Writes a folder for each machine, with its",
+    "settings and certificates, and prints the next steps. It replaces no folder.",
+    "balsa certs --out DIR --renew renews the certificates in all of them.",
     "",
     flagHelp(INIT_FLAGS),
   ].join("\n");
 }
 
-function nodesOf(list: string): readonly Owner[] {
-  const nodes = list.toLowerCase().split(/[\s,]+/).filter(Boolean).map(nodeOf);
+/** After a failure, removes what it has written. */
+async function create(
+  out: string,
+  nodes: readonly PlannedNode[],
+  backupTo?: string,
+): Promise<void> {
   if (nodes.length === 0 || nodes.length > VOTERS_MAX) {
     throw new UsageError(`--nodes takes 1 to ${VOTERS_MAX} machines, usually 3`);
   }
-  const hosts = nodes.map(({ hosts }) => hosts[0]);
-  const twice = hosts.find((host, i) => hosts.indexOf(host) !== i);
-  if (twice !== undefined) {
-    throw new UsageError(`--nodes has ${twice} twice: for a cluster on one machine, run balsa dev`);
+  if (fs.existsSync(out) && fs.readdirSync(out).length > 0) {
+    throw new UsageError(
+      `${out} is not empty, and init overwrites nothing: name a new directory, or use --add-node`,
+    );
   }
-  if (hosts.some(isLoopback) && !hosts.every(isLoopback)) {
-    throw new UsageError(`--nodes: other machines cannot reach ${hosts.find(isLoopback)}`);
-  }
-  return nodes;
-}
-
-function nodeOf(text: string): Owner {
-  if (parseAddress(text) !== undefined) {
-    throw new UsageError(`--nodes: ${text} has a port: leave it out, and set ports in balsa.conf`);
-  }
-  const node = ownerOf(text, "--nodes");
-  const [host] = node.hosts;
-  if (isWildcard(host) || host.includes("*") || !URL.canParse(`http://${node.name}`)) {
-    throw new UsageError(`--nodes: ${text} is not the address of a machine`);
-  }
-  if (node.name === CERTIFICATES) {
-    throw new UsageError(`--nodes: the name ${text} is reserved: use its full name or address`);
-  }
-  return node;
-}
-
-/** After a failure, removes what it has written. */
-async function writeFolders(out: string, plan: ClusterPlan): Promise<void> {
-  mkdirSync(out, { recursive: true, mode: 0o700 });
-  const made: string[] = [];
-  const makeFolder = (name: string): string => {
-    mkdirSync(join(out, name), { mode: 0o700 });
-    made.push(join(out, name));
-    return join(out, name);
-  };
+  const newSecret = () => randomBytes(SECRET_BYTES).toString("hex");
+  const plan = { nodes, password: newSecret(), secret: newSecret(), backupTo };
+  fs.mkdirSync(out, { recursive: true, mode: 0o700 });
+  fs.mkdirSync(join(out, CERTIFICATES), { mode: 0o700 });
   try {
-    const certificates = new CertificateFolder(makeFolder(CERTIFICATES), Date.now());
-    const authority = await certificates.makeAuthority();
-    for (const node of plan.nodes) {
-      const folder = makeFolder(node.name);
-      await certificates.certify(authority, node, DAYS_DEFAULT);
-      for (const file of ["ca.pem", `${node.name}.pem`, `${node.name}.key`]) {
-        copyFileSync(join(out, CERTIFICATES, file), join(folder, file));
-      }
-      writeFileSync(join(folder, "balsa.conf"), configText(node, plan), { mode: 0o600 });
-      writeFileSync(join(folder, "balsa.env"), ENVIRONMENT_TEXT, { mode: 0o600 });
+    await new CertificateFolder(join(out, CERTIFICATES), Date.now()).makeAuthority();
+    for (const node of nodes) {
+      const config = texts.configText(node, plan);
+      await writeNode(out, node, { config, environment: texts.ENVIRONMENT_TEXT });
     }
   } catch (error) {
-    for (const folder of made) rmSync(folder, { recursive: true, force: true });
+    for (const name of [CERTIFICATES, ...nodes.map((node) => node.name)]) {
+      fs.rmSync(join(out, name), { recursive: true, force: true });
+    }
     throw error;
   }
+  if (nodes.length < 3) console.error("balsa: it takes three nodes to survive the loss of one");
+  console.log(texts.nextSteps(out, plan));
+}
+
+/** A further node gets the settings of the first, which may have been edited. */
+async function addNodes(
+  cluster: ClusterFolder,
+  list: string,
+  ports: Partial<Ports>,
+): Promise<void> {
+  const members = cluster.nodes.map(nodeIn);
+  const added = planNodes({ list, flag: "--add-node" }, ports, members);
+  if (added.length === 0) throw new UsageError("--add-node needs the address of a machine");
+  const [model, environment] = [NODE_FILE, ENVIRONMENT_FILE]
+    .map((file) => readTextFile(join(cluster.nodes[0], file)));
+  for (const node of added) {
+    const config = texts.addedConfigText(node, members, model);
+    const folder = await writeNode(cluster.path, node, { config, environment });
+    console.log(`${folder}  for ${node.host}: start it like the others, and it joins them`);
+  }
+  // A running proxy learns the members, but a starting one must reach one of these.
+  const nodes = `--nodes ${addressList([...members, ...added], "resp")}`;
+  for (const file of cluster.proxies.map((folder) => join(folder, PROXY_FILE))) {
+    fs.writeFileSync(file, readTextFile(file).replace(/--nodes (?!dns:)[^\s"']+/, nodes));
+    console.log(`${file}  is updated, for the proxy's next start`);
+  }
+}
+
+function addProxy(cluster: ClusterFolder, text: string, ports: Partial<Ports>): void {
+  if ((ports.https ?? ports.peer) !== undefined) {
+    throw new UsageError("--https-port and --peer-port: only for nodes");
+  }
+  const nodes = cluster.nodes.map(nodeIn);
+  const { name, host, port: given = ports.resp } = machineOf(text, "--add-proxy");
+  const port = (given === undefined ? [DEFAULT_PORTS.resp, PROXY_PORT_BESIDE_NODE] : [given])
+    .find((each) => !nodes.flatMap(addressesOf).includes(hostPort(host, each)));
+  if (port === undefined) throw new UsageError("--add-proxy: a node has that port: name another");
+  const folder = unusedPath(cluster.path, `proxy-${name}`);
+  fs.mkdirSync(folder);
+  fs.copyFileSync(join(cluster.certificates, "ca.pem"), join(folder, "ca.pem"));
+  fs.writeFileSync(join(folder, PROXY_FILE), texts.proxyText(nodes, port));
+  // The proxy runs as a user of its own, whatever the umask is here.
+  fs.chmodSync(folder, 0o755);
+  for (const file of fs.readdirSync(folder)) fs.chmodSync(join(folder, file), 0o644);
+  console.log([
+    `${folder}  for the proxy on ${host}`,
+    "",
+    "Install it there as /etc/balsa-proxy, for balsa-proxy.service. Or run in the folder:",
+    `  balsa proxy ${texts.proxyFlags(nodes, port, "ca.pem")}`,
+    `Applications connect to redis://default:PASSWORD@127.0.0.1:${port}.`,
+  ].join("\n"));
+}
+
+/** Issues a node's certificate, and writes its folder. Returns the folder's path. */
+async function writeNode(
+  out: string,
+  node: PlannedNode,
+  { config, environment }: { readonly config: string; readonly environment: string },
+): Promise<string> {
+  const folder = unusedPath(out, node.name);
+  const certificates = new CertificateFolder(join(out, CERTIFICATES), Date.now());
+  await certificates.certify(await certificates.readAuthority(), node, DAYS_DEFAULT);
+  fs.mkdirSync(folder, { mode: 0o700 });
+  for (const file of ["ca.pem", `${node.name}.pem`, `${node.name}.key`]) {
+    fs.copyFileSync(join(out, CERTIFICATES, file), join(folder, file));
+  }
+  fs.writeFileSync(join(folder, NODE_FILE), config, { mode: 0o600 });
+  fs.writeFileSync(join(folder, ENVIRONMENT_FILE), environment, { mode: 0o600 });
+  return folder;
+}
+
+function unusedPath(out: string, name: string): string {
+  const path = join(out, name);
+  if (fs.existsSync(path)) throw new UsageError(`${path} exists: use it, or delete it first`);
+  return path;
 }

@@ -1,22 +1,18 @@
 // What `balsa init` writes and prints.
 import { isIP } from "node:net";
 import { join } from "node:path";
-import { hostPort } from "../../src/runtime/listen_error.ts";
-import type { Owner } from "../certs/folder.ts";
-import { written } from "../directives.ts";
+import { editDirectives, written } from "../directives.ts";
 import { isLoopback } from "../peer_address.ts";
+import { CERTIFICATES } from "./cluster_folder.ts";
+import { addressList, type PlannedNode, type Ports } from "./plan.ts";
 
-/** A new cluster. The first host of a node is its address. */
+/** A new cluster. */
 export interface ClusterPlan {
-  readonly nodes: readonly Owner[];
+  readonly nodes: readonly PlannedNode[];
   readonly password: string;
   readonly secret: string;
   readonly backupTo: string | undefined;
 }
-
-/** The folder of the CA, as `balsa certs --out` takes it. */
-export const CERTIFICATES = "certs";
-const PORTS = { resp: 6379, https: 8443, peer: 16_379 } as const;
 
 /** The content of balsa.env. */
 export const ENVIRONMENT_TEXT = `# The environment of the systemd unit. Credentials for S3 go here.
@@ -24,12 +20,12 @@ BALSA_CONFIG=/etc/balsa/balsa.conf
 `;
 
 /** The content of a node's balsa.conf. */
-export function configText({ name, hosts: [host] }: Owner, plan: ClusterPlan): string {
+export function configText({ name, host, ports }: PlannedNode, plan: ClusterPlan): string {
   const { nodes, password, secret, backupTo } = plan;
   return `# The settings of ${host}, for balsa serve --config. This file has secrets.
 
 # This node
-host ${isLoopback(host) ? host : isIP(host) === 4 ? "0.0.0.0" : "*"}
+host ${listenHost(host)}
 advertise ${host}
 tls-cert-file ${name}.pem
 tls-key-file ${name}.key
@@ -37,15 +33,15 @@ tls-key-file ${name}.key
 # Clients, with TLS only
 password ${password}
 port 0
-tls-port ${PORTS.resp}
+tls-port ${ports.resp}
 http-port 0
-https-port ${PORTS.https}
+https-port ${ports.https}
 tls-auth-clients no
 always-master yes
 
 # The cluster
-peer-port ${PORTS.peer}
-join ${nodes.map(({ hosts }) => hostPort(hosts[0], PORTS.peer)).join(",")}
+peer-port ${ports.peer}
+join ${addressList(nodes, "peer")}
 bootstrap-expect ${nodes.length}
 cluster-secret ${secret}
 tls-peers required
@@ -56,23 +52,62 @@ ${backupTo === undefined ? "# backup-to s3://BUCKET/PREFIX" : `backup-to ${writt
 `;
 }
 
+/** The balsa.conf of a further node: that of a member, `model`, with its own addresses. */
+export function addedConfigText(
+  { name, host, ports }: PlannedNode,
+  members: readonly PlannedNode[],
+  model: string,
+): string {
+  const own = {
+    "host": listenHost(host),
+    "advertise": host,
+    "tls-cert-file": `${name}.pem`,
+    "tls-key-file": `${name}.key`,
+    "tls-port": `${ports.resp}`,
+    "https-port": `${ports.https}`,
+    "peer-port": `${ports.peer}`,
+    "join": addressList(members, "peer"),
+  };
+  return editDirectives(model, new Map(Object.entries(own)))
+    .replace(/(?<=^# The settings of )[^,]+/, host)
+    .replace(/^[ \t]*(bootstrap-expect|prefer-leader|replica|feed-from)\s.*\n/gim, "");
+}
+
+function listenHost(host: string): string {
+  return isLoopback(host) ? host : isIP(host) === 4 ? "0.0.0.0" : "*";
+}
+
+/** The flags of a proxy, with the path of its CA. */
+export function proxyFlags(nodes: readonly PlannedNode[], port: number, ca: string): string {
+  return `--nodes ${addressList(nodes, "resp")} --port ${port} --tls --cacert ${ca}`;
+}
+
+/** The content of proxy.env. */
+export function proxyText(nodes: readonly PlannedNode[], port: number): string {
+  return `# The environment of balsa-proxy.service. This folder has no secrets.
+PROXY_FLAGS="${proxyFlags(nodes, port, "/etc/balsa-proxy/ca.pem")}"
+`;
+}
+
 /** What to do with the folders in `out`. It shows no secret. */
 export function nextSteps(out: string, { nodes, backupTo }: ClusterPlan): string {
-  const first = hostPort(nodes[0].hosts[0], PORTS.resp);
+  const first = addressList(nodes.slice(0, 1), "resp");
+  const all = (port: keyof Ports) => [...new Set(nodes.map(({ ports }) => ports[port]))].join(", ");
   return [
-    ...nodes.map(({ name, hosts }) => `${join(out, name)}  for ${hosts[0]}`),
+    ...nodes.map(({ name, host }) => `${join(out, name)}  for ${host}`),
     `${join(out, CERTIFICATES)}  the CA, to renew and add certificates; keep it off the nodes`,
     "",
     "Next steps (docs/first-cluster.md has them for systemd):",
     "",
-    `1. Copy each folder to its machine. Open port ${PORTS.peer} between the machines, and`,
-    `   ${PORTS.resp} and ${PORTS.https} to clients.`,
+    `1. Copy each folder to its machine. Open port ${all("peer")} between the machines, and`,
+    `   ${all("resp")} and ${all("https")} to clients.`,
     "2. In the folder, on each machine:",
     "     balsa serve --config balsa.conf",
     "3. When all run, on any of them:",
     "     balsa status --check --config balsa.conf",
     `4. Connect clients to any node, such as rediss://default:PASSWORD@${first}.`,
-    "   They need ca.pem, and the password in balsa.conf.",
+    "   They need ca.pem, and the password in balsa.conf. For an application's proxy:",
+    `     balsa init --out ${out} --add-proxy HOST`,
     ...backupTo === undefined ? ["", "Backups are off: set backup-to in each balsa.conf."] : [],
   ].join("\n");
 }

@@ -1,6 +1,14 @@
 import { afterAll, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
-import { existsSync, readdirSync, readFileSync, renameSync, statSync } from "node:fs";
+import {
+  appendFileSync,
+  cpSync,
+  existsSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+} from "node:fs";
 import { join } from "node:path";
 import { STATUS_FLAGS } from "../../../cli/admin/flags.ts";
 import { parseClientCommandLine } from "../../../cli/client_command_line.ts";
@@ -45,9 +53,54 @@ test("each folder has all that its node needs, wherever it is copied", async () 
     .toMatchObject({ tls: true, password: config.password, cacert: join(folder, "ca.pem") });
 });
 
+/** Makes a cluster's directory. Its `run` must succeed. */
+async function initialized(nodes: string) {
+  const out = scratchDirectory();
+  const attempt = (line: string) => runBalsa([...line.split(" "), "--out", out]);
+  const run = async (line: string) => expect(await attempt(line)).toMatchObject({ code: 0 });
+  await run(`init --nodes ${nodes}`);
+  return { out, attempt, run, read: (file: string) => readFileSync(join(out, file), "utf8") };
+}
+
+test("an added node has the edited settings, and a proxy's folder is public", async () => {
+  const { out, attempt, run, read } = await initialized("a:7000,b,b:6380");
+  expect(read("b-6380/balsa.conf")).toContain("join a:17000,b:16379,b:16380\n");
+  appendFileSync(join(out, "a/balsa.conf"), "maxmemory 1gb\nprefer-leader yes\n");
+  await run("init --add-proxy b");
+  await run("init --add-node d --https-port 443");
+  const [model, added] = ["a", "d"].map((name) => read(`${name}/balsa.conf`).split("\n"));
+  expect(added.filter((line) => !model.includes(line)).slice(1))
+    .toEqual(["advertise d", "tls-cert-file d.pem", "tls-key-file d.key", "https-port 443"]);
+  expect(added).toContain("maxmemory 1gb");
+  expect(added.join()).not.toMatch(/bootstrap-expect|prefer-leader/);
+  expect(read("proxy-b/proxy.env")).toContain("--nodes a:7000,b:6379,b:6380,d:7000 --port 7379");
+  expect(["", "ca.pem", "proxy.env"].map((name) => statSync(join(out, "proxy-b", name)).mode & 7))
+    .toEqual([5, 4, 4]);
+  expect((await attempt("init --add-node d")).stderr).toContain("d:7000 would be used twice");
+});
+
+test("each step of replacing the CA updates the folders of this cluster alone", async () => {
+  const [{ out, attempt, run, read }, other] = await Promise.all(["a,b", "a"].map(initialized));
+  cpSync(join(other.out, "a"), join(out, "foreign"), { recursive: true });
+  await run("init --add-proxy app");
+  const old = read("certs/ca.pem");
+  await run("certs --new-ca");
+  expect(read("proxy-app/ca.pem")).toMatch(/(BEGIN[^]*){2}/);
+  expect(read("b/ca.pem")).toEndWith(old);
+  expect((await attempt("certs --drop-old-ca")).stderr).toContain("first run --renew");
+  expect((await runBalsa(["certs", "--renew", "--out", join(out, "certs")])).code).toBe(0);
+  await run("certs --drop-old-ca");
+  expect(read("proxy-app/ca.pem")).not.toContain(old);
+  const [own, ca] = ["b/b.pem", "proxy-app/ca.pem"].map((file) => new X509Certificate(read(file)));
+  expect(own.verify(ca.publicKey)).toBe(true);
+  expect(read("b/b.key")).toBe(read("certs/b.key"));
+  expect(Date.parse(own.validTo) - Date.parse(own.validFrom)).toBeLessThan(825 * 86_400_000);
+  expect(read("foreign/a.pem")).toBe(other.read("a/a.pem"));
+});
+
 test.each([
-  ["a,b,A", "has a twice"],
-  ["a:6379,b,c", "has a port"],
+  ["a,b,A", "a:6379 would be used twice"],
+  ["a:60000,b,c", "needs --https-port and --peer-port"],
   ["0.0.0.0,b,c", "not the address of a machine"],
   ["10.0.0.300,b,c", "not the address of a machine"],
   ["../a,b,c", "not a host name"],

@@ -1,0 +1,61 @@
+import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, dirname, join, resolve } from "node:path";
+import { certificatesIn } from "../../src/node/certificate_check.ts";
+import { readPemFile } from "../../src/runtime/text_file.ts";
+
+/** The folder of the CA. */
+export const CERTIFICATES = "certs";
+/** The settings in the folder of a node, and in that of a proxy. */
+export const NODE_FILE = "balsa.conf";
+export const PROXY_FILE = "proxy.env";
+
+/** The output of `balsa init`: the CA, and a folder for each node and each proxy. */
+export class ClusterFolder {
+  readonly path: string;
+  /** These are paths of folders. */
+  readonly certificates: string;
+  readonly nodes: readonly string[];
+  readonly proxies: readonly string[];
+
+  private constructor(path: string) {
+    this.path = path;
+    this.certificates = join(path, CERTIFICATES);
+    const own = authoritiesIn(this.certificates);
+    // A folder with another CA belongs to another cluster.
+    const foldersWith = (file: string) =>
+      readdirSync(path).sort().map((name) => join(path, name)).filter((folder) =>
+        existsSync(join(folder, file)) && authoritiesIn(folder).some((each) => own.includes(each))
+      );
+    this.nodes = foldersWith(NODE_FILE);
+    this.proxies = foldersWith(PROXY_FILE);
+  }
+
+  /** Opens it by its own path, or by that of its CA. Undefined for any other folder. */
+  static find(path: string): ClusterFolder | undefined {
+    const hasAuthority = existsSync(join(path, "ca.pem"));
+    if (hasAuthority && basename(resolve(path)) !== CERTIFICATES) return undefined;
+    const top = hasAuthority ? dirname(resolve(path)) : path;
+    return existsSync(join(top, CERTIFICATES, "ca.pem")) ? new ClusterFolder(top) : undefined;
+  }
+
+  /** Updates the machines' copies of certificates and keys. Returns the folders that changed. */
+  distribute(): string[] {
+    const issued = readdirSync(this.certificates).filter((name) => /\.(pem|key)$/.test(name));
+    const changed = new Set<string>();
+    for (const folder of [...this.nodes, ...this.proxies]) {
+      for (const name of issued.filter((each) => existsSync(join(folder, each)))) {
+        const content = readFileSync(join(this.certificates, name));
+        if (content.equals(readFileSync(join(folder, name)))) continue;
+        // Unlike a copy, this keeps the file's owner and mode.
+        writeFileSync(join(folder, name), content);
+        changed.add(folder);
+      }
+    }
+    return [...changed];
+  }
+}
+
+function authoritiesIn(folder: string): string[] {
+  const path = join(folder, "ca.pem");
+  return existsSync(path) ? certificatesIn(readPemFile(path)).map((ca) => ca.fingerprint256) : [];
+}
