@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { hostPort } from "../src/runtime/listen_error.ts";
 import type { FlagTable } from "./flag.ts";
 import {
   parseCommandLine,
@@ -7,6 +8,7 @@ import {
   type SettingSources,
 } from "./flags.ts";
 import { parseTokens } from "./parse_tokens.ts";
+import { clientHost } from "./peer_address.ts";
 import type { SERVE_FLAGS } from "./serve/flags.ts";
 
 type NodeSettings = Settings<typeof SERVE_FLAGS>;
@@ -36,6 +38,8 @@ export async function parseClientCommandLine<const T extends FlagTable>(
     // In `balsa restore`, --key is a pattern.
     ...usesTlsPort(node, given) && tlsDefaults(node, "cert-key" in table ? "cert-key" : "key"),
   };
+  // `balsa check` takes a list of addresses.
+  if (defaults.port) defaults.addr = [hostPort(clientHost(node.host), Number(defaults.port))];
   const flags = Object.entries(table)
     .map(([name, flag]) => [name, { ...flag, default: defaults[name] ?? flag.default }]);
   return parseCommandLine(Object.fromEntries(flags) as T, { ...sources, environment: others });
@@ -59,6 +63,7 @@ async function nodeSettings(
 
 function usesTlsPort(node: NodeSettings, given: GivenFlags): boolean {
   if (!node["tls-port"] || given.has("uri") || given.has("socket")) return false;
+  if (given.has("addr") && !given.has("config")) return false;
   if (!given.has("port")) return node.port === 0 || given.has("tls");
   // A host with a port may be an unrelated server.
   const isOwn = given.has("config") || !given.has("host");

@@ -5,9 +5,11 @@ import { CheckClients } from "./clients.ts";
 import { callWithin, Connections, Endpoint } from "./endpoint.ts";
 import { CHECK_FLAGS } from "./flags.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
-import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import { flagHelp, type Settings } from "../flags.ts";
 import { parseAddress } from "../peer_address.ts";
 import { ConnectionError } from "../client/resp_client.ts";
+import { tlsOptions } from "../client/tls_flags.ts";
+import { parseClientCommandLine } from "../client_command_line.ts";
 import { stopRequested } from "../serve/stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
 
@@ -22,7 +24,7 @@ const POLL_MS = 50;
  * all replies are linearizable; 1 if not, if the check could not decide, or without any reply.
  */
 export async function check(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(CHECK_FLAGS, {
+  const { settings, positionals, help } = await parseClientCommandLine(CHECK_FLAGS, {
     args,
     environment: process.env,
   });
@@ -70,7 +72,7 @@ export function checkHelp(): string {
 function endpointOf(text: string, settings: Settings<typeof CHECK_FLAGS>): Endpoint {
   const { host, port } = parseAddress(text)!;
   const { password, user, durability } = settings;
-  return new Endpoint({ host, port, password, user, durability });
+  return new Endpoint({ host, port, tls: tlsOptions(settings), password, user, durability });
 }
 
 function neverBegun(): never {

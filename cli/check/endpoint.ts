@@ -1,3 +1,4 @@
+import type { ConnectionOptions } from "node:tls";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
@@ -7,6 +8,7 @@ import { ConnectionError, RespClient } from "../client/resp_client.ts";
 export interface EndpointOptions {
   readonly host: string;
   readonly port: number;
+  readonly tls?: ConnectionOptions;
   readonly password?: string;
   readonly user?: string;
   readonly durability?: string;
@@ -90,8 +92,8 @@ export class Connections {
 }
 
 async function connect(options: EndpointOptions): Promise<RespClient> {
-  const { host, port, password, user, durability } = options;
-  const client = await RespClient.connect(host, port);
+  const { host, port, tls, password, user, durability } = options;
+  const client = await RespClient.connect(host, port, tls);
   const requests: string[][] = [];
   if (password) requests.push(["AUTH", ...[user ?? [], password].flat().map(utf8Encode)]);
   if (durability !== undefined) requests.push(["CLIENT", "DURABILITY", durability]);

@@ -1,4 +1,5 @@
 import { CLI_FLAGS } from "../client/flags.ts";
+import { TLS_FLAGS } from "../client/tls_flags.ts";
 import type { FlagTable } from "../flag.ts";
 import * as kinds from "../value_kinds.ts";
 
@@ -45,5 +46,7 @@ export const CHECK_FLAGS = {
   },
   password: CLI_FLAGS.password,
   user: CLI_FLAGS.user,
+  config: CLI_FLAGS.config,
+  ...TLS_FLAGS,
   json: { ...own, kind: kinds.toggle(), default: false, help: "print JSON" },
 } as const satisfies FlagTable;
