@@ -7,6 +7,7 @@ import { flagHelp, parseCommandLine } from "./flags.ts";
 import { type Flag, type FlagTable } from "./flag.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
+import { keepOwner } from "./keep_owner.ts";
 import { UsageError } from "./usage_error.ts";
 import * as kinds from "./value_kinds.ts";
 import { confirmed } from "./confirm.ts";
@@ -43,6 +44,7 @@ export async function recover(args: readonly string[]): Promise<number> {
     throw new UsageError("recover needs --force-new-cluster (balsa recover --help says when)");
   }
   if (!existsSync(settings.data)) throw new UsageError(`--data: there is no ${settings.data}`);
+  keepOwner(settings.data);
   const { Recovery } = await import("../src/node/recover.ts");
   let recovery: OpenRecovery | undefined;
   try {

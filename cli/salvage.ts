@@ -6,6 +6,7 @@ import type { FlagTable } from "./flag.ts";
 import { flagHelp, parseCommandLine } from "./flags.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
+import { keepOwner } from "./keep_owner.ts";
 import { UsageError } from "./usage_error.ts";
 import { withSqlite } from "./with_sqlite.ts";
 
@@ -29,6 +30,8 @@ export async function salvage(args: readonly string[]): Promise<number> {
   if (positionals.length > 0 || to === undefined) {
     throw new UsageError("usage: balsa salvage --data DAMAGED --to NEW");
   }
+  keepOwner(data);
+  keepOwner(to, data);
   return await withSqlite(settings["sqlite-driver"], ["salvage", ...args], async (name) => {
     const { salvage } = await import("../src/node/restores/salvage.ts");
     const { createLogger } = await import("../src/server/log.ts");

@@ -9,6 +9,7 @@ import { ConnectionError } from "./client/resp_client.ts";
 import { Progress } from "./data/progress.ts";
 import { flagHelp } from "./flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
+import { keepOwner } from "./keep_owner.ts";
 import { UsageError } from "./usage_error.ts";
 import { withSqlite } from "./with_sqlite.ts";
 import type { PeerAddress } from "./peer_address.ts";
@@ -39,6 +40,7 @@ export async function verify(args: readonly string[]): Promise<number> {
   if (positionals.length > 0) throw new UsageError(`verify takes flags only: ${positionals[0]}`);
   const { data, json } = settings;
   if (data !== undefined) {
+    keepOwner(data);
     const run = (driver: ServeConfig["sqliteDriver"]) => verifyFiles(data, driver, json);
     return await withSqlite(settings["sqlite-driver"], ["verify", ...args], run, "cannot verify");
   }

@@ -2,6 +2,7 @@ import process from "node:process";
 import { serverAddress } from "../client/server_address.ts";
 import { Progress } from "../data/progress.ts";
 import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import { keepOwner } from "../keep_owner.ts";
 import { UsageError } from "../usage_error.ts";
 import { RESTORE_FLAGS } from "./flags.ts";
 import { timeText } from "./format.ts";
@@ -77,6 +78,7 @@ function restoreHelp(): string {
 }
 
 async function restoreAll(source: Source, settings: RestoreSettings): Promise<number> {
+  keepOwner(settings.data);
   const progress = new Progress();
   try {
     const { clusterId, index, timeMs, shard, shards } = await restoreSource(

@@ -6,6 +6,7 @@ import { RdbFileError } from "../../src/commands/rdb/file_reader.ts";
 import { withSqlite } from "../with_sqlite.ts";
 import type { ServerAddress } from "../client/server_address.ts";
 import { flagHelp, type Settings } from "../flags.ts";
+import { keepOwner } from "../keep_owner.ts";
 import { UsageError } from "../usage_error.ts";
 import { IMPORT_FLAGS } from "../data/flags.ts";
 import { Progress } from "../data/progress.ts";
@@ -53,6 +54,7 @@ export async function importData(args: readonly string[]): Promise<number> {
   if (!hasAof && (settings.data === undefined || settings["dry-run"])) {
     return await run.read(joinSources(sources), "auto");
   }
+  if (settings.data !== undefined) keepOwner(settings.data);
   const what = `cannot import ${positionals.join(", ")}`;
   return await withSqlite(settings["sqlite-driver"], process.argv.slice(2), async (driver) => {
     return hasAof

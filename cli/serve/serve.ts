@@ -1,4 +1,4 @@
-import { readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import process from "node:process";
 import { stackOf } from "../../src/base/errors.ts";
 import { selfCommand } from "../../src/runtime/self_command.ts";
@@ -15,6 +15,7 @@ import { redisArguments } from "./redis_arguments.ts";
 import { reportUnloaded } from "./redis_files.ts";
 import { REDIS_VERSION } from "../../src/constants.ts";
 import { versionText } from "../version.ts";
+import { keepOwner } from "../keep_owner.ts";
 import { UsageError } from "../usage_error.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { unenforcedAmong } from "./restrictions.ts";
@@ -186,6 +187,7 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
   process.on("uncaughtException", crash);
   process.on("unhandledRejection", crash);
 
+  if (existsSync(volume.path)) keepOwner(volume.path);
   recordVolume(volume.path);
   const signalled = stopRequested();
   try {

@@ -1,0 +1,45 @@
+import { existsSync, lchownSync, lstatSync, readdirSync, realpathSync, statSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
+import process from "node:process";
+import { messageOf } from "../src/base/errors.ts";
+import { dataDirectoryIn, hasNodeData } from "./serve/volume.ts";
+
+const ROOT = 0;
+
+interface Owner {
+  readonly uid: number;
+  readonly gid: number;
+}
+
+/**
+ * Call it before a command writes the data directory at `path`. If root runs the command, the files
+ * go to the directory's owner at the exit, so that a node can open them. A new directory goes to
+ * the owner of `model` if that is given, and else to that of its parent.
+ */
+export function keepOwner(path: string, model?: string): void {
+  if (process.getuid?.() !== ROOT) return;
+  let top = resolve(dataDirectoryIn(path));
+  while (!existsSync(dirname(top))) top = dirname(top);
+  const owner = statSync([top, model ?? top].find((each) => existsSync(each)) ?? dirname(top));
+  if (owner.uid === ROOT || !owner.isDirectory()) return;
+  // Other files in the directory are not Balsa's.
+  const others = existsSync(top) && !hasNodeData(top) ? readdirSync(top) : ["lost+found"];
+  process.on("exit", () => {
+    try {
+      if (existsSync(top)) handOver(realpathSync(top), owner, others);
+    } catch (error) {
+      console.error(`balsa: cannot give ${top} to user ${owner.uid}: ${messageOf(error)}`);
+    }
+  });
+}
+
+/** Links are left alone, as they may lead to any file of root. */
+function handOver(path: string, owner: Owner, except: readonly string[] = []): void {
+  const stats = lstatSync(path);
+  if (stats.isDirectory()) {
+    for (const name of readdirSync(path)) {
+      if (!except.includes(name)) handOver(join(path, name), owner);
+    }
+  } else if (!stats.isFile() || stats.nlink > 1) return;
+  if (stats.uid === ROOT) lchownSync(path, owner.uid, owner.gid);
+}
