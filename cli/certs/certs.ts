@@ -3,7 +3,7 @@ import { join } from "node:path";
 import * as v from "valibot";
 import type { Flag, FlagTable } from "../flag.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
-import { ClusterFolder } from "../init/cluster_folder.ts";
+import { ClusterFolder } from "./cluster_folder.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
 import { CertificateFolder, DAYS_DEFAULT, type Owner } from "./folder.ts";

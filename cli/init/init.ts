@@ -9,7 +9,7 @@ import { flagHelp, parseCommandLine } from "../flags.ts";
 import { SERVE_FLAGS, VOTERS_MAX } from "../serve/flags.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
-import { CERTIFICATES, ClusterFolder, NODE_FILE, PROXY_FILE } from "./cluster_folder.ts";
+import { CERTIFICATES, ClusterFolder, NODE_FILE, PROXY_FILE } from "../certs/cluster_folder.ts";
 import {
   addressesOf,
   addressList,

@@ -10,7 +10,7 @@ import { hostOf, isLoopback, parseAddress } from "../peer_address.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
 import { PARAMETER_FLAGS } from "../serve/parameter_flags.ts";
 import { UsageError } from "../usage_error.ts";
-import { CERTIFICATES, NODE_FILE } from "./cluster_folder.ts";
+import { CERTIFICATES, NODE_FILE } from "../certs/cluster_folder.ts";
 
 export interface Ports {
   readonly resp: number;

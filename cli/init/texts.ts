@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { join } from "node:path";
 import { editDirectives, written } from "../directives.ts";
 import { isLoopback } from "../peer_address.ts";
-import { CERTIFICATES } from "./cluster_folder.ts";
+import { CERTIFICATES } from "../certs/cluster_folder.ts";
 import { addressList, type PlannedNode, type Ports } from "./plan.ts";
 
 /** A new cluster. */
