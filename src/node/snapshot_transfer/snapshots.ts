@@ -6,7 +6,7 @@ import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
 import { SNAPSHOT_IDLE_MS } from "../../constants.ts";
 import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
-import type { NodeId, PeerStatus, SnapshotMeta } from "../../raft/types.ts";
+import type { NodeId, SnapshotMeta } from "../../raft/types.ts";
 import type { LogPurger } from "../../server/cluster/log_purger.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
@@ -86,6 +86,8 @@ const WRITE_WAIT_MS = 5;
 const FED_HOLD_MS = 10_000;
 /** How long RAFT.SNAPSHOT waits until state.db has all applied entries. */
 const FLUSH_WAIT_MS = 30_000;
+/** How long it then waits until followers and the backup have them too. */
+const RELEASE_WAIT_MS = 3000;
 
 /** Counts of snapshots since the start. */
 export interface SnapshotCounts {
@@ -190,7 +192,7 @@ export class Snapshots implements SnapshotService {
     return freeBytes < neededBytes ? { freeBytes, neededBytes } : undefined;
   }
 
-  /** Makes state.db durable with all that is applied by now, and purges the log up to there. */
+  /** Makes state.db durable with all that is applied by now, and purges what the log can spare. */
   async take(): ReturnType<ClusterView["snapshot"]> {
     const { storage, purger, logger } = this.#options;
     try {
@@ -201,7 +203,7 @@ export class Snapshots implements SnapshotService {
       this.#checkAvailable();
       this.counts.made++;
       logger.info("snapshot made", { index: meta.index });
-      if (!this.#isNeededBefore(meta.index)) await this.#purgeTo(meta);
+      await this.#purgeUnneeded(meta);
       return { ok: true, index: meta.index };
     } catch (error) {
       const reason = messageOf(error);
@@ -266,13 +268,28 @@ export class Snapshots implements SnapshotService {
     }
   }
 
-  /** Whether a transfer, the backup or a lagging follower needs log entries before `index`. */
-  #isNeededBefore(index: number): boolean {
+  /** Purges the log up to `meta`, or as far as its other users allow after a short wait. */
+  async #purgeUnneeded(meta: SnapshotMeta): Promise<void> {
+    const { purger, clock } = this.#options;
+    const deadlineMs = clock.monotonicMs() + RELEASE_WAIT_MS;
+    // The backup always keeps its last entry.
+    while (this.#neededAfter() < meta.index - 1 && clock.monotonicMs() < deadlineMs) {
+      await sleep(clock, 10);
+      this.#checkAvailable();
+    }
+    const target = purger.positionUpTo(this.#neededAfter(), meta);
+    if (target !== undefined) await this.#purgeTo(target);
+  }
+
+  /** Transfers, the backup and lagging followers need the log after this index. */
+  #neededAfter(): number {
     const { peers, configuration } = this.#group!.raft.status();
-    const lacks = ({ id, active, state, match }: PeerStatus) =>
-      active && state !== "snapshot" && match < index && !isReplica(configuration, id);
     const hold = Math.min(this.hold(), this.#options.backupHold?.() ?? Infinity);
-    return hold < index || peers.some(lacks);
+    return peers
+      .filter(({ id, active, state }) =>
+        active && state !== "snapshot" && !isReplica(configuration, id)
+      )
+      .reduce((least, { match }) => Math.min(least, match), hold);
   }
 
   stop(): void {

@@ -119,6 +119,18 @@ export class LogPurger {
     };
   }
 
+  /** The last position up to `index` and up to `latest` whose configuration is known, if any. */
+  positionUpTo(index: number, latest: SnapshotMeta): SnapshotMeta | undefined {
+    if (index >= latest.index) return latest;
+    const { log } = this.#storage;
+    if (index <= log.snapshot.index) return undefined;
+    const between = log.entries(index + 1, latest.index + 1, this.#markBytes) ?? [];
+    const hasSameMembers = between.length === latest.index - index &&
+      between.every(({ kind }) => kind !== "configuration");
+    if (hasSameMembers) return { ...latest, index, term: log.term(index)! };
+    return this.#marks.findLast(({ meta }) => meta.index <= index)?.meta;
+  }
+
   #mark(timeMs: number): void {
     const { log, ops } = this.#storage;
     const last = this.#marks.length > 0 ? this.#marks[this.#marks.length - 1] : undefined;

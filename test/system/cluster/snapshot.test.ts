@@ -1,9 +1,10 @@
 import { afterAll, expect, test } from "bun:test";
+import { backedUp, FAST, restoredKeys } from "../backups/backed_up.ts";
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { flipByte } from "../../storage/log/fixture.ts";
 import { type ClusterNode, equalStates, orThrow, TestCluster } from "./cluster.ts";
-import { cleanupAll, sleep, until } from "../harness.ts";
+import { cleanupAll, scratchDirectory, sleep, until } from "../harness.ts";
 import { type Decoded, RespError } from "../resp_client.ts";
 
 afterAll(cleanupAll);
@@ -138,6 +139,23 @@ test("RAFT.SNAPSHOT takes one now and purges the log up to it", async () => {
   node.start();
   await node.ready();
   expect(await node.command("GET", "key:19")).toBe(VALUE);
+  await cluster.stop();
+}, 180_000);
+
+test("with backups, RAFT.SNAPSHOT purges all but the backup's last entry", async () => {
+  const url = `file://${scratchDirectory()}`;
+  const cluster = await TestCluster.start({ nodes: 1, args: ["--backup-to", url, ...FAST] });
+  const [node] = cluster.nodes;
+  await backedUp(node);
+  await node.command("SET", "before", VALUE);
+  const index = await node.command("RAFT.SNAPSHOT") as number;
+  expect(await snapshotIndex(node)).toBeGreaterThanOrEqual(index - 1);
+  await node.kill9();
+  node.start();
+  await node.ready();
+  await node.command("SET", "later", VALUE);
+  await backedUp(node);
+  expect(await restoredKeys(url)).toEqual(["before", "later"]);
   await cluster.stop();
 }, 180_000);
 
