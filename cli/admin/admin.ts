@@ -1,4 +1,5 @@
 import process from "node:process";
+import { setTimeout as delay } from "node:timers/promises";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import type { ClusterStatus, MemberView } from "../../src/commands/server/cluster_view.ts";
 import { TWO_VOTERS } from "../../src/node/health/problems.ts";
@@ -9,6 +10,9 @@ import { parseAddress } from "../peer_address.ts";
 import { ConnectionError } from "../client/resp_client.ts";
 import { UsageError } from "../usage_error.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
+
+const SETTLE_MS = 10_000;
+const POLL_MS = 50;
 
 /** The result of a task: fields for --json, lines for the terminal. */
 interface Outcome {
@@ -141,7 +145,10 @@ async function add(client: ClusterClient, [address]: readonly string[]): Promise
   }
   const reply = await client.call("RAFT.NODE", "ADD", "0", utf8Encode(address));
   const id = Array.isArray(reply) ? Number(reply[0]) : 0;
-  const { members } = await client.status();
+  const { members } = await statusWhere(
+    client,
+    (status) => status.members.some((each) => each.id === id),
+  );
   const others = members.filter((member) => member.id !== id).map((member) => member.address);
   return {
     fields: { id },
@@ -160,7 +167,11 @@ async function remove(
   const member = await findMember(client, operand);
   await client.call("RAFT.NODE", "REMOVE", `${member.id}`, ...(force ? ["FORCE"] : []));
   const lines = [`node ${member.id} at ${member.address} is removed`];
-  const { members } = await client.status();
+  // A node may never learn of its own removal.
+  const { members } = await statusWhere(
+    client,
+    (status) => status.nodeId === member.id || status.members.every(({ id }) => id !== member.id),
+  );
   if (members.filter(({ id, role }) => id !== member.id && role === "voter").length === 2) {
     lines.push(`warning: ${TWO_VOTERS}`);
   }
@@ -169,30 +180,47 @@ async function remove(
 
 async function transfer(client: ClusterClient, [operand]: readonly string[]): Promise<Outcome> {
   const target = operand === undefined ? undefined : await findMember(client, operand);
+  const before = await client.status();
   await client.call("RAFT.TRANSFER_LEADER", ...(target === undefined ? [] : [`${target.id}`]));
-  const { leader, term } = await settledStatus(client);
+  const { leader, term } = await statusWhere(
+    client,
+    ({ leader, term }) => leader !== 0 && (leader === target?.id || term > before.term),
+  );
   return { fields: { leader, term }, lines: [`node ${leader} leads, term ${term}`] };
 }
 
 async function snapshot(client: ClusterClient): Promise<Outcome> {
   const index = Number(await client.call("RAFT.SNAPSHOT"));
-  return { fields: { index }, lines: [`snapshot taken at index ${index}`] };
+  const { snapshotIndex: compacted } = await client.status();
+  const lines = [`snapshot taken at index ${index}`];
+  if (compacted < index) {
+    lines.push(`the log is kept after index ${compacted}, for the backup or another member`);
+  }
+  return { fields: { index, compacted }, lines };
 }
 
 async function clear(client: ClusterClient): Promise<Outcome> {
   const cleared = Number(await client.call("RAFT.CLUSTER", "CLEAR"));
+  await statusWhere(
+    client,
+    ({ problems = [] }) => !problems.some(({ code }) => /^writes_(possibly_)?lost$/.test(code)),
+  );
   return { fields: { cleared }, lines: [`reports of lost writes cleared: ${cleared}`] };
 }
 
-/**
- * Returns the status once it names a leader. After a transfer, a node may learn of the new leader a
- * bit later.
- */
-async function settledStatus(client: ClusterClient): Promise<ClusterStatus> {
-  for (let tries = 0;; tries++) {
+/** Returns the status once it shows a change, of which a follower learns later than the leader. */
+async function statusWhere(
+  client: ClusterClient,
+  isChanged: (status: ClusterStatus) => boolean,
+): Promise<ClusterStatus> {
+  for (const endMs = performance.now() + SETTLE_MS;; await delay(POLL_MS)) {
     const status = await client.status();
-    if (status.leader !== 0 || tries === 20) return status;
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    if (isChanged(status)) return status;
+    if (performance.now() > endMs) {
+      throw new AnswerError(
+        "UNKNOWN The change was accepted, but this node does not show it: see balsa status",
+      );
+    }
   }
 }
 

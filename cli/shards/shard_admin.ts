@@ -2,6 +2,7 @@ import { setTimeout } from "node:timers/promises";
 import { type Bytes, utf8Decode } from "../../src/base/bytes.ts";
 import { type ShardId, type ShardsStatus, shortShardId } from "../../src/commands/shards_view.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
+import { SEPARATION_TEXTS } from "../../src/server/admission/separation.ts";
 import { isTransient } from "../../src/server/shards/calls.ts";
 import { AnswerError, ClusterClient, type NodeAddress } from "../admin/cluster_client.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
@@ -19,6 +20,7 @@ export const POLL_MS = 100;
 const ANSWER_MS = 15_000;
 /** How long a shard may be without a leader, or out of reach. */
 const PATIENCE_MS = 20_000;
+const NOT_AGREED = "UNKNOWN Some nodes do not know the change yet: see balsa status";
 
 /** A refusal that an election or a short wait may end. */
 export class TransientError extends AnswerError {}
@@ -103,14 +105,20 @@ export class ShardAdmin {
     this.#client.close();
   }
 
-  /** Waits until all reachable nodes, except those of `removed`, list the same slots and leaders. */
+  /** Waits until all reachable nodes, except those of `removed`, serve and list the same shards. */
   agreed(removed: ShardId = ""): Promise<void> {
     const silent = new Set<string>();
     const viewOf = async (node: ListedNode): Promise<string[]> => {
       let client: RespClient | undefined;
       try {
         client = await dialAny(dialAs(this.address), [node]);
-        return [(await inTime(client, listShards(client))).map(summaryOf).sort().join()];
+        const view = (await inTime(client, listShards(client))).map(summaryOf).sort().join();
+        // A new shard lists itself before it is admitted, and refuses subscribers until then.
+        const reply = await inTime(client, client.call("SUBSCRIBE", "balsa-shard"));
+        if (reply instanceof ErrorReply && reply.text.endsWith(SEPARATION_TEXTS.shard_removed)) {
+          throw new TransientError(NOT_AGREED);
+        }
+        return [view];
       } catch (error) {
         if (!(error instanceof ConnectionError)) throw error;
         silent.add(`${node.id} ${node.port}`);
@@ -124,7 +132,7 @@ export class ShardAdmin {
         .flatMap(({ nodes }) => nodes)
         .filter(({ id, port, isOnline }) => isOnline && !silent.has(`${id} ${port}`));
       if (new Set((await Promise.all(nodes.map(viewOf))).flat()).size > 1) {
-        throw new TransientError("UNKNOWN Some nodes do not know the change yet: see balsa status");
+        throw new TransientError(NOT_AGREED);
       }
     });
   }

@@ -3,7 +3,6 @@ import type { Logger } from "../base/log.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
 import { isTemporary, type Separation } from "../server/admission/separation.ts";
 import type { Loop } from "../server/loop.ts";
-import { isInRoster } from "../storage/metadata/shard_state.ts";
 import { Isolation } from "./isolation.ts";
 
 export interface SeparationOptions {
@@ -25,11 +24,11 @@ export function watchSeparation(options: SeparationOptions): void {
     const isIsolated = isolation.check(nowMs, group.raft.status());
     if (options.isNodeRemoved()) return "node_removed";
     if (options.hasFoundOtherCluster()) return "not_joined";
-    if (table.isSharded && !isInRoster(table.state, table.state.self)) return "shard_removed";
+    if (table.isOutside) return "shard_removed";
     if (group.diskStall.isStalled) return "disk_stalled";
     return isIsolated ? "isolated" : undefined;
   };
-  options.deadlines.add((nowMs) => {
+  const task = options.deadlines.add((nowMs) => {
     const separation = separationAt(nowMs);
     if (separation !== gate.separation) {
       if (separation === "isolated") logger.warn("no majority: clients are sent to other nodes");
@@ -48,4 +47,5 @@ export function watchSeparation(options: SeparationOptions): void {
     // No event tells a read replica that its leader is back.
     return group.isIsolated ? nowMs + BACKGROUND_CHECK_MS : Infinity;
   });
+  table.onAdmitted = () => options.deadlines.runSoon(task);
 }

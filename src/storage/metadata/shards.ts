@@ -29,6 +29,8 @@ export class ShardTable {
   paused: Move | undefined;
   /** Whether keys are being copied to another shard, or are about to be. */
   isMoving = false;
+  /** Called when `isOutside` ends. */
+  onAdmitted: (() => void) | undefined;
   readonly #settings: NamedTable<Bytes>;
 
   constructor(settings: NamedTable<Bytes>) {
@@ -75,11 +77,18 @@ export class ShardTable {
   }
 
   #take(state: ShardState): void {
+    const wasOutside = this.isOutside;
     const { self, roster, moves, hidden } = this.state = state;
     this.isSharded = self !== "" && (roster.shards.length > 1 || !isInRoster(state, self));
     this.hasHidden = hidden.length > 0;
     this.paused = moves.find(({ phase }) => phase === "paused");
     this.isMoving = moves.some(({ phase }) => ["queued", "copying", "paused"].includes(phase));
+    if (wasOutside && !this.isOutside) this.onAdmitted?.();
+  }
+
+  /** Whether this shard was removed from its cluster, or is about to be added to one. */
+  get isOutside(): boolean {
+    return this.isSharded && !isInRoster(this.state, this.state.self);
   }
 
   /** Only while it is sharded. */

@@ -3,6 +3,7 @@ import { countSlots } from "../../../src/base/slots.ts";
 import type { ShardsStatus } from "../../../src/commands/shards_view.ts";
 import { freeBase } from "../../cli/dev/run_dev.ts";
 import { startBalsa } from "../../cli/run_balsa.ts";
+import { call } from "../backups/backed_up.ts";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, freePort, scratchDirectory, until } from "../harness.ts";
 import { commandIn, remedyOf, runAt } from "../remedies.ts";
@@ -41,6 +42,14 @@ describe("a cluster grows and shrinks", () => {
     expect(await succeeds(b, `healthcheck --data ${b.data}`)).toBe("healthy\n");
     expect(await succeeds(c, "shard rebalance --dry-run")).toContain("2/2 would move");
     expect(await slotCounts(c, " --check")).toEqual([16384, 0, 0]);
+  });
+
+  test("a shard that was removed serves as soon as add returns", async () => {
+    const subscribe = async () => String(await call(c, "SUBSCRIBE", "news"));
+    await succeeds(a, `shard remove ${c.address}`);
+    await until(async () => await subscribe() !== "subscribe,news,1", "the refusal");
+    await succeeds(a, `shard add ${c.address}`);
+    expect(await subscribe()).toBe("subscribe,news,1");
   });
 
   test("rebalance reports why a move has failed", async () => {
