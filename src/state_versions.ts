@@ -266,4 +266,6 @@ export const SINCE = {
   /** `command-memory-limit` bounds what one entry adds to the stream for Redis replicas. */
   streamWithinMemory: 10,
   // Version 11, in release 0.7.0.
+  /** RANDOMKEY and SCAN MATCH count existing keys, and not the ids of deleted ones. */
+  sparseIds: 11,
 } as const;

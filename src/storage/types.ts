@@ -54,10 +54,16 @@ export interface PageRequest {
   readonly gapsMax: number;
 }
 
-/** A request for the keys in a range of positions whose names have a part. */
-export interface SearchRequest extends Omit<PageRequest, "gapsMax"> {
+/** A request for positions of keys. */
+export interface IdRange extends Omit<PageRequest, "gapsMax"> {
   /** The lowest position. */
   readonly from: number;
+}
+
+/** A request for the keys whose names have a part. */
+export interface SearchRequest extends Omit<PageRequest, "gapsMax"> {
+  /** The most keys that are passed. */
+  readonly span: number;
   readonly part: Bytes;
 }
 

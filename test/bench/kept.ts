@@ -84,6 +84,18 @@ const KEPT: Readonly<Record<string, Kept>> = {
     add: (n) => [["CLIENT", "TRACKING", "ON", "BCAST", "PREFIX", `${n}:`]],
     use: () => [["INCR", "own"]],
   },
+  "drawn-keys": { usual: 3000, add: (n) => [["SET", n, 1]], use: () => [["RANDOMKEY"]] },
+  "scanned-keys": {
+    usual: 3000,
+    add: (n) => [["SET", n, 1]],
+    use: () => [["SCAN", 0, "MATCH", "own:*"]],
+  },
+  documents: {
+    usual: 1000,
+    prepare: [index("i")],
+    add: (n) => [["HSET", `i:${n}`, "f", n < 200 ? "few" : "many"]],
+    use: () => [["FT.SEARCH", "i", "@f:{few}"]],
+  },
   "expiring-keys": {
     usual: 3000,
     add: (n) => [["SET", n, 1, "EX", 3600 + n]],

@@ -63,6 +63,7 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 --durability [--quick]: only its tables of both durability levels, beside appendfsync everysec
 
 --kept [NAME…]: requests beside a usual and a tenfold number of clients, scripts and so on
+--kept --aged: servers start with sparse key ids and large counters (Bun, from the source)
 
 --list [NAME…] [--pipeline 1,16] [--requests N] [--profile DIR]: single commands beside it
 
@@ -261,6 +262,7 @@ async function main(): Promise<void> {
       types: { type: "boolean", default: false },
       shards: { type: "boolean", default: false },
       bulk: { type: "boolean", default: false },
+      aged: { type: "boolean", default: false },
       kept: { type: "boolean", default: false },
       cold: { type: "boolean", default: false },
       costs: { type: "boolean", default: false },
@@ -366,6 +368,10 @@ async function main(): Promise<void> {
   if (values.bulk) {
     console.log(`\n${await benchBulkLoad(values.quick ? 500_000 : 5_000_000)}`);
     return;
+  }
+  if (values.aged) {
+    if (DEFAULT_RUNTIME !== "bun") throw new Error("--aged needs BALSA_RUNTIME=bun");
+    await import("../aged.ts");
   }
   if (values.kept) return console.log(`\n${await benchKept(positionals)}`);
   if (values.cold) {

@@ -353,7 +353,7 @@ class Fuzz {
     const prefix = this.#key().slice(0, this.#prng.below(4));
     const range = { from: this.#chance(0.5) ? prefix : this.#key(), to: nameAfter(prefix) };
     const part = this.#key().slice(1, 1 + this.#prng.below(3));
-    const search = { before: 1 + this.#prng.below(300), from: 1 + this.#prng.below(50), count };
+    const search = { before: 1 + this.#prng.below(300), span: 1 + this.#prng.below(300), count };
     this.#compare(`a search ${JSON.stringify({ ...search, part })}`, (ops) => {
       const { next, found } = ops.search(db, { ...search, part: part || "k" });
       return JSON.stringify([next, found.map(({ key, type }) => [key, type])]);
@@ -371,6 +371,11 @@ class Fuzz {
           allPages(from, (from) => ops.folders(db, { ...range, from, prefix, delimiter, count })),
         ),
     );
+    for (const ops of [this.#inMemory, this.#cached]) {
+      const { pages, keys } = (ops as SqlRedisOperations)["state"].keyspaces.get(db);
+      const ids = pages.ids({ before: Infinity, from: 1, count: keys + 1 });
+      this.#same(ids.length, keys, "the number of ids");
+    }
     const random = this.#prng.next();
     const keys = [this.#inMemory, this.#cached].map((ops) => ops.randomKey(db, random));
     if (this.#model.applied.version >= 2) this.#same(keys[0], keys[1], "randomKey");

@@ -19,7 +19,7 @@ import { SHORT_NAME_BYTES } from "../../storage/groups.ts";
 
 const COUNT_DEFAULT = 10;
 const KEYS_PER_PAGE = 1000;
-/** The positions that a search passes for each of COUNT, and at most, in a few milliseconds. */
+/** The keys that a search passes for each of COUNT, and at most, in a few milliseconds. */
 const SEARCHED_FACTOR = 50;
 const SEARCHED_MAX = 10_000;
 const NAMES_PER_PAGE = 5000;
@@ -129,7 +129,7 @@ function pageOfKeys(
   const span = Math.min(request.count * SEARCHED_FACTOR, SEARCHED_MAX);
   const more = ops.search(db, {
     before: page.next,
-    from: Math.max(1, page.next - span),
+    span,
     part,
     count: request.count - found.length,
   });

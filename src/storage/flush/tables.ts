@@ -11,7 +11,7 @@ import { bytesToSql, freeSql, takeFromSql } from "../sqlite/bytes.ts";
 import { readPragma } from "../sqlite/open.ts";
 import { timeFromSql } from "../sqlite/time.ts";
 import { type SqlDatabase, type SqlRow, type SqlValue } from "../sqlite/types.ts";
-import type { KeyType, SearchRequest } from "../types.ts";
+import type { IdRange, KeyType, SearchRequest } from "../types.ts";
 import { NO_OFFSETS, type WallOffsets } from "../wall_offsets.ts";
 import { detailsFromSql, type StoredDetails } from "./details.ts";
 import { PageRows } from "./page_rows.ts";
@@ -109,6 +109,7 @@ export class StateTables implements KeySource {
   readonly #page;
   readonly #pageDown;
   readonly #search;
+  readonly #ids;
   readonly #expiriesAt;
   readonly #expiriesAfter;
   readonly #dropDatabase;
@@ -159,6 +160,11 @@ export class StateTables implements KeySource {
       this,
       `WHERE rowid < ${ROW_ID} AND rowid >= ${ROW_ID} ` +
         "AND instr(CAST(key AS BLOB), ?) > 0 ORDER BY rowid DESC LIMIT +?",
+    );
+    // One text is several times as fast as a row for each id.
+    this.#ids = sql.prepare(
+      `SELECT json_group_array(id - ${ROW_ID}) AS ids FROM (SELECT id FROM keys ` +
+        `WHERE id < ${ROW_ID} AND id >= ${ROW_ID} ORDER BY id DESC LIMIT +?)`,
     );
     // There are two statements so that both use the index. `(due_at_ms, id) > (?, ?)` would skip
     // all earlier keys with the same time on each read.
@@ -262,10 +268,19 @@ export class StateTables implements KeySource {
     return this.#scanned(rows, slot, before);
   }
 
+  /** Up to `count` ids of a range, descending. Only the rows that are then read are verified. */
+  ids(slot: number, { before, from, count }: IdRange): number[] {
+    const row = this.misses.read(
+      rowsFrom(slot, before, -count),
+      () => this.#ids.get(slot, 0, slot, before, slot, from, count),
+    );
+    return JSON.parse(String(row!.ids));
+  }
+
   /** Up to `count` keys of a range of ids whose names have a part, descending. */
-  search(slot: number, { before, from, part, count }: SearchRequest): ScannedRow[] {
+  search(slot: number, { before, from, part, count, span }: IdRange & SearchRequest): ScannedRow[] {
     const rows = this.misses.read(
-      rowsFrom(slot, before, from - before),
+      rowsFrom(slot, before, -Math.min(span, before - from)),
       () => this.#search.group(slot, before, slot, from, toBuffer(part), count),
     );
     return this.#scanned(rows, slot, before);

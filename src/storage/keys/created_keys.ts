@@ -16,6 +16,9 @@ export class CreatedKeys {
   #hashes: number[] = [];
   /** The ids of the keys that the current entry has deleted. */
   readonly #left = new Map<Bytes, number>();
+  /** The ids of deleted keys that may still have rows: since the last flush began, and before. */
+  #deleted = new Set<number>();
+  #frozenDeleted = new Set<number>();
   readonly #find: (hash: number, id: number) => CacheRecord | undefined;
 
   /** `find` returns the existing key with a hash and an id. */
@@ -35,12 +38,25 @@ export class CreatedKeys {
    */
   add(name: Bytes, hash: number): number {
     const id = this.#left.size === 0 ? undefined : this.#left.get(name);
-    if (id !== undefined) return id;
+    if (id !== undefined) {
+      this.#deleted.delete(id);
+      return id;
+    }
     this.#hashes.push(hash);
     return ++this.lastId;
   }
 
-  /** Notes a deleted key, which keeps its id if the same entry creates it again. */
+  /** Notes a deleted key. */
+  remove(id: number): void {
+    if (id <= this.#frozenLastId) this.#deleted.add(id);
+  }
+
+  /** Whether the key of the row with this id was deleted. */
+  isDeleted(id: number): boolean {
+    return this.#deleted.has(id) || this.#frozenDeleted.has(id);
+  }
+
+  /** Lets a deleted key keep its id if the same entry creates it again. */
   reserve(name: Bytes, id: number): void {
     this.#left.set(name, id);
   }
@@ -53,12 +69,16 @@ export class CreatedKeys {
   /** Called when a flush begins … */
   freeze(): void {
     this.#frozenLastId = this.lastId;
+    // Some are left after a failed flush.
+    for (const id of this.#frozenDeleted) this.#deleted.add(id);
+    [this.#frozenDeleted, this.#deleted] = [this.#deleted, new Set()];
   }
 
   /** … and when it is committed. */
   committed(): void {
     this.#hashes = this.#hashes.slice(this.#frozenLastId - this.storedLastId);
     this.storedLastId = this.#frozenLastId;
+    this.#frozenDeleted.clear();
   }
 }
 

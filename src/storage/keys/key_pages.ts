@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { type CacheRecord, TREE } from "../cache/record.ts";
 import type { StateTables } from "../flush/tables.ts";
 import type { ScannedKey, ScanPage } from "../redis_operations.ts";
-import type { KeyType, Page, PageRequest, SearchRequest } from "../types.ts";
+import type { IdRange, KeyType, Page, PageRequest, SearchRequest } from "../types.ts";
 import { type CachedKeys, type CreatedKeys, scannedKey } from "./created_keys.ts";
 import { isFull, limitAt, SCAN_BYTES } from "../groups.ts";
 
@@ -84,8 +84,26 @@ export class KeyPages {
     }
   }
 
+  /** The ids of up to `count` existing keys of a range, descending. Equal on all nodes. */
+  ids({ before, from, count }: IdRange): number[] {
+    const created = this.#created;
+    const { lastId, storedLastId } = created;
+    const found: number[] = [];
+    for (let id = Math.min(before - 1, lastId); id > storedLastId && id >= from; id--) {
+      if (created.at(id) !== undefined && found.push(id) === count) return found;
+    }
+    let limit = count - found.length;
+    for (let end = Math.min(before, storedLastId + 1); end > from; limit = ROWS_MAX) {
+      const stored = this.#tables.ids(this.#slot, { before: end, from, count: limit });
+      for (const id of stored) if (!created.isDeleted(id) && found.push(id) === count) return found;
+      end = stored.length === limit ? stored[limit - 1] : from;
+    }
+    return found;
+  }
+
   /** See RedisOperations.search. */
-  search({ before, from, part, count }: SearchRequest): Page<ScannedKey> {
+  search(request: IdRange & SearchRequest): Page<ScannedKey> {
+    const { before, from, part, count } = request;
     const { lastId, storedLastId } = this.#created;
     const found: ScannedKey[] = [];
     let bytesLeft = this.#bytesMax;
@@ -97,7 +115,7 @@ export class KeyPages {
     }
     const limit = Math.min(count, ROWS_MAX);
     for (let end = Math.min(before, storedLastId + 1); end > from;) {
-      const rows = this.#tables.search(this.#slot, { before: end, from, part, count: limit });
+      const rows = this.#tables.search(this.#slot, { ...request, before: end, count: limit });
       for (const row of rows) {
         const record = this.#records.peek(row.key);
         if (record !== undefined && record.id !== row.id) continue;

@@ -7,6 +7,7 @@ import { NO_EXPIRY } from "../redis_operations.ts";
 import type { NameReader } from "./kept_names.ts";
 import { USES_OF_NEW_KEY } from "./key_use.ts";
 import type { Keyspace } from "./keyspace.ts";
+import { randomId } from "./random_id.ts";
 import { isFull, nameBytes } from "../groups.ts";
 
 /** A key that may be evicted, and what this node knows of it. */
@@ -96,7 +97,7 @@ export class KeySampler implements NameReader {
   }
 
   #drawCached(random: () => number): KeySample | undefined {
-    const { context, space, pages, created } = this.#keyspace;
+    const { context, space, pages } = this.#keyspace;
     for (let left = ATTEMPTS; left > 0; left--) {
       const record = context.cache.draw(random);
       if (record?.space === space && !record.has(PAGE | ABSENT)) {
@@ -104,7 +105,7 @@ export class KeySampler implements NameReader {
       }
     }
     // Nearly all records are pages or belong to other databases: take a key by its id.
-    const before = 2 + Math.floor(random() * created.lastId);
+    const before = randomId(this.#keyspace, random).id + 1;
     const [found] = pages.down({ before, count: 1, gapsMax: SEARCHED_MAX }).found;
     return found && this.#find(found.key);
   }

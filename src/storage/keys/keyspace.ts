@@ -317,6 +317,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.#release(record, purges);
     this.keys--;
     this.resident--;
+    this.created.remove(record.id);
     if (this.context.stateVersion >= SINCE.stableCursors) this.created.reserve(key, record.id);
     this.context.keyspaces.noteChange(this);
     record.id = 0;

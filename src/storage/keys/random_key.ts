@@ -1,24 +1,48 @@
 import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { Prng } from "../../base/prng.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { RedisOperations } from "../redis_operations.ts";
+import type { Keyspace } from "./keyspace.ts";
+import { randomId } from "./random_id.ts";
 
 const RANDOM_PAGE = 64;
+/** Passing this many ids is as much work as listing one key. */
+const IDS_PER_KEY = 16;
+/** The attempts to draw a key that this shard does not hide. */
+const ATTEMPTS = 8;
+
+/** Picks a key of a database by `random`, the same on every node. */
+export function randomKeyOf(
+  ops: RedisOperations,
+  db: number,
+  random: number,
+  keyspace: Keyspace,
+): Bytes | undefined {
+  const [{ version }, { lastId }, size] = [ops.applied, keyspace.created, ops.size(db)];
+  if (version < SINCE.randomKeyByPosition) return legacyRandomKey(ops, db, random, lastId);
+  if (version >= SINCE.sparseIds && size > RANDOM_PAGE) {
+    const prng = new Prng(random * 2 ** 32);
+    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+      const { id, passed } = randomId(keyspace, () => prng.next());
+      ops.work.list(db, Math.ceil(passed / IDS_PER_KEY), size);
+      const [found] = ops.page(db, { before: id + 1, count: 1, gapsMax: Infinity }).found;
+      if (found !== undefined) return found.key;
+    }
+  }
+  return keyOfPage(ops, db, random, lastId);
+}
 
 /**
- * Picks a key of a database by `random`, the same on every node. Keys have the same probability if
- * all fit on one page. Otherwise the key is one of those before a random id, which takes O(log n).
- * Keys after a gap of deleted ones are more likely then.
+ * Keys have the same probability if all fit on one page. Otherwise the key is one of those before a
+ * random id, so keys after a gap of deleted ones are more likely.
  */
-export function randomKeyOf(
+function keyOfPage(
   ops: RedisOperations,
   db: number,
   random: number,
   lastId: number,
 ): Bytes | undefined {
-  if (ops.applied.version < SINCE.randomKeyByPosition) {
-    return legacyRandomKey(ops, db, random, lastId);
-  }
   const page = { count: RANDOM_PAGE, gapsMax: Infinity };
   const isSmall = ops.size(db) <= RANDOM_PAGE;
   let scaled = isSmall ? lastId + random : random * lastId;

@@ -270,12 +270,17 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
 
   search(db: number, request: SearchRequest): Page<ScannedKey> {
     const { pages, keys, created } = this.state.keyspaces.get(db);
-    // How many keys it passes depends on the node, so its work is estimated from the ids.
+    const { before, span } = request;
     const density = keys / Math.max(1, created.lastId);
-    // Among mostly unused ids, a tenant could search a dense range for far less than its cost.
-    if (this.work.isCalibrated && density < 1 / 8) return { next: request.before, found: [] };
-    const { next, found } = pages.search(request);
-    const passed = (request.before - next) * density;
+    // While most ids are in use, they stand for keys. Otherwise the keys are counted.
+    const ids = density < 1 / 2 && this.applied.version >= SINCE.sparseIds
+      ? pages.ids({ before, from: 1, count: span })
+      : undefined;
+    // Without that count, a tenant could search a dense range for far less than its cost.
+    if (!ids && this.work.isCalibrated && density < 1 / 8) return { next: before, found: [] };
+    const from = ids ? ids[span - 1] ?? 1 : Math.max(1, before - span);
+    const { next, found } = pages.search({ ...request, from });
+    const passed = ids ? ids.findLastIndex((id) => id >= next) + 1 : (before - next) * density;
     if (this.work.isCalibrated) this.work.list(db, passed, keys);
     else this.work.spend(Math.ceil(passed));
     return { next, found: found.filter(({ key }) => !this.shards.hides(key)) };
@@ -302,7 +307,7 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
   }
 
   randomKey(db: number, random: number): Bytes | undefined {
-    return randomKeyOf(this, db, random, this.state.keyspaces.get(db).created.lastId);
+    return randomKeyOf(this, db, random, this.state.keyspaces.get(db));
   }
 
   deleteAll(db: number): void {

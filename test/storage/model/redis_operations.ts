@@ -263,7 +263,8 @@ export class ModelRedisOperations implements StateStorage {
     return { next: older.length > count ? older[count - 1][1].id : 0, found };
   }
 
-  search(db: number, { before, from, part, count }: SearchRequest): Page<ScannedKey> {
+  search(db: number, { before, span, part, count }: SearchRequest): Page<ScannedKey> {
+    const from = Math.max(1, before - span);
     const all = this.#databases[db].sorted.toReversed()
       .filter(([key, { id }]) => id < before && id >= from && key.includes(part));
     const found = all.slice(0, count).map(([key, { record }]) => ({ ...record, key }));

@@ -1,14 +1,13 @@
-/** The number of ids in a block of bits. */
-const BLOCK_IDS = 4096;
+/** The ids in a block. So many bits are a small integer in each engine, which takes no allocation. */
+const BLOCK_IDS = 30;
 
-/** A set of document ids, with a bit for each id in the blocks that are used. */
+/** A set of document ids, with a bit for each. Blocks are small, as ids may be far apart. */
 export class IdSet {
   size = 0;
-  readonly #blocks = new Map<number, Uint8Array>();
+  readonly #blocks = new Map<number, number>();
 
   has(id: number): boolean {
-    const block = this.#blocks.get(Math.floor(id / BLOCK_IDS));
-    return block !== undefined && (block[id % BLOCK_IDS >> 3] & 1 << id % 8) !== 0;
+    return ((this.#blocks.get(Math.floor(id / BLOCK_IDS)) ?? 0) & 1 << id % BLOCK_IDS) !== 0;
   }
 
   add(id: number): void {
@@ -21,18 +20,16 @@ export class IdSet {
 
   /** The ids in ascending order. */
   *[Symbol.iterator](): Generator<number> {
-    for (const [number, block] of [...this.#blocks].sort(([a], [b]) => a - b)) {
-      for (let at = 0; at < BLOCK_IDS; at++) {
-        if ((block[at >> 3] & 1 << at % 8) !== 0) yield number * BLOCK_IDS + at;
+    for (const block of Float64Array.from(this.#blocks.keys()).sort()) {
+      for (let at = 0, bits = this.#blocks.get(block)!; bits !== 0; at++, bits >>= 1) {
+        if ((bits & 1) !== 0) yield block * BLOCK_IDS + at;
       }
     }
   }
 
   #flip(id: number, added: number): void {
-    const number = Math.floor(id / BLOCK_IDS);
-    let block = this.#blocks.get(number);
-    if (block === undefined) this.#blocks.set(number, block = new Uint8Array(BLOCK_IDS / 8));
-    block[id % BLOCK_IDS >> 3] ^= 1 << id % 8;
+    const block = Math.floor(id / BLOCK_IDS);
+    this.#blocks.set(block, (this.#blocks.get(block) ?? 0) ^ 1 << id % BLOCK_IDS);
     this.size += added;
   }
 }
