@@ -45,7 +45,7 @@ export class DirectiveError extends Error {}
 export function isDirectives(text: string): boolean {
   const first = text.split(LINE_END).find((line) => /^\s*[^\s#]/.test(line));
   // A redis.conf may have comments only.
-  return first === undefined ? text.includes("#") : /^\s*[a-z][\w.-]*(\s|$)/i.test(first);
+  return first === undefined ? text.includes("#") : /^\s*[a-z][\w.-]*([\s=]|$)/i.test(first);
 }
 
 /** Splits the text of a redis.conf into its directives. `include` reads another file. */
@@ -63,6 +63,11 @@ export function directivesOf(
     // In the rules of a user, "#" begins the hash of a password.
     if (/\s#/.test(line) && words.slice(2).some((word) => /^#(?![0-9a-f]{64}$)/.test(word))) {
       throw new DirectiveError(`${where}: a comment needs a line of its own`);
+    }
+    // The error for an unknown name would show the value, which may be a secret.
+    const joined = /^\s*([\w.-]+)[^\w. \t-]/.exec(line.trimEnd())?.[1];
+    if (joined !== undefined) {
+      throw new DirectiveError(`${where}: write "${joined} VALUE", with only a space between them`);
     }
     const directive = { name: words[0].toLowerCase(), words: words.slice(1), where };
     if (directive.name !== "include") return [directive];

@@ -1,6 +1,4 @@
-import { readFileSync } from "node:fs";
-import { UsageError } from "./usage_error.ts";
-import { messageOf } from "../src/base/errors.ts";
+import { readSecretFile, type SecretFile } from "./secret_file.ts";
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
@@ -11,18 +9,12 @@ export const REDIS_VARIABLE =
 /** The password that those variables give, and the variable's name. Throws UsageError. */
 export function redisPassword(
   environment: Environment,
-): { readonly password: string; readonly variable: string } | undefined {
+): SecretFile & { readonly variable: string } | undefined {
   for (const variable of ["REDIS_PASSWORD", "VALKEY_PASSWORD"]) {
     const password = environment[variable];
-    if (password) return { password, variable };
+    if (password) return { secret: password, verbatim: password, variable };
     const path = environment[`${variable}_FILE`];
-    if (!path) continue;
-    try {
-      const password = readFileSync(path, "utf8").replace(/[\r\n]+$/, "");
-      return { password, variable: `${variable}_FILE` };
-    } catch (error) {
-      throw new UsageError(`${variable}_FILE: ${messageOf(error)}`);
-    }
+    if (path) return { ...readSecretFile(`${variable}_FILE`, path), variable: `${variable}_FILE` };
   }
   return undefined;
 }

@@ -1,16 +1,39 @@
+import { readFileSync } from "node:fs";
+import { decodeText, encodingOf } from "../src/base/decode_text.ts";
 import { messageOf } from "../src/base/errors.ts";
-import { readTextFile } from "../src/runtime/text_file.ts";
 import { UsageError } from "./usage_error.ts";
 
-/** The only line of the file that a variable names, without blanks around it. Throws UsageError. */
-export function readSecret(variable: string, path: string): string {
-  let secret: string;
+/** A file that should hold one secret. */
+export interface SecretFile {
+  /** Its text, without a byte order mark and without blanks around it. */
+  readonly secret: string;
+  /** What a shell or an application reads from it: all but the last line ends. */
+  readonly verbatim: string;
+  /** Why it is not one line of text, with the remedy. */
+  readonly problem?: string;
+}
+
+/** Reads the file that a variable names. Throws UsageError if that fails. */
+export function readSecretFile(variable: string, path: string): SecretFile {
+  let verbatim: string | undefined;
   try {
-    secret = readTextFile(path).trim();
+    const bytes = readFileSync(path);
+    if (encodingOf(bytes) === "utf-8") verbatim = bytes.toString().replace(/[\r\n]+$/, "");
+    const secret = decodeText(bytes).trim();
+    const read = { secret, verbatim: verbatim ?? secret };
+    if (/^[^\r\n]+$/.test(secret)) return read;
+    const defect = secret === "" ? "is empty" : "has several lines";
+    return { ...read, problem: `${variable}: ${path} ${defect}: it must hold the secret alone` };
   } catch (error) {
-    throw new UsageError(`${variable}: ${messageOf(error)}`);
+    const problem = `${variable}: ${messageOf(error)}`;
+    if (verbatim === undefined) throw new UsageError(problem);
+    return { secret: verbatim, verbatim, problem };
   }
-  if (secret !== "" && !secret.includes("\n")) return secret;
-  const problem = secret === "" ? "is empty" : "has several lines";
-  throw new UsageError(`${variable}: ${path} ${problem}: it must hold the secret alone`);
+}
+
+/** The secret in the file that a variable names. Throws UsageError for any problem. */
+export function readSecret(variable: string, path: string): string {
+  const { secret, problem } = readSecretFile(variable, path);
+  if (problem !== undefined) throw new UsageError(problem);
+  return secret;
 }

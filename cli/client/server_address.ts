@@ -48,7 +48,7 @@ export function serverAddress(
 function passwordFor(host: string): string {
   const { env } = process;
   return env.REDISCLI_AUTH ?? env.VALKEYCLI_AUTH ??
-    (isLoopback(host) ? redisPassword(env)?.password : undefined) ?? "";
+    (isLoopback(host) ? redisPassword(env)?.secret : undefined) ?? "";
 }
 
 /** Connects and logs in. Throws ConnectionError, also when the server refuses the password. */

@@ -3,6 +3,7 @@ import type { OtherHost, ServeConfig } from "../../src/server/config.ts";
 import type { Settings } from "../flags.ts";
 import { allAddresses } from "./all_addresses.ts";
 import { boundAddresses } from "./bind.ts";
+import { givenPassword } from "./password.ts";
 import { renamedCommands } from "./renamed_commands.ts";
 import { serveConfig, unusedTlsFiles } from "./config.ts";
 import { SERVE_FLAGS } from "./flags.ts";
@@ -14,12 +15,7 @@ import { recordMembership } from "./removal.ts";
 import { hostOf, isLoopback } from "../peer_address.ts";
 import { dumpPlace } from "./redis_files.ts";
 import { examineVolume, type Volume } from "./volume.ts";
-import {
-  allowsEmptyPassword,
-  bitnamiWarnings,
-  disabledCommands,
-  redisPassword,
-} from "../redis_environment.ts";
+import { allowsEmptyPassword, bitnamiWarnings, disabledCommands } from "../redis_environment.ts";
 
 /** How a node was started. */
 export interface Caller {
@@ -49,8 +45,7 @@ export async function configureNode(
   // In Redis, this admits remote clients without a password.
   const insecure = settings.insecure || parameters["protected-mode"] === "no" ||
     allowsEmptyPassword(environment);
-  const inherited = settings.password === undefined ? redisPassword(environment) : undefined;
-  const password = settings.password ?? inherited?.password;
+  const { password, ...given } = givenPassword(settings, environment, insecure);
   const volume = examineVolume(settings.data, settings, isVolume || redisFile !== undefined);
   const isSocketOnly = isRedisServer && settings.port === 0 && !settings["tls-port"] &&
     Boolean(parameters.unixsocket);
@@ -96,6 +91,7 @@ export async function configureNode(
       data: volume.dataDirectory,
     }, (warning) => warnings.push(warning)),
     ...(isSocketOnly && { port: "off" }),
+    passwordAlias: given.alias,
     otherHosts,
     isIpv6Only,
     ...isPeerElsewhere && { peerHost: await allAddresses() },
@@ -111,8 +107,9 @@ export async function configureNode(
   return {
     config,
     volume,
-    passwordVariable: inherited?.variable,
+    passwordVariable: given.variable,
     warnings: [
+      ...given.warnings,
       ...warnings,
       ...hostWarnings(config),
       ...declared.warnings,

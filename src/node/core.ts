@@ -397,6 +397,7 @@ export class NodeCore {
       requestTimeoutMs: config.requestTimeoutMs,
       renamedCommands: config.renamedCommands,
       isInsecure: config.isInsecure,
+      passwordAlias: config.passwordAlias,
       pieceBytes: this.#options.pieceBytes,
       commandMemoryBytes: config.commandMemoryBytes,
       stateVersion: this.#options.stateVersion,

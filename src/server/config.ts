@@ -1,4 +1,5 @@
 import type { RenamedCommands } from "../commands/renamed.ts";
+import type { PasswordAlias } from "./clients/access_control.ts";
 import type { IneffectiveSetting } from "../commands/config/types.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { Logger } from "../base/log.ts";
@@ -94,6 +95,8 @@ export interface ServeConfig {
   readonly sourceTls?: SourceTls;
   /** Password for RESP clients; "" asks for none. UTF-8 text, not Bytes. */
   readonly password: string;
+  /** Another spelling of `password` that clients may send. */
+  readonly passwordAlias?: PasswordAlias;
   /** Token for HTTP clients; "" asks for none. */
   readonly token: string;
   /** Token for HTTP clients that may only read; "": there is none. */

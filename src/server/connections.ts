@@ -55,6 +55,7 @@ export interface ConnectionsOptions extends
     | "observer"
     | "audit"
     | "isInsecure"
+    | "passwordAlias"
     | "renamedCommands"
     | "budget"
     | "requestTimeoutMs"
@@ -226,6 +227,7 @@ export class Connections {
     return new AccessControl({
       logins,
       isInsecure: options.isInsecure === true,
+      passwordAlias: options.passwordAlias,
       renamedCommands: options.renamedCommands,
       debugCommand: config.text("enable-debug-command"),
       users,

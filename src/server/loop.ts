@@ -72,6 +72,7 @@ export class Loop {
       observer: options.observer,
       audit: options.audit,
       isInsecure: options.isInsecure,
+      passwordAlias: options.passwordAlias,
       renamedCommands: options.renamedCommands,
       hasLease: () => this.group.reads.hasLease(),
       budget: options.budget,

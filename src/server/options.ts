@@ -1,4 +1,5 @@
 import type { Deadlines } from "../base/deadlines.ts";
+import type { PasswordAlias } from "./clients/access_control.ts";
 import type { RenamedCommands } from "../commands/renamed.ts";
 import type { ConfigStore } from "../commands/config/store.ts";
 import type { Announcement, ClusterStatus } from "../commands/server/cluster_view.ts";
@@ -77,6 +78,7 @@ export interface LoopOptions extends GroupOptions {
   readonly audit?: AuditLog;
   /** See ServeConfig. */
   readonly isInsecure?: boolean;
+  readonly passwordAlias?: PasswordAlias;
   /** Calls `turn` once all sockets that are ready now have been read: see `nextTurn`. */
   schedule(turn: () => void, sliceMs?: number): void;
   /** A turn that is still due when the node has stopped would find its storage closed. */

@@ -76,7 +76,7 @@ export function makeHttpUsers(
       if (control === undefined) return "none";
       const user = core.connections?.restTokens.userOf(token, origin);
       if (user !== undefined) return accessOf(user);
-      const isPassword = control.hasUsers && control.needsPassword(origin) &&
+      const isPassword = control.needsPassword(origin) &&
         control.checkPassword(DEFAULT_USER_NAME, token, origin);
       return isPassword ? accessOf(DEFAULT_USER_NAME) : "none";
     },

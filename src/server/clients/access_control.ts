@@ -52,6 +52,12 @@ import { headOf } from "../../base/joined_bytes.ts";
 /** Where a client is. */
 export type Origin = Pick<ClientView, "isRemote">;
 
+/** At a login of the default user, `alias` stands for `password`. */
+export interface PasswordAlias {
+  readonly alias: Bytes;
+  readonly password: Bytes;
+}
+
 export interface AccessControlOptions {
   readonly users: UsersTable;
   readonly tenants: Pick<TenantsTable, "listeners">;
@@ -59,6 +65,7 @@ export interface AccessControlOptions {
   readonly logins: Logins;
   /** Whether the start allows clients beyond loopback without a password. */
   readonly isInsecure: boolean;
+  readonly passwordAlias?: PasswordAlias;
   readonly renamedCommands: RenamedCommands | undefined;
   /** The value of `enable-debug-command`. */
   readonly debugCommand: Bytes;
@@ -218,12 +225,21 @@ export class AccessControl {
       if (this.trusts(client)) return true;
       if (name === DEFAULT_USER_NAME) user = defaultUser(this.nodePassword);
     }
-    const given = Buffer.from(hashPassword(password));
+    const given = Buffer.from(this.hashOf(name, password));
     let isRight = false;
     for (const hash of user?.passwords ?? [DUMMY_HASH]) {
       if (timingSafeEqual(given, Buffer.from(hash))) isRight = true;
     }
     return isRight && user?.isOn === true;
+  }
+
+  /** The hash of a password that a client has sent, or of the one that it stands for. */
+  hashOf(name: Bytes, password: Bytes): Bytes {
+    const hash = hashPassword(password);
+    const { passwordAlias } = this.#options;
+    const isAlias = passwordAlias !== undefined && name === DEFAULT_USER_NAME &&
+      hash === hashPassword(passwordAlias.alias) && !this.user(name)!.passwords.includes(hash);
+    return isAlias ? hashPassword(passwordAlias.password) : hash;
   }
 
   /** AUTH and HELLO AUTH. `word`: the command name as the client wrote it. */

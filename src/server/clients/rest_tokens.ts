@@ -10,7 +10,6 @@ import {
 import type { DataCommand } from "../../commands/command.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
-import { hashPassword } from "../../storage/metadata/users.ts";
 import type { StateVersions } from "../cluster/state_versions.ts";
 import type { AccessControl, Origin } from "./access_control.ts";
 
@@ -31,7 +30,7 @@ export class RestTokens {
 
   /** Returns a token for a verified password. `newKey` is used if the cluster has no key yet. */
   async issue(user: Bytes, password: Bytes, newKey: Bytes): Promise<Reply> {
-    const { settings, versions, runStep } = this.#options;
+    const { access, settings, versions, runStep } = this.#options;
     if (settings.find(TOKEN_KEY_NAME) === undefined) {
       const argv = [TOKEN_KEY_NAME, newKey];
       // Members of an earlier release could not verify a signed token.
@@ -41,7 +40,7 @@ export class RestTokens {
       const reply = await runStep(SET_TOKEN_KEY, argv);
       if (reply instanceof ErrorReply) return reply;
     }
-    const secret = signature(settings.find(TOKEN_KEY_NAME)!, user, hashPassword(password));
+    const secret = signature(settings.find(TOKEN_KEY_NAME)!, user, access.hashOf(user, password));
     return encodeRestToken({ kind: "signed", user, secret });
   }
 
