@@ -167,7 +167,13 @@ export class Connections {
     this.migrations = new Migrations({ clock, submit });
     this.transactions = this.#makeTransactions(options);
     this.pops = new OwnPops({ clock, identity, held: metadata.held, send });
-    this.ownSessions = new OwnSessions({ clock, runStep, table: metadata.sessions, send });
+    this.ownSessions = new OwnSessions({
+      clock,
+      runStep,
+      table: metadata.sessions,
+      settings: metadata.settings,
+      send,
+    });
     this.blocking = new Blocking({
       ...options,
       answers,

@@ -56,9 +56,9 @@ export class GroupPeers {
   }
 
   /** Another node asks this leader for a read point. */
-  receiveReadRequest(from: NodeId, id: number): void {
+  receiveReadRequest(from: NodeId, id: number, byLease = false): void {
     this.#deadlines.noteActivity();
-    this.#group.reads.requested(from, id);
+    this.#group.reads.requested(from, id, byLease);
   }
 
   /** The leader's answer to this node's request for a read point. */

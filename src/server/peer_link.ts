@@ -7,7 +7,7 @@ export interface PeerLink {
   /** Sends commands to the leader of `term`, as an encoded segment; false if it is out of reach. */
   forward(leader: NodeId, term: number, segment: Bytes, inMemory: boolean): boolean;
   /** Asks the leader for a read point; false if it is out of reach. */
-  requestReadPoint(leader: NodeId, id: number): boolean;
+  requestReadPoint(leader: NodeId, id: number, byLease?: boolean): boolean;
   /** Answers a request for a read point as the leader of `term`; `index` -1: it no longer leads. */
   answerReadPoint(to: NodeId, id: number, index: number, term?: number): void;
   /** Sends the digest of this node's state at an applied index, for comparison. */

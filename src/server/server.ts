@@ -125,7 +125,9 @@ export class Server {
   /** Begins an attempt of a proxy's session on this node. */
   beginAttempt(start: AttemptStart, events: AttemptEvents): SessionAttempt {
     const { ownSessions, transactions, tracking } = this.#connections;
-    return new SessionAttempt({ server: this, ownSessions, transactions, tracking }, start, events);
+    const { versions } = this.#group;
+    const parts = { server: this, ownSessions, transactions, tracking, versions };
+    return new SessionAttempt(parts, start, events);
   }
 
   /** As `execute`, for a command that is not in the table of commands. */
@@ -194,14 +196,11 @@ export class Server {
     // ones.
     if (request.command.waiting?.mayWait(argv) && !session.idle) return false;
     const { attempt } = session;
-    if (attempt !== undefined && request.command.path === "write" && attempt.holdsWrite()) {
-      return false;
-    }
     const command = attempt?.mayTry === false && request.command.path === "write"
       ? request.command
       : reads.noops.tried(request);
     if (command.path === "read" && session.pendingLog === 0 && attempt?.logsReads !== true) {
-      if (session.pendingReads >= PIPELINE_DEPTH_MAX) return false;
+      if (session.pendingReads >= PIPELINE_DEPTH_MAX || !reads.mayFollow(session)) return false;
       this.answers.begin(session, command, argv);
       // Writes that may change nothing are tried as reads.
       if (command.tries === undefined) session.writeHabit.score = 0;
@@ -216,10 +215,11 @@ export class Server {
       this.#options.schedule();
       return true;
     }
-    if (session.pendingReads > 0 && !reads.logTried(session)) return false;
     if (session.isLogFull || coldWrites.isFull(session) || share.isTakenBy(session)) return false;
     const refusal = this.#group.refusal(request);
     if (refusal !== undefined) return this.answers.reject(session, command, refusal);
+    if (session.pendingReads > 0 && !reads.logWaiting(session)) return false;
+    if (request.command.path === "write" && attempt?.holdsWrite()) return false;
     this.answers.begin(session, command, argv);
     this.toLog(this.#pending(request, command));
     return true;

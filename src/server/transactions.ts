@@ -181,9 +181,9 @@ export class Transactions {
       ? transaction.commands
       : this.#inDatabases(session, transaction.commands);
     const run = new TransactionRun(this.#options, session, argv, watched, queue);
-    // An EXEC without commands is local too.
-    if (!session.idle && (run.hasLocal || queue.length === 0)) return false;
-    if (watched.length === 0 && queue.every((each) => each.command.path === "local")) {
+    const isLocal = watched.length === 0 && queue.every((each) => each.command.path === "local");
+    if (!session.idle && (isLocal || run.needsSession)) return false;
+    if (isLocal) {
       return this.#execLocal(session, command, argv, queue);
     }
     const writes = queue.filter((each) => each.command.path === "write");
@@ -268,6 +268,8 @@ export class Transactions {
 /** One EXEC, from its submission to its reply. */
 class TransactionRun {
   readonly hasLocal: boolean;
+  /** Whether a local command may change the session or answer later, unlike PUBLISH. */
+  readonly needsSession: boolean;
   readonly #options: TransactionsOptions;
   readonly #session: Session;
   /** The words of the EXEC itself. */
@@ -301,12 +303,14 @@ class TransactionRun {
     this.#queue = queue;
     this.#restriction = session.restriction;
     this.hasLocal = queue.some((each) => each.command.path === "local");
+    this.needsSession = this.hasLocal &&
+      queue.some(({ command }) => command.path === "local" && !command.runsInTurn);
   }
 
   /** If the EXEC may change the session, later commands wait from now on until it is done. */
   submitted(): void {
     // A refused EXEC is already answered, and leaves its session idle.
-    if (!this.hasLocal || this.#isDone || this.#session.idle) return;
+    if (!this.needsSession || this.#isDone || this.#session.idle) return;
     this.#hold();
     this.#session.onGiveUp = () => {
       this.#isGivenUp = true;
@@ -380,7 +384,8 @@ class TransactionRun {
       answers.give(this.#session, this.#replyOf(settled, written));
       this.#session.subscription?.confirmed();
     }).catch(fatal);
-    return new TransactionReply([], written);
+    const known = replies.map((reply) => reply instanceof Promise ? null : reply);
+    return new TransactionReply(known, written);
   }
 
   #replyOf(replies: readonly Reply[], written: readonly Reply[]): Reply {

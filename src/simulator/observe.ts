@@ -118,6 +118,9 @@ export function watch(
       waitForReplicas(waiting, client as Session, wanted, timeoutMs),
     waitForDisks: (client, wanted) => waitForDisks(waiting, client as Session, wanted),
     configGet: (name) => settings.get(name),
+    authenticate: (client, ...login) =>
+      connections.access.authenticate(client as Session, ...login),
+    role: proxiedRoleOf(group),
     proxiedRole: proxiedRoleOf(group),
     shards: { publish() {}, table: storage.ops.shards } as Partial<NodeView["shards"]>,
     pubsub: {

@@ -64,6 +64,8 @@ export class World {
   popDelivery = "at-most-once";
   /** The processes that clients have connected to, by `runOf`. */
   readonly runs: Map<string, Process> = new Map();
+  /** The delay from a proxy to a node, by the node's name; none if absent. */
+  readonly proxyDistancesMs: Map<string, number> = new Map();
   /** Whether the free databases have limits, beyond which their keys are evicted. */
   evicts = false;
   hasSlowReads = false;

@@ -19,8 +19,7 @@ export class ProxiedRequests {
   /** See ClientConnection. A request has more bytes than commands, so the numbers are unique. */
   readonly adopt = (session: Session, keepsReads: boolean): (argv: readonly Bytes[]) => boolean => {
     const attempt = session.attempt = this.#tunnel.attempt;
-    attempt.logsReads = keepsReads;
-    attempt.mayTry = !keepsReads;
+    attempt.logsReads = attempt.isFollowed = keepsReads;
     return (argv) => {
       const isTaken = attempt.execute(session, argv, this.#start + this.#begun + 1, false);
       if (isTaken) this.#begun++;

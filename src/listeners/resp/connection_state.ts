@@ -69,7 +69,7 @@ export class ConnectionState {
     if (tracking?.isCaching) after.push(["CLIENT", "CACHING", tracking.optin ? "YES" : "NO"]);
     if (replyMode !== "on") after.push(["CLIENT", "REPLY", replyMode]);
     const change = {
-      before: this.#settings().map(encodeRequest).join(""),
+      before: this.settings(this.#session.dbNumber),
       after: after.map(encodeRequest).join(""),
     };
     const isSubscribing = name.endsWith("subscribe");
@@ -97,16 +97,15 @@ export class ConnectionState {
     else if (name === "tenant|use") this.#login.push(argv);
   }
 
-  #settings(): (readonly Bytes[])[] {
+  /** The requests before the subscriptions. A later SELECT may have run already. */
+  settings(dbNumber: number): Bytes {
     const session = this.#session;
     const { name, protocol, libName, libVersion, tracking, chosenLevels: levels } = session;
     const requests = [...this.#login];
     const client = (isSet: unknown, words: readonly Bytes[]) =>
       isSet && requests.push(["CLIENT", ...words]);
     if (session.authenticated) requests.push(["HELLO", `${protocol}`, "SETNAME", name]);
-    if (session.dbNumber !== 0) {
-      requests.push(["SELECT", `${session.dbNumber}`]);
-    }
+    if (dbNumber !== 0) requests.push(["SELECT", `${dbNumber}`]);
     if (session.isReadOnly) requests.push(["READONLY"]);
     client(libName, ["SETINFO", "LIB-NAME", libName]);
     client(libVersion, ["SETINFO", "LIB-VER", libVersion]);
@@ -123,6 +122,6 @@ export class ConnectionState {
         : [];
       requests.push(["CLIENT", "TRACKING", "ON", ...modes, ...prefixes]);
     }
-    return requests;
+    return requests.map(encodeRequest).join("");
   }
 }

@@ -4,10 +4,14 @@ import type { SessionOptions } from "../../server/clients/session.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { type ListenerOptions, RespSession } from "./session.ts";
 import { ConnectionState } from "./connection_state.ts";
+import { encodeRequest } from "../../resp/encoder.ts";
 import { Watches } from "../../server/clients/watches.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { FLAG, type StateChange } from "../proxied/wire.ts";
 import type { Tunnel } from "../proxied/tunnel.ts";
+
+/** `MEMORY_WRITES timeline`: a part of the state that restores `memoryTimeline` of the attempt. */
+const MEMORY_WRITES = "@memory-writes";
 
 /** A request that has begun, with the state of its connection after it. */
 interface Begun {
@@ -15,6 +19,9 @@ interface Begun {
   readonly kept: number;
   readonly flags: number;
   readonly sentMs: number;
+  readonly dbNumber: number;
+  /** The number of changes to the settings so far that have not waited for earlier requests. */
+  readonly changes: number;
 }
 
 /** A RESP client behind a proxy. It marks the points at which its connection can move. */
@@ -32,6 +39,9 @@ export class ProxiedSession extends RespSession {
   #changing:
     | { readonly name: string; readonly argv: readonly Bytes[]; hasFailed: boolean }
     | undefined;
+  #changes = 0;
+  /** The `memoryTimeline` that the proxy has. */
+  #sentTimeline: number | undefined;
   /** Whether the requests are repeated for their state: the client has their replies. */
   #isRestoring = true;
   /** Whether some of the requests in progress get no reply, so that replies cannot be counted. */
@@ -52,6 +62,8 @@ export class ProxiedSession extends RespSession {
       kept,
       flags: flags & (FLAG.watches | FLAG.broken),
       sentMs: sinceMs,
+      dbNumber: 0,
+      changes: 0,
     };
     this.#review();
     tunnel.onChange = () => server.answers.touch(this);
@@ -70,13 +82,21 @@ export class ProxiedSession extends RespSession {
     // Input that comes after a close is not counted.
     const end = hello.start + this.traffic.bytesIn - this.queryBufferBytes;
     const command = this.#server.commandOf(argv);
-    const changes = this.#state.isChangedBy(command);
+    const isOfState = this.#state.isChangedBy(command);
+    // SELECT and CLIENT SETNAME do not interrupt a pipeline.
+    const isInLine = isOfState && command?.path === "local" &&
+      (command.ignoresEarlierCommands || command.runsInTurn) &&
+      this.replyMode === "on" && !this.tracking?.isCaching && !this.#isRestoring;
+    const changes = isOfState && !isInLine;
     if (!this.idle && (changes || this.#changing !== undefined || this.#isRestoring)) return false;
-    if (changes) this.#changing = { name: command?.name ?? "", argv, hasFailed: false };
+    if (changes) {
+      this.#mark();
+      this.#changing = { name: command?.name ?? "", argv, hasFailed: false };
+    }
     this.#hasSilent ||= this.replyMode !== "on";
-    attempt.mayTry = end === received;
+    attempt.isFollowed = end !== received;
     const isTaken = end <= hello.kept
-      ? command?.path === "local" && super.execute(argv)
+      ? this.#restoreTimeline(argv) || (command?.path === "local" && super.execute(argv))
       : attempt.execute(this, hello.blocked?.end === end ? hello.blocked.argv : argv, end, true);
     if (!isTaken) {
       this.#changing = undefined;
@@ -88,7 +108,15 @@ export class ProxiedSession extends RespSession {
     const flags = (this.mayWatch ? FLAG.watches : 0) |
       (this.transaction?.isBroken ? FLAG.broken : 0);
     if (!this.#isRestoring) {
-      this.#begun.push({ end, kept: this.#kept, flags, sentMs: attempt.sentMs });
+      if (isInLine) this.#changes++;
+      this.#begun.push({
+        end,
+        kept: this.#kept,
+        flags,
+        sentMs: attempt.sentMs,
+        dbNumber: this.dbNumber,
+        changes: this.#changes,
+      });
     }
     return true;
   }
@@ -127,6 +155,19 @@ export class ProxiedSession extends RespSession {
     super.close();
   }
 
+  #restoreTimeline([name, timeline]: readonly Bytes[]): boolean {
+    if (name !== MEMORY_WRITES) return false;
+    this.#sentTimeline = this.#tunnel.attempt.memoryTimeline = Number(timeline);
+    this.#server.answers.touch(this);
+    return true;
+  }
+
+  #withTimeline(change: StateChange): StateChange {
+    const timeline = this.#sentTimeline = this.#tunnel.attempt.memoryTimeline;
+    if (timeline === undefined) return change;
+    return { ...change, before: change.before + encodeRequest([MEMORY_WRITES, `${timeline}`]) };
+  }
+
   /** Acts on the end of a request that had the connection for itself. */
   #review(): void {
     if (!this.idle) return;
@@ -151,7 +192,13 @@ export class ProxiedSession extends RespSession {
     if (this.#isRestoring || this.#hasSilent) return;
     const { attempt, hello, received } = this.#tunnel;
     const count = this.#begun.length - this.unanswered;
-    if (count > 0) this.#answered = this.#begun.splice(0, count)[count - 1];
+    if (count > 0) {
+      const { changes } = this.#answered;
+      this.#answered = this.#begun.splice(0, count)[count - 1];
+      if (changes !== this.#answered.changes || this.#sentTimeline !== attempt.memoryTimeline) {
+        change ??= { before: this.#state.settings(this.#answered.dbNumber) };
+      }
+    }
     const { end: answered, kept, flags } = this.#answered;
     // Until then, a kept reply of an earlier attempt may be to come.
     const isRepeating = answered < hello.sent && this.blocked === undefined;
@@ -166,6 +213,6 @@ export class ProxiedSession extends RespSession {
       answered,
       kept,
       sinceMs,
-    }, change);
+    }, change && this.#withTimeline(change));
   }
 }

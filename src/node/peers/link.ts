@@ -47,7 +47,8 @@ export class ClusterLink implements PeerLink {
       });
     }
     router.onFrame(FRAME.readRequest, (from, payload) => {
-      group.peers.receiveReadRequest(from, payload.readDoubleBE(0));
+      const byLease = payload.length > NUMBER_BYTES && payload.readDoubleBE(NUMBER_BYTES) === 1;
+      group.peers.receiveReadRequest(from, payload.readDoubleBE(0), byLease);
     });
     router.onFrame(FRAME.readPoint, (_from, payload) => {
       const term = payload.length > 2 * NUMBER_BYTES ? payload.readDoubleBE(2 * NUMBER_BYTES) : 0;
@@ -89,8 +90,10 @@ export class ClusterLink implements PeerLink {
     return this.#peers.send(leader, type, Buffer.concat([numbers(term), body]));
   }
 
-  requestReadPoint(leader: NodeId, id: number): boolean {
-    return this.#peers?.send(leader, FRAME.readRequest, numbers(id)) ?? false;
+  requestReadPoint(leader: NodeId, id: number, byLease = false): boolean {
+    // A leader before 0.7.0 ignores the second number, and asks its majority.
+    const payload = byLease ? numbers(id, 1) : numbers(id);
+    return this.#peers?.send(leader, FRAME.readRequest, payload) ?? false;
   }
 
   answerReadPoint(to: NodeId, id: number, index: number, term = 0): void {

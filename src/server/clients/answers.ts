@@ -95,7 +95,9 @@ export class Answers {
     this.metrics.countRejected(command, reply);
     session.tenant.rejected(session, command, reply);
     session.attempt?.check(reply);
-    this.give(session, broken(session, command, reply));
+    const refusal = broken(session, command, reply);
+    session.attempt?.answered(refusal);
+    this.give(session, refusal);
     return true;
   }
 
@@ -154,6 +156,7 @@ export class Answers {
       this.metrics.countCall(command, ranMs, value, latencyMs);
       this.#report(session, command, argv, ranMs, value);
       this.audit?.ran(session, command, argv, value);
+      if (!command.runsInTurn) session.attempt?.answered(value);
       this.touch(session);
       // It may have left work for the Raft group, as CONFIG SET does.
       this.#options.schedule();
@@ -243,6 +246,7 @@ export class Answers {
     if (reply instanceof Moved) reply = this.#options.redirect(session, reply);
     const isHeard = !pending.silent && !session.localRunning;
     if (isHeard && session.deliver(reply, onNoSpace) === false) return false;
+    session.attempt?.answered(reply, pending);
     const waiting = session.answered();
     for (let i = 0; i < waiting.length; i++) {
       const next = waiting[i];

@@ -35,6 +35,8 @@ export interface AttemptView {
   readonly mayTry: boolean;
   /** Whether a write must wait, as a repeated earlier request could see it. */
   holdsWrite(): boolean;
+  /** A request has its reply. Without `pending`, it is the latest request. */
+  answered(reply: Reply, pending?: Pending): void;
   /** The current request is an EXEC of these commands. */
   executes(session: Session, queue: readonly QueuedCommand[]): void;
   /** The ticket of the current request. */
@@ -123,6 +125,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   watches: Watches | undefined;
   /** Whether a WATCH has begun since the last EXEC. */
   mayWatch = false;
+  /** Whether the leader's lease is enough for its reads in progress. */
+  readsByLease = false;
   /** Until this time on the monotonic clock, no read of the session times out. */
   readsKeptUntilMs = 0;
   /** Until this time its writes wait, since its last one has held up other clients. */

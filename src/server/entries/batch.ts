@@ -5,7 +5,7 @@ import { joinedIn, partsOf, pushJoined } from "../../base/joined_bytes.ts";
 import { sliceWord } from "../../base/recent_words.ts";
 import { readWord, word } from "../../base/word.ts";
 import { isInternal, WIDE_DATABASE } from "../../storage/databases.ts";
-import { SESSION_ID_BYTES, type Ticket } from "./ticket.ts";
+import { NO_WORDS, SESSION_ID_BYTES, type Ticket } from "./ticket.ts";
 
 /** One command of a log entry. */
 export interface BatchCommand {
@@ -74,6 +74,8 @@ const SEGMENT_HEADER_BYTES = 24;
 const SEGMENTS_MAX = 255;
 /** Added to the `argc` of a command that a ticket follows. */
 const HAS_TICKET = 2 ** 31;
+/** Added to the number of a ticket's `others` if its `notes` follow as another argument list. */
+const HAS_NOTES = 2 ** 31;
 const TICKET_BYTES = SESSION_ID_BYTES + 36;
 /** Short arguments of a large command are encoded together, in parts of about this size. */
 const PART_BYTES = 32 * 1024;
@@ -118,20 +120,29 @@ function writeTicket(out: ByteWriter, ticket: Ticket): void {
   out.double(ticket.previous);
   out.double(ticket.confirmed);
   out.double(ticket.sentMs);
-  out.uint32(ticket.others.length);
-  for (const each of ticket.others) out.sized(each);
+  const { others, notes } = ticket;
+  out.uint32(others.length + (notes.length > 0 ? HAS_NOTES : 0));
+  for (const each of others) out.sized(each);
+  if (notes.length > 0) out.uint32(notes.length);
+  for (const each of notes) out.sized(each);
+}
+
+/** The encoded size of a ticket. */
+export function ticketBytes({ others, notes }: Ticket): number {
+  return TICKET_BYTES + argumentsBytes(others) + (notes.length > 0 ? argumentsBytes(notes) : 0);
 }
 
 function readTicket(reader: Reader): Ticket {
-  return {
-    id: reader.bytes(SESSION_ID_BYTES),
-    attempt: reader.uint32(),
-    number: reader.double(),
-    previous: reader.double(),
-    confirmed: reader.double(),
-    sentMs: reader.double(),
-    others: readArguments(reader),
-  };
+  const id = reader.bytes(SESSION_ID_BYTES);
+  const attempt = reader.uint32();
+  const number = reader.double();
+  const previous = reader.double();
+  const confirmed = reader.double();
+  const sentMs = reader.double();
+  const count = reader.uint32();
+  const others = readArguments(reader, count % HAS_NOTES);
+  const notes = count < HAS_NOTES ? NO_WORDS : readArguments(reader, reader.uint32());
+  return { id, attempt, number, previous, confirmed, sentMs, others, notes };
 }
 
 /** Size of a segment in an entry. */
@@ -142,7 +153,7 @@ export function segmentBytes(segment: EntrySegment): number {
   for (let at = 0; at < commands.length; at++) {
     const command = commands[at];
     bytes += (command.bytes ?? commandBytes(command.argv)) + (command.db < WIDE_DATABASE ? 0 : 4);
-    if (command.ticket !== undefined) bytes += TICKET_BYTES + argumentsBytes(command.ticket.others);
+    if (command.ticket !== undefined) bytes += ticketBytes(command.ticket);
   }
   return bytes;
 }

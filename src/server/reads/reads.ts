@@ -21,6 +21,7 @@ import type { PeerLink } from "../peer_link.ts";
 import { shardRefusal } from "../shards/request_route.ts";
 import { ColdReads, type ColdReadsOptions } from "./cold_reads.ts";
 import { DataAge } from "./data_age.ts";
+import { ShortReads } from "./short_reads.ts";
 import { WaitingReads } from "./waiting_reads.ts";
 import { CHANGES, Noops } from "./noops.ts";
 import { isReadNoMore } from "./script_reads.ts";
@@ -86,6 +87,8 @@ interface Round {
   readonly askedOf: NodeId;
   /** When it was asked, on the monotonic clock. */
   readonly askedMs: number;
+  /** Whether the leader may answer by its lease. */
+  readonly byLease: boolean;
 }
 
 /** Another node's request for a read point, and the term in which this node led when it came. */
@@ -101,7 +104,8 @@ interface ConfirmedRound {
   readonly index: number;
   /** The term of the entry at `index`; 0 from this node's core or a leader that does not send it. */
   readonly term: number;
-  readonly askedMs: number;
+  /** Undefined after an answer by a lease, which gives no age of the data. */
+  readonly askedMs: number | undefined;
 }
 
 /**
@@ -110,7 +114,8 @@ interface ConfirmedRound {
  *
  * Reads run in the order in which they came, even if a round fails, as a session's replies depend
  * on it. So a read point also serves the rounds before its own: it was taken after those reads
- * came. The reads of a failed round go into the next one.
+ * came. The reads of a failed round go into the next one. At a follower, `lease` reads have rounds
+ * of their own, and overtake the reads of other sessions.
  */
 export class Reads {
   readonly #options: ReadsOptions;
@@ -119,6 +124,7 @@ export class Reads {
   readonly #calls: HeldCalls;
   readonly #waitingReads: WaitingReads;
   readonly #cold: ColdReads;
+  readonly #short: ShortReads;
   readonly noops: Noops;
   #gathered: Pending[] = [];
   readonly #rounds = new Map<number, Round>();
@@ -145,6 +151,7 @@ export class Reads {
     this.#context.countForTenant = options.countForTenant;
     this.#calls = new HeldCalls(scripting, stopwatchOf(options.clock));
     this.noops = new Noops(options.ops, options.metadata.source);
+    this.#short = new ShortReads(options.ops, tenants);
     this.#cold = new ColdReads(options);
     this.#waitingReads = new WaitingReads({
       unread: options.unread,
@@ -162,7 +169,16 @@ export class Reads {
       this.#waitingReads.isEmpty && this.#cold.isEmpty;
   }
 
+  /** Whether a session may begin a read. After a change of its level, earlier reads end first. */
+  mayFollow(session: Session): boolean {
+    const byLease = session.consistency === "lease";
+    if (session.pendingReads === 0) session.readsByLease = byLease;
+    return byLease || !session.readsByLease;
+  }
+
   add(pending: Pending): void {
+    // A leader confirms the logins of its own clients by its lease too.
+    if (pending.command.name === "auth") pending.session.readsByLease = true;
     if (ageMaxMs(pending.session.consistency) !== undefined) {
       pending.deadlineMs = Math.min(pending.deadlineMs, pending.startMs + STALE_WAIT_MS);
     }
@@ -170,16 +186,22 @@ export class Reads {
   }
 
   /**
-   * Sends a session's tried writes to the log, so that the write after them need not wait for their
-   * read point. Returns false if it must: the session has other reads, or asked for it.
+   * Sends a session's reads to the log, so that the write after them need not wait for their read
+   * point. Returns false if it must wait.
    */
-  logTried(session: Session): boolean {
-    const tried = this.#gathered.filter((pending) =>
-      pending.session === session && pending.command.tries !== undefined
-    );
-    if (tried.length < session.pendingReads) return false;
-    this.#gathered = this.#gathered.filter((pending) => pending.session !== session);
-    for (const pending of tried) {
+  logWaiting(session: Session): boolean {
+    if (isStale(session.consistency)) return false;
+    const lists = [...this.#rounds.values()].map(({ reads }) => reads).concat([this.#gathered]);
+    const own = lastReadsOf(session, lists);
+    if (own.length < session.pendingReads) return false;
+    if (own.some(({ command }) => command.tries === undefined)) {
+      const { raft, leadership } = this.#options;
+      // Then a read point costs nothing.
+      if (leadership().isLeader && !raft.hasOtherVoters && !session.isProxied) return false;
+      if (!this.#short.areShort(own)) return false;
+    }
+    removeReads(own, lists);
+    for (const pending of own) {
       session.readEnds();
       this.#options.toLog(pending);
     }
@@ -213,13 +235,31 @@ export class Reads {
     }
     const { isLeader, leader } = leadership();
     if (!isLeader && leader === 0) return;
+    if (!isLeader && !this.#askByLease(leader, nowMs)) return;
+    if (this.#gathered.length === 0 && !this.#age.isToRenew) return;
     const id = this.#nextId++;
     const reads = this.#gathered;
     if (isLeader ? raft.readIndex(id) === undefined : link.requestReadPoint(leader, id)) {
       this.#gathered = [];
       this.#age.isToRenew = false;
-      this.#rounds.set(id, { reads, askedOf: isLeader ? 0 : leader, askedMs: nowMs });
+      this.#rounds.set(id, {
+        reads,
+        askedOf: isLeader ? 0 : leader,
+        askedMs: nowMs,
+        byLease: false,
+      });
     }
+  }
+
+  /** Starts a round for the gathered `lease` reads. Returns false if the leader is out of reach. */
+  #askByLease(leader: NodeId, askedMs: number): boolean {
+    const reads = this.#gathered.filter(isByLease);
+    if (reads.length === 0) return true;
+    const id = this.#nextId++;
+    if (!this.#options.link.requestReadPoint(leader, id, true)) return false;
+    this.#gathered = this.#gathered.filter((pending) => !isByLease(pending));
+    this.#rounds.set(id, { reads, askedOf: leader, askedMs, byLease: true });
+    return true;
   }
 
   /** This node's core has confirmed a read point. */
@@ -243,6 +283,7 @@ export class Reads {
     const asked = this.#rounds.get(id);
     if (asked === undefined) return;
     if (index < 0) return this.#askAgain(id);
+    if (asked.byLease) return this.#leaseReceived(id, index, term);
     let reads: Pending[] = [];
     for (const [earlier, round] of this.#rounds) {
       reads = reads.length === 0 ? round.reads : reads.concat(round.reads);
@@ -254,13 +295,31 @@ export class Reads {
     this.runConfirmed();
   }
 
+  /** A point that may rest on a lease serves only the `lease` reads, of all rounds up to its own. */
+  #leaseReceived(id: number, index: number, term: number): void {
+    let reads: Pending[] = [];
+    for (const [earlier, round] of this.#rounds) {
+      reads = reads.concat(round.reads.filter(isByLease));
+      round.reads = round.reads.filter((pending) => !isByLease(pending));
+      // It may have taken the other reads of a failed round.
+      if (round.byLease) this.#askAgain(earlier);
+      if (earlier === id) break;
+    }
+    this.#confirmed.push({ reads, index, term, askedMs: undefined });
+    this.runConfirmed();
+  }
+
   /** A follower asks this node for a read point. */
-  requested(from: NodeId, id: number): void {
+  requested(from: NodeId, id: number, byLease = false): void {
     const { raft, link, leadership, schedule } = this.#options;
     if (!leadership().isLeader) return link.answerReadPoint(from, id, -1);
-    const own = this.#nextId++;
-    if (raft.readIndex(own) !== undefined) return link.answerReadPoint(from, id, -1);
-    this.#foreign.set(own, { from, id, term: leadership().term });
+    if (byLease && this.hasLease()) {
+      link.answerReadPoint(from, id, this.#options.ops.applied.index, leadership().term);
+    } else {
+      const own = this.#nextId++;
+      if (raft.readIndex(own) !== undefined) return link.answerReadPoint(from, id, -1);
+      this.#foreign.set(own, { from, id, term: leadership().term });
+    }
     // The round may leave that follower out, which needs the commit index to serve its reads.
     raft.holdsCommitNotice = false;
     schedule();
@@ -286,7 +345,7 @@ export class Reads {
     const { index, term } = this.#options.ops.applied;
     while (this.#confirmed.length > 0 && isReached(this.#confirmed[0], index, term)) {
       const { reads, askedMs } = this.#confirmed.shift()!;
-      this.#age.reached(askedMs);
+      if (askedMs !== undefined) this.#age.reached(askedMs);
       this.#run(reads);
     }
   }
@@ -505,6 +564,33 @@ export class Reads {
     }
     for (const session of paused ?? []) this.#resumeLater(session);
     this.#options.undo().renew();
+  }
+}
+
+function isByLease({ session }: Pending): boolean {
+  return session.readsByLease;
+}
+
+/** A session's reads in these lists, in order. They are mostly at the end of the last list. */
+function lastReadsOf(session: Session, lists: readonly Pending[][]): Pending[] {
+  const own: Pending[] = [];
+  for (const list of lists.toReversed()) {
+    for (let at = list.length - 1; at >= 0 && own.length < session.pendingReads; at--) {
+      if (list[at].session === session) own.push(list[at]);
+    }
+  }
+  return own.reverse();
+}
+
+/** Removes the result of `lastReadsOf` from the lists. */
+function removeReads(own: readonly Pending[], lists: readonly Pending[][]): void {
+  let left = own.length;
+  for (const list of lists.toReversed()) {
+    for (let at = list.length - 1; at >= 0 && left > 0; at--) {
+      if (list[at] !== own[left - 1]) continue;
+      list.splice(at, 1);
+      left--;
+    }
   }
 }
 

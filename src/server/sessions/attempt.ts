@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import type { QueuedCommand } from "../clients/transaction.ts";
-import { SESSION_ID_BYTES, type Ticket } from "../entries/ticket.ts";
-import { encodeOthers, NOT_KEPT, runsAnywhere } from "./other_commands.ts";
+import { NO_WORDS, SESSION_ID_BYTES, type Ticket } from "../entries/ticket.ts";
+import { encodeOthers, lacksOthers, NOT_KEPT, runsAnywhere } from "./other_commands.ts";
 import type { Resume, Settle } from "./session_commands.ts";
 import type { OwnSessions } from "./own_sessions.ts";
 import { EXEC_NAME } from "../writes/transaction_entry.ts";
@@ -10,8 +10,14 @@ import { BEHIND_FOR_SPACE, NOT_DONE, OUTCOME_UNKNOWN, POP_UNDONE, STOPPING } fro
 import { Server } from "../server.ts";
 import type { Transactions } from "../transactions.ts";
 import type { AttemptView, Pending, Session } from "../clients/session.ts";
-import type { ErrorReply, Reply } from "../../resp/reply.ts";
+import { type ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../resp/reply.ts";
 import type { Tracking } from "../clients/tracking.ts";
+import type { RunnableCommand } from "../../commands/command.ts";
+import { SINCE } from "../../state_versions.ts";
+import { withoutUser } from "../entries/run_as.ts";
+import { isLogin, repetitionOf } from "./repetition.ts";
+import { encodeNotes, type Reader } from "./ticket_notes.ts";
+import { UnkeptReplies } from "./unkept_replies.ts";
 
 /** Besides CLUSTERDOWN, the errors that say nothing of the command, but only of this node. */
 const NODE_FAILURES: ReadonlySet<ErrorReply> = new Set([
@@ -19,7 +25,14 @@ const NODE_FAILURES: ReadonlySet<ErrorReply> = new Set([
   STOPPING,
   BEHIND_FOR_SPACE,
 ]);
-const NO_OTHERS: readonly Bytes[] = [];
+/** The replies that a write carries; more within a request, where nothing can be confirmed. */
+const CARRIED_BYTES = 4096;
+const CARRIED_IN_REQUEST_BYTES = 256 * 1024;
+
+const MAYBE_LOST = unknownOutcome(
+  "Writes of this connection with 'memory' durability may have been lost in a crash: " +
+    "connect again, and check them",
+);
 
 /** What a proxy says of a session when it connects. */
 export interface AttemptStart extends Omit<Resume, "kind" | "id" | "tenant"> {
@@ -30,7 +43,7 @@ export interface AttemptStart extends Omit<Resume, "kind" | "id" | "tenant"> {
 export interface AttemptEvents {
   /** Another attempt must go on. No further output may reach the client. */
   failed(): void;
-  /** `id`, `awaitsConfirmation` or `isUnsettled` has changed. */
+  /** `id`, `memoryTimeline`, `awaitsConfirmation` or `isUnsettled` has changed. */
   changed(): void;
 }
 
@@ -39,6 +52,7 @@ interface Parts {
   readonly ownSessions: OwnSessions;
   readonly transactions: Pick<Transactions, "repeat">;
   readonly tracking: Pick<Tracking, "invalidateAll">;
+  readonly versions: { readonly current: number };
 }
 
 /** What the earlier attempts have done. */
@@ -56,7 +70,10 @@ export class SessionAttempt implements AttemptView {
   /** "" until the first request. */
   id: Bytes = "";
   logsReads = false;
-  mayTry = true;
+  /** Whether further requests have come after the current one. */
+  isFollowed = false;
+  /** The timeline of the connection's first write with `memory` durability, in any attempt. */
+  memoryTimeline: number | undefined;
   /** The log time that the proxy has last sent. */
   sentMs = 0;
   /** The proxy cannot confirm anything after this number before the current request ends. */
@@ -67,14 +84,21 @@ export class SessionAttempt implements AttemptView {
   #session: Session | undefined;
   #owner = { tenant: -1, user: "" };
   #earlier: Earlier | "none" | "unknown" | "asked" = "none";
+  /** Whether this node has applied the writes of the earlier attempts. */
+  #caughtUp: boolean | "asked";
+  #hasRepeatedLogin = false;
   #isOver = false;
   /** Of the current request. */
   #number = 0;
-  #others = NO_OTHERS;
+  #others = NO_WORDS;
   #confirmed: number;
-  /** The last command in the log, and the last request whose reply the log does not keep. */
+  /** The last command in the log. */
   #tail = 0;
-  #unkept = 0;
+  readonly #unkept = new UnkeptReplies();
+  /** Whether the current request has yet to be entered in `#unkept`. */
+  #isUnkept = false;
+  /** The numbers of the reads in the log that no other node runs. */
+  #withoutTicket: WeakMap<Pending, number> | undefined;
   #isWriteHeld = false;
   /** The last reply that the log should learn is confirmed, and the last that was sent to it. */
   #toSettle = 0;
@@ -88,6 +112,11 @@ export class SessionAttempt implements AttemptView {
     this.#start = start;
     this.#events = events;
     this.#confirmed = start.confirmed;
+    this.#caughtUp = start.attempt === 0;
+  }
+
+  get mayTry(): boolean {
+    return !this.isFollowed && !this.#unkept.hasOpen && !this.#lacksConfirmation;
   }
 
   /** Whether the proxy should confirm replies at once, and not only with its next request. */
@@ -112,29 +141,59 @@ export class SessionAttempt implements AttemptView {
     this.#identify(session, number);
     if (this.#earlier === "unknown" && session.authenticated) void this.#resume(session);
     if (this.#earlier === "asked") return false;
-    if (typeof this.#earlier === "object" && number <= this.#earlier.last) {
-      if (!session.idle) return false;
-      if (this.#repeat(session, argv, number, this.#earlier)) return true;
+    const command = server.commandOf(argv);
+    if (command !== undefined) {
+      const isTaken = this.#afterMove(session, command, argv, number);
+      if (isTaken !== undefined) return isTaken;
     }
+    const isQueued = session.transaction !== undefined && command?.name !== "exec" &&
+      command?.inMulti !== "immediate";
+    const repetition = isQueued ? "runs again" : repetitionOf(command, argv, session.authenticated);
+    if (this.#unkept.hasOpen && session.idle) this.#unkept.endOpen();
+    const previous = this.#number;
     this.#number = number;
-    this.#others = NO_OTHERS;
-    if (!server.execute(session, argv, takesNewNames)) return false;
-    // A local command among logged ones reads no data. A blocked one may end without a kept reply.
-    const isKept = session.pendingLog > 0
-      ? !session.localRunning
-      : session.transaction?.isBroken === false;
-    if (!isKept) this.#unkept = number;
-    return true;
+    this.#others = NO_WORDS;
+    this.#isUnkept = repetition === "kept reply";
+    const isTaken = server.execute(session, argv, takesNewNames);
+    if (!isTaken) this.#number = previous;
+    else if (repetition === "runs first") this.#unkept.needsConfirmation(number);
+    else if (this.#isUnkept) this.#unkept.expect(number);
+    this.#isUnkept = false;
+    return isTaken;
   }
 
   holdsWrite(): boolean {
-    this.#isWriteHeld = this.#confirmed < Math.min(this.#unkept, this.confirmable);
+    this.#isWriteHeld = this.#lacksConfirmation;
     if (this.#isWriteHeld) this.#events.changed();
-    return this.#isWriteHeld;
+    return this.#isWriteHeld || this.#unkept.hasOpen;
+  }
+
+  answered(reply: Reply, pending?: Pending): void {
+    if (pending?.inMemory && this.memoryTimeline === undefined && this.#takesNotes) {
+      if ((pending.command.tries ?? pending.command).path === "write") {
+        this.memoryTimeline = this.#parts.ownSessions.timeline;
+        this.#events.changed();
+      }
+    }
+    const number = pending === undefined
+      ? this.#number
+      : pending.ticket?.number ?? this.#withoutTicket?.get(pending);
+    if (number === undefined) return;
+    if (this.#isUnkept && number === this.#number) {
+      this.#isUnkept = false;
+      this.#unkept.expect(number);
+    }
+    if (!this.#unkept.hasOpen) return;
+    // The local commands of a transaction run again, and their replies may be secret.
+    if (reply instanceof TransactionReply) {
+      reply = pending === undefined ? reply.replies.map(() => null) : reply.replies;
+    }
+    const bytesMax = this.logsReads ? CARRIED_IN_REQUEST_BYTES : CARRIED_BYTES;
+    this.#unkept.answered(number, reply, this.#takesNotes ? bytesMax : 0);
   }
 
   executes(session: Session, queue: readonly QueuedCommand[]): void {
-    this.#others = encodeOthers(session, queue);
+    this.#others = encodeOthers(queue, this.#takesScripts(session));
   }
 
   ticket(): Ticket {
@@ -147,21 +206,34 @@ export class SessionAttempt implements AttemptView {
       confirmed: this.#delivered,
       sentMs,
       others: this.#others,
+      notes: NO_WORDS,
     };
   }
 
   logs(pending: Pending): void {
     const { session, command, argv } = pending;
     const ticket = pending.ticket!;
-    const isKept = command.path === "write" || argv[0] === EXEC_NAME ||
-      (command.waiting === undefined && runsAnywhere(session, command, argv));
-    if (isKept) {
-      ticket.previous = this.#tail > this.#confirmed ? this.#tail : 0;
-      this.#tail = ticket.number;
-    } else {
-      this.#unkept = Math.max(this.#unkept, ticket.number);
+    const isWrite = command.path === "write";
+    const mayWait = command.waiting?.mayWait(withoutUser(argv)) === true;
+    const isKept = isWrite ||
+      (argv[0] === EXEC_NAME
+        ? !lacksOthers(ticket)
+        : !mayWait && runsAnywhere(command, argv, this.#takesScripts(session)));
+    if (!isKept) {
+      (this.#withoutTicket ??= new WeakMap()).set(pending, ticket.number);
       pending.ticket = undefined;
+      return;
     }
+    ticket.previous = this.#tail > this.#confirmed ? this.#tail : 0;
+    this.#tail = ticket.number;
+    if (this.#takesNotes) {
+      const reads = !isWrite || ticket.others.length > 0;
+      ticket.notes = encodeNotes(reads ? readerOf(session) : undefined, this.#unkept.take());
+    }
+    // The log has no reply for a timeout.
+    if (mayWait) return;
+    if (ticket.number === this.#number) this.#isUnkept = false;
+    this.#unkept.forget(ticket.number);
   }
 
   holds(pending: Pending): void {
@@ -181,6 +253,7 @@ export class SessionAttempt implements AttemptView {
   confirm(confirmed: number): void {
     if (!(confirmed > this.#confirmed)) return;
     this.#confirmed = confirmed;
+    this.#unkept.confirm(confirmed);
     if (this.#toSettle > this.#settled) {
       this.#settled = confirmed;
       this.#await(this.#settle("confirm"));
@@ -214,6 +287,18 @@ export class SessionAttempt implements AttemptView {
     if (session.tracking !== undefined) this.#parts.tracking.invalidateAll(session);
   }
 
+  get #takesNotes(): boolean {
+    return this.#parts.versions.current >= SINCE.ticketNotes;
+  }
+
+  #takesScripts({ restriction }: Session): boolean {
+    return restriction === undefined || this.#takesNotes;
+  }
+
+  get #lacksConfirmation(): boolean {
+    return this.#confirmed < Math.min(this.#unkept.toConfirm, this.confirmable);
+  }
+
   get #delivered(): number {
     return Math.min(this.#confirmed, this.#undone - 1);
   }
@@ -227,6 +312,7 @@ export class SessionAttempt implements AttemptView {
     this.#owner = { tenant, user };
     this.#earlier = mayHaveRun ? "unknown" : "none";
     this.#tail = 0;
+    for (const each of this.#unkept.take()) this.#unkept.needsConfirmation(each.number);
     const hash = createHash("sha256").update(JSON.stringify([name, tenant, user])).digest();
     this.id = sliceBytes(hash, 0, SESSION_ID_BYTES);
     this.#events.changed();
@@ -255,20 +341,58 @@ export class SessionAttempt implements AttemptView {
     this.#parts.server.answers.touch(session);
   }
 
+  /** Handles what depends on earlier attempts. Returns as `execute`; undefined if it may run. */
+  #afterMove(
+    session: Session,
+    command: RunnableCommand,
+    argv: readonly Bytes[],
+    number: number,
+  ): boolean | undefined {
+    const { server: { answers }, ownSessions } = this.#parts;
+    const { name, path } = command;
+    if (!session.authenticated) {
+      if (number > this.#start.sent) return undefined;
+      this.#hasRepeatedLogin ||= isLogin(command, argv);
+      // The password may have been valid the first time.
+      const mayHaveRun = this.#hasRepeatedLogin && (path === "write" || name === "exec");
+      return mayHaveRun ? answers.reject(session, undefined, NOT_KEPT) : undefined;
+    }
+    if (name === "wait" || name === "waitaof") {
+      if (this.#caughtUp === false) void this.#catchUp(session);
+      if (this.#caughtUp !== true) return false;
+      if ((this.memoryTimeline ?? ownSessions.timeline) !== ownSessions.timeline) {
+        if (!answers.reject(session, command, MAYBE_LOST)) return false;
+        // As for a direct client, whose next WAITAOF does not cover those writes either.
+        session.close();
+        return true;
+      }
+    }
+    if (typeof this.#earlier !== "object" || number > this.#earlier.last) return undefined;
+    if (!session.idle) return false;
+    return this.#repeat(session, command, argv, number, this.#earlier) || undefined;
+  }
+
+  async #catchUp(session: Session): Promise<void> {
+    this.#caughtUp = "asked";
+    if (!await this.#parts.ownSessions.catchUp()) return this.#fail();
+    this.#caughtUp = true;
+    this.#parts.server.answers.touch(session);
+  }
+
   /** Answers a request that must not run again. Returns false for one that reads no data (S5). */
   #repeat(
     session: Session,
+    command: RunnableCommand,
     argv: readonly Bytes[],
     number: number,
     { replies, pops }: Earlier,
   ): boolean {
     const { server, transactions } = this.#parts;
-    const command = server.commandOf(argv);
     const isQueueing = session.transaction !== undefined;
-    if (
-      command === undefined ||
-      (isQueueing ? command.name !== "exec" : command.path === "local" && !replies.has(number))
-    ) return false;
+    const runsAgain = isQueueing
+      ? command.name !== "exec"
+      : repetitionOf(command, argv, true) !== "kept reply";
+    if (runsAgain) return false;
     let reply = replies.has(number) ? replies.get(number) as Reply : NOT_KEPT;
     replies.delete(number);
     if (pops.has(number) && !this.#delivers(session, number)) reply = POP_UNDONE;
@@ -305,4 +429,10 @@ export class SessionAttempt implements AttemptView {
     this.end();
     this.#events.failed();
   }
+}
+
+/** Undefined for the default settings. */
+function readerOf({ deepestFirst, restriction, user }: Session): Reader | undefined {
+  if (!deepestFirst && restriction === undefined) return undefined;
+  return { deepestFirst, user: restriction && user };
 }

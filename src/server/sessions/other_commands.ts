@@ -4,7 +4,11 @@ import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import { argumentsBytes, type BatchCommand } from "../entries/batch.ts";
 import { damageOf } from "../../storage/errors.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import type { Session } from "../clients/session.ts";
+import { NEW_USER } from "../../commands/acl/user.ts";
+import { READ_VERSION, VERSION_NAME } from "../clients/versions.ts";
+import { asUser } from "../entries/run_as.ts";
+import { asReader } from "../reads/script_reads.ts";
+import { type Reader, readerIn } from "./ticket_notes.ts";
 import { ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../resp/reply.ts";
 import type { Ticket } from "../entries/ticket.ts";
 import type { Bytes } from "../../base/bytes.ts";
@@ -28,24 +32,33 @@ interface Other extends BatchCommand {
   readonly position: number;
 }
 
-/** Whether any node can run a read from its words. Only its own node checks a script's calls. */
+function resolveRead(argv: readonly Bytes[]): RunnableCommand | ErrorReply {
+  return argv[0] === VERSION_NAME ? READ_VERSION : resolve(argv);
+}
+
+/** Whether any node can run a read from its words. `takesScripts`: it knows the script's user. */
 export function runsAnywhere(
-  session: Session,
   command: RunnableCommand,
   argv: readonly Bytes[],
+  takesScripts: boolean,
 ): boolean {
-  if (command.path !== "read" || (command.runsScript && session.restriction)) return false;
-  const known = resolve(argv);
-  return !(known instanceof ErrorReply) && known.path === "read";
+  if (command.path !== "read" || (command.runsScript && !takesScripts)) return false;
+  const known = resolveRead(argv);
+  return !(known instanceof ErrorReply) && asReader(known, argv).path === "read";
+}
+
+/** Whether the ticket of an EXEC lacks the words of a command that does not write. */
+export function lacksOthers({ others }: Ticket): boolean {
+  return decodeOthers(others).some(({ argv }) => argv.length === 0);
 }
 
 /** The `others` of the ticket of an EXEC. */
-export function encodeOthers(session: Session, queue: readonly QueuedCommand[]): Bytes[] {
+export function encodeOthers(queue: readonly QueuedCommand[], takesScripts: boolean): Bytes[] {
   const words: Bytes[] = [];
   let bytes = 0;
   for (const [position, { command, db, argv }] of queue.entries()) {
     if (command.path === "write") continue;
-    const isSent = runsAnywhere(session, command, argv) &&
+    const isSent = runsAnywhere(command, argv, takesScripts) &&
       (bytes += argumentsBytes(argv)) <= OTHERS_BYTES_MAX;
     words.push(String(position), String(db), String(isSent ? argv.length : 0));
     if (isSent) pushAll(words, argv);
@@ -69,13 +82,14 @@ export function runTransaction(
   ticket: Ticket,
 ): Reply {
   const others = decodeOthers(ticket.others);
+  const reader = readerIn(ticket);
   const all: Reply[] = [];
   let next = 0;
   let bytesLeft = context.memoryBytes;
   const reply = runWrites(context, words, (written) => {
     if (written.length > 0) all.push(written[written.length - 1]);
     while (others[next]?.position === all.length) {
-      all.push(readAside(context, others[next++], bytesLeft));
+      all.push(readAside(context, others[next++], reader, bytesLeft));
       bytesLeft -= memoryBytes(all[all.length - 1]);
     }
   });
@@ -86,12 +100,19 @@ export function runTransaction(
 export function readAside(
   context: DataContext,
   { db, argv }: BatchCommand,
+  { user, deepestFirst = false }: Reader,
   bytesMax: number,
 ): Reply {
   if (argv.length === 0 || bytesMax <= 0) return NOT_KEPT;
+  let command = resolveRead(argv) as DataCommand;
+  if (command.runsScript && user !== undefined) {
+    const restriction = context.users?.find(user) ?? NEW_USER;
+    [command] = asUser({ user, restriction }, command, argv, () => {});
+  }
+  context.deepestFirst = deepestFirst;
   context.db = db;
   try {
-    return context.readAside(resolve(argv) as DataCommand, argv, bytesMax);
+    return context.readAside(command, argv, bytesMax);
   } catch (error) {
     if (damageOf(error) !== undefined) throw error;
     return NOT_KEPT;
@@ -100,8 +121,6 @@ export function readAside(
 
 /** The reply of an EXEC as it is kept. A local command runs again at the next node. */
 export function keptReplies({ replies }: TransactionReply, ticket: Ticket): Reply {
-  // A local command has not ended yet.
-  if (replies.length === 0 && ticket.others.length > 0) return NOT_KEPT;
   const kept = replies.slice();
   for (const { position, argv } of decodeOthers(ticket.others)) {
     if (argv.length === 0) kept[position] = NOT_KEPT;

@@ -2,8 +2,9 @@ import type { SessionRecord, SessionTable } from "./table.ts";
 import type { Durability } from "../../commands/client_view.ts";
 import type { Resume, Settle } from "./session_commands.ts";
 import { SESSION_NAME } from "../blocked_clients/waiting_commands.ts";
-import { ErrorReply } from "../../resp/reply.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { OwnPopsOptions } from "../pops/own_pops.ts";
+import type { SettingsTable } from "../../storage/metadata/settings.ts";
 import type { RunStep } from "../clients/inner_session.ts";
 
 /** Confirmations and ends of sessions are gathered this long, and up to this number. */
@@ -12,6 +13,7 @@ const STEPS_MAX = 1000;
 
 export interface OwnSessionsOptions extends Pick<OwnPopsOptions, "clock" | "send"> {
   readonly table: SessionTable;
+  readonly settings: Pick<SettingsTable, "timelines">;
   readonly runStep: RunStep;
 }
 
@@ -28,6 +30,16 @@ export class OwnSessions {
 
   constructor(options: OwnSessionsOptions) {
     this.#options = options;
+  }
+
+  /** Changes when writes may have been lost. */
+  get timeline(): number {
+    return this.#options.settings.timelines.skippedVersions;
+  }
+
+  /** Resolves to whether this node has applied all that any node has answered before. */
+  async catchUp(): Promise<boolean> {
+    return await this.#read(() => 1) === 1;
   }
 
   /** Resolves to the session once its earlier attempts are fenced; to undefined if that fails. */
@@ -47,12 +59,13 @@ export class OwnSessions {
 
   /** As `settle`, for a client that has not logged in: a made-up ID must cause no entry. */
   async settleIfKnown(step: Settle): Promise<boolean> {
-    const { runStep, table } = this.#options;
-    const run = () => Number(table.find(step.id) !== undefined);
-    const found = await runStep({ name: "session", arity: 1, path: "read", isStep: true, run }, [
-      "session",
-    ]);
+    const found = await this.#read(() => Number(this.#options.table.find(step.id) !== undefined));
     return found === 1 ? await this.settle(step, "disk") : found === 0;
+  }
+
+  #read(run: () => Reply): Promise<Reply> {
+    const read = { name: "session", arity: 1, path: "read", isStep: true, run } as const;
+    return this.#options.runStep(read, ["session"]);
   }
 
   #sendDue(): void {

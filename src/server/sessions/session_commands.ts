@@ -16,6 +16,7 @@ import type { Metadata } from "../metadata.ts";
 import { SESSION_CERTAIN_MS, SESSION_LIFE_MS } from "../../constants.ts";
 import { traitsOf } from "../../storage/tenant_traits.ts";
 import { EXEC_NAME } from "../writes/transaction_entry.ts";
+import { readerIn, unpackNumbered } from "./ticket_notes.ts";
 import { withoutUser } from "../entries/run_as.ts";
 
 /** A session counts as this much of `command-memory-limit`, up to the second number of them. */
@@ -74,10 +75,8 @@ export class SessionCommands implements WaitingSessions {
   }
 
   /** Returns the session of a command that may run, or else the error for its node (S2). */
-  admit(
-    { id, attempt, number, previous, confirmed, sentMs }: Ticket,
-    db: number,
-  ): SessionRecord | ErrorReply {
+  admit(ticket: Ticket, db: number): SessionRecord | ErrorReply {
+    const { id, attempt, number, previous, confirmed, sentMs } = ticket;
     const record = this.#table.find(id) ??
       (previous === 0 && this.#isRecent(sentMs) ? this.#create(id, tenantOf(db)) : NOT_DONE);
     if (record instanceof ErrorReply) return record;
@@ -86,6 +85,7 @@ export class SessionCommands implements WaitingSessions {
     record.attempt = attempt;
     record.tail = number;
     this.#confirm(record, confirmed);
+    if (ticket.notes.length > 1) this.#keepCarried(record, ticket);
     return record;
   }
 
@@ -102,7 +102,12 @@ export class SessionCommands implements WaitingSessions {
     context.beginCommand(logged.db, true);
     const reply = logged.argv[0] === EXEC_NAME
       ? runTransaction(context, logged.argv, ticket)
-      : readAside(context, logged, this.#table.replyBytesMax(context.memoryBytes));
+      : readAside(
+        context,
+        logged,
+        readerIn(ticket),
+        this.#table.replyBytesMax(context.memoryBytes),
+      );
     this.#keep(record, ticket, reply);
   }
 
@@ -203,6 +208,13 @@ export class SessionCommands implements WaitingSessions {
     this.#table.forget(record, lost);
     if (waiter !== undefined) this.#options.unblock(waiter);
     this.#options.pops.endForSession(this.#table.takePops(record, lost), "put back");
+  }
+
+  #keepCarried(record: SessionRecord, { notes }: Ticket): void {
+    for (const { number, reply } of unpackNumbered(notes)) {
+      // A blocked command that was served has its reply already.
+      if (number > record.last) this.#table.keep(record, number, reply, this.#context.memoryBytes);
+    }
   }
 
   #keep(record: SessionRecord, ticket: Ticket, reply: Reply): void {

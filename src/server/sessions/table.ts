@@ -5,7 +5,7 @@ import { SESSION_LIFE_MS } from "../../constants.ts";
 import { type Encoder, StreamedTable } from "../../storage/metadata/streamed_table.ts";
 import { dropLargest } from "../memory/budget.ts";
 import type { TenantId } from "../../storage/databases.ts";
-import { packReplyInto, unpackReplyFrom } from "../../resp/reply_pack.ts";
+import { packNumbered, unpackNumbered } from "./ticket_notes.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Reply } from "../../resp/reply.ts";
 
@@ -44,7 +44,7 @@ export interface SessionRecord {
   blocked: Numbered | undefined;
   /** The pops that are held until the proxy confirms their replies, in order. */
   pops: Numbered[];
-  /** The unconfirmed replies that this node has had memory for, in order. */
+  /** The unconfirmed replies that this node has had memory for. No reply follows a later write's. */
   readonly replies: KeptReply[];
   /** Its number in state.db; 0 until a flush has written it. */
   storedAs: number;
@@ -236,18 +236,17 @@ function encoderOf(
     const words = [json];
     for (const kept of replies) {
       if (kept.generation > generation) break;
-      const at = words.push(String(kept.number), "") - 1;
-      words[at] = packReplyInto(kept.reply, words);
+      packNumbered(kept, words);
     }
     return encodeInParts(words);
   };
 }
 
 function decode(storedAs: number, parts: readonly Bytes[]): SessionRecord {
-  const words = decodeParts(parts).values();
-  const record: SessionRecord = { ...JSON.parse(words.next().value!), replies: [], storedAs };
-  for (const number of words) {
-    record.replies.push(keptOf(Number(number), unpackReplyFrom(words.next().value!, words), 0));
-  }
-  return record;
+  const words = decodeParts(parts);
+  const replies = Array.from(
+    unpackNumbered(words),
+    ({ number, reply }) => keptOf(number, reply, 0),
+  );
+  return { ...JSON.parse(words[0]), replies, storedAs };
 }

@@ -1,5 +1,6 @@
 import { assert } from "../../base/assert.ts";
 import { BATCH_BYTES_MAX } from "../../constants.ts";
+import { ticketBytes } from "../entries/batch.ts";
 import { PIECE_NAME } from "./pieces.ts";
 import type { Pending } from "../clients/session.ts";
 import { TenantBytes } from "./tenant_bytes.ts";
@@ -65,7 +66,8 @@ export class Outbox {
     let bytes = 0;
     let end = start;
     for (; end < this.#items.length; end++) {
-      const size = this.#at(end).bytes;
+      const item = this.#at(end);
+      const size = item.bytes + (item.ticket === undefined ? 0 : ticketBytes(item.ticket));
       if (end > start && bytes + size > BATCH_BYTES_MAX) break;
       bytes += size;
     }

@@ -101,6 +101,7 @@ export class SimProxy {
 
   #connect({ process, server, core, storage, name }: SimNode): SimStream {
     const near = SimStream.open(this.#world.scheduler, this.#random, server && process);
+    near.distanceMs = near.peer.distanceMs = this.#world.proxyDistancesMs.get(name) ?? 0;
     if (server === undefined) {
       near.peer.destroy();
       return near;
@@ -117,7 +118,7 @@ export class SimProxy {
           nowMs: server.monotonicMs(),
           remoteAddress: "proxy",
           localAddress: name,
-          passwordRequired: () => false,
+          passwordRequired: () => server.access.passwordRequired,
         };
         const session = new ProxiedSession(server, tunnel, options, this.#listener);
         register(server, new Set(), session, tunnel);

@@ -66,11 +66,12 @@ export class ReadInvariants {
       return refusal;
     };
     const receive = group.peers.receiveReadRequest.bind(group.peers);
-    group.peers.receiveReadRequest = (from, id) => {
+    group.peers.receiveReadRequest = (from, id, byLease) => {
       // The request may come a second time before the first is answered.
       const name = `${from} ${id}`;
-      if (!this.#requested.has(name)) this.#requested.set(name, options.commit());
-      receive(from, id);
+      const commit = byLease && !options.areClocksFair ? 0 : options.commit();
+      if (!this.#requested.has(name)) this.#requested.set(name, commit);
+      receive(from, id, byLease);
     };
     const answer = link.answerReadPoint.bind(link);
     link.answerReadPoint = (to, id, index, term) => {

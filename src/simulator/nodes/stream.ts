@@ -14,6 +14,8 @@ export class SimStream implements StreamSocket {
   peer!: SimStream;
   /** Nothing arrives at this end before this time. */
   arrivesMs = 0;
+  /** What this end writes takes this much longer. */
+  distanceMs = 0;
   readonly #scheduler: Scheduler;
   readonly #random: Prng;
   readonly #process: Process | undefined;
@@ -67,7 +69,8 @@ export class SimStream implements StreamSocket {
       const listeners = this.#listeners[event] ?? [];
       for (const listener of event === "close" ? listeners.splice(0) : listeners) listener(chunk!);
     };
-    this.arrivesMs = Math.max(this.arrivesMs, this.#scheduler.nowMs) + 0.01 + this.#random.next();
+    this.arrivesMs = Math.max(this.arrivesMs, this.#scheduler.nowMs + this.peer.distanceMs) + 0.01 +
+      this.#random.next();
     this.#scheduler.at(this.arrivesMs, () => {
       if (this.#process === undefined) emit();
       else if (this.#process.isAlive) this.#process.enter(emit);

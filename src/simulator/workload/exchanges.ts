@@ -27,6 +27,8 @@ export function* counting(key: Bytes): Conversation {
     yield [[["MULTI"], incr], OK + QUEUED];
     yield [[["PING"], ["EXEC"]], `${QUEUED}*2\r\n:${++n}\r\n+PONG\r\n`];
     yield [[["DEL", other], ["SET", other, "lock", "NX"], ["DEL", other]], `:0\r\n${OK}:1\r\n`];
+    // KEYS does not go to the log with the write, which carries its reply instead.
+    yield [[["KEYS", other], ["SET", other, "1"], ["DEL", other]], `*0\r\n${OK}:1\r\n`];
     yield [[["RPUSH", other, `${n}`], ["LPOP", other], ["LLEN", other]], `:1\r\n${bulk(n)}:0\r\n`];
   }
 }

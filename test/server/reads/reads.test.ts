@@ -345,19 +345,38 @@ test("a closed session's reads are dropped", () => {
   expect(session.pendingReads).toBe(0);
 });
 
-test("tried writes go to the log with the write after them, but not before a read", () => {
+test("waiting reads go to the log with the write after them, but not before a deferred one", () => {
   const tries = [1, 2].map(() => ({ ...pendingOf(session, ["DEL", "a"]), command: triedWrite }));
   const add = (pending: Pending) => {
     session.readBegins();
     reads.add(pending);
   };
   tries.forEach(add);
-  expect(reads.logTried(session)).toBe(true);
+  expect(reads.logWaiting(session)).toBe(true);
   expect([logged, session.pendingReads]).toEqual([tries, 0]);
   tries.forEach(add);
-  ask("a");
-  expect(reads.logTried(session)).toBe(false);
+  session.readBegins();
+  session.defer(pendingOf(session, ["GET", "a"]));
+  expect(reads.logWaiting(session)).toBe(false);
   expect([logged.length, session.pendingReads]).toEqual([2, 3]);
+});
+
+test("a point by the leader's lease serves no linearizable read, even of a failed round", () => {
+  const strict = session;
+  ask("a");
+  session = new FakeSession();
+  session.consistency = "lease";
+  expect(reads.mayFollow(session)).toBe(true);
+  clock.nowMs += 20;
+  ask("b");
+  session.consistency = "linearizable";
+  expect(reads.mayFollow(session)).toBe(false);
+  reads.pointReceived(ids()[0], -1);
+  reads.pointReceived(ids()[1], 10);
+  expect([strict.replies, session.replies]).toEqual([[], ["b"]]);
+  reads.start();
+  reads.pointReceived(ids()[2], 10);
+  expect(strict.replies).toEqual(["a"]);
 });
 
 test("a write that was tried is carried out although its session is closed", () => {

@@ -1,0 +1,36 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { RunnableCommand } from "../../commands/command.ts";
+
+/** How the next node answers a request whose reply was lost. */
+export type Repetition =
+  /** It concerns the data. After a later write, only its first reply is right. */
+  | "kept reply"
+  /** It concerns only the connection or the node, so later writes need not wait for it. */
+  | "runs again"
+  /** It runs again too, but must not follow later writes. They wait for its confirmation. */
+  | "runs first";
+
+/** Besides searches, the local commands that read or change the replicated state. */
+const ON_STATE = /^(exec|wait|waitaof|migrate|ft\.cursor|acl\|(list|users|getuser|dryrun))$/;
+const ON_CONNECTION =
+  /^(discard|unwatch|readonly|readwrite|asking|[ps]?(un)?subscribe|command.*|client\|(?!kill|(un)?pause|unblock).*)$/;
+
+/** `command` is undefined if it is unknown. `isLoggedIn`: before the request. */
+export function repetitionOf(
+  command: RunnableCommand | undefined,
+  argv: readonly Bytes[],
+  isLoggedIn: boolean,
+): Repetition {
+  if (command === undefined) return "runs again";
+  if (command.path !== "local" || command.inMulti === "one step") return "kept reply";
+  const { name, ignoresEarlierCommands, runsInTurn } = command;
+  if (ignoresEarlierCommands || runsInTurn) return "runs again";
+  // If it failed the second time, the writes after it would run again, as the former user.
+  if (isLogin(command, argv)) return isLoggedIn ? "runs first" : "runs again";
+  if (ON_STATE.test(name)) return "kept reply";
+  return name === "hello" || ON_CONNECTION.test(name) ? "runs again" : "runs first";
+}
+
+export function isLogin({ name }: RunnableCommand, argv: readonly Bytes[]): boolean {
+  return name === "auth" || (name === "hello" && argv.length > 4);
+}

@@ -1,0 +1,64 @@
+import type { Reply } from "../../resp/reply.ts";
+import { memoryBytes } from "../../resp/reply_slices.ts";
+import type { NumberedReply } from "./ticket_notes.ts";
+
+/** What a reply counts besides its content. */
+const REPLY_BYTES = 16;
+const NONE: readonly NumberedReply[] = [];
+
+/**
+ * The unconfirmed replies of an attempt that no other node has. Its next write carries the short
+ * ones into the log, and waits until the proxy has confirmed the others (S3).
+ */
+export class UnkeptReplies {
+  /** The last request whose reply cannot be carried. */
+  toConfirm = 0;
+  /** The requests that have no reply yet. */
+  readonly #open = new Set<number>();
+  #replies: (NumberedReply & { readonly bytes: number })[] = [];
+  #bytes = 0;
+
+  get hasOpen(): boolean {
+    return this.#open.size > 0;
+  }
+
+  expect(number: number): void {
+    this.#open.add(number);
+  }
+
+  /** The request has not begun, or all nodes compute its reply. */
+  forget(number: number): void {
+    this.#open.delete(number);
+  }
+
+  /** Holds an expected reply, if all held ones stay within `bytesMax`. */
+  answered(number: number, reply: Reply, bytesMax: number): void {
+    if (!this.#open.delete(number)) return;
+    const bytes = REPLY_BYTES + memoryBytes(reply);
+    if (this.#bytes + bytes > bytesMax) return this.needsConfirmation(number);
+    this.#bytes += bytes;
+    this.#replies.push({ number, reply, bytes });
+  }
+
+  needsConfirmation(number: number): void {
+    this.#open.delete(number);
+    this.toConfirm = Math.max(this.toConfirm, number);
+  }
+
+  /** The open requests have ended without a call of `answered`. */
+  endOpen(): void {
+    for (const number of this.#open) this.needsConfirmation(number);
+  }
+
+  confirm(confirmed: number): void {
+    while (this.#replies.length > 0 && this.#replies[0].number <= confirmed) {
+      this.#bytes -= this.#replies.shift()!.bytes;
+    }
+  }
+
+  /** Removes and returns the held replies. */
+  take(): readonly NumberedReply[] {
+    this.#bytes = 0;
+    return this.#replies.length === 0 ? NONE : this.#replies.splice(0);
+  }
+}
