@@ -7,7 +7,7 @@ import { isOfService } from "./service_variables.ts";
 type Environment = Readonly<Record<string, string | undefined>>;
 
 /** Variables of other commands than `balsa serve`, and of tests. */
-const OTHERS = /^BALSA_(HISTORY|STOP_AT_STDIN_END|TEST_.*)$/;
+const OTHERS = /^BALSA_(HISTORY|PROXY_.*|STOP_AT_STDIN_END|TEST_.*)$/;
 
 /** A BALSA_… variable that is not a setting. */
 export interface UnknownVariable {

@@ -18,6 +18,8 @@ export type Settings<T extends FlagTable> = {
 export interface SettingSources {
   readonly args: readonly string[];
   readonly environment?: Readonly<Record<string, string | undefined>>;
+  /** Precedes the flags' names in their variables: with "proxy-", as in BALSA_PROXY_PORT. */
+  readonly variablePrefix?: string;
   /** Reads a configuration file. Called when the flag `config` is set. */
   readonly readFile?: (path: string) => Uint8Array;
   /** Whether the file overrides the environment. */
@@ -66,7 +68,8 @@ export function parseCommandLine<const T extends FlagTable>(
   for (const [name, flag] of Object.entries(table)) {
     const names = namesOf(name, flag);
     const given = names.find((each) => values.has(each));
-    const variable = names.map(environmentName).find((each) => isSetting(each, environment[each]));
+    const variable = names.map((each) => environmentName((sources.variablePrefix ?? "") + each))
+      .find((each) => isSetting(each, environment[each]));
     if (given !== undefined) {
       settings[name] = checkedValue(flag, values.get(given) ?? "true", `--${given}`);
     } else if (variable !== undefined && !flag.notInEnvironment) {

@@ -146,8 +146,10 @@ export const FORGET_REPLIES_PER_ENTRY = 256;
 export const SESSION_LIFE_MS = 120_000;
 /** Within this time, a missing session has never begun. The rest allows for differing clocks. */
 export const SESSION_CERTAIN_MS = SESSION_LIFE_MS * 3 / 4;
-/** A proxy leaves a node that is silent, or cannot serve, for this long. */
+/** A proxy leaves a node that is silent, or cannot serve, for at least this long. */
 export const PROXY_MOVE_MS = 700;
+/** Clients that a proxy moves here were admitted elsewhere, and may exceed `maxclients` so far. */
+export const MOVED_CLIENTS_FACTOR = 3;
 
 // --- commands of the log -----------------------------------------------------------------------
 /**

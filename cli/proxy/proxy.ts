@@ -12,7 +12,13 @@ import { READY_TEXT } from "../serve/banner.ts";
 import { hostPort, ListenError } from "../../src/runtime/listen_error.ts";
 import { stopRequested } from "../serve/stop_signals.ts";
 import { tlsOptions } from "../client/tls_flags.ts";
-import { bareHost } from "../peer_address.ts";
+import { allAddresses } from "../serve/all_addresses.ts";
+import { boundAddresses } from "../serve/bind.ts";
+import { parseConsistency } from "../../src/commands/levels.ts";
+import { ProxyCertificates } from "../../src/proxy/tls.ts";
+import { messageOf } from "../../src/base/errors.ts";
+import type { Logger } from "../../src/base/log.ts";
+import { limitGarbage } from "../../src/runtime/garbage.ts";
 import { UsageError } from "../usage_error.ts";
 
 /** A command must be repeated well before its session can expire. */
@@ -23,14 +29,15 @@ export async function proxy(args: readonly string[]): Promise<number> {
   const { settings, positionals, help } = parseCommandLine(PROXY_FLAGS, {
     args,
     environment: process.env,
+    variablePrefix: "proxy-",
   });
   if (help) {
     console.log(proxyHelp());
     return 0;
   }
   if (positionals.length > 0) throw new UsageError(`proxy takes flags only: ${positionals[0]}`);
-  const config = configOf(settings);
   const logger = createLogger({ level: settings["log-level"], format: settings["log-format"] });
+  const config = { ...configOf(settings), ...await hostsOf(settings.host, logger) };
   const stopped = stopRequested();
   // Clients must not lose their connections with a terminal, or with the reader of the log.
   process.on("SIGHUP", () => {});
@@ -52,12 +59,13 @@ export async function proxy(args: readonly string[]): Promise<number> {
     console.log(`HTTP   http://${hostPort(config.host, running.httpPort)}`);
   }
   console.log(READY_TEXT);
+  limitGarbage();
   logger.info("stopping", { reason: await stopped });
-  await running.stop();
+  await running.stop(settings.drain);
   return 0;
 }
 
-function configOf(settings: Settings<typeof PROXY_FLAGS>): ProxyConfig {
+function configOf(settings: Settings<typeof PROXY_FLAGS>): Omit<ProxyConfig, "host"> {
   const { nodes, port, unixsocket: path, "http-port": httpPort, "buffer-mb": bufferMb } = settings;
   if (nodes === undefined) {
     throw new UsageError("proxy needs --nodes, such as --nodes 10.0.0.1:6379,10.0.0.2:6379");
@@ -70,7 +78,8 @@ function configOf(settings: Settings<typeof PROXY_FLAGS>): ProxyConfig {
   }
   return {
     nodes,
-    host: bareHost(settings.host),
+    route: settings.route,
+    consistency: parseConsistency(settings.consistency ?? ""),
     port: path === undefined ? port ?? 6379 : port || undefined,
     httpPort: httpPort === "auto" ? 0 : httpPort || undefined,
     unixSocket: path === undefined ? undefined : { path, mode: settings.unixsocketperm },
@@ -78,8 +87,33 @@ function configOf(settings: Settings<typeof PROXY_FLAGS>): ProxyConfig {
     closesSubscribers: settings["close-subscribers"],
     clientsMax: settings.maxclients,
     bufferBytes: bufferMb === undefined ? PROXY_DEFAULTS.bufferBytes : bufferMb * 2 ** 20,
-    tls: tlsOptions(settings),
+    tls: settings.tls ? certificatesOf(settings) : undefined,
   };
+}
+
+async function hostsOf(
+  text: string,
+  logger: Logger,
+): Promise<Pick<ProxyConfig, "host" | "otherHosts">> {
+  const { main, others, isIpv6Only } = boundAddresses(text);
+  return {
+    host: main === "*" ? await allAddresses() : main,
+    otherHosts: {
+      hosts: others.map(({ host }) => host),
+      isIpv6Only,
+      unavailable: (_host, { message }) =>
+        logger.warn(`an address of --host is left out: ${message}`),
+    },
+  };
+}
+
+function certificatesOf(settings: Settings<typeof PROXY_FLAGS>): ProxyCertificates {
+  try {
+    return new ProxyCertificates(() => tlsOptions(settings)!);
+  } catch (error) {
+    if (error instanceof UsageError) throw error;
+    throw new UsageError(`cannot use the files of --cacert, --cert and --key: ${messageOf(error)}`);
+  }
 }
 
 function proxyHelp(): string {
@@ -90,5 +124,7 @@ function proxyHelp(): string {
     "connections stay open, and each command takes effect once. Clients log in as at a node.",
     "",
     flagHelp(PROXY_FLAGS),
+    "",
+    "Each flag is also an environment variable: --http-port is BALSA_PROXY_HTTP_PORT.",
   ].join("\n");
 }

@@ -21,7 +21,12 @@ export class ConnectionLimit {
   }
 
   get isFull(): boolean {
-    return this.#open.size >= this.#max() || this.#whole?.isFull === true;
+    return this.reaches(1);
+  }
+
+  /** Whether the connections are this multiple of the limit, or the larger limit is reached. */
+  reaches(factor: number): boolean {
+    return this.#open.size >= factor * this.#max() || this.#whole?.isFull === true;
   }
 
   /** Counts a connection until it closes. */

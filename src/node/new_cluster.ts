@@ -1,8 +1,8 @@
-import { randomBytes } from "node:crypto";
 import { existsSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
+import { newClusterId } from "../base/cluster_id.ts";
 import { drawRun, SYSTEM_ENTROPY } from "../base/entropy.ts";
 import { encodeConfiguration } from "../raft/membership.ts";
 import { uptime } from "../base/uptime.ts";
@@ -67,13 +67,14 @@ export async function makeDirectory<T extends { close(): unknown }, R>(
 
 /**
  * Gives the log its identity, and the cluster its only member. `applied`: the state that the log
- * continues. Returns the cluster's id.
+ * continues. `origin`: the id of the cluster that had it. Returns the cluster's id.
  */
 export function foundCluster(
   log: RaftLog,
   applied: Pick<AppliedState, "origins" | "logTimeMs" | "wall">,
+  origin?: string,
 ): string {
-  const clusterId = randomBytes(16).toString("hex");
+  const clusterId = newClusterId(origin);
   // A node of the former cluster may have had the same id: its commands are older ones.
   const before = applied.origins.find(({ node }) => node === NODE_ID)?.incarnation ?? 0;
   const runs = [drawRun(SYSTEM_ENTROPY)];

@@ -17,6 +17,7 @@ import type { ListenAddress, RunningServer, ServeConfig } from "../server/config
 import type { RaftGroup } from "../server/group.ts";
 import { followLogLevel, LOGLEVELS } from "../server/log_level.ts";
 import { followEncodingLimits } from "../server/encodings.ts";
+import type { Connections } from "../server/connections.ts";
 import type { Loop } from "../server/loop.ts";
 import { Diagnostics } from "../server/monitoring/diagnostics.ts";
 import type { InfoSources } from "../server/monitoring/info_sources.ts";
@@ -52,8 +53,8 @@ import { watchRole } from "./role_changes.ts";
 import { Stalls } from "../server/monitoring/stalls.ts";
 import { lostFileError, type OpenFiles } from "../storage/open_files.ts";
 import { AuditLog } from "../server/clients/audit_log.ts";
-import { proxyReport } from "./proxy_report.ts";
-import { BusySigns } from "../listeners/proxied/busy_signs.ts";
+import { serveProxies } from "./proxies.ts";
+import type { Proxies } from "../listeners/proxied/proxies.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
 import { OUTPUT_FACTOR } from "../server/memory/budget.ts";
 
@@ -63,6 +64,8 @@ const STOP_GRACE_MS = 5000;
 const RELEASE_MS = 500;
 /** How long a stopping leader waits for another node to take over. */
 const HANDOVER_MS = 2000;
+/** How long it waits for proxies to move another subscriber. */
+const SUBSCRIBER_MS = 3000;
 /** How long other shards need to turn to another node, and to learn of delivered pops. */
 const OTHER_SHARDS_MS = 300;
 const HISTORY = "metrics history";
@@ -104,7 +107,7 @@ export class Node implements RunningServer {
   #certificates: CertificateFiles | undefined;
   /** For the server that is followed, if there are no certificates of the node. */
   #sourceTls: ReturnType<typeof readSourceTls> = {};
-  readonly #busySigns = new BusySigns();
+  readonly #proxies: Proxies;
   #sessionIds = 0;
   /** Clients with long replies take turns. */
   readonly #scheduler = new OutputScheduler();
@@ -185,7 +188,7 @@ export class Node implements RunningServer {
     const onWork = () => {
       const [sinceMs, nowMs] = [this.#core.deadlines.nowMs, clock.monotonicMs()];
       heavy.working(nowMs - sinceMs);
-      this.#busySigns.working(sinceMs, nowMs);
+      this.#proxies.working(sinceMs, nowMs);
     };
     const onWake = (lateMs: number) => {
       this.#stalls.woke(lateMs);
@@ -195,6 +198,11 @@ export class Node implements RunningServer {
     const around = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
     this.#core = new NodeCore({ config, logger, storage, onWake, ...around });
     this.#scheduler.onWrite = (bytes) => this.#core.budget.allocates(OUTPUT_FACTOR * bytes);
+    this.#proxies = serveProxies(
+      this.#core,
+      storage.metadata,
+      (each) => this.#gateway().accept(each),
+    );
     this.#descriptors.openAccount(this.#core.budget, new RepeatedLines(logger, clock));
     const { services, budget, cluster: { router: peers } } = this.#core;
     this.#router = new ShardRouter(this.#core, this.#parameters, this.#config.requestTimeoutMs);
@@ -400,11 +408,7 @@ export class Node implements RunningServer {
       budget: this.#core.budget,
       connections: this.#respConnections,
       nextSessionId: () => ++this.#sessionIds,
-      proxies: kind.isSentinel || kind.path !== undefined ? undefined : {
-        report: (viewpoint) => proxyReport(this.#core, this.#storage.metadata, viewpoint),
-        busySigns: this.#busySigns,
-        acceptHttp: (tunnel) => this.#gateway().accept(tunnel),
-      },
+      proxies: kind.isSentinel || kind.path !== undefined ? undefined : this.#proxies,
       scheduler: this.#scheduler,
     });
   }
@@ -439,6 +443,7 @@ export class Node implements RunningServer {
   /** Fails /ready and gives up leadership, while the node goes on serving for `drainMs`. */
   async #drain(group: RaftGroup, drainMs: number): Promise<void> {
     group.isDraining = true;
+    this.#proxies.review(clock.monotonicMs());
     const endMs = clock.monotonicMs() + drainMs;
     const handOver = () => group.leadership.isLeader && this.#core.cluster.handOver(HANDOVER_MS);
     this.#core.backup?.beginStop();
@@ -450,6 +455,19 @@ export class Node implements RunningServer {
     await handOver();
   }
 
+  /** Serves until proxies have subscribed at other nodes, so that their clients miss no message. */
+  async #awaitSubscribers({ channels }: Connections): Promise<void> {
+    let [fewest, deadlineMs] = [Infinity, Infinity];
+    while (channels.peerCount > 0 && clock.monotonicMs() < deadlineMs) {
+      const { subscribers } = this.#proxies;
+      if (subscribers === 0) return;
+      if (subscribers < fewest) {
+        [fewest, deadlineMs] = [subscribers, clock.monotonicMs() + SUBSCRIBER_MS];
+      }
+      await sleep(clock, PROMPT_CHECK_MS);
+    }
+  }
+
   /** Answers the requests that were received, and closes each connection after them. */
   async #finishClients(): Promise<void> {
     const { group, connections } = this.#core;
@@ -459,7 +477,7 @@ export class Node implements RunningServer {
       while (!isDone() && clock.monotonicMs() < deadlineMs) await sleep(clock, 5);
     };
     for (const listener of listeners) listener.stopAccepting();
-    this.#router.isStopping = true;
+    this.#router.isStopping = this.#proxies.isClosing = true;
     const httpStopped = this.#http?.stop();
     // A TLS handshake may end later.
     await until(() => {
@@ -471,6 +489,7 @@ export class Node implements RunningServer {
     for (const listener of listeners) listener.closeAll();
     if (group === undefined || connections === undefined) return;
     group.beginStop();
+    if (connections.channels.hubs.size > 0) await connections.channels.exchanged();
     deadlineMs = Math.max(deadlineMs, clock.monotonicMs() + RELEASE_MS);
     await until(() =>
       connections.pops.isEmpty && !group.writes.hasClients &&
@@ -481,6 +500,7 @@ export class Node implements RunningServer {
   async #stop(drainMs: number): Promise<void> {
     const { group, connections } = this.#core;
     if (group !== undefined) await this.#drain(group, drainMs);
+    if (connections !== undefined) await this.#awaitSubscribers(connections);
     this.#certificates?.stop();
     await this.#finishClients();
     connections?.migrations.stop();

@@ -1,8 +1,8 @@
-import { randomBytes } from "node:crypto";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { assert } from "../base/assert.ts";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
+import { newClusterId } from "../base/cluster_id.ts";
 import { encodeConfiguration, memberIds } from "../raft/membership.ts";
 import type { Configuration, NodeId } from "../raft/types.ts";
 import { recoveryData } from "../server/cluster/lost_writes.ts";
@@ -82,7 +82,7 @@ export class Recovery {
     const { log, disk, directory } = this.#storage;
     assert(log.identity !== undefined, "it was checked when it was opened");
     const { nodeId } = log.identity;
-    const clusterId = randomBytes(16).toString("hex");
+    const clusterId = newClusterId(log.identity.clusterId);
     // Comes before this node can elect itself: other nodes of the old cluster may elect a leader,
     // too.
     log.setIdentity({ ...log.identity, clusterId });

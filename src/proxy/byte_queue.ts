@@ -51,3 +51,8 @@ export class ByteQueue {
     return taken;
   }
 }
+
+/** Bytes to keep: a copy, if they would keep a much larger chunk in memory. */
+export function detached(bytes: Buffer): Buffer {
+  return bytes.length * 2 >= bytes.buffer.byteLength ? bytes : Buffer.from(bytes);
+}

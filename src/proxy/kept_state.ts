@@ -14,10 +14,6 @@ export class KeptState {
   /** The names, by the command that subscribes to them. Undefined until the first. */
   #subscriptions: Map<Bytes, Set<Bytes>> | undefined;
 
-  get isSubscribed(): boolean {
-    return [...this.#subscriptions?.values() ?? []].some(({ size }) => size > 0);
-  }
-
   /** The requests that restore it. */
   get requests(): Bytes {
     let text = this.#before;

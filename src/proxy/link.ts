@@ -1,126 +1,170 @@
 import type { Buffer } from "node:buffer";
+import { assert } from "../base/assert.ts";
+import { type FrameInput, NOTHING } from "../listeners/proxied/frames.ts";
+import type { StreamOutput } from "../listeners/proxied/output.ts";
 import {
-  FrameInput,
+  FRAME_BYTES,
   type Hello,
-  jsonPayload,
   type Mark,
   type StateChange,
   TO_NODE,
   TO_PROXY,
   WINDOW_BYTES,
-  writeFrame,
 } from "../listeners/proxied/wire.ts";
-import type { Probe } from "./probe.ts";
-import type { StreamSocket } from "../sockets/types.ts";
-import { ByteQueue } from "./byte_queue.ts";
+import { ByteQueue, detached } from "./byte_queue.ts";
+import type { NodeConnection, StreamReader } from "./connection.ts";
+import type { Node } from "./node.ts";
 
-/** The most input in one frame. A node charges a frame to its client only once it is complete. */
-const FRAME_BYTES = 64 * 1024;
+/**
+ * How an attempt has ended. `reset`: by its node. `refused` and `full`: before anything has run.
+ * `failed`: with its connection, or by the proxy's decision.
+ */
+export type Ending = "reset" | "refused" | "full" | "failed";
 
 export interface LinkEvents {
-  /** Output is complete up to a mark. */
+  /** Output is complete up to a mark. It may share its memory with that of other clients. */
   marked(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void;
-  /** All frames that have come are handled. */
+  /** A frame is handled. */
   received(): void;
   /** The node closes the client's connection. */
   closed(): void;
   /** The log knows that the client has left. */
   left(): void;
-  lost(): void;
+  lost(ending: Ending): void;
 }
 
-/** One attempt: the connection to a node for one client. */
-export class Link {
-  readonly node: Probe;
+interface AwaitedMark {
+  readonly mark: Mark;
+  readonly change: StateChange | undefined;
+}
+
+/** One attempt: a client's stream in the connection to a node. */
+export class Link implements StreamReader {
+  readonly node: Node;
+  readonly connection: NodeConnection;
+  /** How far earlier attempts had sent the input. */
+  readonly sentBefore: number;
+  /** Undefined once the link is closed. */
+  events: LinkEvents | undefined;
   /** How far the input is sent, and how far it may be. */
   sent: number;
   window: number;
-  /** The last confirmation that was sent. */
+  /** The last confirmation that was sent, and the log time with it. */
   confirmed: number;
-  /** For how long the node has sent nothing. The relay adds to it. */
-  silentMs = 0;
-  /** For how long another node would have been better. */
+  logTimeMs = 0;
+  /** For how long another node would have been better. The relay adds to it. */
   failingMs = 0;
   hasSentEnd = false;
+  /** Whether its node passes on every message of the client's subscriptions. */
+  isSubscribed = false;
   /** The requests that restore the state, as far as they are not sent. */
-  state: Buffer;
-  readonly #socket: StreamSocket;
-  readonly #frames = new FrameInput(Infinity);
+  #state: Buffer;
+  readonly #stream: StreamOutput;
   /** The output after the last mark that it has reached, and the marks that it has not. */
   readonly #output = new ByteQueue();
-  readonly #marks: { readonly mark: Mark; readonly change: StateChange | undefined }[] = [];
-  /** Undefined once the link is closed. */
-  #events: LinkEvents | undefined;
-  #isPaused = false;
+  #marks: AwaitedMark[] | undefined;
+  #markedOutput = 0;
+  /** The size of the frames that have come, that the relay has taken, and that the node knows as taken. */
+  #received = 0;
+  #taken = 0;
+  #sentTaken = 0;
 
-  constructor(node: Probe, hello: Hello, state: Buffer, events: LinkEvents) {
+  /** `payload`: the encoded `hello`. */
+  constructor(node: Node, hello: Hello, payload: Buffer, state: Buffer) {
     this.node = node;
+    this.connection = node.connection!;
+    this.sentBefore = hello.sent;
     this.sent = hello.start;
     this.window = hello.start + WINDOW_BYTES;
     this.confirmed = hello.confirmed;
-    this.state = state;
-    this.#events = events;
-    const socket = this.#socket = node.connect();
-    const lost = () => this.#events?.lost();
-    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
-    socket.on("error", lost);
-    socket.on("close", lost);
-    writeFrame(socket, { type: TO_NODE.hello }, [], jsonPayload(hello));
+    this.#state = state.length > 0 ? state : NOTHING;
+    this.#stream = this.connection.open(this);
+    this.#stream.send(TO_NODE.hello, 0, [], payload);
   }
 
+  /** The size of the output that waits for its mark. */
   get heldBytes(): number {
     return this.#output.length;
   }
 
-  get isPaused(): boolean {
-    return this.#isPaused;
+  /** Whether the client has a part of a reply, which no other node can complete. */
+  get isAmidReply(): boolean {
+    return this.#output.start > this.#markedOutput;
   }
 
-  send(type: number, confirmed: number, logTimeMs: number, input?: Buffer): void {
-    this.confirmed = confirmed;
-    this.sent += input?.length ?? 0;
-    let rest = input;
-    for (; rest !== undefined && rest.length > FRAME_BYTES; rest = rest.subarray(FRAME_BYTES)) {
-      writeFrame(this.#socket, { type }, [confirmed, logTimeMs], rest.subarray(0, FRAME_BYTES));
+  /** Sends the state, and then the input up to an offset, as far as the window allows. */
+  feed(input: ByteQueue, end: number, confirmed: number): void {
+    if (this.#state.length > 0 && this.window > this.sent) {
+      const part = this.#state.subarray(0, this.window - this.sent);
+      this.#state = part.length < this.#state.length ? this.#state.subarray(part.length) : NOTHING;
+      this.send(TO_NODE.data, confirmed, part);
     }
-    writeFrame(this.#socket, { type }, [confirmed, logTimeMs], rest);
+    end = Math.min(end, this.window);
+    if (end > this.sent) this.send(TO_NODE.data, confirmed, input.slice(this.sent, end));
   }
 
-  /** Stops or continues reading. */
-  pause(isPaused: boolean): void {
-    if (isPaused === this.#isPaused) return;
-    this.#isPaused = isPaused;
-    if (isPaused) this.#socket.pause();
-    else this.#socket.resume();
+  send(type: number, confirmed: number, input: Buffer = NOTHING): void {
+    assert(confirmed >= this.confirmed, "a confirmation is not taken back");
+    if (this.events === undefined) return;
+    this.confirmed = confirmed;
+    this.sent += input.length;
+    this.logTimeMs = this.connection.logTimeMs;
+    this.#sentTaken = this.#taken;
+    this.#stream.send(type, 0, [confirmed, this.logTimeMs, this.#taken], input);
+  }
+
+  /** Lets the node send its window beyond what has come, and `moreBytes`. */
+  take(windowBytes: number, moreBytes: number): void {
+    this.#taken = Math.max(this.#taken, this.#received + moreBytes);
+    if (this.#taken - this.#sentTaken >= windowBytes / 4) this.send(TO_NODE.data, this.confirmed);
+  }
+
+  /** Removes the output that waits for its mark. */
+  takeUnmarked(): Buffer[] {
+    return this.#output.take(this.#output.end);
   }
 
   close(): void {
-    this.#events = undefined;
-    this.#socket.destroy();
+    this.events = undefined;
+    this.connection.reset(this.#stream);
   }
 
-  #receive(chunk: Buffer): void {
-    const frames = this.#frames;
-    this.silentMs = 0;
-    frames.push(chunk);
-    while (this.#events !== undefined && frames.next()) {
-      if (frames.type === TO_PROXY.close) this.#events.closed();
-      else if (frames.type === TO_PROXY.left) this.#events.left();
-      else this.#take(frames);
-    }
-    this.#events?.received();
+  lost(): void {
+    this.events?.lost("failed");
   }
 
-  #take({ type, mark, payload }: FrameInput): void {
+  receive(frame: FrameInput): void {
+    const { type, payload } = frame;
+    this.#received += FRAME_BYTES + payload.length;
+    if (type === TO_PROXY.data) this.#add(frame.mark, payload, undefined);
+    else if (type === TO_PROXY.state) {
+      this.#add(frame.mark, NOTHING, JSON.parse(payload.toString()));
+    } else if (type === TO_PROXY.close) this.events?.closed();
+    else if (type === TO_PROXY.left) this.events?.left();
+    else if (type === TO_PROXY.reset) this.events?.lost("reset");
+    else if (type === TO_PROXY.refused) this.events?.lost(frame.flags === 1 ? "full" : "refused");
+    else if (type === TO_PROXY.subscribed) this.isSubscribed = true;
+    this.events?.received();
+  }
+
+  #add(mark: Mark, bytes: Buffer, change: StateChange | undefined): void {
+    const output = this.#output;
+    const isWhole = mark.output === output.end + bytes.length;
     this.window = mark.window;
-    if (type === TO_PROXY.data) this.#output.push(payload);
-    this.#marks.push({
-      mark,
-      change: type === TO_PROXY.state ? JSON.parse(payload.toString()) : undefined,
-    });
-    while (this.#marks.length > 0 && this.#marks[0].mark.output <= this.#output.end) {
-      const { mark, change } = this.#marks.shift()!;
-      this.#events?.marked(mark, this.#output.take(mark.output), change);
+    output.push(isWhole ? bytes : detached(bytes));
+    if (isWhole && this.#marks === undefined) return this.#reached(mark, change);
+    const marks = this.#marks ??= [];
+    marks.push({ mark, change });
+    while (marks.length > 0 && marks[0].mark.output <= output.end) {
+      const { mark, change } = marks.shift()!;
+      this.#reached(mark, change);
     }
+    if (marks.length === 0) this.#marks = undefined;
+  }
+
+  #reached(mark: Mark, change: StateChange | undefined): void {
+    assert(mark.output >= this.#markedOutput, "marks come in the order of the output");
+    this.#markedOutput = mark.output;
+    this.events?.marked(mark, this.#output.take(mark.output), change);
   }
 }

@@ -1,86 +1,103 @@
-import type { Report } from "../listeners/proxied/wire.ts";
+import { maxOf } from "../base/arrays.ts";
+import { PROXY_MOVE_MS } from "../constants.ts";
 import { type HostPort, joinAddress } from "../transport/address.ts";
-import { Probe } from "./probe.ts";
-import type { ProxyOutside } from "./outside.ts";
+import { FULL, NOT_YET, SILENT } from "./failures.ts";
+import { FollowedCluster } from "./followed_cluster.ts";
+import { Node, type NodeOptions, RANK } from "./node.ts";
 
 /** After an election, all nodes serve again within this time, so that none is left for that. */
 const SETTLED_MS = 400;
+/** A leader that has been replaced is left after this much silence, besides a round trip. */
+const DEPOSED_MS = 200;
+/** The leader counts as this much nearer, and the node in use by this factor. */
+const LEADER_MS = 1;
+const IN_USE_FACTOR = 0.8;
 
-/** A higher rank is preferred, and 0 is not used. */
-const RANKS: Readonly<Record<Report["standing"], number>> = {
-  serves: 3,
-  drains: 2,
-  waits: 1,
-  down: 0,
-  unsupported: 0,
-};
+export type Route = "leader" | "nearest";
+
+export interface NodesOptions extends Omit<NodeOptions, "onChange"> {
+  readonly route: Route;
+  /** Whether a node without a majority is of use, for its stale reads. */
+  readonly usesIsolated: boolean;
+  /** Called when clients may be able to go on, or should move. */
+  readonly onChange: () => void;
+}
 
 /** The nodes that a proxy knows, and which of them its clients should use. */
 export class Nodes {
-  /** That of the first node that could serve. Nodes of other clusters are not used. */
-  clusterId = "";
-  readonly #outside: ProxyOutside;
-  readonly #onChange: () => void;
-  readonly #probes = new Map<string, Probe>();
+  /** The node for new attempts; undefined if none can take them. */
+  best: Node | undefined;
+  /** When a node last became usable after the planned stop of the last one. */
+  returnedMs = -Infinity;
+  /** Whether clients have waited for any node since the last tick. */
+  isNeeded = false;
+  /** Whether waiting is of no use, as each node fails in a way that needs an operator. */
+  isHopeless = false;
+  all: readonly Node[] = [];
+  readonly #options: NodesOptions;
+  readonly #cluster: FollowedCluster;
   #given: readonly HostPort[] = [];
   #learned: readonly HostPort[] = [];
-  #best: Probe | undefined;
-  /** The log time and the timeline, from the last report of the best node. */
-  logTimeMs = 0;
-  timeline = 0;
+  #hasServed = false;
+  #wasStopping = false;
 
-  /** `onChange` is called when another node becomes the best one. */
-  constructor(outside: ProxyOutside, onChange: () => void) {
-    this.#outside = outside;
-    this.#onChange = onChange;
+  constructor(options: NodesOptions) {
+    this.#options = options;
+    this.#cluster = new FollowedCluster(options.outside.logger);
   }
 
-  get all(): readonly Probe[] {
-    return [...this.#probes.values()];
-  }
-
-  /** The node for new connections, preferably the leader; undefined if none can take them. */
-  get best(): Probe | undefined {
-    if (this.#best === undefined || this.#rank(this.#best) === 0) return this.#choose();
-    return this.#best;
+  /** "" until a node has answered. Nodes of other clusters are not used. */
+  get clusterId(): string {
+    return this.#cluster.id;
   }
 
   get isServing(): boolean {
-    return this.all.some((probe) => this.serves(probe));
+    return this.all.some(({ serves }) => serves);
   }
 
-  /** Whether waiting is of no use. */
-  get isUnsupported(): boolean {
-    return this.best === undefined &&
-      this.all.some(({ state }) => state.standing === "unsupported");
+  /** Whether a new client would be served. */
+  get isReady(): boolean {
+    return this.all.some(({ serves, report }) => serves && !report!.isFull);
   }
 
   /** Why no node serves, in one line. */
   get reasons(): string {
-    const reasonOf = ({ name, report, state }: Probe) => {
-      const isForeign = report !== undefined && this.clusterId !== "" &&
-        report.clusterId !== this.clusterId;
-      return `${name}: ${
-        isForeign
-          ? "it belongs to another cluster"
-          : state.reason || "it has not completed the command"
-      }`;
-    };
-    return this.all.map(reasonOf).join("; ").replace(/[^ -~]/g, " ") || "no address is known";
+    return this.all.map((node) =>
+      this.problemOf(node) ?? `${node.name}: it has not completed the command`
+    )
+      .join("; ") || "no address is known";
   }
 
-  serves(probe: Probe): boolean {
-    return this.#rank(probe) >= RANKS.drains;
+  /** Why a node would not serve a new client or a new connection, in printable ASCII. */
+  problemOf({ name, report, failure, isSilent }: Node): string | undefined {
+    const reason = report === undefined || isSilent
+      ? (failure ?? SILENT).reason
+      : this.clusterId !== "" && report.clusterId !== this.clusterId
+      ? "it belongs to another cluster: restart the proxy to use that"
+      : report.reason || (report.isFull ? FULL.reason : failure?.reason);
+    const isUnused = report?.isReplica && this.#options.route === "leader" && !this.isServing;
+    const text = reason ??
+      (isUnused ? "it is a read replica, which only --route nearest uses" : undefined);
+    return text && `${name}: ${text}`.replace(/[^ -~]/g, " ");
   }
 
   /** Whether the clients of a node are better off elsewhere, even amid a command. */
-  mustLeave(probe: Probe, nowMs: number): boolean {
+  mustLeave(node: Node, nowMs: number): boolean {
     const { best } = this;
-    if (this.#rank(probe) >= RANKS.drains) return false;
-    if (best === undefined) return probe.state.standing === "unsupported";
-    if (!this.serves(best)) return false;
-    return this.#rank(probe) === 0 ||
-      nowMs - Math.max(best.standingMs, probe.standingMs) >= SETTLED_MS;
+    if (node.serves) return false;
+    if (best === undefined) return node.report?.standing === "unsupported";
+    if (node.rank === RANK.unused) return best.serves || this.#options.usesIsolated;
+    const settledMs = SETTLED_MS * node.patienceMs / PROXY_MOVE_MS;
+    return best.serves && nowMs - Math.max(best.rankMs, node.rankMs) >= settledMs;
+  }
+
+  /** Whether the clients of a node should leave it between two commands. */
+  shouldLeave(node: Node): boolean {
+    const { best } = this;
+    if (node === best || !best?.serves || best.report!.isFull || node.rank === RANK.waits) {
+      return false;
+    }
+    return node.rank < best.rank || this.#costOf(best) < this.#costOf(node);
   }
 
   /** Sets the addresses that the operator has named. */
@@ -90,7 +107,11 @@ export class Nodes {
   }
 
   tick(intervalMs: number): void {
-    for (const probe of this.#probes.values()) probe.tick(intervalMs);
+    const { isServing } = this;
+    for (const node of this.all) node.tick(intervalMs, this.isNeeded || !isServing);
+    this.isNeeded = false;
+    this.#cluster.tick(intervalMs, isServing);
+    this.#review(false);
   }
 
   stop(): void {
@@ -98,66 +119,114 @@ export class Nodes {
     this.setGiven([]);
   }
 
-  #rank({ report, state }: Probe): number {
-    return report?.clusterId === this.clusterId ? RANKS[state.standing] ?? 0 : 0;
+  #changed(node: Node, resumes: boolean): void {
+    this.#review(resumes);
+    const members = node.report?.members;
+    if (members === undefined || (node !== this.best && this.best !== undefined)) return;
+    if (this.clusterId !== "" && node.report!.clusterId !== this.clusterId) return;
+    const given = this.#given.map(nameOf);
+    const reached = this.all
+      .filter(({ name, report }) =>
+        given.includes(name) && report?.clusterId === node.report!.clusterId
+      )
+      .map(({ report }) => report!.nodeId);
+    this.#learned = members.filter(({ id }) => !reached.includes(id));
+    this.#update();
   }
 
-  #choose(): Probe | undefined {
-    const scoreOf = (probe: Probe | undefined) =>
-      probe === undefined || this.#rank(probe) === 0
-        ? 0
-        : 2 * this.#rank(probe) + Number(probe.report!.isLeader && this.serves(probe));
-    let best = scoreOf(this.#best) > 0 ? this.#best : undefined;
-    for (const probe of this.#probes.values()) if (scoreOf(probe) > scoreOf(best)) best = probe;
+  /** Ranks the nodes, and chooses the best one. */
+  #review(resumes: boolean): void {
+    const { outside: { clock, logger }, onChange } = this.#options;
+    const { all, best: before } = this;
+    const nowMs = clock.monotonicMs();
+    this.#cluster.review(all);
+    const term = maxOf(
+      all.map(({ report }) =>
+        report?.clusterId === this.clusterId && report.standing === "serves" ? report.term : 0
+      ),
+      0,
+    );
+    let hasChanged = false;
+    for (const node of all) {
+      const rank = this.#rankOf(node, term);
+      if (rank === node.rank) continue;
+      node.rank = rank;
+      node.rankMs = nowMs;
+      hasChanged = true;
+    }
+    // The last reports of the others may be older than the cause.
+    if (hasChanged) { for (const { connection } of all) connection?.probe(); }
+    const best = this.best = this.#choose();
+    this.isHopeless = best === undefined && this.#needsOperator;
+    if (best !== before && best !== undefined) {
+      if (before === undefined && this.#wasStopping) this.returnedMs = nowMs;
+      this.#hasServed = true;
+      const { isLeader, isReplica } = best.report!;
+      const role = isLeader ? "leader" : isReplica ? "replica" : "follower";
+      logger.info("new connections go to a node", { node: best.name, role });
+    }
+    if (best !== undefined) this.#wasStopping = best.rank < RANK.serves;
+    if (resumes || hasChanged || best !== before) onChange();
+  }
+
+  /** A node that is only restarting may be the one that works, unless none ever has. */
+  get #needsOperator(): boolean {
+    const { all } = this;
+    if (all.some(({ report }) => report?.standing === "unsupported")) return true;
+    const lasting = all.filter(({ connection, failure }) => !connection && failure?.isLasting);
+    if (lasting.length === 0) return false;
+    return lasting.length > all.length / 2 && (lasting.length === all.length || !this.#hasServed) &&
+      !all.some(({ failure }) => failure === NOT_YET);
+  }
+
+  /** `term`: the latest in which a node serves. */
+  #rankOf({ connection, report, isSilent, roundTripMs }: Node, term: number): number {
+    const { route, usesIsolated } = this.#options;
+    if (report?.clusterId !== this.clusterId || isSilent) return RANK.unused;
+    if (report.isReplica && route === "leader") return RANK.unused;
+    const { standing } = report;
+    if (standing === "isolated") return usesIsolated ? RANK.waits : RANK.unused;
+    if (standing === "down" || standing === "unsupported") return RANK.unused;
+    if (!report.isLeader || report.term >= term) return RANK[standing];
+    const isGone = connection!.silentMs >= DEPOSED_MS + roundTripMs;
+    return isGone ? RANK.unused : Math.min(RANK[standing], RANK.drains);
+  }
+
+  #choose(): Node | undefined {
+    const current = this.best?.rank ? this.best : undefined;
+    const classOf = ({ rank, serves, report }: Node) => rank + (serves && !report!.isFull ? 2 : 0);
+    let best = current;
+    for (const node of this.all) {
+      if (node.rank === RANK.unused) continue;
+      // What has cut off the node in use may have cut off the proxy too.
+      if (current?.rank === RANK.waits && node.reportMs <= current.rankMs) continue;
+      const lead = best &&
+        (classOf(node) - classOf(best) || this.#costOf(best) - this.#costOf(node));
+      if (lead === undefined || lead > 0) best = node;
+    }
     return best;
   }
 
-  #reported(probe: Probe, report: Report): void {
-    // The cluster may have been restored or created anew.
-    const isOnlyCluster = () =>
-      this.#given.length > 0 &&
-      this.#given.every((each) =>
-        this.#probes.get(nameOf(each))?.report?.clusterId === report.clusterId
-      );
-    if (report.clusterId !== this.clusterId && RANKS[report.standing] > 0) {
-      if (this.clusterId === "" || isOnlyCluster()) this.clusterId = report.clusterId;
-    }
-    const before = this.#best;
-    this.#best = this.#choose();
-    if (probe === this.#best) {
-      this.logTimeMs = report.logTimeMs;
-      this.timeline = report.timeline;
-    }
-    if (report.members !== undefined && (probe === this.#best || this.clusterId === "")) {
-      const reached = this.#given.map((each) => this.#probes.get(nameOf(each))?.report?.nodeId);
-      this.#learned = report.members.filter(({ id }) => !reached.includes(id));
-      this.#update();
-    }
-    if (this.#best === before || this.#best === undefined) return;
-    this.#outside.logger.info("new connections go to a node", {
-      node: this.#best.name,
-      role: this.#best.report!.isLeader ? "leader" : "follower",
-    });
-    this.#onChange();
+  #costOf(node: Node): number {
+    const ofRole = node.serves && node.report!.isLeader ? 0 : LEADER_MS;
+    if (this.#options.route === "leader") return ofRole;
+    return (node.roundTripMs + ofRole) * (node === this.best ? IN_USE_FACTOR : 1);
   }
 
   #update(): void {
     const wanted = new Map([...this.#given, ...this.#learned].map((each) => [nameOf(each), each]));
-    for (const [name, probe] of this.#probes) {
-      // A node that answers may have clients.
-      if (wanted.has(name) || (wanted.size > 0 && this.#rank(probe) > 0)) continue;
-      probe.close("it is no member");
-      this.#probes.delete(name);
-    }
-    for (const [name, address] of wanted) {
-      if (this.#probes.has(name)) continue;
-      const probe: Probe = new Probe(
-        address,
-        this.#outside,
-        (report) => this.#reported(probe, report),
-      );
-      this.#probes.set(name, probe);
-    }
+    const isStopped = wanted.size === 0;
+    const isInUse = (node: Node) =>
+      node === this.best || (node.serves && node.connection!.hasStreams);
+    const before = this.all;
+    const kept = before.filter((node) => wanted.delete(node.name) || (!isStopped && isInUse(node)));
+    const onChange = (node: Node, resumes: boolean) => this.#changed(node, resumes);
+    this.all = kept.concat(
+      [...wanted.values()].map((each) => new Node(each, { ...this.#options, onChange })),
+    );
+    const removed = before.filter((node) => !kept.includes(node));
+    for (const node of removed) node.rank = RANK.unused;
+    for (const node of removed) node.close();
   }
 }
 

@@ -7,8 +7,12 @@ import type { HostPort } from "../transport/address.ts";
 export interface ProxyOutside {
   readonly clock: Pick<Clock, "monotonicMs" | "after">;
   readonly logger: Logger;
-  /** Opens a connection to a node. `reachedAt`: the IP address at which it has just answered. */
-  connect(node: HostPort, reachedAt?: string): StreamSocket;
+  /** Opens a connection to a node. */
+  connect(node: HostPort): StreamSocket;
+  /** Only without TLS: finds out whether an address expects it. */
+  readonly speaksTls?: (node: HostPort) => Promise<boolean>;
+  /** Calls back once all sockets that are ready have been read. */
+  readonly defer: (run: () => void) => void;
   /** A text that nobody can guess. */
   randomName(): string;
 }

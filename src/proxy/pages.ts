@@ -1,9 +1,11 @@
 import type { Buffer } from "node:buffer";
-import type { Bytes } from "../base/bytes.ts";
+import { type Bytes, utf8Encode } from "../base/bytes.ts";
 import type { Nodes } from "./nodes.ts";
-import { httpResponse } from "./refusals.ts";
+import { errorResponse, httpResponse } from "./refusals.ts";
 
 const OWN_REQUEST = /^(GET|HEAD) \/(health|ready|metrics)\/?[ ?]/;
+/** A request for /health tries new connections, if the last ones are this old. */
+const VERIFIED_MS = 5000;
 
 /** What a proxy has done since its start. */
 export class ProxyCounts {
@@ -19,6 +21,11 @@ export interface PageSources {
   readonly counts: ProxyCounts;
   readonly clients: number;
   readonly heldBytes: number;
+  readonly isDraining: boolean;
+  /** Only with TLS. `expiresMs` is Unix time, or Infinity. */
+  readonly certificates:
+    | { readonly problems: readonly string[]; readonly expiresMs: number }
+    | undefined;
 }
 
 /** The response if a request is for the proxy's own /health, /ready or /metrics. */
@@ -34,25 +41,48 @@ function responseOf(page: string, sources: PageSources): Bytes {
   if (page === "metrics") {
     return httpResponse("200 OK", "text/plain; version=0.0.4", metricsOf(sources));
   }
-  if (nodes.isServing) {
-    return httpResponse(
-      "200 OK",
-      "application/json",
-      `{"status":"${page === "ready" ? page : "ok"}"}`,
-    );
+  if (page === "health") { for (const node of nodes.all) node.verify(VERIFIED_MS); }
+  const isStopping = page === "ready" && sources.isDraining;
+  if (isStopping || !nodes.isReady) {
+    const error = `not ready: ${
+      isStopping ? "the proxy stops" : `no node serves (${nodes.reasons})`
+    }`;
+    return errorResponse("http", error);
   }
-  const body = JSON.stringify({ error: `not ready: no node serves (${nodes.reasons})` });
-  return httpResponse("503 Service Unavailable", "application/json", body);
+  const problems = page === "health" ? problemsOf(sources) : [];
+  const body = problems.length > 0
+    ? { status: "warning", problems }
+    : { status: page === "ready" ? page : "ok" };
+  return httpResponse("200 OK", "application/json", utf8Encode(JSON.stringify(body)));
 }
 
-function metricsOf({ nodes, counts, clients, heldBytes }: PageSources): string {
-  const serving = new Set(
-    nodes.all.filter((each) => nodes.serves(each)).map(({ report }) => report!.nodeId),
-  );
+/** What may keep a proxy that serves from doing so after a failover, or on a later day. */
+export function problemsOf({ nodes, certificates }: PageSources): string[] {
+  const voters = nodes.best?.report?.voters ?? 0;
+  const reached = countOf(nodes.all.filter(({ serves, report }) => serves && !report!.isReplica));
+  const isShort = reached < voters;
+  const ofNodes = nodes.all.filter(({ serves }) => serves || isShort);
+  return [
+    ...isShort ? [`only ${reached} of ${voters} voters could serve this proxy in a failover`] : [],
+    ...ofNodes.flatMap((node) => nodes.problemOf(node) ?? []),
+    ...certificates?.problems ?? [],
+  ];
+}
+
+/** A node may have several addresses. */
+function countOf(nodes: Nodes["all"]): number {
+  return new Set(nodes.map(({ report }) => report!.nodeId)).size;
+}
+
+function metricsOf(sources: PageSources): string {
+  const { nodes, counts, clients, heldBytes, certificates } = sources;
+  const expiresMs = certificates?.expiresMs ?? Infinity;
   const rows: readonly (readonly [name: string, value: number, help: string])[] = [
     ["clients", clients, "Open connections of clients"],
     ["buffered_bytes", heldBytes, "Unanswered requests and unread replies"],
-    ["serving_nodes", serving.size, "Nodes that can serve"],
+    ["serving_nodes", countOf(nodes.all.filter(({ serves }) => serves)), "Nodes that can serve"],
+    ["problems", problemsOf(sources).length, "Problems that /health lists"],
+    ["certificate_expiry_timestamp_seconds", expiresMs / 1000, "When --cert or --cacert expires"],
     ["connections_total", counts.connections, "Accepted connections"],
     ["moves_total", counts.moves, "Connections that lost their node"],
     [
@@ -63,7 +93,7 @@ function metricsOf({ nodes, counts, clients, heldBytes }: PageSources): string {
     ["refused_requests_total", counts.refusals, "Requests that no node answered in time"],
     ["dropped_clients_total", counts.dropped, "Clients closed at --buffer-mb"],
   ];
-  return rows.map(([suffix, value, help]) => {
+  return rows.filter(([, value]) => value < Infinity).map(([suffix, value, help]) => {
     const [name, type] = [`balsa_proxy_${suffix}`, suffix.endsWith("_total") ? "counter" : "gauge"];
     return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${name} ${value}\n`;
   }).join("");

@@ -1,45 +1,63 @@
 import type { Timer } from "../base/clock.ts";
-import type { Hello } from "../listeners/proxied/wire.ts";
-import { ownResponse, ProxyCounts } from "./pages.ts";
-import { Relay, type RelayOptions } from "./relay.ts";
-import { Nodes } from "./nodes.ts";
+import { isStale } from "../commands/levels.ts";
+import { Buffers } from "./buffers.ts";
+import { ownResponse, type PageSources, problemsOf, ProxyCounts } from "./pages.ts";
+import { type AboutClient, Relay, type RelayOptions } from "./relay.ts";
+import { Nodes, type Route } from "./nodes.ts";
 import type { ProxyOutside } from "./outside.ts";
 import type { StreamSocket } from "../sockets/types.ts";
 
-/** The interval of the probes. */
 const TICK_MS = 100;
-/** A proxy that has had no node for this long says so, and again at the second interval. */
+/** A proxy that has had no node, or a problem, for this long says so, and again at the second interval. */
 const REPORT_MS = 3000;
 const REPEAT_MS = 60_000;
 
 export interface ProxySettings
-  extends Pick<RelayOptions, "requestTimeoutMs" | "closesSubscribers"> {
-  /** Beyond this memory of all buffers, the client with the largest is closed. */
+  extends Pick<RelayOptions, "requestTimeoutMs" | "closesSubscribers" | "consistency"> {
+  readonly route: Route;
+  /** The memory for the requests and replies of all clients. */
   readonly bufferBytes: number;
   /** Set by a program that runs the nodes too, and reports their start and failures itself. */
   readonly areNodesWatched?: boolean;
 }
 
 /** A proxy without its listeners: the nodes, and a relay for each client. */
-export class ProxyCore {
+export class ProxyCore implements PageSources {
   readonly nodes: Nodes;
   readonly counts: ProxyCounts = new ProxyCounts();
-  heldBytes = 0;
+  isDraining = false;
+  certificates: PageSources["certificates"];
   readonly #relays = new Set<Relay>();
   readonly #options: RelayOptions & ProxySettings;
   #timer: Timer | undefined;
   #logged = new ProxyCounts();
-  #unservedMs = 0;
+  #wasServing = false;
+  #troubledMs = 0;
 
   constructor(outside: ProxyOutside, settings: ProxySettings) {
-    this.nodes = new Nodes(outside, () => this.#relays.forEach((relay) => relay.pump()));
+    const { route, consistency, bufferBytes } = settings;
+    const drop = (relay: Relay) => this.#drop(relay);
+    const buffers = new Buffers({
+      limitBytes: bufferBytes,
+      holders: this.#relays,
+      onWindow: (bytes) => this.nodes.all.forEach(({ connection }) => connection?.setWindow(bytes)),
+      drop,
+    });
+    this.nodes = new Nodes({
+      outside,
+      route,
+      usesIsolated: route === "nearest" || (consistency !== undefined && isStale(consistency)),
+      windowBytes: () => buffers.windowBytes,
+      onChange: () => outside.defer(() => this.#relays.forEach((relay) => relay.review())),
+    });
     this.#options = {
       ...settings,
       outside,
       nodes: this.nodes,
       counts: this.counts,
       ownResponse: (request) => ownResponse(request, this),
-      grew: (bytes) => this.#grew(bytes),
+      buffers,
+      tooLarge: drop,
       ended: (relay) => this.#relays.delete(relay),
     };
     this.#timer = outside.clock.after(0, () => this.#tick());
@@ -49,7 +67,11 @@ export class ProxyCore {
     return this.#relays.size;
   }
 
-  accept(client: StreamSocket, about: Pick<Hello, "protocol" | "client">): void {
+  get heldBytes(): number {
+    return this.#options.buffers.heldBytes;
+  }
+
+  accept(client: StreamSocket, about: AboutClient): void {
     this.counts.connections++;
     this.#relays.add(new Relay(client, about, this.#options));
   }
@@ -69,20 +91,18 @@ export class ProxyCore {
     const { clock } = this.#options.outside;
     const nowMs = clock.monotonicMs();
     this.nodes.tick(TICK_MS);
+    this.#options.buffers.tick(TICK_MS);
     for (const relay of this.#relays) relay.tick(TICK_MS, nowMs);
     this.#log();
     this.#timer = clock.after(TICK_MS, () => this.#tick());
   }
 
-  #grew(bytes: number): void {
-    this.heldBytes += bytes;
-    if (bytes <= 0 || this.heldBytes <= this.#options.bufferBytes) return;
-    const largest = [...this.#relays].reduce((a, b) => b.heldBytes > a.heldBytes ? b : a);
+  #drop(relay: Relay): void {
     this.#options.outside.logger.warn("closed a client, as the buffers exceed --buffer-mb", {
-      bytes: largest.heldBytes,
+      bytes: relay.heldBytes,
     });
     this.counts.dropped++;
-    largest.drop("UNKNOWN The request or its reply exceeds the proxy's memory: raise --buffer-mb");
+    relay.drop("UNKNOWN The request or its reply exceeds the proxy's memory: raise --buffer-mb");
   }
 
   #log(): void {
@@ -96,9 +116,14 @@ export class ProxyCore {
         subscribers,
       });
     }
-    this.#unservedMs = this.nodes.isServing ? 0 : this.#unservedMs + TICK_MS;
-    if (this.#unservedMs % REPEAT_MS === REPORT_MS && !this.#options.areNodesWatched) {
-      logger.error("no node can serve", { reasons: this.nodes.reasons });
-    }
+    const { isServing } = this.nodes;
+    const problems = problemsOf(this);
+    const isSame = isServing === this.#wasServing && (!isServing || problems.length > 0);
+    this.#wasServing = isServing;
+    this.#troubledMs = isSame ? this.#troubledMs + TICK_MS : 0;
+    if (this.#troubledMs % REPEAT_MS !== REPORT_MS || this.#options.areNodesWatched) return;
+    if (isServing) {
+      logger.warn("the proxy serves, but has problems", { problems: problems.join("; ") });
+    } else logger.error("no node can serve", { reasons: this.nodes.reasons });
   }
 }

@@ -2,17 +2,32 @@
 
 import type { Buffer } from "node:buffer";
 import type { Bytes } from "../base/bytes.ts";
+import { FLAG, type Hello } from "../listeners/proxied/wire.ts";
 import { ProtocolError, RequestDecoder } from "../resp/decoder.ts";
 
 /** A later request may rely on these, so the connection cannot go on without them. */
 const SETS_STATE = /^(multi|watch|select|auth|hello|reset|client|tenant|quit)$/i;
+
+/** Workers recover from a long wait for these, but not from an error reply. */
+const WAITS = /^(b[lr]pop|brpoplpush|blmove|b[lz]mpop|bzpopm(in|ax)|[ps]?(un)?subscribe)$/i;
+
+export interface Circumstances {
+  /** A node may have this much of the input. */
+  readonly sentBytes: number;
+  readonly reasons: string;
+  /** Whether a blocking command or a subscription waits on. */
+  readonly mayWait: boolean;
+  /** Those of the last mark. */
+  readonly flags: number;
+}
 
 export interface Refusals {
   readonly text: Bytes;
   /** The number of requests that it answers, and their size. */
   readonly count: number;
   readonly bytes: number;
-  readonly mustClose: boolean;
+  /** What follows: further requests, one that waits on, or the end of the connection. */
+  readonly next: "request" | "wait" | "close";
 }
 
 function errorOf(wasSent: boolean, reasons: string): Bytes {
@@ -21,36 +36,51 @@ function errorOf(wasSent: boolean, reasons: string): Bytes {
     : `CLUSTERDOWN No node can serve the proxy: the command was not carried out (${reasons})`;
 }
 
-/** The errors for the complete requests in `input`, of which a node may have the first `sentBytes`. */
-export function refuseResp(input: Buffer, sentBytes: number, reasons: string): Refusals {
+/** The errors for the complete requests in `input`. */
+export function refuseResp(
+  input: Buffer,
+  { sentBytes, reasons, mayWait, flags }: Circumstances,
+): Refusals {
   const decoder = new RequestDecoder();
-  const refusals = { text: "", count: 0, bytes: 0, mustClose: false };
+  let [text, count, bytes] = ["", 0, 0];
+  let next: Refusals["next"] = "request";
   decoder.push(input);
   try {
-    for (let argv; (argv = decoder.next()) !== undefined; refusals.count++) {
-      refusals.bytes = input.length - decoder.heldBytes;
-      refusals.text += `-${
-        errorOf(refusals.bytes <= sentBytes, refusals.count === 0 ? reasons : "as before")
-      }\r\n`;
-      refusals.mustClose ||= SETS_STATE.test(argv[0]);
+    for (let argv; (argv = decoder.next()) !== undefined; count++) {
+      if (mayWait && next !== "close" && isWait(argv, flags)) {
+        return { text, count, bytes, next: "wait" };
+      }
+      bytes = input.length - decoder.heldBytes;
+      text += `-${errorOf(bytes <= sentBytes, count === 0 ? reasons : "as before")}\r\n`;
+      if (SETS_STATE.test(argv[0])) next = "close";
     }
   } catch (error) {
     if (!(error instanceof ProtocolError)) throw error;
-    refusals.mustClose = true;
+    next = "close";
   }
-  return refusals;
+  return { text, count, bytes, next };
+}
+
+function isWait(argv: readonly Bytes[], flags: number): boolean {
+  const [name] = argv;
+  return (flags & FLAG.blocked) !== 0 || WAITS.test(name) ||
+    (/^xread(group)?$/i.test(name) && argv.some((word) => /^block$/i.test(word))) ||
+    ((flags & FLAG.subscribed) !== 0 && /^ping$/i.test(name));
 }
 
 /** As `refuseResp`, for the first request of an HTTP client. */
-export function refuseHttp(input: Buffer, sentBytes: number, reasons: string): Refusals {
-  const body = JSON.stringify({ error: errorOf(sentBytes > 0, reasons) });
-  const status = sentBytes > 0 ? "500 Internal Server Error" : "503 Service Unavailable";
-  return {
-    text: httpResponse(status, "application/json", body),
-    count: 1,
-    bytes: input.length,
-    mustClose: true,
-  };
+export function refuseHttp(input: Buffer, { sentBytes, reasons }: Circumstances): Refusals {
+  const text = errorResponse("http", errorOf(sentBytes > 0, reasons));
+  return { text, count: 1, bytes: input.length, next: "close" };
+}
+
+/** An error as a client of this protocol gets it. */
+export function errorResponse(protocol: Hello["protocol"], error: Bytes): Bytes {
+  if (protocol === "resp") return `-${error}\r\n`;
+  const status = error.startsWith("UNKNOWN")
+    ? "500 Internal Server Error"
+    : "503 Service Unavailable";
+  return httpResponse(status, "application/json", JSON.stringify({ error }));
 }
 
 /** A response after which the connection closes. */

@@ -1,66 +1,82 @@
 import type { Buffer } from "node:buffer";
+import { assert } from "../base/assert.ts";
+import { type Bytes, toBuffer } from "../base/bytes.ts";
+import type { Consistency } from "../commands/client_view.ts";
+import { SESSION_CERTAIN_MS } from "../constants.ts";
 import {
   FLAG,
+  formatOf,
   type Hello,
-  MAGIC,
+  jsonPayload,
   type Mark,
   type StateChange,
   TO_NODE,
+  WINDOW_BYTES,
 } from "../listeners/proxied/wire.ts";
-import { Link, type LinkEvents } from "./link.ts";
-import type { Nodes } from "./nodes.ts";
-import type { ProxyCounts } from "./pages.ts";
-import { httpResponse, refuseHttp, refuseResp } from "./refusals.ts";
-import { type Bytes, toBuffer } from "../base/bytes.ts";
-import type { ProxyOutside } from "./outside.ts";
+import { MAXCLIENTS_REACHED } from "../resp/errors.ts";
 import type { StreamSocket } from "../sockets/types.ts";
+import type { Buffers, Holder } from "./buffers.ts";
 import { ByteQueue } from "./byte_queue.ts";
+import { Client } from "./client.ts";
+import { Handover } from "./handover.ts";
 import { KeptState } from "./kept_state.ts";
+import { type Ending, Link, type LinkEvents } from "./link.ts";
+import { type Node, PATIENCE_MS_MAX, RANK } from "./node.ts";
+import type { Nodes } from "./nodes.ts";
+import type { ProxyOutside } from "./outside.ts";
+import type { ProxyCounts } from "./pages.ts";
+import { errorResponse, refuseHttp, refuseResp } from "./refusals.ts";
 
 /** Reading from a client pauses while this much of its input waits to be sent. */
 const UNSENT_BYTES_MAX = 256 * 1024;
-/** A node with unanswered requests is asked for a mark at this interval, and left after the second. */
-const PING_MS = 1000;
-const SILENT_MS = 5000;
+/** A long wait gets a new log time at this interval, so that its outcome stays certain (S5). */
+const PING_MS = SESSION_CERTAIN_MS / 6;
 const PATIENCE_MS = 500;
+/** After a restart, the subscribers of all proxies have this long to return before the publishers. */
+const SUBSCRIBERS_FIRST_MS = 200;
 /** A client that ends its side this long after its last request has given up. */
 const GIVEN_UP_MS = 200;
-/** How long a closed client has to read its last replies. */
-const LINGER_MS = 30_000;
-/** How much it may still send meanwhile. */
+/** A client that cannot write, and reads nothing for this long, reads only after its pipeline. */
+const WRITES_FIRST_MS = 1000;
+/** How much a closed client may still send. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
+
+export type AboutClient = Pick<Hello, "protocol" | "client" | "port">;
 
 /** What all relays of a proxy share. */
 export interface RelayOptions {
   readonly outside: ProxyOutside;
   readonly nodes: Nodes;
+  readonly buffers: Buffers<Relay>;
   readonly counts: ProxyCounts;
   /** How long requests wait while no node serves them. */
   readonly requestTimeoutMs: number;
   /** Whether a subscriber is closed instead of moved. */
   readonly closesSubscribers: boolean;
+  /** The level of clients that choose none. Without it, that of their tenant or cluster. */
+  readonly consistency?: Consistency;
   /** The response if the start of an HTTP request is for the proxy itself. */
   ownResponse(request: Buffer): Bytes | undefined;
-  /** Called with each change of `heldBytes`. */
-  grew(bytes: number): void;
+  /** The client's input alone exceeds the proxy's memory. */
+  tooLarge(relay: Relay): void;
   ended(relay: Relay): void;
 }
 
 /**
  * One client of the proxy. It keeps the client's bytes until a node has marked them as answered,
  * and sends them to another node if that one fails. It parses them only to refuse them.
- *
- * Offsets in the input: `input.start <= answered <= input.end`, and `confirmed <= answered`.
  */
-export class Relay implements LinkEvents {
+export class Relay implements LinkEvents, Holder {
   /** The memory of its buffers. */
   heldBytes = 0;
   readonly #options: RelayOptions;
-  readonly #client: StreamSocket;
-  readonly #about: Pick<Hello, "protocol" | "name" | "client">;
+  readonly #client: Client;
+  readonly #about: AboutClient;
+  readonly #name: string;
   readonly #input = new ByteQueue();
   readonly #state = new KeptState();
   #link: Link | undefined;
+  #handover: Handover | undefined;
   #attempts = 0;
   #clusterId = "";
   /** `ended`: the client sends no more. `leaving`: it is closed, and the log should learn that. */
@@ -68,8 +84,6 @@ export class Relay implements LinkEvents {
   #hasGivenUp = false;
   /** The frame that follows the last input. */
   #endType: number = TO_NODE.end;
-  #isClientClosed = false;
-  #isClientPaused = false;
   #discardedBytes = 0;
   /** The client has replies up to `answered`; the last ones that a node gave end at `confirmed`. */
   #answered = 0;
@@ -79,6 +93,9 @@ export class Relay implements LinkEvents {
   #sinceMs = 0;
   #timeline = 0;
   #flags = 0;
+  #position = 0;
+  /** Since when the oldest unanswered request waits, on the monotonic clock. */
+  #waitingMs = 0;
   /** Ticks are added up, since a pause of the proxy is no failure of a node. */
   #quietMs = 0;
   #stalledMs = 0;
@@ -88,22 +105,22 @@ export class Relay implements LinkEvents {
   #patienceMs = 0;
   #mayReconnect = true;
 
-  constructor(
-    client: StreamSocket,
-    about: Pick<Hello, "protocol" | "client">,
-    options: RelayOptions,
-  ) {
+  constructor(socket: StreamSocket, about: AboutClient, options: RelayOptions) {
     this.#options = options;
-    this.#client = client;
-    this.#about = { ...about, name: options.outside.randomName() };
-    client.on("data", (chunk: Buffer) => this.#receive(chunk));
-    client.on("drain", () => this.#throttle());
-    client.on("end", () => this.#clientEnded());
-    client.on("error", () => client.destroy());
-    client.on("close", () => {
-      this.#isClientClosed = true;
+    this.#client = new Client(socket);
+    this.#about = about;
+    this.#name = options.outside.randomName();
+    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
+    socket.on("drain", () => {
+      this.#client.drained();
+      this.throttle();
+    });
+    socket.on("end", () => this.#clientEnded());
+    socket.on("error", () => socket.destroy());
+    socket.on("close", () => {
+      this.#client.isClosed = true;
       this.#clientEnded();
-      this.#throttle();
+      this.throttle();
     });
   }
 
@@ -115,56 +132,38 @@ export class Relay implements LinkEvents {
   /** Call it regularly. */
   tick(intervalMs: number, nowMs: number): void {
     const { nodes, requestTimeoutMs } = this.#options;
-    const link = this.#link;
+    const isServed = this.#link?.node.serves === true;
+    const isWaiting = !this.isIdle || this.#phase === "leaving";
     this.#quietMs += intervalMs;
     this.#mayReconnect = true;
-    const isServed = link !== undefined && nodes.serves(link.node);
-    const isWaiting = !this.isIdle || this.#phase === "leaving";
+    if (this.#client.isBehind) this.#client.stalledMs += intervalMs;
     this.#stalledMs = isWaiting && (this.#hasFailed || !isServed)
       ? this.#stalledMs + intervalMs
       : 0;
-    if (
-      this.#stalledMs > 0 && !isServed &&
-      (this.#stalledMs >= requestTimeoutMs || nodes.isUnsupported)
-    ) return this.#refuse();
-    if (link === undefined) return this.pump();
+    if (this.#stalledMs > 0 && !isServed) {
+      nodes.isNeeded = true;
+      if (this.#stalledMs >= requestTimeoutMs || nodes.isHopeless) this.#refuse();
+    }
+    this.review();
+    const link = this.#link;
+    if (link === undefined) return;
     link.failingMs = nodes.mustLeave(link.node, nowMs) ? link.failingMs + intervalMs : 0;
-    if (link.failingMs > (this.#flags & FLAG.pinned ? SILENT_MS : this.#patienceMs)) {
-      this.#patienceMs = Math.min(3 * this.#patienceMs + PATIENCE_MS, SILENT_MS);
-      return this.lost();
+    if (link.failingMs > (this.#flags & FLAG.pinned ? PATIENCE_MS_MAX : this.#patienceMs)) {
+      this.#patienceMs = Math.min(3 * this.#patienceMs + PATIENCE_MS, PATIENCE_MS_MAX);
+      return this.lost("failed");
     }
-    if (!isWaiting || link.isPaused || link.node.isBusy || !isServed) {
-      return this.#followLeader(link);
+    if (!isWaiting) return;
+    link.node.isAwaited ||= !(this.#flags & FLAG.blocked);
+    if (link.connection.logTimeMs - link.logTimeMs >= PING_MS) {
+      link.send(TO_NODE.ping, this.#confirmed);
     }
-    link.silentMs += intervalMs;
-    // A firewall may have dropped this connection alone.
-    if (link.silentMs >= SILENT_MS) return this.lost();
-    if (link.silentMs % PING_MS < intervalMs) this.#send(link, TO_NODE.ping);
   }
 
-  /** Sends what a node should get, and connects to one if need be. */
-  pump(): void {
-    const link = this.#link ?? this.#connect();
-    if (link === undefined || this.#phase === "leaving") return;
-    const { nodes } = this.#options;
-    if (link.state.length > 0 && link.window > link.sent) {
-      const part = link.state.subarray(0, link.window - link.sent);
-      link.state = link.state.subarray(part.length);
-      this.#send(link, TO_NODE.data, part);
-    }
-    const end = Math.min(this.#input.end, link.window);
-    if (end > link.sent) {
-      if (this.#sent <= this.#confirmed) {
-        this.#sinceMs = nodes.logTimeMs;
-        this.#timeline = nodes.timeline;
-      }
-      this.#sent = Math.max(this.#sent, end);
-      this.#send(link, TO_NODE.data, this.#input.slice(link.sent, end));
-    }
-    if (this.#phase === "ended" && link.sent === this.#input.end && !link.hasSentEnd) {
-      link.hasSentEnd = true;
-      this.#send(link, this.#endType);
-    }
+  /** Acts on the present standing of the nodes. */
+  review(): void {
+    const isForeign = this.#clusterId !== "" && this.#clusterId !== this.#options.nodes.clusterId;
+    if (isForeign) this.#leaveCluster();
+    this.received();
   }
 
   /** Closes the client once its requests are answered. A blocked command is cancelled. */
@@ -175,80 +174,130 @@ export class Relay implements LinkEvents {
 
   /** Closes the client, and drops what is buffered for it. One that reads gets `error` first. */
   drop(error?: Bytes): void {
-    const reads = error !== undefined && !this.#isClientClosed && this.#client.writableLength === 0;
-    if (reads) {
-      this.#client.write(
-        this.#about.protocol === "resp" ? `-${error}\r\n` : httpResponse(
-          "500 Internal Server Error",
-          "application/json",
-          JSON.stringify({ error }),
-        ),
-      );
-    }
+    const reads = error !== undefined && !this.#client.isBehind && !this.#link?.isAmidReply;
+    if (reads) this.#client.write(toBuffer(errorResponse(this.#about.protocol, error)));
     this.#unlink();
     this.closed();
-    if (!reads) this.#client.destroy();
+    if (!reads) this.#client.socket.destroy();
   }
 
   marked(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void {
-    if (this.#phase === "leaving") return;
+    if (this.#phase === "leaving" || this.#phase === "over") return;
+    assert(
+      mark.answered <= Math.max(this.#sent, this.#answered),
+      "a node answers what it was sent",
+    );
     if (change !== undefined) this.#state.apply(change);
-    if (!this.#isClientClosed) { for (const bytes of output) this.#client.write(bytes); }
-    if (mark.answered > this.#answered || mark.flags & FLAG.waits) {
+    if (mark.answered > this.#answered || mark.flags & (FLAG.waits | FLAG.blocked)) {
       this.#hasFailed = false;
       this.#patienceMs = 0;
     }
     if (mark.answered > this.#answered) {
-      this.#answered = this.#confirmed = mark.answered;
+      this.#handover?.next.close();
+      this.#answered = mark.answered;
       this.#stalledMs = 0;
       this.#input.take(mark.kept);
+      if (!this.isIdle) this.#waitingMs = this.#options.outside.clock.monotonicMs();
     }
+    if (!(mark.flags & FLAG.unfenced)) this.#confirmed = this.#answered;
     this.#flags = mark.flags;
     this.#sinceMs = Math.max(this.#sinceMs, mark.sinceMs);
+    if (output.length > 0) this.#position = Math.max(this.#position, mark.position);
+    for (const bytes of output) this.#client.write(bytes);
   }
 
   received(): void {
-    const link = this.#link!;
-    this.pump();
-    if (this.#flags & FLAG.asks && link.confirmed < this.#confirmed) this.#send(link, TO_NODE.data);
-    this.#throttle();
-    this.#followLeader(link);
+    if (this.#link !== undefined) this.#followRoute(this.#link);
+    this.#pump();
+    const link = this.#link;
+    if (this.#flags & FLAG.asks && link !== undefined && link.confirmed < this.#confirmed) {
+      link.send(TO_NODE.data, this.#confirmed);
+    }
+    this.throttle();
   }
 
   closed(): void {
     if (this.#phase === "leaving" || this.#phase === "over") return;
     this.#phase = "leaving";
     this.#stalledMs = 0;
+    this.#handover?.next.close();
     this.#input.take(this.#input.end);
-    if (!this.#isClientClosed) {
-      const timer = this.#options.outside.clock.after(LINGER_MS, () => this.#client.destroy());
-      this.#client.on("close", () => timer.cancel());
-      this.#client.end();
-    }
-    this.#throttle();
-    if (this.#link !== undefined) this.#send(this.#link, TO_NODE.leave);
-    else if (this.#owesLog) this.pump();
+    this.#client.end(this.#options.outside.clock);
+    this.throttle();
+    if (this.#link !== undefined) this.#link.send(TO_NODE.leave, this.#confirmed);
+    else if (this.#owesLog) this.#pump();
     else this.left();
   }
 
   left(): void {
+    assert(this.#phase === "leaving", "only a closed client leaves");
     this.#phase = "over";
     this.#unlink();
-    this.#throttle();
     this.#options.ended(this);
   }
 
-  lost(): void {
-    const { counts, closesSubscribers, requestTimeoutMs } = this.#options;
+  lost(ending: Ending): void {
+    const { nodes, counts, closesSubscribers, requestTimeoutMs } = this.#options;
+    const link = this.#link;
+    assert(link !== undefined, "only the present attempt can be lost");
+    if (ending === "reset" && this.#completeHandover(link)) return;
+    const isSubscribed = (this.#flags & FLAG.subscribed) !== 0;
+    // A planned stop must not lose messages in silence.
+    const hasGap = isSubscribed && (closesSubscribers || this.#handover?.next.isSubscribed);
+    const isRefused = ending === "refused" || ending === "full";
     this.#unlink();
-    if (!this.#hasFailed) counts.moves++;
-    if (!this.#hasFailed && this.#state.isSubscribed) counts.movedSubscribers++;
+    if (isRefused) this.#sent = link.sentBefore;
+    else if (!this.#hasFailed) {
+      counts.moves++;
+      if (isSubscribed) counts.movedSubscribers++;
+    }
     this.#hasFailed = true;
     if (this.#phase === "leaving" && !this.#owesLog) return this.left();
-    if (this.#stalledMs >= requestTimeoutMs) return this.#refuse();
-    const cannotMove = this.#flags & FLAG.pinned || (closesSubscribers && this.#state.isSubscribed);
-    if (cannotMove || this.#hasGivenUp || this.#endType === TO_NODE.finish) this.closed();
-    this.pump();
+    if (ending === "full" && !nodes.isReady && this.#sent === 0) {
+      return this.drop(MAXCLIENTS_REACHED);
+    }
+    if (link.isAmidReply) this.closed();
+    else if (this.#stalledMs >= requestTimeoutMs) this.#refuse();
+    const isOver = this.#hasGivenUp || this.#endType === TO_NODE.finish;
+    if (this.#flags & FLAG.pinned || hasGap || isOver) this.closed();
+    this.received();
+  }
+
+  /** Reads from each side only as fast as the other one and the memory allow. */
+  throttle(): void {
+    const { buffers, tooLarge } = this.#options;
+    const client = this.#client;
+    const link = this.#link;
+    const isOpen = this.#phase === "open" || this.#phase === "ended";
+    const inputBytes = this.#input.length;
+    const isAhead = this.#input.end - (link?.sent ?? this.#answered) > UNSENT_BYTES_MAX;
+    client.pause(isOpen && (isAhead || !buffers.mayGrow(this, inputBytes)));
+    if (isOpen && link !== undefined) this.#takeOutput(link);
+    const before = this.heldBytes;
+    this.heldBytes = isOpen && this.#link === link
+      ? inputBytes + (link?.heldBytes ?? 0) + client.unreadBytes
+      : 0;
+    if (this.heldBytes !== before) buffers.grew(this, this.heldBytes - before);
+    if (this.#input.length > buffers.limitBytes) tooLarge(this);
+  }
+
+  #takeOutput(link: Link): void {
+    const { buffers } = this.#options;
+    const client = this.#client;
+    if (client.isBehind) {
+      // Some clients read only after they have written their whole pipeline.
+      const mayBeStuck = client.isPaused && (client.stalledMs >= WRITES_FIRST_MS ||
+        buffers.heldBytes < buffers.limitBytes / 8);
+      if (!mayBeStuck) return;
+    }
+    if (!link.isAmidReply && !buffers.mayGrow(this, link.heldBytes)) return;
+    const { windowBytes, fullWindowBytes, isFull } = buffers;
+    const hasTurn = buffers.hasTurn(this);
+    link.take(windowBytes, hasTurn && !isFull ? fullWindowBytes - windowBytes : 0);
+    // No wait would let this reply be held whole.
+    if (link.isAmidReply || (hasTurn && isFull)) {
+      for (const bytes of link.takeUnmarked()) client.write(bytes);
+    }
   }
 
   /** Whether the log may have pops or commands of the session that its end must settle. */
@@ -260,26 +309,26 @@ export class Relay implements LinkEvents {
   #receive(chunk: Buffer): void {
     if (this.#phase !== "open") {
       if (this.#phase !== "ended" && (this.#discardedBytes += chunk.length) > DISCARDED_BYTES_MAX) {
-        this.#client.destroy();
+        this.#client.socket.destroy();
       }
       return;
     }
-    // A proxy whose --nodes has the address of a proxy, such as its own.
-    if (this.#input.end === 0 && chunk.toString("latin1", 0, MAGIC.length) === MAGIC) {
-      this.#client.write("-it is a proxy, and not a node\r\n");
-      return this.closed();
-    }
-    const own = this.#about.protocol === "http" && this.isIdle
+    // A proxy's --nodes may have the address of a proxy, such as its own.
+    const own = this.#input.end === 0 && formatOf(chunk) !== undefined
+      ? "-it is a proxy, and not a node\r\n"
+      : this.#about.protocol === "http" && this.isIdle
       ? this.#options.ownResponse(chunk)
       : undefined;
     if (own !== undefined) {
-      this.#client.write(own, "latin1");
+      this.#client.write(toBuffer(own));
       return this.closed();
     }
+    const nowMs = this.#options.outside.clock.monotonicMs();
+    if (this.isIdle) this.#waitingMs = nowMs;
     this.#quietMs = 0;
     this.#input.push(chunk);
-    this.pump();
-    this.#throttle();
+    this.#pump(nowMs);
+    this.throttle();
   }
 
   #clientEnded(): void {
@@ -289,102 +338,166 @@ export class Relay implements LinkEvents {
     this.#hasGivenUp = this.#quietMs >= GIVEN_UP_MS;
     const isMoving = this.#link === undefined || this.#hasFailed;
     if (this.isIdle || (this.#hasGivenUp && isMoving)) this.closed();
-    else this.pump();
+    else this.#pump();
+  }
+
+  /** Sends what a node should get, and begins an attempt if need be. */
+  #pump(nowMs?: number): void {
+    const link = this.#link ?? this.#connect();
+    if (link === undefined || this.#phase === "leaving" || link.hasSentEnd) return;
+    if (link.sent < this.#input.end) {
+      const { node, connection } = link;
+      if (!node.isCurrent(nowMs ?? this.#options.outside.clock.monotonicMs())) {
+        return connection.probe();
+      }
+      if (this.#sent <= this.#answered) {
+        this.#sinceMs = connection.logTimeMs;
+        this.#timeline = connection.report!.timeline;
+      }
+      const end = this.#handsOver(link) ? Math.max(this.#sent, this.#answered) : this.#input.end;
+      const reached = Math.min(end, link.window);
+      if (reached > this.#answered) this.#sent = Math.max(this.#sent, reached);
+      link.feed(this.#input, end, this.#confirmed);
+    }
+    if (this.#phase === "ended" && link.sent === this.#input.end) {
+      link.hasSentEnd = true;
+      link.send(this.#endType, this.#confirmed);
+    }
   }
 
   /** An idle connection needs no node, unless it listens or the log awaits its confirmation. */
   #connect(): Link | undefined {
-    const { nodes } = this.#options;
+    const { nodes: { best, returnedMs, clusterId }, outside: { clock } } = this.#options;
     const isLeaving = this.#phase === "leaving";
     const isNeeded = !this.isIdle || isLeaving || this.#flags & (FLAG.stays | FLAG.unsettled);
-    if (!isNeeded || this.#phase === "over" || !this.#mayReconnect) return undefined;
-    const { best, clusterId } = nodes;
-    if (best === undefined) return undefined;
-    if ((this.#clusterId ||= clusterId) !== clusterId) {
-      this.#state.id = "";
-      return void (isLeaving ? this.left() : this.closed());
+    if (!isNeeded || this.#phase === "over" || !this.#mayReconnect || best === undefined) {
+      return undefined;
     }
+    const isEarly = clock.monotonicMs() - returnedMs < SUBSCRIBERS_FIRST_MS;
+    if (isEarly && !(this.#flags & FLAG.subscribed)) return undefined;
+    if ((this.#clusterId ||= clusterId) !== clusterId) return undefined;
     // At most two attempts begin between two ticks.
     this.#mayReconnect = !this.#hasFailed;
+    const link = this.#link = this.#attempt(best);
+    if (link === undefined) return void this.closed();
+    link.events = this;
+    if (isLeaving) link.send(TO_NODE.leave, this.#confirmed);
+    return link;
+  }
+
+  /** Undefined if the words of a blocked command are too long to be sent. */
+  #attempt(node: Node): Link | undefined {
+    const { outside: { clock }, consistency } = this.#options;
+    const isLeaving = this.#phase === "leaving";
     const state = toBuffer(isLeaving ? "" : this.#state.requests);
     const { id, blocked } = this.#state;
+    const kept = isLeaving ? this.#answered : this.#input.start;
+    assert(kept <= this.#answered && this.#answered <= this.#input.end, "unanswered input is kept");
+    assert(this.#confirmed <= this.#answered, "only replies that were passed on are confirmed");
     const hello: Hello = {
       ...this.#about,
-      clusterId,
+      name: this.#name,
+      clusterId: this.#clusterId,
       id,
-      blocked: blocked && blocked.end > this.#answered ? blocked : undefined,
+      blocked: blocked && blocked.end > this.#answered && !isLeaving ? blocked : undefined,
       attempt: this.#attempts++,
-      start: this.#input.start - state.length,
-      kept: this.#input.start,
+      start: kept - state.length,
+      kept,
       confirmed: this.#confirmed,
       answered: this.#answered,
       sent: this.#sent,
       sinceMs: this.#sinceMs,
       timeline: this.#timeline,
       flags: this.#flags,
+      waitedMs: this.isIdle ? undefined : Math.floor(clock.monotonicMs() - this.#waitingMs),
+      position: this.#position,
+      consistency,
     };
-    const link = this.#link = new Link(best, hello, state, this);
-    if (isLeaving) this.#send(link, TO_NODE.leave);
-    return link;
+    const payload = jsonPayload(hello);
+    return payload.length > WINDOW_BYTES ? undefined : new Link(node, hello, payload, state);
   }
 
   /** Leaves a node that is not the best one, at a moment when the client cannot notice. */
-  #followLeader(link: Link): void {
-    const { nodes } = this.#options;
-    if (link.node === nodes.best || this.#input.length > 0 || this.#phase !== "open") return;
-    const isBound = this.#flags & (FLAG.stays | FLAG.pinned | FLAG.watches | FLAG.unsettled);
-    if (isBound || nodes.best === undefined || !nodes.serves(nodes.best)) return;
-    this.#unlink();
+  #followRoute(link: Link): void {
+    const { nodes, closesSubscribers } = this.#options;
+    if (link.node === nodes.best || this.#phase !== "open") return;
+    if (!this.#handsOver(link)) {
+      const isBound = this.#flags & (FLAG.stays | FLAG.pinned | FLAG.watches | FLAG.unsettled);
+      if (!isBound && this.#input.length === 0 && nodes.shouldLeave(link.node)) this.#unlink();
+      return;
+    }
+    const isSettled = link.sent === this.#answered || this.#flags & (FLAG.waits | FLAG.blocked);
+    if (
+      !isSettled || link.hasSentEnd || this.#handover?.hasFailed === false || !this.#mayReconnect
+    ) return;
+    if (closesSubscribers) return this.lost("failed");
+    this.#mayReconnect = false;
+    const next = this.#attempt(nodes.best!);
+    this.#handover = next && new Handover(link, next, this.#input, this.#answered);
   }
 
-  /** Answers the waiting requests with errors. */
+  /** Whether the client is a subscriber whose node stops, while another one serves. */
+  #handsOver({ node }: Link): boolean {
+    return (this.#flags & (FLAG.subscribed | FLAG.pinned)) === FLAG.subscribed &&
+      node.report?.standing === "drains" && this.#options.nodes.best?.rank === RANK.serves;
+  }
+
+  #completeHandover(former: Link): boolean {
+    const handover = this.#handover;
+    if (handover?.hasFailed !== false || !handover.next.isSubscribed) return false;
+    if (former.isAmidReply || former.heldBytes > 0) return false;
+    former.close();
+    this.#handover = undefined;
+    this.#link = handover.next;
+    handover.complete(this);
+    this.received();
+    return true;
+  }
+
+  /** The sessions of a recovered or restored cluster are new. Only a client without state goes on. */
+  #leaveCluster(): void {
+    const hasState = this.#state.requests !== "" ||
+      this.#input.start < Math.max(this.#sent, this.#answered) ||
+      this.#flags & (FLAG.stays | FLAG.pinned | FLAG.watches);
+    this.#unlink();
+    this.#clusterId = this.#state.id = "";
+    this.#position = this.#flags = 0;
+    if (this.#phase === "leaving") this.left();
+    else if (hasState) this.closed();
+  }
+
+  /** Answers the waiting requests with errors, up to the first that is meant to wait. */
   #refuse(): void {
     const { nodes, counts, closesSubscribers } = this.#options;
     if (this.#phase === "leaving") return this.left();
-    this.#unlink();
-    const refuse = this.#about.protocol === "http" ? refuseHttp : refuseResp;
-    const input = this.#input.slice(this.#answered, this.#input.end);
-    const { text, count, bytes, mustClose } = refuse(
-      input,
-      this.#sent - this.#answered,
-      nodes.reasons,
-    );
+    const isSubscribed = (this.#flags & FLAG.subscribed) !== 0;
     const isInTransaction = this.#input.start < this.#answered;
-    const isUncounted = this.#flags & (FLAG.silent | FLAG.pinned);
-    if (!isUncounted && !this.#isClientClosed) this.#client.write(text, "latin1");
-    counts.refusals += count;
+    const refuse = this.#about.protocol === "http" ? refuseHttp : refuseResp;
+    const { text, count, bytes, next } = refuse(
+      this.#input.slice(this.#answered, this.#input.end),
+      {
+        sentBytes: this.#sent - this.#answered,
+        reasons: nodes.reasons,
+        mayWait: !isInTransaction && !(nodes.isHopeless && this.#sent === 0),
+        flags: this.#flags,
+      },
+    );
+    const isUncounted = this.#flags & (FLAG.silent | FLAG.pinned) || this.#link?.isAmidReply;
+    const isOver = next === "close" || this.#phase === "ended" || isInTransaction || isUncounted ||
+      (closesSubscribers && isSubscribed);
     this.#stalledMs = 0;
+    if (count === 0 && next === "wait" && !isOver) return;
+    this.#unlink();
+    counts.refusals += count;
     this.#input.take(this.#answered += bytes);
-    const isOver = count === 0 || this.#phase === "ended" ||
-      (closesSubscribers && this.#state.isSubscribed);
-    if (mustClose || isInTransaction || isUncounted || isOver) this.closed();
-    this.#throttle();
-  }
-
-  #send(link: Link, type: number, input?: Buffer): void {
-    link.send(type, this.#confirmed, this.#options.nodes.logTimeMs, input);
+    this.#waitingMs = this.#options.outside.clock.monotonicMs();
+    if (!isUncounted) this.#client.write(toBuffer(text));
+    if (isOver || count === 0) this.closed();
   }
 
   #unlink(): void {
     this.#link?.close();
-    this.#link = undefined;
-  }
-
-  /** Reads from each side only as fast as the other takes it, and counts the buffers. */
-  #throttle(): void {
-    const [client, link] = [this.#client, this.#link];
-    const isOpen = this.#phase === "open" || this.#phase === "ended";
-    const isPaused = isOpen && this.#input.end - (link?.sent ?? this.#answered) > UNSENT_BYTES_MAX;
-    if (isPaused !== this.#isClientPaused) {
-      this.#isClientPaused = isPaused;
-      if (isPaused) client.pause();
-      else client.resume();
-    }
-    link?.pause(isOpen && !this.#isClientClosed && client.writableNeedDrain);
-    const before = this.heldBytes;
-    this.heldBytes = isOpen
-      ? this.#input.length + (link?.heldBytes ?? 0) + client.writableLength
-      : 0;
-    this.#options.grew(this.heldBytes - before);
+    this.#handover?.next.close();
+    this.#link = this.#handover = undefined;
   }
 }

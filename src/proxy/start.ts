@@ -1,20 +1,23 @@
 import { isIP } from "node:net";
 import { totalmem } from "node:os";
 import process from "node:process";
-import type { ConnectionOptions } from "node:tls";
 import { sleep, SYSTEM_CLOCK } from "../base/clock.ts";
 import { type HostPort, splitAddress } from "../transport/address.ts";
 import {
   type ClientPort,
   type ClientPortOptions,
   openClientPort,
+  type OtherHosts,
 } from "../listeners/client_port.ts";
-import { httpResponse } from "./refusals.ts";
+import { errorResponse } from "./refusals.ts";
+import { type ProxyCertificates, speaksTls } from "./tls.ts";
+import { nextTurn } from "../runtime/next_turn.ts";
+import { MAXCLIENTS_REACHED } from "../resp/errors.ts";
 import { ConnectionLimit } from "../listeners/connection_limit.ts";
 import type { Nodes } from "./nodes.ts";
 import { messageOf } from "../base/errors.ts";
 import { connectTcp } from "../sockets/tcp.ts";
-import { allowSocket, removeOldSocket } from "../listeners/unix_socket.ts";
+import { allowSocket, removeUnusedSocket } from "../listeners/unix_socket.ts";
 import { connectTls } from "../sockets/tls.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
 import { ProxyCore, type ProxySettings } from "./proxy.ts";
@@ -29,14 +32,14 @@ const DNS_INTERVAL_MS = 5000;
 /** How long a stop waits for the commands in progress. */
 const STOP_MS = 5000;
 const REFUSED_MAX = 8;
-/** The file descriptors of listeners, probes and refused clients. */
-const SPARE_DESCRIPTORS = 32;
-const TOO_MANY = "ERR max number of clients reached";
+/** The file descriptors of listeners, connections to nodes and refused clients. */
+const SPARE_DESCRIPTORS = 64;
 
 export interface ProxyConfig extends ProxySettings {
   /** Each as HOST:PORT, or as dns:NAME:PORT for all addresses of a name. */
   readonly nodes: readonly string[];
   readonly host: string;
+  readonly otherHosts?: OtherHosts;
   /** Those that are absent are not opened. 0 picks a free port. */
   readonly port?: number;
   readonly httpPort?: number;
@@ -44,12 +47,13 @@ export interface ProxyConfig extends ProxySettings {
   /** Without it, as many as the file descriptors allow. */
   readonly clientsMax?: number;
   /** For the connections to the nodes. */
-  readonly tls?: ConnectionOptions;
+  readonly tls?: ProxyCertificates;
 }
 
 export const PROXY_DEFAULTS = {
   host: "127.0.0.1",
   requestTimeoutMs: REQUEST_TIMEOUT_MS,
+  route: "leader",
   closesSubscribers: false,
   bufferBytes: Math.min(2 ** 30, totalmem() / 4, (process.constrainedMemory() || Infinity) / 4),
 } as const;
@@ -57,25 +61,27 @@ export const PROXY_DEFAULTS = {
 export interface RunningProxy {
   readonly port: number | undefined;
   readonly httpPort: number | undefined;
-  /** Closes each connection between two commands. */
-  stop(): Promise<void>;
+  /** Fails /ready but serves for `drainMs`, and then closes each connection between two commands. */
+  stop(drainMs?: number): Promise<void>;
 }
 
 /** Starts a proxy. It listens at once, and requests wait for a node. Rejects with a ListenError. */
 export async function startProxy(config: ProxyConfig, logger: Logger): Promise<RunningProxy> {
-  const { host, port, httpPort, unixSocket, tls } = config;
+  const { host, otherHosts, port, httpPort, unixSocket, tls } = config;
   const core = new ProxyCore({
     clock: SYSTEM_CLOCK,
     logger,
     randomName: () => crypto.randomUUID(),
-    connect: ({ host, port }, reachedAt) =>
-      tls === undefined
-        ? connectTcp(reachedAt ?? host, port, KEEP_ALIVE_MS, reachedAt !== undefined)
-        : connectTls(
-          { servername: isIP(host) ? names.get(host) : host, ...tls, host, port },
-          KEEP_ALIVE_MS,
-        ),
+    defer: nextTurn,
+    speaksTls: tls === undefined ? speaksTls : undefined,
+    connect: ({ host, port }) =>
+      tls === undefined ? connectTcp(host, port, KEEP_ALIVE_MS) : connectTls(
+        { servername: isIP(host) ? names.get(host) : host, ...tls.options, host, port },
+        KEEP_ALIVE_MS,
+      ),
   }, config);
+  core.certificates = tls;
+  const stopWatching = tls?.watch(logger, () => core.nodes.all.forEach((node) => node.verify(0)));
   const { names, stop: stopResolving } = resolveNodes(config.nodes, core.nodes, logger);
   const clientsMax = fitClients(config.clientsMax, logger);
   const limits = {
@@ -88,27 +94,27 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
     at: Pick<ClientPortOptions, "port" | "path">,
   ) => {
     const failed = ({ message }: Error) => logger.error("a listener failed", { error: message });
-    const opened = await openClientPort({ host, failed, ...at }, {
+    const opened = await openClientPort({ host, otherHosts, failed, ...at }, {
       limits,
       accept(socket) {
         const { remoteAddress = "unknown", remotePort = 0 } = socket;
         const isLocal = at.path !== undefined || isLoopback(remoteAddress);
-        core.accept(socket, {
-          protocol,
-          client: isLocal ? undefined : { host: remoteAddress, port: remotePort },
-        });
+        core.accept(
+          socket,
+          isLocal
+            ? { protocol, port: remotePort || undefined }
+            : { protocol, client: { host: remoteAddress, port: remotePort } },
+        );
       },
-      refusal: () =>
-        protocol === "resp" ? `-${TOO_MANY}\r\n` : httpResponse(
-          "503 Service Unavailable",
-          "application/json",
-          JSON.stringify({ error: TOO_MANY }),
-        ),
+      refusal: () => errorResponse(protocol, MAXCLIENTS_REACHED),
     });
     ports.push(opened);
     return opened.port;
   };
-  const stop = async (): Promise<void> => {
+  const stop = async (drainMs = 0): Promise<void> => {
+    core.isDraining = true;
+    if (drainMs > 0) await sleep(SYSTEM_CLOCK, drainMs);
+    stopWatching?.();
     stopResolving();
     for (const each of ports.splice(0)) each.close();
     const endMs = SYSTEM_CLOCK.monotonicMs() + STOP_MS;
@@ -118,7 +124,7 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
   };
   try {
     if (unixSocket !== undefined) {
-      removeOldSocket(unixSocket.path);
+      await removeUnusedSocket(unixSocket.path);
       await listen("resp", { port: 0, path: unixSocket.path });
       allowSocket(unixSocket.path, unixSocket.mode);
     }
@@ -133,11 +139,11 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
   }
 }
 
-/** The most clients that the process has file descriptors for: each needs two. */
+/** The most clients that the process has file descriptors for. */
 function fitClients(wanted: number | undefined, logger: Logger): number {
   raiseDescriptorLimit();
   const free = descriptorLimit() - (openDescriptors() ?? 0) - SPARE_DESCRIPTORS;
-  const maxclients = Math.max(1, Math.floor(free / 2));
+  const maxclients = Math.max(1, free);
   if (wanted === undefined) return maxclients;
   if (maxclients < wanted) {
     logger.warn("too few file descriptors for --maxclients: raise ulimit -n", { maxclients });

@@ -266,6 +266,12 @@ export class RaftGroup {
     return this.#appliedWaiters.wait(position, this.monotonicMs() + this.#options.requestTimeoutMs);
   }
 
+  /** A position, as clients have them, that covers all that this node's clients may have seen. */
+  get seenPosition(): number {
+    const index = Math.max(this.position.index, this.ops.applied.index);
+    return this.#options.metadata.settings.timelines.positionOf(index);
+  }
+
   get #appliedPosition(): number {
     return this.#options.metadata.settings.timelines.positionOf(this.ops.applied.index);
   }

@@ -29,7 +29,17 @@ import { type AttemptEvents, type AttemptStart, SessionAttempt } from "./session
 export interface ServerOptions extends Omit<AdmissionOptions, "dispatch"> {
   readonly group:
     & AdmissionOptions["group"]
-    & Pick<RaftGroup, "identity" | "levels" | "reads" | "coldWrites" | "position" | "refusal">;
+    & Pick<
+      RaftGroup,
+      | "identity"
+      | "levels"
+      | "reads"
+      | "coldWrites"
+      | "position"
+      | "refusal"
+      | "seenPosition"
+      | "whenReached"
+    >;
   readonly connections: Connections;
   readonly renamedCommands?: RenamedCommands;
   /** The view of this node for local commands. */
@@ -74,6 +84,20 @@ export class Server {
   /** The log position of the command that was applied last, also while its reply is given. */
   get position(): LogPosition {
     return this.#group.position;
+  }
+
+  get seenPosition(): number {
+    return this.#group.seenPosition;
+  }
+
+  whenReached(position: number): Promise<boolean> {
+    return this.#group.whenReached(position);
+  }
+
+  /** Resolves when this node's subscribers have all messages so far: of other nodes, and of the log. */
+  async messagesArrived(): Promise<void> {
+    const { channels, logins } = this.#connections;
+    await Promise.all([channels.exchanged(), logins.catchUp()]);
   }
 
   /** A read replica answers from its own data, unless a client chooses another level. */

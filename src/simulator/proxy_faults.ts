@@ -1,6 +1,6 @@
 import { ABSENCES, beginAbsence } from "./absences.ts";
 import type { AcceptanceOptions } from "./acceptance.ts";
-import { consuming, counting, producing } from "./workload/exchanges.ts";
+import { consuming, copying, counting, producing } from "./workload/exchanges.ts";
 import { SimProxy } from "./clients/proxied.ts";
 import type { SimNode } from "./nodes/node.ts";
 
@@ -20,6 +20,7 @@ export async function failBehindProxy(
     const each of [
       counting("counter:a"),
       counting("counter:b"),
+      copying("page"),
       producing("jobs"),
       consuming("jobs"),
     ]
@@ -48,7 +49,7 @@ export async function failBehindProxy(
     }
     await goOn(kind);
     end?.();
-    await within(LIMIT_MS, () => core.nodes.all.every(({ state }) => state.standing === "serves"));
+    await within(LIMIT_MS, () => core.nodes.all.every(({ serves }) => serves));
     await goOn(`after ${kind}`);
   }
   if (core.counts.moves > 0) world.count("connections moved by a proxy");

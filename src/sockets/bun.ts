@@ -205,14 +205,9 @@ function setTcpOptions(socket: BunSocket, keepAliveMs: number): void {
 
 /**
  * Opens a connection with a socket of Bun. `Bun.connect` cannot be cancelled, and caches the
- * addresses of names. So node:net first finds an address that answers, unless one just has.
+ * addresses of names. So node:net first finds an address that answers.
  */
-export function connectWithBun(
-  host: string,
-  port: number,
-  keepAliveMs: number,
-  hasAnswered = false,
-): StreamSocket {
+export function connectWithBun(host: string, port: number, keepAliveMs: number): StreamSocket {
   const connection = new BunConnection();
   const fail = (error: unknown): void => {
     connection.failed(error);
@@ -226,10 +221,6 @@ export function connectWithBun(
     const socket = { ...HANDLERS, open, close: () => connection.closed() };
     bun().connect({ hostname, port, socket }).catch(fail);
   };
-  if (hasAnswered) {
-    dial(host);
-    return connection;
-  }
   const probe = connectWithNode(host, port, keepAliveMs).on("error", fail);
   connection.on("close", () => probe.destroy());
   probe.on("connect", () => {

@@ -12,18 +12,10 @@ export function listenTcp(
   return RUNTIME_NAME === "bun" ? listenWithBun(options, accept) : listenWithNode(options, accept);
 }
 
-/**
- * Opens a connection. Writes wait until it is established; a failure is an `error` event.
- * `hasAnswered`: the host is an IP address that has just answered.
- */
-export function connectTcp(
-  host: string,
-  port: number,
-  keepAliveMs: number,
-  hasAnswered = false,
-): StreamSocket {
+/** Opens a connection. Writes wait until it is established; a failure is an `error` event. */
+export function connectTcp(host: string, port: number, keepAliveMs: number): StreamSocket {
   return RUNTIME_NAME === "bun"
-    ? connectWithBun(host, port, keepAliveMs, hasAnswered)
+    ? connectWithBun(host, port, keepAliveMs)
     : connectWithNode(host, port, keepAliveMs);
 }
 

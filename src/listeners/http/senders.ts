@@ -84,7 +84,7 @@ export class Senders {
   identify(request: ConnectedRequest, query: Bytes): Sender | Refusal {
     const { headers, connection } = request;
     const { clusterId, isSharded } = this.#executor.state();
-    const parsed = this.#parsed(headers, clusterId);
+    const parsed = this.#parsed(request, clusterId);
     const origin = this.#originOf(request);
     const logIn = () => this.#authorizer.loginOf(parsed.authorization, queryToken(query), origin);
     let accessNow = () => logIn().access;
@@ -231,8 +231,10 @@ export class Senders {
   }
 
   /** Returns what the headers report. A client's next request mostly has the same headers. */
-  #parsed(headers: HttpRequest["headers"], clusterId: string): ParsedHeaders {
-    const defaultConsistency = this.#executor.defaultConsistency();
+  #parsed({ headers, connection }: ConnectedRequest, clusterId: string): ParsedHeaders {
+    // No route of a proxy weakens the level.
+    const attempt = connection?.attempt;
+    const defaultConsistency = attempt ? attempt.consistency : this.#executor.defaultConsistency();
     const known = headers.derived;
     if (
       known instanceof ParsedHeaders && known.clusterId === clusterId &&

@@ -1,8 +1,8 @@
+import { assert } from "../../base/assert.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { Buffer } from "node:buffer";
 import {
   FLAG,
-  type FrameInput,
   type Hello,
   jsonPayload,
   type Mark,
@@ -10,31 +10,34 @@ import {
   TO_NODE,
   TO_PROXY,
   WINDOW_BYTES,
-  writeFrame,
-  writeMark,
 } from "./wire.ts";
 import { asBuffer, type Bytes, toBuffer } from "../../base/bytes.ts";
-import { isLoopback } from "../../runtime/addresses.ts";
+import type { FrameInput } from "./frames.ts";
+import type { StreamOutput } from "./output.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import type { Server } from "../../server/server.ts";
 import type { SessionAttempt } from "../../server/sessions/attempt.ts";
 
 /** How long a proxy has to read the rest of a closed connection, and to answer. */
 const LEAVE_MS = 60_000;
-/** The same if the client was cut off, as its unread output takes memory. */
-const ABORT_MS = 2000;
 /** After this much output, the nodes should not keep replies until the client's next request. */
 const LONG_OUTPUT_BYTES = 16 * 1024;
 
 /** How far a connection has come. */
-export type Progress = Omit<Mark, "window">;
+export type Progress = Omit<Mark, "window" | "position">;
+/** The flags that do not pass from one attempt to the next. */
+const OF_ATTEMPT = FLAG.asks | FLAG.unsettled | FLAG.waits | FLAG.blocked | FLAG.unfenced;
 
 export interface TunnelOptions {
   readonly server: Server;
   readonly clock: Pick<Clock, "after">;
+  readonly output: StreamOutput;
+  readonly ends: Pick<StreamSocket, "remoteAddress" | "remotePort" | "localAddress" | "localPort">;
+  /** Ends the stream. Called once. */
+  readonly release: () => void;
 }
 
-/** A client's connection inside a proxy's, as a socket for the RESP and HTTP listeners. */
+/** A stream of a proxy's connection, as a socket for the RESP and HTTP listeners. */
 export class Tunnel implements StreamSocket {
   readonly hello: Hello;
   readonly attempt: SessionAttempt;
@@ -55,44 +58,40 @@ export class Tunnel implements StreamSocket {
   onEnding: () => void = () => {};
   /** Asks for the end of this side between two commands. */
   onFinish: () => void = () => {};
-  readonly #socket: StreamSocket;
-  readonly #clock: TunnelOptions["clock"];
+  readonly output: StreamOutput;
+  readonly #options: TunnelOptions;
   readonly #listeners: Record<string, ((chunk: Buffer) => void)[] | undefined> = {};
   #progress: Progress;
-  #sent: Mark | undefined;
+  #sent: Pick<Mark, "flags" | "output" | "answered" | "window"> | undefined;
   #sentId: Bytes;
   #window: number;
   #isPaused = false;
-  #isClosed = false;
-  #hasLeft = false;
+  /**
+   * `moving`: the rest of the output is sent. `closing`: so is the client's end, which the proxy
+   * answers. `leaving`: the log learns of that.
+   */
+  #phase: "open" | "moving" | "closing" | "leaving" | "released" = "open";
   #timer: Timer | undefined;
 
-  constructor(socket: StreamSocket, hello: Hello, { server, clock }: TunnelOptions) {
-    this.#socket = socket;
-    this.#clock = clock;
+  constructor(hello: Hello, options: TunnelOptions) {
+    const { server, output, ends } = this.#options = options;
     this.hello = hello;
-    // Only a proxy on this machine may name its client, which can only lose trust by that.
-    const client = isLoopback(socket.remoteAddress ?? "::1") ? hello.client : undefined;
-    this.remoteAddress = client?.host ?? socket.remoteAddress;
-    this.remotePort = client?.port ?? socket.remotePort;
-    this.localAddress = socket.localAddress;
-    this.localPort = socket.localPort;
+    this.output = output;
+    this.remoteAddress = ends.remoteAddress;
+    this.remotePort = ends.remotePort;
+    this.localAddress = ends.localAddress;
+    this.localPort = ends.localPort;
     const { start, answered, kept, flags, sinceMs, id } = hello;
     this.received = start;
     this.#window = start + WINDOW_BYTES;
     this.#sentId = id;
-    const ofConnection = flags & ~(FLAG.asks | FLAG.unsettled | FLAG.waits);
-    this.#progress = { flags: ofConnection, output: 0, answered, kept, sinceMs };
+    this.#progress = { flags: flags & ~OF_ATTEMPT, output: 0, answered, kept, sinceMs };
     this.attempt = server.beginAttempt(hello, {
       failed: () => this.move(),
       changed: () => this.onChange(),
     });
     if (flags & FLAG.unsettled) this.attempt.confirmEarlier(id);
-    socket.on("drain", () => this.#emit("drain"));
-    socket.on("close", () => {
-      this.#timer?.cancel();
-      this.#close();
-    });
+    output.onDrain = () => this.#phase === "moving" ? this.release() : this.#emit("drain");
   }
 
   get progress(): Progress {
@@ -100,40 +99,45 @@ export class Tunnel implements StreamSocket {
   }
 
   get isClosed(): boolean {
-    return this.#isClosed;
+    return this.#phase !== "open";
   }
 
   get writableLength(): number {
-    return this.#socket.writableLength;
+    return this.output.queuedBytes;
   }
 
   get writableNeedDrain(): boolean {
-    return this.#socket.writableNeedDrain;
+    return this.output.queuedBytes > 0;
   }
 
   /** Handles a frame of the proxy. */
   receive(frame: FrameInput): void {
     const { type, payload } = frame;
+    if (type === TO_NODE.reset) return this.release();
     if (type === TO_NODE.leave) return this.#leave(frame.number(0));
-    if (this.#isClosed) return;
+    this.output.took(frame.number(2));
+    if (this.isClosed) return;
     if (type === TO_NODE.end) return this.#emit("end");
     if (type === TO_NODE.finish) return this.onFinish();
-    const [confirmed, sentMs] = [frame.number(0), frame.number(1)];
+    const confirmed = frame.number(0);
+    const sentMs = frame.number(1);
     const isValid = this.received + payload.length <= this.#window &&
       confirmed <= this.#progress.answered && Number.isFinite(sentMs);
     if (!isValid) return this.move();
     this.attempt.sentMs = sentMs;
     this.attempt.confirm(confirmed);
     this.received += payload.length;
-    if (payload.length > 0 && !this.#isClosed) this.#emit("data", payload);
+    if (payload.length > 0 && !this.isClosed) this.#emit("data", payload);
     if (type === TO_NODE.ping) this.#sent = undefined;
-    if (this.#sent === undefined || this.#window - this.received < WINDOW_BYTES / 2) {
+    if (type === TO_NODE.ping || this.#window - this.received < WINDOW_BYTES / 2) {
       this.onChange();
     }
   }
 
   /** Sets the next mark. It is sent with the next output or by `flush`, and with `change` at once. */
   mark(progress: Progress, change?: StateChange): void {
+    assert(progress.output >= this.#progress.output, "a mark never takes output back");
+    assert(progress.kept <= progress.answered, "an unanswered request is kept");
     if (progress.output - this.#progress.output > LONG_OUTPUT_BYTES) this.attempt.settleSoon();
     this.#progress = progress;
     if (change !== undefined) this.#send(TO_PROXY.state, jsonPayload(change));
@@ -151,9 +155,21 @@ export class Tunnel implements StreamSocket {
 
   /** Ends the attempt at once. The proxy goes on at the last mark that it has. */
   move(): void {
-    if (this.#isClosed) return;
-    this.#close();
-    this.#socket.destroy();
+    if (!this.isClosed) this.release();
+  }
+
+  /** Ends the stream in any phase. */
+  release(): void {
+    if (this.#phase === "released") return;
+    this.#enter("released");
+    this.#timer?.cancel();
+    this.output.clear();
+    this.#options.release();
+  }
+
+  /** Says that every message from now on is passed on. */
+  subscribed(): void {
+    if (!this.isClosed && this.output.isShared) this.output.send(TO_PROXY.subscribed);
   }
 
   write(data: string | Uint8Array): void {
@@ -167,23 +183,23 @@ export class Tunnel implements StreamSocket {
   }
 
   end(): void {
-    if (this.#isClosed) return;
+    if (this.isClosed) return;
     this.onEnding();
     this.flush();
-    if (!this.movesAtEnd) return this.destroy(LEAVE_MS);
-    this.#close();
-    this.#socket.end();
+    if (this.isClosed) return;
+    if (!this.movesAtEnd) this.output.send(TO_PROXY.close);
+    else if (this.output.queuedBytes === 0) return this.release();
+    this.#linger(this.movesAtEnd ? "moving" : "closing");
   }
 
-  /** Closes the client's connection. */
-  destroy(lingerMs: number = ABORT_MS): void {
-    if (this.#isClosed) return;
-    writeFrame(this.#socket, { type: TO_PROXY.close }, []);
-    this.#timer = this.#clock.after(lingerMs, () => this.#socket.destroy());
-    this.#close();
+  /** Closes the client's connection, and drops the output that waits. */
+  destroy(): void {
+    if (this.isClosed) return;
+    this.output.abort(TO_PROXY.close);
+    this.#linger("closing");
   }
 
-  /** The socket is still read, as confirmations must not wait behind the client's bytes. */
+  /** The connection is still read, as confirmations must not wait behind the client's bytes. */
   pause(): void {
     this.#isPaused = true;
   }
@@ -193,18 +209,17 @@ export class Tunnel implements StreamSocket {
     this.onChange();
   }
 
-  setKeepAlive(isOn: boolean, delayMs: number): void {
-    this.#socket.setKeepAlive(isOn, delayMs);
-  }
+  setKeepAlive(): void {}
 
   on(event: string, listener: (value: never) => void): void {
     (this.#listeners[event] ??= []).push(listener as (chunk: Buffer) => void);
   }
 
   get #flags(): number {
-    const { awaitsConfirmation, isUnsettled } = this.attempt;
+    const { awaitsConfirmation, isUnsettled, isBlocked, isUnfenced } = this.attempt;
     return this.#progress.flags | (awaitsConfirmation ? FLAG.asks : 0) |
-      (isUnsettled ? FLAG.unsettled : 0);
+      (isUnsettled ? FLAG.unsettled : 0) | (isBlocked ? FLAG.blocked : 0) |
+      (isUnfenced ? FLAG.unfenced : 0);
   }
 
   get #hasNewId(): boolean {
@@ -212,43 +227,46 @@ export class Tunnel implements StreamSocket {
   }
 
   #send(type: number, payload?: Buffer): void {
-    if (this.#isClosed) return;
+    if (this.isClosed) return;
     if (!this.#isPaused) this.#window = this.received + WINDOW_BYTES;
     const { output, answered, kept, sinceMs } = this.#progress;
-    const mark = this.#sent = {
-      flags: this.#flags,
-      output,
-      answered,
-      kept,
-      window: this.#window,
-      sinceMs,
-    };
+    const flags = this.#flags;
+    const window = this.#window;
+    assert(this.received <= window, "input stays within its window");
+    this.#sent = { flags, output, answered, window };
+    const mark = [output, answered, kept, window, sinceMs, this.#options.server.seenPosition];
     if (type === TO_PROXY.data && this.#hasNewId) {
-      writeMark(
-        this.#socket,
-        TO_PROXY.state,
-        mark,
-        jsonPayload({ id: this.#sentId = this.attempt.id }),
-      );
+      const id = this.#sentId = this.attempt.id;
+      this.output.send(TO_PROXY.state, flags, mark, jsonPayload({ id }));
     }
-    writeMark(this.#socket, type, mark, payload);
+    this.output.send(type, flags, mark, payload);
+  }
+
+  #linger(phase: "moving" | "closing"): void {
+    this.#enter(phase);
+    this.#timer = this.#options.clock.after(LEAVE_MS, () => {
+      if (this.#phase === "closing") this.output.abort(TO_PROXY.close);
+      this.release();
+    });
   }
 
   #leave(confirmed: number): void {
-    if (this.#hasLeft) return;
-    this.#hasLeft = true;
-    this.#close();
+    if (this.#phase === "leaving") return;
+    this.#enter("leaving");
+    this.output.clear();
     this.attempt.confirm(Math.min(confirmed, this.#progress.answered));
     void this.attempt.close(this.hello.id).then((isLogged) => {
-      if (isLogged) writeFrame(this.#socket, { type: TO_PROXY.left }, []);
-      this.#socket.end();
+      if (isLogged && this.#phase === "leaving") this.output.abort(TO_PROXY.left);
+      this.release();
     });
   }
 
   /** Like a socket, it reports its end later, and not amid the command that causes it. */
-  #close(): void {
-    if (this.#isClosed) return;
-    this.#isClosed = true;
+  #enter(phase: "moving" | "closing" | "leaving" | "released"): void {
+    assert(this.#phase !== "released", "a released stream is not used");
+    const wasClosed = this.isClosed;
+    this.#phase = phase;
+    if (wasClosed) return;
     this.attempt.end();
     queueMicrotask(() => this.#emit("close"));
   }

@@ -4,17 +4,25 @@ import { Buffer } from "node:buffer";
 import type { Bytes } from "../../base/bytes.ts";
 import type { AttemptStart } from "../../server/sessions/attempt.ts";
 import type { NodeStanding } from "../../server/sessions/standing.ts";
-import type { StreamSocket } from "../../sockets/types.ts";
 
-/** Begins a proxy's connection. To a node before 0.6.0, it is an unknown command. */
-export const MAGIC = "@proxy\r\n";
-/** A proxy may send this much beyond what its node has accepted. */
+/** The first bytes of a proxy's connection. To an earlier node, they are an unknown command. */
+export const MAGIC = {
+  /** Its frames have a stream number. Stream 0 is the connection itself. */
+  shared: "@proxy2\r\n",
+  /** Release 0.6.0: it has one stream, whose output has no window. */
+  single: "@proxy\r\n",
+} as const;
+export type Format = keyof typeof MAGIC;
+
+/** A proxy may send this much of a client's input beyond what its node has accepted. */
 export const WINDOW_BYTES = 256 * 1024;
+/** What a frame counts in the window for output, besides its payload. */
+export const FRAME_BYTES = 64;
 
 export const TO_NODE = {
-  /** JSON: a Hello. It is the first frame of a client's connection. */
+  /** JSON: a Hello. It opens a stream. */
   hello: 1,
-  /** `confirmed, sentMs`, and the client's next bytes. */
+  /** `confirmed, sentMs, taken`, and the client's next bytes. */
   data: 2,
   /** The client has ended its side. */
   end: 3,
@@ -22,10 +30,14 @@ export const TO_NODE = {
   leave: 4,
   /** As `data`, and asks for a mark. */
   ping: 5,
-  /** Asks for a report, with the members if the flags are 1. */
+  /** Asks for a report, with the members if the flags are 1. The first names its proxy. */
   probe: 6,
-  /** The proxy stops: the connection should end between two commands. */
+  /** The stream should end between two commands, and after the messages published so far. */
   finish: 7,
+  /** Ends the attempt. That says nothing of the client. */
+  reset: 8,
+  /** `bytes`: how far the output of each stream may go beyond its `taken`. */
+  window: 9,
 } as const;
 
 export const TO_PROXY = {
@@ -37,10 +49,16 @@ export const TO_PROXY = {
   close: 3,
   /** The log knows that the client has left. */
   left: 4,
-  /** JSON: a Report. */
+  /** `logTimeMs`, and a Report as JSON if that has changed. The flags are 1 after a probe. */
   report: 5,
-  /** Instead of a report: the node is in a long command. */
+  /** The node is in a long command. With flags of 1, it cannot repeat that before its end. */
   busy: 6,
+  /** Ends the attempt. */
+  reset: 7,
+  /** Ends an attempt of which nothing has run. With flags of 1, the node has too many clients. */
+  refused: 8,
+  /** The subscriptions are restored. */
+  subscribed: 9,
 } as const;
 
 /** The flags of a mark. */
@@ -60,9 +78,14 @@ export const FLAG = {
   broken: 64,
   /** Some requests get no reply. */
   silent: 128,
+  /** The oldest unanswered command is blocked. */
+  blocked: 256,
+  subscribed: 512,
+  /** Earlier attempts are not fenced yet, so the proxy must confirm nothing further. */
+  unfenced: 1024,
 } as const;
 
-/** A point at which a connection can move. All but `sinceMs` are offsets in its two streams. */
+/** A point at which a connection can move. It has offsets in the input and in the output. */
 export interface Mark {
   readonly flags: number;
   /** This attempt's output up to here is complete … */
@@ -75,6 +98,8 @@ export interface Mark {
   readonly window: number;
   /** No unanswered command has run before this log time. */
   readonly sinceMs: number;
+  /** The client has seen nothing after this position of the log. */
+  readonly position: number;
 }
 
 /** What a connection has to repeat at the next node. */
@@ -103,9 +128,13 @@ export interface Hello extends AttemptStart {
   readonly blocked?: StateChange["blocked"];
   /** Only for a client beyond loopback. */
   readonly client?: { readonly host: string; readonly port: number };
+  /** The port of a client on the proxy's machine. */
+  readonly port?: number;
 }
 
-export interface Report extends NodeStanding {
+export interface Report extends Omit<NodeStanding, "logTimeMs"> {
+  /** Whether it has reached its `maxclients`. */
+  readonly isFull: boolean;
   readonly members?: readonly {
     readonly id: number;
     readonly host: string;
@@ -113,128 +142,13 @@ export interface Report extends NodeStanding {
   }[];
 }
 
-/** `type u8, flags u8, length u32`, then five f64, of which a type may use fewer. */
-const HEADER_BYTES = 46;
-const NUMBERS_AT = 6;
-/** The memory of a chunk besides its bytes. */
-const CHUNK_BYTES = 256;
-const NOTHING = Buffer.alloc(0);
-const scratch = Buffer.allocUnsafeSlow(64 * 1024);
-const view = new DataView(scratch.buffer, scratch.byteOffset, HEADER_BYTES);
-
-/** Writes a frame whose `payload` may change afterwards. */
-export function writeFrame(
-  socket: StreamSocket,
-  { type, flags = 0 }: { readonly type: number; readonly flags?: number },
-  numbers: readonly number[],
-  payload: Buffer = NOTHING,
-): void {
-  scratch[0] = type;
-  scratch[1] = flags;
-  view.setUint32(2, payload.length);
-  for (let at = 0; at < 5; at++) {
-    view.setFloat64(NUMBERS_AT + 8 * at, at < numbers.length ? numbers[at] : 0);
-  }
-  const end = HEADER_BYTES + payload.length;
-  if (end > scratch.length) {
-    return void socket.write(Buffer.concat([scratch.subarray(0, HEADER_BYTES), payload]));
-  }
-  scratch.set(payload, HEADER_BYTES);
-  if (socket.writeCopy !== undefined) socket.writeCopy(scratch, 0, end);
-  else socket.write(Buffer.from(scratch.subarray(0, end)));
-}
-
 export function jsonPayload(value: Hello | StateChange | Report): Buffer {
   return Buffer.from(JSON.stringify(value));
 }
 
-export function writeMark(socket: StreamSocket, type: number, mark: Mark, payload?: Buffer): void {
-  const { flags, output, answered, kept, window, sinceMs } = mark;
-  writeFrame(socket, { type, flags }, [output, answered, kept, window, sinceMs], payload);
-}
-
-/** Cuts a stream into frames. Its getters describe the frame that `next` has found. */
-export class FrameInput {
-  isTooLong = false;
-  readonly #bytesMax: number;
-  #buffer: Buffer = NOTHING;
-  /** Where the current frame begins and ends. */
-  #at = 0;
-  #end = 0;
-  /** Later chunks. They are joined once they complete a frame. */
-  #chunks: Buffer[] = [];
-  #chunksBytes = 0;
-
-  constructor(payloadBytesMax: number) {
-    this.#bytesMax = HEADER_BYTES + payloadBytesMax;
-  }
-
-  /** The memory of an incomplete frame. */
-  get heldBytes(): number {
-    return this.#buffer.length + this.#chunksBytes + this.#chunks.length * CHUNK_BYTES;
-  }
-
-  push(chunk: Buffer): void {
-    if (this.#buffer.length === 0) this.#buffer = chunk;
-    else {
-      this.#chunks.push(chunk);
-      this.#chunksBytes += chunk.length;
-    }
-  }
-
-  /** Drops all input. */
-  clear(): void {
-    this.#buffer = NOTHING;
-    this.#end = this.#chunksBytes = this.#chunks.length = 0;
-  }
-
-  /** Goes to the next frame. Returns false if that is incomplete or too long. */
-  next(): boolean {
-    if (!this.#has(HEADER_BYTES)) return false;
-    const bytes = HEADER_BYTES + this.#buffer.readUInt32BE(this.#end + 2);
-    this.isTooLong = bytes > this.#bytesMax;
-    if (this.isTooLong || !this.#has(bytes)) return false;
-    this.#at = this.#end;
-    this.#end += bytes;
-    return true;
-  }
-
-  get type(): number {
-    return this.#buffer[this.#at];
-  }
-
-  get flags(): number {
-    return this.#buffer[this.#at + 1];
-  }
-
-  get payload(): Buffer {
-    return this.#buffer.subarray(this.#at + HEADER_BYTES, this.#end);
-  }
-
-  get mark(): Mark {
-    return {
-      flags: this.flags,
-      output: this.number(0),
-      answered: this.number(1),
-      kept: this.number(2),
-      window: this.number(3),
-      sinceMs: this.number(4),
-    };
-  }
-
-  number(at: number): number {
-    return this.#buffer.readDoubleBE(this.#at + NUMBERS_AT + 8 * at);
-  }
-
-  #has(bytes: number): boolean {
-    const left = this.#buffer.length - this.#end;
-    if (left >= bytes) return true;
-    const all = left + this.#chunksBytes;
-    if (all > 0 && all < bytes) return false;
-    this.#buffer = all === 0
-      ? NOTHING
-      : Buffer.concat([this.#buffer.subarray(this.#end)].concat(this.#chunks));
-    this.#end = this.#chunksBytes = this.#chunks.length = 0;
-    return all > 0;
-  }
+/** The format of a connection that begins with these bytes; undefined if it is not a proxy's. */
+export function formatOf(chunk: Buffer): Format | undefined {
+  if (chunk[0] !== MAGIC.shared.charCodeAt(0)) return undefined;
+  const start = chunk.toString("latin1", 0, MAGIC.shared.length);
+  return start === MAGIC.shared ? "shared" : start.startsWith(MAGIC.single) ? "single" : undefined;
 }

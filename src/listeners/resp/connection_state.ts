@@ -35,7 +35,7 @@ export class ConnectionState {
     this.#session = session;
   }
 
-  /** FLAG.stays, FLAG.pinned and FLAG.silent. */
+  /** FLAG.stays, FLAG.pinned, FLAG.subscribed and FLAG.silent. */
   get flags(): number {
     const { type, tracking, monitor, fieldsets, replyMode } = this.#session;
     const isPinned = this.#isPinned || type === "slave" || fieldsets.size > 0 ||
@@ -43,7 +43,7 @@ export class ConnectionState {
     const stays = this.#knowsNode || type !== "normal" || tracking !== undefined ||
       monitor !== undefined;
     return (isPinned ? FLAG.pinned : 0) | (stays ? FLAG.stays : 0) |
-      (replyMode === "on" ? 0 : FLAG.silent);
+      (type === "pubsub" ? FLAG.subscribed : 0) | (replyMode === "on" ? 0 : FLAG.silent);
   }
 
   /** Whether a command that begins now may change the state. */

@@ -12,15 +12,12 @@ import { OpenConnections } from "../open_connections.ts";
 import { OutputScheduler } from "../output_scheduler.ts";
 import { RespSession } from "./session.ts";
 import { addressOf, isLoopback } from "../../runtime/addresses.ts";
-import { MAGIC } from "../proxied/wire.ts";
+import { formatOf, MAGIC } from "../proxied/wire.ts";
 import type { SessionOptions } from "../../server/clients/session.ts";
 import type { Tunnel } from "../proxied/tunnel.ts";
-import {
-  acceptProxy,
-  isFromProxy,
-  type ProxyConnection,
-  type ProxyServices,
-} from "../proxied/accept.ts";
+import { ProxyConnection } from "../proxied/connection.ts";
+import type { Proxies } from "../proxied/proxies.ts";
+import { messageOf } from "../../base/errors.ts";
 import { ProxiedSession } from "./proxied_session.ts";
 import { dropLargest, type MemoryBudget } from "../../server/memory/budget.ts";
 
@@ -44,7 +41,7 @@ export interface RespListenerOptions {
   /** Clients speak TLS. */
   readonly tls?: TlsMaterial;
   /** Without it, proxies cannot connect. */
-  readonly proxies?: ProxyServices;
+  readonly proxies?: Proxies;
 }
 
 /** The connections of a listener. */
@@ -135,7 +132,7 @@ export class RespListener {
 function openAccount(budget: MemoryBudget, proxies: Set<ProxyConnection>): void {
   const shrink = (bytesMax: number): number =>
     dropLargest([...proxies], bytesMax, {
-      sizeOf: (proxy) => proxy.heldBytes(),
+      sizeOf: (proxy) => proxy.heldBytes,
       drop: (proxy) => {
         budget.onEvicted();
         proxies.delete(proxy);
@@ -170,7 +167,7 @@ function accept(
     const inner = new ProxiedSession(
       server,
       tunnel,
-      sessionOptions(server, options, tunnel),
+      { ...sessionOptions(server, options, tunnel), defaultConsistency: tunnel.hello.consistency },
       options,
     );
     register(server, sessions, inner, tunnel);
@@ -179,20 +176,24 @@ function accept(
   let proxy: ProxyConnection | undefined;
   socket.on("data", (chunk: Buffer) => {
     if (proxy !== undefined) return proxy.receive(chunk);
-    if (session.traffic.reads > 0 || options.proxies === undefined || !isFromProxy(chunk)) {
-      return session.receive(chunk);
-    }
+    const format = session.traffic.reads > 0 ? undefined : formatOf(chunk);
+    if (format === undefined || options.proxies === undefined) return session.receive(chunk);
     forget();
-    proxy = acceptProxy(socket, {
-      ...options.proxies,
+    proxy = new ProxyConnection(socket, {
+      format,
+      proxies: options.proxies,
       server,
       clock: SYSTEM_CLOCK,
       viewpoint: about,
+      limit: options.connections.served,
+      defer: (run) => queueMicrotask(run),
       acceptResp,
+      failed: (error) =>
+        options.logger.error("a client of a proxy is closed", { error: messageOf(error) }),
     });
     proxies.add(proxy);
     socket.on("close", () => proxies.delete(proxy!));
-    proxy.receive(chunk.subarray(MAGIC.length));
+    proxy.receive(chunk.subarray(MAGIC[format].length));
   });
 }
 

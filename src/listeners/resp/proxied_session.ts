@@ -5,6 +5,7 @@ import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { type ListenerOptions, RespSession } from "./session.ts";
 import { ConnectionState } from "./connection_state.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
+import { NOT_KEPT } from "../../server/sessions/other_commands.ts";
 import { Watches } from "../../server/clients/watches.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { FLAG, type StateChange } from "../proxied/wire.ts";
@@ -42,8 +43,8 @@ export class ProxiedSession extends RespSession {
   #changes = 0;
   /** The `memoryTimeline` that the proxy has. */
   #sentTimeline: number | undefined;
-  /** Whether the requests are repeated for their state: the client has their replies. */
-  #isRestoring = true;
+  /** Whether the request that begins may block. */
+  #mayWait = false;
   /** Whether some of the requests in progress get no reply, so that replies cannot be counted. */
   #hasSilent = false;
   /** Whether a request waits to begin. */
@@ -56,6 +57,7 @@ export class ProxiedSession extends RespSession {
     this.#server = server;
     this.#tunnel = tunnel;
     this.attempt = tunnel.attempt;
+    this.isRestoring = true;
     this.#end = this.#kept = start;
     this.#answered = {
       end: answered,
@@ -67,7 +69,10 @@ export class ProxiedSession extends RespSession {
     };
     this.#review();
     tunnel.onChange = () => server.answers.touch(this);
-    tunnel.onFinish = () => this.finish();
+    tunnel.onFinish = () => {
+      if (this.type === "pubsub") void server.messagesArrived().then(() => this.finish());
+      else this.finish();
+    };
     tunnel.onEnding = () => {
       this.#review();
       this.#mark();
@@ -86,15 +91,17 @@ export class ProxiedSession extends RespSession {
     // SELECT and CLIENT SETNAME do not interrupt a pipeline.
     const isInLine = isOfState && command?.path === "local" &&
       (command.ignoresEarlierCommands || command.runsInTurn) &&
-      this.replyMode === "on" && !this.tracking?.isCaching && !this.#isRestoring;
+      this.replyMode === "on" && !this.tracking?.isCaching && !this.isRestoring;
     const changes = isOfState && !isInLine;
-    if (!this.idle && (changes || this.#changing !== undefined || this.#isRestoring)) return false;
+    if (!this.idle && (changes || this.#changing !== undefined || this.isRestoring)) return false;
     if (changes) {
       this.#mark();
       this.#changing = { name: command?.name ?? "", argv, hasFailed: false };
     }
     this.#hasSilent ||= this.replyMode !== "on";
     attempt.isFollowed = end !== received;
+    this.#mayWait = end <= hello.sent && command?.path !== "local" &&
+      command?.waiting?.mayWait(argv) === true;
     const isTaken = end <= hello.kept
       ? this.#restoreTimeline(argv) || (command?.path === "local" && super.execute(argv))
       : attempt.execute(this, hello.blocked?.end === end ? hello.blocked.argv : argv, end, true);
@@ -107,7 +114,7 @@ export class ProxiedSession extends RespSession {
     if (this.transaction === undefined) this.#kept = end;
     const flags = (this.mayWatch ? FLAG.watches : 0) |
       (this.transaction?.isBroken ? FLAG.broken : 0);
-    if (!this.#isRestoring) {
+    if (!this.isRestoring) {
       if (isInLine) this.#changes++;
       this.#begun.push({
         end,
@@ -122,12 +129,14 @@ export class ProxiedSession extends RespSession {
   }
 
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
+    // Workers recover from a closed connection, but not from an unknown error.
+    if (reply === NOT_KEPT && this.#mayWait) this.close(true);
     if (reply instanceof ErrorReply && this.#changing !== undefined) {
       this.#changing.hasFailed = true;
       // Its password or its permissions have changed.
-      if (this.#isRestoring) this.close(true);
+      if (this.isRestoring) this.close(true);
     }
-    return this.#isRestoring || super.deliver(reply, onNoSpace);
+    return this.isRestoring || super.deliver(reply, onNoSpace);
   }
 
   override flush(): void {
@@ -178,18 +187,19 @@ export class ProxiedSession extends RespSession {
       this.#mark(this.#state.changed(name, argv, hasFailed));
     }
     const { answered, flags } = this.#tunnel.hello;
-    if (!this.#isRestoring || this.#end < answered) return;
-    this.#isRestoring = false;
+    if (!this.isRestoring || this.#end < answered) return;
+    this.isRestoring = false;
     if (flags & FLAG.broken && this.transaction !== undefined) this.transaction.isBroken = true;
     if (flags & FLAG.watches) {
       this.watches = new Watches(this.#server.watchers);
       this.watches.isDirty = this.mayWatch = true;
     }
     this.#tunnel.attempt.invalidate(this);
+    if (this.type === "pubsub") this.#tunnel.subscribed();
   }
 
   #mark(change?: StateChange): void {
-    if (this.#isRestoring || this.#hasSilent) return;
+    if (this.isRestoring || this.#hasSilent) return;
     const { attempt, hello, received } = this.#tunnel;
     const count = this.#begun.length - this.unanswered;
     if (count > 0) {

@@ -38,6 +38,8 @@ interface OpenOptions {
 export class NewDirectory {
   readonly storage: NodeStorage;
   readonly driver: SqliteDriver;
+  /** The id of the cluster whose data it gets. Proxies of that cluster follow the new one. */
+  origin: string | undefined;
 
   private constructor(storage: NodeStorage, driver: SqliteDriver) {
     this.storage = storage;
@@ -123,7 +125,7 @@ export class NewDirectory {
     const { log, ops } = this.storage;
     this.#leaveFormerCluster();
     await this.#skipIndexes();
-    const clusterId = foundCluster(log, ops.applied);
+    const clusterId = foundCluster(log, ops.applied, this.origin);
     if (ops.shards.isSharded) this.edit((context) => COPY_STEPS.detach(context, clusterId));
     return clusterId;
   }

@@ -82,6 +82,7 @@ async function restorePlan(plan: Plan, options: RestoreOptions): Promise<Restore
   const clusterId = await NewDirectory.make(path, driver, async (made) => {
     const { storage } = made;
     const { copy } = snapshot.stored;
+    made.origin = archive.chain.cluster;
     options.needs?.(copy.bytes);
     await installCopy(storage, copy, counted(archive.parts(snapshot), snapshot, options))
       .catch((error) => {

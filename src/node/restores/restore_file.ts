@@ -68,6 +68,7 @@ export async function restoreFile(options: RestoreFileOptions): Promise<Restored
     let shard: string | undefined;
     const clusterId = await NewDirectory.make(path, driver, async (made) => {
       await installCopy(made.storage, info, pieces());
+      made.origin = info.cluster;
       shard = made.shard;
       made.putBackHeld();
       await look?.(made);

@@ -72,6 +72,7 @@ export async function salvage(options: SalvageOptions): Promise<SalvageReport> {
       for (const name of readdirSync(from).filter((name) => COPIED.test(name))) {
         copyReadable(storage.disk, join(from, name), join(copies, name));
       }
+      made.origin = MEMBERSHIP.read(storage.disk, copies)?.clusterId;
       report = { ...await fill(storage, copies, driver, logger), shard: made.shard };
       rmSync(copies, { recursive: true });
     });

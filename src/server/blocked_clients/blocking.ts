@@ -389,11 +389,12 @@ export class Blocking implements LocalBlocking {
         });
       },
     };
+    const waitedMs = session.attempt?.blocks() || this.idleWorkers.waitedMs(session);
     if (timeoutMs > 0) {
       const isShared = timeoutMs >= TIMEOUT_INTERVAL_MS && this.#inLog.get(client.id) === client;
       this.#plan(
         client,
-        Math.max(1, Math.ceil(timeoutMs - this.idleWorkers.waitedMs(session))),
+        Math.max(1, Math.ceil(timeoutMs - waitedMs)),
         () => {
           if (isShared) {
             client.timer = this.idleWorkers.timeOut(() => end("timeout")) ?? client.timer;

@@ -40,7 +40,10 @@ export async function waitForReplicas(
   const known = holdersHere(group, index);
   const isReached = (count: number) => count >= wanted && (!onDisk || group.durableIndex >= index);
   if (isReached(known) || isInTransaction) return known;
-  let endMs = timeoutMs === 0 ? Infinity : clock.monotonicMs() + timeoutMs;
+  const waitedMs = session.attempt?.blocks() ?? 0;
+  // After a move it asks the leader at least once.
+  const leftMs = Math.max(timeoutMs - waitedMs, Math.min(timeoutMs, FINISHING_MS));
+  let endMs = timeoutMs === 0 ? Infinity : clock.monotonicMs() + leftMs;
   let ended: Ending | undefined;
   session.blocked = {
     end: (kind) => {

@@ -141,6 +141,11 @@ export class Channels {
     if (subscribers.size > 0) this.#onMissed(subscribers.size);
   }
 
+  /** Resolves when the messages so far, from and to the other nodes, have arrived. */
+  async exchanged(): Promise<void> {
+    await this.#announce(DEFAULT_TENANT, "channel", [], true);
+  }
+
   /** The channels of a tenant. */
   of(tenant: TenantId): PubSub {
     let hub = this.hubs.get(tenant);

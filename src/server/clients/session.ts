@@ -47,6 +47,10 @@ export interface AttemptView {
   holds(pending: Pending): void;
   /** Ends the attempt if an error means that another node should run the command. */
   check(reply: ErrorReply): void;
+  /** The current command blocks. Returns for how long it has waited since its first attempt. */
+  blocks(): number;
+  /** The level that the proxy sets for clients that choose none. */
+  readonly consistency: Consistency | undefined;
 }
 
 /** The connection on which a client waits. Over HTTP, it carries one session after the other. */
@@ -153,6 +157,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   connection: ClientConnection | undefined;
   /** Only for a client behind a proxy. */
   attempt: AttemptView | undefined;
+  /** Whether its proxy repeats requests for their state alone: the client has their replies. */
+  isRestoring = false;
   /** Called with the words that continue a blocked read, in which `$` is an ID. */
   blockedAs?(argv: readonly Bytes[]): void;
   /** The connection closes when the requests that it has received are answered. */
@@ -254,7 +260,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
 
   /** Whether the client has asked for stale reads. The default of a read replica does not count. */
   get hasChosenStale(): boolean {
-    return this.#consistency !== undefined && isStale(this.#consistency);
+    const level = this.#consistency ?? this.attempt?.consistency;
+    return level !== undefined && isStale(level);
   }
 
   get durability(): Durability {

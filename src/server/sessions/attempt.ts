@@ -1,4 +1,6 @@
 import { createHash } from "node:crypto";
+import type { Consistency } from "../../commands/client_view.ts";
+import { isStale } from "../../commands/levels.ts";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import type { QueuedCommand } from "../clients/transaction.ts";
 import { NO_WORDS, SESSION_ID_BYTES, type Ticket } from "../entries/ticket.ts";
@@ -38,6 +40,12 @@ const MAYBE_LOST = unknownOutcome(
 export interface AttemptStart extends Omit<Resume, "kind" | "id" | "tenant"> {
   /** Random. The ID is a hash of this and the user, so no other user reaches the session. */
   readonly name: string;
+  /** For how long the oldest unanswered request has waited. Proxies of 0.6.0 send none of these. */
+  readonly waitedMs?: number;
+  /** The client has seen the log up to this position. */
+  readonly position?: number;
+  /** The level of a client that chooses none. */
+  readonly consistency?: Consistency;
 }
 
 export interface AttemptEvents {
@@ -48,7 +56,10 @@ export interface AttemptEvents {
 }
 
 interface Parts {
-  readonly server: Pick<Server, "execute" | "commandOf" | "answers">;
+  readonly server: Pick<
+    Server,
+    "execute" | "commandOf" | "answers" | "whenReached" | "monotonicMs"
+  >;
   readonly ownSessions: OwnSessions;
   readonly transactions: Pick<Transactions, "repeat">;
   readonly tracking: Pick<Tracking, "invalidateAll">;
@@ -106,8 +117,18 @@ export class SessionAttempt implements AttemptView {
   #settling = 0;
   /** The first pop whose client has got an error instead. */
   #undone = Infinity;
+  /** Whether requests of earlier attempts may still take effect. */
+  isUnfenced: boolean;
+  /** Whether this node has applied all that the client has seen. */
+  #hasPosition: boolean | "asked";
+  /** The request that `waitedMs` is about, and when it began to wait. */
+  #oldest: number | undefined;
+  readonly #oldestMs: number | undefined;
 
   constructor(parts: Parts, start: AttemptStart, events: AttemptEvents) {
+    this.isUnfenced = start.sent > start.confirmed;
+    this.#hasPosition = !start.position;
+    if (start.waitedMs !== undefined) this.#oldestMs = parts.server.monotonicMs() - start.waitedMs;
     this.#parts = parts;
     this.#start = start;
     this.#events = events;
@@ -129,6 +150,24 @@ export class SessionAttempt implements AttemptView {
     return this.#toSettle > this.#settled || this.#settling > 0;
   }
 
+  get isBlocked(): boolean {
+    return this.#session?.blocked !== undefined;
+  }
+
+  get isAuthenticated(): boolean {
+    return this.#session?.authenticated === true;
+  }
+
+  get consistency(): Consistency | undefined {
+    return this.#start.consistency;
+  }
+
+  blocks(): number {
+    this.#events.changed();
+    const sinceMs = this.#number === this.#oldest ? this.#oldestMs : undefined;
+    return sinceMs === undefined ? 0 : this.#parts.server.monotonicMs() - sinceMs;
+  }
+
   /** As `Server.execute`. */
   execute(
     session: Session,
@@ -139,7 +178,15 @@ export class SessionAttempt implements AttemptView {
     const { server } = this.#parts;
     if (this.#isOver) return server.answers.reject(session, undefined, NOT_DONE);
     this.#identify(session, number);
-    if (this.#earlier === "unknown" && session.authenticated) void this.#resume(session);
+    if (number > this.#start.answered) this.#oldest ??= number;
+    if (this.#hasPosition !== true && isStale(session.consistency)) {
+      if (this.#hasPosition === false) void this.#reachPosition(session);
+      return false;
+    }
+    if (this.#earlier === "unknown" && this.#needsFence(session, argv, number)) {
+      if (!session.idle) return false;
+      void this.#resume(session);
+    }
     if (this.#earlier === "asked") return false;
     const command = server.commandOf(argv);
     if (command !== undefined) {
@@ -284,6 +331,7 @@ export class SessionAttempt implements AttemptView {
 
   /** Makes a client forget its cache, as this node does not know what it has read. */
   invalidate(session: Session): void {
+    this.#session = session;
     if (session.tracking !== undefined) this.#parts.tracking.invalidateAll(session);
   }
 
@@ -318,6 +366,24 @@ export class SessionAttempt implements AttemptView {
     this.#events.changed();
   }
 
+  /** A stale read needs no majority, unless a later request may have run already (S4). */
+  #needsFence(session: Session, argv: readonly Bytes[], number: number): boolean {
+    if (!session.authenticated) return false;
+    const { position, sent } = this.#start;
+    if (position === undefined || number < sent || !isStale(session.consistency)) return true;
+    const command = this.#parts.server.commandOf(argv);
+    return this.logsReads || (command?.path !== "read" && command?.name !== "ping");
+  }
+
+  /** Other levels read from a read point, which is never before that position (S8). */
+  async #reachPosition(session: Session): Promise<void> {
+    const { server } = this.#parts;
+    this.#hasPosition = "asked";
+    if (!await server.whenReached(this.#start.position!)) return this.#fail();
+    this.#hasPosition = true;
+    server.answers.touch(session);
+  }
+
   async #resume(session: Session): Promise<void> {
     this.#earlier = "asked";
     const { attempt, answered, sent, sinceMs, timeline } = this.#start;
@@ -333,6 +399,8 @@ export class SessionAttempt implements AttemptView {
       timeline,
     });
     if (record === undefined) return this.#fail();
+    this.isUnfenced = false;
+    this.#events.changed();
     this.#earlier = {
       last: record.last,
       replies: new Map(record.replies.map(({ number, reply }) => [number, reply])),

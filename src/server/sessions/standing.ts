@@ -1,4 +1,5 @@
 import { isReplica } from "../../raft/membership.ts";
+import type { RaftStatus } from "../../raft/types.ts";
 import { type Separation, SEPARATION_TEXTS } from "../admission/separation.ts";
 import type { RaftGroup } from "../group.ts";
 import { SINCE } from "../../state_versions.ts";
@@ -13,11 +14,13 @@ export type Standing =
   | "drains"
   /** Commands wait there, as during an election. */
   | "waits"
+  /** It has had no leader for long, and answers only stale reads. */
+  | "isolated"
   | "down"
   /** No node of its cluster can serve a proxy. */
   | "unsupported";
 
-/** What a node answers to a proxy's probe. */
+/** What a node reports to proxies. */
 export interface NodeStanding {
   readonly standing: Standing;
   /** Why it does not serve. */
@@ -25,6 +28,11 @@ export interface NodeStanding {
   readonly clusterId: string;
   readonly nodeId: number;
   readonly isLeader: boolean;
+  readonly isReplica: boolean;
+  readonly term: number;
+  readonly voters: number;
+  /** Rounded, so that it seldom changes. */
+  readonly electionTimeoutMs: number;
   readonly logTimeMs: number;
   /** Changes when writes may have been lost. */
   readonly timeline: number;
@@ -35,7 +43,9 @@ export function standingOf(
   { settings }: Pick<Metadata, "settings">,
   separation: Separation | undefined,
 ): NodeStanding {
-  const [standing, reason] = judge(group, separation);
+  const status = group.raft.status();
+  const { configuration } = group.raft;
+  const [standing, reason] = judge(group, status, separation);
   const { clusterId, nodeId } = group.identity;
   const timeline = settings.timelines.skippedVersions;
   return {
@@ -44,26 +54,38 @@ export function standingOf(
     clusterId,
     nodeId,
     isLeader: group.leadership.isLeader,
+    isReplica: isReplica(configuration, nodeId),
+    term: status.term,
+    voters: configuration.voters.length,
+    electionTimeoutMs: 100 * Math.round(status.baseTimeoutMs / 100),
     logTimeMs: Math.floor(group.time.nowMs()),
     timeline,
   };
 }
 
+/** For a proxy of 0.6.0, which cannot keep a client's reads from going back in time. */
+export function legacyStanding(now: NodeStanding): NodeStanding {
+  if (now.standing === "unsupported") return now;
+  if (now.isReplica) return { ...now, standing: "down", reason: "it is a read replica" };
+  return now.standing === "isolated" ? { ...now, standing: "down" } : now;
+}
+
 function judge(
   group: RaftGroup,
+  { role, term, leader, contactMs, confirmedMs, baseTimeoutMs }: RaftStatus,
   separation: Separation | undefined,
 ): readonly [standing: Standing, reason: string] {
   const { raft, ops: { applied, shards }, driver } = group;
-  const { id, role, term, leader, contactMs, confirmedMs, baseTimeoutMs } = raft.status();
   if (shards.isSharded) {
     return ["unsupported", "the cluster has several shards: use a cluster client"];
   }
   if (applied.version < SINCE.proxySessions) {
     return ["down", "it waits until all members have reported version 0.6.0 or later"];
   }
-  if (separation !== undefined) return ["down", SEPARATION_TEXTS[separation]];
   if (group.isStopping) return ["down", "it stops"];
-  if (isReplica(raft.configuration, id)) return ["down", "it is a read replica"];
+  if (separation !== undefined) {
+    return [separation === "isolated" ? separation : "down", SEPARATION_TEXTS[separation]];
+  }
   const limitMs = Math.max(PROXY_MOVE_MS, baseTimeoutMs);
   const heardMs = role !== "leader" ? contactMs : raft.hasOtherVoters ? confirmedMs : Infinity;
   const hasLeader = leader !== 0 && applied.term === term &&

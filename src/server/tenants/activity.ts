@@ -1,3 +1,4 @@
+import { MOVED_CLIENTS_FACTOR } from "../../constants.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { CountedEvent } from "../../commands/data_context.ts";
 import type { NodeView } from "../../commands/local_context.ts";
@@ -82,8 +83,9 @@ export class TenantActivity {
   }
 
   /** Counts a new connection, or returns the error if it would exceed `maxclients`. */
-  admitConnection(): ErrorReply | undefined {
-    if (this.connections.size + this.streams < (this.tenant.limits.maxclients || Infinity)) {
+  admitConnection(hasMoved: boolean = false): ErrorReply | undefined {
+    const max = (this.tenant.limits.maxclients || Infinity) * (hasMoved ? MOVED_CLIENTS_FACTOR : 1);
+    if (this.connections.size + this.streams < max) {
       this.statistics.connections++;
       return undefined;
     }

@@ -3,6 +3,7 @@ import type { RunnableCommand } from "../../commands/command.ts";
 import type { NodeView } from "../../commands/local_context.ts";
 import { settingOf, slowLogLength } from "../../commands/tenant_admin/parameters.ts";
 import { limitError, RATE_EXCEEDED, TENANT_REMOVED } from "../../commands/tenants/limits.ts";
+import { BACKGROUND_CHECK_MS } from "../../constants.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import type { Credential, TenantDefinition } from "../../storage/metadata/tenants.ts";
@@ -87,6 +88,11 @@ export class NamedTenant implements ClientTenant {
   permitted(request: ClientRequest): ClientRequest | boolean {
     const refusal = this.#refusal(request);
     if (refusal === undefined) return this.#holdsBack(request) ? false : request;
+    // A transaction that was admitted at another node is delayed, but not refused.
+    if (request.session.isRestoring && refusal.text.startsWith(RATE_EXCEEDED)) {
+      this.#options.clock.after(BACKGROUND_CHECK_MS, () => request.session.resume());
+      return false;
+    }
     return this.#options.connections.answers.reject(request.session, request.command, refusal);
   }
 
@@ -96,7 +102,7 @@ export class NamedTenant implements ClientTenant {
     if (tenant === undefined) return TENANT_REMOVED;
     const refusal = this.refusal(command, argv);
     // A client whose MULTI or SELECT is refused would run its next commands in the wrong way.
-    if (refusal !== undefined || !isRated(this, command)) return refusal;
+    if (refusal !== undefined || !isRated(this, session, command)) return refusal;
     // A transaction is refused at its first command or not at all. Later commands pay for it.
     if (session.transaction?.commands.length) return undefined;
     const { rate } = this.#options.activityOf(tenant.id)!;
@@ -120,7 +126,7 @@ export class NamedTenant implements ClientTenant {
     const isIndexed = command.path === "write" && argv.length > 2 &&
       this.#options.metadata.search.covering(session.db, argv[1]).length > 0;
     activity.share.admitted(session, bytes, isIndexed);
-    if (isRated(this, command)) activity.rate.count();
+    if (isRated(this, session, command)) activity.rate.count();
   }
 
   ran(
@@ -162,8 +168,15 @@ export class NamedTenant implements ClientTenant {
 }
 
 const UNRATED = /^(auth|hello|select|multi|discard|watch|unwatch|reset|quit)$/;
+/** With these, a proxy restores the state of a connection. */
+const OF_CONNECTION = /^(client\|(?!list|kill).*|[ps]?subscribe|monitor|readonly)$/;
 
 /** Whether `max-rate` applies. It never does to an administrator. */
-function isRated({ credential }: ClientTenant, { path, name }: RunnableCommand): boolean {
+function isRated(
+  { credential }: ClientTenant,
+  { isRestoring }: Session,
+  { path, name }: RunnableCommand,
+): boolean {
+  if (isRestoring && OF_CONNECTION.test(name)) return false;
   return credential !== undefined && (path !== "local" || !UNRATED.test(name));
 }

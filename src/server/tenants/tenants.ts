@@ -113,7 +113,9 @@ export class Tenants implements TenantsView {
     if (session.closed) return undefined;
     const activity = this.#activityOf(tenant.id)!;
     const { connections } = activity;
-    const refusal = connections.has(session) ? undefined : activity.admitConnection();
+    const refusal = connections.has(session)
+      ? undefined
+      : activity.admitConnection(session.isRestoring);
     if (refusal !== undefined) {
       session.close();
       return refusal;

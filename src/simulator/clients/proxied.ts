@@ -6,12 +6,15 @@ import type { Conversation, Exchange } from "../workload/exchanges.ts";
 import { ProxyCore } from "../../proxy/proxy.ts";
 import type { World } from "../world.ts";
 import { ConfigStore } from "../../commands/config/store.ts";
-import { acceptProxy } from "../../listeners/proxied/accept.ts";
+import { ProxyConnection } from "../../listeners/proxied/connection.ts";
+import type { Proxies } from "../../listeners/proxied/proxies.ts";
+import { noConnectionLimits } from "../../listeners/connection_limit.ts";
+import type { NodeCore } from "../../node/core.ts";
 import { OutputScheduler } from "../../listeners/output_scheduler.ts";
 import type { Prng } from "../../base/prng.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
 import type { SimNode } from "../nodes/node.ts";
-import { proxyReport } from "../../node/proxy_report.ts";
+import { serveProxies } from "../../node/proxies.ts";
 import { SimStream } from "../nodes/stream.ts";
 import { ProxiedSession } from "../../listeners/resp/proxied_session.ts";
 import { Limits } from "../../server/limits.ts";
@@ -20,6 +23,8 @@ import { NO_LOG } from "../observe.ts";
 const REQUEST_TIMEOUT_MS = 60_000;
 const THINK_MS_MAX = 150;
 const LATE_MS_MAX = 500;
+/** So little that long replies wait for their windows. */
+const BUFFER_BYTES = 64 * 1024;
 
 /** The real proxy and the nodes' real sessions for it, on simulated connections. */
 export class SimProxy {
@@ -32,6 +37,7 @@ export class SimProxy {
   readonly #clients: SimStream[] = [];
   /** The proxy's ends of the connections that carry a client. */
   #links: SimStream[] = [];
+  readonly #proxies = new WeakMap<NodeCore, Proxies>();
   #isLeaving = false;
 
   constructor(world: World, random: Prng, nodes: readonly SimNode[]) {
@@ -47,9 +53,15 @@ export class SimProxy {
         },
       },
       logger: NO_LOG,
+      defer: (run) => scheduler.after(random.next(), run),
       randomName: () => `proxied${world.nextSession()}`,
       connect: ({ host }) => this.#connect(nodes.find(({ name }) => name === host)!),
-    }, { requestTimeoutMs: REQUEST_TIMEOUT_MS, closesSubscribers: false, bufferBytes: Infinity });
+    }, {
+      requestTimeoutMs: REQUEST_TIMEOUT_MS,
+      closesSubscribers: false,
+      bufferBytes: BUFFER_BYTES,
+      route: random.next() < 0.5 ? "leader" : "nearest",
+    });
     this.core.nodes.setGiven(nodes.map(({ name }) => ({ host: name, port: 1 })));
   }
 
@@ -106,12 +118,20 @@ export class SimProxy {
       near.peer.destroy();
       return near;
     }
-    const { receive } = acceptProxy(near.peer, {
+    const proxies = this.#proxies.get(core!) ??
+      serveProxies(core!, storage!.metadata, (each) => each.destroy());
+    this.#proxies.set(core!, proxies);
+    const connection = new ProxyConnection(near.peer, {
+      format: "shared",
+      proxies,
       server,
       clock: process!.clock,
       viewpoint: {},
-      report: () => proxyReport(core!, storage!.metadata),
-      acceptHttp: (tunnel) => tunnel.destroy(),
+      limit: noConnectionLimits().served,
+      defer: (run) => process!.clock.after(0, run),
+      failed(error) {
+        throw error;
+      },
       acceptResp: (tunnel) => {
         const options = {
           id: this.#world.nextSession(),
@@ -129,7 +149,7 @@ export class SimProxy {
     let bytes = 0;
     near.peer.on("data", (chunk: Buffer) => {
       if (core!.server === undefined) near.peer.destroy();
-      else if ((bytes += chunk.length) > MAGIC.length) receive(chunk);
+      else if ((bytes += chunk.length) > MAGIC.shared.length) connection.receive(chunk);
     });
     return near;
   }

@@ -33,6 +33,17 @@ export function* counting(key: Bytes): Conversation {
   }
 }
 
+/** Writes and reads a value of some kilobytes. */
+export function* copying(key: Bytes): Conversation {
+  for (let n = 0;; n++) {
+    const value = `${n} `.repeat(500).slice(0, 1000);
+    yield [
+      [["SET", key, value], ["MGET", ...Array(10).fill(key)]],
+      `${OK}*10\r\n${bulk(value).repeat(10)}`,
+    ];
+  }
+}
+
 /** Pushes the jobs 1, 2, 3 and so on. */
 export function* producing(key: Bytes): Conversation {
   const script = "redis.call('lpush', KEYS[1], ARGV[1]) return 1";

@@ -1,5 +1,13 @@
 import { connect, createServer, type Socket } from "node:net";
-import { balsaCommand, DEFAULT_RUNTIME, freePort, launch, type Server, until } from "../harness.ts";
+import {
+  balsaCommand,
+  DEFAULT_RUNTIME,
+  freePort,
+  launch,
+  type Server,
+  sleep,
+  until,
+} from "../harness.ts";
 import { encodeCommand, RespClient } from "../resp_client.ts";
 import type { Conversation } from "../../../src/simulator/workload/exchanges.ts";
 
@@ -70,6 +78,7 @@ export class Network {
   isDown = false;
   readonly #open = new Map<Socket, Socket>();
   #sends = 0;
+  #losesReplies = false;
 
   static async to(port: number): Promise<Network> {
     const made = new Network();
@@ -82,27 +91,33 @@ export class Network {
       for (const [from, to] of [[near, far], [far, near]]) {
         from.setNoDelay().on("error", () => to.destroy()).pipe(to);
       }
+      if (made.#losesReplies) far.unpipe(near).resume();
     }).listen(made.port, "127.0.0.1").unref();
     return made;
   }
 
-  /** Waits for some probes of an idle proxy. It measures time in their intervals, not by a clock. */
-  probed(): Promise<void> {
+  /** Waits for a probe of an idle proxy. It measures time in their intervals, not by a clock. */
+  async probed(): Promise<void> {
+    await sleep(500);
     const before = this.#sends;
-    return until(() => this.#sends >= before + 5, "the proxy's probes");
+    await until(() => this.#sends > before, "the proxy's probe");
   }
 
+  /** Until the next break, also on new connections. */
   loseReplies(): void {
+    this.#losesReplies = true;
     for (const [near, far] of this.#open) far.unpipe(near).resume();
   }
 
   /** Only the proxy notices. */
   breakSilently(): void {
     this.loseReplies();
+    this.#losesReplies = false;
     for (const [near, far] of this.#open) near.unpipe(far).destroy();
   }
 
   break(): void {
+    this.#losesReplies = false;
     for (const socket of [...this.#open].flat()) socket.destroy();
     this.#open.clear();
   }

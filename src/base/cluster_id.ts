@@ -1,0 +1,17 @@
+// A cluster that is recovered or restored gets a new ID, whose second half is that of its origin.
+// So each of its members, whenever it joins, shows proxies where its data come from.
+
+import { randomHex, SYSTEM_ENTROPY } from "./entropy.ts";
+
+const HALF_BYTES = 8;
+
+/** 32 hexadecimal digits. `origin`: the ID of the cluster whose data the new one has. */
+export function newClusterId(origin?: string): string {
+  const half = () => randomHex(SYSTEM_ENTROPY, HALF_BYTES);
+  return half() + (origin?.length === 4 * HALF_BYTES ? origin.slice(2 * HALF_BYTES) : half());
+}
+
+/** Whether the data of two clusters have a common origin. */
+export function isRelated(a: string, b: string): boolean {
+  return a.slice(2 * HALF_BYTES) === b.slice(2 * HALF_BYTES);
+}

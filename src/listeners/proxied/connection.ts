@@ -1,0 +1,201 @@
+import { Buffer } from "node:buffer";
+import { assert } from "../../base/assert.ts";
+import type { Clock } from "../../base/clock.ts";
+import type { Viewpoint } from "../../commands/discovery/endpoints.ts";
+import { MOVED_CLIENTS_FACTOR } from "../../constants.ts";
+import { isLoopback } from "../../runtime/addresses.ts";
+import type { Server } from "../../server/server.ts";
+import { legacyStanding, type NodeStanding } from "../../server/sessions/standing.ts";
+import type { StreamSocket } from "../../sockets/types.ts";
+import { CONNECTION_BYTES, type ConnectionLimit } from "../connection_limit.ts";
+import { FrameInput } from "./frames.ts";
+import { helloOf } from "./hello.ts";
+import { FrameOutput, StreamOutput } from "./output.ts";
+import type { Proxies } from "./proxies.ts";
+import { Tunnel } from "./tunnel.ts";
+import { type Format, type Hello, type Report, TO_NODE, TO_PROXY, WINDOW_BYTES } from "./wire.ts";
+
+/** A proxy always reads. A connection that leaves this much of reports and ends unread is closed. */
+const EXCESS_BYTES_MAX = 1024 * 1024;
+const NAME_BYTES_MAX = 64;
+
+export interface ProxyConnectionOptions {
+  readonly format: Format;
+  readonly proxies: Proxies;
+  readonly server: Server;
+  readonly clock: Pick<Clock, "after">;
+  readonly viewpoint: Viewpoint;
+  /** Each stream counts as a connection. */
+  readonly limit: ConnectionLimit;
+  /** Calls back when the current work of the loop ends. */
+  readonly defer: (run: () => void) => void;
+  acceptResp(tunnel: Tunnel): void;
+  /** Handling the input of a client has thrown, and that client is closed. */
+  failed(error: unknown): void;
+}
+
+/** A node's end of a proxy's connection. It is always read, and has a tunnel for each client. */
+export class ProxyConnection {
+  readonly tunnels: Map<number, Tunnel> = new Map();
+  readonly isShared: boolean;
+  /** The same for all connections of a proxy to this node; undefined until its first probe. */
+  name: string | undefined;
+  readonly #socket: StreamSocket;
+  readonly #options: ProxyConnectionOptions;
+  readonly #input: FrameInput;
+  readonly #output: FrameOutput;
+  readonly #ends: Pick<StreamSocket, "remoteAddress" | "remotePort" | "localAddress" | "localPort">;
+  #members: Report["members"];
+  #reported = "";
+  #phase: "unused" | "used" | "closed" = "unused";
+
+  constructor(socket: StreamSocket, options: ProxyConnectionOptions) {
+    const { format, defer, proxies } = this.#options = options;
+    const { remoteAddress, remotePort, localAddress, localPort } = this.#socket = socket;
+    this.#ends = { remoteAddress, remotePort, localAddress, localPort };
+    this.isShared = format === "shared";
+    this.#input = new FrameInput(format, WINDOW_BYTES);
+    this.#output = new FrameOutput(socket, { format, defer, dataType: TO_PROXY.data });
+    proxies.connections.add(this);
+    for (const event of ["end", "close"] as const) socket.on(event, () => this.destroy());
+    socket.on("error", () => this.destroy());
+  }
+
+  /** The buffers for which it may be closed. With a login, it carries ordinary clients. */
+  get heldBytes(): number {
+    for (const { attempt } of this.tunnels.values()) if (attempt.isAuthenticated) return 0;
+    return this.#input.heldBytes + this.#socket.writableLength;
+  }
+
+  /** Handles its bytes after MAGIC. */
+  receive(chunk: Buffer): void {
+    const frames = this.#input;
+    if (this.#phase === "closed") return;
+    frames.push(chunk);
+    while (this.#output.excessBytes <= EXCESS_BYTES_MAX && frames.next()) {
+      const { type } = frames;
+      if (type === TO_NODE.hello) this.#open(frames.stream, helloOf(frames.payload));
+      else if (type === TO_NODE.probe) this.#probed(frames);
+      else if (type === TO_NODE.window) this.#resize(frames.number(0));
+      else this.#pass(frames);
+    }
+    if (frames.isTooLong || this.#output.excessBytes > EXCESS_BYTES_MAX) this.destroy();
+    else if (frames.heldBytes > 0) this.#options.server.budget.receives(chunk.length);
+  }
+
+  /** Sends the node's standing if it has changed, or in answer to a probe. */
+  report({ logTimeMs, ...standing }: NodeStanding, isAnswer: boolean = false): void {
+    const report: Report = {
+      ...standing,
+      isFull: this.#options.limit.isFull,
+      members: this.#members,
+    };
+    const json = JSON.stringify(this.isShared ? report : { ...report, logTimeMs });
+    const payload = this.isShared && json === this.#reported ? undefined : Buffer.from(json);
+    if (payload === undefined && !isAnswer) return;
+    this.#reported = json;
+    const flags = Number(isAnswer);
+    this.#output.control({ type: TO_PROXY.report, flags, numbers: [logTimeMs], payload });
+  }
+
+  /** Says that the node is in a long command. With TLS, the runtimes send one write in a turn. */
+  busy(): void {
+    if (this.name === undefined || this.#socket.writableLength > 0) return;
+    this.#output.control({ type: TO_PROXY.busy, flags: this.#options.viewpoint.isSecure ? 1 : 0 });
+    this.#output.flush();
+  }
+
+  /** Closes it at once. The proxy moves its clients. */
+  destroy(): void {
+    if (this.#phase === "closed") return;
+    this.#phase = "closed";
+    this.#options.proxies.connections.delete(this);
+    this.#input.clear();
+    for (const tunnel of this.tunnels.values()) tunnel.release();
+    assert(this.tunnels.size === 0, "no stream outlives its connection");
+    this.#output.flush();
+    this.#socket.destroy();
+  }
+
+  get #standing(): NodeStanding {
+    const standing = this.#options.proxies.node.standing();
+    return this.isShared ? standing : legacyStanding(standing);
+  }
+
+  #probed({ flags, payload }: FrameInput): void {
+    const { proxies, viewpoint } = this.#options;
+    this.name ??= payload.toString("latin1", 0, NAME_BYTES_MAX);
+    if (flags === 1) this.#members = proxies.node.members(viewpoint);
+    else if (!this.isShared) this.#members = undefined;
+    this.report(this.#standing, true);
+  }
+
+  #resize(windowBytes: number): void {
+    this.#output.windowBytes = windowBytes;
+    for (const { output } of this.tunnels.values()) output.took(0);
+  }
+
+  /** A frame of an unknown stream has crossed the end of that stream. */
+  #pass(frame: FrameInput): void {
+    const tunnel = this.tunnels.get(frame.stream);
+    try {
+      tunnel?.receive(frame);
+    } catch (error) {
+      tunnel!.destroy();
+      this.#options.failed(error);
+    }
+  }
+
+  #open(stream: number, hello: Hello | undefined): void {
+    const { proxies, server, limit } = this.#options;
+    if (hello === undefined || this.tunnels.has(stream)) return this.destroy();
+    const now = this.#standing;
+    const isDown = hello.clusterId !== now.clusterId || now.standing === "down" ||
+      now.standing === "unsupported" || proxies.isClosing;
+    if (!this.isShared) {
+      return isDown || this.#phase === "used" ? this.destroy() : this.#accept(stream, hello);
+    }
+    if (this.#phase === "unused") proxies.replaceBy(this);
+    const isFull = limit.reaches(hello.sent > 0 ? MOVED_CLIENTS_FACTOR : 1);
+    if (!isDown && !isFull) {
+      server.metrics.connectionsReceived++;
+      return this.#accept(stream, hello);
+    }
+    if (!isDown) server.metrics.connectionsRejected++;
+    this.report(now);
+    this.#output.control({ stream, type: TO_PROXY.refused, flags: Number(!isDown) });
+  }
+
+  #accept(stream: number, hello: Hello): void {
+    const { proxies, server, clock, limit, acceptResp } = this.#options;
+    const own = this.#ends;
+    // Only a proxy on this machine may name its client, which can only lose trust by that.
+    const client = isLoopback(own.remoteAddress ?? "::1") ? hello.client : undefined;
+    const remoteAddress = client?.host ?? own.remoteAddress;
+    const wanted = client?.port ?? hello.port ?? (this.isShared ? stream : own.remotePort ?? 0);
+    const remotePort = proxies.takePort(remoteAddress, wanted);
+    const onRelease: (() => void)[] = [];
+    const tunnel = new Tunnel(hello, {
+      server,
+      clock,
+      output: new StreamOutput(this.#output, stream),
+      ends: { ...own, remoteAddress, remotePort },
+      release: () => {
+        this.tunnels.delete(stream);
+        proxies.freePort(remoteAddress, remotePort);
+        for (const listener of onRelease) listener();
+        if (this.#phase === "closed") return;
+        if (this.isShared) this.#output.control({ stream, type: TO_PROXY.reset });
+        else this.#socket.end();
+      },
+    });
+    this.#phase = "used";
+    this.tunnels.set(stream, tunnel);
+    if (this.isShared) {
+      const on = (_close: string, listener: () => void) => onRelease.push(listener);
+      limit.add({ on, destroy: () => tunnel.destroy() }, CONNECTION_BYTES.plain);
+    }
+    if (hello.protocol === "resp") acceptResp(tunnel);
+    else proxies.node.acceptHttp(tunnel);
+  }
+}

@@ -1,0 +1,215 @@
+import { Buffer } from "node:buffer";
+import { assert } from "../../base/assert.ts";
+import type { StreamSocket } from "../../sockets/types.ts";
+import { writeCopy } from "../socket_writes.ts";
+import { encodeHeader, type Frame, NOTHING, viewOf } from "./frames.ts";
+import { type Format, FRAME_BYTES } from "./wire.ts";
+
+/** The most that one write to the socket has, and one turn of a stream. */
+const BATCH_BYTES = 128 * 1024;
+const SLICE_BYTES = 32 * 1024 - FRAME_BYTES;
+/** Frames up to the first size need no turn, while the socket has less than the second to send. */
+const SHORT_BYTES = 2048;
+const UNSENT_BYTES_MAX = 2 * BATCH_BYTES;
+const NO_NUMBERS: readonly number[] = [];
+
+interface Batch {
+  readonly buffer: Buffer;
+  readonly view: DataView;
+}
+
+/** A connection has the memory of a batch only until the end of the turn. */
+const spareBatches: Batch[] = [];
+const SPARE_BATCHES_MAX = 16;
+
+export interface FrameOutputOptions {
+  readonly format: Format;
+  /** The type of the frames whose payload may be cut into slices. */
+  readonly dataType: number;
+  /** Calls back at the end of this turn. */
+  readonly defer: (run: () => void) => void;
+}
+
+/** The frames of a connection. Those of one turn are written together. */
+export class FrameOutput {
+  readonly options: FrameOutputOptions;
+  /** How far each stream may be ahead of what the other side has taken. */
+  windowBytes = Infinity;
+  /** What was written since the socket became full. */
+  excessBytes = 0;
+  /** The streams that wait for the socket, in the order of their turns. */
+  readonly waiting: Set<StreamOutput> = new Set();
+  readonly #socket: StreamSocket;
+  #batch: Batch | undefined;
+  #bytes = 0;
+  #isDeferred = false;
+  #isPumping = false;
+
+  constructor(socket: StreamSocket, options: FrameOutputOptions) {
+    this.#socket = socket;
+    this.options = options;
+    socket.on("drain", () => {
+      this.excessBytes = 0;
+      this.pump();
+    });
+  }
+
+  /** Whether a payload of this size may be written without waiting for a turn. */
+  takes(bytes: number): boolean {
+    if (!this.#socket.writableNeedDrain) return bytes <= SHORT_BYTES || this.waiting.size === 0;
+    return bytes <= SHORT_BYTES && this.#socket.writableLength < UNSENT_BYTES_MAX;
+  }
+
+  /** Writes a frame that no window and no turn delays. */
+  control(frame: Partial<Frame> & Pick<Frame, "type">): void {
+    const { stream = 0, type, flags = 0, numbers = NO_NUMBERS, payload = NOTHING } = frame;
+    if (this.#socket.writableNeedDrain) this.excessBytes += FRAME_BYTES + payload.length;
+    this.write({ stream, type, flags, numbers, payload });
+  }
+
+  /** The payload may change afterwards. */
+  write(frame: Frame): void {
+    const { payload } = frame;
+    const { format, defer } = this.options;
+    if (this.#bytes + FRAME_BYTES + payload.length > BATCH_BYTES) this.flush();
+    const { buffer, view } = this.#batch ??= spareBatches.pop() ?? newBatch();
+    this.#bytes = encodeHeader(view, this.#bytes, format, frame);
+    if (this.#bytes + payload.length > BATCH_BYTES) {
+      this.flush();
+      return void this.#socket.write(Buffer.from(payload));
+    }
+    buffer.set(payload, this.#bytes);
+    this.#bytes += payload.length;
+    if (format === "single") return this.flush();
+    if (!this.#isDeferred) defer(this.#endTurn);
+    this.#isDeferred = true;
+  }
+
+  flush(): void {
+    const batch = this.#batch;
+    const bytes = this.#bytes;
+    if (batch === undefined) return;
+    this.#batch = undefined;
+    this.#bytes = 0;
+    writeCopy(this.#socket, batch.buffer, 0, bytes);
+    if (spareBatches.length < SPARE_BATCHES_MAX) spareBatches.push(batch);
+  }
+
+  /** Writes a slice of each waiting stream in turn, while the socket takes them. */
+  pump(): void {
+    if (this.#isPumping) return;
+    this.#isPumping = true;
+    try {
+      for (const stream of this.waiting) {
+        if (this.#socket.writableNeedDrain) break;
+        this.waiting.delete(stream);
+        stream.takeTurn();
+      }
+    } finally {
+      this.#isPumping = false;
+    }
+  }
+
+  readonly #endTurn = (): void => {
+    this.#isDeferred = false;
+    this.flush();
+  };
+}
+
+function newBatch(): Batch {
+  const buffer = Buffer.allocUnsafeSlow(BATCH_BYTES);
+  return { buffer, view: viewOf(buffer) };
+}
+
+/** The frames of one stream. They wait here, in order, for its window and for its turn. */
+export class StreamOutput {
+  readonly stream: number;
+  queuedBytes = 0;
+  /** Called when the frames that have waited are written. */
+  onDrain: (() => void) | undefined;
+  readonly #connection: FrameOutput;
+  #queue: Frame[] | undefined;
+  /** The size of the written frames, and of those that the other side has taken. */
+  #sent = 0;
+  #taken = 0;
+
+  constructor(connection: FrameOutput, stream: number) {
+    this.#connection = connection;
+    this.stream = stream;
+  }
+
+  get isShared(): boolean {
+    return this.#connection.options.format === "shared";
+  }
+
+  /** The payload may change afterwards. */
+  send(
+    type: number,
+    flags: number = 0,
+    numbers: readonly number[] = NO_NUMBERS,
+    payload: Buffer = NOTHING,
+  ): void {
+    let frame: Frame | undefined = { stream: this.stream, type, flags, numbers, payload };
+    while (this.#queue === undefined && this.#space > 0 && this.#connection.takes(payload.length)) {
+      if ((frame = this.#writeSlice(frame)) === undefined) return;
+    }
+    (this.#queue ??= []).push({ ...frame, payload: Buffer.from(frame.payload) });
+    this.queuedBytes += FRAME_BYTES + frame.payload.length;
+    if (this.#space > 0) this.#connection.waiting.add(this);
+  }
+
+  /** Sends a frame in place of those that wait. */
+  abort(type: number): void {
+    this.clear();
+    this.#connection.control({ stream: this.stream, type });
+  }
+
+  clear(): void {
+    this.#queue = undefined;
+    this.queuedBytes = 0;
+    this.#connection.waiting.delete(this);
+  }
+
+  /** The other side has taken this much, or the size of the windows has changed. */
+  took(bytes: number): void {
+    if (bytes > this.#taken) this.#taken = bytes;
+    if (this.#queue === undefined) return;
+    this.#connection.waiting.add(this);
+    this.#connection.pump();
+  }
+
+  /** Only for FrameOutput. */
+  takeTurn(): void {
+    const queue = this.#queue;
+    assert(queue !== undefined, "only a stream with frames waits");
+    const end = this.#sent + SLICE_BYTES;
+    let count = 0;
+    while (count < queue.length && this.#sent < end && this.#space > 0) {
+      const rest = this.#writeSlice(queue[count]);
+      // A failed write has closed the connection.
+      if (this.#queue !== queue) return;
+      this.queuedBytes -= queue[count].payload.length - (rest?.payload.length ?? -FRAME_BYTES);
+      if (rest === undefined) count++;
+      else queue[count] = rest;
+    }
+    queue.splice(0, count);
+    if (queue.length > 0) return void (this.#space > 0 && this.#connection.waiting.add(this));
+    assert(this.queuedBytes === 0, "frames are uncounted as they were counted");
+    this.#queue = undefined;
+    this.onDrain?.();
+  }
+
+  get #space(): number {
+    return this.#taken + this.#connection.windowBytes - this.#sent;
+  }
+
+  /** Returns the rest of the frame, if there is one. */
+  #writeSlice(frame: Frame): Frame | undefined {
+    const { payload, type } = frame;
+    const bytes = Math.min(SLICE_BYTES, Math.ceil(this.#space));
+    const isCut = payload.length > bytes && type === this.#connection.options.dataType;
+    this.#sent += FRAME_BYTES + (isCut ? bytes : payload.length);
+    this.#connection.write(isCut ? { ...frame, payload: payload.subarray(0, bytes) } : frame);
+    return isCut ? { ...frame, payload: payload.subarray(bytes) } : undefined;
+  }
+}

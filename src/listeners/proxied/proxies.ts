@@ -1,0 +1,77 @@
+import type { Viewpoint } from "../../commands/discovery/endpoints.ts";
+import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS, PROXY_MOVE_MS } from "../../constants.ts";
+import type { NodeStanding } from "../../server/sessions/standing.ts";
+import type { ProxyConnection } from "./connection.ts";
+import type { Tunnel } from "./tunnel.ts";
+import { FLAG, type Report } from "./wire.ts";
+
+const BUSY_INTERVAL_MS = PROXY_MOVE_MS / 4;
+const PORT_MAX = 65_535;
+
+/** What a node offers to proxies. */
+export interface ProxiedNode {
+  standing(): NodeStanding;
+  members(viewpoint: Viewpoint): Report["members"];
+  /** Serves HTTP in a tunnel. */
+  acceptHttp(tunnel: Tunnel): void;
+}
+
+/** The connections of proxies to a node, on all its ports. */
+export class Proxies {
+  readonly node: ProxiedNode;
+  /** Oldest first. */
+  readonly connections: Set<ProxyConnection> = new Set();
+  /** Whether the node accepts no more clients, as it stops. */
+  isClosing = false;
+  readonly #addresses = new Set<string>();
+  #busyMs = 0;
+
+  constructor(node: ProxiedNode) {
+    this.node = node;
+  }
+
+  /** The number of subscribers that their proxies can move without a gap. */
+  get subscribers(): number {
+    return [...this.connections].filter(({ isShared }) => isShared)
+      .flatMap(({ tunnels }) => [...tunnels.values()])
+      .filter(({ progress: { flags } }) => flags & FLAG.subscribed && !(flags & FLAG.pinned))
+      .length;
+  }
+
+  /** Reports a change of the node's standing. Returns when to call it again. */
+  review(nowMs: number): number {
+    let now: NodeStanding | undefined;
+    for (const each of this.connections) {
+      if (each.isShared && each.name !== undefined) each.report(now ??= this.node.standing());
+    }
+    if (now?.standing === "waits") return nowMs + PROMPT_CHECK_MS;
+    return now?.standing === "isolated" ? nowMs + BACKGROUND_CHECK_MS : Infinity;
+  }
+
+  /** Call it regularly during work that began at `sinceMs`, or the node is taken for frozen. */
+  working(sinceMs: number, nowMs: number): void {
+    if (nowMs - Math.max(sinceMs, this.#busyMs) < BUSY_INTERVAL_MS) return;
+    this.#busyMs = nowMs;
+    for (const each of this.connections) each.busy();
+  }
+
+  /** Closes the earlier connections of a proxy, whose end may never arrive. */
+  replaceBy(current: ProxyConnection): void {
+    for (const each of this.connections) {
+      if (each === current || !current.name) return;
+      if (each.name === current.name) each.destroy();
+    }
+  }
+
+  /** A port that no other stream of the host has, so that an address names one client. */
+  takePort(host: string | undefined, wanted: number): number {
+    let port = Math.abs(wanted - 1) % PORT_MAX + 1;
+    while (this.#addresses.has(`${host} ${port}`)) port++;
+    this.#addresses.add(`${host} ${port}`);
+    return port;
+  }
+
+  freePort(host: string | undefined, port: number): void {
+    this.#addresses.delete(`${host} ${port}`);
+  }
+}

@@ -1,0 +1,23 @@
+import { endpointsOf } from "../commands/discovery/endpoints.ts";
+import { type ProxiedNode, Proxies } from "../listeners/proxied/proxies.ts";
+import type { Metadata } from "../server/metadata.ts";
+import { standingOf } from "../server/sessions/standing.ts";
+import type { NodeCore } from "./core.ts";
+
+/** Makes the registry of a node's proxies, which learn of each change of its standing. */
+export function serveProxies(
+  core: NodeCore,
+  metadata: Metadata,
+  acceptHttp: ProxiedNode["acceptHttp"],
+): Proxies {
+  const proxies = new Proxies({
+    standing: () =>
+      standingOf(core.group!, metadata, core.server!.admission.separationGate.separation),
+    members: (viewpoint) =>
+      endpointsOf(core.clusterView!.status(), "sentinel", viewpoint)
+        .map(({ member: { id }, host, port }) => ({ id, host, port })),
+    acceptHttp,
+  });
+  core.deadlines.add((nowMs) => proxies.review(nowMs));
+  return proxies;
+}

@@ -1,0 +1,68 @@
+import type { Buffer } from "node:buffer";
+import type { Clock } from "../base/clock.ts";
+import { writeCopy } from "../listeners/socket_writes.ts";
+import type { StreamSocket } from "../sockets/types.ts";
+import { detached } from "./byte_queue.ts";
+
+/** How long a closed client has to read its last replies. */
+const LINGER_MS = 30_000;
+
+/** A client's socket. Its replies wait here, so that each part that it reads is noticed. */
+export class Client {
+  readonly socket: StreamSocket;
+  isClosed = false;
+  isPaused = false;
+  /** For how long it has read nothing of its replies. The relay adds to it. */
+  stalledMs = 0;
+  #queue: Buffer[] | undefined;
+  #queuedBytes = 0;
+
+  constructor(socket: StreamSocket) {
+    this.socket = socket;
+  }
+
+  get unreadBytes(): number {
+    return this.isClosed ? 0 : this.#queuedBytes + this.socket.writableLength;
+  }
+
+  get isBehind(): boolean {
+    return !this.isClosed && (this.#queue !== undefined || this.socket.writableNeedDrain);
+  }
+
+  write(bytes: Buffer): void {
+    if (this.isClosed) return;
+    if (!this.isBehind) return writeCopy(this.socket, bytes, 0, bytes.length);
+    (this.#queue ??= []).push(detached(bytes));
+    this.#queuedBytes += bytes.length;
+  }
+
+  /** The socket takes more. With `isLast`, it gets all. */
+  drained(isLast: boolean = false): void {
+    const queue = this.#queue ?? [];
+    let count = 0;
+    this.stalledMs = 0;
+    for (; count < queue.length && (isLast || !this.socket.writableNeedDrain); count++) {
+      this.#queuedBytes -= queue[count].length;
+      this.socket.write(queue[count]);
+    }
+    if (count === queue.length) this.#queue = undefined;
+    else queue.splice(0, count);
+  }
+
+  /** Stops or continues reading. */
+  pause(isPaused: boolean): void {
+    if (isPaused === this.isPaused) return;
+    this.isPaused = isPaused;
+    if (isPaused) this.socket.pause();
+    else this.socket.resume();
+  }
+
+  /** Closes it after its replies. */
+  end(clock: Pick<Clock, "after">): void {
+    if (this.isClosed) return;
+    const timer = clock.after(LINGER_MS, () => this.socket.destroy());
+    this.socket.on("close", () => timer.cancel());
+    this.drained(true);
+    this.socket.end();
+  }
+}

@@ -1,0 +1,155 @@
+import { Buffer } from "node:buffer";
+import { assert } from "../base/assert.ts";
+import { FrameInput } from "../listeners/proxied/frames.ts";
+import { FrameOutput, StreamOutput } from "../listeners/proxied/output.ts";
+import { MAGIC, type Report, TO_NODE, TO_PROXY } from "../listeners/proxied/wire.ts";
+import type { StreamSocket } from "../sockets/types.ts";
+import { type Failure, failureOfError, failureOfReply, NO_NODE, UNANSWERED } from "./failures.ts";
+import type { ProxyOutside } from "./outside.ts";
+
+/** How long a node may be silent after it has announced a long command, if it cannot repeat that. */
+const BUSY_MS = 15_000;
+const STREAM_MAX = 2 ** 30 - 1;
+
+/** Receives the frames of one stream. */
+export interface StreamReader {
+  receive(frame: FrameInput): void;
+  /** The connection has ended. */
+  lost(): void;
+}
+
+export interface ConnectionEvents {
+  /** `askedMs`: when the probe was sent that this report answers, if it answers one. */
+  reported(connection: NodeConnection, askedMs: number | undefined): void;
+  /** Bytes have come after a probe was unanswered for this long. */
+  heard(connection: NodeConnection, silentMs: number): void;
+  /** Called before its streams learn of it. */
+  closed(connection: NodeConnection, failure: Failure): void;
+}
+
+/** A connection to a node, which the clients of the proxy share. It is always read. */
+export class NodeConnection {
+  /** Undefined until the node has answered. */
+  report: Report | undefined;
+  logTimeMs = 0;
+  /**
+   * For how long nothing has come; and the part of that in which an answer was due. Ticks are added
+   * up, since a pause of the proxy is no failure of a node.
+   */
+  quietMs = 0;
+  silentMs = 0;
+  readonly #socket: StreamSocket;
+  readonly #outside: ProxyOutside;
+  readonly #events: ConnectionEvents;
+  readonly #input = new FrameInput("shared", Infinity);
+  readonly #output: FrameOutput;
+  readonly #streams = new Map<number, StreamReader>();
+  #lastStream = 0;
+  /** When the unanswered probe was sent. */
+  #askedMs: number | undefined;
+  #busyMs = 0;
+  #phase: "new" | "open" | "closed" = "new";
+
+  constructor(socket: StreamSocket, name: string, outside: ProxyOutside, events: ConnectionEvents) {
+    this.#socket = socket;
+    this.#outside = outside;
+    this.#events = events;
+    const { defer } = outside;
+    this.#output = new FrameOutput(socket, { format: "shared", dataType: TO_NODE.data, defer });
+    const ended = () =>
+      this.close(this.report ? { reason: "it has closed the connection" } : UNANSWERED);
+    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
+    socket.on("error", (error) => this.close(failureOfError(error)));
+    socket.on("close", ended);
+    socket.write(MAGIC.shared, "latin1");
+    this.probe(true, Buffer.from(name));
+  }
+
+  get hasStreams(): boolean {
+    return this.#streams.size > 0;
+  }
+
+  /** Opens a stream, which the node learns with its first frame. */
+  open(reader: StreamReader): StreamOutput {
+    assert(this.#phase === "open", "a stream needs a node that has answered");
+    do this.#lastStream = this.#lastStream % STREAM_MAX + 1; while (
+      this.#streams.has(this.#lastStream)
+    );
+    this.#streams.set(this.#lastStream, reader);
+    return new StreamOutput(this.#output, this.#lastStream);
+  }
+
+  /** Ends a stream, and drops what it has not sent. */
+  reset(output: StreamOutput): void {
+    if (this.#streams.delete(output.stream) && this.#phase === "open") output.abort(TO_NODE.reset);
+    else output.clear();
+  }
+
+  /** Asks for a report, unless one is due. */
+  probe(withMembers: boolean = false, payload?: Buffer): void {
+    if (this.#askedMs !== undefined) return;
+    this.#askedMs = this.#outside.clock.monotonicMs();
+    this.#output.control({ type: TO_NODE.probe, flags: Number(withMembers), payload });
+  }
+
+  /** Sets how far the node may be ahead with the output of each stream. */
+  setWindow(bytes: number): void {
+    this.#output.control({ type: TO_NODE.window, numbers: [bytes] });
+  }
+
+  tick(intervalMs: number): void {
+    this.quietMs += intervalMs;
+    if (this.#askedMs !== undefined && this.quietMs > this.#busyMs) this.silentMs += intervalMs;
+  }
+
+  close(failure: Failure): void {
+    if (this.#phase === "closed") return;
+    this.#phase = "closed";
+    this.#input.clear();
+    this.#output.flush();
+    this.#socket.destroy();
+    this.#events.closed(this, failure);
+    for (const reader of this.#streams.values()) reader.lost();
+    assert(this.#streams.size === 0, "no stream outlives its connection");
+  }
+
+  #receive(chunk: Buffer): void {
+    if (this.#phase === "closed") return;
+    if (this.#phase === "new" && chunk[0] !== TO_PROXY.report) {
+      return this.close(failureOfReply(chunk));
+    }
+    this.#phase = "open";
+    const { silentMs } = this;
+    const frames = this.#input;
+    this.quietMs = this.silentMs = 0;
+    if (silentMs > 0) this.#events.heard(this, silentMs);
+    frames.push(chunk);
+    while (frames.next()) {
+      const { type, stream } = frames;
+      this.#busyMs = type === TO_PROXY.busy && frames.flags === 1 ? BUSY_MS : 0;
+      if (type === TO_PROXY.report) this.#reported(frames);
+      const reader = this.#streams.get(stream);
+      const isLast = type === TO_PROXY.reset || type === TO_PROXY.refused || type === TO_PROXY.left;
+      if (isLast) this.#streams.delete(stream);
+      reader?.receive(frames);
+    }
+  }
+
+  #reported(frame: FrameInput): void {
+    const { payload, flags } = frame;
+    if (payload.length > 0) this.report = reportOf(payload);
+    if (this.report === undefined) return this.close(NO_NODE);
+    this.logTimeMs = frame.number(0);
+    const askedMs = flags === 1 ? this.#askedMs : undefined;
+    if (flags === 1) this.#askedMs = undefined;
+    this.#events.reported(this, askedMs);
+  }
+}
+
+function reportOf(payload: Buffer): Report | undefined {
+  try {
+    return JSON.parse(payload.toString()) ?? undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,63 @@
+import { isRelated } from "../base/cluster_id.ts";
+import type { Logger } from "../base/log.ts";
+import type { Report } from "../listeners/proxied/wire.ts";
+import { NOT_YET } from "./failures.ts";
+import type { Node } from "./node.ts";
+
+/** A cluster that has not served for this long is not merely in an election. */
+const ENDED_MS = 3000;
+/** At its start, the proxy waits this long for other nodes before it trusts one that is alone. */
+const START_MS = 1000;
+
+/** The cluster that a proxy serves. An address may come to belong to another one. */
+export class FollowedCluster {
+  /** "" until a node has answered. */
+  id = "";
+  readonly #logger: Logger;
+  readonly #former = new Set<string>();
+  /** A recovery or a restore begins a later timeline. */
+  #timeline = 0;
+  #unservedMs = 0;
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  tick(intervalMs: number, isServing: boolean): void {
+    this.#unservedMs = isServing ? 0 : this.#unservedMs + intervalMs;
+  }
+
+  /** Call it when a report has changed. */
+  review(nodes: readonly Pick<Node, "report" | "failure">[]): void {
+    for (const { report } of nodes) {
+      if (report === undefined || report.standing === "down" || report.standing === "unsupported") {
+        continue;
+      }
+      if (report.clusterId !== this.id) {
+        if (!this.#follows(report, nodes)) continue;
+        if (this.id !== "") {
+          this.#logger.warn("following a new cluster", { from: this.id, to: report.clusterId });
+          this.#former.add(this.id);
+        }
+        this.id = report.clusterId;
+        this.#timeline = this.#unservedMs = 0;
+      }
+      this.#timeline = Math.max(this.#timeline, report.timeline);
+    }
+  }
+
+  #follows(report: Report, nodes: readonly Pick<Node, "report" | "failure">[]): boolean {
+    const { clusterId, voters, standing, timeline } = report;
+    if (this.id === "") {
+      if (voters > 1) return true;
+      return !nodes.some(({ report, failure }) =>
+        (report?.voters ?? 0) > 1 || (failure === NOT_YET && this.#unservedMs < START_MS)
+      );
+    }
+    if (this.#former.has(clusterId)) return false;
+    // No member is left that could come back.
+    if (nodes.every(({ report }) => report?.clusterId === clusterId)) return true;
+    return isRelated(clusterId, this.id) && timeline > this.#timeline && standing === "serves" &&
+      this.#unservedMs >= ENDED_MS;
+  }
+}

@@ -1,0 +1,60 @@
+import type { Buffer } from "node:buffer";
+import { type Mark, type StateChange, TO_NODE } from "../listeners/proxied/wire.ts";
+import { type ByteQueue, detached } from "./byte_queue.ts";
+import type { Link, LinkEvents } from "./link.ts";
+
+/**
+ * Moves a subscriber from a node that stops, without a gap. The next attempt subscribes first. The
+ * former one then ends after all messages up to that moment, and the output of the next one follows.
+ */
+export class Handover implements LinkEvents {
+  readonly next: Link;
+  readonly #former: Link;
+  readonly #input: ByteQueue;
+  readonly #answered: number;
+  readonly #held: Parameters<LinkEvents["marked"]>[] = [];
+
+  /** The client's requests after `answered` wait until the handover ends. */
+  constructor(former: Link, next: Link, input: ByteQueue, answered: number) {
+    this.next = next;
+    this.#former = former;
+    this.#input = input;
+    this.#answered = answered;
+    next.events = this;
+    this.received();
+  }
+
+  get hasFailed(): boolean {
+    return this.next.events === undefined;
+  }
+
+  /** The former attempt has ended: `events` gets all of the next one. */
+  complete(events: LinkEvents): void {
+    this.next.events = events;
+    for (const [mark, output, change] of this.#held) events.marked(mark, output, change);
+  }
+
+  marked(mark: Mark, output: readonly Buffer[], change: StateChange | undefined): void {
+    this.#held.push([mark, output.map(detached), change]);
+  }
+
+  received(): void {
+    const former = this.#former;
+    this.next.feed(this.#input, this.#answered, this.next.confirmed);
+    if (!this.next.isSubscribed || former.hasSentEnd) return;
+    former.hasSentEnd = true;
+    former.send(TO_NODE.finish, former.confirmed);
+  }
+
+  closed(): void {
+    this.next.close();
+  }
+
+  left(): void {
+    this.next.close();
+  }
+
+  lost(): void {
+    this.next.close();
+  }
+}

@@ -1,0 +1,179 @@
+import { minOf } from "../base/arrays.ts";
+import { PROXY_MOVE_MS, SESSION_CERTAIN_MS } from "../constants.ts";
+import type { Report } from "../listeners/proxied/wire.ts";
+import { type HostPort, joinAddress } from "../transport/address.ts";
+import { type ConnectionEvents, NodeConnection } from "./connection.ts";
+import { type Failure, NEEDS_TLS, NOT_YET, SILENT, UNANSWERED } from "./failures.ts";
+import type { ProxyOutside } from "./outside.ts";
+
+/** The interval of the probes while no request waits. */
+const PROBE_MS = 2000;
+/** The pause between two attempts to connect while no request waits, and their timeout. */
+const REDIAL_MS = 500;
+const DIAL_MS = 5000;
+/** A lasting connection hides an expired certificate, so a new one is tried at this interval. */
+const VERIFY_MS = 60_000;
+export const PATIENCE_MS_MAX = 5000;
+/** The longest delay counts this many times, and fades over this time. */
+const DELAY_FACTOR = 3;
+const FADE_MS = 120_000;
+const ROUND_TRIPS = { first: 3, kept: 16 } as const;
+/** A command must carry a log time that the cluster still takes for recent. */
+const CURRENT_MS = SESSION_CERTAIN_MS / 6;
+
+/** How well a node serves. A higher rank is preferred. */
+export const RANK = { unused: 0, waits: 1, drains: 2, serves: 3 } as const;
+
+export interface NodeOptions {
+  readonly outside: ProxyOutside;
+  /** The window for the output of each stream. */
+  readonly windowBytes: () => number;
+  /** Called with each report or failure. `resumes`: requests may have waited for it. */
+  readonly onChange: (node: Node, resumes: boolean) => void;
+}
+
+/** One address of a node: it keeps a connection open, and measures the node's delay. */
+export class Node implements ConnectionEvents {
+  readonly address: HostPort;
+  readonly name: string;
+  /** Undefined unless the node has answered on it. */
+  connection: NodeConnection | undefined;
+  /** Why the last new connection has failed, or the one in use has ended. */
+  failure: Failure | undefined = NOT_YET;
+  /** Both are set by Nodes: the rank, and since when it has that. */
+  rank: number = RANK.unused;
+  rankMs = 0;
+  /** When its last report came. */
+  reportMs = 0;
+  /** Whether a request has waited for it since the last tick. */
+  isAwaited = false;
+  readonly #options: NodeOptions;
+  /** Lets the node close the connections that a new one replaces. */
+  readonly #secret: string;
+  /** A new connection. It is used only if the present one is silent. */
+  #dialed: NodeConnection | undefined;
+  #sinceDialMs = Infinity;
+  #sinceProbeMs = 0;
+  #tlsCheckMs = -Infinity;
+  #speaksTls = false;
+  /** When the last answered probe was sent. */
+  #askedMs = -Infinity;
+  readonly #roundTripsMs: number[] = [];
+  #delayMs = 0;
+
+  constructor(address: HostPort, options: NodeOptions) {
+    this.address = address;
+    this.name = joinAddress(address.host, address.port);
+    this.#options = options;
+    this.#secret = options.outside.randomName();
+  }
+
+  get report(): Report | undefined {
+    return this.connection?.report;
+  }
+
+  get serves(): boolean {
+    return this.rank >= RANK.drains;
+  }
+
+  get roundTripMs(): number {
+    return minOf(this.#roundTripsMs, PATIENCE_MS_MAX);
+  }
+
+  /** How long it may be silent before it counts as failed. */
+  get patienceMs(): number {
+    const electionMs = 1.5 * (this.report?.electionTimeoutMs ?? 0);
+    return Math.min(
+      Math.max(PROXY_MOVE_MS, DELAY_FACTOR * this.#delayMs, electionMs),
+      PATIENCE_MS_MAX,
+    );
+  }
+
+  get isSilent(): boolean {
+    return this.connection !== undefined && this.connection.silentMs >= this.patienceMs;
+  }
+
+  /** Whether its log time is recent. It is not after the proxy was suspended. */
+  isCurrent(nowMs: number): boolean {
+    return nowMs - this.#askedMs < CURRENT_MS;
+  }
+
+  /** `isNeeded`: clients wait for any node. */
+  tick(intervalMs: number, isNeeded: boolean): void {
+    const { connection, isAwaited } = this;
+    this.isAwaited = false;
+    this.#sinceDialMs += intervalMs;
+    this.#delayMs *= 1 - intervalMs / FADE_MS;
+    if (this.#sinceDialMs >= DIAL_MS) this.#dialed?.close(SILENT);
+    if (connection === undefined) {
+      return this.verify(isNeeded && !this.failure?.isLasting ? 0 : REDIAL_MS);
+    }
+    if ((this.#sinceProbeMs += intervalMs) >= PROBE_MS) {
+      this.#sinceProbeMs = 0;
+      connection.probe(true);
+    } else if (
+      (isAwaited && connection.quietMs > 0) || this.#roundTripsMs.length < ROUND_TRIPS.first
+    ) {
+      connection.probe();
+    }
+    connection.tick(intervalMs);
+    // A firewall may have dropped this connection alone, and TCP may retry only much later.
+    this.verify(this.isSilent ? REDIAL_MS : this.failure ? DIAL_MS : VERIFY_MS);
+  }
+
+  /** Tries a new connection, unless that was done within this time. */
+  verify(ageMs: number): void {
+    if (this.#dialed !== undefined || this.#sinceDialMs < ageMs) return;
+    const { outside } = this.#options;
+    this.#sinceDialMs = 0;
+    this.#dialed = new NodeConnection(outside.connect(this.address), this.#secret, outside, this);
+  }
+
+  close(): void {
+    for (const each of [this.#dialed, this.connection]) each?.close({ reason: "it is not used" });
+  }
+
+  reported(connection: NodeConnection, askedMs: number | undefined): void {
+    const { outside: { clock }, windowBytes, onChange } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const former = this.connection;
+    if (connection === this.#dialed) {
+      this.#dialed = this.failure = undefined;
+      this.#speaksTls = false;
+      if (former !== undefined && !this.isSilent) return connection.close(SILENT);
+      this.connection = connection;
+      connection.setWindow(windowBytes());
+    }
+    const resumes = !this.isCurrent(nowMs);
+    this.reportMs = nowMs;
+    if (askedMs !== undefined) {
+      this.#askedMs = askedMs;
+      if (this.#roundTripsMs.push(nowMs - askedMs) > ROUND_TRIPS.kept) this.#roundTripsMs.shift();
+    }
+    onChange(this, resumes);
+    if (former !== connection) former?.close(SILENT);
+  }
+
+  heard(_connection: NodeConnection, silentMs: number): void {
+    const { patienceMs } = this;
+    this.#delayMs = Math.max(this.#delayMs, Math.min(silentMs, patienceMs));
+    if (this.rank === RANK.unused) this.#options.onChange(this, false);
+  }
+
+  closed(connection: NodeConnection, failure: Failure): void {
+    if (connection === this.connection) this.connection = undefined;
+    else if (connection === this.#dialed) this.#dialed = undefined;
+    else return;
+    this.failure = failure === UNANSWERED && this.#speaksTls ? NEEDS_TLS : failure;
+    if (failure === UNANSWERED && connection.report === undefined) void this.#checkForTls();
+    this.#options.onChange(this, false);
+  }
+
+  /** A TLS port closes a plain connection just as a load balancer without a server does. */
+  async #checkForTls(): Promise<void> {
+    const { clock, speaksTls } = this.#options.outside;
+    if (speaksTls === undefined || clock.monotonicMs() - this.#tlsCheckMs < DIAL_MS) return;
+    this.#tlsCheckMs = clock.monotonicMs();
+    this.#speaksTls = await speaksTls(this.address);
+  }
+}
