@@ -14,7 +14,7 @@ import {
   type Expiry,
   firstExpiry,
 } from "./certificate_check.ts";
-import { CERTIFICATE_NOTICE_MS } from "./health/problems.ts";
+import { CERTIFICATE_NOTICE_MS } from "../constants.ts";
 import type { CertificateFacts } from "./health/report.ts";
 
 const LOOK_MS = 2000;

@@ -1,5 +1,4 @@
 import type { Timer } from "../base/clock.ts";
-import { isStale } from "../commands/levels.ts";
 import { Buffers } from "./buffers.ts";
 import { ownResponse, type PageSources, problemsOf, ProxyCounts } from "./pages.ts";
 import { type AboutClient, Relay, type RelayOptions } from "./relay.ts";
@@ -46,7 +45,7 @@ export class ProxyCore implements PageSources {
     this.nodes = new Nodes({
       outside,
       route,
-      usesIsolated: route === "nearest" || (consistency !== undefined && isStale(consistency)),
+      usesIsolated: route === "nearest" || consistency?.startsWith("stale") === true,
       windowBytes: () => buffers.windowBytes,
       onChange: () => outside.defer(() => this.#relays.forEach((relay) => relay.review())),
     });

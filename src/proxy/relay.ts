@@ -1,7 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { assert } from "../base/assert.ts";
 import { type Bytes, toBuffer } from "../base/bytes.ts";
-import type { Consistency } from "../commands/client_view.ts";
 import { SESSION_CERTAIN_MS } from "../constants.ts";
 import {
   FLAG,
@@ -54,7 +53,7 @@ export interface RelayOptions {
   /** Whether a subscriber is closed instead of moved. */
   readonly closesSubscribers: boolean;
   /** The level of clients that choose none. Without it, that of their tenant or cluster. */
-  readonly consistency?: Consistency;
+  readonly consistency?: Hello["consistency"];
   /** The response if the start of an HTTP request is for the proxy itself. */
   ownResponse(request: Buffer): Bytes | undefined;
   /** The client's input alone exceeds the proxy's memory. */

@@ -4,7 +4,7 @@ import { maxOf, minOf } from "../base/arrays.ts";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
-import { CERTIFICATE_NOTICE_MS } from "../node/health/problems.ts";
+import { CERTIFICATE_NOTICE_MS } from "../constants.ts";
 import { closeAfter } from "../sockets/tcp.ts";
 import { connectTls } from "../sockets/tls.ts";
 import type { HostPort } from "../transport/address.ts";

@@ -1,3 +1,4 @@
+import { CERTIFICATE_NOTICE_MS } from "../../constants.ts";
 import { maxOf } from "../../base/arrays.ts";
 import type { ClusterStatus, MemberView, Problem } from "../../commands/server/cluster_view.ts";
 import type { NodeFacts } from "./report.ts";
@@ -56,8 +57,6 @@ export const SEVERITIES = {
   health_unknown: "warning",
 } as const satisfies Readonly<Record<string, Problem["severity"]>>;
 
-/** A certificate that expires within this time is a problem. */
-export const CERTIFICATE_NOTICE_MS = 21 * 86_400_000;
 /** A backup is old when it lacks a write for this much longer than its interval. */
 const BACKUP_DELAY_MS_MAX = 60_000;
 export const TWO_VOTERS = "two voters: losing either one stops writes";

@@ -76,20 +76,29 @@ export class Network {
   port = 0;
   /** Whether new connections are refused. */
   isDown = false;
+  /** The number of connections so far. */
+  connections = 0;
   readonly #open = new Map<Socket, Socket>();
   #sends = 0;
   #losesReplies = false;
 
-  static async to(port: number): Promise<Network> {
+  /** `delayMs` is added to each request. */
+  static async to(port: number, delayMs = 0): Promise<Network> {
     const made = new Network();
     made.port = await freePort();
     createServer((near) => {
       if (made.isDown) return near.destroy();
       const far = connect(port, "127.0.0.1");
+      made.connections++;
       made.#open.set(near, far);
       near.on("data", () => made.#sends++);
       for (const [from, to] of [[near, far], [far, near]]) {
         from.setNoDelay().on("error", () => to.destroy()).pipe(to);
+      }
+      if (delayMs > 0) {
+        near.unpipe(far).on("data", (chunk) => setTimeout(() => far.write(chunk), delayMs))
+          .resume();
+        near.on("close", () => setTimeout(() => far.end(), delayMs));
       }
       if (made.#losesReplies) far.unpipe(near).resume();
     }).listen(made.port, "127.0.0.1").unref();

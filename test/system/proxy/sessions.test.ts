@@ -200,15 +200,14 @@ test("large values and long pipelines pass while connections break", async () =>
 test("a reply that the node had no memory for is UNKNOWN, and its command runs once", async () => {
   const [, limit] = await direct.command("CONFIG", "GET", "command-memory-limit") as string[];
   expect(await run(direct, "CONFIG SET command-memory-limit 16mb")).toEqual(["OK"]);
+  const others = await Promise.all(Array.from({ length: 20 }, () => RespClient.open(proxy.port)));
   network.loseReplies();
   const script = "redis.call('incr', 'n') return string.rep('x', 1000000)";
-  const replies = client.pipeline(Array(20).fill(["EVAL", script, "0"]));
+  const replies = Promise.all(others.map((each) => each.command("EVAL", script, "0")));
   await untilReply("GET n", 20);
   network.break();
-  expect([...new Set((await replies).map((each) => `${textOf(each)}`.slice(0, 7)))]).toEqual([
-    "xxxxxxx",
-    "UNKNOWN",
-  ]);
+  const kinds = new Set((await replies).map((each) => `${textOf(each)}`.slice(0, 7)));
+  expect(kinds).toEqual(new Set(["xxxxxxx", "UNKNOWN"]));
   expect(await run(client, `GET n; CONFIG SET command-memory-limit ${limit}`)).toEqual([
     "20",
     "OK",
