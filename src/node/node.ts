@@ -480,11 +480,12 @@ export class Node implements RunningServer {
     this.#router.isStopping = this.#proxies.isClosing = true;
     const httpStopped = this.#http?.stop();
     // A TLS handshake may end later.
-    await until(() => {
-      for (const listener of listeners) listener.finishAll();
-      return listeners.every(({ isFinished }) => isFinished);
-    });
+    const finish = (withSubscribers: boolean) =>
+      until(() => listeners.map((each) => each.finish(withSubscribers)).every(Boolean));
+    await finish(false);
     await httpStopped;
+    // They get the messages of the last commands.
+    await finish(true);
     await sleep(clock, group?.ops.shards.isSharded ? OTHER_SHARDS_MS : 5);
     for (const listener of listeners) listener.closeAll();
     if (group === undefined || connections === undefined) return;

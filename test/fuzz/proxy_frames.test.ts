@@ -21,6 +21,7 @@ function encode(format: Format, frames: readonly Frame[]): Buffer {
   }));
 }
 
+const HTTP = Buffer.from("GET /set/key/lost HTTP/1.1\r\nHost: localhost\r\n\r\n");
 const formats = fc.constantFrom<Format>("shared", "shared", "single");
 const offset = fc.oneof(
   fc.constant(0),
@@ -33,7 +34,6 @@ const requests = fc.array(
     ..."PING,AUTH wrong,AUTH user pw,HELLO 3,SET key lost,INCR n,GET n,MULTI,EXEC,BLPOP q 0,SUBSCRIBE a,QUIT,RESET,*3"
       .split(","),
     "CLIENT REPLY OFF",
-    "GET /set/key/lost HTTP/1.1\r\nHost: localhost\r\n",
   ),
 ).map((lines) => Buffer.from(lines.map((line) => `${line}\r\n`).join("")));
 const anyFrame = fc.record({
@@ -44,7 +44,7 @@ const anyFrame = fc.record({
     fc.constant([0, Date.now()]),
     fc.array(fc.oneof(offset, fc.double()), { maxLength: 7 }),
   ),
-  payload: fc.oneof(requests, requests, anyBytes()),
+  payload: fc.oneof(requests, requests, fc.constant(HTTP), anyBytes()),
 });
 
 test("frames are found wherever the chunks are cut", () => {
@@ -133,7 +133,7 @@ test("no frames end a node, pass its access control, or leave a client behind", 
         );
       })
     ));
-    expect(await admin.command("GET", "key")).toBe("kept");
+    expect(await admin.command("GET", "key").catch(() => node.output())).toBe("kept");
   }, 150);
   for (const text of ["NOAUTH", "NOPERM", "HTTP/1.1 401"]) {
     expect(answers.includes(text), text).toBe(true);

@@ -136,6 +136,7 @@ export class Tunnel implements StreamSocket {
 
   /** Sets the next mark. It is sent with the next output or by `flush`, and with `change` at once. */
   mark(progress: Progress, change?: StateChange): void {
+    if (this.isClosed) return;
     assert(progress.output >= this.#progress.output, "a mark never takes output back");
     assert(progress.kept <= progress.answered, "an unanswered request is kept");
     if (progress.output - this.#progress.output > LONG_OUTPUT_BYTES) this.attempt.settleSoon();

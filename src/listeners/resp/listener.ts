@@ -110,14 +110,14 @@ export class RespListener {
     this.#net.close();
   }
 
-  /** Closes each connection once the requests that it has received are answered. */
-  finishAll(): void {
-    for (const session of this.#sessions) session.finish();
-  }
-
-  /** Whether all connections have ended, except that of SHUTDOWN, which waits for the stop. */
-  get isFinished(): boolean {
-    return [...this.#sessions].every((session) =>
+  /**
+   * Closes each connection once the requests that it has received are answered. Returns whether all
+   * have ended, except that of SHUTDOWN, which waits for the stop.
+   */
+  finish(withSubscribers: boolean): boolean {
+    const sessions = [...this.#sessions].filter(({ type }) => withSubscribers || type !== "pubsub");
+    for (const session of sessions) session.finish();
+    return sessions.every((session) =>
       session.isFinished || (session.localRunning && session.lastCommand === "shutdown")
     );
   }

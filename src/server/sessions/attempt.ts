@@ -366,13 +366,17 @@ export class SessionAttempt implements AttemptView {
     this.#events.changed();
   }
 
-  /** A stale read needs no majority, unless a later request may have run already (S4). */
+  /** A request that writes nothing needs no fence if no later one may have run already (S4). */
   #needsFence(session: Session, argv: readonly Bytes[], number: number): boolean {
     if (!session.authenticated) return false;
-    const { position, sent } = this.#start;
-    if (position === undefined || number < sent || !isStale(session.consistency)) return true;
+    const { position, sent, confirmed, answered } = this.#start;
     const command = this.#parts.server.commandOf(argv);
-    return this.logsReads || (command?.path !== "read" && command?.name !== "ping");
+    const mayWrite = this.logsReads || command?.path === "write" || command?.name === "exec";
+    if (mayWrite || number < sent || position === undefined) return true;
+    // A write may have got an error from the proxy. Stale reads go on without a majority.
+    if (number !== this.#oldest || confirmed < answered) return !isStale(session.consistency);
+    this.#earlier = "none";
+    return this.isUnfenced = false;
   }
 
   /** Other levels read from a read point, which is never before that position (S8). */

@@ -23,6 +23,7 @@ const get = (proxy: Server) => fetch(`http://127.0.0.1:${proxy.httpPort}/get/n`)
 beforeAll(async () => {
   const cluster = await TestCluster.start({ nodes: 1 });
   [leader, replica] = [cluster.nodes[0], await cluster.add(["--replica"])];
+  await replica.ready();
   [far, near] = [await Network.to(leader.port, 50), await Network.to(replica.port)];
   for (const [node, { port }] of [[leader, far], [replica, near]] as const) {
     expect(await node.command("CONFIG", "SET", "replica-announce-port", `${port}`)).toBe("OK");

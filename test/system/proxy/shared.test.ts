@@ -46,6 +46,7 @@ test("a new connection ends the streams of one whose end has not reached the nod
   const [client, idle] = await open((await startProxy([network.port])).port, 2);
   await idle.command("CLIENT", "SETNAME", "idle");
   network.breakSilently();
+  await client.command("PING");
   expect(await client.command("CLIENT", "LIST")).not.toContain("name=idle");
 });
 
