@@ -5,7 +5,7 @@ import type { Link, LinkEvents } from "./link.ts";
 
 /**
  * Moves a subscriber from a node that stops, without a gap. The next attempt subscribes first. The
- * former one then ends after all messages up to that moment, and the output of the next one follows.
+ * former one ends after all messages up to that moment, and then the next one's output follows.
  */
 export class Handover implements LinkEvents {
   readonly next: Link;
