@@ -58,13 +58,11 @@ export const PIECES_WHILE_SHARED_MAX = 1;
  * Other clients count as idle after this many pieces were applied with no other command between.
  */
 export const PIECES_ALONE_MIN = 16;
-/** Limit for the large commands that are queued on a node; further ones are refused. */
-export const LARGE_BYTES_MAX = COMMAND_BYTES_MAX;
 /**
  * The maximum size of a pub/sub message with its channel, which other nodes receive as one frame.
  */
 export const PUBLISH_BYTES_MAX = 32 * 1024 * 1024;
-/** Proposed and not yet committed bytes; beyond it writes are refused. */
+/** Proposed and not yet committed bytes; beyond it writes wait. */
 export const UNCOMMITTED_BYTES_MAX = 128 * 1024 * 1024;
 
 /** A log larger than this is compacted up to the flushed index, but keeps its newer half … */
@@ -195,8 +193,6 @@ export const SCRIPT_INSTANCE_BYTES_KEPT = 8 * 1024 * 1024;
 
 // --- HTTP --------------------------------------------------------------------------------------
 export const HTTP_BODY_BYTES_MAX = 64 * 1024 * 1024;
-/** Limit for all bodies being received at the same time, as a multiple of the largest body. */
-export const HTTP_BODIES_MAX = 4;
 /** The base timeout for a body, and the minimum transfer rate that extends it. */
 export const HTTP_BODY_TIMEOUT_MS = 30_000;
 export const HTTP_BODY_BYTES_PER_S_MIN = 64 * 1024;

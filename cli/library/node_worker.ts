@@ -72,7 +72,7 @@ async function run(task: NodeTask): Promise<void> {
   });
   for (const line of [...differences, ...warnings]) logger.warn(line);
   const server = await startServer(
-    { ...config, unenforced: unenforcedAmong(warnings, config) },
+    { ...config, isEmbedded: true, unenforced: unenforcedAmong(warnings, config) },
     logger,
   );
   try {

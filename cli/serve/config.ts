@@ -31,7 +31,8 @@ export function serveConfig(
     ? tlsPolicy(givenParameters(settings), warn)
     : undefined;
   const port = clearPort(settings.port, tls);
-  const memory = planMemory(memoryBytes(), valueBytesMax(), {
+  const totalBytes = Math.min(memoryBytes(), (settings["memory-mb"] ?? Infinity) * MIB);
+  const memory = planMemory(totalBytes, valueBytesMax(), {
     cacheMb: settings["cache-mb"],
     repliesMb: settings["replies-mb"],
   });

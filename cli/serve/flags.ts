@@ -208,6 +208,11 @@ export const SERVE_FLAGS = {
     default: false,
     help: "allow a non-loopback --host without a password",
   },
+  "memory-mb": {
+    kind: kinds.integer("MB", 192, 16 * 1024 * 1024),
+    help: "memory that the node may use, on a shared machine",
+    defaultText: "all",
+  },
   "cache-mb": {
     kind: kinds.integer("MB", 1, 1024 * 1024),
     help: "cache for keys and pages",
@@ -216,7 +221,7 @@ export const SERVE_FLAGS = {
   "replies-mb": {
     kind: kinds.integer("MB", 1, 1024 * 1024),
     help: "memory for large replies being sent",
-    defaultText: "1/8 of memory",
+    defaultText: "1/8 of memory, at least 64",
   },
   "changes-mb": {
     kind: kinds.integer("MB", 1, 1024 * 1024),
@@ -345,7 +350,14 @@ export const SERVE_FLAG_GROUPS: Readonly<Record<string, readonly (keyof typeof S
     "tls-auth-clients",
     "tls-peers",
   ],
-  "Memory and storage": ["cache-mb", "replies-mb", "changes-mb", "sqlite-driver", "log-writer"],
+  "Memory and storage": [
+    "memory-mb",
+    "cache-mb",
+    "replies-mb",
+    "changes-mb",
+    "sqlite-driver",
+    "log-writer",
+  ],
   "Backups": [
     "backup-to",
     "backup-keep",

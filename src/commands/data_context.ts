@@ -22,7 +22,7 @@ import type { SearchCatalog } from "./search/index/catalog.ts";
 import type { EffectsView } from "./effects_view.ts";
 import type { IdempotencyTable } from "../storage/metadata/idempotency.ts";
 import type { CallObserver, ScriptSurroundings } from "./scripting/surroundings.ts";
-import { ITEM_BYTES, textBytesMax } from "../storage/meters/memory_meter.ts";
+import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
 import type { SettingsTable } from "../storage/metadata/settings.ts";
 import type { StreamTable } from "../storage/metadata/stream_position.ts";
 import type { SourceTable } from "../storage/metadata/source.ts";
@@ -40,9 +40,8 @@ import type { LoggedCounts } from "./pubsub/logged_counts.ts";
 import { runMetered } from "./tenants/metered.ts";
 import type { HeldView } from "./put_back.ts";
 import { UNCOUNTED_BYTES } from "../storage/groups.ts";
-
-/** The memory of a number or a short string in a reply. */
-const ROW_ITEM_BYTES = 24;
+import { REPLICATED_LIMITS } from "../storage/meters/replicated_limits.ts";
+import { estimate } from "../storage/meters/estimates.ts";
 
 /** The class of a keyspace event, as notify-keyspace-events selects them. */
 export type EventClass =
@@ -374,12 +373,13 @@ export class DataContext {
 
   /** Like `take`, for a row of a reply with this many numbers or short strings. */
   takeRow(items: number): void {
-    if (this.version >= SINCE.countedCopies) this.take(items * ROW_ITEM_BYTES);
+    const bytes = estimate("rowItem", this.version);
+    if (bytes > 0) this.take(items * bytes);
   }
 
   /** The error if definitions of a kind, which have `bytes` on every node, may not grow. */
   refusedGrowth(kind: string, bytes: number, moreBytes: number): ErrorReply | undefined {
-    const bytesMax = textBytesMax(this.memoryBytes);
+    const bytesMax = REPLICATED_LIMITS.texts(this.memoryBytes);
     if (moreBytes <= 0 || bytes + moreBytes <= bytesMax) return undefined;
     return this.version < SINCE.metadataWithinMemory ? undefined : new ErrorReply(
       `OOM The definitions of all ${kind} may have ${bytesMax} bytes: delete some first`,

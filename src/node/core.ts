@@ -115,7 +115,7 @@ export class NodeCore {
     });
     this.budget.open("threads", {
       bytes: () => THREAD_BYTES * (storage.rdb.threads + storage.scans.threads),
-      shed: () => {
+      shrink: () => {
         if (storage.rdb.threads > 0) void storage.rdb.stop(NO_MEMORY_FOR_THREAD);
         storage.scans.stopDigests(NO_MEMORY_FOR_THREAD);
       },

@@ -69,7 +69,7 @@ export class DescriptorBudget {
     };
     budget.open("connections", {
       bytes: () => this.#clients.bytes,
-      shed: (bytes) => this.#clients.shrink(this.#clients.bytes - bytes, budget.onEvicted),
+      shrink: (to) => this.#clients.shrink(to, budget.onEvicted),
     });
   }
 

@@ -197,12 +197,15 @@ export class Node implements RunningServer {
     };
     const around = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
     this.#core = new NodeCore({ config, logger, storage, onWake, ...around });
-    this.#scheduler.onWrite = (bytes) => this.#core.budget.allocates(OUTPUT_FACTOR * bytes);
     this.#proxies = serveProxies(
       this.#core,
       storage.metadata,
       (each) => this.#gateway().accept(each),
     );
+    this.#scheduler.onWrite = (bytes) => {
+      this.#core.budget.allocates(OUTPUT_FACTOR * bytes);
+      if (this.#core.server !== undefined) this.#core.server.answers.unread.slices++;
+    };
     this.#descriptors.openAccount(this.#core.budget, new RepeatedLines(logger, clock));
     const { services, budget, cluster: { router: peers } } = this.#core;
     this.#router = new ShardRouter(this.#core, this.#parameters, this.#config.requestTimeoutMs);

@@ -7,8 +7,8 @@ import type { ServeConfig } from "../server/config.ts";
 import { type Names, namesOf, SYSTEM_NAMES } from "../transport/names.ts";
 import { type Net, SYSTEM_NET } from "../transport/net.ts";
 import { secureNet } from "../transport/secure_net.ts";
-import type { ProcessMemory } from "../server/memory/budget.ts";
-import { heapBytes, privateBytes } from "../runtime/memory.ts";
+import type { ProcessMemory } from "../server/memory/gauge.ts";
+import { availableBytes, heapBytes, privateBytes } from "../runtime/memory.ts";
 
 /**
  * What a node uses of the outside world, except its disk (server/node_storage.ts). The simulator in
@@ -35,17 +35,18 @@ export const SYSTEM: Outside = {
   uptime,
   schedule: nextTurn,
   rest: giveBackMemory,
-  memory: { privateBytes, heapBytes, collect: collectAll },
+  memory: { privateBytes, availableBytes, heapBytes, collect: collectAll },
 };
 
 /** The real outside world, with the DNS servers and the TLS between nodes that are configured. */
 export function systemFor(
-  { tls, dnsServers }: ServeConfig,
+  { tls, dnsServers, isEmbedded }: ServeConfig,
   certificate: Parameters<typeof secureNet>[1],
   unknownPeersMax?: number,
 ): Outside {
   const net = tls === undefined || tls.peers === "off"
     ? { ...SYSTEM.net, unknownPeersMax }
     : secureNet(tls.peers, certificate, unknownPeersMax);
-  return { ...SYSTEM, net, names: dnsServers ? namesOf(dnsServers) : SYSTEM.names };
+  const memory = isEmbedded ? undefined : SYSTEM.memory;
+  return { ...SYSTEM, net, memory, names: dnsServers ? namesOf(dnsServers) : SYSTEM.names };
 }

@@ -1,4 +1,4 @@
-import { Buffer } from "node:buffer";
+import type { Buffer } from "node:buffer";
 import { type Bytes, joinBuffers, sliceBytes } from "../base/bytes.ts";
 import { sliceWord } from "../base/recent_words.ts";
 import {
@@ -10,6 +10,7 @@ import {
 } from "../constants.ts";
 import { splitInline } from "./inline.ts";
 import { LongBulk } from "./long_bulk.ts";
+import { InputChunks } from "../base/input_chunks.ts";
 
 /**
  * Thrown for invalid input. The server replies `-ERR Protocol error: message` and closes the
@@ -49,6 +50,7 @@ export class RequestDecoder {
 
   #buffer: Buffer | undefined;
   #at = 0;
+  readonly #ahead = new InputChunks();
   /** The arguments of the incomplete multibulk request, and the number of missing ones. */
   #argv: Bytes[] | undefined;
   #missing = 0;
@@ -61,7 +63,7 @@ export class RequestDecoder {
   /** The bytes of the incomplete request that are held in memory. */
   get heldBytes(): number {
     const rest = this.#buffer === undefined ? 0 : this.#buffer.length - this.#at;
-    return this.#requestBytes + (this.#long?.bytes ?? 0) + rest;
+    return this.#requestBytes + (this.#long?.bytes ?? 0) + rest + this.#ahead.bytes;
   }
 
   /** The arguments of the incomplete request so far, and its size with the announced next one. */
@@ -83,14 +85,19 @@ export class RequestDecoder {
   /** Drops all input. Nothing more can be decoded. */
   clear(): void {
     this.#buffer = this.#argv = this.#long = undefined;
+    this.#ahead.clear();
     this.#requestBytes = 0;
   }
 
   /** Adds received bytes. The chunk must not change until `next` has returned undefined. */
   push(chunk: Buffer): void {
+    if (!this.#ahead.keeps(chunk, (this.#buffer?.length ?? 0) - this.#at)) this.#append(chunk);
+  }
+
+  #append(chunk: Buffer): void {
     this.#buffer = this.#buffer === undefined
       ? chunk
-      : append(this.#buffer.subarray(this.#at), chunk);
+      : joinBuffers([this.#buffer.subarray(this.#at), chunk]);
     this.#at = 0;
   }
 
@@ -99,6 +106,14 @@ export class RequestDecoder {
    * are needed. Throws ProtocolError, after which nothing more can be decoded.
    */
   next(): Bytes[] | undefined {
+    for (;;) {
+      const argv = this.#nextInBuffer();
+      if (argv !== undefined || this.#ahead.bytes === 0) return argv;
+      this.#append(this.#ahead.shift());
+    }
+  }
+
+  #nextInBuffer(): Bytes[] | undefined {
     while (this.#buffer !== undefined) {
       if (this.#at >= this.#buffer.length) {
         this.#buffer = undefined;
@@ -281,21 +296,4 @@ function parseLong(buffer: Buffer, start: number, end: number): number {
   if (!/^-?[1-9]\d{15,18}$/.test(text)) return NaN;
   const value = BigInt(text);
   return BigInt.asIntN(64, value) === value ? Number(value) : NaN;
-}
-
-/** From this size on, unread input gets spare capacity, so that it is not copied for each chunk. */
-const SPARE_FROM_BYTES = 1024 * 1024;
-const withSpare = new WeakSet<ArrayBufferLike>();
-
-function append(rest: Buffer, chunk: Buffer): Buffer {
-  if (rest.length < SPARE_FROM_BYTES) return joinBuffers([rest, chunk]);
-  const length = rest.length + chunk.length;
-  const fits = withSpare.has(rest.buffer) && rest.byteOffset + length <= rest.buffer.byteLength;
-  const joined = fits
-    ? Buffer.from(rest.buffer, rest.byteOffset, length)
-    : Buffer.from(new ArrayBuffer(2 * length), 0, length);
-  if (!fits) joined.set(rest);
-  joined.set(chunk, rest.length);
-  withSpare.add(joined.buffer);
-  return joined;
 }

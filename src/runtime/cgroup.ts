@@ -4,37 +4,58 @@ import { posix } from "node:path";
 /** The files with a memory limit in versions 2 and 1. Above `memory.high`, a process is stalled. */
 const LIMIT_FILES = ["memory.max", "memory.high", "memory.limit_in_bytes"];
 
+/** The lines of `memory.stat` with what the kernel cannot reclaim, in versions 2 and 1. */
+const UNRECLAIMABLE = {
+  2: /^(?:anon|shmem|sock|kernel_stack|pagetables|slab_unreclaimable) (\d+)/gm,
+  1: /^total_(?:rss|shmem) (\d+)/gm,
+} as const;
+
+/** A cgroup with a memory limit. */
+export interface LimitedGroup {
+  readonly limitBytes: number;
+  /** The limit, less what the kernel cannot reclaim from the group's processes. */
+  availableBytes(): number;
+}
+
 /**
- * The lowest memory limit of this process's cgroup and of its parents, such as a systemd slice;
- * Infinity without one. The runtimes read only the process's own. `read` returns a file's text.
+ * This process's cgroup and its parents, such as a systemd slice, as far as they limit memory. The
+ * runtimes read only the process's own. `read` returns a file's text.
  */
-export function cgroupLimitBytes(read: (path: string) => string = readOrEmpty): number {
+export function limitedGroups(read: (path: string) => string = readOrEmpty): LimitedGroup[] {
   const groups = read("/proc/self/cgroup");
   const first = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(groups)?.[1];
   const own = first ?? /^0::(.*)$/m.exec(groups)?.[1];
-  if (own === undefined) return Infinity;
+  if (own === undefined) return [];
   const type = first === undefined ? / - cgroup2 / : / - cgroup \S+ \S*\bmemory\b/;
-  let bytes = Infinity;
+  const used = UNRECLAIMABLE[first === undefined ? 2 : 1];
+  const found: LimitedGroup[] = [];
   for (const mount of read("/proc/self/mountinfo").split("\n").filter((line) => type.test(line))) {
     // In a container, the root of the mount may be a cgroup below the system's root.
     const [root, point] = mount.split(" ").slice(3, 5).map(unescaped);
-    const names = posix.relative(root, own).split("/");
+    const names = posix.relative(root, own).split("/").filter(Boolean);
     if (names[0] === "..") continue;
     for (let depth = 0; depth <= names.length; depth++) {
       const directory = posix.join(point, ...names.slice(0, depth));
-      for (const file of LIMIT_FILES) {
-        bytes = Math.min(bytes, Number(read(`${directory}/${file}`)) || Infinity);
-      }
+      const stat = () => read(`${directory}/memory.stat`);
+      // Version 1 also reports the limit of parents that the mount hides.
+      const limitBytes = LIMIT_FILES.reduce(
+        (bytes, file) => Math.min(bytes, Number(read(`${directory}/${file}`)) || Infinity),
+        Number(/^hierarchical_memory_limit (\d+)/m.exec(stat())?.[1] ?? Infinity),
+      );
+      const availableBytes = () =>
+        [...stat().matchAll(used)].reduce((left, [, bytes]) => left - Number(bytes), limitBytes);
+      if (limitBytes <= Number.MAX_SAFE_INTEGER) found.push({ limitBytes, availableBytes });
     }
   }
-  return bytes;
+  return found;
 }
 
 function unescaped(path: string): string {
   return path.replace(/\\([0-7]{3})/g, (_, octal) => String.fromCharCode(parseInt(octal, 8)));
 }
 
-function readOrEmpty(path: string): string {
+/** The text of a file that not every system has. */
+export function readOrEmpty(path: string): string {
   try {
     return readFileSync(path, "utf8");
   } catch {

@@ -28,8 +28,8 @@ export function giveBackMemory(): void {
 /** Bun's allocator returns the free blocks of partly used pages only while their thread sleeps. */
 const PURGE_MS = 10;
 
-/** Bun drops its compiled code at most this often. It grows to 30 MB within minutes. */
-const SHRINK_PAUSE_MS = 15_000;
+/** Compiled code is dropped at most this often. On Bun, it grows to 30 MB within minutes. */
+const SHRINK_PAUSE_MS = RUNTIME_NAME === "bun" ? 15_000 : 1000;
 
 type Collector = (options: Record<string, string>) => void;
 
@@ -45,15 +45,14 @@ export function collectAll(bytesMax: number): void {
   if (Bun !== undefined) {
     collectGarbage();
     Bun.sleepSync(PURGE_MS);
-    if (privateBytes() <= bytesMax || performance.now() - shrunkMs < SHRINK_PAUSE_MS) return;
-    shrunkMs = performance.now();
-    return shrinkHeap();
+  } else {
+    // V8 needs free memory for the objects that it moves.
+    trimCHeap();
+    v8Collector()?.({ type: "major", execution: "sync", flavor: "regular" });
+    trimCHeap();
   }
-  // V8 needs free memory for the objects that it moves.
-  trimCHeap();
-  v8Collector()?.({ type: "major", execution: "sync", flavor: "regular" });
-  trimCHeap();
-  if (privateBytes() <= bytesMax) return;
+  if (privateBytes() <= bytesMax || performance.now() - shrunkMs < SHRINK_PAUSE_MS) return;
+  shrunkMs = performance.now();
   shrinkHeap();
   trimCHeap();
 }

@@ -1,27 +1,33 @@
 import { Buffer } from "node:buffer";
-import { closeSync, openSync, readFileSync, readSync } from "node:fs";
+import { closeSync, openSync, readSync } from "node:fs";
 import { totalmem } from "node:os";
 import process from "node:process";
 import { getHeapStatistics } from "node:v8";
 import { minOf } from "../base/arrays.ts";
-import { cgroupLimitBytes } from "./cgroup.ts";
+import { type LimitedGroup, limitedGroups, readOrEmpty } from "./cgroup.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 
 /** Bytes of memory that this process may use: the machine's, or less by its cgroups or ulimit. */
 export function memoryBytes(): number {
   const constrained = process.constrainedMemory?.() || Infinity;
-  return Math.min(constrained, cgroupLimitBytes(), totalmem(), ulimitBytes());
+  const limits = limitedGroups().map(({ limitBytes }) => limitBytes);
+  return minOf(limits, Math.min(constrained, totalmem(), ulimitBytes()));
+}
+
+let groups: readonly LimitedGroup[] | undefined;
+
+/** What the machine and the cgroups have left, with the pages of files. Infinity except on Linux. */
+export function availableBytes(): number {
+  const kb = Number(/^MemAvailable: +(\d+)/m.exec(readOrEmpty("/proc/meminfo"))?.[1] ?? Infinity);
+  return minOf((groups ??= limitedGroups()).map((group) => group.availableBytes()), kb * 1024);
 }
 
 /** The lower one of `ulimit -d` and `ulimit -v`, as Linux reports them; Infinity without either. */
 function ulimitBytes(): number {
-  try {
-    const limits = readFileSync("/proc/self/limits", "latin1");
-    const found = limits.matchAll(/^Max (?:data size|address space) +(\d+)/gm);
-    return minOf([...found].map(([, bytes]) => Number(bytes)), Infinity);
-  } catch {
-    return Infinity;
-  }
+  const found = readOrEmpty("/proc/self/limits").matchAll(
+    /^Max (?:data size|address space) +(\d+)/gm,
+  );
+  return minOf([...found].map(([, bytes]) => Number(bytes)), Infinity);
 }
 
 /** Bytes that the runtime holds for values, garbage included. */

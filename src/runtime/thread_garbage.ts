@@ -1,6 +1,6 @@
 import process from "node:process";
 import { collectAll } from "./give_back.ts";
-import { memoryBytes, privateBytesOnce } from "./memory.ts";
+import { availableBytes, memoryBytes, privateBytesOnce } from "./memory.ts";
 
 /** The process is measured after this much was read. */
 const STEP_BYTES = 2 * 1024 * 1024;
@@ -16,7 +16,7 @@ const LOOP_SHARE = 1 / 8;
  * It returns false if the process has no space for a large read.
  */
 export function threadCollector(): (bytes: number) => boolean {
-  const totalBytes = memoryBytes();
+  const totalBytes = Math.min(memoryBytes(), privateBytesOnce() + availableBytes());
   let readBytes = 0;
   return (bytes) => {
     if ((readBytes += bytes) < STEP_BYTES) return true;

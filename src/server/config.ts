@@ -127,6 +127,8 @@ export interface ServeConfig {
   /** The memory that this node can give a command, in bytes; absent: any amount. */
   readonly commandMemoryBytes?: number;
   readonly memory: MemoryPlan;
+  /** The node is a thread of another program, so the size of the process is not its own. */
+  readonly isEmbedded?: boolean;
   /** Size of the change feed on disk, bytes. */
   readonly changesBytes: number;
   /** The values at the start for other parameters of CONFIG GET, by name. */

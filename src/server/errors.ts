@@ -20,6 +20,9 @@ export const TOO_LARGE = err(
 export const OVERLOADED = new ErrorReply(
   "BUSY Too many writes are waiting to be made durable, try again",
 );
+export const NO_MEMORY_IN_TIME = new ErrorReply(
+  "BUSY This node had too little free memory for this request in time: try again, or add memory",
+);
 export const NOT_DONE = new ErrorReply(
   "CLUSTERDOWN No leader could be reached in time: the command was not carried out",
 );

@@ -360,11 +360,7 @@ export class RaftGroup {
     if (this.#stopping) return STOPPING;
     // A node that cannot write its log cannot apply it either, and so would never answer.
     if (this.disk.isLogFull) return DISK_FULL;
-    return this.writes.refusal(
-      request,
-      this.commandLimit.bytes,
-      this.#options.budget.plan.limits.writes,
-    );
+    return this.writes.refusal(request);
   }
 
   /** Whether entries of the log from before the start wait for their data from the disk. */

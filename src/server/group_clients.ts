@@ -49,7 +49,10 @@ export function groupClientsOf(loop: Loop, runStep: RunStep): GroupClients {
     // One turn may run the reads of many clients, which keep names, or do not take their replies.
     beforeRead: ({ bytes, argv }) =>
       budget.receives(INPUT_FACTOR * bytes + (argv.length - 1) * LISTED_NAME_BYTES),
-    complete: (pending, reply, durationMs) => answers.complete(pending, reply, durationMs, "wait"),
+    complete: (pending, reply, durationMs) => {
+      budget.running.progressed();
+      return answers.complete(pending, reply, durationMs, "wait");
+    },
     giveUp: (pending, reply) => {
       pending.session.onGiveUp?.();
       answers.complete(pending, reply, 0);

@@ -30,6 +30,8 @@ export class Limits {
   /** The idle time before TCP keepalive probes on new connections; 0: no probes. */
   keepAliveMs = 0;
   bulkBytesMax = 0;
+  /** Limit for all input of a connection that waits. */
+  queryBufferBytesMax = 0;
   /** Limit for an unfinished request, bytes. */
   requestBytesMax = 0;
   /** Whether that limit comes from the node's memory. */
@@ -78,7 +80,7 @@ export class Limits {
     this.idleTimeoutMs = config.number("timeout") * 1000;
     this.keepAliveMs = Math.min(config.number("tcp-keepalive"), KEEP_ALIVE_SECONDS_MAX) * 1000;
     this.bulkBytesMax = config.number("proto-max-bulk-len");
-    const requestBytes = config.number("client-query-buffer-limit");
+    const requestBytes = this.queryBufferBytesMax = config.number("client-query-buffer-limit");
     const commandBytes = Math.max(config.number("command-memory-limit"), this.#commandMemoryBytes);
     this.isRequestBoundByMemory =
       RECEIVED_COMMANDS * commandBytes < Math.min(requestBytes, REQUEST_BYTES_MAX);

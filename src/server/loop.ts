@@ -178,7 +178,7 @@ export class Loop {
     tracking.flush();
     this.connections.deliveries.endTurn();
     this.server.admission.pacing.endTurn();
-    this.server.admission.largeReads.update();
+    this.server.admission.memory.update();
     this.tenants.endTurn();
     answers.flush();
     this.connections.budget.relieve();

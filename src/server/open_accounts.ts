@@ -6,6 +6,7 @@ import { SESSION_BYTES } from "./sessions/session_commands.ts";
 import type { LongReads } from "./search/long_reads.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
 import { pieceReserve } from "./memory/piece_reserve.ts";
+import { LEVEL } from "./memory/gauge.ts";
 
 /** Connects the budget with the parts of the loop that hold memory. */
 export function openAccounts(
@@ -17,14 +18,20 @@ export function openAccounts(
   const { scripting, held, sessions, users, tenants, libraries, search, pieces, changes } =
     metadata;
   const { backlog } = group.replicas;
-  ops.work.pressure.onAllocate = (bytes) => budget.allocates(bytes);
-  scripting.onAllocate = (bytes) => ops.work.pressure.grows(bytes);
+  const [{ pressure }, { unread }] = [ops.work, answers];
+  // A read that can wait for others leaves the margin alone.
+  const readLevel = () =>
+    group.reads.isRunning && unread.bytes > unread.bytesMax / 8 ? LEVEL.high : LEVEL.alone;
+  pressure.onAllocate = (bytes) =>
+    budget.allocates(bytes, pressure.readBytes === undefined ? LEVEL.critical : readLevel());
+  scripting.onAllocate = (bytes) => pressure.grows(bytes);
   changes.entryBytesMax = budget.plan.commandBytes / 2;
-  changes.recorder.onAllocate = (bytes) => ops.work.pressure.grows(bytes);
-  answers.unread.fitsProcess = (bytes) => budget.keepsReply(bytes);
+  changes.recorder.onAllocate = (bytes) => pressure.grows(bytes);
+  unread.isProcessFull = () => budget.hasReached(LEVEL.alone);
+  budget.commandBytes = () => group.commandLimit.bytes;
   budget.onEvicted = () => clientMemory.evicted++;
   const reserve = pieceReserve(pieces, clock);
-  budget.reservedBytes = () => Math.max(reserve(), 2 * group.writes.large.nextBytes);
+  budget.gauge.reservedBytes = () => Math.max(reserve(), 2 * group.writes.large.nextBytes);
   connections.monitors.shownBytesMax = budget.plan.commandBytes / 16;
   connections.monitors.onAllocate = (bytes) => budget.allocates(bytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
@@ -34,13 +41,10 @@ export function openAccounts(
   });
   budget.open("scripts", { bytes: () => scripting.bytes, shrink: () => scripting.dropCompiled() });
   budget.open("tracking", { bytes: () => tracking.bytes, shrink: (to) => tracking.shrink(to) });
-  budget.open("writes", {
-    bytes: () => group.writes.waitingBytes,
-    shrink: (to) => group.writes.shrink(to),
-  });
+  budget.open("writes", { bytes: () => group.writes.waitingBytes });
   budget.open("replies", {
-    bytes: () => answers.unread.bytes,
-    shed: (bytes) => clientMemory.shedOutput(bytes),
+    bytes: () => unread.bytes,
+    shrink: (to) => clientMemory.shedOutput(unread.bytes - to),
   });
   budget.open("clients", {
     bytes: () => connections.totals.heldBytes,
@@ -49,7 +53,7 @@ export function openAccounts(
   budget.open("pops", { bytes: () => held.bytes + held.table.dataBytes });
   budget.open("sessions", {
     bytes: () => sessions.replyBytes + sessions.size * SESSION_BYTES,
-    shed: (bytes) => sessions.shed(bytes),
+    shrink: (to) => sessions.shed(sessions.replyBytes + sessions.size * SESSION_BYTES - to),
   });
   budget.open("backlog", { bytes: () => backlog.bytes });
   budget.open("blocked", { bytes: () => waiters.bytes });

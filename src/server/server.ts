@@ -212,7 +212,7 @@ export class Server {
   submit(request: ClientRequest<DataCommand>): boolean {
     const { session, argv } = request;
     const { reads, coldWrites } = this.#group;
-    const { share } = this.admission;
+    const { share, memory } = this.admission;
     if (session.localRunning || this.#backlog.holdsBack(session)) return false;
     this.#options.deadlines.noteActivity();
     share.seen(session);
@@ -225,6 +225,7 @@ export class Server {
       : reads.noops.tried(request);
     if (command.path === "read" && session.pendingLog === 0 && attempt?.logsReads !== true) {
       if (session.pendingReads >= PIPELINE_DEPTH_MAX || !reads.mayFollow(session)) return false;
+      if (memory.holdsBack(request)) return false;
       this.answers.begin(session, command, argv);
       // Writes that may change nothing are tried as reads.
       if (command.tries === undefined) session.writeHabit.score = 0;
@@ -244,6 +245,7 @@ export class Server {
     if (refusal !== undefined) return this.answers.reject(session, command, refusal);
     if (session.pendingReads > 0 && !reads.logWaiting(session)) return false;
     if (request.command.path === "write" && attempt?.holdsWrite()) return false;
+    if (memory.holdsBack(request, this.#group.writes.outbox.bytes)) return false;
     this.answers.begin(session, command, argv);
     this.toLog(this.#pending(request, command));
     return true;
@@ -289,6 +291,7 @@ export class Server {
     if (pending.isAbandoned) return;
     pending.session.loggedEnds();
     this.admission.share.took(pending, reply, durationMs);
+    if (this.#group.reads.waitsAfterLog(pending, reply)) return;
     this.answers.complete(pending, reply, durationMs);
   }
 

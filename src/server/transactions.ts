@@ -3,7 +3,6 @@ import { tooMuchMemory } from "../commands/memory_limit.ts";
 import { CROSS_SLOT } from "../commands/sharding/rules.ts";
 import { isTenantPassword } from "../commands/tenants/passwords.ts";
 import type { SettingsTable } from "../storage/metadata/settings.ts";
-import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
 import {
   type DataCommand,
   inOneShape,
@@ -32,6 +31,7 @@ import { isUndecided } from "./reads/reads.ts";
 import type { Session } from "./clients/session.ts";
 import type { Touches } from "./clients/touches.ts";
 import {
+  countedBytes,
   QUEUED_BYTES_MAX,
   type QueuedCommand,
   selectedBy,
@@ -49,9 +49,6 @@ const SEARCH_AND_WRITE = err(
 );
 /** EXEC, as MONITOR reports it. */
 const EXEC: LocalCommand = { name: "exec", arity: 1, path: "local", run: () => null };
-
-/** What a queued command counts besides its arguments. */
-const QUEUED_BYTES = 2 * ITEM_BYTES;
 
 export interface TransactionsOptions {
   /** The limit for the memory of a command, in bytes. */
@@ -117,7 +114,7 @@ export class Transactions {
       return answers.reject(session, command, TOO_LARGE);
     }
     const memoryBytes = this.#options.memoryBytes();
-    if (transaction.bytes + bytes + transaction.commands.length * QUEUED_BYTES > memoryBytes) {
+    if (transaction.countedBytes + countedBytes(argv, bytes) > memoryBytes) {
       return answers.reject(session, command, tooMuchMemory(memoryBytes));
     }
     const queued = command.path === "local" && command.inMulti === "one step"

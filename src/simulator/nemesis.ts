@@ -155,6 +155,7 @@ export class Nemesis {
   heal(): void {
     this.#isOver = true;
     const { world } = this.#options;
+    world.hasScarceMemory = false;
     const { rules } = world.network;
     Object.assign(rules, {
       latencyMsMax: 2,

@@ -259,6 +259,14 @@ function watchState(
   const { oracle } = world;
   const { ops } = storage;
   const counted = watchMemory(ops.work.memory);
+  around(ops.work.pressure, "copies", (copies, bytes) => {
+    try {
+      copies(bytes);
+    } catch (error) {
+      world.count("reads stopped for memory");
+      throw error;
+    }
+  });
   let newest = 0;
   let { changeCount } = ops;
   before(ops.work.memory, "beginEntry", () => changeCount = ops.changeCount);

@@ -33,6 +33,7 @@ import {
   turnMajorityBack,
 } from "./losses.ts";
 import { hasSlowReads } from "./nodes/page_loader.ts";
+import { hasScarceMemory } from "./nodes/memory.ts";
 
 export type { SimulationOptions, SimulationResult };
 
@@ -142,6 +143,7 @@ class Simulation {
     this.#world.selection = options.selection;
     this.#world.evicts = seed % SEQUENCES_EVERY === 1;
     this.#world.hasSlowReads = hasSlowReads(seed);
+    this.#world.hasScarceMemory = hasScarceMemory(seed);
     this.#world.areClocksFair = this.#areClocksFair;
     this.#world.time.distanceMs = this.#rules.regionMs;
     this.#world.time.drift = this.#areClocksFair ? 0.045 : DRIFT_MAX;

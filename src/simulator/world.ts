@@ -69,6 +69,7 @@ export class World {
   /** Whether the free databases have limits, beyond which their keys are evicted. */
   evicts = false;
   hasSlowReads = false;
+  hasScarceMemory = false;
   /** Whether all clocks run evenly enough for leases to hold. */
   areClocksFair = true;
   /** The newest version of the state machine that each node, by its id, has ever known. */

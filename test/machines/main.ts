@@ -8,6 +8,7 @@ import { chart, manifests } from "./kubernetes.ts";
 import { memory } from "./memory.ts";
 import { power } from "./power.ts";
 import { systemd } from "./systemd.ts";
+import { small } from "./small.ts";
 
 interface Part {
   readonly run: () => Promise<void>;
@@ -22,6 +23,7 @@ const PARTS: Readonly<Record<string, Part>> = {
   "without-avx": { run: withoutAvx, programs: ["qemu-x86_64-static"] },
   "systemd": { run: systemd, programs: FOR_GUESTS },
   "memory": { run: memory, programs: FOR_GUESTS },
+  "small": { run: small, programs: FOR_GUESTS },
   "power": { run: power, programs: FOR_GUESTS },
   "dockerfile": { run: dockerfile, programs: ["debootstrap", "buildah", "micromamba"] },
   "images": { run: images, programs: ["debootstrap", "buildah", "qemu-aarch64-static", "ip"] },

@@ -58,3 +58,9 @@ test("slots move between shards under faults, in the same way for the same seed"
   }
   expect(runs[1].hash).toBe(runs[0].hash);
 }, SLOW_MS);
+
+test("nodes agree although each is short of memory at other times", async () => {
+  const { violation, coverage } = await simulate({ seed: 69, ticks: 2000, real });
+  expect(violation).toBeUndefined();
+  expect(coverage.get("reads stopped for memory")).toBeGreaterThan(0);
+}, SLOW_MS);

@@ -1,4 +1,6 @@
 import { connect, type Socket } from "node:net";
+import { once } from "node:events";
+import { connect as connectTls } from "node:tls";
 
 /** A decoded reply. Simple and bulk strings are strings, and maps are flat arrays. */
 export type Decoded = string | number | bigint | boolean | null | RespError | Decoded[];
@@ -153,6 +155,13 @@ export class RespClient {
         resolve(new RespClient(socket));
       });
     });
+  }
+
+  /** Connects with TLS, to a server with any certificate. */
+  static async openSecure(port: number): Promise<RespClient> {
+    const socket = connectTls({ port, host: "127.0.0.1", rejectUnauthorized: false });
+    await once(socket, "secureConnect");
+    return new RespClient(socket);
   }
 
   get closed(): boolean {

@@ -23,7 +23,8 @@ import type { DataContext } from "../data_context.ts";
 import { writeCommand } from "../define.ts";
 import { errQuoting, quoted } from "../help.ts";
 import type { NodeView } from "../local_context.ts";
-import { ITEM_BYTES, SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
+import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
+import { estimate } from "../../storage/meters/estimates.ts";
 
 /** ACL SETUSER and ACL DELUSER. They go through the log, so every node has the same users. */
 export function aclChangeCommands(
@@ -104,7 +105,7 @@ function change(
     return errQuoting(`Unmatched parenthesis in acl selector starting at '${start}'.`);
   }
   for (const rule of rules) {
-    if (context.version >= SINCE.countedCopies) context.hold(ITEM_BYTES * countChars(rule, " ,"));
+    context.hold(estimate("aclRulePart", context.version) * countChars(rule, " ,"));
     try {
       user = withRule(user, rule, knows);
     } catch (error) {

@@ -16,7 +16,7 @@ import { partialSort } from "../sort/partial_sort.ts";
 import { storeSortedSet } from "../sorted_sets/store.ts";
 import { type Commands, hasWord } from "../rewrite.ts";
 import { centerOf, isInPolygon, parsePolygon } from "./polygon.ts";
-import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
+import { estimate } from "../../storage/meters/estimates.ts";
 
 const NO_MEMBER = err("could not decode requested zset member");
 const COUNT_NOT_POSITIVE = err("COUNT must be > 0");
@@ -268,7 +268,7 @@ function pointsInside(
         points.push({ name: context.takeLong(name), score, position, meters });
       }
       if (limit > 0 && points.length >= limit) return points;
-      if (isCounted) ops.work.memory.need(points.length * ITEM_BYTES);
+      ops.work.memory.need(points.length * estimate("geoPoint", version));
       if (points.length === pointsMax) points = sorted(points, request);
     }
   }

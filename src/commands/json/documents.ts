@@ -1,6 +1,6 @@
 import { type Bytes, countChars, isUtf8 } from "../../base/bytes.ts";
 import { SINCE } from "../../state_versions.ts";
-import { ITEM_BYTES, SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
+import { SMALL_BYTES } from "../../storage/meters/memory_meter.ts";
 import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { JsonLocation } from "../../storage/json/change.ts";
 import type { JsonOperations } from "../../storage/json/document.ts";
@@ -16,6 +16,7 @@ import type { DataRun } from "../define.ts";
 import { parsePath } from "./paths/parse.ts";
 import { type JsonPath, PathError } from "./paths/path.ts";
 import { type Match, select } from "./paths/select.ts";
+import { estimate } from "../../storage/meters/estimates.ts";
 
 export const JSON_TYPE = "ReJSON-RL";
 
@@ -106,8 +107,8 @@ export function valueOf(context: DataContext, text: Bytes): JsonValue {
 /** Parses a path. Without one, it is the legacy root. */
 export function pathOf({ ops, version }: DataContext, text: Bytes = "."): JsonPath {
   if (!isUtf8(text)) throw new Refusal(NOT_UTF8);
-  if (text.length > SMALL_BYTES && version >= SINCE.countedCopies) {
-    ops.work.memory.hold(ITEM_BYTES * countChars(text, ".,[&|\\"));
+  if (text.length > SMALL_BYTES) {
+    ops.work.memory.hold(estimate("jsonPathPart", version) * countChars(text, ".,[&|\\"));
   }
   return parsePath(text, version);
 }

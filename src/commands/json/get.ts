@@ -24,8 +24,8 @@ import {
   selectIn,
 } from "./documents.ts";
 import type { JsonPath } from "./paths/path.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { Match } from "./paths/select.ts";
+import { estimate } from "../../storage/meters/estimates.ts";
 
 const WRONG_FORMAT = err("wrong reply format");
 const COMPACT: JsonLayout = { indent: "", newline: "", space: "" };
@@ -69,7 +69,7 @@ function get(context: DataContext, argv: readonly Bytes[]): Reply {
   const isCompact = layout.indent + layout.newline + layout.space === "";
   const write = (value: JsonValue) => {
     if (isCompact) return charged(context, writeJson(value));
-    if (context.version >= SINCE.countedCopies) context.hold(layoutBytes(value, layout));
+    context.hold(layoutBytes(value, layout) * estimate("jsonLayoutByte", context.version));
     return charged(context, layOut(value, layout));
   };
   if (paths.length === 1) return write(values[0] as JsonValue);
@@ -104,8 +104,8 @@ function valueOf(matches: readonly Match[], isLegacy: boolean): JsonValue | unde
  * contain each other, and may be far larger than their document.
  */
 function needValues({ ops, version }: DataContext, matches: readonly Match[], bytes = 0): number {
-  if (version < SINCE.countedCopies) return 0;
-  for (const { value } of matches) ops.work.memory.need(bytes += heldBytesOf(value) / 2);
+  const share = estimate("jsonValueByte", version);
+  for (const { value } of matches) ops.work.memory.need(bytes += heldBytesOf(value) * share);
   return bytes;
 }
 

@@ -37,6 +37,7 @@ import { introspect, mayIntrospect } from "./introspection.ts";
 import { onlyFrees } from "../tenants/metered.ts";
 import { legacyBlockRefusal, legacyTable } from "./legacy.ts";
 import { isForReadOnlyToken } from "../acl/read_only_token.ts";
+import { estimate } from "../../storage/meters/estimates.ts";
 
 /** Finds commands and checks their arity. */
 export interface CommandTable {
@@ -174,7 +175,7 @@ export class ScriptCalls implements ScriptHost {
   }
 
   willCopy(bytes: number): void {
-    if (this.version >= SINCE.countedCopies) this.#memory.need(bytes);
+    this.#memory.need(bytes * estimate("calledByte", this.version));
   }
 
   /** The script has ended with a result of this size. */

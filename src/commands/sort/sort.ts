@@ -25,7 +25,7 @@ import { parseOffset } from "../parse.ts";
 import { membersOf } from "../sets/members.ts";
 import { cString, lookUp, weightOf } from "./sort_pattern.ts";
 import { type Commands, hasWord } from "../rewrite.ts";
-import { SINCE } from "../../state_versions.ts";
+import { estimate } from "../../storage/meters/estimates.ts";
 
 /** The units of work to sort an element among many, and to find the value of a pattern. */
 const SORTED_UNITS = 4;
@@ -196,12 +196,12 @@ function sortByText(
 ): readonly Bytes[] {
   const missing: Bytes[] = [];
   const found: number[] = [];
-  const holdsTexts = by !== undefined && context.version >= SINCE.countedCopies;
+  const copies = by === undefined ? 0 : estimate("sortedByte", context.version);
   const texts = elements.map((element, at) => {
     const text = by === undefined ? element : lookUp(context, by, element);
     if (text === null) missing.push(element);
     else found.push(at);
-    if (holdsTexts && text !== null) context.hold(text.length);
+    if (text !== null) context.hold(copies * text.length);
     return text === null || store !== undefined ? text ?? "" : cString(text);
   });
   const order = Uint32Array.from(found);

@@ -7,7 +7,7 @@ import { sorted } from "../search/sliced.ts";
 import { Outdated, type Task } from "../search/task.ts";
 import { refuse } from "./arguments.ts";
 import { type Reading, seriesAt } from "./reading.ts";
-import { SINCE } from "../../state_versions.ts";
+import { estimate } from "../../storage/meters/estimates.ts";
 
 const NOT_READABLE = new ErrorReply(
   "NOPERM TSDB: current user doesn't have read permission to one or more keys that match the " +
@@ -35,7 +35,8 @@ export function parseFilter(words: readonly Bytes[]): Filter {
   const parsed = values > UNCOUNTED_VALUES ? undefined : parseConditions(words);
   return (reading) => {
     if (parsed !== undefined) return parsed;
-    if (reading.ops.applied.version >= SINCE.countedCopies) reading.hold(values * NAME_BYTES);
+    const bytes = estimate("seriesFilterValue", reading.ops.applied.version);
+    if (bytes > 0) reading.hold(values * bytes);
     return parseConditions(words);
   };
 }

@@ -1,12 +1,14 @@
 import { Buffer } from "node:buffer";
 import { encodingOf } from "../../base/decode_text.ts";
-import { HTTP_BODIES_MAX, HTTP_BODY_BYTES_PER_S_MIN } from "../../constants.ts";
-import type { RequestBody } from "./protocol/request_body.ts";
+import { HTTP_BODY_BYTES_PER_S_MIN } from "../../constants.ts";
+import type { BodyReceiver, RequestBody } from "./protocol/request_body.ts";
 import type { HttpCounts } from "./counts.ts";
 import { HttpProblem } from "./types.ts";
 import { JSON_ITEMS_MAX } from "./json.ts";
 import type { MemoryBudget } from "../../server/memory/budget.ts";
-import { BodyCharge } from "./body_charge.ts";
+import { LEVEL } from "../../server/memory/gauge.ts";
+import type { Holder } from "../../server/memory/byte_queue.ts";
+import { NO_MEMORY_IN_TIME } from "../../server/errors.ts";
 
 /** Shorter bodies count for their connection, in the account of clients. */
 export const CHARGED_BYTES_MIN = 64 * 1024;
@@ -38,8 +40,6 @@ type Body = Buffer | HttpProblem;
 export class BodyReader {
   readonly #limits: BodyLimits;
   readonly #counts: HttpCounts;
-  /** The declared or received bytes of all bodies being read. */
-  #bytesInProgress = 0;
 
   constructor(limits: BodyLimits, counts: HttpCounts) {
     this.#limits = limits;
@@ -69,68 +69,71 @@ export class BodyReader {
     run: (body: Body) => T | Promise<T>,
   ): Promise<T> {
     const declared = body.length === "chunked" ? 0 : body.length;
-    const charge = new BodyCharge(this.#limits.budget, this.#limits.timeoutMs);
+    const { budget, timeoutMs } = this.#limits;
+    const holder: Holder = { timeoutMs };
+    const add = async (bytes: number) =>
+      await budget.arriving.grow(holder, bytes) && budget.receives(bytes, LEVEL.ceiling);
     // A waiting request would keep the buffers of its closed socket, which no account counts.
-    body.abandoned?.then(() => charge.cancel());
+    body.abandoned?.then(() => holder.proceed?.(false));
     try {
-      if (declared >= CHARGED_BYTES_MIN && !await charge.add(declared)) return await run(TOO_MANY);
-      const whole = await this.#receive(body, declared, charge);
+      if (declared >= CHARGED_BYTES_MIN && !await add(declared)) return await run(NO_MEMORY);
+      const whole = await this.#receive(body, declared, holder);
       const isLarge = !(whole instanceof HttpProblem) && whole.length >= CHARGED_BYTES_MIN;
-      const fits = !isLarge || await charge.add(parsedBytes(whole, kind));
-      return await run(fits ? whole : TOO_MANY);
+      const fits = !isLarge || await add(parsedBytes(whole, kind));
+      return await run(fits ? whole : NO_MEMORY);
     } finally {
-      charge.release();
+      budget.arriving.release(holder);
     }
   }
 
   /** `declared` is 0 when the request does not declare its length. */
-  #receive(body: RequestBody, declared: number, charge: BodyCharge): Body | Promise<Body> {
-    const { bytesMax, timeoutMs } = this.#limits;
-    const totalBytesMax = HTTP_BODIES_MAX * bytesMax;
-    if (this.#bytesInProgress + declared > totalBytesMax) return TOO_MANY;
+  #receive(body: RequestBody, declared: number, holder: Holder): Promise<Body> {
+    const { bytesMax, timeoutMs, budget } = this.#limits;
+    const { arriving } = budget;
     const { promise, resolve } = Promise.withResolvers<Body>();
-    const startMs = performance.now();
+    let startMs = performance.now();
     const pieces: Buffer[] = [];
     // Joining the pieces of a large body would take its memory twice.
     const whole = declared >= CHARGED_BYTES_MIN ? Buffer.allocUnsafeSlow(declared) : undefined;
     let bytes = 0;
-    let held = declared;
     let isOver = false;
-    this.#bytesInProgress += declared;
     const finish = (outcome: Body) => {
       if (isOver) return;
       isOver = true;
       clearInterval(timer);
       pieces.length = 0;
-      this.#bytesInProgress -= held;
       resolve(outcome);
     };
     const timer = setInterval(() => {
+      if (arriving.isWaiting(holder)) startMs = performance.now();
       const dueMs = timeoutMs + bytes * 1000 / HTTP_BODY_BYTES_PER_S_MIN;
       if (performance.now() - startMs > dueMs) finish(TOO_SLOW);
     }, Math.min(1000, timeoutMs));
     let checkedBytes = 0;
-    charge.onStalled = () => {
+    holder.stalled = () => {
       if (bytes - checkedBytes < HTTP_BODY_BYTES_PER_S_MIN) finish(TOO_SLOW);
       checkedBytes = bytes;
     };
-    body.receive({
+    holder.proceed = (hasSpace) =>
+      hasSpace ? body.pause && body.receive(receiver) : finish(NO_MEMORY);
+    const receiver: BodyReceiver = {
       take: (piece) => {
         if (isOver) return;
         bytes += piece.length;
         this.#counts.bytesIn += piece.length;
         if (whole === undefined) pieces.push(piece);
         else whole.set(piece, bytes - piece.length);
-        const more = Math.max(0, bytes - held);
-        held += more;
-        this.#bytesInProgress += more;
-        if (bytes > bytesMax) finish(tooLarge(bytesMax, `at least ${bytes}`));
-        else if (this.#bytesInProgress > totalBytesMax) finish(TOO_MANY);
-        else if (more > 0 && bytes >= CHARGED_BYTES_MIN && !charge.reach(bytes)) finish(TOO_MANY);
+        if (bytes > bytesMax) return finish(tooLarge(bytesMax, `at least ${bytes}`));
+        if (bytes < CHARGED_BYTES_MIN) return;
+        arriving.progressed();
+        if (bytes <= declared) return;
+        if (!budget.receives(2 * piece.length, LEVEL.last)) finish(NO_MEMORY);
+        else if (!arriving.hold(holder, bytes)) body.pause?.();
       },
       end: (isComplete) =>
         finish(isComplete && !isOver ? whole ?? Buffer.concat(pieces, bytes) : INCOMPLETE),
-    });
+    };
+    body.receive(receiver);
     return promise;
   }
 }
@@ -170,7 +173,4 @@ function tooLarge(bytesMax: number, actual: string): HttpProblem {
 
 const INCOMPLETE = new HttpProblem(400, "ERR the request body is cut short or malformed");
 const TOO_SLOW = new HttpProblem(408, "ERR the request body came too slowly");
-const TOO_MANY = new HttpProblem(
-  503,
-  "BUSY Too many large request bodies are being received, try again",
-);
+const NO_MEMORY = new HttpProblem(503, NO_MEMORY_IN_TIME.text);

@@ -29,6 +29,8 @@ export interface HttpSurroundings {
   readonly scheduler: OutputScheduler;
   /** Whether the server is stopping. Then each connection closes after its current response. */
   readonly isStopping: () => boolean;
+  /** Whether there is memory for the requests of a client that reads no response yet. */
+  readonly mayBuffer?: () => boolean;
   /** Whether the connection closes after the response to this request. */
   readonly dismisses?: (request: HttpRequest) => boolean;
 }
@@ -182,7 +184,7 @@ export class HttpConnection implements ClientConnection {
     }
     this.#isWorking = false;
     if (this.#inputEnded && this.#request === undefined && !this.#isLast) this.#end();
-    this.#throttle();
+    this.throttle();
   }
 
   /** Returns the next request. An invalid one is refused and ends the connection. */
@@ -222,13 +224,14 @@ export class HttpConnection implements ClientConnection {
     const staysOpen = keepsAlive && !isUnframed && !isDismissed && this.#reader.skipBody();
     this.#isLast = !staysOpen;
     // An event stream must notice the end of its client, even behind an unread body.
-    if (this.#isLast) this.#throttle();
+    if (this.#isLast) this.throttle();
     this.looks = 0;
     const form = { isHead: method === "HEAD", isOld, staysOpen };
     if (form.isHead || response.status !== 200) this.#pops?.replyLost();
     else this.#pops?.queued(this.#responses + 1);
     this.#proxied?.responds(response, this.#reader.heldBytes);
     this.#output.send(response, this.#surroundings.date(), form, this.#onSent);
+    if (this.#isPaused) this.throttle();
   }
 
   popReceiver(): PopReceiver {
@@ -257,10 +260,13 @@ export class HttpConnection implements ClientConnection {
   }
 
   /** Stops reading from a client while its body waits for a handler, or many received bytes do. */
-  #throttle(): void {
+  throttle(): void {
     const isAhead = this.#reader.heldBytes > INPUT_HIGH_WATER_BYTES ||
       (this.#reader.isBodyWaiting && !this.#isLast);
-    if (this.#isClosing || !isAhead) return this.#readOn();
+    // A client may write its whole pipeline before it reads.
+    const buffers = isAhead && !this.#isLast && this.#output.isBehind &&
+      this.#surroundings.mayBuffer?.();
+    if (this.#isClosing || !isAhead || buffers) return this.#readOn();
     this.#isPaused = true;
     this.#socket.pause();
   }

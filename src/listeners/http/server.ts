@@ -81,6 +81,7 @@ export class HttpServer {
       scheduler: options.scheduler ?? new OutputScheduler(),
       isStopping: () => this.#isStopping,
       dismisses: options.dismisses,
+      mayBuffer: () => options.budget?.mayBuffer === true,
     };
     this.#checkMs = minOf(Object.values(this.#timeouts).map((ms) => ms / 4), CHECK_MS_MAX);
     this.#connections = new OpenConnections(this.#checkMs, (each) => this.#checkTimeouts(each));
@@ -213,6 +214,7 @@ export class HttpServer {
     connection.looks++;
     const { waitsFor } = connection;
     if (waitsFor === "answer") return;
+    if (waitsFor === "reader") connection.throttle();
     if (connection.looks * this.#checkMs <= this.#timeouts[waitsFor]) return;
     if (waitsFor === "request") connection.endIfIdle();
     else if (waitsFor === "head") connection.refuse(408, "the request's head came too slowly");

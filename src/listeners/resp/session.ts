@@ -30,22 +30,22 @@ import { ModeProbe } from "./mode_probe.ts";
 import { TurnOutput } from "./turn_output.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
-import type { RequestSender } from "../../server/memory/large_requests.ts";
+import type { Holder } from "../../server/memory/byte_queue.ts";
 import type { MessageReader } from "../../server/memory/shared_messages.ts";
 import { INPUT_FACTOR } from "../../server/memory/budget.ts";
 import { type Message, messageBytes, messageParts } from "./message_parts.ts";
 import { LONG_OUTPUT_BYTES } from "../socket_writes.ts";
+import type { Logger } from "../../base/log.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
 /** About what a stream of Node.js still reads after it is paused. */
 const READ_AHEAD_BYTES = 128 * 1024;
 
-/**
- * When memory for replies is short, clients that read nothing of a long reply for this long are
- * disconnected.
- */
+/** When memory is short, clients that read nothing of much output for this long are disconnected. */
 const STALLED_MS = 10_000;
+const PIPELINE_TOO_LONG = "too long pipeline for the memory of this node: " +
+  "read replies while sending, or send fewer commands at a time";
 
 /** The least output of messages that a connection may have a copy of. */
 const COPIED_BYTES_MIN = 4096;
@@ -55,6 +55,7 @@ export interface ListenerOptions {
   readonly limits: Limits;
   readonly scheduler: OutputScheduler;
   readonly isSentinel?: boolean;
+  readonly logger?: Logger;
 }
 
 /** A RESP client. */
@@ -63,6 +64,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   readonly #server: Server;
   readonly #socket: StreamSocket;
   readonly #limits: Limits;
+  readonly #logger: Logger | undefined;
   readonly #decoder = new RequestDecoder();
   readonly #probe = new ModeProbe();
   readonly #turn = new TurnOutput();
@@ -72,7 +74,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #held: readonly Bytes[] | undefined;
   #protocolError: string | undefined;
   /** Set from when a request has become large until it has begun. */
-  #large: RequestSender | undefined;
+  #large: Holder | undefined;
   #paused = false;
   /** No more requests are accepted, and the connection closes after the pending replies. */
   #closing = false;
@@ -83,7 +85,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #isAborted = false;
   /** Since when the unread output has exceeded the soft limit; Infinity: it does not exceed it. */
   #overSoftSinceMs = Infinity;
-  /** The unread bytes of long replies at the last check, and since when they have not changed. */
+  /** The unread bytes at the last check, and since when they have not changed. */
   #leftBytes = 0;
   #stalledSinceMs = 0;
   /** The decoder has no complete request. */
@@ -95,7 +97,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     server: Server,
     socket: StreamSocket,
     options: SessionOptions,
-    { limits, scheduler, isSentinel = false }: ListenerOptions,
+    { limits, scheduler, logger, isSentinel = false }: ListenerOptions,
   ) {
     super(options);
     this.isSentinel = isSentinel;
@@ -103,6 +105,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#server = server;
     this.#socket = socket;
     this.#limits = limits;
+    this.#logger = logger;
     this.#queue = new OutputQueue(socket, scheduler, () => this.#proceed());
   }
 
@@ -149,9 +152,14 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   get outputBlocked(): boolean {
     if (this.closed) return false;
+    const { budget, answers } = this.#server;
     // A node that is short of memory adds nothing to the output of a full socket.
-    return this.outputBufferBytes > OUTPUT_HIGH_WATER_BYTES ||
-      (this.#server.budget.isShort && this.#socket.writableNeedDrain);
+    if (budget.isShort && this.#socket.writableNeedDrain) return true;
+    // A client may write its whole pipeline before it reads. Either the requests or their replies
+    // must wait here, and either may be far larger, so the two are kept at the same size.
+    const bytes = this.outputBufferBytes;
+    return bytes > OUTPUT_HIGH_WATER_BYTES &&
+      (bytes > this.queryBufferBytes || answers.unread.areMany);
   }
 
   /** Handles bytes from the socket. Their memory is given back if all of them are decoded. */
@@ -164,11 +172,13 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#server.metrics.socketReads++;
     this.traffic.bytesIn += chunk.length;
     this.traffic.reads++;
+    const wasBlocked = this.deferredReads.length > 0 && this.outputBlocked;
     this.#decoder.push(chunk);
     this.#server.metrics.recentInputBytes.add(this.#decoder.heldBytes);
     this.#server.clientMemory.grew(chunk.length);
     this.#server.budget.receives(INPUT_FACTOR * chunk.length);
     this.#exhausted = false;
+    if (wasBlocked && !this.outputBlocked) this.#server.resumeReads(this);
     this.#work();
     if (this.#exhausted) freeMemory(chunk);
   }
@@ -297,6 +307,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   override flush(): void {
     this.#send();
     if (this.#queue.messageBytes > 0) this.#queue.writeMessages();
+    if (this.#paused) this.#throttle();
     this.#endIfDone();
     // Each full socket keeps a copy, and thousands may be written in one turn.
     if (this.#server.budget.isShort) this.#server.budget.relieve();
@@ -359,7 +370,9 @@ export class RespSession extends Session implements ClientConnection, MessageRea
         : this.execute(argv);
       if (!isTaken) {
         this.#held = argv;
-        if (this.#large !== undefined) this.#holdLarge();
+        if (this.#large !== undefined || this.#server.admission.memory.isWaiting(this)) {
+          this.#holdLarge();
+        }
         break;
       }
       this.#releaseLarge();
@@ -421,32 +434,45 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   /** Stops reading from a client that must wait while many bytes of its requests are buffered. */
   #throttle(): void {
     if (this.closed) return;
-    const stopped = this.#held !== undefined || !this.authenticated || this.outputBlocked;
-    const pause = this.#decoder.expectedBytes > INPUT_HIGH_WATER_BYTES &&
-      (stopped ? !this.#server.admission.absenceGate.readsAhead(this) : !this.#holdLarge());
+    // What waits for the client itself must not hold up the requests of others.
+    if (this.#large !== undefined && (this.outputBlocked || (this.blocked && this.#held))) {
+      this.#releaseLarge();
+    }
+    const pause = this.#decoder.expectedBytes > INPUT_HIGH_WATER_BYTES && !this.#mayRead();
     if (pause === this.#paused) return;
     this.#paused = pause;
     if (pause) this.#socket.pause();
     else this.#socket.resume();
   }
 
-  /** Charges the incomplete request. Returns whether it may grow. */
+  #mayRead(): boolean {
+    const { budget, admission } = this.#server;
+    if (!this.authenticated) return false;
+    if (this.outputBlocked) {
+      return budget.mayBuffer && this.queryBufferBytes < this.#limits.queryBufferBytesMax;
+    }
+    return this.#held === undefined ? this.#holdLarge() : admission.absenceGate.readsAhead(this);
+  }
+
+  /** Charges the request that has not begun. Returns whether it may grow. */
   #holdLarge(): boolean {
     if (this.#closing) return true;
+    const evict = () => {
+      this.#server.clientMemory.evicted++;
+      this.close(true);
+    };
     const large = this.#large ??= {
-      proceed: () => this.#throttle(),
-      stalled: () => {
-        this.#server.clientMemory.evicted++;
-        this.close(true);
-      },
+      proceed: (hasSpace) => hasSpace ? this.#throttle() : evict(),
+      stalled: () => this.#held === undefined && evict(),
     };
     const aheadBytes = this.#socket.readableLength === 0 ? READ_AHEAD_BYTES : 0;
-    return this.#server.budget.requests.hold(large, this.#inputBytes + aheadBytes);
+    return this.#server.budget.arriving.hold(large, this.#inputBytes + aheadBytes);
   }
 
   #releaseLarge(): void {
     if (this.#large === undefined) return;
-    this.#server.budget.requests.release(this.#large);
+    this.#server.budget.arriving.release(this.#large);
+    this.#server.budget.arriving.progressed();
     this.#large = undefined;
   }
 
@@ -459,7 +485,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.traffic.bytesOut += bytes;
     metrics.socketWrites++;
     if (this.type === "slave") metrics.replicaBytesOut += bytes;
-    if (this.#queue.bytes > 0 || bytes > 2 * OUTPUT_CHUNK_BYTES) {
+    const isBehind = this.#queue.bytes > 0 || this.#socket.writableLength > OUTPUT_HIGH_WATER_BYTES;
+    if (isBehind || bytes > 2 * OUTPUT_CHUNK_BYTES) {
       this.#queue.pushAll(this.#turn.take());
     } else this.#turn.writeTo(this.#socket);
     this.#checkOutput(bytes);
@@ -494,12 +521,33 @@ export class RespSession extends Session implements ClientConnection, MessageRea
    */
   checkUnread(nowMs: number): void {
     this.#checkSoftLimit(nowMs);
-    const { unread } = this.#server.answers;
-    const left = this.#queue.replyBytes > 0 ? this.outputBufferBytes : 0;
-    if (left === 0 || left !== this.#leftBytes || !unread.areMany) {
+    const { answers: { unread }, budget } = this.#server;
+    if (this.#paused) {
+      // Memory may have become free.
+      this.#proceed();
+      this.#throttle();
+    }
+    const isStuck = this.#paused && this.outputBlocked;
+    const hindersOthers = this.#queue.replyBytes > 0 && (unread.areMany || budget.isShort);
+    const left = isStuck || hindersOthers ? this.outputBufferBytes : 0;
+    if (left === 0 || left !== this.#leftBytes) {
       this.#leftBytes = left;
       this.#stalledSinceMs = nowMs;
-    } else if (nowMs - this.#stalledSinceMs >= STALLED_MS) this.#cutOff();
+    } else if (nowMs - this.#stalledSinceMs < STALLED_MS) return;
+    else if (isStuck) this.#endPipeline();
+    else this.#cutOff();
+  }
+
+  /** Drops the rest of a pipeline, so that its client can finish writing, and read the reason. */
+  #endPipeline(): void {
+    this.#logger?.warn(`closed a client: ${PIPELINE_TOO_LONG}`, { client: this.remoteAddress });
+    this.#server.metrics.largeRequests++;
+    this.#protocolError = PIPELINE_TOO_LONG;
+    this.#discardedBytes = -this.#limits.queryBufferBytesMax;
+    this.#leftBytes = 0;
+    this.#held = undefined;
+    this.#decoder.clear();
+    this.#work();
   }
 
   #checkSoftLimit(nowMs: number): void {

@@ -20,8 +20,7 @@ import type { ClientRequest } from "../clients/request.ts";
 import { type Gate, Gates } from "./gates.ts";
 import { versionGate } from "./version_gate.ts";
 import { AbsenceGate } from "./absence_gate.ts";
-import { chargeRequest } from "./request_memory.ts";
-import { LargeReads } from "./large_reads.ts";
+import { RequestMemory } from "./request_memory.ts";
 
 /** Socket buffers hold less, so the end of a client that has left comes within this. */
 const READ_AHEAD_BYTES_MAX = 16 * 1024 * 1024;
@@ -71,7 +70,7 @@ export class Admission {
   readonly share: FairShare;
   readonly pacing: Pacing;
   readonly throttle: WriteThrottle;
-  readonly largeReads: LargeReads;
+  readonly memory: RequestMemory;
   readonly #memoryLimit: MemoryLimit;
   readonly #diskLimit: DiskLimit;
   readonly #options: AdmissionOptions;
@@ -98,8 +97,7 @@ export class Admission {
     this.share = new FairShare(common);
     this.pacing = answers.pacing = new Pacing(common);
     this.throttle = new WriteThrottle({ ...common, takesData: () => disk.takesData });
-    this.largeReads = new LargeReads(connections.budget.plan.limits.requests / 4, waiting);
-    connections.budget.open("requests", { bytes: () => this.largeReads.bytes });
+    this.memory = new RequestMemory(connections.budget, options.requestTimeoutMs);
     this.#diskLimit = new DiskLimit(common);
     this.#memoryLimit = new MemoryLimit({ ...common, limits: group.dataLimits });
     this.gates = new Gates([
@@ -124,8 +122,7 @@ export class Admission {
    * sends it again when it is resumed. The first check that fails decides the error.
    */
   admit(sent: ClientRequest): boolean {
-    const { connections: { access, answers, logins, budget }, group, deadlines, dispatch } =
-      this.#options;
+    const { connections: { access, answers, logins }, group, deadlines, dispatch } = this.#options;
     const { session, command } = sent;
     group.absence.running(answers.turnMs());
     deadlines.noteActivity();
@@ -138,7 +135,7 @@ export class Admission {
     if (typeof request === "boolean") return request;
 
     const mayWrite = request.command.path !== "read";
-    const refusal = this.gates.refusal(request) ?? chargeRequest(budget, request) ??
+    const refusal = this.gates.refusal(request) ?? this.memory.refusal(request) ??
       (mayWrite ? this.#diskLimit.refusal(request) ?? logins.refusal(request) : undefined);
     if (refusal === "undecided") return false;
     if (refusal !== undefined) {
@@ -150,13 +147,11 @@ export class Admission {
     const mustWait = this.gates.holdsBack(request) ||
       (mayWrite && this.throttle.holdsBack(request)) || // state.db lags behind its writes
       (mayWrite && this.#diskLimit.holdsBack(request)) || // disk space is being reclaimed
-      (!mayWrite && this.largeReads.holdsBack(request)) || // too many wait for their read index
       this.pacing.holdsBack(request); // slow scripts come first
     if (mustWait) return false;
 
     const isTaken = dispatch(this.gates.restricted(request));
     if (isTaken) tenant.admitted(request);
-    if (isTaken && !mayWrite) this.largeReads.admitted(request);
     return isTaken;
   }
 
@@ -185,6 +180,7 @@ export class Admission {
   /** The node has applied entries of this size. */
   entriesApplied(bytes: number): void {
     this.share.applied(bytes);
+    this.#options.connections.budget.running.progressed();
     this.gates.review();
     this.#options.connections.waiting.retry(this.#memoryLimit);
   }
@@ -193,7 +189,7 @@ export class Admission {
   #tick(nowMs: number): number {
     const dueMs = Math.min(this.pause.tick(nowMs), this.throttle.tick(nowMs));
     this.gates.review();
-    this.largeReads.update();
+    this.memory.update();
     return dueMs;
   }
 }

@@ -1,38 +1,90 @@
 import { ErrorReply } from "../../resp/reply.ts";
-import { LISTED_NAME_BYTES } from "../../constants.ts";
+import { LISTED_NAME_BYTES, SESSION_LOG_BYTES_MAX } from "../../constants.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import { heldBytesOf } from "../clients/client_memory.ts";
 import { INDEXED_PATTERN_BYTES } from "../clients/patterns.ts";
+import type { Session } from "../clients/session.ts";
 import type { MemoryBudget } from "../memory/budget.ts";
+import type { Holder } from "../memory/byte_queue.ts";
+import { LEVEL } from "../memory/gauge.ts";
 import { waiterBytes } from "../blocked_clients/waiters.ts";
+import { NO_MEMORY_IN_TIME } from "../errors.ts";
 
+/** Shorter requests are bounded by their number (backlog.ts). */
+const QUEUED_BYTES_MIN = 4096;
 /** Commands with fewer arguments are covered by the measurements of their input. */
 const ARGUMENTS_MIN = 64;
-/** From this size on, a request needs space for two more copies. */
-const LARGE_BYTES = 64 * 1024;
 const LISTING = /^(watch|[ps]?subscribe)$/;
 
 const TOO_MANY = new ErrorReply(
   "OOM This connection watches, waits for or subscribes to too many names for the memory of this node",
 );
 
-const NO_SPACE = new ErrorReply(
-  "BUSY This node has too little free memory for so large a request, try again",
-);
+/** Makes requests wait for memory, in the budget's queue `running`. */
+export class RequestMemory {
+  readonly #budget: MemoryBudget;
+  readonly #timeoutMs: number;
+  /** A session holds the bytes of its requests until it has none in progress. */
+  readonly #holders = new Map<Session, Holder>();
+  /** The session that is being resumed at its timeout. */
+  #overdue: Session | undefined;
 
-/** Announces the memory that a request will take. Returns the error if it does not fit. */
-export function chargeRequest(
-  budget: MemoryBudget,
-  request: ClientRequest,
-): ErrorReply | undefined {
-  const { bytes, command } = request;
-  if (bytes >= LARGE_BYTES && (!budget.allocates(2 * bytes) || budget.isShort)) {
-    // The second copy is brief, and may use the margin.
-    const fits = budget.hasSpaceFor(bytes);
-    // For a larger write, `command-memory-limit` decides.
-    if (!fits && (bytes <= budget.plan.commandBytes || command.path !== "write")) return NO_SPACE;
+  constructor(budget: MemoryBudget, timeoutMs: number) {
+    this.#budget = budget;
+    this.#timeoutMs = timeoutMs;
   }
-  return chargeNames(budget, request);
+
+  /** Announces the memory that a request will take. Returns the error if it cannot have it. */
+  refusal(request: ClientRequest): ErrorReply | undefined {
+    if (request.bytes >= QUEUED_BYTES_MIN) this.#budget.allocates(2 * request.bytes);
+    if (request.session !== this.#overdue) return chargeNames(this.#budget, request);
+    this.#overdue = undefined;
+    return NO_MEMORY_IN_TIME;
+  }
+
+  /** Whether a request must wait. Otherwise it must begin. `loggedBytes`: the writes before it. */
+  holdsBack({ session, bytes }: ClientRequest, loggedBytes = 0): boolean {
+    const { running, plan } = this.#budget;
+    const isSmall = bytes < QUEUED_BYTES_MIN && loggedBytes < 2 * plan.limits.writes;
+    if (isSmall && !running.hasWaiters) return false;
+    let holder = this.#holders.get(session);
+    const heldBytes = holder === undefined ? 0 : running.bytesOf(holder);
+    // A pipeline must come to an end, and give its bytes back.
+    const mustEnd = heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX);
+    if (mustEnd && !session.idle) return true;
+    if (isSmall) return false;
+    if (holder === undefined) this.#holders.set(session, holder = this.#holderFor(session));
+    return !running.hold(holder, heldBytes, bytes);
+  }
+
+  isWaiting(session: Session): boolean {
+    const holder = this.#holders.get(session);
+    return holder !== undefined && this.#budget.running.isWaiting(holder);
+  }
+
+  /** Releases the bytes of the requests that are answered, and resumes the waiting ones. */
+  update(): void {
+    const [{ arriving, running }, { size }] = [this.#budget, this.#holders];
+    if (arriving.hasWaiters) arriving.serve();
+    if (size === 0) return;
+    for (const [session, holder] of this.#holders) {
+      // A client that does not read its replies holds up only itself.
+      if (session.pendingLog + session.pendingReads > session.deferredReads.length) continue;
+      if (running.isWaiting(holder) && running.bytesOf(holder) === 0 && !session.closed) continue;
+      running.release(holder);
+      this.#holders.delete(session);
+    }
+    if (this.#holders.size < size) running.serve();
+  }
+
+  #holderFor(session: Session): Holder {
+    const proceed = (hasSpace: boolean) => {
+      if (!hasSpace) this.#overdue = session;
+      if (!session.closed) session.resume();
+      this.#overdue = undefined;
+    };
+    return { proceed, timeoutMs: this.#timeoutMs };
+  }
 }
 
 /**
@@ -49,6 +101,6 @@ function chargeNames(budget: MemoryBudget, request: ClientRequest): ErrorReply |
   if (argv.length < ARGUMENTS_MIN || !(mayBlock || LISTING.test(command.name))) return undefined;
   const nameBytes = LISTED_NAME_BYTES + (command.name === "psubscribe" ? INDEXED_PATTERN_BYTES : 0);
   const bytes = request.bytes + argv.length * nameBytes;
-  const fits = heldBytesOf(session) + bytes <= budget.plan.limits.clients;
-  return fits && budget.allocates(bytes) ? undefined : TOO_MANY;
+  const fits = heldBytesOf(session) + bytes <= budget.plan.heldBytes;
+  return fits && budget.allocates(bytes, LEVEL.last) ? undefined : TOO_MANY;
 }

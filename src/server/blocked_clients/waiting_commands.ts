@@ -20,6 +20,7 @@ import type { PopDelivery } from "../../commands/config/pop_delivery.ts";
 import { type PopCommands, PUT_BACK_NAME, RELEASE_NAME } from "../pops/pop_commands.ts";
 import type { ReplayState } from "../replay_state.ts";
 import { SINCE } from "../../state_versions.ts";
+import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
 
 /** Such a command may always block, so that no client can stop the workers of another. */
 const SMALL_WAITER_BYTES = 4096;
@@ -137,7 +138,7 @@ export class WaitingCommands {
   #hasSpace(bytes: number): boolean {
     const { version, memoryBytes } = this.#context;
     return bytes <= SMALL_WAITER_BYTES || version < SINCE.metadataWithinMemory ||
-      this.#waiters.bytes + bytes <= memoryBytes;
+      this.#waiters.bytes + bytes <= REPLICATED_LIMITS.blocked(memoryBytes);
   }
 
   /**

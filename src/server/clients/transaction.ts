@@ -29,10 +29,16 @@ export function selectedBy(
 /** Limit for the size of a queue, as EXEC makes one command of it. */
 export const QUEUED_BYTES_MAX = COMMAND_BYTES_MAX - 1024;
 
+/** What a queued command counts toward `command-memory-limit`. `SET key value EX 60` is one item. */
+export function countedBytes(argv: readonly Bytes[], bytes: number): number {
+  return bytes + ITEM_BYTES * Math.max(1, argv.length - 4);
+}
+
 /** The commands that a session has queued since MULTI. */
 export class Transaction {
   readonly commands: QueuedCommand[] = [];
   bytes = 0;
+  countedBytes = 0;
   /** Their memory, with that of each command and argument. */
   memoryBytes = 0;
   /** Whether a queued command writes. */
@@ -57,6 +63,7 @@ export class Transaction {
     if (this.isBroken) return;
     this.commands.push(queued);
     this.bytes += bytes;
+    this.countedBytes += countedBytes(queued.argv, bytes);
     this.memoryBytes += bytes + ITEM_BYTES + queued.argv.length * ARGUMENT_OVERHEAD_BYTES;
   }
 }

@@ -43,8 +43,10 @@ export interface HeldReply {
 export class UnreadReplies {
   /** Limit for all unread replies together. */
   bytesMax = Infinity;
-  /** Whether the process has space for a reply of this size, whatever the limit. */
-  fitsProcess: (bytes: number) => boolean = () => true;
+  /** Whether the process has no space for long replies, whatever the limit. */
+  isProcessFull: () => boolean = () => false;
+  /** Counts the slices that sockets have taken, which shows that clients are reading. */
+  slices = 0;
   #bytes = 0;
   readonly #values = new SharedValues();
   /** The number of clients of each held reply that is no single value. */
@@ -101,7 +103,11 @@ export class UnreadReplies {
     ownBytes = 0,
   ): ErrorReply | undefined {
     if (typeof reply !== "string" && this.#holders.has(reply)) return undefined;
-    if (!this.fitsProcess(bytes)) return onNoSpace === "lose" ? REPLY_DROPPED : NO_SPACE_NOW;
+    // One log entry may answer any number of clients, and no account gives way meanwhile.
+    const isBlamed = bytes > SINGLE_BYTES_MIN && this.#bytes >= this.bytesMax * BLAMED_SHARE;
+    if (isBlamed && this.isProcessFull()) {
+      return onNoSpace === "lose" ? REPLY_DROPPED : NO_SPACE_NOW;
+    }
     if (onNoSpace !== "lose") return this.refusalOf(reply, bytes, ownBytes);
     return this.#bytes > this.bytesMax * (1 + WRITES_SHARE) ? REPLY_DROPPED : undefined;
   }

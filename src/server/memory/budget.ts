@@ -1,131 +1,107 @@
 import type { Clock } from "../../base/clock.ts";
-import { LargeRequests } from "./large_requests.ts";
-import { type AccountName, ACCOUNTS, type MemoryPlan } from "./plan.ts";
-import { SharedMessages } from "./shared_messages.ts";
+import { ByteQueue } from "./byte_queue.ts";
 import { CommandLogs } from "./command_logs.ts";
+import { LEVEL, MemoryGauge, type ProcessMemory } from "./gauge.ts";
+import { type AccountName, clusterLimits, type MemoryPlan } from "./plan.ts";
+import { SharedMessages } from "./shared_messages.ts";
 
-/** The process is measured whenever this share of its memory has been allocated. */
-const STEP_SHARE = 1 / 256;
 /**
- * A collection is repeated after a pause, or when the process has grown by these shares of its
- * memory, and of the space that the last one has left.
+ * What gives way when a collection has not freed enough, in order. An account gives what the
+ * process lacks to be below `level`, but `keeps` a share of its limit.
  */
-const GROWTH_SHARE = 1 / 32;
-const SPARE_SHARE = 0.4;
-/** That pause, as a multiple of the time that the collection took. */
-const PAUSE_FACTOR = 20;
-/** The least time between slow collections, unless memory is about to run out. */
-const THOROUGH_PAUSE_MS = 3000;
+const GIVES_WAY: readonly { name: AccountName; level: number; keeps: number }[] = [
+  { name: "documents", level: LEVEL.high, keeps: 0 },
+  { name: "scripts", level: LEVEL.high, keeps: 0 },
+  { name: "cache", level: LEVEL.high, keeps: 0 },
+  { name: "tracking", level: LEVEL.high, keeps: 1 / 4 }, // invalidates the oldest keys
+  { name: "messages", level: LEVEL.critical, keeps: 1 / 4 }, // closes the slowest subscribers
+  { name: "clients", level: LEVEL.critical, keeps: 1 }, // closes the largest clients
+  { name: "clients", level: LEVEL.last, keeps: 1 / 16 },
+  { name: "replies", level: LEVEL.last, keeps: 1 / 16 }, // closes those with the most unread
+  { name: "sessions", level: LEVEL.last, keeps: 1 / 16 }, // drops the replies kept for proxies
+  { name: "connections", level: LEVEL.last, keeps: 1 / 16 }, // closes the newest
+  { name: "threads", level: LEVEL.last, keeps: 0 }, // ends a dump or a verification
+  { name: "requests", level: LEVEL.ceiling, keeps: 1 / 16 }, // ends the newest that wait
+];
 
-/** While the size of a process near its limit changes, it is also measured at this interval. */
-const WATCH_MS = 2;
-
-/** Replies up to this size are kept even if the process has no space. */
-const SHORT_REPLY_BYTES = 4096;
-
-/** The accounts are added up at one of so many measurements, as that visits each client. */
-const MEASUREMENTS_PER_SUM = 8;
-
-const NAMES = Object.keys(ACCOUNTS) as AccountName[];
-const CACHES = NAMES.filter((name) => ACCOUNTS[name] === "evicts");
-const OTHERS = NAMES.filter((name) => !CACHES.includes(name));
-/** Without the accounts of commands and tasks in progress. */
-const HELD = OTHERS.filter((name) => !["requests", "writes", "peers", "threads"].includes(name));
-
+/** What clients hold between commands: see `MemoryPlan.heldBytes`. */
+const HELD: readonly AccountName[] = ["tracking", "replies", "messages", "clients", "connections"];
+/** These are added up at one of so many measurements, as that visits each client. */
+const MEASUREMENTS_PER_SUM = 12;
 /** A command takes up to this many times its limit, such as for the heap of a script. */
 const COMMAND_FACTOR = 4;
+
+/** A collection is repeated for garbage of these shares of the margin and of the free memory, … */
+const GARBAGE_SHARE = { margin: 1 / 7, free: 0.4 } as const;
+/** … or after this multiple of the time that it took. */
+const PAUSE_FACTOR = 20;
+/** While the size of a process near its limit changes, it is also measured at this interval. */
+const WATCH_MS = 2;
 
 /** Input takes up to this many times its size when it is decoded, copied and logged. */
 export const INPUT_FACTOR = 3;
 /** Output is copied for its socket, and once more by TLS. */
 export const OUTPUT_FACTOR = 2;
 
-/** The memory of the real process. */
-export interface ProcessMemory {
-  /** Its resident size in bytes, without the pages of files. */
-  privateBytes(): number;
-  /** The size of its heap, on a runtime that limits that. */
-  heapBytes?(): number;
-  /** Collects garbage, which stops the loop. Slow steps are skipped below `bytesMax`. */
-  collect(bytesMax: number): void;
-}
-
 /** An owner of an account. It does its own counting. */
 export interface Account {
   bytes(): number;
   /** Frees memory down to this size, or as far as it can. It is called between commands. */
   shrink?(bytes: number): void;
-  /** Frees this much at the cost of clients that are within all limits, as the last resort. */
-  shed?(bytes: number): void;
 }
 
-export interface AccountUsage {
-  readonly name: AccountName;
-  readonly bytes: number;
-  readonly bytesMax: number;
-}
-
-/** The memory of a node: its accounts, and the watch on the real size of the process. */
+/** The memory of a node: its accounts, and what it does when the process nears its limit. */
 export class MemoryBudget {
   readonly plan: MemoryPlan;
-  readonly requests: LargeRequests;
+  readonly gauge: MemoryGauge;
+  /** Large requests pass two queues: while they are received, and from their start to their reply. */
+  readonly arriving: ByteQueue;
+  readonly running: ByteQueue;
   readonly messages: SharedMessages = new SharedMessages();
   readonly commandLogs: CommandLogs;
   /** The number of forced collections. */
   collections = 0;
-  /** Whether the process was near its limit at the last measurement, even without its garbage. */
+  /** Whether the pressure was high at the last measurement. */
   isShort = false;
-  /** What the rest of a large command in the log will need. A node cannot refuse that. */
-  reservedBytes: () => number = () => 0;
+  /** The cluster's `command-memory-limit`. */
+  commandBytes: () => number = () => this.plan.commandBytes;
   /** Counts a connection that an owner has closed for its memory. */
   onEvicted: () => void = () => {};
   readonly #clock: Clock;
   readonly #process: ProcessMemory | undefined;
   readonly #accounts = new Map<AccountName, Account[]>();
-  readonly #stepBytes: number;
-  #allocatedBytes = 0;
-  /** The least size of the process since the last collection, and when the next may follow. */
-  #leastBytes = 0;
-  #collectableMs = 0;
-  #thoroughMs = -Infinity;
-  #isReliefDue = false;
-  /** The allocation that has led to the last collection. */
-  #comingBytes = 0;
-  #isSumDue = false;
+  #untilMeasuredBytes = 0;
   #measurements = 0;
-  /** The replies that were made beyond the critical size since accounts could last shrink. */
-  #excessReplyBytes = 0;
-  /** The size that the last timer was set at, and whether that timer is running. */
-  #watchedBytes = 0;
-  #isWatching = false;
+  #heldBytes = 0;
+  /** The most free bytes since the last collection, the replies then, and the end of its pause. */
+  #collected = { freeBytes: Infinity, replyBytes: 0, untilMs: 0 };
+  /** The allocation that has led to a collection, until the accounts have given way. */
+  #wantedBytes: number | undefined;
+  /** The free bytes when the last timer was set; undefined while it runs. */
+  #watchedBytes: number | undefined = 0;
 
   /** Without `process`, only the limits of the accounts apply. */
   constructor(plan: MemoryPlan, clock: Clock, process?: ProcessMemory) {
-    this.plan = plan;
+    const { limits } = this.plan = plan;
+    this.gauge = new MemoryGauge(plan, clock, process);
     this.#clock = clock;
     this.#process = process;
-    this.#stepBytes = plan.scaleBytes * STEP_SHARE;
-    this.requests = new LargeRequests({
+    const running = this.running = new ByteQueue(
       clock,
-      bytesMax: plan.limits.requests,
-      isBusy: () => this.isShort || this.#bytesOf("writes") > plan.limits.writes / 4,
-    });
-    this.open("requests", {
-      bytes: () => this.requests.bytes,
-      // A request that waits for its turn has only its first bytes, and loses its connection last.
-      shrink: () => {
-        if (!this.hasSpaceFor(0)) this.requests.shrink(2 * plan.limits.requests);
-      },
-      shed: (bytes) => this.requests.shrink(this.requests.bytes - bytes),
-    });
-    this.commandLogs = new CommandLogs(plan.limits.slowlog);
+      () => limits.writes / (this.isShort ? 8 : 1),
+    );
+    const isBusy = () => this.isShort || running.bytes > limits.writes;
+    const arriving = this.arriving = new ByteQueue(
+      clock,
+      () => limits.requests / (isBusy() ? 8 : 1),
+    );
+    this.open("requests", { bytes: () => arriving.bytes, shrink: (to) => arriving.shrink(to) });
+    this.commandLogs = new CommandLogs(limits.slowlog);
     this.open("slowlog", { bytes: () => this.commandLogs.bytes });
-    this.messages.onAllocate = (bytes) => this.allocates(bytes);
-    this.messages.bytesMax = () => this.isShort ? plan.limits.messages : plan.sharedBytes;
-    this.open("messages", {
-      bytes: () => this.messages.bytes,
-      shrink: (bytes) => this.messages.shrink(bytes),
-    });
+    const { messages } = this;
+    messages.onAllocate = (bytes) => this.allocates(bytes);
+    messages.bytesMax = () => this.isShort ? limits.messages : plan.sharedBytes;
+    this.open("messages", { bytes: () => messages.bytes, shrink: (to) => messages.shrink(to) });
   }
 
   /** Adds an owner to an account. */
@@ -133,64 +109,40 @@ export class MemoryBudget {
     this.#accounts.set(name, [...this.#accounts.get(name) ?? [], owner]);
   }
 
-  get usage(): AccountUsage[] {
-    return NAMES.map((name) => ({
-      name,
-      bytes: this.#bytesOf(name),
-      bytesMax: this.plan.limits[name],
-    }));
+  get usage(): { name: string; bytes: number; bytesMax: number }[] {
+    return Object.entries({ ...this.plan.limits, ...clusterLimits(this.commandBytes()) })
+      .map(([name, bytesMax]) => ({ name, bytes: this.#bytesOf(name as AccountName), bytesMax }));
   }
 
   get processBytes(): number {
     return this.#process?.privateBytes() ?? 0;
   }
 
-  /** The size that the plan applies to: that of the process, or more if its heap is fuller. */
-  #size(processBytes = this.processBytes): number {
-    const { baseBytes, factor } = this.plan.heap;
-    return Math.max(processBytes, baseBytes + factor * (this.#process?.heapBytes?.() ?? 0));
+  /** Whether clients may buffer more than they must, without the risk of being disconnected. */
+  get mayBuffer(): boolean {
+    return this.#heldBytes < this.plan.heldBytes * 7 / 8 &&
+      !this.hasReached((LEVEL.high + LEVEL.critical) / 2);
   }
 
-  /** Whether the process may allocate this much for something that it could refuse. */
-  hasSpaceFor(bytes: number): boolean {
-    return this.#size() + bytes <= this.#lowered(this.plan.criticalBytes);
-  }
-
-  /**
-   * Whether a reply that is already made may be kept. One log entry may answer any number of
-   * clients, and no account shrinks meanwhile.
-   */
-  keepsReply(bytes: number): boolean {
-    if (bytes <= SHORT_REPLY_BYTES || this.#leastBytes <= this.plan.criticalBytes) return true;
-    const fits = this.#excessReplyBytes < 4 * this.#stepBytes;
-    this.#excessReplyBytes += bytes;
-    return fits;
-  }
-
-  /** A size of the process from the plan, or less if the reserved bytes would not fit above it. */
-  #lowered(bytes: number): number {
-    return Math.min(bytes, this.plan.ceilingBytes - this.reservedBytes());
-  }
-
-  #bytesOf(name: AccountName): number {
-    return Math.round(
-      this.#accounts.get(name)?.reduce((sum, owner) => sum + owner.bytes(), 0) ?? 0,
-    );
+  /** Whether the process has been at this level since its last collection. */
+  hasReached(level: number): boolean {
+    return this.isShort && this.#collected.freeBytes < this.gauge.at(level);
   }
 
   /**
    * Announces an allocation. It may collect garbage, but changes no state, so a command may call
-   * it. Returns false if the allocation would endanger the process.
+   * it. Returns false if the process would reach `level`.
    */
-  allocates(bytes: number): boolean {
-    return (this.#allocatedBytes += bytes) < this.#stepBytes || this.#measure(bytes);
+  allocates(bytes: number, level: number = LEVEL.critical): boolean {
+    return (this.#untilMeasuredBytes -= bytes) > 0 ||
+      this.#measure(bytes) - bytes >= this.gauge.at(level);
   }
 
-  /** `allocates` between commands, where accounts can shrink at once. */
-  receives(bytes: number): boolean {
-    const fits = this.allocates(bytes);
+  /** `allocates` between commands, where accounts can give way at once. */
+  receives(bytes: number, level: number = LEVEL.critical): boolean {
+    const fits = this.allocates(bytes, level);
     this.relieve();
-    return fits || this.hasSpaceFor(bytes);
+    return fits || this.gauge.read() - bytes >= this.gauge.at(level);
   }
 
   /** Finds growth that nothing has announced. Call it between commands. */
@@ -199,116 +151,95 @@ export class MemoryBudget {
     this.relieve();
   }
 
-  #measure(comingBytes: number): boolean {
-    if (this.#process === undefined) return true;
-    const { scaleBytes, heldBytes } = this.plan;
-    const highBytes = this.#lowered(this.plan.highBytes);
-    this.#allocatedBytes = 0;
-    const { processBytes } = this;
-    let bytes = this.#size(processBytes);
-    this.#leastBytes = Math.min(this.#leastBytes, bytes);
-    if (bytes + comingBytes > highBytes) {
-      const spareBytes = this.#lowered(Infinity) - this.#leastBytes;
-      const hasGrown = bytes + comingBytes - this.#leastBytes >
-        Math.max(scaleBytes * GROWTH_SHARE, spareBytes * SPARE_SHARE);
-      if (hasGrown || this.#clock.monotonicMs() >= this.#collectableMs) {
-        this.#comingBytes = comingBytes;
-        bytes = this.#collect();
-        this.#isReliefDue ||= bytes + comingBytes > highBytes - 2 * scaleBytes * GROWTH_SHARE;
-      }
+  /** Makes accounts give way, if a measurement has asked for that. Call it between commands. */
+  relieve(): void {
+    if (this.#measurements >= MEASUREMENTS_PER_SUM) this.#limitHeld();
+    const [{ gauge }, wantedBytes] = [this, this.#wantedBytes];
+    if (wantedBytes === undefined) return;
+    this.#wantedBytes = undefined;
+    const freeBytes = gauge.read();
+    // With no more than it lacks, the next collection would be due at once.
+    const spareBytes = GARBAGE_SHARE.margin * gauge.marginBytes;
+    let freedBytes = 0;
+    for (const { name, level, keeps } of GIVES_WAY) {
+      // No client loses its connection for an allocation that may be refused.
+      const aheadBytes = level === LEVEL.high ? wantedBytes + spareBytes : 0;
+      const lackedBytes = gauge.at(level) + aheadBytes - freeBytes - freedBytes;
+      if (lackedBytes > 0) freedBytes += this.#take(name, lackedBytes + spareBytes, keeps);
     }
-    this.isShort = bytes > highBytes;
-    if (bytes > highBytes - scaleBytes * GROWTH_SHARE) this.#watch(bytes);
-    this.#isSumDue ||= processBytes > heldBytes &&
-      ++this.#measurements % MEASUREMENTS_PER_SUM === 0;
-    return bytes + comingBytes <= this.#lowered(this.plan.criticalBytes);
+    this.isShort = freeBytes + freedBytes < gauge.at(LEVEL.high);
+    const isUrgent = freeBytes - wantedBytes < gauge.at(LEVEL.critical);
+    if (isUrgent && freedBytes > spareBytes / 2) this.#collect(wantedBytes);
   }
 
-  #watch(bytes: number): void {
-    if (this.#isWatching || bytes === this.#watchedBytes) return;
-    this.#isWatching = true;
-    this.#watchedBytes = bytes;
+  /** Returns the free bytes, after a collection if one is due. */
+  #measure(comingBytes: number): number {
+    const [{ gauge }, last] = [this, this.#collected];
+    let freeBytes = gauge.read();
+    const highBytes = gauge.at(LEVEL.high);
+    const garbageBytesMin = GARBAGE_SHARE.margin * gauge.marginBytes;
+    if (comingBytes > 0 || !this.mayBuffer) this.#measurements++;
+    last.freeBytes = Math.max(last.freeBytes, freeBytes);
+    if (freeBytes - comingBytes < highBytes) {
+      const sentBytes = Math.max(0, last.replyBytes - this.#bytesOf("replies"));
+      const isWorthwhile = last.freeBytes - freeBytes + sentBytes + comingBytes >=
+        Math.max(garbageBytesMin, GARBAGE_SHARE.free * (last.freeBytes - gauge.at(LEVEL.ceiling)));
+      if (isWorthwhile || this.#clock.monotonicMs() >= last.untilMs) {
+        freeBytes = this.#collect(this.#wantedBytes = comingBytes);
+      }
+    }
+    this.isShort = freeBytes < highBytes;
+    this.#untilMeasuredBytes = Math.min(this.plan.stepBytes, gauge.marginBytes / 32) /
+      (this.isShort ? 4 : 1);
+    if (freeBytes < highBytes + garbageBytesMin) this.#watch(freeBytes);
+    return freeBytes;
+  }
+
+  #watch(freeBytes: number): void {
+    if (this.#watchedBytes === undefined || this.#watchedBytes === freeBytes) return;
+    this.#watchedBytes = undefined;
     this.#clock.after(WATCH_MS, () => {
-      this.#isWatching = false;
+      this.#watchedBytes = freeBytes;
       this.check();
     });
   }
 
-  /** Returns the size of the process afterwards. */
-  #collect(): number {
-    const startMs = this.#clock.monotonicMs();
-    const growthBytes = this.plan.scaleBytes * GROWTH_SHARE;
-    const isThorough = this.#comingBytes > growthBytes ||
-      startMs - this.#thoroughMs >= THOROUGH_PAUSE_MS;
-    if (isThorough) this.#thoroughMs = startMs;
-    const bytesMax = this.plan.criticalBytes + (isThorough ? 0 : growthBytes);
-    this.#process!.collect(this.#lowered(bytesMax) - this.#comingBytes);
+  /** Returns the free bytes afterwards. */
+  #collect(comingBytes: number): number {
+    const [{ gauge }, startMs] = [this, this.#clock.monotonicMs()];
+    this.#process?.collect(gauge.capacityBytes - gauge.at(LEVEL.critical) - comingBytes);
     this.collections++;
-    const endMs = this.#clock.monotonicMs();
-    this.#collectableMs = endMs + PAUSE_FACTOR * (endMs - startMs);
-    return this.#leastBytes = this.#size();
+    const [freeBytes, endMs] = [gauge.read(), this.#clock.monotonicMs()];
+    const untilMs = endMs + PAUSE_FACTOR * (endMs - startMs);
+    this.#collected = { freeBytes, replyBytes: this.#bytesOf("replies"), untilMs };
+    return freeBytes;
   }
 
-  /**
-   * If a collection has not freed enough, shrinks the caches, and takes back what other accounts
-   * have borrowed. If the process is still near its limit, they keep a quarter of their own.
-   */
-  relieve(): void {
-    this.#excessReplyBytes = 0;
-    if (this.#isSumDue) this.#endBorrowing();
-    if (!this.#isReliefDue) return;
-    this.#isReliefDue = false;
-    const overBytes = this.#size() + this.#comingBytes - this.#lowered(this.plan.highBytes);
-    let freedBytes = this.#evict(overBytes + 2 * this.plan.scaleBytes * GROWTH_SHARE) +
-      this.#shrink(1);
-    if (freedBytes < overBytes) freedBytes += this.#shrink(1 / 4);
-    this.isShort = freedBytes + this.#comingBytes < overBytes;
-    if (this.hasSpaceFor(this.#comingBytes)) return;
-    if (freedBytes > 4 * this.#stepBytes) this.#collect();
-    this.#shed();
-  }
-
-  /** Well beyond the critical size, takes what exceeds it from the accounts, in their order. */
-  #shed(): void {
-    const { criticalBytes, scaleBytes, limits } = this.plan;
-    const sizeBytes = this.#size();
-    if (sizeBytes <= this.#lowered(criticalBytes + scaleBytes * GROWTH_SHARE)) return;
-    let excessBytes = sizeBytes - this.#lowered(criticalBytes);
-    for (const name of NAMES) {
-      if (excessBytes <= 0) return;
-      const before = this.#bytesOf(name);
-      // With no more than the excess, the next collection would be due at once.
-      const wantedBytes = Math.max(excessBytes, Math.min(before / 2, scaleBytes * GROWTH_SHARE));
-      const bytes = Math.min(wantedBytes, before - limits[name] / 16);
-      if (bytes <= 0) continue;
-      for (const owner of this.#accounts.get(name)!) owner.shed?.(bytes);
-      this.#shrinkAccount(name, before - bytes);
-      excessBytes -= before - this.#bytesOf(name);
+  /** Keeps space for the next command, which may be short, and within which nothing gives way. */
+  #limitHeld(): void {
+    const { gauge, plan: { heldBytes, commandBytes } } = this;
+    this.#measurements = this.#heldBytes = 0;
+    if (this.#process !== undefined && this.processBytes < heldBytes * 7 / 8) return;
+    this.#heldBytes = HELD.reduce((sum, name) => sum + this.#bytesOf(name), 0);
+    // The arguments of a large command, half of its reserve, are held while it runs.
+    let excessBytes = this.#heldBytes + gauge.reservedBytes() / 2 - heldBytes;
+    if (gauge.read() > gauge.at(LEVEL.ceiling) + COMMAND_FACTOR * commandBytes) return;
+    for (const { name, level, keeps } of GIVES_WAY) {
+      if (level > LEVEL.last && HELD.includes(name)) {
+        excessBytes -= this.#take(name, excessBytes, keeps);
+      }
     }
   }
 
-  /**
-   * If the accounts together exceed what they share, none may exceed its own limit. They also leave
-   * space for the next command, which may be short, and within which they cannot shrink.
-   */
-  #endBorrowing(): void {
-    this.#isSumDue = false;
-    const { sharedBytes, commandBytes, ceilingBytes } = this.plan;
-    // The arguments of a large command, half of its reserve, are held while it runs.
-    const heldBytes = this.plan.heldBytes - this.reservedBytes() / 2;
-    const bytes = this.#sumOf(NAMES);
-    if (bytes > sharedBytes) this.#shrink(1);
-    if (bytes <= heldBytes || this.#size() + COMMAND_FACTOR * commandBytes <= ceilingBytes) return;
-    for (const share of [1, 1 / 4]) if (this.#sumOf(HELD) > heldBytes) this.#shrink(share, HELD);
+  #bytesOf(name: AccountName): number {
+    return Math.round(this.#accounts.get(name)?.reduce((sum, each) => sum + each.bytes(), 0) ?? 0);
   }
 
-  #sumOf(names: readonly AccountName[]): number {
-    return names.reduce((sum, name) => sum + this.#bytesOf(name), 0);
-  }
-
-  /** Shrinks the largest owners first. Returns the bytes that were freed. */
-  #shrinkAccount(name: AccountName, bytesMax: number): number {
+  /** Takes up to `bytes` from an account, from its largest owners first. Returns what was freed. */
+  #take(name: AccountName, bytes: number, keeps: number): number {
     const before = this.#bytesOf(name);
+    const limitBytes = this.plan.limits[name] * this.gauge.capacityBytes / this.plan.totalBytes;
+    const bytesMax = Math.max(before - bytes, keeps * limitBytes);
     if (before <= bytesMax) return 0;
     for (const owner of this.#accounts.get(name)!.toSorted((a, b) => b.bytes() - a.bytes())) {
       const overBytes = this.#bytesOf(name) - bytesMax;
@@ -316,22 +247,6 @@ export class MemoryBudget {
       if (overBytes > 0) owner.shrink?.(Math.max(bytesMax / 4, owner.bytes() - overBytes));
     }
     return before - this.#bytesOf(name);
-  }
-
-  /** Takes up to this much from each cache. Returns the bytes that were freed. */
-  #evict(bytes: number): number {
-    return CACHES.reduce(
-      (sum, name) => sum + this.#shrinkAccount(name, Math.max(0, this.#bytesOf(name) - bytes)),
-      0,
-    );
-  }
-
-  /** Shrinks the other accounts to a share of their limits. Returns the bytes that were freed. */
-  #shrink(share: number, names: readonly AccountName[] = OTHERS): number {
-    return names.reduce(
-      (sum, name) => sum + this.#shrinkAccount(name, share * this.plan.limits[name]),
-      0,
-    );
   }
 }
 

@@ -89,11 +89,14 @@ export function memorySection(sources: InfoSources): InfoLines {
   ];
 }
 
-function budgetLines({ plan, usage, processBytes, isShort, collections }: MemoryBudget): InfoLines {
+function budgetLines(
+  { plan, gauge, usage, processBytes, isShort, collections }: MemoryBudget,
+): InfoLines {
   return [
     ["budget_total", plan.totalBytes],
     ["budget_shared", plan.sharedBytes],
-    ["budget_high", plan.highBytes],
+    ["budget_available", gauge.capacityBytes],
+    ["budget_high", gauge.capacityBytes - gauge.marginBytes],
     ["budget_process", processBytes],
     ["budget_short", Number(isShort)],
     ["budget_collections", collections],

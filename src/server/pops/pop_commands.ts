@@ -15,6 +15,7 @@ import { putBack } from "./put_back.ts";
 import { findCommand } from "../../commands/table.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import type { ReplayState } from "../replay_state.ts";
+import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
 
 // No client can send these names. The sequences are those of pops of the same run of a node.
 /** `RELEASE_NAME, sequence …`: the elements of these pops are their clients' from now on. */
@@ -71,7 +72,7 @@ export class PopCommands {
    * free, so it cannot use up the limit for others.
    */
   refusal({ db, argv }: BatchCommand): ErrorReply | undefined {
-    const freeBytes = this.#context.memoryBytes - this.#held.bytes;
+    const freeBytes = REPLICATED_LIMITS.pops(this.#context.memoryBytes) - this.#held.bytes;
     if (this.#held.bytes < freeBytes || this.#modeIn(db) === "at-most-once") return undefined;
     const command = findCommand(withoutUser(argv)[0]);
     if (command?.path !== "write" || command.putBack === undefined) return undefined;

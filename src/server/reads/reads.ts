@@ -22,13 +22,14 @@ import { shardRefusal } from "../shards/request_route.ts";
 import { ColdReads, type ColdReadsOptions } from "./cold_reads.ts";
 import { DataAge } from "./data_age.ts";
 import { ShortReads } from "./short_reads.ts";
-import { WaitingReads } from "./waiting_reads.ts";
+import { lacksSpace, WaitingReads } from "./waiting_reads.ts";
 import { CHANGES, Noops } from "./noops.ts";
 import { isReadNoMore } from "./script_reads.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import { NO_SPACE_NOW, type UnreadReplies } from "../clients/unread_replies.ts";
 import type { Undo } from "../writes/undo.ts";
 import { ShortOfMemory } from "../../storage/meters/memory_pressure.ts";
+import { memoryBytes } from "../../resp/reply_slices.ts";
 
 export interface ReadsOptions {
   /** Called between two reads. It may close sessions. */
@@ -126,6 +127,8 @@ export class Reads {
   readonly #cold: ColdReads;
   readonly #short: ShortReads;
   readonly noops: Noops;
+  /** Whether the running command is one of these reads, which can wait for memory. */
+  isRunning = false;
   #gathered: Pending[] = [];
   readonly #rounds = new Map<number, Round>();
   /** Other nodes' requests to this leader, by the id of the round on this node. */
@@ -219,6 +222,14 @@ export class Reads {
     const next = this.#confirmed[0] ?? first;
     if (next === undefined) this.#gathered = reads.concat(this.#gathered);
     else next.reads = reads.concat(next.reads);
+  }
+
+  /** Takes a logged read that had no space, unless it would see a later write of its client. */
+  waitsAfterLog(pending: Pending, reply: Reply): boolean {
+    const waits = pending.command.path === "read" && pending.session.idle && lacksSpace(reply) &&
+      pending.ticket === undefined;
+    if (waits) this.#waitingReads.add(pending, 0);
+    return waits;
   }
 
   /** Asks for a read point for the gathered reads, if there is a leader. */
@@ -509,11 +520,13 @@ export class Reads {
   }
 
   readonly #run = (reads: readonly Pending[]): void => {
+    this.isRunning = true;
     this.#options.ops.readTogether(() => this.#runEach(reads));
+    this.isRunning = false;
   };
 
   #runEach(reads: readonly Pending[]): void {
-    const { time, ops, complete, toLog } = this.#options;
+    const { time, ops, complete, toLog, unread } = this.#options;
     const context = this.#context;
     context.beginEntry(ops.applied, time.nowMs());
     context.readWallUs = time.wallUs();
@@ -556,9 +569,17 @@ export class Reads {
       this.#calls.release();
       if (reply === undefined) continue;
       const durationMs = timer.lap();
-      if (reply === NO_SPACE_NOW || !complete(pending, reply, durationMs)) {
-        this.#waitingReads.add(pending, reply);
-      } else if ((spentMs += durationMs) >= SLICE_MS && session.pendingReads > 0) {
+      if (lacksSpace(reply)) {
+        // The size of its reply is unknown.
+        this.#waitingReads.add(pending, context.replyBytesLeft < 0 ? unread.freeBytes + 1 : 0);
+        continue;
+      }
+      if (!complete(pending, reply, durationMs)) {
+        this.#waitingReads.add(pending, memoryBytes(reply));
+        continue;
+      }
+      this.#waitingReads.answered(pending);
+      if ((spentMs += durationMs) >= SLICE_MS && session.pendingReads > 0) {
         (paused ??= new Set()).add(session);
       }
     }

@@ -1,17 +1,16 @@
-import type { ErrorReply, Reply } from "../../resp/reply.ts";
-import { memoryBytes } from "../../resp/reply_slices.ts";
+import { type ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import { NO_SPACE_NOW, type UnreadReplies } from "../clients/unread_replies.ts";
 
-/** A read that resumes as its time ends may still run for this long. */
+/** The reads behind a refused one may still run for this long. */
 const GRACE_MS = 1000;
 
 interface Waiter {
-  readonly pending: Pending;
-  /** Size of the reply. */
+  /** The space that its reply needs among the unread ones, and their size at its last try. */
   readonly bytes: number;
+  readonly unreadBytes: number;
   /** On the monotonic clock. */
-  readonly deadlineMs: number;
+  deadlineMs: number;
 }
 
 export interface WaitingReadsOptions {
@@ -21,14 +20,16 @@ export interface WaitingReadsOptions {
   readonly giveUp: (pending: Pending, reply: ErrorReply) => void;
 }
 
-/** Reads whose reply waits until other clients have taken theirs. */
+/** Reads whose reply waits for memory, as a rule until other clients have taken theirs. */
 export class WaitingReads {
   readonly #options: WaitingReadsOptions;
-  /** One read per session, whose other reads wait after it; in the order in which they came. */
-  readonly #waiting = new Map<Session, Waiter>();
-
-  /** A read may be retried several times, but that does not extend its time. */
-  readonly #deadlines = new WeakMap<Pending, number>();
+  /** Oldest first. A read keeps its place and its deadline while it is tried again. */
+  readonly #waiting = new Map<Pending, Waiter>();
+  /** The number of them that were answered since the last tick. */
+  #answered = 0;
+  #slices = 0;
+  /** The ticks since the last answer. */
+  #idleTicks = 0;
 
   constructor(options: WaitingReadsOptions) {
     this.#options = options;
@@ -40,37 +41,56 @@ export class WaitingReads {
   }
 
   /** Defers a read whose reply did not fit, and with it all later reads of its session. */
-  add(pending: Pending, reply: Reply): void {
+  add(pending: Pending, bytes: number): void {
     const { session } = pending;
-    const { freeBytes } = this.#options.unread;
     session.readBegins();
     session.defer(pending);
-    // The size is unknown if the read was stopped while it ran.
-    const bytes = reply === NO_SPACE_NOW ? freeBytes + 1 : memoryBytes(reply);
-    const deadlineMs = this.#deadlines.get(pending) ??
+    if (this.isEmpty) this.#idleTicks = 0;
+    const deadlineMs = this.#waiting.get(pending)?.deadlineMs ??
       Math.max(pending.deadlineMs, session.readsKeptUntilMs);
-    this.#deadlines.set(pending, deadlineMs);
-    this.#waiting.set(session, { pending, bytes, deadlineMs });
+    this.#waiting.set(pending, { bytes, unreadBytes: this.#options.unread.bytes, deadlineMs });
   }
 
-  /** Resumes the reads that have space now, and refuses those whose time is up. */
+  /** A read has got its reply. */
+  answered(pending: Pending): void {
+    if (this.#waiting.size > 0 && this.#waiting.delete(pending)) this.#answered++;
+  }
+
+  /** Tries one more read than were answered, and refuses those whose timeout has passed without progress. */
   tick(nowMs: number): void {
-    let { freeBytes } = this.#options.unread;
-    for (const [session, { pending, bytes, deadlineMs }] of this.#waiting) {
-      const isWaiting = session.deferredReads[0] === pending;
-      const hasSpace = bytes <= freeBytes;
-      if (isWaiting && !hasSpace && nowMs < deadlineMs) continue;
-      this.#waiting.delete(session);
-      // The read is gone, or waits for its own client.
-      if (!isWaiting) continue;
-      if (hasSpace) freeBytes -= bytes;
-      else this.#refuse(session, pending);
-      this.#options.proceed(session, Math.max(deadlineMs, nowMs + GRACE_MS));
+    const { unread, proceed, giveUp } = this.#options;
+    const [hasAnswered, isSending] = [this.#answered > 0, this.#slices !== unread.slices];
+    this.#slices = unread.slices;
+    this.#idleTicks = hasAnswered ? 0 : this.#idleTicks + 1;
+    // Other memory may have become free, so reads are also tried after 1, 4, 16, … ticks.
+    const isDue = hasAnswered || Math.log2(this.#idleTicks) % 2 === 0;
+    let [{ freeBytes }, turns] = [unread, this.#answered + 1];
+    this.#answered = 0;
+    for (const [pending, waiter] of this.#waiting) {
+      const { session } = pending;
+      const renewedMs = nowMs + pending.deadlineMs - pending.startMs;
+      if (hasAnswered || (isSending && waiter.unreadBytes > 0)) waiter.deadlineMs = renewedMs;
+      if (session.deferredReads[0] !== pending || session.outputBlocked) {
+        // The read is being tried, is gone, or waits for its own client.
+        const endMs = Math.max(waiter.deadlineMs, session.readsKeptUntilMs);
+        if (session.pendingReads === 0 || nowMs > endMs) this.#waiting.delete(pending);
+      } else if (nowMs >= waiter.deadlineMs) {
+        this.#waiting.delete(pending);
+        session.dropFirstDeferred();
+        giveUp(pending, NO_SPACE_NOW);
+        proceed(session, nowMs + GRACE_MS);
+      } else {
+        const mayFit = isDue || waiter.bytes > 0 || unread.bytes < waiter.unreadBytes;
+        if (!mayFit || waiter.bytes > freeBytes || turns-- <= 0) continue;
+        freeBytes -= waiter.bytes;
+        proceed(session, renewedMs);
+      }
     }
   }
+}
 
-  #refuse(session: Session, pending: Pending): void {
-    session.dropFirstDeferred();
-    this.#options.giveUp(pending, NO_SPACE_NOW);
-  }
+/** Whether a read, or one of a transaction, was stopped because it had no space. */
+export function lacksSpace(reply: Reply): boolean {
+  return reply === NO_SPACE_NOW ||
+    (reply instanceof TransactionReply && reply.replies.includes(NO_SPACE_NOW));
 }

@@ -18,6 +18,7 @@ import { traitsOf } from "../../storage/tenant_traits.ts";
 import { EXEC_NAME } from "../writes/transaction_entry.ts";
 import { readerIn, unpackNumbered } from "./ticket_notes.ts";
 import { withoutUser } from "../entries/run_as.ts";
+import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
 
 /** A session counts as this much of `command-memory-limit`, up to the second number of them. */
 export const SESSION_BYTES = 512;
@@ -239,7 +240,10 @@ export class SessionCommands implements WaitingSessions {
   }
 
   #create(id: Bytes, tenant: TenantId): SessionRecord | ErrorReply {
-    const max = Math.min(SESSIONS_MAX, this.#context.memoryBytes / SESSION_BYTES);
+    const max = Math.min(
+      SESSIONS_MAX,
+      REPLICATED_LIMITS.sessions(this.#context.memoryBytes) / SESSION_BYTES,
+    );
     const isFull = this.#table.size >= max ||
       this.#table.countOf(tenant) >= max * traitsOf(tenant).spaceShare;
     if (isFull) return TOO_MANY;

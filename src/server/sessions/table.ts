@@ -8,6 +8,7 @@ import type { TenantId } from "../../storage/databases.ts";
 import { packNumbered, unpackNumbered } from "./ticket_notes.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Reply } from "../../resp/reply.ts";
+import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
 
 /** Expired sessions are deleted by the first entry in each such period of log time. */
 export const SWEEP_MS = 10_000;
@@ -138,8 +139,8 @@ export class SessionTable extends StreamedTable {
   }
 
   /** The size of the largest reply that is kept: half of what is left of `bytesMax`. */
-  replyBytesMax(bytesMax: number): number {
-    return (bytesMax - this.replyBytes) / 2;
+  replyBytesMax(commandBytes: number): number {
+    return (REPLICATED_LIMITS.sessions(commandBytes) - this.replyBytes) / 2;
   }
 
   keep(record: SessionRecord, number: number, reply: Reply, bytesMax: number): void {

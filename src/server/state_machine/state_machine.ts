@@ -34,8 +34,8 @@ import { WorkLimit } from "./work_limit.ts";
 import type { ReplayState } from "../replay_state.ts";
 import { SessionCommands } from "../sessions/session_commands.ts";
 import { migrateReplies } from "../../commands/transactions/idempotent.ts";
-import { textBytesMax } from "../../storage/meters/memory_meter.ts";
 import { INPUT_FACTOR } from "../memory/budget.ts";
+import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
 
 /** A command's position in the log. */
 export interface LogPosition {
@@ -201,7 +201,7 @@ export class StateMachine implements Applying {
     this.#context.version = applied.version;
     this.#context.memoryBytes = commandMemoryBytes(this.#metadata.settings);
     this.#metadata.scripts.bytesMax = applied.version >= SINCE.scriptsWithinMemory
-      ? textBytesMax(this.#context.memoryBytes)
+      ? REPLICATED_LIMITS.texts(this.#context.memoryBytes)
       : SCRIPT_TEXTS_BYTES_MAX;
     this.#limit.beginEntry(applied.version, this.#context.memoryBytes);
     return this.#progress;

@@ -63,7 +63,9 @@ export class LargeCommands {
     this.byTenant.add(pending.db, pending.bytes);
   }
 
-  pieceApplied(): void {
+  /** The progress of a command counts for those that wait behind it. */
+  pieceApplied(nowMs: number): void {
+    for (const large of this.#waiting) large.extendDeadline(nowMs);
     this.#alone++;
   }
 
@@ -90,19 +92,6 @@ export class LargeCommands {
     }
   }
 
-  /** Refuses the latest commands that have not begun, until the others have at most this size. */
-  shrink(bytesMax: number, refuse: (pending: Pending) => void): void {
-    for (let at = this.#waiting.length - 1; at > 0 && this.bytes > bytesMax; at--) {
-      const { pending, bytes } = this.#waiting[at];
-      // Its error must not overtake other replies, and the node's own commands are not repeated.
-      if (pending.session.pendingLog > 1 || pending.session.connection === undefined) continue;
-      this.#waiting.splice(at, 1);
-      this.byTenant.add(pending.db, -bytes);
-      refuse(pending);
-      pending.isAbandoned = true;
-    }
-  }
-
   /**
    * Answers overdue commands: without their last piece, they are not carried out. `waiting`:
    * sessions with an earlier command that has time left.
@@ -113,7 +102,7 @@ export class LargeCommands {
     giveUp: (pending: Pending, reply: ErrorReply) => void,
   ): void {
     // The progress of the earlier commands counts as its own.
-    if (this.#awaitsTurn) this.#waiting[0].extendDeadline(nowMs);
+    if (this.#awaitsTurn) this.#waiting.forEach((large) => large.extendDeadline(nowMs));
     this.#waiting = this.#waiting.filter((large) => {
       const { pending, bytes } = large;
       if (pending.deadlineMs > nowMs) waiting.add(pending.session);

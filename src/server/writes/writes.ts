@@ -7,7 +7,6 @@ import type { Prng } from "../../base/prng.ts";
 import {
   BATCH_BYTES_MAX,
   COMMAND_BYTES_MAX,
-  LARGE_BYTES_MAX,
   PIECE_BYTES,
   UNCOMMITTED_BYTES_MAX,
 } from "../../constants.ts";
@@ -175,23 +174,13 @@ export class Writes {
       (tenant === DEFAULT_TENANT ? this.#foreignBytes : 0);
   }
 
-  /** Why a command is refused now: it is too large, or too much waits already. */
-  refusal(
-    { argv, bytes }: ClientRequest,
-    memoryBytes: number,
-    waitingBytesMax: number,
-  ): ErrorReply | undefined {
+  /** The error for a command that is too large. */
+  refusal({ session, argv, bytes }: ClientRequest): ErrorReply | undefined {
     if (bytes > COMMAND_BYTES_MAX) return TOO_LARGE;
-    if (bytes + argv.length * ITEM_BYTES > memoryBytes) return tooMuchMemory(memoryBytes);
-    const isOver = this.large.isLarge(bytes)
-      ? this.large.bytes + bytes > Math.min(LARGE_BYTES_MAX, 2 * memoryBytes)
-      : this.outbox.bytes + bytes > Math.min(UNCOMMITTED_BYTES_MAX, waitingBytesMax);
-    return isOver ? OVERLOADED : undefined;
-  }
-
-  /** Refuses large commands that wait behind another, as memory is short. */
-  shrink(bytesMax: number): void {
-    this.large.shrink(bytesMax, (pending) => this.#options.giveUp(pending, OVERLOADED));
+    // The commands of an EXEC were counted as they were queued.
+    if (session.transaction !== undefined) return undefined;
+    const memoryBytes = this.#options.memoryBytes();
+    return bytes + argv.length * ITEM_BYTES > memoryBytes ? tooMuchMemory(memoryBytes) : undefined;
   }
 
   /** Takes a command of a client of this node. */
@@ -343,7 +332,7 @@ export class Writes {
     if (pending !== undefined) this.#gathering.answered(pending.session.writeHabit);
     if (pending?.piece === undefined) return pending;
     const { whole, isLast, timeoutMs } = pending.piece;
-    this.large.pieceApplied();
+    this.large.pieceApplied(this.#options.clock.monotonicMs());
     whole.deadlineMs = this.#options.clock.monotonicMs() + timeoutMs;
     this.#options.schedule();
     return isLast ? whole : undefined;

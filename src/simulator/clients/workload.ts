@@ -38,6 +38,7 @@ import {
 import { drawFocus, freeTransaction, freeWords } from "../workload/free_databases.ts";
 import { diskRequests } from "../workload/keys.ts";
 import { administrationWords, sweepingWords } from "../workload/tenants.ts";
+import { NO_SPACE_NOW } from "../../server/clients/unread_replies.ts";
 
 /** One request of a client. */
 export interface Operation {
@@ -78,8 +79,9 @@ export type TargetedKind = "read" | "write" | "replicas" | "fill" | "empty";
 /** An age by the clock of a node may be this many times as long. */
 const SLOWEST = 1 / (1 - DRIFT_MAX);
 const NOT_DONE =
-  /^-(MISCONF|BUSY|CLUSTERDOWN|STALE|SHUTDOWN|LOADING|EXECABORT|ERR The command failed )/;
+  /^-(MISCONF|BUSY|TRYAGAIN This node|CLUSTERDOWN|STALE|SHUTDOWN|LOADING|EXECABORT|ERR The command failed )/;
 const READS = /^(GET|MGET|LRANGE|HGETALL|SMEMBERS|ZRANGE|SRANDMEMBER)$/;
+const STOPPED = "-stopped";
 const UNKNOWN = /^-UNKNOWN/;
 
 /** Makes the clients' requests, and checks whether the replies can be true. */
@@ -399,7 +401,10 @@ export class Workload {
       return 0;
     }
     const { reads = [] } = operation;
+    // A read within a transaction of the log cannot wait for memory.
+    reply = reply.replaceAll(`-${NO_SPACE_NOW.text}`, STOPPED);
     if (reads.length > 1) {
+      if (reply.includes(STOPPED)) return 0;
       return this.#checkRead({ ...operation, argv: ["MGET", ...reads] }, reply, staleFloor);
     }
     counts.acknowledged++;
@@ -411,7 +416,7 @@ export class Workload {
       this.#oracle.reference.versions(operation.db, reads[0]),
       justBefore(at),
     );
-    if (at > 0 && read !== before) {
+    if (at > 0 && read !== before && read !== STOPPED) {
       const what = `${operation.token} reads ${read} of ${reads[0]} at ${at}, where ${before} was`;
       this.#oracle.violate("EXEC is one step", what);
     }

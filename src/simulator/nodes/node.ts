@@ -26,6 +26,7 @@ import type { Timeline } from "../oracle/timelines.ts";
 import type { World } from "../world.ts";
 import { SimPageLoader, SLOW_CACHE_BYTES } from "./page_loader.ts";
 import { sleep } from "../../base/clock.ts";
+import { SCARCE_STEP_BYTES, scarceProcess, simPlan } from "./memory.ts";
 
 export interface SimNodeOptions {
   readonly number: number;
@@ -291,6 +292,13 @@ export class SimNode {
     this.storage = storage;
     if (storage.log.identity === undefined && this.hasIdentity) this.ids.push(0);
     plantDefect(storage);
+    const memory = world.hasScarceMemory
+      ? scarceProcess(this.#config().memory, process.clock, {
+        seed: this.#random.nextUint32(),
+        isScarce: () => world.hasScarceMemory,
+      })
+      : undefined;
+    if (memory !== undefined) storage.ops.work.pressure.stepBytes = SCARCE_STEP_BYTES;
     const core = new NodeCore({
       config: configToRejoin(this.#config(), storage),
       logger: this.#logger(),
@@ -304,6 +312,7 @@ export class SimNode {
           process.clock.after(0, turn);
         },
         uptime: () => this.#uptime(process),
+        memory,
       },
       fatal: (error) => this.#threw(process, error),
       // Earlier releases never shorten their lease.
@@ -411,6 +420,7 @@ export class SimNode {
       replica,
       feedFrom: replica ? `n${1 + this.#options.number % 4}:${PEER_PORT}` : "",
       backup: world.backups?.config,
+      memory: simPlan(this.#options.number, world.hasScarceMemory),
       // Machines differ, so the limit changes with the members. Only scripts reach it.
       commandMemoryBytes: (8 + this.#options.number % 3) * 1024 * 1024,
     };

@@ -7,6 +7,7 @@ import { STORED_UNITS } from "../meters/work_meter.ts";
 import type { PackedPage } from "../pages/page.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import type { ListEnd, ListOperations } from "./types.ts";
+import { estimate } from "../meters/estimates.ts";
 
 /** The only section of a list. The key of an element is its position. */
 export const LIST_ELEMENTS = 0;
@@ -62,13 +63,14 @@ export class PagedList extends PagedValue implements ListOperations {
 
   /** `heldBytes`: what the command has counted for the elements already. */
   #read(start: number, count: number, reverse: boolean, heldBytes = 0): Bytes[] {
-    let bytesLeft = this.context.stateVersion < SINCE.countedCopies ? Infinity : heldBytes;
+    const copies = estimate("listByte", this.context.stateVersion);
+    let bytesLeft = heldBytes;
     const values: Bytes[] = [];
     for (
       const walk = this.walk(LIST_ELEMENTS, start, reverse);
       values.length < count && walk.next();
     ) {
-      if ((bytesLeft -= walk.valueLength) < 0) this.work.memory.need(-bytesLeft);
+      if ((bytesLeft -= walk.valueLength) < 0) this.work.memory.need(copies * -bytesLeft);
       values.push(walk.value);
       this.work.step();
     }

@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ExpectedError } from "../../base/errors.ts";
-import { SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 import type { MemoryPressure } from "./memory_pressure.ts";
 
 /** What a key, an element or an argument counts besides its bytes. */
@@ -15,14 +14,6 @@ const HEAVY_BYTES = 4 * 1024 * 1024;
 const LIMIT_BYTES_MIN = 16 * 1024 * 1024;
 /** Names up to this length are accepted under any limit. */
 export const FREE_NAME_BYTES: number = LIMIT_BYTES_MIN / 32;
-
-/**
- * The space for the scripts of one origin, for the users, or for the definitions of indexes, in a
- * cluster with this `command-memory-limit`. Every node has them all in memory.
- */
-export function textBytesMax(commandBytes: number): number {
-  return Math.min(SCRIPT_TEXTS_BYTES_MAX, Math.max(SCRIPT_TEXTS_BYTES_MAX / 8, commandBytes / 4));
-}
 
 /** Thrown when a command needs more memory than it may take. */
 export class TooMuchMemory extends ExpectedError {

@@ -12,7 +12,7 @@ import {
   setDouble,
 } from "./chunk.ts";
 import { jsonLength } from "../../base/json_size.ts";
-import { SINCE } from "../../state_versions.ts";
+import { estimate } from "../meters/estimates.ts";
 
 export const TIME_SERIES = "TSDB-TYPE";
 
@@ -151,9 +151,8 @@ export class PagedSeries extends PagedValue {
     const bytesOf = (all: readonly Label[]) =>
       all.reduce((sum, [name, value]) => sum + ELEMENT_BYTES + name.length + value.length, 0);
     const before = this.labels();
-    if (this.context.stateVersion >= SINCE.countedCopies) {
-      this.work.memory.need(3 * jsonLength(labels));
-    }
+    const labelByte = estimate("seriesLabelByte", this.context.stateVersion);
+    this.work.memory.need(labelByte * jsonLength(labels));
     this.work.memory.keep(3 * bytesOf(labels));
     this.work.spend(labels.length * ENTRY_UNITS);
     this.deleteRanks(0, before.length);

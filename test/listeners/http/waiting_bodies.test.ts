@@ -18,7 +18,8 @@ const LENGTH = 100_000;
 function waitingUpload() {
   const budget = new MemoryBudget(planMemory(2 ** 28), SYSTEM_CLOCK);
   const other = { proceed() {}, stalled() {} };
-  budget.requests.hold(other, budget.plan.limits.requests);
+  budget.arriving.hold({}, 1);
+  budget.arriving.hold(other, budget.plan.limits.requests);
   const bodies = new BodyReader({ bytesMax: LENGTH, timeoutMs: 60_000, budget }, new HttpCounts());
   const socket = Object.assign(new PassThrough(), { setKeepAlive() {}, write() {} });
   const results: unknown[] = [];
@@ -34,7 +35,7 @@ function waitingUpload() {
   connection.receive(
     Buffer.from(`POST / HTTP/1.1\r\nHost: a\r\nContent-Length: ${LENGTH}\r\n\r\nx`),
   );
-  return { socket, connection, results, makeSpace: () => budget.requests.release(other) };
+  return { socket, connection, results, makeSpace: () => budget.arriving.release(other) };
 }
 
 test("a body is not read before its turn", async () => {

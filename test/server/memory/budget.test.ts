@@ -27,9 +27,7 @@ function setUp() {
 }
 
 test.each([256, 512, 1024, 8192])("in %d MB, the cache and any one account fit together", (mb) => {
-  const { runtimeBytes, garbageBytes, sharedBytes, limits } = planMemory(mb * MIB);
-  expect(runtimeBytes + garbageBytes + sharedBytes).toBe(mb * MIB);
-  expect(garbageBytes).toBe(mb * MIB / 8);
+  const { sharedBytes, limits } = planMemory(mb * MIB);
   for (const bytes of Object.values(limits)) expect(limits.cache + bytes).toBeLessThan(sharedBytes);
 });
 
@@ -42,12 +40,12 @@ test("garbage is collected only near the limit, and before any client is disconn
   expect([budget.collections, mib]).toEqual([1, { clients: 50, garbage: 0 }]);
 });
 
-test("an account gives back what it has borrowed, but not within a command", () => {
+test("an account gives what the process lacks, but not within a command", () => {
   const { budget, mib } = setUp();
   mib.clients = 120;
   expect([budget.allocates(20 * MIB), budget.isShort, mib.clients]).toEqual([false, true, 120]);
   budget.relieve();
-  expect([budget.isShort, mib.clients]).toEqual([false, 32]);
+  expect([budget.isShort, mib.clients]).toEqual([true, 106]);
 });
 
 test.each([[512, 256], [8192, 4096], [262_144, 4096], [8192, 256]])(
@@ -65,44 +63,28 @@ test.each([[512, 256], [8192, 4096], [262_144, 4096], [8192, 256]])(
   },
 );
 
-test("when requests fill their account, the oldest grows until it stalls", () => {
-  const { budget: { requests }, tick } = setUp();
-  const events: string[] = [];
-  const [first, second] = ["first", "second"].map((name) => ({
-    proceed: () => void events.push(`${name} proceeds`),
-    stalled() {
-      events.push(`${name} stalled`);
-      requests.release(this);
-    },
-  }));
-  expect(requests.hold(first, 10 * MIB)).toBe(true);
-  expect(requests.hold(second, 10 * MIB)).toBe(false);
-  expect(requests.hold(first, 20 * MIB)).toBe(true);
-  tick(200);
-  expect(events).toEqual([]);
-  tick(200);
-  expect([events, requests.bytes]).toEqual([["first stalled", "second proceeds"], 10 * MIB]);
-});
-
 test("the memory for a command in the log is reserved, at last by disconnecting readers", () => {
   const { budget, mib } = setUp();
   const shed: number[] = [];
   mib.clients = 8;
-  budget.open("replies", { bytes: () => 60 * MIB, shed: (bytes) => shed.push(bytes / MIB) });
+  budget.open("replies", { bytes: () => 60 * MIB, shrink: (to) => shed.push(60 - to / MIB) });
   expect([budget.receives(100 * MIB), shed]).toEqual([true, []]);
-  budget.reservedBytes = () => 45 * MIB;
+  budget.gauge.reservedBytes = () => 45 * MIB;
   expect([budget.receives(100 * MIB), shed]).toEqual([false, []]);
-  budget.reservedBytes = () => 150 * MIB;
+  budget.gauge.reservedBytes = () => 150 * MIB;
   expect([budget.receives(10 * MIB), shed]).toEqual([false, [18]]);
 });
 
-test.each([[120, []], [124, [10]]])("with %d MB of replies, a node sheds %j", (replies, wanted) => {
+test.each([[128, []], [130, [10]]])("with %d MB of replies, a node sheds %j", (replies, wanted) => {
   const budget = new MemoryBudget(planMemory(256 * MIB), SYSTEM_CLOCK, {
     privateBytes: () => (100 + replies) * MIB,
     collect() {},
   });
   const shed: number[] = [];
-  budget.open("replies", { bytes: () => replies * MIB, shed: (bytes) => shed.push(bytes / MIB) });
+  budget.open("replies", {
+    bytes: () => replies * MIB,
+    shrink: (to) => shed.push(replies - to / MIB),
+  });
   budget.check();
   expect(shed).toEqual([...wanted]);
 });
@@ -126,7 +108,7 @@ test("an account shrinks by its largest owner, so a small client on another port
   budget.open("clients", { bytes: () => smallBytes, shrink: (bytes) => smallBytes = bytes });
   mib.clients = 120;
   budget.check();
-  expect([Math.round(mib.clients), smallBytes]).toEqual([32, 100]);
+  expect([Math.round(mib.clients), smallBytes]).toEqual([106, 100]);
 });
 
 test("the cache gives what the process lacks, before any client is disconnected", () => {
@@ -153,19 +135,18 @@ test("near the limit, growth that nothing announces is found until the size is s
   expect(mib.garbage).toBe(110);
 });
 
-test("on a node that is short of memory, a request waits in proportion to its size", () => {
-  const { budget, tick } = setUp();
-  budget.isShort = true;
-  const checks = [0.5, 2, 15].map((mib) => {
-    let [count, isWaiting] = [0, true];
-    const sender = { proceed: () => void (isWaiting = false), stalled() {} };
-    budget.requests.hold(sender, mib * MIB);
-    for (; isWaiting && count < 100; count++) tick(1);
-    budget.requests.release(sender);
-    return count;
-  });
-  expect(checks).toEqual([7, 26, 50]);
-});
+test.each([[1000, 256], [70, 170], [0, 160]])(
+  "a node of 100 MB with %d MB available plans for %d",
+  (available, mb) => {
+    const budget = new MemoryBudget(planMemory(256 * MIB), SYSTEM_CLOCK, {
+      privateBytes: () => 100 * MIB,
+      availableBytes: () => available * MIB,
+      collect() {},
+    });
+    expect([budget.allocates(2 * MIB), budget.allocates(50 * MIB)]).toEqual([true, mb === 256]);
+    expect(budget.gauge.capacityBytes).toBe(mb * MIB);
+  },
+);
 
 test("a command whose pieces have stopped has no reserve until the next one", () => {
   const pieces = { bytes: MIB, neededBytes: 44 * MIB };

@@ -261,13 +261,25 @@ test("a read waits for space for its reply, and is refused when its time is up",
   expect([session.replies, session.pendingReads]).toEqual([[NO_SPACE_NOW, "b"], 0]);
 });
 
+test("a read waits beyond its timeout while other clients take their replies", () => {
+  session.deliver = (reply) => reply === NO_SPACE_NOW ? session.take(reply) : false;
+  unread.hold(unread.bytesMax = 100);
+  ask("a", 100);
+  reads.pointReceived(ids()[0], 10);
+  unread.slices++;
+  for (const nowMs of [90, 189]) reads.abandonOverdue(nowMs);
+  expect(session.replies).toEqual([]);
+  reads.abandonOverdue(190);
+  expect(session.replies).toEqual([NO_SPACE_NOW]);
+});
+
 test("a read that finds space as its time ends is answered, or refused for lack of space", () => {
   session.deliver = (reply) => reply === NO_SPACE_NOW ? session.take(reply) : false;
   unread.bytesMax = 100;
   ask("a", 100);
   reads.pointReceived(ids()[0], 10);
   // Each time, other clients take the free space first.
-  for (const nowMs of [99, 100]) {
+  for (const nowMs of [80, 99]) {
     reads.abandonOverdue(nowMs);
     reads.start();
     reads.abandonOverdue(nowMs + 5);

@@ -83,7 +83,7 @@ test("beside other commands there is one piece at a time", () => {
     expect(outbox.pieces).toBe(1);
     const { firstSequence } = outbox.takeUnsent();
     outbox.settle(firstSequence);
-    large.pieceApplied();
+    large.pieceApplied(0);
   }
   large.feed();
   expect(outbox.pieces).toBe(PIECES_IN_PROGRESS_MAX);
@@ -204,16 +204,9 @@ test("a command waits for the earlier one of another node, while that grows and 
   expect(assembled(pieces)).toEqual([COMMANDS[0]]);
 });
 
-test("for memory, the latest waiting commands of clients are refused, and the others run", () => {
-  const [first, second, own, last] = ["a", "b", "c", "d"].map((key) =>
-    push(["SET", key, "v".repeat(500)])
-  );
-  for (const { session } of [first, second, last]) Object.assign(session, { connection: {} });
-  Object.assign(own.session, { connection: undefined });
-  large.feed();
-  const refused: string[] = [];
-  large.shrink(0, ({ argv }) => refused.push(argv[1]));
-  expect(refused).toEqual(["d", "b"]);
-  expect(assembled(new Pieces(new PiecesTable()))).toEqual([first.argv, own.argv]);
-  expect(large.bytes).toBe(0);
+test("a command that waits behind another has its timeout from that one's last piece", () => {
+  const commands = ["a", "b"].map((key) => push(["SET", key, "v".repeat(500)]).argv);
+  large.pieceApplied(1e6);
+  large.abandonOverdue(1e6 + 1, new Set(), () => expect.unreachable());
+  expect(assembled(new Pieces(new PiecesTable()))).toEqual(commands);
 });

@@ -3,8 +3,8 @@ import { SINCE } from "../../../state_versions.ts";
 import { areEqual, isContainer, type JsonValue, numberOf } from "../../../storage/json/value.ts";
 import type { Comparison, Condition, Operand, Segment } from "./path.ts";
 import { Pattern } from "./pattern.ts";
-import { ITEM_BYTES } from "../../../storage/meters/memory_meter.ts";
 import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
+import { estimate } from "../../../storage/meters/estimates.ts";
 
 /** Finds the values that paths in filters mean. */
 export interface ValueFinder {
@@ -40,9 +40,9 @@ export function holds(condition: Condition, value: JsonValue, finder: ValueFinde
 
 /** Checks that the command has the memory to compile each pattern. Throws TooMuchMemory. */
 function needPatterns(patterns: readonly JsonValue[], { version, work }: ValueFinder): void {
-  if (version < SINCE.countedCopies) return;
+  const bytes = estimate("jsonPatternByte", version);
   for (const pattern of patterns) {
-    if (typeof pattern === "string") work?.memory.need(pattern.length * ITEM_BYTES);
+    if (typeof pattern === "string") work?.memory.need(pattern.length * bytes);
   }
 }
 

@@ -1,10 +1,11 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { SINCE, STATE_VERSION_NEWEST } from "../../../state_versions.ts";
+import { STATE_VERSION_NEWEST } from "../../../state_versions.ts";
 import type { JsonLocation } from "../../../storage/json/change.ts";
 import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
 import { isContainer, JsonObject, type JsonValue } from "../../../storage/json/value.ts";
 import { holds } from "./condition.ts";
 import { type JsonPath, PathError, type Segment, type Selector } from "./path.ts";
+import { estimate } from "../../../storage/meters/estimates.ts";
 
 /** A selected value, with the way to it. */
 export interface Match {
@@ -29,9 +30,6 @@ const VISIT_UNITS = 4;
 
 /** Paths such as `$..*..*..*` have more matches than values. */
 const MATCHES_MAX = 2 ** 22;
-/** What a match counts as memory of a read, and of a write, which also sorts the locations. */
-const READ_MATCH_BYTES = 24;
-const WRITE_MATCH_BYTES = 80;
 /** Matches are counted in steps of this many. */
 const COUNTED_MATCHES = 1024;
 
@@ -124,8 +122,9 @@ export class Selection {
     }
     this.work?.charge(1);
     if (found.push({ value, parent, step }) % COUNTED_MATCHES !== 0) return;
-    const memory = this.version < SINCE.countedCopies ? undefined : this.work?.memory;
-    memory?.need(found.length * (memory.isWriting ? WRITE_MATCH_BYTES : READ_MATCH_BYTES));
+    const memory = this.work?.memory;
+    const match = memory?.isWriting ? "jsonWriteMatch" : "jsonReadMatch";
+    memory?.need(found.length * estimate(match, this.version));
   }
 }
 

@@ -19,10 +19,12 @@ export interface RequestBody {
   readonly length: BodyLength;
   /** The whole body, if it arrived together with the head. */
   readonly whole: Buffer | undefined;
-  /** Resolves if the connection closes before `receive` is called. */
+  /** Resolves if the connection closes while the body is not being received. */
   readonly abandoned?: Promise<void>;
   /** Starts passing the body to `receiver`. */
   receive(receiver: BodyReceiver): void;
+  /** Stops reading from the socket until the next `receive`. */
+  pause?(): void;
 }
 
 /** Receives a body in pieces. */
@@ -58,6 +60,8 @@ export class IncomingBody implements RequestBody {
   readonly #chunks: ChunkedDecoder | undefined;
   #missingBytes: number;
   #receiver: BodyReceiver | undefined;
+  /** Whether a handler reads the body now. */
+  isAsked = false;
 
   /** `onAsked` is called when a handler starts reading the body. */
   constructor(length: BodyLength, onAsked: () => void) {
@@ -68,17 +72,18 @@ export class IncomingBody implements RequestBody {
     this.#missingBytes = length === "chunked" ? 0 : length;
   }
 
-  get isAsked(): boolean {
-    return this.#receiver !== undefined;
-  }
-
   get isComplete(): boolean {
     return this.#chunks === undefined ? this.#missingBytes === 0 : this.#chunks.isComplete;
   }
 
   receive(receiver: BodyReceiver): void {
     this.#receiver = receiver;
+    this.isAsked = true;
     this.#onAsked();
+  }
+
+  pause(): void {
+    this.isAsked = false;
   }
 
   /**

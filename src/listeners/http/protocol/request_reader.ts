@@ -4,6 +4,7 @@ import { HTTP_HEAD_BYTES_MAX, HTTP_SKIPPED_BYTES_MAX } from "../../../constants.
 import { HeldBody, type HttpRequest, IncomingBody, type RequestBody } from "./request_body.ts";
 import { HeadParser, type RequestHead } from "./request_head.ts";
 import { HttpSyntaxError } from "./syntax_error.ts";
+import { InputChunks } from "../../../base/input_chunks.ts";
 
 const NOTHING = Buffer.alloc(0);
 const NO_BODY = new HeldBody(NOTHING);
@@ -27,6 +28,7 @@ export class RequestReader {
   #body: IncomingBody | undefined;
   /** Whether the client waits for `100 Continue` before it sends that body. */
   #isAwaited = false;
+  readonly #ahead = new InputChunks();
   #isEnded = false;
   #failure: HttpSyntaxError | undefined;
 
@@ -39,7 +41,7 @@ export class RequestReader {
   }
 
   get heldBytes(): number {
-    return this.#input.length;
+    return this.#input.length + this.#ahead.bytes;
   }
 
   /** Whether a part of the last request's body is not read yet. */
@@ -47,15 +49,19 @@ export class RequestReader {
     return this.#body !== undefined;
   }
 
-  /** Whether no handler has begun to read that body. */
+  /** Whether no handler reads that body now. */
   get isBodyWaiting(): boolean {
     return this.#body?.isAsked === false;
   }
 
   push(chunk: Buffer): void {
     if (this.#failure !== undefined) return;
-    this.#input = this.#input.length === 0 ? chunk : Buffer.concat([this.#input, chunk]);
+    if (!this.#ahead.keeps(chunk, this.#input.length)) this.#append(chunk);
     this.#feed();
+  }
+
+  #append(chunk: Buffer): void {
+    this.#input = this.#input.length === 0 ? chunk : Buffer.concat([this.#input, chunk]);
   }
 
   /**
@@ -64,7 +70,10 @@ export class RequestReader {
    */
   next(): IncomingRequest | undefined {
     if (this.#failure !== undefined) throw this.#failure;
-    if (this.#body !== undefined || this.#input.length === 0) return undefined;
+    if (this.#body !== undefined || this.heldBytes === 0) return undefined;
+    while (this.#ahead.bytes > 0 && this.#input.length < 2 * HTTP_HEAD_BYTES_MAX) {
+      this.#append(this.#ahead.shift());
+    }
     let start = 0;
     // Some clients send an empty line after a body.
     while (this.#input[start] === CR || this.#input[start] === LF) start++;
@@ -97,6 +106,7 @@ export class RequestReader {
   /** Drops all input, and ends the current body. */
   clear(): void {
     this.#input = NOTHING;
+    this.#ahead.clear();
     if (this.isBodyWaiting) this.#body!.abandon();
     this.end();
   }
@@ -140,7 +150,13 @@ export class RequestReader {
       if (!(error instanceof HttpSyntaxError)) throw error;
       this.#failure = error;
     }
-    if (this.#failure === undefined && !body.isComplete && !this.#isEnded) return;
+    if (this.#failure === undefined && !body.isComplete) {
+      if (this.#ahead.bytes > 0) {
+        this.#append(this.#ahead.shift());
+        return this.#feed();
+      }
+      if (!this.#isEnded) return;
+    }
     this.#body = undefined;
     body.end();
   }

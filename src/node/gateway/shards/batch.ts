@@ -15,9 +15,9 @@ import type { TenantLogin } from "../../../server/tenants/named_tenant.ts";
 import type { SlotRun } from "../../../storage/metadata/shard_state.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
-import type { AnswerSpace } from "./answer_space.ts";
 import { BatchPops, type RelayedPops } from "./relayed_pops.ts";
 import type { ClientConnection } from "../../../server/clients/session.ts";
+import { admitAnswer } from "./long_answers.ts";
 
 export type Argv = readonly Bytes[];
 
@@ -121,7 +121,7 @@ function decodeBatch(core: NodeCore, words: Argv, pops: BatchPops): Batch {
 export async function answerBatch(
   core: NodeCore,
   words: Argv,
-  { relayed, space }: { relayed: RelayedPops; space: AnswerSpace },
+  relayed: RelayedPops,
 ): Promise<Reply> {
   const pops = new BatchPops();
   const batch = decodeBatch(core, words, pops);
@@ -133,7 +133,7 @@ export async function answerBatch(
   const error = isKnown ? undefined : await core.tenants!.catchUp();
   if (error !== undefined) return error;
   const { replies, ...facts } = await runBatch(core, batch);
-  const refusal = await space.admit(replies);
+  const refusal = await admitAnswer(core, replies);
   if (refusal !== undefined) {
     pops.replyLost();
     return refusal;

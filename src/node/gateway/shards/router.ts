@@ -10,7 +10,6 @@ import { routeOfRequest } from "../../../server/shards/request_route.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
 import { answerBatch, type Argv, BATCH_CALL } from "./batch.ts";
-import { AnswerSpace } from "./answer_space.ts";
 import { define, sharedPart } from "./definitions.ts";
 import { flush, gather, joinOf } from "./gathered.ts";
 import { inOneSlot, inSeveralSlots, type KeyedCommand, runKeyed, runTransaction } from "./keyed.ts";
@@ -48,10 +47,9 @@ export class ShardRouter {
   serve(): void {
     const { calls } = this.#core.shards!;
     const relayed = new RelayedPops();
-    const space = new AnswerSpace(this.#core.budget, this.#core.connections!.answers.unread);
     calls.on(
       BATCH_CALL,
-      (words) => this.isStopping ? STOPPING : answerBatch(this.#core, words, { relayed, space }),
+      (words) => this.isStopping ? STOPPING : answerBatch(this.#core, words, relayed),
     );
     calls.on(SETTLE_CALL, (words) => relayed.answer(words));
   }

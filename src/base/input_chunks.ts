@@ -1,0 +1,31 @@
+import type { Buffer } from "node:buffer";
+import { joinBuffers } from "./bytes.ts";
+
+/** Shorter input is joined with what follows it. */
+const JOINED_BYTES = 64 * 1024;
+
+/** Input that has arrived ahead of its parser. In one buffer, it would be copied for each chunk. */
+export class InputChunks {
+  bytes = 0;
+  #chunks: Buffer[] = [];
+
+  /** Keeps a chunk, unless the parser has so few `unparsedBytes` that it should take it now. */
+  keeps(chunk: Buffer, unparsedBytes: number): boolean {
+    if (this.bytes === 0 && unparsedBytes < JOINED_BYTES) return false;
+    const isJoined = this.bytes > 0 && this.#chunks.at(-1)!.length < JOINED_BYTES;
+    this.#chunks.push(isJoined ? joinBuffers([this.#chunks.pop()!, chunk]) : chunk);
+    this.bytes += chunk.length;
+    return true;
+  }
+
+  /** Removes the oldest chunk, which must exist. */
+  shift(): Buffer {
+    this.bytes -= this.#chunks[0].length;
+    return this.#chunks.shift()!;
+  }
+
+  clear(): void {
+    this.#chunks = [];
+    this.bytes = 0;
+  }
+}

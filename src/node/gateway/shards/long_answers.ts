@@ -1,0 +1,42 @@
+import { sleep, SYSTEM_CLOCK } from "../../../base/clock.ts";
+import { escapeBytes } from "../../../base/json_size.ts";
+import { HTTP_BODY_BYTES_MAX } from "../../../constants.ts";
+import { type ErrorReply, type Reply, unknownOutcome } from "../../../resp/reply.ts";
+import { memoryBytes } from "../../../resp/reply_slices.ts";
+import { LEVEL } from "../../../server/memory/gauge.ts";
+import type { NodeCore } from "../../core.ts";
+
+const TOO_LONG = unknownOutcome("The replies are too long for another shard: ask for less");
+const NO_MEMORY = unknownOutcome(
+  "The replies are too long for another shard with the free memory of their node: " +
+    "try again, or ask for less",
+);
+
+/** An answer is packed, framed, and copied for the socket. */
+const COPIES = 3;
+/** Answers up to this size are always sent at once. */
+const SHORT_BYTES = 16 * 1024;
+
+/** Resolves when replies may be sent to another shard, or to the error that replaces them. */
+export async function admitAnswer(
+  { budget, connections }: NodeCore,
+  replies: readonly Reply[],
+): Promise<ErrorReply | undefined> {
+  const bytes = memoryBytes(replies);
+  if (bytes <= SHORT_BYTES) return undefined;
+  if (bytes > HTTP_BODY_BYTES_MAX) return TOO_LONG;
+  const [holder, copiedBytes] = [{}, COPIES * (bytes + escapesIn(replies))];
+  connections!.answers.unread.hold(bytes);
+  await budget.running.grow(holder, copiedBytes);
+  connections!.answers.unread.hold(-bytes);
+  // By then the copies exist, and the budget sees them.
+  void sleep(SYSTEM_CLOCK, 0).then(() => budget.running.release(holder));
+  return budget.allocates(copiedBytes, LEVEL.last) ? undefined : NO_MEMORY;
+}
+
+/** What JSON adds for the escapes in the strings of a value. */
+function escapesIn(value: unknown): number {
+  if (typeof value === "string") return escapeBytes(value);
+  if (typeof value !== "object" || value === null) return 0;
+  return Object.values(value).reduce((sum: number, member) => sum + escapesIn(member), 0);
+}
