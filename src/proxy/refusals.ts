@@ -68,6 +68,23 @@ function isWait(argv: readonly Bytes[], flags: number): boolean {
     ((flags & FLAG.subscribed) !== 0 && /^ping$/i.test(name));
 }
 
+/** The timeout of the blocking command that `input` begins with; 0 if there is none. */
+export function timeoutMsOf(input: Buffer): number {
+  const decoder = new RequestDecoder();
+  decoder.push(input);
+  try {
+    const argv = decoder.next();
+    if (argv === undefined || !isWait(argv, 0) || /subscribe$/i.test(argv[0])) return 0;
+    if (/^x/i.test(argv[0])) {
+      return Number(argv[argv.findIndex((word) => /^block$/i.test(word)) + 1]) || 0;
+    }
+    return 1000 * Number(argv.at(/mpop$/i.test(argv[0]) ? 1 : -1)) || 0;
+  } catch (error) {
+    if (error instanceof ProtocolError) return 0;
+    throw error;
+  }
+}
+
 /** As `refuseResp`, for the first request of an HTTP client. */
 export function refuseHttp(input: Buffer, { sentBytes, reasons }: Circumstances): Refusals {
   const text = errorResponse("http", errorOf(sentBytes > 0, reasons));

@@ -24,7 +24,7 @@ import { type Node, PATIENCE_MS_MAX, RANK } from "./node.ts";
 import type { Nodes } from "./nodes.ts";
 import type { ProxyOutside } from "./outside.ts";
 import type { ProxyCounts } from "./pages.ts";
-import { errorResponse, refuseHttp, refuseResp } from "./refusals.ts";
+import { errorResponse, refuseHttp, refuseResp, timeoutMsOf } from "./refusals.ts";
 
 /** Reading from a client pauses while this much of its input waits to be sent. */
 const UNSENT_BYTES_MAX = 256 * 1024;
@@ -33,6 +33,13 @@ const PING_MS = SESSION_CERTAIN_MS / 6;
 const PATIENCE_MS = 500;
 /** After a restart, the subscribers of all proxies have this long to return before the publishers. */
 const SUBSCRIBERS_FIRST_MS = 200;
+/**
+ * A client waits only a little beyond the timeout of its blocking command. So after an outage of the
+ * first duration, it is closed at that timeout. One whose timeout is at most the second has left by
+ * then, or waits without a limit.
+ */
+const OUTAGE_MS = 5000;
+const SHORT_WAIT_MS = 10_000;
 /** A client that ends its side this long after its last request has given up. */
 const GIVEN_UP_MS = 200;
 /** A client that cannot write, and reads nothing for this long, reads only after its pipeline. */
@@ -141,7 +148,9 @@ export class Relay implements LinkEvents, Holder {
       : 0;
     if (this.#stalledMs > 0 && !isServed) {
       nodes.isNeeded = true;
-      if (this.#stalledMs >= requestTimeoutMs || nodes.isHopeless) this.#refuse();
+      const isDue = this.#stalledMs >= requestTimeoutMs || nodes.isHopeless;
+      if ((isDue || this.#stalledMs % OUTAGE_MS === 0) && this.#isOverdue(nowMs)) this.drop();
+      else if (isDue) this.#refuse();
     }
     this.review();
     const link = this.#link;
@@ -465,6 +474,12 @@ export class Relay implements LinkEvents, Holder {
     else if (hasState) this.closed();
   }
 
+  #isOverdue(nowMs: number): boolean {
+    if (this.#about.protocol === "http" || this.#phase === "leaving") return false;
+    const timeoutMs = timeoutMsOf(this.#input.slice(this.#answered, this.#input.end));
+    return timeoutMs > SHORT_WAIT_MS && nowMs - this.#waitingMs >= timeoutMs;
+  }
+
   /** Answers the waiting requests with errors, up to the first that is meant to wait. */
   #refuse(): void {
     const { nodes, counts, closesSubscribers } = this.#options;
@@ -490,7 +505,10 @@ export class Relay implements LinkEvents, Holder {
     counts.refusals += count;
     this.#input.take(this.#answered += bytes);
     this.#waitingMs = this.#options.outside.clock.monotonicMs();
-    if (!isUncounted) this.#client.write(toBuffer(text));
+    // Libraries retry a login or a transaction after a close, but not if an error precedes it.
+    const isRetried = this.#about.protocol === "resp" && (next === "close" || isInTransaction) &&
+      nodes.clusterId !== "" && !nodes.isHopeless;
+    if (!isUncounted && !isRetried) this.#client.write(toBuffer(text));
     if (isOver || count === 0) this.closed();
   }
 

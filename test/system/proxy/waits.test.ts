@@ -69,6 +69,20 @@ test("in an outage, waits and subscriptions get no error", async () => {
   ]);
 });
 
+test("in an outage, logins, transactions and overdue waits end with a close alone", async () => {
+  const node = await startBalsa();
+  const proxy = await startProxy([node.port], ["--request-timeout=500ms"]);
+  await until(async () => await metricOf(proxy, "serving_nodes") === 1, "the node");
+  await node.kill9();
+  const ends = ["AUTH pw", "MULTI; INCR n; EXEC", "BLMOVE a b LEFT LEFT 10.1"].map(async (text) => {
+    const client = await RespClient.open(proxy.port);
+    await client.send(`${text}; `.replaceAll("; ", "\r\n"));
+    await client.whenClosed();
+    return client.unread;
+  });
+  expect(await Promise.all(ends)).toEqual(["", "", ""]);
+});
+
 /** Publishes numbers, by PUBLISH and by a script, while `faults` run. Returns the missed ones. */
 async function missedDuring(ports: number[], faults: () => Promise<void>): Promise<number[][]> {
   const received = await Promise.all(
