@@ -29,7 +29,14 @@ export const SYSTEM_DISK: Disk = {
   makeDirectory: (path) => {
     mkdirSync(path, { recursive: true, mode: 0o700 });
   },
-  size: (path) => statSync(path, { throwIfNoEntry: false })?.size,
+  size(path) {
+    try {
+      return statSync(path, { throwIfNoEntry: false })?.size;
+    } catch (error) {
+      if (errnoOf(error) === "ENOTDIR") return undefined;
+      throw error;
+    }
+  },
   modifiedMs: (path) => statSync(path, { throwIfNoEntry: false })?.mtimeMs,
   readText(path) {
     try {

@@ -119,7 +119,9 @@ const READS: Record<string, (tables: StateTables, at: number) => unknown> = {
   "a page": (tables, at) => tables.pages.page(Number(pageId) + at % 20, Number(owner)),
   "ascending keys": (tables, at) => tables.page(0, at, KEYS, 300),
   "descending keys": (tables, at) => tables.down.page(0, at + 1, 300),
-  "a search": (tables, at) => tables.search(0, { before: 4000, from: 3500, part: "9", count: at }),
+  "a search": (tables, at) =>
+    tables.search(0, { before: 4000, from: 3500, span: 500, part: "9", count: at }),
+  "ids": (tables, at) => tables.ids(0, { before: 4000, from: 1, count: 1 + at % 300 }),
   "expiries": (tables, at) => tables.expiries(0, 1.8e12 + at % 500, at, 30),
   "the first expiries": (tables) => tables.expiries(0, -Infinity, 0, 30),
 };
@@ -145,7 +147,8 @@ test("a statement fails on a copy that lacks one of these pages", async () => {
   const loaded = await walked(seekOf((tables) => tables.find(0, nameOf(50))).seek);
   loaded.delete([...loaded.keys()].at(-1)!);
   const copy = copyWith(loaded);
-  expect(() => new StateTables(copy).find(0, nameOf(50))).toThrow();
+  const tables = new StateTables(copy);
+  expect(() => tables.find(0, nameOf(50))).toThrow(/malformed|damaged|checksum/);
   copy.close();
 });
 

@@ -5,7 +5,15 @@
 
 import { Database } from "bun:sqlite";
 import { afterAll, expect, test } from "bun:test";
-import { chmodSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import {
+  chmodSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { testWhere, testWith } from "../../machine.ts";
 import {
@@ -92,7 +100,7 @@ test("a data directory that is a file is refused and left alone", async () => {
   const file = join(scratchDirectory(), "file");
   writeFileSync(file, "precious");
   const { output } = await refusedStart(["--data", file]);
-  expect(output).toContain(file);
+  expect(output).toContain(`${file} as the data directory: it is a file`);
   expect(readFileSync(file, "utf8")).toBe("precious");
 });
 
@@ -100,7 +108,7 @@ test("a data directory below a file cannot be made", async () => {
   const file = join(scratchDirectory(), "file");
   writeFileSync(file, "precious");
   const { output } = await refusedStart(["--data", join(file, "data")]);
-  expect(output).toContain(file);
+  expect(output).toContain("a part of the path is a file");
 });
 
 test("a read-only location for the data directory is refused", async () => {
@@ -108,25 +116,34 @@ test("a read-only location for the data directory is refused", async () => {
   expect(output).toContain("/proc/balsa");
 });
 
+/** A node's directory that lacks one database. Any other is refused before SQLite opens a file. */
+async function directoryWithout(name: string): Promise<string> {
+  const { data, stop } = await startBalsa({ http: false });
+  await stop();
+  for (const end of ["", "-wal", "-shm"]) rmSync(join(data, name + end), { force: true });
+  return data;
+}
+
 for (const name of ["log.db", "state.db"]) {
   test(`a ${name} that is not a database is refused and left alone`, async () => {
-    const data = scratchDirectory();
+    const data = await directoryWithout(name);
     const text = "not a database ".repeat(1000);
     writeFileSync(join(data, name), text);
     const { output } = await refusedStart(["--data", data]);
     expect(output).toContain(name);
+    expect(output).toContain("not a database");
     expect(readFileSync(join(data, name), "utf8")).toBe(text);
   });
 
   testWith("sqlite3")(
     `a ${name} of another program is refused and left alone`,
     async () => {
-      const data = scratchDirectory();
+      const data = await directoryWithout(name);
       const path = join(data, name);
       await runToEnd(["sqlite3", path, "CREATE TABLE photos(a); INSERT INTO photos VALUES (1)"]);
       const before = readFileSync(path);
       const { output } = await refusedStart(["--data", data]);
-      expect(output).toContain(data);
+      expect(output).toContain(name === "log.db" ? "log.db: the header" : "another program");
       expect(readFileSync(path).equals(before)).toBe(true);
     },
   );
@@ -137,7 +154,7 @@ test("a directory with other files and nothing of Balsa is refused", async () =>
   mkdirSync(join(data, "photos"));
   writeFileSync(join(data, "letter.txt"), "precious");
   const { output } = await refusedStart(["--data", data]);
-  expect(output).toContain(data);
+  expect(output).toContain('no file "format" of Balsa');
   expect(readFileSync(join(data, "letter.txt"), "utf8")).toBe("precious");
 });
 
@@ -186,7 +203,7 @@ test("a second process on the same directory is refused; the first serves on", a
   const client = await RespClient.open(server.port);
   await client.command("SET", "a", "1");
   const { output } = await refusedStart(["--data", server.data]);
-  expect(output).toContain(server.data);
+  expect(output).toContain(`${server.data} is in use`);
   expect(await client.command("INCR", "a")).toBe(2);
   client.close();
   await server.kill9();

@@ -63,8 +63,8 @@ for (const { runtime, isMissing, title } of TURNS) {
       const { headers } = await ask(server.httpPort, "/set/a/1", { headers: ALL });
       const index = Number(headers.get("balsa-index"));
       const later = run(["GET", "a"], { ...ALL, "Balsa-Min-Index": String(index + 2) });
-      expect(await Promise.race([later, Promise.resolve("waits")])).toBe("waits");
       await run(["SET", "a", "2"]);
+      expect(await Promise.race([later, Bun.sleep(300).then(() => "waits")])).toBe("waits");
       await run(["SET", "a", "3"]);
       expect(await later).toBe("3");
       expect(await run(["GET", "a"], { ...ALL, "Balsa-Min-Index": "-1" }))
