@@ -378,6 +378,7 @@ describe("the repository", () => {
       ".ci",
       ".github",
       ".gitignore",
+      ".npmrc",
     ]);
   });
 

@@ -12,7 +12,7 @@ test.each([
   ["npm", ["npm", "start", "--"]],
   ["Deno", [DENO, "task", "start"]],
   ["Bun's own shell", [harness.bunPath(), "run", "--shell=bun", "start"]],
-])("a node starts with its flags and its console in %s", async (shell, words) => {
+])("a node starts with its flags and its console in %s", async (_shell, words) => {
   const [data, port] = [harness.scratchDirectory(), await harness.freePort()];
   const flags = ["--data", data, "--port", "0", "--http-port", `${port}`];
   const running = harness.launch([...words, ...flags], data, {
@@ -21,12 +21,7 @@ test.each([
   });
   await running.waitFor(/ready to accept connections/);
   const { status } = await fetch(`http://127.0.0.1:${port}/console`);
-  const info = await (await fetch(`http://127.0.0.1:${port}/info/server`)).text();
-  // Bun's own shell passes no signal on.
-  const pid = shell.startsWith("Bun")
-    ? Number(/process_id:(\d+)/.exec(info)![1])
-    : running.server.pid;
-  process.kill(pid, "SIGTERM");
+  await running.server.stop();
   await running.waitFor(/info +stopped/);
   expect(status).toBe(200);
 }, 120_000);
