@@ -118,11 +118,10 @@ compile_with_bun() {
 }
 
 compile_with_deno() {
-  # A compiled program ignores DENO_V8_FLAGS, which src/runtime/garbage.ts sets otherwise.
-  old_space=--max-old-space-size=4096,--initial-old-space-size=32
+  # A compiled program ignores DENO_V8_FLAGS, and may run on a small machine.
+  v8_flags=$("$bun" --print 'require("./src/runtime/garbage.ts").denoHeapOptions(true).DENO_V8_FLAGS')
   if ! (cd "$bundle" && "$compiler" compile --allow-all --no-check --quiet ${2:+--target "$2"} \
-    --v8-flags=--heap-growing-percent=30,--max-semi-space-size=4,"$old_space",--expose-gc \
-    --include package --output "$1" package/balsa.js) 2>"$work/errors"; then
+    --v8-flags="$v8_flags" --include package --output "$1" package/balsa.js) 2>"$work/errors"; then
     cat "$work/errors" >&2
     if grep -qi 'denort\|base binary' "$work/errors"; then
       fail "deno compile needs denort and could not download it (see above). Set DENORT_BIN to \

@@ -11,6 +11,10 @@ permissions:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        executable: [bun, deno]
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     # The tests expect Debian and root: they mount small disks and create namespaces.
@@ -24,11 +28,11 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - run: bash .ci/run
+      - run: bash .ci/run ${{ matrix.executable }}
 
   macos:
     runs-on: macos-15
