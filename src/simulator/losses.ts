@@ -1,3 +1,5 @@
+// The faults that end a seed, and go beyond what Raft tolerates: rollBackMajority, crashMajority and
+// rollBackLog. After a fault that may have lost writes, recoverFromLoss checks the cluster.
 import { memberIds } from "../raft/membership.ts";
 import { STREAM, STREAM_NAME } from "../server/replication/stream_command.ts";
 import type { AcceptanceOptions } from "./acceptance.ts";
@@ -12,13 +14,16 @@ export type LossOptions = Pick<AcceptanceOptions, "world" | "workload" | "random
   readonly addClients: () => () => void;
 };
 
+/** The longest wait for a cluster without faults. */
 const LIMIT_MS = 120_000;
 const WRITES_MAX = 12;
 /** After this long, all nodes have stored that the writes before it are committed. */
 const SETTLE_MS = 1000;
 /** How long clients go on before a loss, and after the survivors have returned. */
 const CLIENTS_MS = 500;
+/** The duration of a stalled fsync. */
 const STALL_MS = 400;
+const LEADER_SURVIVES_SHARE = 0.7;
 
 /**
  * Once writes may have been lost, a cluster without faults must return by itself, with one history
@@ -29,15 +34,18 @@ export async function recoverFromLoss(options: LossOptions): Promise<void> {
   const { oracle } = world;
   const missing = () => oracle.timelines.missingFrom(leaderOf(options)!.timeline);
   const isReported = () => leaderOf(options)!.group!.lostWrites.all.length > 0;
-  if (!await write(options) || !await within(LIMIT_MS, () => isEqual(options))) {
-    return oracle.violateAfterLoss("liveness: a cluster returns after a loss", standing(options));
+  if (!await write(options) || !await within(LIMIT_MS, () => isConverged(options))) {
+    return oracle.violateAfterLoss(
+      "liveness: a cluster returns after a loss",
+      describeNodes(options),
+    );
   }
   const { applied, durable } = missing();
   if (oracle.timelines.areDisksIntact && durable.length > 0) {
     return oracle.violateAfterLoss("a disk write is never lost", `entries ${durable}`);
   }
   if (applied.length === 0) return world.count("nothing lost after all");
-  if (!await within(LIMIT_MS, () => isEqual(options) && isReported())) {
+  if (!await within(LIMIT_MS, () => isConverged(options) && isReported())) {
     return oracle.violateAfterLoss(
       "health is not ok while a write is missing",
       `entries ${applied}`,
@@ -48,103 +56,124 @@ export async function recoverFromLoss(options: LossOptions): Promise<void> {
     if (node.group !== undefined) world.checkState(node, "after a loss");
     world.positions.visitAfterLosses(node);
   }
-  await within(SETTLE_MS, () => false);
+  await pass(options, SETTLE_MS);
 }
 
 /**
- * A majority starts from older copies of its directories, and goes on without the others. Returns
- * false if the cluster is not suited for that.
+ * A majority restarts from older copies of its directories, and accepts writes without the other
+ * nodes. Returns false if the cluster is not suited for that.
  */
-export async function turnMajorityBack(options: LossOptions): Promise<boolean> {
-  const { world, random, within } = options;
-  const nodes = votersOf(options);
-  if (nodes.length === 0) return false;
-  const back = nodes.slice(0, Math.floor(nodes.length / 2) + 1);
-  const others = world.nodes.filter((node) => !back.includes(node));
-  const copies = back.map((node) => {
+export async function rollBackMajority(options: LossOptions): Promise<boolean> {
+  const { world, within } = options;
+  const voters = votersOf(options);
+  if (voters.length === 0) return false;
+  const majority = voters.slice(0, Math.floor(voters.length / 2) + 1);
+  const others = world.nodes.filter((node) => !majority.includes(node));
+  // A node restarts by itself after a crash.
+  const copies = majority.map((node) => {
     node.crash(false, "to be copied");
     return copyFiles(node.machine as MemoryMachine);
   });
-  for (let left = 1 + random.below(WRITES_MAX); left > 0; left--) await write(options);
-  await within(LIMIT_MS, () => isEqual(options));
-  await within(SETTLE_MS, () => false);
-  if (world.oracle.hasLost || !isEqual(options)) return false;
+
+  // All nodes commit writes that the copies lack.
+  await writeSome(options, WRITES_MAX);
+  await within(LIMIT_MS, () => isConverged(options));
+  await pass(options, SETTLE_MS);
+  if (world.oracle.hasLost || !isConverged(options)) return false;
+
+  // The majority loses them. The oracle must not report that as a violation.
   world.oracle.hasLost = true;
   world.oracle.timelines.areDisksIntact = false;
   world.count("a majority went back");
-  for (const [at, node] of back.entries()) {
+  for (const [at, node] of majority.entries()) {
     node.crash(false, "its directory goes back");
     restoreFiles(node.machine as MemoryMachine, copies[at]);
   }
+
+  // It writes another history, shorter or longer, and then meets the nodes that have the first.
   const stopClients = options.addClients();
-  separate(options, back, others);
-  for (let left = 1 + random.below(2 * WRITES_MAX); left > 0; left--) await write(options, back);
+  partition(options, majority, others);
+  await writeSome(options, 2 * WRITES_MAX, majority);
   world.network.heal();
-  await within(CLIENTS_MS, () => false);
+  await pass(options, CLIENTS_MS);
   stopClients();
   return true;
 }
 
 /**
- * All voters, or all but the leader, crash right after a write of `memory` durability, and go on
- * without the others.
+ * All voters, or all but the leader, lose power before they have synced acknowledged writes of
+ * `memory` durability. Returns false if the cluster is not suited for that.
  */
 export async function crashMajority(options: LossOptions): Promise<boolean> {
-  const { world, random, within } = options;
-  const survivor = random.next() < 0.7 ? leaderOf(options) : undefined;
+  const { world, random } = options;
+  const survivor = random.next() < LEADER_SURVIVES_SHARE ? leaderOf(options) : undefined;
   const victims = votersOf(options).filter((node) => node !== survivor);
   if (victims.length === 0) return false;
+
+  // All new clients use `memory` durability.
   world.memoryShare = 1;
-  await endStream(options);
-  await askForDisks(options);
+  await endReplicaStream(options);
+  await requestDiskDurability(options);
   const stopClients = options.addClients();
-  await within(CLIENTS_MS, () => false);
-  for (const { machine } of victims) machine.rules.stallMs = STALL_MS;
-  // An fsync that has begun may still end, so the loss is certain only for the entries after it.
-  const count = 3 + random.below(WRITES_MAX);
-  const isAhead = () => {
-    const applied = leaderOf(options)?.group?.ops.applied.index ?? 0;
-    return victims.every(({ group }) =>
-      (group?.raft.status().persistedIndex ?? 0) <= applied - count
-    );
-  };
-  // A write that needs disks would hold back the others.
-  world.quietUntilMs = Infinity;
-  for (let left = 4 * WRITES_MAX; left > 0 && !isAhead(); left--) {
-    await write(options, [leaderOf(options) ?? world.nodes[0]]);
-  }
-  world.quietUntilMs = 0;
+  await pass(options, CLIENTS_MS);
+
+  await writeAheadOfDisks(options, victims);
   world.memoryShare = 0.5;
   for (const node of victims) {
     node.crash(true, "with a majority");
     node.machine.rules.stallMs = 0;
   }
   world.count("a majority crashed");
-  separate(options, victims, world.nodes.filter((node) => !victims.includes(node)));
+
+  // The victims continue alone, and then meet the nodes that still have those writes.
+  partition(options, victims, world.nodes.filter((node) => !victims.includes(node)));
   await write(options, victims);
-  await within(CLIENTS_MS, () => false);
+  await pass(options, CLIENTS_MS);
   for (const node of world.nodes) world.positions.visitAfterLosses(node);
   world.network.heal();
-  await within(CLIENTS_MS, () => false);
+  await pass(options, CLIENTS_MS);
   stopClients();
   world.memoryShare = 0;
   return true;
 }
 
+/** Stalls the disks of these nodes, and writes until each lacks several applied entries. */
+async function writeAheadOfDisks(options: LossOptions, nodes: readonly SimNode[]): Promise<void> {
+  const { world, random } = options;
+  for (const { machine } of nodes) machine.rules.stallMs = STALL_MS;
+  // An fsync that has begun may still end, so the loss is certain only for the entries after it.
+  const unsyncedMin = 3 + random.below(WRITES_MAX);
+  const isAhead = () => {
+    const applied = leaderOf(options)?.group?.ops.applied.index ?? 0;
+    return nodes.every(({ group }) =>
+      applied - (group?.raft.status().persistedIndex ?? 0) >= unsyncedMin
+    );
+  };
+  // Other clients pause, as a write that needs disks would hold these back.
+  world.quietUntilMs = Infinity;
+  for (let left = 4 * WRITES_MAX; left > 0 && !isAhead(); left--) {
+    await write(options, [leaderOf(options) ?? world.nodes[0]]);
+  }
+  world.quietUntilMs = 0;
+}
+
 /** While there is a stream for Redis replicas, no write is committed in memory. */
-async function endStream(options: LossOptions): Promise<void> {
+async function endReplicaStream(options: LossOptions): Promise<void> {
   const { group, process, storage } = leaderOf(options) ?? {};
   if (!storage?.metadata.stream.state.isOn) return;
   process!.enter(() => void group!.runStep(STREAM, [STREAM_NAME, "off"]));
   await write(options);
 }
 
-/** Connections of `memory` durability ask for disks in each way, with no other write to wait for. */
-async function askForDisks(options: LossOptions): Promise<void> {
+/**
+ * Clients of `memory` durability request a durable write in each possible way. The cluster is idle,
+ * so that the fsync for another write cannot hide a missing one.
+ */
+async function requestDiskDurability(options: LossOptions): Promise<void> {
   const { world, workload, within } = options;
   for (const operations of workload.askingForDisks(FREE_DBS[0], "linearizable").reverse()) {
     await write(options);
-    await within(SETTLE_MS, () => isEqual(options));
+    await within(SETTLE_MS, () => isConverged(options));
     const leader = leaderOf(options);
     if (leader === undefined) return;
     const replies = SimClient.open(world, workload, leader, FREE_DBS[0])(operations);
@@ -152,15 +181,15 @@ async function askForDisks(options: LossOptions): Promise<void> {
   }
 }
 
-/** The log of one voter goes back, and its other files stay. It must not run with that log. */
-export async function turnLogBack(options: LossOptions): Promise<void> {
+/** One voter's log is replaced by an older copy. The node must notice that, and be repaired. */
+export async function rollBackLog(options: LossOptions): Promise<void> {
   const { world, within } = options;
   const [node] = votersOf(options);
   if (node === undefined) return;
   const machine = node.machine as MemoryMachine;
   const settle = async (): Promise<boolean> =>
     await write(options) &&
-    await within(LIMIT_MS, () => node.group !== undefined && isEqual(options));
+    await within(LIMIT_MS, () => node.group !== undefined && isConverged(options));
   node.crash(false, "to be copied");
   const copies = copyFiles(machine);
   if (!await settle()) return;
@@ -169,7 +198,7 @@ export async function turnLogBack(options: LossOptions): Promise<void> {
   node.isDamaged = true;
   world.count("older log");
   if (await settle()) return;
-  world.oracle.violate("liveness: a node with an older log is repaired", standing(options));
+  world.oracle.violate("liveness: a node with an older log is repaired", describeNodes(options));
 }
 
 /** The voters, if there are three or more, and all run on simulated disks; otherwise none. */
@@ -179,7 +208,7 @@ function votersOf({ world }: LossOptions): SimNode[] {
   return nodes.length < Math.max(3, voters.length) || nodes[0].machine.isReal ? [] : nodes;
 }
 
-function separate(
+function partition(
   { world }: LossOptions,
   some: readonly SimNode[],
   others: readonly SimNode[],
@@ -190,6 +219,20 @@ function separate(
       world.network.cut(b.name, a.name);
     }
   }
+}
+
+/** Lets simulated time pass. */
+function pass({ within }: LossOptions, ms: number): Promise<unknown> {
+  return within(ms, () => false);
+}
+
+/** Makes 1 to `countMax` writes. */
+async function writeSome(
+  options: LossOptions,
+  countMax: number,
+  nodes?: readonly SimNode[],
+): Promise<void> {
+  for (let left = 1 + options.random.below(countMax); left > 0; left--) await write(options, nodes);
 }
 
 /** Writes through one of the nodes until that succeeds. */
@@ -206,6 +249,7 @@ async function write(
   return false;
 }
 
+/** The leader with the highest term. */
 function leaderOf({ world }: LossOptions): SimNode | undefined {
   const term = ({ group }: SimNode): number => group!.leadership.term;
   return world.nodes.filter(({ group }) => group?.leadership.isLeader)
@@ -213,7 +257,7 @@ function leaderOf({ world }: LossOptions): SimNode | undefined {
 }
 
 /** Whether all members that exist run, and have applied the leader's whole log. */
-function isEqual(options: LossOptions): boolean {
+function isConverged(options: LossOptions): boolean {
   const leader = leaderOf(options)?.group;
   if (leader === undefined) return false;
   const { configuration, lastIndex, term } = leader.raft.status();
@@ -224,7 +268,7 @@ function isEqual(options: LossOptions): boolean {
   );
 }
 
-function standing({ world }: LossOptions): string {
+function describeNodes({ world }: LossOptions): string {
   return world.nodes.map(({ name, id, group }) => {
     const { role = "stopped", term, applied, lastIndex } = group?.raft.status() ?? {};
     return `${name}/${id}: ${role} ${term}, ${applied} of ${lastIndex}`;

@@ -29,8 +29,8 @@ import {
   crashMajority,
   type LossOptions,
   recoverFromLoss,
-  turnLogBack,
-  turnMajorityBack,
+  rollBackLog,
+  rollBackMajority,
 } from "./losses.ts";
 import { hasSlowReads } from "./nodes/page_loader.ts";
 import { hasScarceMemory } from "./nodes/memory.ts";
@@ -60,7 +60,7 @@ const OBSERVE_MS_MAX = 30;
 const SELECTION_MS = 5000;
 const CLIENTS_AT_LOSS = 6;
 /** The last fault, by the remainder of the seed. It resolves to true if writes may be lost. */
-const ENDINGS = [turnMajorityBack, turnLogBack, crashMajority, undefined, undefined];
+const ENDINGS = [rollBackMajority, rollBackLog, crashMajority, undefined, undefined];
 /** Time for a node to stop. */
 const UPGRADE_MS = 200;
 /** Share of the seeds with clients of the databases that get arbitrary commands. */

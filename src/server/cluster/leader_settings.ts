@@ -13,13 +13,23 @@ export interface LeaderSettingsOptions extends Pick<StateVersionsOptions, "write
   readonly versions: Pick<StateVersions, "upcoming" | "attainable">;
 }
 
+/** A setting that the leader has yet to propose. */
+interface Unproposed {
+  readonly name: Bytes;
+  readonly value: Bytes;
+  /** The first state machine version that knows it. */
+  readonly since: number;
+}
+
 /**
- * Brings the settings of a leader's start into the log where writes depend on them: MOVE, SWAPDB and
- * scripts on `databases`, and scripts on `rename-command`.
+ * Replicates `databases` and `rename-command`. Each node has its own values from its start, but the
+ * results of MOVE, SWAPDB and scripts depend on them, and must be equal on all nodes. So a new
+ * leader writes its values to the log, and logged commands use those.
  */
 export class LeaderSettings {
   readonly #options: LeaderSettingsOptions;
-  #due: (readonly [since: number, name: Bytes, value: Bytes])[] = [];
+  /** By ascending `since`. */
+  #unproposed: Unproposed[] = [];
   /** The number of databases that this leader was started with. 0 on other nodes. */
   #databases = 0;
 
@@ -33,27 +43,41 @@ export class LeaderSettings {
     return this.#databases > settings.databaseCount && versions.attainable >= SINCE.tenants;
   }
 
+  /** Notes what a new leader must propose. Any other node forgets it. */
   roleChanged(isLeader: boolean): void {
     const { config, settings, renamedCommands } = this.#options;
-    this.#due = [];
+    this.#unproposed = [];
     this.#databases = isLeader ? config.number("databases") : 0;
     if (!isLeader) return;
-    const renamed = renamedText(renamedCommands);
+    // The number of databases only grows.
     if (this.#databases > settings.databaseCount) {
-      this.#due.push([SINCE.tenants, DATABASES_IN_EFFECT, String(this.#databases)]);
+      this.#unproposed.push({
+        name: DATABASES_IN_EFFECT,
+        value: `${this.#databases}`,
+        since: SINCE.tenants,
+      });
     }
+    // An empty value cancels the renames of an earlier leader.
+    const renamed = renamedText(renamedCommands);
     if (renamed !== "" || settings.find(RENAMED_IN_EFFECT)) {
-      this.#due.push([SINCE.renamedCommands, RENAMED_IN_EFFECT, renamed]);
+      this.#unproposed.push({
+        name: RENAMED_IN_EFFECT,
+        value: renamed,
+        since: SINCE.renamedCommands,
+      });
     }
   }
 
-  /** Proposes the settings that are due. Returns false if it must try again. */
+  /**
+   * Proposes the settings that the cluster's version knows; the others wait for an upgrade. Returns
+   * false if a proposal was refused, and the call must be repeated.
+   */
   propose(): boolean {
     const { versions, writes } = this.#options;
-    while (this.#due.length > 0 && versions.upcoming >= this.#due[0][0]) {
-      const [since, name, value] = this.#due[0];
+    while (this.#unproposed.length > 0 && versions.upcoming >= this.#unproposed[0].since) {
+      const { name, value, since } = this.#unproposed[0];
       if (!writes.proposeOwn([SETTINGS_NAME, name, value], since)) return false;
-      this.#due.shift();
+      this.#unproposed.shift();
     }
     return true;
   }

@@ -5,33 +5,7 @@ import { packReply, unpackReply } from "../../resp/reply_pack.ts";
 import type { ShardId, ShardNodes } from "../../storage/metadata/shard_state.ts";
 import type { ShardTable } from "../../storage/metadata/shards.ts";
 import { STOPPING } from "../errors.ts";
-
-/** A request between shards has no answer. */
-export class LinkError extends Error {
-  /** Whether the other node may have received it. */
-  readonly isSent: boolean;
-
-  constructor(message: string, isSent: boolean) {
-    super(message);
-    this.isSent = isSent;
-  }
-}
-
-/** Connections to the nodes of other shards, which have proven the cluster secret. */
-export interface ShardLinks {
-  /** Sends a request to a node of `shard` ("": of any). Rejects with LinkError. */
-  request(
-    to: { readonly shard: ShardId; readonly address: string },
-    words: readonly Bytes[],
-    timeoutMs: number,
-  ): Promise<Bytes>;
-  /** The cluster id of the node at an address; undefined without a connection to it. */
-  clusterAt(address: string): string | undefined;
-  /** Whether an attempt to connect to an address has no result yet. */
-  isConnecting(address: string): boolean;
-  /** Sets the receiver of requests. */
-  serve(answer: (words: readonly Bytes[]) => Promise<Bytes>): void;
-}
+import { ANY_SHARD, LinkError, type ShardLinks } from "./links.ts";
 
 /** Answers a request. `words[0]` is its name. */
 export type CallHandler = (words: readonly Bytes[]) => Reply | Promise<Reply>;
@@ -51,37 +25,43 @@ export function isTransient(reply: Reply): boolean {
     /^(BUSY|CLUSTERDOWN|LOADING|SHUTDOWN|TRYAGAIN|UNKNOWN) /.test(reply.text);
 }
 
-/** Requests to a shard, which any of its nodes answers. */
+/**
+ * Sends requests to shards, and answers theirs. Any node of a shard can answer, so `call` tries its
+ * addresses in turn. After a failure, later calls begin at the next address.
+ */
 export class ShardCalls {
   readonly #links: ShardLinks;
   readonly #table: ShardTable;
-  readonly #self: ShardId;
+  /** Also the id of this shard, unless it `isDetached`. */
+  readonly #clusterId: ShardId;
   readonly #handlers = new Map<string, CallHandler>();
-  /** The node to ask first, until the shard reports a change of its nodes. */
+  /** The node to ask first, for as long as the shard reports this Raft term. */
   readonly #preferred = new Map<ShardId, { readonly address: string; readonly term?: number }>();
 
-  constructor(links: ShardLinks, table: ShardTable, self: ShardId) {
+  constructor(links: ShardLinks, table: ShardTable, clusterId: ShardId) {
     this.#links = links;
     this.#table = table;
-    this.#self = self;
+    this.#clusterId = clusterId;
     this.on("ping", () => OK);
     links.serve(async (words) => packReply(await this.#answer(words)));
   }
 
   /** Whether the data are a copy of another cluster's shard. It must not speak for that shard. */
   get isDetached(): boolean {
-    return this.#table.isSharded && this.#table.state.self !== this.#self;
+    return this.#table.isSharded && this.#table.state.self !== this.#clusterId;
   }
 
+  /** Sets the handler for requests with this name. */
   on(name: string, handler: CallHandler): void {
     this.#handlers.set(name, handler);
   }
 
+  /** Later calls try this address first. */
   prefer(shard: ShardId, address: string): void {
     this.#preferred.set(shard, { address, term: this.#table.state.nodes[shard]?.term });
   }
 
-  /** Follows a report. A node without a leader may be cut off from its shard. */
+  /** Prefers the leader in a report. A sender that knows none may be cut off, so it is passed over. */
   preferLeader(shard: ShardId, { members }: ShardNodes): void {
     const next = members.find(({ isLeader }) => isLeader)?.address ?? this.addressesOf(shard)[1];
     if (next !== undefined) this.prefer(shard, next);
@@ -119,12 +99,13 @@ export class ShardCalls {
     });
   }
 
-  /** The peer addresses of a shard, the most promising first. */
+  /** The peer addresses of a shard, beginning at the preferred one, or else at its leader. */
   addressesOf(shard: ShardId): readonly string[] {
     const { nodes, roster } = this.#table.state;
-    const members = (nodes[shard]?.members ?? []).toSorted((a, b) => +b.isLeader - +a.isLeader);
-    const first = roster.shards.find(({ id }) => id === shard)?.addresses ?? [];
-    const all = [...new Set([...members.map(({ address }) => address), ...first])];
+    const members = nodes[shard]?.members ?? [];
+    const leaderFirst = [...members.filter(({ isLeader }) => isLeader), ...members];
+    const whenAdded = roster.shards.find(({ id }) => id === shard)?.addresses ?? [];
+    const all = [...new Set([...leaderFirst.map(({ address }) => address), ...whenAdded])];
     const preferred = this.#preferred.get(shard);
     if (preferred === undefined || preferred.term !== nodes[shard]?.term) return all;
     const at = all.indexOf(preferred.address);
@@ -133,9 +114,7 @@ export class ShardCalls {
 
   /** Sends a request at most once. Without an answer, the reply is CLUSTERDOWN or UNKNOWN. */
   async call(shard: ShardId, words: readonly Bytes[], options: CallOptions = {}): Promise<Reply> {
-    if (shard === this.#self || (shard !== "" && shard === this.#table.state.self)) {
-      return this.#answer(words);
-    }
+    if (this.#isOwn(shard)) return this.#answer(words);
     const {
       timeoutMs = CALL_TIMEOUT_MS,
       addresses = this.isDetached ? [] : this.addressesOf(shard),
@@ -144,6 +123,7 @@ export class ShardCalls {
     for (const [at, address] of addresses.entries()) {
       try {
         const reply = unpackReply(await this.#links.request({ shard, address }, words, timeoutMs));
+        // A node that is stopping has not run the request, so the next one may.
         const isStopping = reply instanceof ErrorReply && reply.text === STOPPING.text;
         if (!isStopping || at === addresses.length - 1) return reply;
         this.prefer(shard, addresses[at + 1]);
@@ -155,6 +135,11 @@ export class ShardCalls {
       }
     }
     return new ErrorReply(`CLUSTERDOWN A shard cannot be reached (${reason})`);
+  }
+
+  /** A detached copy has two ids: its own, and that of its original. */
+  #isOwn(shard: ShardId): boolean {
+    return shard === this.#clusterId || (shard !== ANY_SHARD && shard === this.#table.state.self);
   }
 
   #answer(words: readonly Bytes[]): Reply | Promise<Reply> {

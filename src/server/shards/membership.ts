@@ -16,6 +16,7 @@ import { isForked } from "./problems.ts";
 import type { ShardReport } from "./report.ts";
 import { SHARDS_MAX } from "./roster_steps.ts";
 import { differingNames } from "./settings.ts";
+import { ANY_SHARD } from "./links.ts";
 import { fromJson, SHARD_NAME, step } from "./shard_command.ts";
 
 /** A read without effect: after it, this node has applied all that its shard has committed. */
@@ -74,7 +75,7 @@ export class ShardMembership {
 
   /** The report of the cluster with a node at this peer address. */
   async probe(address: string): Promise<ShardReport | ErrorReply> {
-    const reply = await this.#callAt("", address, ["report"]);
+    const reply = await this.#callAt(ANY_SHARD, address, ["report"]);
     if (!(reply instanceof ErrorReply)) return fromJson<ShardReport>(reply);
     const reason = reply.text.replace(/^[^(]*\((.*)\)$/, "$1");
     return err(`Cannot add the shard: ${reason}. Check that this is a running node's peer port`);

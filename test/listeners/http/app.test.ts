@@ -3,7 +3,8 @@ import { Buffer } from "node:buffer";
 import { fromResponse, toRequest } from "../../../src/listeners/http/fetch_adapter.ts";
 import { HeldBody } from "../../../src/listeners/http/protocol/request_body.ts";
 import type { HttpExecutor } from "../../../src/listeners/http/types.ts";
-import { HttpApp, type HttpOptions } from "../../../src/listeners/http_app.ts";
+import { HttpApp } from "../../../src/listeners/http_app.ts";
+import type { HttpOptions } from "../../../src/listeners/http_parts.ts";
 import { BODY_BYTES_MAX, fakeExecutor, TOKEN } from "./fake_app.ts";
 
 const ORIGIN = "https://app.example";

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import type { HttpOptions } from "../../../src/listeners/http_app.ts";
+import type { HttpOptions } from "../../../src/listeners/http_parts.ts";
 import { fakeExecutor, serveFake } from "./fake_app.ts";
 import { type RawResponse, sendRaw } from "./raw_client.ts";
 

@@ -1,5 +1,6 @@
 import process from "node:process";
-import { HttpApp, type HttpOptions } from "../../../src/listeners/http_app.ts";
+import { HttpApp } from "../../../src/listeners/http_app.ts";
+import type { HttpOptions } from "../../../src/listeners/http_parts.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
 import type { HttpExecutor } from "../../../src/listeners/http/types.ts";
 import * as replies from "../../../src/resp/reply.ts";
