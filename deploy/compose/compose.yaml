@@ -3,9 +3,8 @@ name: balsa
 
 x-node: &node
   image: balsa
-  build:
-    context: ../..
-    dockerfile: deploy/docker/Dockerfile
+  # Service a builds it for all.
+  pull_policy: never
   restart: unless-stopped
   stop_grace_period: 30s
   environment: &environment
@@ -21,6 +20,7 @@ x-node: &node
 services:
   a:
     <<: *node
+    build: { context: ../.., dockerfile: deploy/docker/Dockerfile }
     environment: { <<: *environment, BALSA_ADVERTISE: a, BALSA_REPLICA_ANNOUNCE_PORT: "6379" }
     ports: ["127.0.0.1:6379:6379", "127.0.0.1:8080:8080"]
     volumes: ["data-a:/data"]
@@ -34,12 +34,23 @@ services:
     environment: { <<: *environment, BALSA_ADVERTISE: c, BALSA_REPLICA_ANNOUNCE_PORT: "6381" }
     ports: ["127.0.0.1:6381:6379", "127.0.0.1:8082:8080"]
     volumes: ["data-c:/data"]
-  # Applications connect here, and notice no failover.
+  # Applications connect here, and notice no failover. Give them
+  # depends_on: { proxy: { condition: service_healthy } }
   proxy:
     <<: *node
-    command: proxy --nodes a,b,c --host 0.0.0.0 --http-port 8080
+    command: proxy --nodes a,b,c --host 0.0.0.0 --http-port 8080 --drain 20
+    # So it stops before the nodes.
+    depends_on: [a, b, c]
     environment: {}
-    healthcheck: { test: ["CMD", "bash", "-c", "</dev/tcp/127.0.0.1/6379"] }
+    healthcheck:
+      test:
+        - CMD
+        - bash
+        - -c
+        - >-
+            exec 3<>/dev/tcp/127.0.0.1/8080 &&
+            printf 'GET /ready HTTP/1.1\r\nHost: localhost\r\n\r\n' >&3 &&
+            read -r _ status _ <&3 && [ "$$status" = 200 ]
     ports: ["127.0.0.1:7379:6379", "127.0.0.1:9080:8080"]
 
 # A name of one letter would be read as a drive of Windows.

@@ -15,8 +15,8 @@ spec:
           image: balsa
           imagePullPolicy: IfNotPresent
           restartPolicy: Always
-          # The headless Service of the nodes.
-          command: [balsa, proxy, --nodes, "dns:balsa-nodes"]
+          # The headless Service of the nodes. The drain serves other sidecars that are still at work.
+          command: [balsa, proxy, --nodes, "dns:balsa-nodes", --drain, "20"]
           startupProbe:
             exec: { command: [bash, -c, "</dev/tcp/127.0.0.1/6379"] }
             periodSeconds: 1

@@ -8,7 +8,9 @@ import { eventually, executable, step } from "./steps.ts";
 
 const CLI = "redis-cli -a secret --no-auth-warning";
 const COMPOSE = "BALSA_PASSWORD=secret BALSA_CLUSTER_SECRET=another " +
-  "docker compose -f /media/context/deploy/compose/compose.yaml";
+  "docker compose -f /media/context/deploy/compose/compose.yaml -f stage.yaml";
+/** Replaces the first stage of the build. */
+const STAGE = "services: { a: { build: { additional_contexts: { build: /media/build } } } }";
 
 const MANUAL = readFileSync(join(ROOT, "docs/deploy.md"), "utf8");
 const REDIS_COMPOSE = /```yaml\n(services:\n {2}redis:[^`]*)```/.exec(MANUAL)![1];
@@ -52,8 +54,10 @@ export async function docker(): Promise<void> {
     assert.match(await guest.sh("docker top balsa -o uid,pid"), /^UID +PID\n10001 +\d+$/);
     await expectCleanStop("balsa");
   });
-  await step("Compose starts a healthy cluster", async () => {
-    await guest.sh(`${COMPOSE} up -d`);
+  await step("Compose builds the image, and starts a healthy cluster with its proxy", async () => {
+    await guest.sh(`cat >stage.yaml; docker rm balsa; docker rmi balsa; ${COMPOSE} up -d`, STAGE);
+    await prints(state("balsa-proxy-1", "Health.Status"), "healthy");
+    assert.equal(await guest.sh(`${CLI} -p 7379 INCR visits`), "1");
     await prints(`${CLI} -p 6380 SET hello world`, "OK");
     await prints(state("balsa-a-1", "Health.Status"), "healthy");
   });
@@ -63,6 +67,16 @@ export async function docker(): Promise<void> {
     assert(leader !== undefined && !status.includes("*:"), status);
     await guest.sh(`docker kill balsa-${leader}-1`);
     await prints(`${CLI} -p ${leader === "a" ? 6380 : 6379} SET hello again`, "OK");
+    assert.equal(await guest.sh(`${CLI} -p 7379 INCR visits`), "2");
+  });
+  await step("a worker finishes its job while Compose stops", async () => {
+    const replies = await guest.sh(`{ echo PING; until [ -s replies ]; do sleep 1; done
+        ${COMPOSE} stop >/dev/null 2>&1 &
+        until docker logs balsa-proxy-1 2>&1 | grep -q SIGTERM; do sleep 1; done
+        sleep 6; echo INCR visits
+      } | stdbuf -oL ${CLI} -p 7379 >replies; cat replies; docker wait balsa-proxy-1`);
+    assert.equal(replies, "PONG\n3\n0");
+    await guest.sh("docker wait balsa-a-1 balsa-b-1 balsa-c-1");
   });
   await step("new containers keep the data", async () => {
     await guest.sh(`${COMPOSE} down; ${COMPOSE} up -d`);

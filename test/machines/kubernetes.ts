@@ -1,5 +1,8 @@
 // The chart and the plain manifests, as docs/deploy.md describes them.
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { ROOT } from "../system/harness.ts";
 import { type Kubernetes, startKubernetes } from "./kubernetes_cluster.ts";
 import { eventually, releaseFile, step } from "./steps.ts";
 
@@ -7,6 +10,13 @@ const SECRETS = "--from-literal=password=secret --from-literal=cluster-secret=an
 const ROLLOUT = "kubectl rollout status statefulset/balsa --timeout 30m";
 /** The host measures these timeouts, and its clock is much faster than that of a busy guest. */
 const PATIENT = "--timeout 40m --set rollout.hookTimeoutSeconds=1800";
+/** It writes at its start, and a while after it is asked to stop. */
+const APPLICATION = [
+  "bash",
+  "-ec",
+  `count() { REDISCLI_AUTH=secret redis-cli -e INCR "$@"; }
+  trap 'sleep 6; count stops; exit' TERM; count starts; sleep infinity & wait`,
+];
 const KEYS = Array.from({ length: 100 }, (_, at) => `key:${at}`);
 
 /** The release's chart, from its installation to two shards. */
@@ -58,7 +68,7 @@ export async function chart(): Promise<void> {
   });
 }
 
-/** The manifests in deploy/kubernetes. */
+/** The manifests in deploy/kubernetes, and the sidecar. */
 export async function manifests(): Promise<void> {
   const cluster = await startKubernetes();
   const { sh } = cluster;
@@ -70,9 +80,25 @@ export async function manifests(): Promise<void> {
     assert.equal(await sh("kubectl exec balsa-0 -- balsa cli SET hello world"), "OK");
     await writeKeys(cluster);
   });
+  await step("the sidecar serves its application from the start", async () => {
+    const manifest = readFileSync(join(ROOT, "deploy/sidecar/application.yaml"), "utf8")
+      .replace("image: balsa", "$&:next")
+      .replace(
+        /( +)image: application/,
+        `$1image: balsa:next\n$1command: ${JSON.stringify(APPLICATION)}`,
+      );
+    await sh("kubectl apply -f -", manifest);
+    await eventually(() => ask(cluster, ["GET starts"]), ["1"]);
+    const restarts = "jsonpath={..containerStatuses[0].restartCount}";
+    assert.equal(await sh(`kubectl get pods -l app=application -o '${restarts}'`), "0");
+  });
   await step("a rolling update keeps the data", async () => {
     await sh(`kubectl rollout restart statefulset/balsa; ${ROLLOUT}`);
     await expectKeys(cluster);
+  });
+  await step("the sidecar stops after its application", async () => {
+    await sh("kubectl delete deployment application --cascade=foreground");
+    assert.deepEqual(await ask(cluster, ["GET stops"]), ["1"]);
   });
 }
 

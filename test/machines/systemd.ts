@@ -9,7 +9,9 @@ const TLS = [
   ...[`TLS_CA_CERT_FILE=${CERTS}/ca.pem`, "TLS_PEERS=required"],
 ];
 
-/** The unit as docs/deploy.md describes it. */
+const PROXY_FLAGS = "--nodes 127.0.0.1 --port 7379 --tls --cacert /etc/balsa-proxy/ca.pem";
+
+/** The units as docs/deploy.md describes them. */
 export async function systemd(): Promise<void> {
   const guest = await guestWithUnit();
   const prints = async (script: string, text: string) => assert.equal(await guest.sh(script), text);
@@ -49,6 +51,34 @@ export async function systemd(): Promise<void> {
     const pid = await guest.sh(show("MainPID"));
     await prints(`systemctl reload balsa; ${secureGet}; ${show("MainPID")}`, `world\n${pid}`);
   });
+  await step("the proxy listens when it counts as started", () =>
+    prints(
+      `install -m 644 /media/deploy/systemd/balsa-proxy.service /etc/systemd/system/
+      install -D -m 644 ${CERTS}/ca.pem /etc/balsa-proxy/ca.pem
+      echo 'PROXY_FLAGS="${PROXY_FLAGS}"' >/etc/balsa-proxy/proxy.env
+      systemctl start balsa-proxy; redis-cli -p 7379 GET hello`,
+      "world",
+    ));
+  await step("both units return after many quick failures", async () => {
+    for (const unit of ["balsa", "balsa-proxy"]) {
+      await guest.sh(`until [ $(systemctl show -P NRestarts ${unit}) -ge 7 ]; do
+        test $(systemctl show -P ActiveState ${unit}) != failed
+        systemctl kill -s KILL ${unit} 2>/dev/null || sleep 0.1
+      done`);
+    }
+    await eventually(
+      () => guest.sh("systemctl is-active balsa-proxy; redis-cli -p 7379 GET hello"),
+      "active\nworld",
+    );
+  });
+  await step("a worker finishes its job while both units stop", () =>
+    prints(
+      `{ echo PING; until [ -s replies ]; do sleep 1; done
+        systemctl stop --no-block balsa balsa-proxy; sleep 8; echo INCR jobs
+      } | stdbuf -oL redis-cli -p 7379 >replies
+      systemctl stop balsa balsa-proxy; cat replies; systemctl show -P Result balsa-proxy`,
+      "PONG\n1\nsuccess",
+    ));
   await step("a start with refused settings fails", async () => {
     await configure(guest, ["HOST=0.0.0.0"]);
     await assert.rejects(guest.sh("systemctl restart balsa"), /Job for balsa.service failed/);
