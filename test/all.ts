@@ -43,6 +43,7 @@ const WAITING = [
   "test/system/client_faults/short.test.ts",
   "test/system/clients/{descriptors,wall_clock}.test.ts",
   "test/system/cluster/{isolation,lost_memory_writes,memory_durability,memory_requests,replicas}.test.ts",
+  "test/system/deploy/first_cluster.test.ts",
   "test/system/disks/slow_reads.test.ts",
   "test/system/http/changes.test.ts",
 ];

@@ -1,4 +1,4 @@
-# Sourced in new network, mount and PID namespaces. Makes three machines, each with its own network
+# Sourced in new network, mount and PID namespaces. Makes five machines, each with its own network
 # and system folders, and the commands that reach them. $HOME is a scratch directory.
 here=$(dirname "${BASH_SOURCE[0]}")
 ip link set lo up
@@ -8,7 +8,7 @@ ip link set switch up
 mkdir "$HOME/share" "$HOME/machines"
 mount -t tmpfs tmpfs "$HOME/machines"
 
-for n in 1 2 3; do
+for n in 1 2 3 4 9; do
   machine=$HOME/machines/10.0.0.$n
   mkdir -p "$machine"/{home,etc/systemd/system,etc/cron.d}
   cp -a /etc/{passwd,group,login.defs,alternatives} "$machine/etc"
@@ -19,6 +19,7 @@ for n in 1 2 3; do
     mkdir /mnt/backups
     mount --bind "$HOME/share" /mnt/backups
     install "$1/systemctl" /usr/local/bin/
+    printf "#!/bin/sh\necho >\$NOTIFY_SOCKET\n" | install /dev/stdin /usr/local/bin/systemd-notify
     ln -s /usr/bin/env /usr/local/bin/sudo
     echo $$
     exec sleep infinity' "$machine" "$here" >"$machine/started" &
@@ -37,7 +38,30 @@ ssh() {
 
 scp() {
   local target=${!#}
-  cp "${@:1:$#-1}" "$HOME/machines/${target%%:*}/home/${target#*:}"
+  local folder=$HOME/machines/${target%%:*}/home
+  cp "${@:1:$#-1}" "$folder/${target#*:}"
+  # The first machines may begin with the previous release, so that the upgrade is real.
+  if [[ -n $PREVIOUS && $target != 10.0.0.4: && $* = *.service* ]]; then
+    cp "$PREVIOUS" "$folder/balsa"
+  fi
+}
+
+# The application counts on one connection while it can, and records each reply and error.
+start_application() {
+  touch "$HOME/replies"
+  while true; do
+    ssh "$APP" "REDISCLI_AUTH=$PASSWORD stdbuf -oL redis-cli -r -1 -i 0.05 INCR writes" || sleep 0.2
+  done >>"$HOME/replies" 2>&1 </dev/null &
+}
+
+# Waits for a further write of the application, and then notes the end of a section.
+section_done() {
+  local before
+  before=$(grep -c '^[0-9]' "$HOME/replies" || true)
+  until [ "$(grep -c '^[0-9]' "$HOME/replies")" -gt "$before" ]; do sleep 0.2; done
+  echo "# $1" | tee -a "$HOME/replies"
+  echo "certificate: $(openssl s_client -connect "$B:6379" </dev/null 2>/dev/null |
+    openssl x509 -noout -serial -issuer | xargs)"
 }
 
 # The webhook prints what it receives.
