@@ -59,7 +59,10 @@ export const PROXY_FLAGS = {
     defaultText: "10s",
     help: "how long a command waits while no node serves, up to 60s",
   },
-  drain: SERVE_FLAGS.drain,
+  drain: {
+    ...SERVE_FLAGS.drain,
+    help: "after SIGTERM, fail /ready but serve clients for up to this long",
+  },
   "close-subscribers": {
     kind: kinds.toggle(),
     default: false,

@@ -4,7 +4,14 @@ import { FrameInput } from "../listeners/proxied/frames.ts";
 import { FrameOutput, StreamOutput } from "../listeners/proxied/output.ts";
 import { MAGIC, type Report, TO_NODE, TO_PROXY } from "../listeners/proxied/wire.ts";
 import type { StreamSocket } from "../sockets/types.ts";
-import { type Failure, failureOfError, failureOfReply, NO_NODE, UNANSWERED } from "./failures.ts";
+import {
+  type Failure,
+  failureOfError,
+  failureOfReply,
+  NO_NODE,
+  NOT_ACCEPTED,
+  UNANSWERED,
+} from "./failures.ts";
 import type { ProxyOutside } from "./outside.ts";
 
 /** How long a node may be silent after it has announced a long command, if it cannot repeat that. */
@@ -56,11 +63,14 @@ export class NodeConnection {
     this.#events = events;
     const { defer } = outside;
     this.#output = new FrameOutput(socket, { format: "shared", dataType: TO_NODE.data, defer });
-    const ended = () =>
-      this.close(this.report ? { reason: "it has closed the connection" } : UNANSWERED);
+    const ended = (failure: Failure): void => {
+      if (failure !== UNANSWERED) this.close(failure);
+      else if (this.report !== undefined) this.close({ reason: "it has closed the connection" });
+      else this.close(socket.authorized ? NOT_ACCEPTED : UNANSWERED);
+    };
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
-    socket.on("error", (error) => this.close(failureOfError(error)));
-    socket.on("close", ended);
+    socket.on("error", (error) => ended(failureOfError(error)));
+    socket.on("close", () => ended(UNANSWERED));
     socket.write(MAGIC.shared, "latin1");
     this.probe(true, Buffer.from(name));
   }

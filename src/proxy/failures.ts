@@ -17,6 +17,10 @@ export const NEEDS_TLS: Failure = {
   reason: "it speaks TLS: the proxy needs --tls",
   isLasting: true,
 };
+export const NOT_ACCEPTED: Failure = {
+  reason: "it closes connections after the TLS handshake: it needs a valid certificate in --cert",
+  isLasting: true,
+};
 export const FULL: Failure = { reason: "max number of clients reached", isLasting: true };
 const TOO_OLD: Failure = {
   reason: "it does not run Balsa 0.7.0 or later: upgrade the nodes first, and then the proxies",

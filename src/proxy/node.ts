@@ -3,7 +3,7 @@ import { PROXY_MOVE_MS, SESSION_CERTAIN_MS } from "../constants.ts";
 import type { Report } from "../listeners/proxied/wire.ts";
 import { type HostPort, joinAddress } from "../transport/address.ts";
 import { type ConnectionEvents, NodeConnection } from "./connection.ts";
-import { type Failure, NEEDS_TLS, NOT_YET, SILENT, UNANSWERED } from "./failures.ts";
+import { type Failure, NEEDS_TLS, NOT_ACCEPTED, NOT_YET, SILENT, UNANSWERED } from "./failures.ts";
 import type { ProxyOutside } from "./outside.ts";
 
 /** The interval of the probes while no request waits. */
@@ -164,7 +164,11 @@ export class Node implements ConnectionEvents {
     if (connection === this.connection) this.connection = undefined;
     else if (connection === this.#dialed) this.#dialed = undefined;
     else return;
-    this.failure = failure === UNANSWERED && this.#speaksTls ? NEEDS_TLS : failure;
+    const found = failure === UNANSWERED && this.#speaksTls ? NEEDS_TLS : failure;
+    // A node that stops amid a handshake looks the same, but only once.
+    this.failure = found === NOT_ACCEPTED && this.failure?.reason !== found.reason
+      ? { reason: found.reason }
+      : found;
     if (failure === UNANSWERED && connection.report === undefined) void this.#checkForTls();
     this.#options.onChange(this, false);
   }

@@ -30,6 +30,7 @@ export class ProxyCore implements PageSources {
   readonly #options: RelayOptions & ProxySettings;
   #timer: Timer | undefined;
   #logged = new ProxyCounts();
+  #hasServedHttp = false;
   #wasServing = false;
   #troubledMs = 0;
 
@@ -54,7 +55,11 @@ export class ProxyCore implements PageSources {
       outside,
       nodes: this.nodes,
       counts: this.counts,
-      ownResponse: (request) => ownResponse(request, this),
+      ownResponse: (request) => {
+        const response = ownResponse(request, this);
+        this.#hasServedHttp ||= response === undefined;
+        return response;
+      },
       buffers,
       tooLarge: drop,
       ended: (relay) => this.#relays.delete(relay),
@@ -64,6 +69,11 @@ export class ProxyCore implements PageSources {
 
   get clients(): number {
     return this.#relays.size;
+  }
+
+  /** Whether a worker may be amid a job. One that uses HTTP has no connection meanwhile. */
+  get mayHaveWorkers(): boolean {
+    return this.clients > 0 || this.#hasServedHttp;
   }
 
   get heldBytes(): number {

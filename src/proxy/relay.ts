@@ -142,6 +142,8 @@ export class Relay implements LinkEvents, Holder {
     const isWaiting = !this.isIdle || this.#phase === "leaving";
     this.#quietMs += intervalMs;
     this.#mayReconnect = true;
+    const isAtRest = !isWaiting && this.heldBytes === 0 && (this.#flags & ~FLAG.waits) === 0;
+    if (isAtRest && (this.#link === undefined || this.#link.node === nodes.best)) return;
     if (this.#client.isBehind) this.#client.stalledMs += intervalMs;
     this.#stalledMs = isWaiting && (this.#hasFailed || !isServed)
       ? this.#stalledMs + intervalMs

@@ -31,6 +31,9 @@ const KEEP_ALIVE_MS = 15_000;
 const DNS_INTERVAL_MS = 5000;
 /** How long a stop waits for the commands in progress. */
 const STOP_MS = 5000;
+/** A drain ends early after this long without a client. */
+const UNUSED_MS = 3000;
+const DRAIN_STEP_MS = 100;
 const REFUSED_MAX = 8;
 /** The file descriptors of listeners, connections to nodes and refused clients. */
 const SPARE_DESCRIPTORS = 64;
@@ -61,7 +64,7 @@ export const PROXY_DEFAULTS = {
 export interface RunningProxy {
   readonly port: number | undefined;
   readonly httpPort: number | undefined;
-  /** Fails /ready but serves for `drainMs`, and then closes each connection between two commands. */
+  /** Fails /ready but serves up to `drainMs`. Then closes each connection between two commands. */
   stop(drainMs?: number): Promise<void>;
 }
 
@@ -113,7 +116,14 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
   };
   const stop = async (drainMs = 0): Promise<void> => {
     core.isDraining = true;
-    if (drainMs > 0) await sleep(SYSTEM_CLOCK, drainMs);
+    for (
+      let [leftMs, unusedMs] = [drainMs, 0];
+      leftMs > 0 && unusedMs < UNUSED_MS;
+      leftMs -= DRAIN_STEP_MS
+    ) {
+      await sleep(SYSTEM_CLOCK, DRAIN_STEP_MS);
+      unusedMs = core.mayHaveWorkers ? 0 : unusedMs + DRAIN_STEP_MS;
+    }
     stopWatching?.();
     stopResolving();
     for (const each of ports.splice(0)) each.close();

@@ -7,6 +7,8 @@ export interface StreamSocket {
   readonly remotePort?: number;
   readonly localAddress?: string;
   readonly localPort?: number;
+  /** Only with TLS: whether the handshake has verified the other side. */
+  readonly authorized?: boolean;
   /** Only for a stream of Node.js: what it has read ahead since it was paused. */
   readonly readableLength?: number;
   /** The bytes that are not sent yet. */

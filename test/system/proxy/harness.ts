@@ -76,8 +76,10 @@ export class Network {
   port = 0;
   /** Whether new connections are refused. */
   isDown = false;
-  /** The number of connections so far. */
+  /** What it has carried so far. */
   connections = 0;
+  chunks = 0;
+  bytes = 0;
   readonly #open = new Map<Socket, Socket>();
   #sends = 0;
   #losesReplies = false;
@@ -94,6 +96,10 @@ export class Network {
       near.on("data", () => made.#sends++);
       for (const [from, to] of [[near, far], [far, near]]) {
         from.setNoDelay().on("error", () => to.destroy()).pipe(to);
+        from.on("data", ({ length }) => {
+          made.chunks++;
+          made.bytes += length;
+        });
       }
       if (delayMs > 0) {
         near.unpipe(far).on("data", (chunk) => setTimeout(() => far.write(chunk), delayMs))

@@ -42,6 +42,8 @@ for (const { runtime, title, isMissing } of TURNS) {
         `--tls-port=${port}`,
         `--tls-cert-file=${folder.pathOf("127.0.0.1")}`,
         `--tls-key-file=${folder.pathOf("127.0.0.1", "key")}`,
+        `--tls-ca-cert-file=${folder.pathOf("ca")}`,
+        "--tls-auth-clients=optional",
       ],
     });
     copyFileSync(other.pathOf("ca"), ca);
@@ -51,9 +53,17 @@ for (const { runtime, title, isMissing } of TURNS) {
       ["--request-timeout=60s", "--tls", "--cacert", ca],
       runtime,
     );
+    const stranger = await startProxy([port], [
+      "--request-timeout=60s",
+      "--tls",
+      `--cacert=${folder.pathOf("ca")}`,
+      `--cert=${other.pathOf("127.0.0.1")}`,
+      `--key=${other.pathOf("127.0.0.1", "key")}`,
+    ], runtime);
     // Three timeouts would be longer than this test may take.
     for (let left = 3; left > 0; left--) {
       expect(await replyAt(plain, "INCR", "n")).toMatch(/^CLUSTERDOWN .*needs --tls/);
+      expect(await replyAt(stranger, "INCR", "n")).toMatch(/^CLUSTERDOWN .*certificate/);
       expect(await replyAt(proxy, "INCR", "n")).toMatch(/^CLUSTERDOWN .*certificate/);
     }
     copyFileSync(folder.pathOf("ca"), ca);

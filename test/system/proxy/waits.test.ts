@@ -166,7 +166,7 @@ test("the limits of a tenant do not refuse the state of its connections", async 
 });
 
 test("with --drain it serves after SIGTERM, but is not ready", async () => {
-  const proxy = await startProxy([(await startBalsa()).port], ["--drain", "5"]);
+  const proxy = await startProxy([(await startBalsa()).port], ["--drain", "10m"]);
   const worker = await RespClient.open(proxy.port);
   expect(await worker.command("INCR", "n")).toBe(1);
   const stopped = proxy.stop();
@@ -175,6 +175,8 @@ test("with --drain it serves after SIGTERM, but is not ready", async () => {
     "/ready",
   );
   expect(await worker.command("INCR", "n")).toBe(2);
-  expect(await (await RespClient.open(proxy.port)).command("INCR", "n")).toBe(3);
+  const late = await RespClient.open(proxy.port);
+  expect(await late.command("INCR", "n")).toBe(3);
+  for (const each of [worker, late]) each.close();
   expect((await stopped).code).toBe(0);
 });
