@@ -121,6 +121,8 @@ export const OUTPUT_CHUNK_BYTES = 256 * 1024;
 export const REPLY_STRING_BYTES = 56;
 /** The measured memory for a name that a client watches, waits for or is subscribed to. */
 export const LISTED_NAME_BYTES = 400;
+/** An incomplete request or body of this size waits for memory. Shorter ones count for their client. */
+export const QUEUED_INPUT_BYTES = 64 * 1024;
 /** Reading from a waiting connection pauses once this many bytes of requests are buffered. */
 export const INPUT_HIGH_WATER_BYTES = 256 * 1024;
 /** The most unanswered requests of one connection; then reading from it pauses. */

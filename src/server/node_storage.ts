@@ -277,7 +277,8 @@ function assemble(
   const { disk, clock, logger, loader } = outside;
   const { log, ops, snapshots, faults } = open;
   const task = { statePath, driver: driver.name };
-  const admitsThread = () => ops.work.pressure.grows(THREAD_BYTES);
+  // The other half may use the margin: the budget ends a thread that takes too much of that.
+  const admitsThread = () => ops.work.pressure.grows(THREAD_BYTES / 2);
   const scans = new StateScans({ ops, log, clock, task, admitsThread, run: outside.scanState });
   const rdb = new RdbFiles({
     ops,

@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 import { encodingOf } from "../../base/decode_text.ts";
-import { HTTP_BODY_BYTES_PER_S_MIN } from "../../constants.ts";
+import { HTTP_BODY_BYTES_PER_S_MIN, QUEUED_INPUT_BYTES } from "../../constants.ts";
 import type { BodyReceiver, RequestBody } from "./protocol/request_body.ts";
 import type { HttpCounts } from "./counts.ts";
 import { HttpProblem } from "./types.ts";
@@ -10,8 +10,6 @@ import { LEVEL } from "../../server/memory/gauge.ts";
 import type { Holder } from "../../server/memory/byte_queue.ts";
 import { NO_MEMORY_IN_TIME } from "../../server/errors.ts";
 
-/** Shorter bodies count for their connection, in the account of clients. */
-export const CHARGED_BYTES_MIN = 64 * 1024;
 /** The memory of a parsed item besides its text. */
 const ITEM_BYTES = 64;
 const COMMA = 0x2c;
@@ -57,7 +55,7 @@ export class BodyReader {
   atOnce({ length, whole }: RequestBody): Body | undefined {
     const { bytesMax } = this.#limits;
     if (length !== "chunked" && length > bytesMax) return tooLarge(bytesMax, String(length));
-    if (whole === undefined || whole.length >= CHARGED_BYTES_MIN) return undefined;
+    if (whole === undefined || whole.length >= QUEUED_INPUT_BYTES) return undefined;
     this.#counts.bytesIn += whole.length;
     return whole;
   }
@@ -76,9 +74,9 @@ export class BodyReader {
     // A waiting request would keep the buffers of its closed socket, which no account counts.
     body.abandoned?.then(() => holder.proceed?.(false));
     try {
-      if (declared >= CHARGED_BYTES_MIN && !await add(declared)) return await run(NO_MEMORY);
+      if (declared >= QUEUED_INPUT_BYTES && !await add(declared)) return await run(NO_MEMORY);
       const whole = await this.#receive(body, declared, holder);
-      const isLarge = !(whole instanceof HttpProblem) && whole.length >= CHARGED_BYTES_MIN;
+      const isLarge = !(whole instanceof HttpProblem) && whole.length >= QUEUED_INPUT_BYTES;
       const fits = !isLarge || await add(parsedBytes(whole, kind));
       return await run(fits ? whole : NO_MEMORY);
     } finally {
@@ -94,7 +92,7 @@ export class BodyReader {
     let startMs = performance.now();
     const pieces: Buffer[] = [];
     // Joining the pieces of a large body would take its memory twice.
-    const whole = declared >= CHARGED_BYTES_MIN ? Buffer.allocUnsafeSlow(declared) : undefined;
+    const whole = declared >= QUEUED_INPUT_BYTES ? Buffer.allocUnsafeSlow(declared) : undefined;
     let bytes = 0;
     let isOver = false;
     const finish = (outcome: Body) => {
@@ -124,7 +122,7 @@ export class BodyReader {
         if (whole === undefined) pieces.push(piece);
         else whole.set(piece, bytes - piece.length);
         if (bytes > bytesMax) return finish(tooLarge(bytesMax, `at least ${bytes}`));
-        if (bytes < CHARGED_BYTES_MIN) return;
+        if (bytes < QUEUED_INPUT_BYTES) return;
         arriving.progressed();
         if (bytes <= declared) return;
         if (!budget.receives(2 * piece.length, LEVEL.last)) finish(NO_MEMORY);

@@ -1,6 +1,10 @@
 import type { Buffer } from "node:buffer";
 import { utf8Encode } from "../../base/bytes.ts";
-import { INPUT_HIGH_WATER_BYTES } from "../../constants.ts";
+import {
+  HTTP_BODY_BYTES_MAX,
+  INPUT_HIGH_WATER_BYTES,
+  QUEUED_INPUT_BYTES,
+} from "../../constants.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
 import { type IncomingRequest, RequestReader } from "./protocol/request_reader.ts";
 import { HttpResponse } from "./protocol/response.ts";
@@ -16,7 +20,6 @@ import type { ClientConnection } from "../../server/clients/session.ts";
 import { type HttpOrigin, originOf } from "./origins.ts";
 import { Tunnel } from "../proxied/tunnel.ts";
 import { ProxiedRequests } from "./proxied_requests.ts";
-import { CHARGED_BYTES_MIN } from "./body.ts";
 
 /** Answers a request. It neither throws nor rejects. */
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
@@ -97,7 +100,7 @@ export class HttpConnection implements ClientConnection {
 
   /** The memory of its input and unsent output, without large bodies and long replies. */
   get heldBytes(): number {
-    const requestBytes = Math.min(this.#receivedBytes, CHARGED_BYTES_MIN);
+    const requestBytes = Math.min(this.#receivedBytes, QUEUED_INPUT_BYTES);
     const { readableLength = 0, writableLength } = this.#socket;
     return Math.max(requestBytes, this.#reader.heldBytes) + readableLength + writableLength;
   }
@@ -263,9 +266,9 @@ export class HttpConnection implements ClientConnection {
   throttle(): void {
     const isAhead = this.#reader.heldBytes > INPUT_HIGH_WATER_BYTES ||
       (this.#reader.isBodyWaiting && !this.#isLast);
-    // A client may write its whole pipeline before it reads.
+    // A client may write its whole pipeline before it reads. It needs no login for that.
     const buffers = isAhead && !this.#isLast && this.#output.isBehind &&
-      this.#surroundings.mayBuffer?.();
+      this.#reader.heldBytes < HTTP_BODY_BYTES_MAX && this.#surroundings.mayBuffer?.();
     if (this.#isClosing || !isAhead || buffers) return this.#readOn();
     this.#isPaused = true;
     this.#socket.pause();

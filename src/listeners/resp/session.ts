@@ -5,6 +5,7 @@ import {
   OUTPUT_CHUNK_BYTES,
   OUTPUT_HIGH_WATER_BYTES,
   OUTPUT_LIMIT_BYTES,
+  QUEUED_INPUT_BYTES,
   UNAUTHENTICATED_OUTPUT_BYTES,
 } from "../../constants.ts";
 import { ProtocolError, RequestDecoder, TOO_BIG } from "../../resp/decoder.ts";
@@ -438,7 +439,9 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (this.#large !== undefined && (this.outputBlocked || (this.blocked && this.#held))) {
       this.#releaseLarge();
     }
-    const pause = this.#decoder.expectedBytes > INPUT_HIGH_WATER_BYTES && !this.#mayRead();
+    const isArriving = this.#exhausted && this.authenticated;
+    const freeBytes = isArriving ? QUEUED_INPUT_BYTES : INPUT_HIGH_WATER_BYTES;
+    const pause = this.#decoder.expectedBytes > freeBytes && !this.#mayRead();
     if (pause === this.#paused) return;
     this.#paused = pause;
     if (pause) this.#socket.pause();

@@ -7,6 +7,7 @@ import type { Tracking } from "./tracking.ts";
 import type { Watchers } from "./watches.ts";
 import type { MemoryBudget } from "../memory/budget.ts";
 import { ReplayState } from "../replay_state.ts";
+import { LEVEL } from "../memory/gauge.ts";
 
 /** Notifies this node's clients of the effects of commands as they are applied. */
 export interface Notifications {
@@ -118,7 +119,9 @@ export class ClientNotifications implements Notifications {
     if (this.#missed.includes(tenant)) return false;
     const { budget } = this.#options;
     const bytes = bytesOf(message);
-    const bytesMax = budget.allocates(bytes) ? budget.plan.sharedBytes / 2 : HELD_BYTES_MIN;
+    const bytesMax = budget.allocates(bytes, LEVEL.last)
+      ? budget.plan.sharedBytes / 2
+      : HELD_BYTES_MIN;
     if (this.#heldBytes > bytesMax) {
       this.#missed.push(tenant);
       this.#held = this.#held.filter((each) => each.isForAll || each.tenant !== tenant);

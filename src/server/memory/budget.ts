@@ -19,7 +19,7 @@ const GIVES_WAY: readonly { name: AccountName; level: number; keeps: number }[] 
   { name: "clients", level: LEVEL.last, keeps: 1 / 16 },
   { name: "replies", level: LEVEL.last, keeps: 1 / 16 }, // closes those with the most unread
   { name: "sessions", level: LEVEL.last, keeps: 1 / 16 }, // drops the replies kept for proxies
-  { name: "connections", level: LEVEL.last, keeps: 1 / 16 }, // closes the newest
+  { name: "connections", level: LEVEL.last, keeps: 1 / 4 }, // closes the newest
   { name: "threads", level: LEVEL.last, keeps: 0 }, // ends a dump or a verification
   { name: "requests", level: LEVEL.ceiling, keeps: 1 / 16 }, // ends the newest that wait
 ];

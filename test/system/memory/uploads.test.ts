@@ -8,7 +8,7 @@ import { RespClient } from "../resp_client.ts";
 import { MIB, times, Visitor } from "./consumers.ts";
 import { testIn256Mb } from "./small_node.ts";
 
-const BODY = Buffer.alloc(2 * MIB, "x");
+const BODY = Buffer.alloc(MIB, "x");
 const HEAD = "POST /set/upload HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n" +
   `Content-Length: ${BODY.length}\r\n\r\n`;
 
@@ -42,8 +42,8 @@ testIn256Mb(
     const proxy = await startProxy([server.port]);
     for (const [ports, how] of [[server, "end"], [proxy, "write"]] as const) {
       const visitor = new Visitor(ports);
-      expect(await Promise.all(times(12, () => upload(visitor, how)))).toEqual(
-        times(12, () => "200"),
+      expect(await Promise.all(times(24, () => upload(visitor, how)))).toEqual(
+        times(24, () => "200"),
       );
       visitor.leave();
     }
