@@ -20,6 +20,8 @@ export interface Outflow {
 export class OutputScheduler {
   /** Announces a slice before it is written. */
   onWrite: (bytes: number) => void = () => {};
+  /** Whether the memory of long output is needed. It then gets as much time as other work. */
+  isUrgent: () => boolean = () => false;
   #waiting: Outflow[] = [];
   /** Also true during a turn, which takes the outputs that are added meanwhile. */
   #isScheduled = false;
@@ -50,7 +52,7 @@ export class OutputScheduler {
 
   #turn(sinceMs: number): void {
     const startMs = performance.now();
-    const turnMsMax = Math.max(TURN_MS, (startMs - sinceMs) * SHARE_MIN);
+    const turnMsMax = Math.max(TURN_MS, (startMs - sinceMs) * (this.isUrgent() ? 1 : SHARE_MIN));
     const waiting = this.#waiting;
     let at = 0;
     this.#deferredBytes = 0;

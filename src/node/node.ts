@@ -202,6 +202,7 @@ export class Node implements RunningServer {
       storage.metadata,
       (each) => this.#gateway().accept(each),
     );
+    this.#scheduler.isUrgent = () => this.#core.budget.isShort;
     this.#scheduler.onWrite = (bytes) => {
       this.#core.budget.allocates(OUTPUT_FACTOR * bytes);
       if (this.#core.server !== undefined) this.#core.server.answers.unread.slices++;

@@ -7,6 +7,8 @@ import type { ReadsOptions } from "./reads/reads.ts";
 import type { LocalReplies } from "./state_machine/local_replies.ts";
 import { LISTED_NAME_BYTES } from "../constants.ts";
 import { INPUT_FACTOR } from "./memory/budget.ts";
+import { NO_MEMORY_IN_TIME, NOT_DONE } from "./errors.ts";
+import type { Reply } from "../resp/reply.ts";
 
 /** All that a Raft group knows of this node's clients. */
 export interface GroupClients extends
@@ -38,6 +40,12 @@ export interface GroupClients extends
 export function groupClientsOf(loop: Loop, runStep: RunStep): GroupClients {
   const { answers, blocking, pops, notifications, budget } = loop.connections;
   const timedOut = (pending: Pending) => loop.server.admission.separationGate.timedOut(pending);
+  // A leader that is slow for lack of memory does not lack a leader. A proxy acts on NOT_DONE.
+  const withCause = ({ session }: Pending, reply: Reply) =>
+    reply === NOT_DONE && budget.isShort && loop.group.leadership.isLeader && session.connection &&
+      !session.isProxied
+      ? NO_MEMORY_IN_TIME
+      : reply;
   return {
     blocking,
     pops,
@@ -45,7 +53,8 @@ export function groupClientsOf(loop: Loop, runStep: RunStep): GroupClients {
     runStep,
     ownMessages: answers.ownMessages,
     unread: answers.unread,
-    reply: (pending, reply, durationMs) => loop.server.completeLogged(pending, reply, durationMs),
+    reply: (pending, reply, durationMs) =>
+      loop.server.completeLogged(pending, withCause(pending, reply), durationMs),
     // One turn may run the reads of many clients, which keep names, or do not take their replies.
     beforeRead: ({ bytes, argv }) =>
       budget.receives(INPUT_FACTOR * bytes + (argv.length - 1) * LISTED_NAME_BYTES),
@@ -55,7 +64,7 @@ export function groupClientsOf(loop: Loop, runStep: RunStep): GroupClients {
     },
     giveUp: (pending, reply) => {
       pending.session.onGiveUp?.();
-      answers.complete(pending, reply, 0);
+      answers.complete(pending, withCause(pending, reply), 0);
       timedOut(pending);
     },
     timedOut,

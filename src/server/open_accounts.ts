@@ -21,7 +21,7 @@ export function openAccounts(
   const [{ pressure }, { unread }] = [ops.work, answers];
   // A read that can wait for others leaves the margin alone.
   const readLevel = () =>
-    group.reads.isRunning && unread.bytes > unread.bytesMax / 8 ? LEVEL.high : LEVEL.alone;
+    unread.canWait && unread.bytes > unread.bytesMax / 8 ? LEVEL.high : LEVEL.alone;
   pressure.onAllocate = (bytes) =>
     budget.allocates(bytes, pressure.readBytes === undefined ? LEVEL.critical : readLevel());
   scripting.onAllocate = (bytes) => pressure.grows(bytes);

@@ -47,6 +47,8 @@ export class UnreadReplies {
   isProcessFull: () => boolean = () => false;
   /** Counts the slices that sockets have taken, which shows that clients are reading. */
   slices = 0;
+  /** Whether the running read waits, and does not fail, if it is stopped for lack of space. */
+  canWait = false;
   #bytes = 0;
   readonly #values = new SharedValues();
   /** The number of clients of each held reply that is no single value. */

@@ -157,7 +157,8 @@ export class MemoryBudget {
     const [{ gauge }, wantedBytes] = [this, this.#wantedBytes];
     if (wantedBytes === undefined) return;
     this.#wantedBytes = undefined;
-    const freeBytes = gauge.read();
+    // What was allocated since the collection may be garbage.
+    const freeBytes = Math.max(gauge.read(), this.#collected.freeBytes);
     // With no more than it lacks, the next collection would be due at once.
     const spareBytes = GARBAGE_SHARE.margin * gauge.marginBytes;
     let freedBytes = 0;

@@ -127,8 +127,6 @@ export class Reads {
   readonly #cold: ColdReads;
   readonly #short: ShortReads;
   readonly noops: Noops;
-  /** Whether the running command is one of these reads, which can wait for memory. */
-  isRunning = false;
   #gathered: Pending[] = [];
   readonly #rounds = new Map<number, Round>();
   /** Other nodes' requests to this leader, by the id of the round on this node. */
@@ -520,9 +518,9 @@ export class Reads {
   }
 
   readonly #run = (reads: readonly Pending[]): void => {
-    this.isRunning = true;
+    this.#options.unread.canWait = true;
     this.#options.ops.readTogether(() => this.#runEach(reads));
-    this.isRunning = false;
+    this.#options.unread.canWait = false;
   };
 
   #runEach(reads: readonly Pending[]): void {

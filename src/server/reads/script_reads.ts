@@ -79,14 +79,23 @@ export function asLogged(pending: Pending, unread: UnreadReplies): Pending {
   if (command.tries !== undefined) return { ...pending, command: command.tries };
   if (command.path !== "read") return pending;
   const isWriter = command.name === "fcall" || command.onlyReads !== undefined;
-  if (!isWriter) return { ...pending, command: bounded(command, unread) };
+  if (!isWriter) return { ...pending, command: bounded(pending, unread) };
   return { ...pending, command: { ...command, path: "write" } };
 }
 
 /** Returns a read that runs among the commands of the log, on this node alone. */
-function bounded(command: DataCommand, unread: UnreadReplies): Pending["command"] {
+function bounded({ command, session, ticket }: Pending, unread: UnreadReplies): Pending["command"] {
   if (command.waiting !== undefined) return command;
-  const run: DataCommand["run"] = (context, argv) => readWithin(unread, context, command, argv);
+  const run: DataCommand["run"] = (context, argv) => {
+    const { canWait } = unread;
+    // See `Reads.waitsAfterLog`.
+    unread.canWait ||= session.pendingLog === 1 && ticket === undefined;
+    try {
+      return readWithin(unread, context, command, argv);
+    } finally {
+      unread.canWait = canWait;
+    }
+  };
   return inOneShape(command, run);
 }
 
