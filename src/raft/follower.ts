@@ -83,6 +83,16 @@ function contradictsCommitted({ log }: RaftState, message: AppendRequest): boole
   return (log.term(prevIndex + count) ?? term) !== term;
 }
 
+/**
+ * Whether an append brings only a commit, so that its answer would repeat the last one. If that was
+ * lost, the leader asks again, and then brings no news.
+ */
+function isCommitNotice({ answered, term, log }: RaftState, message: AppendRequest): boolean {
+  const { entries, prevIndex, commit, round, memory } = message;
+  return entries.length === 0 && memory === undefined && Math.min(commit, prevIndex) > log.commit &&
+    answered.term === term && answered.index === prevIndex && answered.round >= round;
+}
+
 /** The receiver's part of AppendEntries (figure 2). */
 export function stepAppend(state: RaftState, message: AppendRequest): void {
   const { log } = state;
@@ -104,8 +114,11 @@ export function stepAppend(state: RaftState, message: AppendRequest): void {
   const lastNew = message.prevIndex + message.entries.length;
   const { memory } = message;
   if (!takeEntries(state, message.entries, skip, memory?.mayDelay)) return;
+  const isNotice = isCommitNotice(state, message);
   commitOnFollower(state, Math.min(message.commit, lastNew));
+  if (isNotice) return;
   respondAppend(state, message, true, lastNew, 0, 0);
+  state.answered = { term: state.term, index: lastNew, round: message.round };
   if (memory === undefined) return;
   log.memoryCommit = Math.max(log.memoryCommit, Math.min(memory.commit, lastNew));
   state.leaderAllowsDelay = memory.mayDelay;
@@ -192,6 +205,7 @@ export function stepHeartbeat(state: RaftState, message: HeartbeatRequest): void
     term: state.term,
     round: message.round,
   } as const;
+  state.answered.round = message.round;
   if (state.log.durableTerm === state.term) state.sendNow(response);
   else state.sendAfterPersist(response);
 }

@@ -104,6 +104,12 @@ export class RaftState {
   mustSync = false;
   /** On a follower: whether the last append that asked for a receipt allowed a late fsync. */
   leaderAllowsDelay = true;
+  /** On a follower: its last acknowledgement, and the last round that it has answered. */
+  answered: { readonly term: number; readonly index: number; round: number } = {
+    term: 0,
+    index: 0,
+    round: 0,
+  };
   forgotten: Forgotten | undefined;
   readStates: ReadState[] = [];
   readsFailed: number[] = [];

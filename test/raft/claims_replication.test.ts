@@ -1,7 +1,7 @@
 // Claims about the log, its replication, snapshots and limits from "In Search of an Understandable
 // Consensus Algorithm" (given by section number only) and from Ongaro's thesis (marked as such).
 import { describe, expect, test } from "bun:test";
-import type { Entry } from "../../src/raft/types.ts";
+import type { AppendRequest, Entry } from "../../src/raft/types.ts";
 import { entry, InHand, ofType } from "./in_hand.ts";
 
 const DATA = new Uint8Array([1, 2, 3]);
@@ -205,6 +205,21 @@ describe("a leader", () => {
     node.raft.holdsCommitNotice = false;
     const told = ofType(node.drain().messages, "append");
     expect(told.map(({ entries, commit }) => [entries.length, commit])).toEqual([[0, 3], [0, 3]]);
+  });
+
+  test("gets no answer to a commit alone, unless it asks again or has begun a round", () => {
+    const node = new InHand();
+    const answersTo = (fields: Partial<AppendRequest>) => {
+      const empty = { prevIndex: 2, prevTerm: 1, entries: [], commit: 0, round: 1 };
+      node.raft.step({ type: "append", from: 2, to: 1, term: 1, ...empty, ...fields });
+      return ofType(node.drain().messages, "append_response").length;
+    };
+    const entries = [1, 2].map((
+      index,
+    ) => ({ index, term: 1, kind: "normal", data: DATA } as const));
+    expect(answersTo({ prevIndex: 0, prevTerm: 0, entries })).toBe(1);
+    expect([answersTo({ commit: 1 }), node.status.commit]).toEqual([0, 1]);
+    expect([answersTo({ commit: 1 }), answersTo({ commit: 2, round: 2 })]).toEqual([1, 1]);
   });
 
   test("sends appends beside its own write, and counts itself when that is done (10.2.1)", () => {

@@ -513,11 +513,11 @@ export class Writes {
 
   /** Notifies other nodes that an entry is committed, if no next entry does so at once. */
   #noticeLater(): void {
-    const { raft, clock, schedule } = this.#options;
-    if (!raft.holdsCommitNotice) return;
+    const { raft, ops, clock, schedule } = this.#options;
+    // This runs again when that later entry is applied.
+    if (!raft.holdsCommitNotice || this.#proposedIndex > ops.applied.index) return;
     this.#noticeTimer ??= clock.after(NOTICE_MS, () => {
       this.#noticeTimer = undefined;
-      if (raft.uncommitted > 0) return this.#noticeLater();
       raft.holdsCommitNotice = false;
       schedule();
     });
@@ -542,6 +542,8 @@ export class Writes {
     const proposed = raft.propose(encodeBatch(timeMs, seed, encoded, batch), batch, inMemory);
     if (!proposed.ok) return false;
     this.#proposedIndex = proposed.index;
+    this.#noticeTimer?.cancel();
+    this.#noticeTimer = undefined;
     if (!isFirst && ops.applied.version < SINCE.elapsedLogTime) this.#raisingIndex = proposed.index;
     // The clients of another node wait until it knows that their entry is committed.
     if (segments.some(({ node }) => node !== identity.nodeId)) this.#foreignIndex = proposed.index;

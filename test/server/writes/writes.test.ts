@@ -149,6 +149,7 @@ test("a commit is announced with the next entry, or when none follows; at once t
   write("a");
   expect(raft.holdsCommitNotice).toBe(true);
   writes.settle(1);
+  ops.setApplied({ ...ops.applied, index: 1 });
   writes.entryApplied();
   while (raft.holdsCommitNotice) await new Promise((resolve) => setTimeout(resolve, 1));
   expect(turns).toBeGreaterThan(0);
