@@ -77,6 +77,8 @@ export interface BackupStatus {
   /** How often the last attempts have failed, and why; 0 and "" if they have not. */
   readonly failures?: number;
   readonly error?: string;
+  /** Whether `error` only says that work in progress takes long. */
+  readonly isSlow?: boolean;
 }
 
 /** Something that an operator should act on. */

@@ -92,6 +92,11 @@ export class TermWriter implements ChainOwner {
     return isUsable && this.#behindSince === "election" && this.#chain?.error === undefined;
   }
 
+  /** Whether its work goes on without a failure, however slowly. */
+  get isWorking(): boolean {
+    return !this.isStuck && (this.#round.error ?? this.#chain?.error) === undefined;
+  }
+
   /** Whether the last attempt has failed, or the chain that is needed cannot be started now. */
   get isStuck(): boolean {
     const { clock, source } = this.#options;

@@ -66,6 +66,7 @@ export class BackupWriter {
       },
       failures: error === "" ? 0 : Math.max(1, term.failures),
       error,
+      ...error !== "" && term.isWorking && { isSlow: true },
     };
   }
 

@@ -47,6 +47,7 @@ export const SEVERITIES = {
   disk_stalled: "warning",
   disk_space_low: "warning",
   snapshot_blocked: "warning",
+  backup_slow: "warning",
   backup_flags_differ: "warning",
   replicaof_syncing: "warning",
   certificate_expiring: "warning",
@@ -411,13 +412,17 @@ function* backups(facts: HealthFacts): Problems {
   const { place, snapshotIndex, ageMs = 0, intervalMs = 0, failures = 0, error = "" } = backup;
   const reason = error === "" ? "" : `: ${error}`;
   const check = "that the leader can write to the backup location, and read its log.";
-  if (snapshotIndex === 0) {
+  const isOld = ageMs > intervalMs + BACKUP_DELAY_MS_MAX;
+  if (backup.isSlow && !isOld) {
+    const remedy = "If this lasts, give the leader more processor time or bandwidth.";
+    yield problem("backup_slow", `the backup to ${place} is delayed${reason}`, remedy);
+  } else if (snapshotIndex === 0) {
     const message = `the backup at ${place} has no restorable snapshot yet${reason}`;
     yield problem("backup_no_snapshot", message, `Wait for the first upload, or check ${check}`);
   } else if (failures > 0) {
     yield problem("backup_failing", `the backup to ${place} is failing${reason}`, `Check ${check}`);
   }
-  if (ageMs > intervalMs + BACKUP_DELAY_MS_MAX) {
+  if (isOld) {
     const message = `the backup lacks the writes of the last ${Math.ceil(ageMs / 1000)} s`;
     yield problem("backup_old", message, `Check the bandwidth and ${check}`);
   }

@@ -153,6 +153,13 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["a good backup", backup({}, [BACKS_UP, BACKS_UP, { role: "replica" }]), ""],
   ["a failing backup", backup({ failures: 1, error: "403" }), "backup_failing"],
   ["no snapshot", backup({ snapshotIndex: 0, failures: 1, error: "x" }), "backup_no_snapshot"],
+  ["a slow backup", backup({ failures: 1, isSlow: true, ageMs: 9000 }), "backup_slow"],
+  ["a slow first snapshot", backup({ snapshotIndex: 0, failures: 1, isSlow: true }), "backup_slow"],
+  [
+    "a hanging upload",
+    backup({ failures: 1, isSlow: true, ageMs: 60_001 }),
+    "backup_failing backup_old",
+  ],
   ["an old backup", backup({ ageMs: 60_001 }), "backup_old"],
   ["within its interval", backup({ ageMs: 360_000, intervalMs: 300_000 }), ""],
   ["beyond its interval", backup({ ageMs: 360_001, intervalMs: 300_000 }), "backup_old"],
