@@ -42,6 +42,7 @@ import { benchDataTypes } from "./data_types.ts";
 import { benchSearch } from "./search.ts";
 import { benchTls } from "./tls.ts";
 import { benchProxy } from "./proxy.ts";
+import { benchRegions } from "./regions/regions.ts";
 
 const ROUNDS = 3;
 const CLIENTS = 50;
@@ -59,6 +60,8 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 --overview [--quick]: the main tables of docs/performance.md, in about nine minutes
 
 --proxy [--quick]: the rates of balsa proxy beside HAProxy, its memory, and its pauses
+
+--regions [--quick]: latency, traffic and processor shares of distant nodes, beside $ETCD
 
 --durability [--quick]: only its tables of both durability levels, beside appendfsync everysec
 
@@ -271,6 +274,7 @@ async function main(): Promise<void> {
       mixes: { type: "boolean", default: false },
       failover: { type: "boolean", default: false },
       proxy: { type: "boolean", default: false },
+      regions: { type: "boolean", default: false },
       tls: { type: "boolean", default: false },
       help: { type: "boolean", short: "h" },
       sizes: { type: "string", default: "10000,100000,1000000,10000000" },
@@ -300,6 +304,11 @@ async function main(): Promise<void> {
   }
   if (values.proxy) {
     for await (const block of benchProxy(values.quick ? 1 : 5)) console.log(`${block}\n`);
+    return;
+  }
+  if (values.regions) {
+    const blocks = benchRegions(values.quick ? 5 : 20, process.env.ETCD);
+    for await (const block of blocks) console.log(`${block}\n`);
     return;
   }
   if (values.http) {

@@ -1,4 +1,4 @@
-import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
+import { readFileSync, rmdirSync } from "node:fs";
 import { orThrow } from "../system/cluster/cluster.ts";
 import { freePort, sleep, startRedis, until } from "../system/harness.ts";
 import { RespClient, RespError } from "../system/resp_client.ts";
@@ -7,11 +7,12 @@ import { drive, request } from "./driver.ts";
 import { capture, median } from "./load.ts";
 import { makeGroup } from "./memory_group.ts";
 import { slowDisk } from "./overview/deployments.ts";
+import { limitProcessor } from "./processor_group.ts";
 import { table } from "./report.ts";
 
 const VALUE = "x".repeat(64);
-/** Each node gets 20 ms of processor time in 100 ms. */
-const [QUOTA_US, PERIOD_US] = [20_000, 100_000];
+/** The share of a core that each node gets. */
+const SHARE = 0.2;
 const FSYNC_MS = 20;
 const ROUNDS = 5;
 
@@ -21,20 +22,6 @@ export const SHARD_BENCHMARKS = {
   move: benchMove,
   "large-key": benchLargeKey,
 };
-
-/** Moves a process into a cgroup (version 1 or 2) that limits its processor time. Returns its path. */
-function limitProcessor(pid: number): string {
-  const own = readFileSync("/proc/self/cgroup", "latin1");
-  const v1 = /:cpu(?:,\w+)?:(.*)/.exec(own)?.[1];
-  const path = `/sys/fs/cgroup${
-    v1 === undefined ? /^0::(.*)/m.exec(own)![1] : `/cpu${v1}`
-  }/balsa-bench-${pid}`;
-  mkdirSync(path);
-  if (v1 === undefined) writeFileSync(`${path}/cpu.max`, `${QUOTA_US} ${PERIOD_US}`);
-  else writeFileSync(`${path}/cpu.cfs_quota_us`, `${QUOTA_US}`);
-  writeFileSync(`${path}/cgroup.procs`, `${pid}`);
-  return path;
-}
 
 /** SETs a second of all shards, each with 50 clients and 25,000 keys. */
 async function writeRate(all: TestShards, requests: number, depth: number): Promise<number> {
@@ -67,7 +54,7 @@ async function compare(sides: readonly TestShards[], requests: number, depth: nu
 async function withLimitedProcessor(scale: number): Promise<string[]> {
   const sides = [await TestShards.start(1), await TestShards.start(4)];
   for (const side of sides) await writeRate(side, 800_000 * scale, 16);
-  const groups = sides.flatMap(({ nodes }) => nodes.map(({ pid }) => limitProcessor(pid)));
+  const groups = sides.flatMap(({ nodes }) => nodes.map(({ pid }) => limitProcessor(pid, SHARE)));
   const cells = await compare(sides, 100_000 * scale, 16);
   for (const path of groups) rmdirSync(path);
   return ["a fifth of a core, pipelines of 16", ...cells];

@@ -1,4 +1,3 @@
-import { connect, createServer, type Server, type Socket } from "node:net";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
@@ -7,6 +6,7 @@ import { ClusterNode, distinctPort, TestCluster } from "../system/cluster/cluste
 import { DEFAULT_RUNTIME, scratchDirectory, sleep, until } from "../system/harness.ts";
 import { RespClient } from "../system/resp_client.ts";
 import { median } from "../bench/load.ts";
+import { DistantLink } from "../bench/regions/link.ts";
 
 const ROUND_TRIPS_MS = [20, 80, 200];
 const VOTERS = 3;
@@ -45,34 +45,6 @@ interface Trouble {
   readonly catchUpMs: number;
 }
 
-/** Passes on what each side of a connection sends, after half a round trip. */
-class DelayingProxy {
-  readonly #server: Server;
-  readonly #sockets = new Set<Socket>();
-
-  constructor(port: number, target: number, oneWayMs: number) {
-    this.#server = createServer((dialer) => {
-      const acceptor = connect({ host: "127.0.0.1", port: target });
-      for (const [from, to] of [[dialer, acceptor], [acceptor, dialer]]) {
-        this.#sockets.add(from);
-        from.setNoDelay(true);
-        from.on("data", (chunk) => setTimeout(() => to.write(chunk), oneWayMs));
-        from.on("error", () => {});
-        from.on("close", () => {
-          this.#sockets.delete(from);
-          setTimeout(() => to.destroy(), oneWayMs);
-        });
-      }
-    });
-    this.#server.listen(port, "127.0.0.1");
-  }
-
-  close(): void {
-    this.#server.close();
-    for (const socket of this.#sockets) socket.destroy();
-  }
-}
-
 /** The ports of a node, and the address that others know. */
 interface Place {
   readonly port: number;
@@ -83,7 +55,7 @@ interface Place {
 
 /** Three voters and some replicas, each in a region of its own. */
 class World {
-  readonly #proxies: DelayingProxy[] = [];
+  readonly #proxies: DistantLink[] = [];
   readonly #roundTripMs: number;
   readonly #ports: number[] = [];
   readonly cluster = new TestCluster([]);
@@ -137,7 +109,7 @@ class World {
     { port, peerPort, proxyPort, address }: Place,
     flags: readonly string[],
   ): ClusterNode {
-    this.#proxies.push(new DelayingProxy(proxyPort, peerPort, this.#roundTripMs / 2));
+    this.#proxies.push(new DistantLink(proxyPort, peerPort, this.#roundTripMs / 2));
     const node = new ClusterNode({
       port,
       peerPort,
