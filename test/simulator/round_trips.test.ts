@@ -50,7 +50,7 @@ async function tripsOf(text: string, before?: string): Promise<number[]> {
 beforeAll(async () => {
   await cluster.start();
   await open("leader")(`SELECT 2; SCRIPT LOAD ${SCRIPT}; XADD x * f v; SADD s a; SET k v;
-    SETRANGE long 5000 x; ACL SETUSER default >pw`);
+    ACL SETUSER default >pw`);
   // A node runs a new script alone, to learn how long it takes.
   await tripsOf(READY + `; ${EVALSHA}; EVAL_RO return(1) 0`.repeat(3));
 });
@@ -109,7 +109,7 @@ test("a write joins a read that has begun", async () => {
 
 test.each([
   ["KEYS k; INCR n", [3, 4, 3]],
-  ["CLIENT CONSISTENCY stale; GET long; INCR n", [2, 2, 3]],
+  ["CLIENT CONSISTENCY stale; SRANDMEMBER s -300; INCR n", [2, 2, 3]],
   ["LPUSH q a; BRPOP q 1", [3, 4, 3]],
   ["WATCH k; MULTI; INCR n; EXEC", [3, 4, 4]],
 ])("`%s` runs in two parts", async (text, trips) => {
