@@ -34,9 +34,9 @@ const PATIENCE_MS = 500;
 /** After a restart, the subscribers of all proxies have this long to return before the publishers. */
 const SUBSCRIBERS_FIRST_MS = 200;
 /**
- * A client waits only a little beyond the timeout of its blocking command. So after an outage of the
- * first duration, it is closed at that timeout. One whose timeout is at most the second has left by
- * then, or waits without a limit.
+ * A client waits only a little beyond the timeout of its blocking command. So after an outage of
+ * the first duration, it is closed at that timeout. One whose timeout is at most the second has
+ * left by then, or waits without a limit.
  */
 const OUTAGE_MS = 5000;
 const SHORT_WAIT_MS = 10_000;

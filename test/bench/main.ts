@@ -59,7 +59,7 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 
 --overview [--quick]: the main tables of docs/performance.md, in about nine minutes
 
---proxy [--quick]: the rates of balsa proxy beside HAProxy, its memory, and its pauses
+--proxy [--quick]: the rates of balsa proxy beside twemproxy; its memory, traffic and pauses
 
 --regions [--quick]: latency, traffic and processor shares of distant nodes, beside $ETCD
 

@@ -1,24 +1,38 @@
-import { freePort, launch, residentBytes, type Server, sleep, until } from "../system/harness.ts";
-import { TestCluster } from "../system/cluster/cluster.ts";
-import { metricOf, startProxy, StrictClients } from "../system/proxy/harness.ts";
+import { rmdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import {
+  cpuSeconds,
+  freePort,
+  launch,
+  residentBytes,
+  scratchDirectory,
+  type Server,
+  sleep,
+  until,
+} from "../system/harness.ts";
+import { TestCertificates } from "../system/cluster/certificates.ts";
+import { limitProcessor } from "./processor_group.ts";
+import { type ClusterNode, orThrow, TestCluster } from "../system/cluster/cluster.ts";
+import { metricOf, Network, startProxy, StrictClients } from "../system/proxy/harness.ts";
 import { RespClient } from "../system/resp_client.ts";
-import { proxyCommand } from "../system/ways_in.ts";
 import { fill, type Load, median, runLoad } from "./load.ts";
 import { rowName, table } from "./report.ts";
 
 const LOADS: readonly Load[] = (["GET", "SET"] as const).flatMap((command) => [
   { command, clients: 1, pipeline: 1, requests: 2000 },
-  { command, clients: 1, pipeline: 16, requests: 16_000 },
-  { command, clients: 50, pipeline: 1, requests: 20_000 },
-  { command, clients: 50, pipeline: 16, requests: 80_000 },
+  { command, clients: 50, pipeline: 1, requests: 40_000 },
+  { command, clients: 50, pipeline: 16, requests: 160_000 },
 ]);
-const CONNECTIONS = 1000;
+const CONNECTIONS = 5000;
+const CROWD = 1000;
+const IDLE_MS = 20_000;
+/** The headers of IP, TCP and TLS, and an acknowledgement. */
+const PACKET_BYTES = 126;
 
-/** Measures `balsa proxy` beside HAProxy, in front of three nodes. Yields the tables. */
+/** Measures `balsa proxy` beside direct clients and twemproxy, in front of three nodes. Yields the tables. */
 export async function* benchProxy(rounds: number): AsyncGenerator<string> {
   const cluster = await TestCluster.start();
   const proxy = await startProxy(cluster.nodes.map(({ port }) => port));
-  yield await rates((await cluster.leader()).port, proxy, rounds);
   const clients: RespClient[] = [];
   while (clients.length < CONNECTIONS) clients.push(await RespClient.open(proxy.port));
   for (let left = 10; left > 0; left--) {
@@ -28,31 +42,106 @@ export async function* benchProxy(rounds: number): AsyncGenerator<string> {
     Math.round(residentBytes(proxy.pid) / 1e6)
   } MB`;
   for (const client of clients) client.close();
+  yield await rates(await cluster.leader(), proxy, rounds);
   yield await pauses(cluster, proxy, rounds);
+  yield await idleTraffic(await cluster.leader());
+  await Promise.all([proxy.stop(), cluster.kill()]);
+  const samples: number[] = [];
+  while (samples.length < rounds) samples.push(await crowdedPauseMs());
+  yield `${CROWD} clients with TLS, nodes on a quarter of a core: a kill pauses them for ` +
+    `${median(samples).toFixed(0)} ms (longest: ${Math.max(...samples).toFixed(0)})`;
 }
 
-async function rates(leaderPort: number, proxy: Server, rounds: number): Promise<string> {
-  const ports = [proxy.port, await freePort()];
-  const haproxy = launch(
-    proxyCommand({ proxy: "haproxy", protocol: "resp" }, ports[1], leaderPort),
+/** twemproxy shares one connection too, but has no transactions, blocking commands or logins. */
+async function rates(leader: ClusterNode, proxy: Server, rounds: number): Promise<string> {
+  const ports = [proxy.port, leader.port, await freePort()];
+  const file = join(scratchDirectory(), "pool.yml");
+  writeFileSync(
+    file,
+    `pool:\n  listen: 127.0.0.1:${
+      ports[2]
+    }\n  redis: true\n  servers:\n    - 127.0.0.1:${leader.port}:1\n`,
+  );
+  const twemproxy = launch(
+    ["nutcracker", "-c", file, "-a", "127.0.0.1", "-s", `${await freePort()}`],
     "",
     {},
   );
-  await fill(proxy.port);
-  await fill(ports[1]);
+  for (const port of ports) await fill(port);
   const rows: string[][] = [];
   for (const load of LOADS) {
-    const samples: number[][] = [[], []];
-    for (let round = 0; round < rounds; round++) {
-      for (const side of [round % 2, 1 - round % 2]) {
-        samples[side].push((await runLoad(ports[side], load)).requestsPerSecond);
-      }
+    const samples = ports.map(() => ({ rates: [] as number[], costs: [] as number[] }));
+    for (let run = 0; run < rounds * ports.length; run++) {
+      const side = (run + Math.floor(run / ports.length)) % ports.length;
+      const before = cpuSeconds(leader.pid);
+      samples[side].rates.push((await runLoad(ports[side], load)).requestsPerSecond);
+      samples[side].costs.push((cpuSeconds(leader.pid) - before) * 1e6 / load.requests);
     }
-    const [own, other] = samples.map(median);
-    rows.push([rowName(load), own.toFixed(0), other.toFixed(0), (own / other).toFixed(2)]);
+    const cells = (["rates", "costs"] as const).flatMap((kind) => {
+      const [own, ...others] = samples.map((each) => median(each[kind]));
+      return [own.toFixed(0), ...others.map((other) => (own / other).toFixed(2))];
+    });
+    rows.push([rowName(load), ...cells]);
   }
-  haproxy.kill();
-  return table(["requests/s", "balsa proxy", "HAProxy", "ratio"], rows);
+  twemproxy.kill();
+  return table([
+    "balsa proxy",
+    "requests/s",
+    "to direct",
+    "to twemproxy",
+    "leader's µs",
+    "to direct",
+    "to twemproxy",
+  ], rows);
+}
+
+async function idleTraffic({ port }: ClusterNode): Promise<string> {
+  const network = await Network.to(port);
+  const proxy = await startProxy([network.port]);
+  const bytes = () => network.bytes + network.chunks * PACKET_BYTES;
+  await sleep(3000);
+  const before = bytes();
+  await sleep(IDLE_MS);
+  const gigabytes = (bytes() - before) / IDLE_MS * 30 * 86_400_000 / 1e9;
+  await proxy.stop();
+  return `an idle proxy and a node exchange ${gigabytes.toFixed(1)} GB a month`;
+}
+
+/** The longest wait of any client, each of which has logged in and writes once a second. */
+async function crowdedPauseMs(): Promise<number> {
+  const certificates = await TestCertificates.make("127.0.0.1");
+  const env = certificates.environmentOf("127.0.0.1", "required");
+  const ports = [await freePort(), await freePort(), await freePort()];
+  const left = [...ports];
+  const cluster = await TestCluster.start({
+    env,
+    wrapper: () => ["env", `BALSA_TLS_PORT=${left.pop()}`],
+  });
+  const leader = await cluster.leader();
+  const proxy = await startProxy(ports, ["--tls", "--cacert", certificates.folder.pathOf("ca")]);
+  orThrow(await leader.command("ACL", "SETUSER", "app", "on", ">pw", "~*", "+@all"));
+  const clients = new StrictClients();
+  let longestMs = 0;
+  for (let at = 0; at < CROWD; at++) {
+    const client = await RespClient.open(proxy.port);
+    orThrow(await client.command("AUTH", "app", "pw"));
+    clients.repeat(async () => {
+      await sleep(500 + Math.random() * 1000);
+      const startMs = performance.now();
+      orThrow(await client.command("INCR", `n${at}`));
+      longestMs = Math.max(longestMs, performance.now() - startMs);
+    });
+  }
+  await clients.goOn();
+  const groups = cluster.nodes.map(({ pid }) => limitProcessor(pid, 0.25));
+  await sleep(2000);
+  longestMs = 0;
+  await (await cluster.leader()).kill9();
+  await clients.goOn();
+  clients.stop();
+  await Promise.all([proxy.kill9(), cluster.kill()]);
+  for (const path of groups) rmdirSync(path);
+  return longestMs;
 }
 
 /** The longest wait of a client that counts, while the leader fails. */
