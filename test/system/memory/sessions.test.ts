@@ -37,9 +37,9 @@ testIn256Mb("connections that stall within a frame are closed", async (options) 
   const visitor = new Visitor(server);
   const client = await visitor.client();
   await CONSUMERS["incomplete frames"](visitor, new Prng(1));
-  const info = await client.command("INFO");
-  expect(info).toMatch(/^evicted_clients:\d{3}/m);
-  expect(info).toMatch(/^account_clients:\D*\d{7}/m);
+  const info = () => client.command("INFO") as Promise<string>;
+  await until(async () => /^evicted_clients:\d{3}/m.test(await info()), "evictions", 60_000);
+  expect(await info()).toMatch(/^account_clients:\D*\d{7}/m);
   visitor.leave();
   await server.kill9();
 });
