@@ -47,7 +47,7 @@ describe("the documentation", () => {
       ...Object.keys(devDependencies).filter(isUsed),
       ...Object.keys(peerDependencies),
     ];
-    const listed = rowsOf("docs/development.md").map(([first]) => first)
+    const listed = rowsOf("docs/internals/development.md").map(([first]) => first)
       .filter((first) =>
         /^`[@a-z]/.test(first) && page("package.json").includes(first.replaceAll("`", '"') + ":")
       );

@@ -1,5 +1,5 @@
 /*
- * The protocol of docs/protocol.md for three voters, in Promela. `bun run model` searches it.
+ * The protocol of docs/internals/protocol.md for three voters, in Promela. `bun run model` searches it.
  * Rules (C, V, R, T, Q) and invariants (I) have the numbers of that page. -DWITHOUT=NAME takes one
  * rule away.
  *

@@ -31,7 +31,7 @@ export interface AbsenceOptions {
 
 /**
  * Notices that this node was away: frozen, cut off, or behind its leader. Its clients may then have
- * repeated their commands elsewhere, and gone on (docs/protocol.md, A1 to A4).
+ * repeated their commands elsewhere, and gone on (docs/internals/protocol.md, A1 to A4).
  */
 export class Absence {
   /** Whether the last absence was so long that the end of a connection may come much later. */

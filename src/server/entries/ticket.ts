@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 export const SESSION_ID_BYTES = 16;
 export const NO_WORDS: readonly Bytes[] = [];
 
-/** The place of a logged command in a proxy's session (docs/protocol.md, S1 to S7). */
+/** The place of a logged command in a proxy's session (docs/internals/protocol.md, S1 to S7). */
 export interface Ticket {
   readonly id: Bytes;
   readonly attempt: number;

@@ -75,7 +75,7 @@ interface Earlier {
 
 /**
  * The requests of a proxy's session that come through one connection. It numbers them for the log,
- * and answers those that an earlier attempt has run (docs/protocol.md, S1 to S7).
+ * and answers those that an earlier attempt has run (docs/internals/protocol.md, S1 to S7).
  */
 export class SessionAttempt implements AttemptView {
   /** "" until the first request. */

@@ -63,7 +63,7 @@ export interface SessionCommandsOptions {
   readonly unblock: (waiter: Waiter) => void;
 }
 
-/** The state machine's part in the sessions of proxies (docs/protocol.md, S1 to S7). */
+/** The state machine's part in the sessions of proxies (docs/internals/protocol.md, S1 to S7). */
 export class SessionCommands implements WaitingSessions {
   readonly #options: SessionCommandsOptions;
   readonly #table: SessionTable;

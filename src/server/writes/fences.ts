@@ -25,7 +25,7 @@ interface Follower {
 
 /**
  * Makes a leader refuse the batches of a node that was away, until that node has withdrawn the
- * commands of clients that have left (docs/protocol.md, A2). A connection keeps its messages in
+ * commands of clients that have left (docs/internals/protocol.md, A2). A connection keeps its messages in
  * order, so batches need no mark.
  */
 export class Fences {

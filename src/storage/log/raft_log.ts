@@ -127,7 +127,7 @@ export class RaftLog implements LogStore {
       this.#rotation.close();
       throw error;
     }
-    // Without its record, a node cannot know that it remembers (docs/protocol.md, R1).
+    // Without its record, a node cannot know that it remembers (docs/internals/protocol.md, R1).
     const record = this.#witness?.read();
     this.#hasUnsynced = record === undefined
       ? this.#identity !== undefined && (this.#witness?.hasContent || options.hadWitness === true)

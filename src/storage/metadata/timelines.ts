@@ -29,7 +29,7 @@ const FIRST: Stored = { starts: [[0, 0]], skippedVersions: 0 };
 /**
  * Converts between the indexes of the log and the positions that clients see. They are equal until
  * entries are lost. New entries then reuse the indexes, but not the positions, and keys do not get
- * the lost versions again. See docs/protocol.md, T1.
+ * the lost versions again. See docs/internals/protocol.md, T1.
  */
 export class Timelines {
   readonly #settings: NamedTable<Bytes>;
