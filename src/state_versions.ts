@@ -14,14 +14,14 @@
  *   `legacy…`: in the folder's `legacy.ts`, or at the end of the file whose private helpers it uses.
  */
 
-/** The version of release 0.1.0. */
+/** The version of a log that has never raised it. Release 0.1.0 knows versions 1 to 4. */
 export const STATE_VERSION_FIRST: number = 1;
 /** The newest version that this release knows. Since 0.3.0, each release adds one version. */
 export const STATE_VERSION_NEWEST: number = 11;
 
 /** Each change of behaviour, with the version that introduced it. */
 export const SINCE = {
-  // Version 2, in release 0.2.0.
+  // Version 2, in release 0.1.0.
 
   /** The log has a version, which an entry raises. */
   versionedLog: 2,

@@ -57,7 +57,7 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 
 --steady --read-ms N [--limit-mb 256]: the same with data beyond memory, beside $KVROCKS
 
---overview [--quick]: the main tables of docs/performance.md, in about nine minutes
+--overview [--quick]: common commands beside Redis, in about nine minutes
 
 --proxy [--quick]: the rates of balsa proxy beside twemproxy; its memory, traffic and pauses
 

@@ -67,9 +67,12 @@ describe("the documentation", () => {
   });
 
   test("its links lead to headings", () => {
-    const names = readdirSync(fileURLToPath(new URL("../../docs", import.meta.url).href));
+    const names = readdirSync(fileURLToPath(new URL("../../docs", import.meta.url).href), {
+      recursive: true,
+      encoding: "utf8",
+    });
     const pages = names.filter((name) => name.endsWith(".md")).map((name) => `docs/${name}`);
-    const broken = ["README.md", ...pages].flatMap((path) =>
+    const broken = ["README.md", "CHANGELOG.md", ...pages].flatMap((path) =>
       [...page(path).matchAll(/\]\(([^)#:]*)#([^)]+)\)/g)]
         .filter(([, target, anchor]) =>
           !anchorsOf(target === "" ? path : join(dirname(path), target)).includes(anchor)

@@ -46,7 +46,9 @@ for (const name of names) {
   console.log(name);
   try {
     const missing = PARTS[name].programs.filter((program) => !hasProgram(program));
-    if (missing.length > 0) throw new Error(`install ${missing.join(", ")}: see docs/internals/testing.md`);
+    if (missing.length > 0) {
+      throw new Error(`install ${missing.join(", ")}: see docs/internals/testing.md`);
+    }
     await PARTS[name].run();
   } catch (error) {
     console.log(`FAILED  ${(error as Error).message}`);

@@ -34,7 +34,7 @@ const DURABILITY_ROWS: typeof SLOW_DISK_ROWS = [
 const CPU_HEAD = "CPU µs, Balsa / Redis";
 const RATE_HEAD = ["Balsa/s", "Redis/s", "ratio", "p99 ms, Balsa / Redis", CPU_HEAD];
 
-/** Measures Balsa beside Redis, and yields the Markdown for docs/performance.md block by block. */
+/** Measures Balsa beside Redis, and yields Markdown block by block. */
 export async function* benchOverview(effort: Effort): AsyncIterable<string> {
   const slow = await slowDisk(SLOW_FSYNC_MS);
   for (const [nodes, title] of SIZES) {

@@ -52,7 +52,7 @@ test("each flag of balsa serve is read", () => {
 });
 
 test("a parameter without effect has a reason that fits into INFO, and is in the manual", () => {
-  const page = readFileSync(join(ROOT, "docs/configuration.md"), "utf8");
+  const page = readFileSync(join(ROOT, "docs/internals/compatibility.md"), "utf8");
   const section = page.slice(page.indexOf("## Settings without effect"));
   const listed = [...section.slice(section.indexOf("### Parameters")).matchAll(/`([\w-]+)`/g)];
   const names = new Set(listed.map(([, name]) => name));
