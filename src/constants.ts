@@ -143,9 +143,9 @@ export const FORGET_REPLIES_PER_ENTRY = 256;
 
 // --- sessions of proxies -----------------------------------------------------------------------
 /** A session is deleted this long after its last command, by log time. */
-export const SESSION_LIFE_MS = 120_000;
+export const PROXY_SESSION_LIFE_MS = 120_000;
 /** Within this time, a missing session has never begun. The rest allows for differing clocks. */
-export const SESSION_CERTAIN_MS = SESSION_LIFE_MS * 3 / 4;
+export const PROXY_SESSION_CERTAIN_MS = PROXY_SESSION_LIFE_MS * 3 / 4;
 /** A proxy leaves a node that is silent, or cannot serve, for at least this long. */
 export const PROXY_MOVE_MS = 700;
 /** A certificate that expires within this time is a problem. */

@@ -9,6 +9,7 @@
  * - commands/legacy.ts lists the commands and options that were added, and the old handlers.
  * - commands/scripting/legacy.ts has what scripts could not call.
  * - server/replication/legacy.ts has what Redis replicas received.
+ * - storage/metadata/legacy.ts has the former table of idempotency keys.
  * - A difference in the middle of a handler is a check in place, such as
  *   `version < SINCE.shortDoubles`. If it takes more than a line, it calls a function named
  *   `legacy…`: in the folder's `legacy.ts`, or at the end of the file whose private helpers it uses.
@@ -227,7 +228,7 @@ export const SINCE = {
   /** RESTORE takes a known type in a payload of a later version of the format. */
   laterDumpVersions: 10,
   /** The leader refuses the batches that a node made before it knew that it had been away. */
-  fencedBatches: 10,
+  quarantinedBatches: 10,
   /** No work is counted for the clients of an empty key because another key has stream readers. */
   streamWaitersByKey: 10,
   /** When a stream's reader stays blocked, those with the same condition are not tried. */

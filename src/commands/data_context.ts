@@ -20,7 +20,7 @@ import type { Denial } from "./acl/denial.ts";
 import type { DataCommand } from "./command.ts";
 import type { SearchCatalog } from "./search/index/catalog.ts";
 import type { EffectsView } from "./effects_view.ts";
-import type { IdempotencyTable } from "../storage/metadata/idempotency.ts";
+import type { IdempotencyTable } from "../storage/metadata/legacy.ts";
 import type { CallObserver, ScriptSurroundings } from "./scripting/surroundings.ts";
 import { ITEM_BYTES } from "../storage/meters/memory_meter.ts";
 import type { SettingsTable } from "../storage/metadata/settings.ts";

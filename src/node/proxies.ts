@@ -1,7 +1,7 @@
 import { endpointsOf } from "../commands/discovery/endpoints.ts";
 import { type ProxiedNode, Proxies } from "../listeners/proxied/proxies.ts";
 import type { Metadata } from "../server/metadata.ts";
-import { standingOf } from "../server/sessions/standing.ts";
+import { standingOf } from "../server/proxy_sessions/standing.ts";
 import type { NodeCore } from "./core.ts";
 
 /** Makes the registry of a node's proxies, which learn of each change of its standing. */

@@ -1,5 +1,5 @@
 import { minOf } from "../base/arrays.ts";
-import { PROXY_MOVE_MS, SESSION_CERTAIN_MS } from "../constants.ts";
+import { PROXY_MOVE_MS, PROXY_SESSION_CERTAIN_MS } from "../constants.ts";
 import type { Report } from "../listeners/proxied/wire.ts";
 import { type HostPort, joinAddress } from "../transport/address.ts";
 import { type ConnectionEvents, NodeConnection } from "./connection.ts";
@@ -19,7 +19,7 @@ const DELAY_FACTOR = 3;
 const FADE_MS = 120_000;
 const ROUND_TRIPS = { first: 3, kept: 16 } as const;
 /** A command must carry a log time that the cluster still takes for recent. */
-const CURRENT_MS = SESSION_CERTAIN_MS / 6;
+const CURRENT_MS = PROXY_SESSION_CERTAIN_MS / 6;
 
 /** How well a node serves. A higher rank is preferred. */
 export const RANK = { unused: 0, waits: 1, drains: 2, serves: 3 } as const;

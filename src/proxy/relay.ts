@@ -1,7 +1,7 @@
 import type { Buffer } from "node:buffer";
 import { assert } from "../base/assert.ts";
 import { type Bytes, toBuffer } from "../base/bytes.ts";
-import { SESSION_CERTAIN_MS } from "../constants.ts";
+import { PROXY_SESSION_CERTAIN_MS } from "../constants.ts";
 import {
   FLAG,
   formatOf,
@@ -29,7 +29,7 @@ import { errorResponse, refuseHttp, refuseResp, timeoutMsOf } from "./refusals.t
 /** Reading from a client pauses while this much of its input waits to be sent. */
 const UNSENT_BYTES_MAX = 256 * 1024;
 /** A long wait gets a new log time at this interval, so that its outcome stays certain (S5). */
-const PING_MS = SESSION_CERTAIN_MS / 6;
+const PING_MS = PROXY_SESSION_CERTAIN_MS / 6;
 const PATIENCE_MS = 500;
 /** After a restart, the subscribers of all proxies have this long to return before the publishers. */
 const SUBSCRIBERS_FIRST_MS = 200;

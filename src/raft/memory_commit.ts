@@ -6,7 +6,7 @@ import type { RaftState } from "./state.ts";
 import type { AppendRequest } from "./types.ts";
 
 // Entries of `memory` durability are also committed once every voter has received them, so any
-// voter that has not crashed since refuses a log without them. See docs/internals/protocol.md, C2 and C3.
+// voter that has not crashed since refuses a log without them. See protocol.md, C2 and C3.
 
 function isChanging({ configuration, configurationIndex, log }: RaftState): boolean {
   return configurationIndex > log.commit || isJoint(configuration);

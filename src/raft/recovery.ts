@@ -4,7 +4,7 @@ import { isVoter, voteResult } from "./quorum.ts";
 import type { RaftState } from "./state.ts";
 import type { Entry, NodeId, RecoveryRequest, RecoveryResponse } from "./types.ts";
 
-// What follows a crash with unsynced entries. The rules have the numbers of docs/internals/protocol.md.
+// What follows a crash with unsynced entries. The rules are those of docs/internals/protocol.md.
 
 /** The first byte of a no-op whose leader may lack entries that were committed in memory (V6). */
 const LOSS_MARK = 0xff;

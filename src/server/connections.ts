@@ -40,7 +40,7 @@ import { OwnPops, type OwnPopsOptions } from "./pops/own_pops.ts";
 import { Logins, type LoginsOptions } from "./clients/logins.ts";
 import { promisesToRead } from "./reads/script_reads.ts";
 import type { ReplayState } from "./replay_state.ts";
-import { OwnSessions } from "./sessions/own_sessions.ts";
+import { OwnProxySessions } from "./proxy_sessions/own_sessions.ts";
 import type { MemoryBudget } from "./memory/budget.ts";
 
 export interface ConnectionsOptions extends
@@ -106,7 +106,7 @@ export class Connections {
   readonly transactions: Transactions;
   readonly blocking: Blocking;
   readonly pops: OwnPops;
-  readonly ownSessions: OwnSessions;
+  readonly ownProxySessions: OwnProxySessions;
   readonly tracking: Tracking;
   readonly channels: Channels;
   readonly deliveries: Deliveries;
@@ -167,10 +167,10 @@ export class Connections {
     this.migrations = new Migrations({ clock, submit });
     this.transactions = this.#makeTransactions(options);
     this.pops = new OwnPops({ clock, identity, held: metadata.held, send });
-    this.ownSessions = new OwnSessions({
+    this.ownProxySessions = new OwnProxySessions({
       clock,
       runStep,
-      table: metadata.sessions,
+      table: metadata.proxySessions,
       settings: metadata.settings,
       send,
     });

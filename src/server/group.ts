@@ -70,7 +70,7 @@ import { ColdExpiry } from "./cold_data/cold_expiry.ts";
 import type { ColdWrites } from "./cold_data/cold_writes.ts";
 import { CommandLimit } from "./writes/command_limit.ts";
 import { Writes } from "./writes/writes.ts";
-import { Fences } from "./writes/fences.ts";
+import { Quarantines } from "./writes/quarantines.ts";
 import { DiskStall } from "./disk/disk_stall.ts";
 import { memberIds } from "../raft/membership.ts";
 import type { Absence } from "./clients/absence.ts";
@@ -102,7 +102,7 @@ export class RaftGroup {
   readonly peers: GroupPeers;
   readonly writes: Writes;
   readonly absence: Absence;
-  readonly fences: Fences;
+  readonly quarantines: Quarantines;
   readonly diskStall: DiskStall;
   /** Takes the commands of this node's clients for the log. */
   readonly coldWrites: ColdWrites;
@@ -185,7 +185,10 @@ export class RaftGroup {
     this.levels = new DefaultLevels(config, metadata.tenants);
     this.memory = buildMemory(this, options);
     this.absence = buildAbsence(this, options);
-    this.fences = new Fences(options.peers, () => this.absence.reported(clock.monotonicMs()));
+    this.quarantines = new Quarantines(
+      options.peers,
+      () => this.absence.reported(clock.monotonicMs()),
+    );
     this.diskStall = new DiskStall(this, options);
     const writes = this.writes = buildWrites(this, options, prng);
     this.coldWrites = buildColdWrites(this, options);
@@ -426,7 +429,7 @@ export class RaftGroup {
     const follows = this.ops.applied.term === status.term && !this.diskStall.isStalled;
     const contactMs = status.role === "leader" ? nowMs : follows ? status.contactMs : -Infinity;
     this.absence.check(nowMs, contactMs, status.baseTimeoutMs);
-    this.fences.check(nowMs, status);
+    this.quarantines.check(nowMs, status);
   }
 
   /** A loop turn ends: sends the reads and writes that were gathered, and applies entries. */

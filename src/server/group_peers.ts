@@ -50,7 +50,7 @@ export class GroupPeers {
   /** Handles commands of another node's clients, for this node as the leader of `term`. */
   receiveForward(from: NodeId, term: number, segment: Uint8Array, inMemory = false): void {
     this.#deadlines.noteActivity();
-    if (!this.#group.fences.admits(from)) return;
+    if (!this.#group.quarantines.admits(from)) return;
     this.#group.writes.receive(from, term, segment, inMemory);
     this.#scheduler.schedule();
   }
@@ -74,7 +74,7 @@ export class GroupPeers {
     this.#group.disk.connected(peer);
     this.#digests.connected(nodeId);
     this.#group.useReports.connected(peer);
-    this.#group.fences.connected(peer);
+    this.#group.quarantines.connected(peer);
     this.#group.drops.connected(nodeId, incarnation);
     this.#scheduler.schedule();
     if (peer.nodeId !== this.#group.leadership.leader) return;

@@ -2,7 +2,7 @@ import { ScriptSurroundings } from "../commands/scripting/surroundings.ts";
 import { SearchCatalog } from "../commands/search/index/catalog.ts";
 import { IDEMPOTENCY_BYTES_MAX, SCRIPT_TEXTS_BYTES_MAX } from "../constants.ts";
 import { ChangesTable } from "../storage/metadata/changes.ts";
-import { IdempotencyTable } from "../storage/metadata/idempotency.ts";
+import { IdempotencyTable } from "../storage/metadata/legacy.ts";
 import { RowsTable } from "../storage/metadata/rows_table.ts";
 import { ScriptsTable } from "../storage/metadata/scripts.ts";
 import { PiecesTable } from "../storage/metadata/pieces.ts";
@@ -15,7 +15,7 @@ import { UsersTable } from "../storage/metadata/users.ts";
 import { WaitersTable } from "../storage/metadata/waiters.ts";
 import type { SideTableName } from "../storage/table_catalog.ts";
 import { HeldPops } from "./pops/held_pops.ts";
-import { SessionTable } from "./sessions/table.ts";
+import { ProxySessionTable } from "./proxy_sessions/table.ts";
 import type { AppliedState } from "../storage/redis_operations.ts";
 import { SINCE } from "../state_versions.ts";
 
@@ -28,7 +28,7 @@ export interface Metadata {
   readonly changes: ChangesTable;
   readonly waiters: WaitersTable;
   readonly held: HeldPops;
-  readonly sessions: SessionTable;
+  readonly proxySessions: ProxySessionTable;
   readonly scripts: ScriptsTable;
   readonly libraries: RowsTable;
   readonly scripting: ScriptSurroundings;
@@ -51,7 +51,7 @@ export function makeMetadata(changesBytes = Infinity): Metadata {
     changes: new ChangesTable(changesBytes),
     waiters: new WaitersTable(),
     held: new HeldPops(),
-    sessions: new SessionTable(),
+    proxySessions: new ProxySessionTable(),
     scripts,
     libraries,
     scripting: new ScriptSurroundings(scripts, libraries),
@@ -72,7 +72,7 @@ export function sideTablesOf(metadata: Metadata): SideTable[] {
     changes: metadata.changes,
     waiter: metadata.waiters,
     held: metadata.held.table,
-    session: metadata.sessions,
+    session: metadata.proxySessions,
     script: metadata.scripts,
     library: metadata.libraries,
     piece: metadata.pieces,
@@ -84,8 +84,8 @@ export function sideTablesOf(metadata: Metadata): SideTable[] {
 }
 
 /** When an idle cluster should forget the next of its remembered replies; Infinity: never. */
-export function nextForgettingMs({ idempotency, sessions }: Metadata): number {
-  return Math.min(idempotency.nextExpiryMs() + FORGET_DELAY_MS, sessions.putBackMs);
+export function nextForgettingMs({ idempotency, proxySessions }: Metadata): number {
+  return Math.min(idempotency.nextExpiryMs() + FORGET_DELAY_MS, proxySessions.putBackMs);
 }
 
 /** When an idle cluster should move more of the replies of earlier versions to the data. */

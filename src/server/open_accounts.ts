@@ -2,7 +2,7 @@ import type { LoopOptions } from "./options.ts";
 import type { RaftGroup } from "./group.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
 import type { Connections } from "./connections.ts";
-import { SESSION_BYTES } from "./sessions/session_commands.ts";
+import { PROXY_SESSION_BYTES } from "./proxy_sessions/session_commands.ts";
 import type { LongReads } from "./search/long_reads.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
 import { pieceReserve } from "./memory/piece_reserve.ts";
@@ -15,7 +15,7 @@ export function openAccounts(
   { group, waiters, longReads }: { group: RaftGroup; waiters: Waiters; longReads: LongReads },
 ): void {
   const { tracking, answers, clientMemory, channels } = connections;
-  const { scripting, held, sessions, users, tenants, libraries, search, pieces, changes } =
+  const { scripting, held, proxySessions, users, tenants, libraries, search, pieces, changes } =
     metadata;
   const { backlog } = group.replicas;
   const [{ pressure }, { unread }] = [ops.work, answers];
@@ -52,8 +52,9 @@ export function openAccounts(
   });
   budget.open("pops", { bytes: () => held.bytes + held.table.dataBytes });
   budget.open("sessions", {
-    bytes: () => sessions.replyBytes + sessions.size * SESSION_BYTES,
-    shrink: (to) => sessions.shed(sessions.replyBytes + sessions.size * SESSION_BYTES - to),
+    bytes: () => proxySessions.replyBytes + proxySessions.size * PROXY_SESSION_BYTES,
+    shrink: (to) =>
+      proxySessions.shed(proxySessions.replyBytes + proxySessions.size * PROXY_SESSION_BYTES - to),
   });
   budget.open("backlog", { bytes: () => backlog.bytes });
   budget.open("blocked", { bytes: () => waiters.bytes });

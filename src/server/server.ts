@@ -24,7 +24,11 @@ import type { LogPosition } from "./state_machine/state_machine.ts";
 import { withNodeLimits } from "./writes/stream_limits.ts";
 import type { DefaultLevels } from "./clients/levels.ts";
 import { type ClientRequest, requestOf, withArguments } from "./clients/request.ts";
-import { type AttemptEvents, type AttemptStart, SessionAttempt } from "./sessions/attempt.ts";
+import {
+  type AttemptEvents,
+  type AttemptStart,
+  ProxySessionAttempt,
+} from "./proxy_sessions/attempt.ts";
 
 export interface ServerOptions extends Omit<AdmissionOptions, "dispatch"> {
   readonly group:
@@ -147,11 +151,11 @@ export class Server {
   }
 
   /** Begins an attempt of a proxy's session on this node. */
-  beginAttempt(start: AttemptStart, events: AttemptEvents): SessionAttempt {
-    const { ownSessions, transactions, tracking } = this.#connections;
+  beginAttempt(start: AttemptStart, events: AttemptEvents): ProxySessionAttempt {
+    const { ownProxySessions, transactions, tracking } = this.#connections;
     const { versions } = this.#group;
-    const parts = { server: this, ownSessions, transactions, tracking, versions };
-    return new SessionAttempt(parts, start, events);
+    const parts = { server: this, ownProxySessions, transactions, tracking, versions };
+    return new ProxySessionAttempt(parts, start, events);
   }
 
   /** As `execute`, for a command that is not in the table of commands. */

@@ -5,7 +5,7 @@ import type { Viewpoint } from "../../commands/discovery/endpoints.ts";
 import { MOVED_CLIENTS_FACTOR } from "../../constants.ts";
 import { isLoopback } from "../../runtime/addresses.ts";
 import type { Server } from "../../server/server.ts";
-import { legacyStanding, type NodeStanding } from "../../server/sessions/standing.ts";
+import { legacyStanding, type NodeStanding } from "../../server/proxy_sessions/standing.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { CONNECTION_BYTES, type ConnectionLimit } from "../connection_limit.ts";
 import { FrameInput } from "./frames.ts";

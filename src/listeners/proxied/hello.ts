@@ -1,7 +1,7 @@
 import type { Buffer } from "node:buffer";
 import * as v from "valibot";
 import { parseConsistency } from "../../commands/levels.ts";
-import { SESSION_ID_BYTES } from "../../server/entries/ticket.ts";
+import { PROXY_SESSION_ID_BYTES } from "../../server/entries/ticket.ts";
 import type { Hello } from "./wire.ts";
 
 const offset = v.pipe(v.number(), v.safeInteger());
@@ -9,7 +9,7 @@ const HelloSchema = v.object({
   protocol: v.picklist(["resp", "http"]),
   clusterId: v.string(),
   name: v.pipe(v.string(), v.maxLength(64)),
-  id: v.pipe(v.string(), v.maxLength(SESSION_ID_BYTES)),
+  id: v.pipe(v.string(), v.maxLength(PROXY_SESSION_ID_BYTES)),
   attempt: v.pipe(offset, v.minValue(0), v.maxValue(2 ** 32 - 1)),
   start: offset,
   kept: offset,

@@ -16,7 +16,7 @@ import type { FrameInput } from "./frames.ts";
 import type { StreamOutput } from "./output.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import type { Server } from "../../server/server.ts";
-import type { SessionAttempt } from "../../server/sessions/attempt.ts";
+import type { ProxySessionAttempt } from "../../server/proxy_sessions/attempt.ts";
 
 /** How long a proxy has to read the rest of a closed connection, and to answer. */
 const LEAVE_MS = 60_000;
@@ -40,7 +40,7 @@ export interface TunnelOptions {
 /** A stream of a proxy's connection, as a socket for the RESP and HTTP listeners. */
 export class Tunnel implements StreamSocket {
   readonly hello: Hello;
-  readonly attempt: SessionAttempt;
+  readonly attempt: ProxySessionAttempt;
   readonly remoteAddress: string | undefined;
   readonly remotePort: number | undefined;
   readonly localAddress: string | undefined;

@@ -2,8 +2,8 @@
 
 import { Buffer } from "node:buffer";
 import type { Bytes } from "../../base/bytes.ts";
-import type { AttemptStart } from "../../server/sessions/attempt.ts";
-import type { NodeStanding } from "../../server/sessions/standing.ts";
+import type { AttemptStart } from "../../server/proxy_sessions/attempt.ts";
+import type { NodeStanding } from "../../server/proxy_sessions/standing.ts";
 
 /** The first bytes of a proxy's connection. To an earlier node, they are an unknown command. */
 export const MAGIC = {

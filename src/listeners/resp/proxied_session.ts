@@ -5,7 +5,7 @@ import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { type ListenerOptions, RespSession } from "./session.ts";
 import { ConnectionState } from "./connection_state.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
-import { NOT_KEPT } from "../../server/sessions/other_commands.ts";
+import { NOT_KEPT } from "../../server/proxy_sessions/other_commands.ts";
 import { Watches } from "../../server/clients/watches.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { FLAG, type StateChange } from "../proxied/wire.ts";

@@ -45,8 +45,8 @@ export const REWAIT_NAME = "\0rewait";
  * puts back what these runs hold.
  */
 export const DROP_NAME = "\0drop";
-/** `SESSION_NAME, step …`: resumes, confirms or closes sessions of proxies. */
-export const SESSION_NAME = "\0session";
+/** `PROXY_SESSION_NAME, step …`: resumes, confirms or closes sessions of proxies. */
+export const PROXY_SESSION_NAME = "\0session";
 /** Stands in DROP_NAME for all nodes that are not named. */
 export const OTHER_NODES = 0;
 
@@ -54,8 +54,8 @@ export const OTHER_NODES = 0;
 export type HeldAs = PopDelivery | "session";
 
 /** What blocked commands need of the sessions of proxies. */
-export interface WaitingSessions {
-  /** Runs SESSION_NAME. */
+export interface WaitingProxySessions {
+  /** Runs PROXY_SESSION_NAME. */
   run(argv: readonly Bytes[]): Reply;
   /** Keeps the reply of a served command. Returns undefined if that belongs to no session. */
   served(command: DataCommand, waiter: Waiter, reply: Reply): "held" | "final" | undefined;
@@ -98,7 +98,7 @@ export class WaitingCommands {
   readonly #pops: PopCommands;
   readonly #replay: ReplayState;
   /** Set by the state machine, as sessions also end blocked commands. */
-  sessions: WaitingSessions | undefined;
+  proxySessions: WaitingProxySessions | undefined;
 
   constructor(
     waiters: Waiters,
@@ -118,7 +118,7 @@ export class WaitingCommands {
   run(command: DataCommand, origin: Origin, { db, argv }: BatchCommand): Reply | Waiting {
     if (argv[0] === CANCEL_NAME) return this.#cancel(origin, argv);
     if (argv[0] === DROP_NAME) return this.#drop(argv);
-    if (argv[0] === SESSION_NAME) return this.sessions!.run(argv);
+    if (argv[0] === PROXY_SESSION_NAME) return this.proxySessions!.run(argv);
     if (argv[0] === RETRY_NAME) return this.#retry(origin, argv);
     if (argv[0] === RELEASE_NAME || argv[0] === PUT_BACK_NAME) return this.#pops.run(origin, argv);
     if (this.#context.isReplica && argv[0] !== REWAIT_NAME) return READ_ONLY;
@@ -149,10 +149,10 @@ export class WaitingCommands {
     this.#waiters.serve(this.#context, attempt, (waiter, reply) => {
       replied(reply);
       const command = commandOf(waiter);
-      const inSession = this.sessions?.served(command, waiter, reply);
+      const inProxySession = this.proxySessions?.served(command, waiter, reply);
       let heldAs: HeldAs | undefined;
-      if (inSession === undefined) heldAs = this.#pops.served(command, waiter, reply, cause);
-      else if (inSession === "held") heldAs = "session";
+      if (inProxySession === undefined) heldAs = this.#pops.served(command, waiter, reply, cause);
+      else if (inProxySession === "held") heldAs = "session";
       if (this.#isLocal(waiter)) this.#local.served(waiter, reply, heldAs);
     });
   }
@@ -254,7 +254,7 @@ const NAMES: readonly Bytes[] = [
   RETRY_NAME,
   RELEASE_NAME,
   PUT_BACK_NAME,
-  SESSION_NAME,
+  PROXY_SESSION_NAME,
 ];
 
 /** The command of such a name; undefined for any other name. */

@@ -28,7 +28,7 @@ import type { Ticket } from "../entries/ticket.ts";
 
 const NO_FIELDSETS: Fieldsets = new Map();
 
-/** What the path of a request needs of a proxy's session: see ../sessions/attempt.ts. */
+/** What the path of a request needs of a proxy's session: see ../proxy_sessions/attempt.ts. */
 export interface AttemptView {
   /** Whether reads go through the log, and whether a write may be tried as a read. */
   readonly logsReads: boolean;

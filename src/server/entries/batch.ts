@@ -5,7 +5,7 @@ import { joinedIn, partsOf, pushJoined } from "../../base/joined_bytes.ts";
 import { sliceWord } from "../../base/recent_words.ts";
 import { readWord, word } from "../../base/word.ts";
 import { isInternal, WIDE_DATABASE } from "../../storage/databases.ts";
-import { NO_WORDS, SESSION_ID_BYTES, type Ticket } from "./ticket.ts";
+import { NO_WORDS, PROXY_SESSION_ID_BYTES, type Ticket } from "./ticket.ts";
 
 /** One command of a log entry. */
 export interface BatchCommand {
@@ -76,7 +76,7 @@ const SEGMENTS_MAX = 255;
 const HAS_TICKET = 2 ** 31;
 /** Added to the number of a ticket's `others` if its `notes` follow as another argument list. */
 const HAS_NOTES = 2 ** 31;
-const TICKET_BYTES = SESSION_ID_BYTES + 36;
+const TICKET_BYTES = PROXY_SESSION_ID_BYTES + 36;
 /** Short arguments of a large command are encoded together, in parts of about this size. */
 const PART_BYTES = 32 * 1024;
 /** Longer arguments are not joined, since that would block the loop. */
@@ -133,7 +133,7 @@ export function ticketBytes({ others, notes }: Ticket): number {
 }
 
 function readTicket(reader: Reader): Ticket {
-  const id = reader.bytes(SESSION_ID_BYTES);
+  const id = reader.bytes(PROXY_SESSION_ID_BYTES);
   const attempt = reader.uint32();
   const number = reader.double();
   const previous = reader.double();

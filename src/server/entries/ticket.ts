@@ -1,9 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
 
-export const SESSION_ID_BYTES = 16;
+export const PROXY_SESSION_ID_BYTES = 16;
 export const NO_WORDS: readonly Bytes[] = [];
 
-/** The place of a logged command in a proxy's session (docs/internals/protocol.md, S1 to S7). */
+/** The place of a logged command in a proxy's session (docs/internals/protocol.md, S1 to S8). */
 export interface Ticket {
   readonly id: Bytes;
   readonly attempt: number;
@@ -17,6 +17,6 @@ export interface Ticket {
   readonly sentMs: number;
   /** For an EXEC, its commands that do not write: `(position, db, argc, argument …) …`. */
   readonly others: readonly Bytes[];
-  /** See ../sessions/ticket_notes.ts. */
+  /** See ../proxy_sessions/ticket_notes.ts. */
   notes: readonly Bytes[];
 }

@@ -57,7 +57,7 @@ export class HeldPops implements HeldView {
   /** The runs of nodes that hold elements. */
   get owners(): Run[] {
     return [...this.#runs.values()].map((rows) => rows.values().next().value!.hold).filter((run) =>
-      !isOfSession(run)
+      !isOfProxySession(run)
     );
   }
 
@@ -143,11 +143,11 @@ export class HeldPops implements HeldView {
 }
 
 /** The origin of a hold that belongs to a proxy's session, and outlasts its node: that is negated. */
-export function ofSession({ node, incarnation, sequence }: Origin): Origin {
+export function ofProxySession({ node, incarnation, sequence }: Origin): Origin {
   return { node: -node, incarnation, sequence };
 }
 
-export function isOfSession({ node }: Run): boolean {
+export function isOfProxySession({ node }: Run): boolean {
   return node < 0;
 }
 

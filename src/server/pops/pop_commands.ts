@@ -9,7 +9,13 @@ import { tenantOf } from "../../storage/databases.ts";
 import type { Pending } from "../clients/session.ts";
 import type { BatchCommand, Origin, Run } from "../entries/batch.ts";
 import type { Metadata } from "../metadata.ts";
-import { elementsOf, type HeldPops, type Hold, isOfSession, ofSession } from "./held_pops.ts";
+import {
+  elementsOf,
+  type HeldPops,
+  type Hold,
+  isOfProxySession,
+  ofProxySession,
+} from "./held_pops.ts";
 import { popDeliveryOf } from "./mode.ts";
 import { putBack } from "./put_back.ts";
 import { findCommand } from "../../commands/table.ts";
@@ -125,17 +131,17 @@ export class PopCommands {
 
   /** Puts back all that some runs of nodes hold. */
   drop(isDropped: (run: Run) => boolean): void {
-    this.#putBack(this.#held.where((hold) => !isOfSession(hold) && isDropped(hold)));
+    this.#putBack(this.#held.where((hold) => !isOfProxySession(hold) && isDropped(hold)));
   }
 
   /** Holds what a proxy's client has popped, if the mode asks for that. Returns whether it does. */
-  holdForSession(origin: Origin, db: number, words: readonly Bytes[] | undefined): boolean {
-    return this.#modeIn(db) === "at-least-once" && this.#hold(ofSession(origin), db, words);
+  holdForProxySession(origin: Origin, db: number, words: readonly Bytes[] | undefined): boolean {
+    return this.#modeIn(db) === "at-least-once" && this.#hold(ofProxySession(origin), db, words);
   }
 
   /** Ends such holds. A flush may have deleted some. */
-  endForSession(origins: readonly Origin[], how: "release" | "put back"): void {
-    const holds = this.#held.at(origins.map(ofSession));
+  endForProxySession(origins: readonly Origin[], how: "release" | "put back"): void {
+    const holds = this.#held.at(origins.map(ofProxySession));
     if (how === "put back") this.#putBack(holds);
     else for (const hold of holds) this.#held.remove(hold);
   }

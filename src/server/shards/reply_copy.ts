@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { IdempotencyTable, StoredReply } from "../../storage/metadata/idempotency.ts";
+import type { StoredReply } from "../../storage/metadata/idempotency.ts";
+import type { IdempotencyTable } from "../../storage/metadata/legacy.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import type { ChunkWriter } from "./chunks.ts";
 import type { StoredReplies } from "../../storage/keys/stored_replies.ts";

@@ -23,7 +23,7 @@ import { resolveLogged } from "./resolve_logged.ts";
 import { type Progress, Steps } from "./steps.ts";
 import { Wakeups } from "./wakeups.ts";
 import { WorkLimit } from "./work_limit.ts";
-import type { SessionCommands } from "../sessions/session_commands.ts";
+import type { ProxySessionCommands } from "../proxy_sessions/session_commands.ts";
 
 export interface CommandRunnerOptions {
   readonly ops: RedisOperations;
@@ -38,7 +38,7 @@ export interface CommandRunnerOptions {
   readonly waiting: WaitingCommands;
   readonly wakeups: Wakeups;
   readonly pops: PopCommands;
-  readonly sessions: SessionCommands;
+  readonly proxySessions: ProxySessionCommands;
 }
 
 /** Applies one command of an entry, and answers its client if that is on this node. */
@@ -55,7 +55,7 @@ export class CommandRunner {
   readonly #waiting: WaitingCommands;
   readonly #wakeups: Wakeups;
   readonly #pops: PopCommands;
-  readonly #sessions: SessionCommands;
+  readonly #proxySessions: ProxySessionCommands;
   /** The state of the shards that the tenants' limits were last checked for. */
   #shardState: RedisOperations["shards"]["state"] | undefined;
 
@@ -72,7 +72,7 @@ export class CommandRunner {
     this.#waiting = options.waiting;
     this.#wakeups = options.wakeups;
     this.#pops = options.pops;
-    this.#sessions = options.sessions;
+    this.#proxySessions = options.proxySessions;
   }
 
   /** Applies a command of a segment. `isOwn`: it came through this run of this node. */
@@ -90,7 +90,7 @@ export class CommandRunner {
     }
 
     const { ticket } = logged;
-    const record = ticket && this.#sessions.admit(ticket, logged.db);
+    const record = ticket && this.#proxySessions.admit(ticket, logged.db);
     if (record instanceof ErrorReply) return pending && this.#giveUp(pending, record);
 
     const failure = this.#refusals.before(logged, earlierFailure);
@@ -98,8 +98,8 @@ export class CommandRunner {
     const client = isForClient ? pending : undefined;
     let command = client?.command ?? resolveLogged(logged.argv);
     if (record !== undefined && client === undefined && !(command instanceof ErrorReply)) {
-      if (command.path === "read") this.#sessions.read(record, logged);
-      else command = this.#sessions.withoutClient(command, ticket!);
+      if (command.path === "read") this.#proxySessions.read(record, logged);
+      else command = this.#proxySessions.withoutClient(command, ticket!);
     }
     // A read is logged only for its order, so it runs only where its client waits.
     if (!(command instanceof ErrorReply) && (command.path === "write" || client !== undefined)) {
@@ -110,7 +110,7 @@ export class CommandRunner {
           : this.#runBlocking(progress, command, logged, originOf(segment, sequence), client));
       this.#steps.end(progress);
       if (record !== undefined) {
-        const isHeld = this.#sessions.ran(
+        const isHeld = this.#proxySessions.ran(
           record,
           command,
           logged,

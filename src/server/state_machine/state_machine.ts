@@ -32,7 +32,7 @@ import { type Progress, progressOf, Steps } from "./steps.ts";
 import { Wakeups } from "./wakeups.ts";
 import { WorkLimit } from "./work_limit.ts";
 import type { ReplayState } from "../replay_state.ts";
-import { SessionCommands } from "../sessions/session_commands.ts";
+import { ProxySessionCommands } from "../proxy_sessions/session_commands.ts";
 import { migrateReplies } from "../../commands/transactions/idempotent.ts";
 import { INPUT_FACTOR } from "../memory/budget.ts";
 import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
@@ -60,7 +60,7 @@ export class StateMachine implements Applying {
   readonly #timer: CallTimer;
   readonly #pieces: Pieces;
   readonly #pops: PopCommands;
-  readonly #sessions: SessionCommands;
+  readonly #proxySessions: ProxySessionCommands;
   readonly #wakeups: Wakeups;
   readonly #commands: CommandRunner;
   /** The progress of the entry that is being applied, or was applied last. */
@@ -113,7 +113,7 @@ export class StateMachine implements Applying {
     const { logger } = undoOptions;
     const pops = this.#pops = new PopCommands(metadata, context, local.pops, logger, replay);
     const waiting = new WaitingCommands(waiters, context, local.blocking, pops, replay);
-    const sessions = this.#sessions = waiting.sessions = new SessionCommands({
+    const proxySessions = this.#proxySessions = waiting.proxySessions = new ProxySessionCommands({
       metadata,
       context,
       pops,
@@ -145,7 +145,7 @@ export class StateMachine implements Applying {
       waiting,
       wakeups,
       pops,
-      sessions,
+      proxySessions,
     });
   }
 
@@ -247,7 +247,9 @@ export class StateMachine implements Applying {
       this.#local.expired(this.#local.monotonicMs() - startMs);
       this.#steps.end(progress);
     }
-    if (this.#metadata.sessions.size > 0) this.#sessions.expire(this.#ops.applied.logTimeMs);
+    if (this.#metadata.proxySessions.size > 0) {
+      this.#proxySessions.expire(this.#ops.applied.logTimeMs);
+    }
     if (recorder.listener !== undefined) this.#wakeups.serve(progress);
     this.#metadata.idempotency.expire(logTimeMs, FORGET_REPLIES_PER_ENTRY);
     if (this.#context.version >= SINCE.repliesAsData) migrateReplies(this.#context);

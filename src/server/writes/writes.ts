@@ -228,7 +228,7 @@ export class Writes {
     const { isLeader, leader, term } = this.#options.leadership();
     if (isLeader) return this.#propose();
     const { identity, link, ops } = this.#options;
-    // This node's clients may have seen entries that the leader lacks (docs/internals/protocol.md, T2).
+    // This node's clients may have seen entries that the leader lacks (protocol.md, T2).
     if (ops.applied.term !== term) return;
     while (leader !== 0 && this.outbox.hasUnsent && !this.outbox.hasSent(this.#windowBytes)) {
       const batch = this.outbox.takeUnsent();

@@ -125,7 +125,7 @@ function textOf({ metadata, ops }: NodeStorage): string {
     waiters: waiters.rows.map(([, data]) => data),
     held: metadata.held.table.rows.map(([, data]) => data),
     remembered: idempotency.size,
-    sessions: [...metadata.sessions.all].map((each) =>
+    proxySessions: [...metadata.proxySessions.all].map((each) =>
       [each.id, each.attempt, each.tail, each.last, each.usedMs, each.pops.length].join()
     ).sort(),
     pieces: [...pieces.nodes].sort((a, b) => a - b),

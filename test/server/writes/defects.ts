@@ -1,5 +1,5 @@
 import { ChangeRecorder } from "../../../src/storage/metadata/change_recorder.ts";
-import { IdempotencyTable } from "../../../src/storage/metadata/idempotency.ts";
+import { IdempotencyTable } from "../../../src/storage/metadata/legacy.ts";
 import { RowsTable } from "../../../src/storage/metadata/rows_table.ts";
 import { UsersTable } from "../../../src/storage/metadata/users.ts";
 import { Keyspace } from "../../../src/storage/keys/keyspace.ts";

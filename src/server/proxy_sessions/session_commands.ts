@@ -1,19 +1,24 @@
 import type { BatchCommand, Origin } from "../entries/batch.ts";
-import { type Numbered, type SessionRecord, type SessionTable, SWEEP_MS } from "./table.ts";
+import {
+  type Numbered,
+  type ProxySessionRecord,
+  type ProxySessionTable,
+  SWEEP_MS,
+} from "./table.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { keptReplies, readAside, runTransaction } from "./other_commands.ts";
 import type { Waiter, Waiters } from "../blocked_clients/waiters.ts";
 import { ErrorReply, OK, type Reply, TransactionReply } from "../../resp/reply.ts";
 import { NOT_DONE } from "../errors.ts";
 import { type TenantId, tenantOf } from "../../storage/databases.ts";
-import type { WaitingSessions } from "../blocked_clients/waiting_commands.ts";
+import type { WaitingProxySessions } from "../blocked_clients/waiting_commands.ts";
 import type { Ticket } from "../entries/ticket.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { PopCommands } from "../pops/pop_commands.ts";
 import { type DataCommand, inOneShape } from "../../commands/command.ts";
 import { pushAll } from "../../base/arrays.ts";
 import type { Metadata } from "../metadata.ts";
-import { SESSION_CERTAIN_MS, SESSION_LIFE_MS } from "../../constants.ts";
+import { PROXY_SESSION_CERTAIN_MS, PROXY_SESSION_LIFE_MS } from "../../constants.ts";
 import { traitsOf } from "../../storage/tenant_traits.ts";
 import { EXEC_NAME } from "../writes/transaction_entry.ts";
 import { readerIn, unpackNumbered } from "./ticket_notes.ts";
@@ -21,8 +26,8 @@ import { withoutUser } from "../entries/run_as.ts";
 import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
 
 /** A session counts as this much of `command-memory-limit`, up to the second number of them. */
-export const SESSION_BYTES = 512;
-const SESSIONS_MAX = 200_000;
+export const PROXY_SESSION_BYTES = 512;
+const PROXY_SESSIONS_MAX = 200_000;
 
 const TOO_MANY = new ErrorReply(
   "BUSY Too many connections of proxies have written recently: retry, or raise 'command-memory-limit'",
@@ -51,11 +56,11 @@ export interface Settle {
   readonly confirmed: number;
 }
 
-/** An argument of SESSION_NAME, as JSON. */
-export type SessionStep = Resume | Settle;
+/** An argument of PROXY_SESSION_NAME, as JSON. */
+export type ProxySessionStep = Resume | Settle;
 
-export interface SessionCommandsOptions {
-  readonly metadata: Pick<Metadata, "sessions" | "settings">;
+export interface ProxySessionCommandsOptions {
+  readonly metadata: Pick<Metadata, "proxySessions" | "settings">;
   readonly context: DataContext;
   readonly pops: PopCommands;
   readonly waiters: Waiters;
@@ -63,20 +68,20 @@ export interface SessionCommandsOptions {
   readonly unblock: (waiter: Waiter) => void;
 }
 
-/** The state machine's part in the sessions of proxies (docs/internals/protocol.md, S1 to S7). */
-export class SessionCommands implements WaitingSessions {
-  readonly #options: SessionCommandsOptions;
-  readonly #table: SessionTable;
+/** The state machine's part in the sessions of proxies (docs/internals/protocol.md, S1 to S8). */
+export class ProxySessionCommands implements WaitingProxySessions {
+  readonly #options: ProxySessionCommandsOptions;
+  readonly #table: ProxySessionTable;
   readonly #context: DataContext;
 
-  constructor(options: SessionCommandsOptions) {
+  constructor(options: ProxySessionCommandsOptions) {
     this.#options = options;
-    this.#table = options.metadata.sessions;
+    this.#table = options.metadata.proxySessions;
     this.#context = options.context;
   }
 
   /** Returns the session of a command that may run, or else the error for its node (S2). */
-  admit(ticket: Ticket, db: number): SessionRecord | ErrorReply {
+  admit(ticket: Ticket, db: number): ProxySessionRecord | ErrorReply {
     const { id, attempt, number, previous, confirmed, sentMs } = ticket;
     const record = this.#table.find(id) ??
       (previous === 0 && this.#isRecent(sentMs) ? this.#create(id, tenantOf(db)) : NOT_DONE);
@@ -97,7 +102,7 @@ export class SessionCommands implements WaitingSessions {
   }
 
   /** Runs a logged read for the client of another node, and keeps its reply. */
-  read(record: SessionRecord, logged: BatchCommand): void {
+  read(record: ProxySessionRecord, logged: BatchCommand): void {
     const context = this.#context;
     const ticket = logged.ticket!;
     context.beginCommand(logged.db, true);
@@ -114,7 +119,7 @@ export class SessionCommands implements WaitingSessions {
 
   /** A command has run, or without `reply` is blocked. Returns whether it holds elements now. */
   ran(
-    record: SessionRecord,
+    record: ProxySessionRecord,
     command: DataCommand,
     logged: BatchCommand,
     origin: Origin,
@@ -146,7 +151,7 @@ export class SessionCommands implements WaitingSessions {
 
   run(argv: readonly Bytes[]): Reply {
     for (const json of argv.slice(1)) {
-      const step: SessionStep = JSON.parse(json);
+      const step: ProxySessionStep = JSON.parse(json);
       if (step.kind === "resume") return this.#resume(step);
       this.#settle(step);
     }
@@ -160,12 +165,12 @@ export class SessionCommands implements WaitingSessions {
     const pops: Numbered[] = [];
     for (const record of this.#table.all) {
       if (this.#waiterOf(record) !== undefined) this.#table.touch(record, nowMs);
-      if (nowMs - record.usedMs < SESSION_LIFE_MS) continue;
+      if (nowMs - record.usedMs < PROXY_SESSION_LIFE_MS) continue;
       pushAll(pops, this.#table.takePops(record, Infinity));
       this.#table.remove(record);
     }
     this.#context.beginCommand(0);
-    this.#options.pops.endForSession(pops, "put back");
+    this.#options.pops.endForProxySession(pops, "put back");
   }
 
   #resume(step: Resume): Reply {
@@ -192,15 +197,15 @@ export class SessionCommands implements WaitingSessions {
     if (!mayGetMore) this.#table.remove(record);
   }
 
-  #confirm(record: SessionRecord, confirmed: number): void {
+  #confirm(record: ProxySessionRecord, confirmed: number): void {
     this.#table.touch(record, this.#context.logTimeMs);
     this.#table.forget(record, confirmed);
     if (record.pops.length === 0) return;
-    this.#options.pops.endForSession(this.#table.takePops(record, confirmed), "release");
+    this.#options.pops.endForProxySession(this.#table.takePops(record, confirmed), "release");
   }
 
   /** Ends the earlier attempts. The client will not get the replies up to `lost`. */
-  #fence(record: SessionRecord, attempt: number, lost: number): void {
+  #fence(record: ProxySessionRecord, attempt: number, lost: number): void {
     const waiter = this.#waiterOf(record);
     record.attempt = attempt;
     record.tail = 0;
@@ -208,29 +213,29 @@ export class SessionCommands implements WaitingSessions {
     this.#table.setBlocked(record, undefined);
     this.#table.forget(record, lost);
     if (waiter !== undefined) this.#options.unblock(waiter);
-    this.#options.pops.endForSession(this.#table.takePops(record, lost), "put back");
+    this.#options.pops.endForProxySession(this.#table.takePops(record, lost), "put back");
   }
 
-  #keepCarried(record: SessionRecord, { notes }: Ticket): void {
+  #keepCarried(record: ProxySessionRecord, { notes }: Ticket): void {
     for (const { number, reply } of unpackNumbered(notes)) {
       // A blocked command that was served has its reply already.
       if (number > record.last) this.#table.keep(record, number, reply, this.#context.memoryBytes);
     }
   }
 
-  #keep(record: SessionRecord, ticket: Ticket, reply: Reply): void {
+  #keep(record: ProxySessionRecord, ticket: Ticket, reply: Reply): void {
     const kept = reply instanceof TransactionReply ? keptReplies(reply, ticket) : reply;
     this.#table.keep(record, ticket.number, kept, this.#context.memoryBytes);
   }
 
   #hold(
-    record: SessionRecord,
+    record: ProxySessionRecord,
     command: DataCommand,
     { db, argv }: BatchCommand,
     pop: Numbered,
     reply: Reply,
   ): boolean {
-    const isHeld = this.#options.pops.holdForSession(
+    const isHeld = this.#options.pops.holdForProxySession(
       pop,
       db,
       command.putBack?.(withoutUser(argv), reply),
@@ -239,10 +244,10 @@ export class SessionCommands implements WaitingSessions {
     return isHeld;
   }
 
-  #create(id: Bytes, tenant: TenantId): SessionRecord | ErrorReply {
+  #create(id: Bytes, tenant: TenantId): ProxySessionRecord | ErrorReply {
     const max = Math.min(
-      SESSIONS_MAX,
-      REPLICATED_LIMITS.sessions(this.#context.memoryBytes) / SESSION_BYTES,
+      PROXY_SESSIONS_MAX,
+      REPLICATED_LIMITS.sessions(this.#context.memoryBytes) / PROXY_SESSION_BYTES,
     );
     const isFull = this.#table.size >= max ||
       this.#table.countOf(tenant) >= max * traitsOf(tenant).spaceShare;
@@ -254,10 +259,10 @@ export class SessionCommands implements WaitingSessions {
 
   /** Whether a session that was used at this time would still exist. */
   #isRecent(timeMs: number): boolean {
-    return this.#context.logTimeMs - timeMs < SESSION_CERTAIN_MS;
+    return this.#context.logTimeMs - timeMs < PROXY_SESSION_CERTAIN_MS;
   }
 
-  #waiterOf({ blocked }: SessionRecord): Waiter | undefined {
+  #waiterOf({ blocked }: ProxySessionRecord): Waiter | undefined {
     return blocked &&
       this.#options.waiters.find(blocked.node, blocked.incarnation, blocked.sequence);
   }

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { SessionTable } from "../../../src/server/sessions/table.ts";
+import { ProxySessionTable } from "../../../src/server/proxy_sessions/table.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-sessions-"));
@@ -12,7 +12,7 @@ const driver = await loadSqlite();
 const LONG = "\0\xff".repeat(100_000);
 
 function open(sql = driver.open(join(directory, `${files++}.db`), { synchronous: "normal" })) {
-  const table = new SessionTable();
+  const table = new ProxySessionTable();
   table.load(sql);
   const keep = (id: string, number: number, reply: string) => {
     const record = table.find(id) ?? table.create(id, 0);
@@ -26,7 +26,7 @@ function open(sql = driver.open(join(directory, `${files++}.db`), { synchronous:
   return { sql, table, keep, commit };
 }
 
-function repliesIn({ all }: SessionTable) {
+function repliesIn({ all }: ProxySessionTable) {
   return Object.fromEntries(
     [...all].map(({ id, replies }) => [id, replies.map(({ reply }) => reply)]),
   );

@@ -4,60 +4,68 @@ import type { NodeId, RaftStatus } from "../../raft/types.ts";
 import { AWAY_MS, RAFT_DEFAULTS } from "../../constants.ts";
 import type { Bytes } from "../../base/bytes.ts";
 
-/** `FENCE, number`, from a leader: it refuses the receiver's batches until that confirms. */
-const FENCE = "fence";
+/** `QUARANTINE, number`, from a leader: it refuses the receiver's batches until that confirms. */
+const QUARANTINE = "fence"; // Released nodes know the messages by these names.
 /** `CONFIRM, number`: all later batches on this connection were made after the return. */
 const CONFIRM = "fence-confirm";
 /** A longer time between two checks was a pause of the leader itself. */
 const CHECK_MS_MAX = 2 * RAFT_DEFAULTS.heartbeatMs;
 
-/** What a leader knows of a node that can be fenced. */
+/** What a leader knows of a node that can be quarantined. */
 interface Follower {
   /** When it was last heard from, and for how long the leader has run since. */
   heardMs: number;
   silentMs: number;
-  /** The number of its unconfirmed fence; 0: none. */
-  fence: number;
-  /** The last fence that has refused a batch, and how many in a row have. */
+  /** The number of its unconfirmed quarantine; 0: none. */
+  quarantine: number;
+  /** The last quarantine that has refused a batch, and how many in a row have. */
   refusedBy: number;
   refusals: number;
 }
 
 /**
  * Makes a leader refuse the batches of a node that was away, until that node has withdrawn the
- * commands of clients that have left (docs/internals/protocol.md, A2). A connection keeps its messages in
+ * commands of clients that have left (protocol.md, A2). A connection keeps its messages in
  * order, so batches need no mark.
  */
-export class Fences {
+export class Quarantines {
   readonly #peers: Pick<PeerMessages, "send">;
   readonly #followers = new Map<NodeId, Follower>();
-  /** The fences against this node that it has not confirmed, by their senders. */
+  /** The quarantines against this node that it has not confirmed, by their senders. */
   readonly #received = new Map<NodeId, Bytes>();
   #count = 0;
   #checkedMs = 0;
 
-  /** `onFenced` is called when a leader has fenced this node. */
-  constructor(peers: Pick<PeerMessages, "on" | "send">, onFenced: () => void) {
+  /** `onQuarantined` is called when a leader has quarantined this node. */
+  constructor(peers: Pick<PeerMessages, "on" | "send">, onQuarantined: () => void) {
     this.#peers = peers;
-    peers.on(FENCE, (from, [, number = ""]) => {
+    peers.on(QUARANTINE, (from, [, number = ""]) => {
       this.#received.set(from, number);
-      onFenced();
+      onQuarantined();
     });
     peers.on(CONFIRM, (from, [, number]) => {
       const follower = this.#followers.get(from);
-      if (follower?.fence === Number(number)) follower.fence = 0;
+      if (follower?.quarantine === Number(number)) follower.quarantine = 0;
     });
   }
 
   connected({ nodeId, knows }: PeerRun): void {
     const known = this.#followers.get(nodeId);
-    if (knows < SINCE.fencedBatches) this.#followers.delete(nodeId);
+    if (knows < SINCE.quarantinedBatches) this.#followers.delete(nodeId);
     else if (known === undefined) {
-      this.#followers.set(nodeId, { heardMs: 0, silentMs: 0, fence: 0, refusedBy: 0, refusals: 0 });
-    } else if (known.fence !== 0) this.#peers.send(nodeId, [FENCE, String(known.fence)]);
+      this.#followers.set(nodeId, {
+        heardMs: 0,
+        silentMs: 0,
+        quarantine: 0,
+        refusedBy: 0,
+        refusals: 0,
+      });
+    } else if (known.quarantine !== 0) {
+      this.#peers.send(nodeId, [QUARANTINE, String(known.quarantine)]);
+    }
   }
 
-  /** Fences the nodes that are silent. Only a leader has `peers`. */
+  /** Quarantines the nodes that are silent. Only a leader has `peers`. */
   check(
     nowMs: number,
     { peers, baseTimeoutMs }: Pick<RaftStatus, "peers" | "baseTimeoutMs">,
@@ -73,8 +81,8 @@ export class Fences {
       // On a slow link, the batch itself may cause the silence, each time that it is sent.
       const limitMs = Math.max(AWAY_MS, baseTimeoutMs) * 2 ** follower.refusals;
       if (beforeMs >= limitMs || follower.silentMs < limitMs) continue;
-      follower.fence = ++this.#count;
-      this.#peers.send(id, [FENCE, String(follower.fence)]);
+      follower.quarantine = ++this.#count;
+      this.#peers.send(id, [QUARANTINE, String(follower.quarantine)]);
     }
   }
 
@@ -82,17 +90,17 @@ export class Fences {
   admits(node: NodeId): boolean {
     const follower = this.#followers.get(node);
     if (follower === undefined) return true;
-    if (follower.fence === 0) follower.refusals = 0;
-    else if (follower.refusedBy !== follower.fence) follower.refusals++;
-    follower.refusedBy = follower.fence;
-    return follower.fence === 0;
+    if (follower.quarantine === 0) follower.refusals = 0;
+    else if (follower.refusedBy !== follower.quarantine) follower.refusals++;
+    follower.refusedBy = follower.quarantine;
+    return follower.quarantine === 0;
   }
 
   /** This node has withdrawn its commands. Returns whether a leader may have refused batches. */
   confirm(): boolean {
-    const wasFenced = this.#received.size > 0;
+    const wasQuarantined = this.#received.size > 0;
     for (const [leader, number] of this.#received) this.#peers.send(leader, [CONFIRM, number]);
     this.#received.clear();
-    return wasFenced;
+    return wasQuarantined;
   }
 }

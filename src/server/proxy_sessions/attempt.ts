@@ -3,10 +3,10 @@ import type { Consistency } from "../../commands/client_view.ts";
 import { isStale } from "../../commands/levels.ts";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import type { QueuedCommand } from "../clients/transaction.ts";
-import { NO_WORDS, SESSION_ID_BYTES, type Ticket } from "../entries/ticket.ts";
+import { NO_WORDS, PROXY_SESSION_ID_BYTES, type Ticket } from "../entries/ticket.ts";
 import { encodeOthers, lacksOthers, NOT_KEPT, runsAnywhere } from "./other_commands.ts";
 import type { Resume, Settle } from "./session_commands.ts";
-import type { OwnSessions } from "./own_sessions.ts";
+import type { OwnProxySessions } from "./own_sessions.ts";
 import { EXEC_NAME } from "../writes/transaction_entry.ts";
 import { BEHIND_FOR_SPACE, NOT_DONE, OUTCOME_UNKNOWN, POP_UNDONE, STOPPING } from "../errors.ts";
 import { Server } from "../server.ts";
@@ -60,7 +60,7 @@ interface Parts {
     Server,
     "execute" | "commandOf" | "answers" | "whenReached" | "monotonicMs"
   >;
-  readonly ownSessions: OwnSessions;
+  readonly ownProxySessions: OwnProxySessions;
   readonly transactions: Pick<Transactions, "repeat">;
   readonly tracking: Pick<Tracking, "invalidateAll">;
   readonly versions: { readonly current: number };
@@ -75,9 +75,9 @@ interface Earlier {
 
 /**
  * The requests of a proxy's session that come through one connection. It numbers them for the log,
- * and answers those that an earlier attempt has run (docs/internals/protocol.md, S1 to S7).
+ * and answers those that an earlier attempt has run (docs/internals/protocol.md, S1 to S8).
  */
-export class SessionAttempt implements AttemptView {
+export class ProxySessionAttempt implements AttemptView {
   /** "" until the first request. */
   id: Bytes = "";
   logsReads = false;
@@ -218,7 +218,7 @@ export class SessionAttempt implements AttemptView {
   answered(reply: Reply, pending?: Pending): void {
     if (pending?.inMemory && this.memoryTimeline === undefined && this.#takesNotes) {
       if ((pending.command.tries ?? pending.command).path === "write") {
-        this.memoryTimeline = this.#parts.ownSessions.timeline;
+        this.memoryTimeline = this.#parts.ownProxySessions.timeline;
         this.#events.changed();
       }
     }
@@ -312,7 +312,7 @@ export class SessionAttempt implements AttemptView {
 
   /** Repeats the confirmation of an earlier attempt, which had this ID. */
   confirmEarlier(id: Bytes): void {
-    this.#await(this.#parts.ownSessions.settleIfKnown(this.#step("confirm", id)));
+    this.#await(this.#parts.ownProxySessions.settleIfKnown(this.#step("confirm", id)));
   }
 
   /** The client has left. Resolves to whether the log knows. `earlierId`: as for `confirmEarlier`. */
@@ -320,7 +320,7 @@ export class SessionAttempt implements AttemptView {
     this.end();
     if (this.#tail > 0 || typeof this.#earlier === "object") return this.#settle("close");
     if (earlierId === "") return Promise.resolve(true);
-    return this.#parts.ownSessions.settleIfKnown(this.#step("abandon", earlierId));
+    return this.#parts.ownProxySessions.settleIfKnown(this.#step("abandon", earlierId));
   }
 
   /** The connection to the proxy has ended. That says nothing of the client. */
@@ -362,7 +362,7 @@ export class SessionAttempt implements AttemptView {
     this.#tail = 0;
     for (const each of this.#unkept.take()) this.#unkept.needsConfirmation(each.number);
     const hash = createHash("sha256").update(JSON.stringify([name, tenant, user])).digest();
-    this.id = sliceBytes(hash, 0, SESSION_ID_BYTES);
+    this.id = sliceBytes(hash, 0, PROXY_SESSION_ID_BYTES);
     this.#events.changed();
   }
 
@@ -391,7 +391,7 @@ export class SessionAttempt implements AttemptView {
   async #resume(session: Session): Promise<void> {
     this.#earlier = "asked";
     const { attempt, answered, sent, sinceMs, timeline } = this.#start;
-    const record = await this.#parts.ownSessions.resume({
+    const record = await this.#parts.ownProxySessions.resume({
       kind: "resume",
       id: this.id,
       tenant: session.tenantId,
@@ -420,7 +420,7 @@ export class SessionAttempt implements AttemptView {
     argv: readonly Bytes[],
     number: number,
   ): boolean | undefined {
-    const { server: { answers }, ownSessions } = this.#parts;
+    const { server: { answers }, ownProxySessions } = this.#parts;
     const { name, path } = command;
     if (!session.authenticated) {
       if (number > this.#start.sent) return undefined;
@@ -432,7 +432,7 @@ export class SessionAttempt implements AttemptView {
     if (name === "wait" || name === "waitaof") {
       if (this.#caughtUp === false) void this.#catchUp(session);
       if (this.#caughtUp !== true) return false;
-      if ((this.memoryTimeline ?? ownSessions.timeline) !== ownSessions.timeline) {
+      if ((this.memoryTimeline ?? ownProxySessions.timeline) !== ownProxySessions.timeline) {
         if (!answers.reject(session, command, MAYBE_LOST)) return false;
         // As for a direct client, whose next WAITAOF does not cover those writes either.
         session.close();
@@ -446,7 +446,7 @@ export class SessionAttempt implements AttemptView {
 
   async #catchUp(session: Session): Promise<void> {
     this.#caughtUp = "asked";
-    if (!await this.#parts.ownSessions.catchUp()) return this.#fail();
+    if (!await this.#parts.ownProxySessions.catchUp()) return this.#fail();
     this.#caughtUp = true;
     this.#parts.server.answers.touch(session);
   }
@@ -486,7 +486,10 @@ export class SessionAttempt implements AttemptView {
   }
 
   #settle(kind: Settle["kind"]): Promise<boolean> {
-    return this.#parts.ownSessions.settle(this.#step(kind, this.id), this.#session!.durability);
+    return this.#parts.ownProxySessions.settle(
+      this.#step(kind, this.id),
+      this.#session!.durability,
+    );
   }
 
   #await(settled: Promise<boolean>): void {

@@ -1,7 +1,7 @@
-import type { SessionRecord, SessionTable } from "./table.ts";
+import type { ProxySessionRecord, ProxySessionTable } from "./table.ts";
 import type { Durability } from "../../commands/client_view.ts";
 import type { Resume, Settle } from "./session_commands.ts";
-import { SESSION_NAME } from "../blocked_clients/waiting_commands.ts";
+import { PROXY_SESSION_NAME } from "../blocked_clients/waiting_commands.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { OwnPopsOptions } from "../pops/own_pops.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
@@ -11,8 +11,8 @@ import type { RunStep } from "../clients/inner_session.ts";
 const GATHER_MS = 50;
 const STEPS_MAX = 1000;
 
-export interface OwnSessionsOptions extends Pick<OwnPopsOptions, "clock" | "send"> {
-  readonly table: SessionTable;
+export interface OwnProxySessionsOptions extends Pick<OwnPopsOptions, "clock" | "send"> {
+  readonly table: ProxySessionTable;
   readonly settings: Pick<SettingsTable, "timelines">;
   readonly runStep: RunStep;
 }
@@ -24,11 +24,11 @@ interface Due {
 }
 
 /** Brings the steps of the sessions on this node into the log. */
-export class OwnSessions {
-  readonly #options: OwnSessionsOptions;
+export class OwnProxySessions {
+  readonly #options: OwnProxySessionsOptions;
   readonly #due: Due[] = [];
 
-  constructor(options: OwnSessionsOptions) {
+  constructor(options: OwnProxySessionsOptions) {
     this.#options = options;
   }
 
@@ -43,10 +43,10 @@ export class OwnSessions {
   }
 
   /** Resolves to the session once its earlier attempts are fenced; to undefined if that fails. */
-  async resume(step: Resume): Promise<SessionRecord | undefined> {
+  async resume(step: Resume): Promise<ProxySessionRecord | undefined> {
     const { send, table } = this.#options;
     // The kept replies are then durable too, whatever wrote them.
-    const reply = await send([SESSION_NAME, JSON.stringify(step)], "disk");
+    const reply = await send([PROXY_SESSION_NAME, JSON.stringify(step)], "disk");
     const record = reply instanceof ErrorReply ? undefined : table.find(step.id);
     return record?.attempt === step.attempt ? record : undefined;
   }
@@ -71,7 +71,7 @@ export class OwnSessions {
   #sendDue(): void {
     while (this.#due.length > 0) {
       const due = this.#due.splice(0, STEPS_MAX);
-      const argv = [SESSION_NAME].concat(due.map(({ step }) => JSON.stringify(step)));
+      const argv = [PROXY_SESSION_NAME].concat(due.map(({ step }) => JSON.stringify(step)));
       const level = due.some(({ durability }) => durability === "disk") ? "disk" : "memory";
       void this.#options.send(argv, level).then((reply) => {
         for (const { done } of due) done(!(reply instanceof ErrorReply));

@@ -1,7 +1,7 @@
 import { memoryBytes } from "../../resp/reply_slices.ts";
 import { decodeParts, encodeInParts, type Origin, runId } from "../entries/batch.ts";
 import { assert } from "../../base/assert.ts";
-import { SESSION_LIFE_MS } from "../../constants.ts";
+import { PROXY_SESSION_LIFE_MS } from "../../constants.ts";
 import { type Encoder, StreamedTable } from "../../storage/metadata/streamed_table.ts";
 import { dropLargest } from "../memory/budget.ts";
 import type { TenantId } from "../../storage/databases.ts";
@@ -29,7 +29,7 @@ interface KeptReply {
 }
 
 /** A proxy's session. All but `replies` and `storedAs` is the same on every node. */
-export interface SessionRecord {
+export interface ProxySessionRecord {
   readonly id: Bytes;
   readonly tenant: TenantId;
   /** Commands of earlier attempts do not run. */
@@ -52,14 +52,14 @@ export interface SessionRecord {
 }
 
 /** The sessions of proxies. A record is written only at a flush, when few replies are left. */
-export class SessionTable extends StreamedTable {
+export class ProxySessionTable extends StreamedTable {
   /** The memory of all kept replies. */
   replyBytes = 0;
-  readonly #records = new Map<Bytes, SessionRecord>();
+  readonly #records = new Map<Bytes, ProxySessionRecord>();
   readonly #counts = new Map<TenantId, number>();
-  readonly #byBlocked = new Map<string, SessionRecord>();
-  readonly #holding = new Set<SessionRecord>();
-  readonly #changed = new Set<SessionRecord>();
+  readonly #byBlocked = new Map<string, ProxySessionRecord>();
+  readonly #holding = new Set<ProxySessionRecord>();
+  readonly #changed = new Set<ProxySessionRecord>();
   #generation = 0;
 
   constructor() {
@@ -74,7 +74,7 @@ export class SessionTable extends StreamedTable {
     return this.#records.size;
   }
 
-  get all(): Iterable<SessionRecord> {
+  get all(): Iterable<ProxySessionRecord> {
     return this.#records.values();
   }
 
@@ -82,23 +82,23 @@ export class SessionTable extends StreamedTable {
   get putBackMs(): number {
     let usedMs = Infinity;
     for (const record of this.#holding) usedMs = Math.min(usedMs, record.usedMs);
-    return usedMs + SESSION_LIFE_MS + SWEEP_MS;
+    return usedMs + PROXY_SESSION_LIFE_MS + SWEEP_MS;
   }
 
   countOf(tenant: TenantId): number {
     return this.#counts.get(tenant) ?? 0;
   }
 
-  find(id: Bytes): SessionRecord | undefined {
+  find(id: Bytes): ProxySessionRecord | undefined {
     return this.#records.get(id);
   }
 
   /** The session of a blocked command. */
-  blockedAs(origin: Origin): SessionRecord | undefined {
+  blockedAs(origin: Origin): ProxySessionRecord | undefined {
     return this.#byBlocked.size === 0 ? undefined : this.#byBlocked.get(nameOf(origin));
   }
 
-  create(id: Bytes, tenant: TenantId): SessionRecord {
+  create(id: Bytes, tenant: TenantId): ProxySessionRecord {
     return this.#enter({
       id,
       tenant,
@@ -115,24 +115,24 @@ export class SessionTable extends StreamedTable {
   }
 
   /** Call it with each change of a record. */
-  touch(record: SessionRecord, nowMs: number): void {
+  touch(record: ProxySessionRecord, nowMs: number): void {
     record.usedMs = nowMs;
     this.#changed.add(record);
   }
 
-  setBlocked(record: SessionRecord, blocked: Numbered | undefined): void {
+  setBlocked(record: ProxySessionRecord, blocked: Numbered | undefined): void {
     if (record.blocked !== undefined) this.#byBlocked.delete(nameOf(record.blocked));
     record.blocked = blocked;
     if (blocked !== undefined) this.#byBlocked.set(nameOf(blocked), record);
   }
 
-  addPop(record: SessionRecord, pop: Numbered): void {
+  addPop(record: ProxySessionRecord, pop: Numbered): void {
     record.pops.push(pop);
     this.#holding.add(record);
   }
 
   /** Removes and returns the held pops up to a number. */
-  takePops(record: SessionRecord, number: number): Numbered[] {
+  takePops(record: ProxySessionRecord, number: number): Numbered[] {
     const taken = record.pops.splice(0, countUpTo(record.pops, number));
     if (record.pops.length === 0) this.#holding.delete(record);
     return taken;
@@ -143,7 +143,7 @@ export class SessionTable extends StreamedTable {
     return (REPLICATED_LIMITS.sessions(commandBytes) - this.replyBytes) / 2;
   }
 
-  keep(record: SessionRecord, number: number, reply: Reply, bytesMax: number): void {
+  keep(record: ProxySessionRecord, number: number, reply: Reply, bytesMax: number): void {
     const kept = keptOf(number, reply, this.#generation);
     if (kept.bytes > this.replyBytesMax(bytesMax)) return;
     this.replyBytes += kept.bytes;
@@ -159,17 +159,17 @@ export class SessionTable extends StreamedTable {
   }
 
   /** Forgets the replies up to a number. */
-  forget({ replies }: SessionRecord, number: number): void {
+  forget({ replies }: ProxySessionRecord, number: number): void {
     const count = countUpTo(replies, number);
     if (count > 0) this.#uncount(replies.splice(0, count));
   }
 
   /** Forgets the replies to the reads after the last write. */
-  forgetReads({ replies, last }: SessionRecord): void {
+  forgetReads({ replies, last }: ProxySessionRecord): void {
     this.#uncount(replies.splice(countUpTo(replies, last)));
   }
 
-  remove(record: SessionRecord): void {
+  remove(record: ProxySessionRecord): void {
     assert(record.pops.length === 0, "a session's pops are released or put back before its end");
     this.forget(record, Infinity);
     this.setBlocked(record, undefined);
@@ -195,7 +195,7 @@ export class SessionTable extends StreamedTable {
     this.#changed.clear();
   }
 
-  #enter(record: SessionRecord): SessionRecord {
+  #enter(record: ProxySessionRecord): ProxySessionRecord {
     assert(!this.#records.has(record.id), "a session has one record");
     this.#records.set(record.id, record);
     this.#counts.set(record.tenant, this.countOf(record.tenant) + 1);
@@ -229,7 +229,7 @@ function nameOf(origin: Origin): string {
  * strings. A reply that is forgotten during the flush is left out, so the flush does not hold it.
  */
 function encoderOf(
-  { replies, storedAs: _, ...shared }: SessionRecord,
+  { replies, storedAs: _, ...shared }: ProxySessionRecord,
   generation: number,
 ): Encoder {
   const json = JSON.stringify(shared);
@@ -243,7 +243,7 @@ function encoderOf(
   };
 }
 
-function decode(storedAs: number, parts: readonly Bytes[]): SessionRecord {
+function decode(storedAs: number, parts: readonly Bytes[]): ProxySessionRecord {
   const words = decodeParts(parts);
   const replies = Array.from(
     unpackNumbered(words),

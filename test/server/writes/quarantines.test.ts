@@ -3,16 +3,16 @@ import type { Bytes } from "../../../src/base/bytes.ts";
 import { AWAY_MS, RAFT_DEFAULTS } from "../../../src/constants.ts";
 import type { RaftStatus } from "../../../src/raft/types.ts";
 import type { MessageHandler } from "../../../src/server/peer_link.ts";
-import { Fences } from "../../../src/server/writes/fences.ts";
+import { Quarantines } from "../../../src/server/writes/quarantines.ts";
 import { SINCE } from "../../../src/state_versions.ts";
 
 const [LEADER, FOLLOWER] = [1, 2];
 const handlers = new Map<string, MessageHandler>();
-let leader: Fences;
-let follower: Fences;
+let leader: Quarantines;
+let follower: Quarantines;
 
-function fencesOf(node: number): Fences {
-  return new Fences({
+function quarantinesOf(node: number): Quarantines {
+  return new Quarantines({
     on: (name, handler) => void handlers.set(`${node} ${name}`, handler),
     send(to: number, words: readonly Bytes[]) {
       handlers.get(`${to} ${words[0]}`)!(node, words);
@@ -30,11 +30,11 @@ function staySilent(intervalMs: number = RAFT_DEFAULTS.heartbeatMs): void {
 }
 
 beforeEach(() => {
-  [leader, follower] = [LEADER, FOLLOWER].map(fencesOf);
-  leader.connected({ nodeId: FOLLOWER, incarnation: 1, knows: SINCE.fencedBatches });
+  [leader, follower] = [LEADER, FOLLOWER].map(quarantinesOf);
+  leader.connected({ nodeId: FOLLOWER, incarnation: 1, knows: SINCE.quarantinedBatches });
 });
 
-test("the batches of a silent node are refused until it confirms the fence", () => {
+test("the batches of a silent node are refused until it confirms the quarantine", () => {
   expect(leader.admits(FOLLOWER)).toBe(true);
   staySilent();
   expect(leader.admits(FOLLOWER)).toBe(false);
@@ -42,13 +42,13 @@ test("the batches of a silent node are refused until it confirms the fence", () 
   expect(leader.admits(FOLLOWER)).toBe(true);
 });
 
-test("a pause of the leader itself fences nobody", () => {
+test("a pause of the leader itself quarantines nobody", () => {
   staySilent(AWAY_MS);
   expect(leader.admits(FOLLOWER)).toBe(true);
 });
 
-test("a node of an earlier release, which cannot confirm, is not fenced", () => {
-  leader.connected({ nodeId: FOLLOWER, incarnation: 2, knows: SINCE.fencedBatches - 1 });
+test("a node of an earlier release, which cannot confirm, is not quarantined", () => {
+  leader.connected({ nodeId: FOLLOWER, incarnation: 2, knows: SINCE.quarantinedBatches - 1 });
   staySilent();
   expect(leader.admits(FOLLOWER)).toBe(true);
 });

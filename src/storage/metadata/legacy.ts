@@ -1,0 +1,231 @@
+// Where logs before `SINCE.repliesAsData` keep the replies of idempotency keys.
+import type { Bytes } from "../../base/bytes.ts";
+import { CheckedTable } from "../checksums/checked_table.ts";
+import { scopedName, type TenantId } from "../databases.ts";
+import { traitsOf } from "../tenant_traits.ts";
+import { ExpiryHeap, type ExpiryItem } from "./expiry_heap.ts";
+import { NO_EXPIRY } from "../redis_operations.ts";
+import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
+import { bytesFromSql, bytesToSql } from "../sqlite/bytes.ts";
+import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
+import type { Remembered, StoredReply } from "./idempotency.ts";
+
+interface RememberedRow extends Omit<StoredReply, "dueAtMs">, ExpiryItem {
+  /** Whether a flush has written this row, or the current flush will. */
+  isFrozen: boolean;
+  isRemoved: boolean;
+}
+
+const TABLE = `CREATE TABLE IF NOT EXISTS idempotency(
+  id INTEGER PRIMARY KEY,
+  key NOT NULL,
+  fingerprint TEXT NOT NULL,
+  expire_at_ms INTEGER NOT NULL,
+  reply NOT NULL,
+  tenant INTEGER NOT NULL,
+  checksum INTEGER
+)`;
+
+/** The estimated size of a row without its key and reply, in bytes. */
+const ROW_BYTES = 200;
+
+/**
+ * The replies stored by idempotency key, each for a limited time. They are part of the state, so
+ * every node has the same ones. All are in memory, at most `bytesMax` bytes. A full table takes no
+ * new replies: deleting one early would break the promise to its client.
+ *
+ * From `SINCE.repliesAsData` on, it only gives its rows to `StoredReplies`.
+ */
+export class IdempotencyTable implements SideTable {
+  readonly bytesMax: number;
+  #bytes = 0;
+  readonly #bytesByTenant = new Map<TenantId, number>();
+  /** By scoped key. */
+  #rows = new Map<string, RememberedRow>();
+  #expiries = new ExpiryHeap<RememberedRow>();
+  #lastId = 0;
+  #added: RememberedRow[] = [];
+  #deleted: number[] = [];
+  #frozenAdded: RememberedRow[] = [];
+  #frozenDeleted: number[] = [];
+  /** How many frozen changes are written. Deletions come first. */
+  #written = 0;
+  #stored: CheckedTable | undefined;
+  #delete: SqlStatement | undefined;
+
+  constructor(bytesMax: number) {
+    this.bytesMax = bytesMax;
+  }
+
+  get size(): number {
+    return this.#rows.size;
+  }
+
+  /** All replies, oldest first. An iteration also finds those that are added meanwhile. */
+  get rows(): IterableIterator<StoredReply> {
+    return this.#rows.values();
+  }
+
+  /** Whether the table takes no more replies until one expires. */
+  get isFull(): boolean {
+    return this.#bytes >= this.bytesMax;
+  }
+
+  /** Whether a tenant has used up its share of the table. */
+  isFullFor(tenant: TenantId): boolean {
+    return (this.#bytesByTenant.get(tenant) ?? 0) >= this.bytesMax * traitsOf(tenant).spaceShare;
+  }
+
+  /** Deletes the replies of a removed tenant. */
+  clear(tenant: TenantId): void {
+    if (!this.#bytesByTenant.has(tenant)) return;
+    for (const row of this.#rows.values()) if (row.tenant === tenant) this.#remove(row);
+    this.#bytesByTenant.delete(tenant);
+  }
+
+  /** The earliest time at which a reply expires, or NO_EXPIRY. */
+  nextExpiryMs(): number {
+    return this.#expiries.top?.dueAtMs ?? NO_EXPIRY;
+  }
+
+  /** The reply stored for `key` that is still valid at `timeMs`. */
+  find(key: Bytes, timeMs: number, tenant: TenantId): Remembered | undefined {
+    const row = this.#rows.get(scopedName(tenant, key));
+    return row === undefined || row.dueAtMs <= timeMs ? undefined : row;
+  }
+
+  /** Stores a reply until `dueAtMs`. It replaces an earlier reply for the same key. */
+  add(
+    key: Bytes,
+    fingerprint: Bytes,
+    dueAtMs: number,
+    reply: Bytes,
+    tenant: TenantId,
+  ): void {
+    this.delete(tenant, key);
+    const row: RememberedRow = {
+      tenant,
+      key,
+      fingerprint,
+      dueAtMs,
+      reply,
+      id: ++this.#lastId,
+      heapIndex: -1,
+      isFrozen: false,
+      isRemoved: false,
+    };
+    this.#hold(row);
+    this.#added.push(row);
+  }
+
+  /** Deletes up to `limit` expired replies, the earliest first. */
+  expire(timeMs: number, limit: number): void {
+    for (let i = 0; i < limit && this.nextExpiryMs() <= timeMs; i++) {
+      this.#remove(this.#expiries.top as RememberedRow);
+    }
+  }
+
+  /** Removes and returns the reply that expires first. */
+  takeFirst(): StoredReply | undefined {
+    const row = this.#expiries.top;
+    if (row !== undefined) this.#remove(row);
+    return row;
+  }
+
+  delete(tenant: TenantId, key: Bytes): void {
+    const row = this.#rows.get(scopedName(tenant, key));
+    if (row !== undefined) this.#remove(row);
+  }
+
+  #hold(row: RememberedRow): void {
+    this.#rows.set(scopedName(row.tenant, row.key), row);
+    this.#expiries.push(row);
+    this.#count(row.tenant, bytesOf(row));
+  }
+
+  #count(tenant: TenantId, bytes: number): void {
+    this.#bytes += bytes;
+    this.#bytesByTenant.set(tenant, (this.#bytesByTenant.get(tenant) ?? 0) + bytes);
+  }
+
+  #remove(row: RememberedRow): void {
+    this.#rows.delete(scopedName(row.tenant, row.key));
+    this.#expiries.remove(row);
+    this.#count(row.tenant, -bytesOf(row));
+    row.isRemoved = true;
+    if (row.isFrozen) this.#deleted.push(row.id);
+  }
+
+  // --- state.db --------------------------------------------------------------------------------
+
+  load(sql: SqlDatabase): void {
+    sql.exec(TABLE);
+    this.#stored = new CheckedTable(sql, "idempotency");
+    this.#delete = sql.prepare("DELETE FROM idempotency WHERE id = ?");
+    this.#rows = new Map();
+    this.#bytesByTenant.clear();
+    this.#expiries = new ExpiryHeap();
+    this.#bytes = this.#lastId = this.#written = 0;
+    this.#added = [];
+    this.#deleted = [];
+    this.#frozenAdded = [];
+    this.#frozenDeleted = [];
+    for (const row of this.#stored.select("ORDER BY id")) {
+      this.#lastId = Number(row.id);
+      this.#hold({
+        tenant: Number(row.tenant),
+        key: bytesFromSql(row.key),
+        fingerprint: String(row.fingerprint),
+        dueAtMs: Number(row.expire_at_ms),
+        reply: bytesFromSql(row.reply),
+        id: this.#lastId,
+        heapIndex: -1,
+        isFrozen: true,
+        isRemoved: false,
+      });
+    }
+  }
+
+  freeze(): void {
+    this.#frozenAdded = [...this.#frozenAdded, ...this.#added].filter((row) => !row.isRemoved);
+    for (const row of this.#frozenAdded) row.isFrozen = true;
+    this.#frozenDeleted = [...this.#frozenDeleted, ...this.#deleted];
+    this.#added = [];
+    this.#deleted = [];
+    this.#written = 0;
+  }
+
+  writeSome(): boolean {
+    const deletions = this.#frozenDeleted.length;
+    const end = deletions + this.#frozenAdded.length;
+    const stop = Math.min(end, this.#written + ROWS_PER_WRITE);
+    for (let bytes = 0; this.#written < stop && bytes < BYTES_PER_WRITE; this.#written++) {
+      if (this.#written < deletions) {
+        this.#delete!.run(this.#frozenDeleted[this.#written]);
+        continue;
+      }
+      const row = this.#frozenAdded[this.#written - deletions];
+      this.#write(row);
+      bytes += bytesOf(row);
+    }
+    return this.#written === end;
+  }
+
+  rewind(): void {
+    this.#written = 0;
+  }
+
+  committed(): void {
+    this.#frozenAdded = [];
+    this.#frozenDeleted = [];
+    this.#written = 0;
+  }
+
+  #write({ id, key, fingerprint, dueAtMs, reply, tenant }: RememberedRow): void {
+    this.#stored!.put(id, bytesToSql(key), fingerprint, dueAtMs, bytesToSql(reply), tenant);
+  }
+}
+
+function bytesOf({ key, reply }: RememberedRow): number {
+  return ROW_BYTES + key.length + reply.length;
+}
