@@ -110,7 +110,10 @@ export function openDataDirectory(
     create(absolute);
     const real = realpathSync(absolute);
     if (held.has(real)) throw inUse(path);
-    accessSync(real, constants.R_OK | constants.W_OK | constants.X_OK);
+    // Deno's check refuses root another user's directory.
+    if (process.getuid?.() !== 0) {
+      accessSync(real, constants.R_OK | constants.W_OK | constants.X_OK);
+    }
     prepare(real, path, isOnlyRead);
     const lock = takeLock(driver, real, path);
     try {
