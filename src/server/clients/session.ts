@@ -43,6 +43,8 @@ export interface AttemptView {
   ticket(): Ticket;
   /** A command goes to the log. */
   logs(pending: Pending): void;
+  /** A logged read runs again later, so the log does not have its reply. */
+  runsAgain(pending: Pending): void;
   /** Its elements are held until the proxy confirms its reply. */
   holds(pending: Pending): void;
   /** Ends the attempt if an error means that another node should run the command. */

@@ -283,6 +283,10 @@ export class ProxySessionAttempt implements AttemptView {
     this.#unkept.forget(ticket.number);
   }
 
+  runsAgain({ ticket }: Pending): void {
+    if (ticket !== undefined) this.#unkept.needsConfirmation(ticket.number);
+  }
+
   holds(pending: Pending): void {
     pending.isPutBack = !this.#delivers(pending.session, pending.ticket!.number) && !pending.silent;
   }

@@ -224,10 +224,11 @@ export class Reads {
 
   /** Takes a logged read that had no space, unless it would see a later write of its client. */
   waitsAfterLog(pending: Pending, reply: Reply): boolean {
-    const waits = pending.command.path === "read" && pending.session.idle && lacksSpace(reply) &&
-      pending.ticket === undefined;
-    if (waits) this.#waitingReads.add(pending, 0);
-    return waits;
+    const waits = pending.command.path === "read" && pending.session.idle && lacksSpace(reply);
+    if (!waits) return false;
+    pending.session.attempt?.runsAgain(pending);
+    this.#waitingReads.add(pending, 0);
+    return true;
   }
 
   /** Asks for a read point for the gathered reads, if there is a leader. */

@@ -84,12 +84,12 @@ export function asLogged(pending: Pending, unread: UnreadReplies): Pending {
 }
 
 /** Returns a read that runs among the commands of the log, on this node alone. */
-function bounded({ command, session, ticket }: Pending, unread: UnreadReplies): Pending["command"] {
+function bounded({ command, session }: Pending, unread: UnreadReplies): Pending["command"] {
   if (command.waiting !== undefined) return command;
   const run: DataCommand["run"] = (context, argv) => {
     const { canWait } = unread;
     // See `Reads.waitsAfterLog`.
-    unread.canWait ||= session.pendingLog === 1 && ticket === undefined;
+    unread.canWait ||= session.pendingLog === 1;
     try {
       return readWithin(unread, context, command, argv);
     } finally {

@@ -8,6 +8,7 @@ import { join } from "node:path";
 import { connect as connectTls } from "node:tls";
 import { balsaCommand, freePort, launch, scratchDirectory, startBalsa, until } from "../harness.ts";
 import { encodeCommand, RespClient } from "../resp_client.ts";
+import { startProxy } from "../proxy/harness.ts";
 import { Listeners, WAYS_IN } from "../ways_in.ts";
 import { MIB, times } from "./consumers.ts";
 import { ORDINARY_LOADS } from "./ordinary_loads.ts";
@@ -42,6 +43,17 @@ testIn256Mb("ordinary loads pass beside a process of 60 MB", async ({ runtime, w
   }
   const info = await (await RespClient.open(port)).command("INFO", "memory") as string;
   expect(Number(/budget_available:(\d+)/.exec(info)![1]) / MIB).toBeWithin(180, 210);
+}, ["binary"]);
+
+testIn256Mb("ordinary loads pass behind a proxy with 64 MB of buffers", async (options) => {
+  const node = await startBalsa({ ...options, args: ["--memory-mb=213"] });
+  const { port } = await startProxy([node.port], ["--buffer-mb=64"]);
+  for (const [name, load] of Object.entries(ORDINARY_LOADS)) {
+    await load(() => RespClient.open(port)).catch((cause) =>
+      Promise.reject(new Error(name, { cause }))
+    );
+  }
+  await node.kill9();
 }, ["binary"]);
 
 test.each(["bun", "deno"] as const)(

@@ -27,6 +27,7 @@ testIn256Mb("large binary replies outlast a flush and a restart", async (options
     data: server.data,
     args: ["--port", `${server.port}`],
   });
+  network.break();
   network.isDown = false;
   expect((await replies).map((reply, at) => reply === values[at])).toEqual([true, true]);
   await Promise.all([proxy.kill9(), next.kill9()]);
