@@ -21,6 +21,8 @@ export interface PageSources {
   readonly counts: ProxyCounts;
   readonly clients: number;
   readonly heldBytes: number;
+  /** Whether a new client would be served. */
+  readonly isReady: boolean;
   readonly isDraining: boolean;
   /** Only with TLS. `expiresMs` is Unix time, or Infinity. */
   readonly certificates:
@@ -43,7 +45,7 @@ function responseOf(page: string, sources: PageSources): Bytes {
   }
   if (page === "health") { for (const node of nodes.all) node.verify(VERIFIED_MS); }
   const isStopping = page === "ready" && sources.isDraining;
-  if (isStopping || !nodes.isReady) {
+  if (isStopping || !sources.isReady) {
     const error = `not ready: ${
       isStopping ? "the proxy stops" : `no node serves (${nodes.reasons})`
     }`;

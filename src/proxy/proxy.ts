@@ -76,6 +76,12 @@ export class ProxyCore implements PageSources {
     return this.clients > 0 || this.#hasServedHttp;
   }
 
+  /** A region that is cut off must stay in service for its stale reads. */
+  get isReady(): boolean {
+    const { isReady, best } = this.nodes;
+    return isReady || (this.#options.consistency === "stale" && best?.report?.isFull === false);
+  }
+
   get heldBytes(): number {
     return this.#options.buffers.heldBytes;
   }

@@ -74,6 +74,8 @@ test("while the region is cut off, stale reads go on, and no others", async () =
   expect(await reader.command("GET", "n")).toBe("7");
   expect(await (await RespClient.open(stale.port)).command("GET", "n")).toBe("7");
   expect(await (await get(stale)).json()).toEqual({ result: "7" });
+  const ready = [stale, strict].map(({ httpPort }) => fetch(`http://127.0.0.1:${httpPort}/ready`));
+  expect((await Promise.all(ready)).map(({ status }) => status)).toEqual([200, 503]);
   leader.signal("SIGCONT");
   await until(async () => await metricOf(stale, "serving_nodes") === 2, "both nodes");
   expect(await reader.command("INCR", "n")).toBe(8);
