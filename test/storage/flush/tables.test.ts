@@ -27,7 +27,8 @@ test("StateTables: no statement on keys scans or sorts", () => {
   expect(onKeys.length).toBeGreaterThan(5);
   for (const text of onKeys) {
     const plan = sql.prepare(`EXPLAIN QUERY PLAN ${text}`).all().map(({ detail }) => detail);
-    expect(plan.filter((step) => /SCAN|TEMP B-TREE/.test(String(step)))).toEqual([]);
+    // A subquery has steps of its own, and its result is then read whole.
+    expect(plan.filter((step) => /SCAN (?!\(subquery)|TEMP B-TREE/.test(String(step)))).toEqual([]);
   }
   sql.close();
 });
