@@ -46,6 +46,7 @@ const WAITING = [
   "test/system/deploy/first_cluster.test.ts",
   "test/system/disks/slow_reads.test.ts",
   "test/system/http/changes.test.ts",
+  "test/system/proxy/{nearest,operating,waits}.test.ts",
 ];
 /**
  * These depend on a real disk: its fsyncs, its file cache, mounts, or limits on memory. The others
