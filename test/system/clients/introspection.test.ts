@@ -202,11 +202,12 @@ test("the slow log shows all of a request but its secrets", async () => {
     ["CONFIG", "SET", "slowlog-log-slower-than", "10000"],
   ]);
   const entries = await client.command("SLOWLOG", "GET", "10") as unknown[][];
-  expect(entries.map((entry) => (entry[3] as string[]).join(" ")).slice(1, 3)).toEqual([
+  // On a busy machine, the last request is slow enough to be logged too.
+  expect(entries.map((entry) => (entry[3] as string[]).join(" ")).slice(-2)).toEqual([
     "ACL SETUSER (redacted) (redacted) (redacted)",
     "SLOWLOG RESET",
   ]);
-  expect(entries[0][3]).toEqual(
+  expect(entries.at(-3)![3]).toEqual(
     ["CONFIG", "SET", "masterauth", "(redacted)", "slowlog-max-len", "100"],
   );
   await client.pipeline([["ACL", "DELUSER", "slow"], ["CONFIG", "SET", "masterauth", ""]]);

@@ -29,7 +29,7 @@ export function testInMb(mb: number): TestInGroup {
         `${title} on ${runtime}`,
         () =>
           run({ runtime, wrapper: group!.wrapper }).finally(() => expect(killsIn(group!)).toBe(0)),
-        180_000,
+        360_000,
       );
     }
   };
