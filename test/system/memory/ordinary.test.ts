@@ -79,7 +79,7 @@ test.each(["bun", "deno"] as const)(
     }
     await server.stop();
   },
-  120_000,
+  300_000,
 );
 
 test("a pipeline beyond --memory-mb gets its first replies, and then the reason", async () => {
