@@ -16,6 +16,8 @@ test.each([
   const [data, port] = [harness.scratchDirectory(), await harness.freePort()];
   const flags = ["--data", data, "--port", "0", "--http-port", `${port}`];
   const running = harness.launch([...words, ...flags], data, {
+    // Otherwise Bun would kill the node together with the shell.
+    BUN_FEATURE_FLAG_NO_ORPHANS: "0",
     DENO_NO_UPDATE_CHECK: "1",
     npm_config_update_notifier: "false",
   });
