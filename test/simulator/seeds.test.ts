@@ -59,6 +59,16 @@ test("slots move between shards under faults, in the same way for the same seed"
   expect(runs[1].hash).toBe(runs[0].hash);
 }, SLOW_MS);
 
+test(
+  "repaired nodes rejoin a majority that went back, while others have the lost history",
+  async () => {
+    const { violation, coverage } = await simulate({ seed: 10, ticks: 3000, real });
+    expect(violation).toBeUndefined();
+    expect(coverage.get("a majority went back")).toBe(1);
+  },
+  SLOW_MS,
+);
+
 test("nodes agree although each is short of memory at other times", async () => {
   const { violation, coverage } = await simulate({ seed: 69, ticks: 2000, real });
   expect(violation).toBeUndefined();

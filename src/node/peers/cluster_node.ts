@@ -209,7 +209,11 @@ export class ClusterNode {
     });
     this.router.watch({
       connected: (peer) => {
-        this.#peers.send(peer.nodeId, FRAME.records, this.#memory.encode());
+        // A newer node may have joined a history that replaced this one, and cannot tell yet. With
+        // these records, it would refuse its own leader.
+        if (this.#members.others.has(peer.nodeId)) {
+          this.#peers.send(peer.nodeId, FRAME.records, this.#memory.encode());
+        }
         this.clientPorts.sendTo(peer);
         this.#deadlines.review();
       },
