@@ -53,6 +53,8 @@ export class Channels {
   readonly #remote = new Map<string, RemoteNames>();
   /** The nodes whose subscriptions may not have come yet, and the request whose answer follows them. */
   readonly #unknown = new Map<NodeId, { readonly id: string; readonly sinceMs: number }>();
+  /** When a working connection to each node last ended, or was replaced. */
+  readonly #lostMs = new Map<NodeId, number>();
   readonly #announcements: Announcements;
   #lastId = 0;
   #remoteBytes = 0;
@@ -92,13 +94,19 @@ export class Channels {
       this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs)));
       this.#sent.get(from)?.confirmed(id);
     });
-    peers.on("missed", (_from, words) => this.#closeMissing(words.slice(1)));
+    peers.on("missed", (from, words) => this.#closeMissing(words.slice(1), this.#lostMs.get(from)));
     peers.watch(this);
   }
 
   /** The number of connected members. */
   get peerCount(): number {
     return this.#nodes.size;
+  }
+
+  /** Whether this node has a subscriber of a channel or pattern. */
+  get isHeard(): boolean {
+    for (const { isHeard } of this.hubs.values()) if (isHeard) return true;
+    return false;
   }
 
   /** The memory of the other nodes' subscriptions. */
@@ -122,16 +130,16 @@ export class Channels {
     this.#closeMissing(tenants.flatMap((id) => [String(id), ALL_SPACES, "", "0"]));
   }
 
-  #closeMissing(words: readonly Bytes[]): void {
+  /** Subscribers from before `lostMs` are closed at any age, as a frozen machine's clock may stop. */
+  #closeMissing(words: readonly Bytes[], lostMs: number = -Infinity): void {
     const nowMs = this.#clock.monotonicMs();
     const subscribers = new Set<Subscriber>();
     for (let at = 0; at + 3 < words.length; at += 4) {
       const [tenant, space, channel, ageMs] = words.slice(at, at + 4);
       if (space !== "channel" && space !== "shard" && space !== ALL_SPACES) continue;
       const hub = this.hubs.get(Number(tenant));
-      for (const each of hub?.listenersAt(nowMs - Number(ageMs), space, channel) ?? []) {
-        subscribers.add(each);
-      }
+      const atMs = Math.max(nowMs - Number(ageMs), lostMs);
+      for (const each of hub?.listenersAt(atMs, space, channel) ?? []) subscribers.add(each);
     }
     this.#close(subscribers);
   }
@@ -203,6 +211,7 @@ export class Channels {
 
   /** A connection to a node is up. Sends it all subscriptions, as it may know none. */
   connected({ nodeId: node }: PeerRun): void {
+    this.#noteLoss(node);
     this.#nodes.add(node);
     this.#peers.send(node, ["reset"]);
     this.#reportMissed(node);
@@ -233,7 +242,13 @@ export class Channels {
     this.#peers.send(node, ["missed"].concat(sent.missed.words(this.#clock.monotonicMs())));
   }
 
+  #noteLoss(node: NodeId): void {
+    if (!this.#nodes.has(node) || this.#unknown.has(node)) return;
+    this.#lostMs.set(node, this.#clock.monotonicMs());
+  }
+
   disconnected(node: NodeId): void {
+    this.#noteLoss(node);
     this.#sent.get(node)?.disconnected();
     this.#nodes.delete(node);
     this.#forget(node);

@@ -101,6 +101,21 @@ test("missed messages are reported until the peer confirms that", () => {
   expect(connect()).not.toContain("missed");
 });
 
+test.each(["ended", "replaced"])("a stopped clock hides no loss: the connection is %s", (how) => {
+  const { connect, disconnect, confirm, subscribe, receive, clock } = withPeer();
+  const before = subscribe("channel", "news");
+  connect();
+  confirm();
+  if (how === "ended") disconnect();
+  connect();
+  clock.advance(1);
+  const after = subscribe("channel", "news");
+  // Both nodes have dialed.
+  connect();
+  receive(2, "missed", "0", "channel", "news", "60000");
+  expect([before.isClosed, after.isClosed]).toEqual([true, false]);
+});
+
 test("a node says when it last published a message that it did not forward", () => {
   const { connect, publish, confirm, answer, clock } = withPeer();
   connect();
