@@ -80,6 +80,7 @@ export class Link implements StreamReader {
     this.#state = state.length > 0 ? state : NOTHING;
     this.#stream = this.connection.open(this);
     this.#stream.send(TO_NODE.hello, 0, [], payload);
+    if (hello.attempt > 0) node.countMove();
   }
 
   /** The size of the output that waits for its mark. */

@@ -17,6 +17,8 @@ export const PATIENCE_MS_MAX = 5000;
 /** The longest delay counts this many times, and fades over this time. */
 const DELAY_FACTOR = 3;
 const FADE_MS = 120_000;
+/** What a node on a small share of a core may need for each client that moves to it. */
+const MOVE_MS = 20;
 const ROUND_TRIPS = { first: 3, kept: 16 } as const;
 /** A command must carry a log time that the cluster still takes for recent. */
 const CURRENT_MS = PROXY_SESSION_CERTAIN_MS / 6;
@@ -60,6 +62,7 @@ export class Node implements ConnectionEvents {
   #askedMs = -Infinity;
   readonly #roundTripsMs: number[] = [];
   #delayMs = 0;
+  #movesMs = 0;
 
   constructor(address: HostPort, options: NodeOptions) {
     this.address = address;
@@ -84,7 +87,7 @@ export class Node implements ConnectionEvents {
   get patienceMs(): number {
     const electionMs = 1.5 * (this.report?.electionTimeoutMs ?? 0);
     return Math.min(
-      Math.max(PROXY_MOVE_MS, DELAY_FACTOR * this.#delayMs, electionMs),
+      Math.max(PROXY_MOVE_MS, DELAY_FACTOR * this.#delayMs, electionMs, this.#movesMs),
       PATIENCE_MS_MAX,
     );
   }
@@ -98,11 +101,17 @@ export class Node implements ConnectionEvents {
     return nowMs - this.#askedMs < CURRENT_MS;
   }
 
+  /** A client moves here. Leaving a node that is slow with many of them would double the work. */
+  countMove(): void {
+    this.#movesMs = Math.min(this.#movesMs + MOVE_MS, PATIENCE_MS_MAX);
+  }
+
   /** `isNeeded`: clients wait for any node. */
   tick(intervalMs: number, isNeeded: boolean): void {
     const { connection, isAwaited } = this;
     this.isAwaited = false;
     this.#sinceDialMs += intervalMs;
+    this.#movesMs = Math.max(0, this.#movesMs - intervalMs);
     this.#delayMs *= 1 - intervalMs / FADE_MS;
     if (this.#sinceDialMs >= DIAL_MS) this.#dialed?.close(SILENT);
     if (connection === undefined) {

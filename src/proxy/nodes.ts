@@ -12,6 +12,10 @@ const DEPOSED_MS = 200;
 /** The leader counts as this much nearer, and the node in use by this factor. */
 const LEADER_MS = 1;
 const IN_USE_FACTOR = 0.8;
+/** After a restart, the subscribers of all proxies have this long to return before the publishers. */
+const SUBSCRIBERS_FIRST_MS = 200;
+/** The clients that move before a lost leader is replaced. More would delay a small node's vote. */
+const EARLY_MOVES = 16;
 
 export type Route = "leader" | "nearest";
 
@@ -27,8 +31,6 @@ export interface NodesOptions extends Omit<NodeOptions, "onChange"> {
 export class Nodes {
   /** The node for new attempts; undefined if none can take them. */
   best: Node | undefined;
-  /** When a node last became usable after the planned stop of the last one. */
-  returnedMs = -Infinity;
   /** Whether clients have waited for any node since the last tick. */
   isNeeded = false;
   /** Whether waiting is of no use, as each node fails in a way that needs an operator. */
@@ -40,6 +42,9 @@ export class Nodes {
   #learned: readonly HostPort[] = [];
   #hasServed = false;
   #wasStopping = false;
+  #usesLeader = false;
+  /** Until this time, only subscribers and this many other clients begin an attempt. */
+  #hold: { readonly untilMs: number; readonly isElection: boolean; moves: number } | undefined;
 
   constructor(options: NodesOptions) {
     this.#options = options;
@@ -100,6 +105,11 @@ export class Nodes {
     return node.rank < best.rank || this.#costOf(best) < this.#costOf(node);
   }
 
+  /** Whether a client without subscriptions may begin an attempt now, which is then counted. */
+  admit(): boolean {
+    return this.#hold === undefined || this.#hold.moves-- > 0;
+  }
+
   /** Sets the addresses that the operator has named. */
   setGiven(addresses: readonly HostPort[]): void {
     this.#given = addresses;
@@ -138,6 +148,7 @@ export class Nodes {
   #review(resumes: boolean): void {
     const { outside: { clock, logger }, onChange } = this.#options;
     const { all, best: before } = this;
+    const hold = this.#hold;
     const nowMs = clock.monotonicMs();
     this.#cluster.review(all);
     const term = maxOf(
@@ -158,15 +169,30 @@ export class Nodes {
     if (hasChanged) { for (const { connection } of all) connection?.probe(); }
     const best = this.best = this.#choose();
     this.isHopeless = best === undefined && this.#needsOperator;
+    this.#reviewHold(before, nowMs);
     if (best !== before && best !== undefined) {
-      if (before === undefined && this.#wasStopping) this.returnedMs = nowMs;
       this.#hasServed = true;
       const { isLeader, isReplica } = best.report!;
       const role = isLeader ? "leader" : isReplica ? "replica" : "follower";
       logger.info("new connections go to a node", { node: best.name, role });
     }
-    if (best !== undefined) this.#wasStopping = best.rank < RANK.serves;
-    if (resumes || hasChanged || best !== before) onChange();
+    if (resumes || hasChanged || best !== before || this.#hold !== hold) onChange();
+  }
+
+  /** `before`: the best node until now. */
+  #reviewHold(before: Node | undefined, nowMs: number): void {
+    const { best } = this;
+    const hasLostLeader = this.#usesLeader && before!.connection === undefined;
+    this.#usesLeader = best?.report!.isLeader === true;
+    if (best === undefined) return;
+    if (before === undefined && this.#wasStopping) {
+      this.#hold = { untilMs: nowMs + SUBSCRIBERS_FIRST_MS, isElection: false, moves: 0 };
+    } else if (hasLostLeader && !this.#options.usesIsolated) {
+      this.#hold = { untilMs: nowMs + 2 * best.patienceMs, isElection: true, moves: EARLY_MOVES };
+    }
+    this.#wasStopping = best.rank < RANK.serves;
+    const { untilMs = 0, isElection } = this.#hold ?? {};
+    if (nowMs >= untilMs || (isElection && this.#usesLeader)) this.#hold = undefined;
   }
 
   /** A node that is only restarting may be the one that works, unless none ever has. */

@@ -31,8 +31,6 @@ const UNSENT_BYTES_MAX = 256 * 1024;
 /** A long wait gets a new log time at this interval, so that its outcome stays certain (S5). */
 const PING_MS = PROXY_SESSION_CERTAIN_MS / 6;
 const PATIENCE_MS = 500;
-/** After a restart, the subscribers of all proxies have this long to return before the publishers. */
-const SUBSCRIBERS_FIRST_MS = 200;
 /**
  * A client waits only a little beyond the timeout of its blocking command. So after an outage of
  * the first duration, it is closed at that timeout. One whose timeout is at most the second has
@@ -377,14 +375,13 @@ export class Relay implements LinkEvents, Holder {
 
   /** An idle connection needs no node, unless it listens or the log awaits its confirmation. */
   #connect(): Link | undefined {
-    const { nodes: { best, returnedMs, clusterId }, outside: { clock } } = this.#options;
+    const { nodes, nodes: { best, clusterId } } = this.#options;
     const isLeaving = this.#phase === "leaving";
     const isNeeded = !this.isIdle || isLeaving || this.#flags & (FLAG.stays | FLAG.unsettled);
     if (!isNeeded || this.#phase === "over" || !this.#mayReconnect || best === undefined) {
       return undefined;
     }
-    const isEarly = clock.monotonicMs() - returnedMs < SUBSCRIBERS_FIRST_MS;
-    if (isEarly && !(this.#flags & FLAG.subscribed)) return undefined;
+    if (!(this.#flags & FLAG.subscribed) && !nodes.admit()) return undefined;
     if ((this.#clusterId ||= clusterId) !== clusterId) return undefined;
     // At most two attempts begin between two ticks.
     this.#mayReconnect = !this.#hasFailed;

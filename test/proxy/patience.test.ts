@@ -1,4 +1,4 @@
-// A proxy in simulated time, before a node whose frames the tests write.
+// A proxy in simulated time, before nodes whose frames the tests write.
 
 import { expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
@@ -10,40 +10,41 @@ import { SimStream } from "../../src/simulator/nodes/stream.ts";
 import { NO_LOG } from "../../src/simulator/observe.ts";
 import { Scheduler } from "../../src/simulator/scheduler.ts";
 
-const REPORT = Buffer.from(
-  JSON.stringify({
-    standing: "serves",
-    reason: "",
-    clusterId: "c",
-    voters: 1,
-    term: 1,
-    timeline: 0,
-  }),
-);
+const REPORT = { standing: "serves", reason: "", clusterId: "c", voters: 1, term: 1, timeline: 0 };
 
-function start() {
+function start(ports = [1]) {
   const [scheduler, random] = [new Scheduler(), new Prng(1)];
   const node = {
     delayMs: 0,
     suspendedMs: 0,
     probes: 0,
+    leader: 1,
+    dead: 0,
+    /** The port of each attempt. */
+    attempts: [] as number[],
+    sockets: [] as SimStream[],
     agesMs: [] as number[],
     outputs: [] as FrameOutput[],
   };
   const nowMs = () => scheduler.nowMs + node.suspendedMs;
   const defer = (run: () => void) => void scheduler.after(0, run);
-  const connect = () => {
+  const connect = ({ port }: { port: number }) => {
     const near = SimStream.open(scheduler, random);
     const input = new FrameInput("shared", Infinity);
     const output = new FrameOutput(near.peer, { format: "shared", dataType: TO_PROXY.data, defer });
+    const payload = () =>
+      Buffer.from(JSON.stringify({ ...REPORT, isLeader: port === node.leader }));
     const report = () =>
-      output.control({ type: TO_PROXY.report, flags: 1, numbers: [nowMs()], payload: REPORT });
+      output.control({ type: TO_PROXY.report, flags: 1, numbers: [nowMs()], payload: payload() });
     let bytes = 0;
+    if (port === node.dead) return near;
     node.outputs.push(output);
+    node.sockets.push(near.peer);
     near.peer.on("data", (chunk: Buffer) => {
       if ((bytes += chunk.length) > MAGIC.shared.length) input.push(chunk);
       while (input.next()) {
         if (input.type === TO_NODE.data) node.agesMs.push(nowMs() - input.number(1));
+        if (input.type === TO_NODE.hello) node.attempts.push(port);
         if (input.type !== TO_NODE.probe) continue;
         node.probes++;
         scheduler.after(node.delayMs, report);
@@ -65,9 +66,12 @@ function start() {
     },
     { route: "leader", requestTimeoutMs: 60_000, closesSubscribers: false, bufferBytes: 2 ** 30 },
   );
-  core.nodes.setGiven([{ host: "node", port: 1 }]);
-  const client = SimStream.open(scheduler, random);
-  core.accept(client.peer, { protocol: "resp" });
+  core.nodes.setGiven(ports.map((port) => ({ host: "node", port })));
+  const open = () => {
+    const client = SimStream.open(scheduler, random);
+    core.accept(client.peer, { protocol: "resp" });
+    return client;
+  };
   /** Returns whether the node counted as serving throughout. */
   const run = (durationMs: number) => {
     let serves = true;
@@ -78,7 +82,7 @@ function start() {
     return serves;
   };
   run(1000);
-  return { node, client, run };
+  return { node, client: open(), open, run };
 }
 
 test("the request that wakes a suspended proxy carries a recent log time", () => {
@@ -116,4 +120,34 @@ test("a node that can announce a long command only once has more time, but not f
   client.write("GET k\r\n");
   node.outputs[0].control({ type: TO_PROXY.busy, flags: 1 });
   expect([run(14_000), run(3000)]).toEqual([true, false]);
+});
+
+/** Kills the leader of three nodes, at which 200 clients wait. */
+function afterKill() {
+  const { node, open, run } = start([1, 2, 3]);
+  for (let left = 200; left > 0; left--) open().write("GET k\r\n");
+  run(200);
+  node.dead = 1;
+  node.sockets[0].destroy();
+  run(500);
+  const counts = () => [2, 3].map((port) => node.attempts.filter((each) => each === port).length);
+  return { node, run, counts };
+}
+
+test("few clients move during an election, and the others go straight to the new leader", () => {
+  const { node, run, counts } = afterKill();
+  expect(counts()).toEqual([16, 0]);
+  node.leader = 3;
+  run(600);
+  expect(counts()).toEqual([16, 184]);
+});
+
+test("without a new leader, all move to a follower, which then has more time", () => {
+  const { node, run, counts } = afterKill();
+  node.leader = 0;
+  run(1100);
+  expect(counts()).toEqual([200, 0]);
+  node.delayMs = 1500;
+  run(1400);
+  expect(counts()).toEqual([200, 0]);
 });

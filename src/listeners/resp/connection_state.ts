@@ -62,7 +62,6 @@ export class ConnectionState {
 
   /** Such a command has ended. Returns what the proxy needs to know. */
   changed(name: string, argv: readonly Bytes[], hasFailed: boolean): StateChange {
-    if (!hasFailed) this.#noteLogin(name, argv);
     const { subscription, replyMode, monitor, tracking } = this.#session;
     const after: Bytes[][] = [];
     if (monitor !== undefined) after.push(["MONITOR"]);
@@ -88,7 +87,8 @@ export class ConnectionState {
     return { ...change, isComplete: true, subscriptions };
   }
 
-  #noteLogin(name: string, argv: readonly Bytes[]): void {
+  /** Such a command has succeeded. */
+  noteLogin(name: string, argv: readonly Bytes[]): void {
     const logsIn = name === "auth" || (name === "hello" && argv.length > 4);
     // Without a reply, its success is not known.
     this.#isPinned ||= logsIn && this.#session.replyMode !== "on";
@@ -104,7 +104,9 @@ export class ConnectionState {
     const requests = [...this.#login];
     const client = (isSet: unknown, words: readonly Bytes[]) =>
       isSet && requests.push(["CLIENT", ...words]);
-    if (session.authenticated) requests.push(["HELLO", `${protocol}`, "SETNAME", name]);
+    const isPlain = protocol === 2 && name === "" && requests[0]?.[0].toLowerCase() === "auth";
+    // Without a login, HELLO fails if a password is needed by now.
+    if (session.authenticated && !isPlain) requests.push(["HELLO", `${protocol}`, "SETNAME", name]);
     if (dbNumber !== 0) requests.push(["SELECT", `${dbNumber}`]);
     if (session.isReadOnly) requests.push(["READONLY"]);
     client(libName, ["SETINFO", "LIB-NAME", libName]);

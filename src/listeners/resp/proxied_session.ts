@@ -184,7 +184,8 @@ export class ProxiedSession extends RespSession {
     if (this.#changing !== undefined) {
       const { name, argv, hasFailed } = this.#changing;
       this.#changing = undefined;
-      this.#mark(this.#state.changed(name, argv, hasFailed));
+      if (!hasFailed) this.#state.noteLogin(name, argv);
+      if (!this.isRestoring) this.#mark(this.#state.changed(name, argv, hasFailed));
     }
     const { answered, flags } = this.#tunnel.hello;
     if (!this.isRestoring || this.#end < answered) return;
