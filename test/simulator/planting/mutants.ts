@@ -49,10 +49,17 @@ function simulate(
   return runBun(path, ["cli/main.ts", "sim", "--jobs", "1", ...args]);
 }
 
+/** Whether a run without a patch passes. Bugs with the same `key` share it. */
+async function passes(key: string, run: () => Promise<Run>): Promise<boolean> {
+  if (!controls.has(key)) controls.set(key, run());
+  return (await controls.get(key)!).status === 0;
+}
+
 async function judgeByTest(path: string, file: string, title: string): Promise<Verdict> {
   const args = ["test", "--timeout", "120000", `./${file}`, "-t", title];
   const verdict = testVerdict(await runBun(path, args));
-  if (verdict.kind !== "found" || (await runBun(ROOT, args)).status === 0) return verdict;
+  if (verdict.kind !== "found") return verdict;
+  if (await passes(`${file} ${title}`, () => runBun(ROOT, args))) return verdict;
   return inconclusive(`"${title}" also fails without the patch`);
 }
 
@@ -66,10 +73,9 @@ async function judge(name: string, patch: string, copy: ScratchCopy): Promise<Ve
   if (verdict.kind !== "found") return verdict;
   // A seed that fails without a bug would seem to find each of them.
   const seed = verdict.seed!;
-  const run = `${seed} ${shards}`;
-  if (!controls.has(run)) controls.set(run, simulate(ROOT, shards, seed, 1));
-  const { status } = await controls.get(run)!;
-  if (status !== 0) return inconclusive(`seed ${seed} also fails without the patch`);
+  if (!await passes(`${seed} ${shards}`, () => simulate(ROOT, shards, seed, 1))) {
+    return inconclusive(`seed ${seed} also fails without the patch`);
+  }
   if (seed === stored.get(name)) return verdict;
   if (values.update) storeSeed(name, seed);
   return { ...verdict, detail: `${verdict.detail} (new seed)` };
@@ -84,7 +90,7 @@ const lastSeed = Number(values.seeds);
 const stored = readSeeds();
 const tests = readTests();
 const left = patchesIn(MUTANTS_FOLDER, positionals);
-/** The runs without a patch, by seed and shards. */
+/** The runs without a patch. */
 const controls = new Map<string, Promise<Run>>();
 const verdicts = new Verdicts();
 
