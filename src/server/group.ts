@@ -62,6 +62,7 @@ import { AppliedWaiters } from "./reads/applied_waiters.ts";
 import { Reads } from "./reads/reads.ts";
 import { Replicas } from "./replication/replicas.ts";
 import { SourceLink } from "./replication/source_link.ts";
+import { ApplyBatches } from "./state_machine/apply_batches.ts";
 import { ApplySlices } from "./state_machine/apply_slices.ts";
 import { ColdEntries } from "./cold_data/cold_entries.ts";
 import { type LogPosition, StateMachine } from "./state_machine/state_machine.ts";
@@ -142,6 +143,7 @@ export class RaftGroup {
   readonly #options: RaftGroupOptions;
   readonly #scheduler: TurnScheduler;
   readonly #slices: ApplySlices;
+  readonly #batches: ApplyBatches;
   readonly #deadlines: Deadlines;
   readonly #raftTask: Task;
   readonly #digests: DigestHistory;
@@ -177,6 +179,7 @@ export class RaftGroup {
     const digests = this.#digests = new DigestHistory(raft, link);
     digests.applied(ops.applied);
     const schedule = () => scheduler.schedule();
+    this.#batches = new ApplyBatches({ clock, schedule, isAwaited: () => this.#isEntryAwaited });
     const prng = new Prng(options.seed);
 
     // Each part is built from the parts before it.
@@ -237,7 +240,8 @@ export class RaftGroup {
     return {
       committed: (entries) => {
         ops.readTogether(() => this.coldEntries.pausesAt(entries, 0) || this.#apply(entries));
-        return this.#slices.isOver || this.coldEntries.isPaused ? ops.applied.index : undefined;
+        const isPaused = this.#slices.isOver || this.coldEntries.isPaused || this.#batches.isPaused;
+        return isPaused ? ops.applied.index : undefined;
       },
       send: (messages) => link.send(memory.asKnown(messages)),
       readable: (id, index) => reads.confirmed(id, index),
@@ -435,6 +439,7 @@ export class RaftGroup {
   /** A loop turn ends: sends the reads and writes that were gathered, and applies entries. */
   endTurn(nowMs: number): void {
     if (this.coldEntries.resumes() || this.#slices.isOver) this.raft.resumeApplying();
+    if (this.#batches.resumes()) this.raft.resumeApplying();
     this.#slices.beginTurn();
     this.#tickRaft(nowMs);
     this.driver.poll();
@@ -476,6 +481,17 @@ export class RaftGroup {
     this.#leaderWork.checkDataLimits();
     // They may have waited for these entries.
     if (this.writes.hasUnsent) this.#scheduler.schedule();
+    this.#batches.applied(this.ops.applied.index - before.index, bytes);
+  }
+
+  /** Read replicas and other shards may depend on a follower too. */
+  get #isEntryAwaited(): boolean {
+    const { clients, metadata, ops } = this.#options;
+    return this.#role !== "follower" || ops.applied.term !== this.#leadership.term ||
+      this.raft.configuration.learners.length > 0 || ops.shards.isSharded || this.isDraining ||
+      ops.applied.index <= this.#slices.replayedIndex || !this.#appliedWaiters.isEmpty ||
+      metadata.changes.hasReaders ||
+      clients.arePresent();
   }
 
   #noopApplied(entry: Entry): void {

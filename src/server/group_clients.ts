@@ -22,6 +22,8 @@ export interface GroupClients extends
   readonly runStep: RunStep;
   /** A command has timed out, or was lost, and its reply is about to be sent. */
   timedOut(pending: Pending): void;
+  /** Whether any client is connected or subscribed, or has sent a request lately. */
+  arePresent(): boolean;
   /** Whether a client's command waits for an eviction. */
   isEvictionAwaited(): boolean;
   /** Counts bytes received from the Redis server that the cluster follows. */
@@ -38,7 +40,7 @@ export interface GroupClients extends
 
 /** The clients of a loop. Its `connections` must exist; the other parts are reached when called. */
 export function groupClientsOf(loop: Loop, runStep: RunStep): GroupClients {
-  const { answers, blocking, pops, notifications, budget } = loop.connections;
+  const { answers, blocking, pops, notifications, budget, sessions, channels } = loop.connections;
   const timedOut = (pending: Pending) => loop.server.admission.separationGate.timedOut(pending);
   // A leader that is slow for lack of memory does not lack a leader. A proxy acts on NOT_DONE.
   const withCause = ({ session }: Pending, reply: Reply) =>
@@ -73,6 +75,7 @@ export function groupClientsOf(loop: Loop, runStep: RunStep): GroupClients {
     countSourceBytes: (bytes) => answers.metrics.sourceBytesIn += bytes,
     countForTenant: (tenant, event) => loop.tenants.count(tenant, event),
     tenantWorked: (tenant, units) => loop.tenants.worked(tenant, units),
+    arePresent: () => sessions.size > 0 || loop.server.hasRecentRequest || channels.isHeard,
     isEvictionAwaited: () => loop.server.admission.isEvictionAwaited,
     absenceChanged: () => loop.server.admission.absenceChanged(),
     entriesBegin: () => loop.server.admission.entriesBegin(),

@@ -70,6 +70,7 @@ export class Server {
   readonly #connections: Connections;
   readonly #group: ServerOptions["group"];
   readonly #backlog = new Backlog();
+  #requestMs = -Infinity;
 
   constructor(options: ServerOptions) {
     const { connections } = this.#options = options;
@@ -88,6 +89,12 @@ export class Server {
   /** The log position of the command that was applied last, also while its reply is given. */
   get position(): LogPosition {
     return this.#group.position;
+  }
+
+  /** HTTP clients have no session between their requests. */
+  get hasRecentRequest(): boolean {
+    const { deadlines, requestTimeoutMs } = this.#options;
+    return deadlines.nowMs - this.#requestMs < requestTimeoutMs;
   }
 
   get seenPosition(): number {
@@ -219,6 +226,7 @@ export class Server {
     const { share, memory } = this.admission;
     if (session.localRunning || this.#backlog.holdsBack(session)) return false;
     this.#options.deadlines.noteActivity();
+    this.#requestMs = this.#options.deadlines.nowMs;
     share.seen(session);
     // A command that may block holds back all later ones, and would delay the replies to earlier
     // ones.

@@ -35,9 +35,10 @@ export class DistantCluster {
   readonly #world: World;
   #proxy!: SimProxy;
 
-  constructor() {
+  /** `tripMs`: between two nodes. */
+  constructor(tripMs = TRIP_MS) {
     const network = new SimNetwork(this.scheduler, this.#random, {
-      regionMs: TRIP_MS / 2,
+      regionMs: tripMs / 2,
       latencyMsMax: 0,
       spikeShare: 0,
       spikeMsMax: 0,
@@ -73,6 +74,11 @@ export class DistantCluster {
     }
     this.#proxy = new SimProxy(world, this.#random, world.nodes);
     await this.pause(5000);
+  }
+
+  groupOf(route: "leader" | "follower") {
+    return this.#world.nodes.map(({ group }) => group!)
+      .find(({ leadership }) => leadership.isLeader === (route === "leader"))!;
   }
 
   connect(route: Route): SimStream {

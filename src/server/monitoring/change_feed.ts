@@ -52,7 +52,11 @@ export class ChangeFeed {
   /** Calls `wake` whenever there is more to read, until the returned function is called. */
   follow(wake: () => void): () => void {
     this.#readers.add(wake);
-    return () => this.#readers.delete(wake);
+    this.#changes.hasReaders = true;
+    return () => {
+      this.#readers.delete(wake);
+      this.#changes.hasReaders = this.#readers.size > 0;
+    };
   }
 
   #wakeSoon(): void {

@@ -62,6 +62,8 @@ export class ChangesTable implements SideTable {
   readonly recorder = new ChangeRecorder();
   /** Called when there are new changes to read. */
   onEntry: (() => void) | undefined;
+  /** Whether a client of this node waits for changes. */
+  hasReaders = false;
   readonly recent: RecentChanges = new RecentChanges();
   /** A larger entry is trimmed at its flush: writing its row takes four times its size. */
   entryBytesMax = Infinity;

@@ -1,0 +1,52 @@
+import type { Clock, Timer } from "../../base/clock.ts";
+
+/** The pause between two batches. */
+const BATCH_MS = 20;
+/** Entries that are rarer or larger than this gain less than the pause costs. */
+const INTERVAL_MS_MAX = 5;
+const BYTES_MAX = 64 * 1024;
+
+export interface ApplyBatchesOptions {
+  readonly clock: Pick<Clock, "monotonicMs" | "after">;
+  /** Whether anything on this node may depend on the next entry. */
+  readonly isAwaited: () => boolean;
+  /** Requests a turn of the loop. */
+  readonly schedule: () => void;
+}
+
+/**
+ * Lets a follower without clients apply frequent, small entries in batches, which saves processor
+ * time. It still writes and acknowledges each entry at once.
+ */
+export class ApplyBatches {
+  isPaused = false;
+  readonly #options: ApplyBatchesOptions;
+  #appliedMs = -Infinity;
+  #timer: Timer | undefined;
+
+  constructor(options: ApplyBatchesOptions) {
+    this.#options = options;
+  }
+
+  /** This many entries, of this total size, were applied together. It may begin a pause. */
+  applied(count: number, bytes: number): void {
+    const { clock, isAwaited, schedule } = this.#options;
+    if (this.isPaused || isAwaited()) return;
+    const nowMs = clock.monotonicMs();
+    this.isPaused = nowMs - this.#appliedMs < count * INTERVAL_MS_MAX && bytes < BYTES_MAX;
+    this.#appliedMs = nowMs;
+    if (!this.isPaused) return;
+    this.#timer = clock.after(BATCH_MS, () => {
+      this.#timer = undefined;
+      schedule();
+    });
+  }
+
+  /** Whether a pause ends in this turn. */
+  resumes(): boolean {
+    if (!this.isPaused || (this.#timer !== undefined && !this.#options.isAwaited())) return false;
+    this.#timer?.cancel();
+    this.isPaused = false;
+    return true;
+  }
+}
