@@ -114,7 +114,7 @@ async function crowdedPauseMs(): Promise<number> {
   const ports = [await freePort(), await freePort(), await freePort()];
   const left = [...ports];
   const cluster = await TestCluster.start({
-    env,
+    env: { ...env, BALSA_TLS_AUTH_CLIENTS: "no" },
     wrapper: () => ["env", `BALSA_TLS_PORT=${left.pop()}`],
   });
   const leader = await cluster.leader();
