@@ -39,7 +39,11 @@ export async function small(): Promise<void> {
   const stalls = async () => (await guest.sh(STALLS)).split("\n").map(Number);
   for (const [name, load] of Object.entries(ORDINARY_LOADS)) {
     const before = await stalls();
-    await step(name, () => load(open));
+    await step(name, () =>
+      load(open).catch(async (error) => {
+        console.log(await guest.sh("journalctl -n 30 -o cat"));
+        throw error;
+      }));
     const [seconds, stalledUs] = (await stalls()).map((value, at) => value - before[at]);
     console.log(
       `        ${seconds.toFixed(1)} s, of which ${

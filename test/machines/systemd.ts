@@ -71,10 +71,11 @@ export async function systemd(): Promise<void> {
       "active\nworld",
     );
   });
+  // Unlike a shutdown, systemctl queues the jobs one by one. The node's must wait for the proxy's.
   await step("a worker finishes its job while both units stop", () =>
     prints(
       `{ echo PING; until [ -s replies ]; do sleep 1; done
-        systemctl stop --no-block balsa balsa-proxy; sleep 8; echo INCR jobs
+        systemctl stop --no-block balsa-proxy balsa; sleep 8; echo INCR jobs
       } | stdbuf -oL redis-cli -p 7379 >replies
       systemctl stop balsa balsa-proxy; cat replies; systemctl show -P Result balsa-proxy`,
       "PONG\n1\nsuccess",
