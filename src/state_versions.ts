@@ -269,7 +269,8 @@ export const SINCE = {
   // Version 11, in release 0.7.0.
   /** RANDOMKEY and SCAN MATCH count existing keys, and not the ids of deleted ones. */
   sparseIds: 11,
-
+  /** A worker that waits for some dozens of queues is never refused for memory. */
+  manyQueues: 11,
   /** A ticket has notes: the settings for its reads, and replies that only its node has. */
   ticketNotes: 11,
 } as const;

@@ -61,7 +61,8 @@ export class DescriptorBudget {
   openAccount(budget: MemoryBudget, lines: RepeatedLines): void {
     const bytes = budget.plan.limits.connections;
     this.#isOutOfMemory = () => {
-      if (this.#clients.bytes < bytes) return false;
+      // Most connections take less than they count.
+      if (this.#clients.bytes < (budget.isShort ? bytes : 1.5 * bytes)) return false;
       lines.log("warn", "connections fill their memory account: add memory, or use fewer", {
         bytes,
       });

@@ -257,10 +257,20 @@ export class Server {
     if (refusal !== undefined) return this.answers.reject(session, command, refusal);
     if (session.pendingReads > 0 && !reads.logWaiting(session)) return false;
     if (request.command.path === "write" && attempt?.holdsWrite()) return false;
-    if (memory.holdsBack(request, this.#group.writes.outbox.bytes)) return false;
+    const replyBytes = this.#longReplyBytes(request);
+    // After the writes before it, it is an ordinary read.
+    if (replyBytes > 0 && command.path === "read" && !attempt?.logsReads) return false;
+    if (memory.holdsBack(request, this.#group.writes.outbox.bytes, replyBytes)) return false;
     this.answers.begin(session, command, argv);
     this.toLog(this.#pending(request, command));
     return true;
+  }
+
+  /** A read in the log cannot wait for the memory of its reply, so it does that before. */
+  #longReplyBytes({ session: { db, transaction }, command, argv }: ClientRequest): number {
+    const { short } = this.#group.reads;
+    return transaction?.commands.reduce((sum, each) => sum + short.longBytes(each), 0) ??
+      (command.path === "read" ? short.longBytes({ command, argv, db }) : 0);
   }
 
   #pending(request: ClientRequest, command: DataCommand): Pending {

@@ -97,7 +97,11 @@ export class Admission {
     this.share = new FairShare(common);
     this.pacing = answers.pacing = new Pacing(common);
     this.throttle = new WriteThrottle({ ...common, takesData: () => disk.takesData });
-    this.memory = new RequestMemory(connections.budget, options.requestTimeoutMs);
+    this.memory = new RequestMemory(
+      connections.budget,
+      connections.answers,
+      options.requestTimeoutMs,
+    );
     this.#diskLimit = new DiskLimit(common);
     this.#memoryLimit = new MemoryLimit({ ...common, limits: group.dataLimits });
     this.gates = new Gates([
@@ -189,7 +193,6 @@ export class Admission {
   #tick(nowMs: number): number {
     const dueMs = Math.min(this.pause.tick(nowMs), this.throttle.tick(nowMs));
     this.gates.review();
-    this.memory.update();
-    return dueMs;
+    return Math.min(dueMs, this.memory.tick(nowMs));
   }
 }

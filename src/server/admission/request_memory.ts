@@ -1,6 +1,12 @@
 import { ErrorReply } from "../../resp/reply.ts";
-import { LISTED_NAME_BYTES, SESSION_LOG_BYTES_MAX } from "../../constants.ts";
+import {
+  LISTED_NAME_BYTES,
+  OUTPUT_CHUNK_BYTES,
+  PROMPT_CHECK_MS,
+  SESSION_LOG_BYTES_MAX,
+} from "../../constants.ts";
 import type { ClientRequest } from "../clients/request.ts";
+import type { Answers } from "../clients/answers.ts";
 import { heldBytesOf } from "../clients/client_memory.ts";
 import { INDEXED_PATTERN_BYTES } from "../clients/patterns.ts";
 import type { Session } from "../clients/session.ts";
@@ -14,6 +20,8 @@ import { NO_MEMORY_IN_TIME } from "../errors.ts";
 const QUEUED_BYTES_MIN = 4096;
 /** Commands with fewer arguments are covered by the measurements of their input. */
 const ARGUMENTS_MIN = 64;
+/** How long a client that reads its reply slowly may delay the large requests of others. */
+const SENDING_MS_MAX = 1000;
 const LISTING = /^(watch|[ps]?subscribe)$/;
 
 const TOO_MANY = new ErrorReply(
@@ -26,12 +34,23 @@ export class RequestMemory {
   readonly #timeoutMs: number;
   /** A session holds the bytes of its requests until it has none in progress. */
   readonly #holders = new Map<Session, Holder>();
+  /** Those of them that expect a long reply from the log. */
+  readonly #readers = new Set<Session>();
+  /** While memory is short, the bytes of a long reply stay held until it is sent. */
+  readonly #sending = new Map<Holder, { readonly session: Session; readonly untilMs: number }>();
+  readonly #answers: Pick<Answers, "unread" | "turnMs">;
   /** The session that is being resumed at its timeout. */
   #overdue: Session | undefined;
 
-  constructor(budget: MemoryBudget, timeoutMs: number) {
+  constructor(
+    budget: MemoryBudget,
+    answers: Pick<Answers, "unread" | "turnMs">,
+    timeoutMs: number,
+  ) {
+    this.#answers = answers;
     this.#budget = budget;
     this.#timeoutMs = timeoutMs;
+    answers.unread.isReserved = () => this.#readers.size > 0 && this.#isTight;
   }
 
   /** Announces the memory that a request will take. Returns the error if it cannot have it. */
@@ -43,7 +62,8 @@ export class RequestMemory {
   }
 
   /** Whether a request must wait. Otherwise it must begin. `loggedBytes`: the writes before it. */
-  holdsBack({ session, bytes }: ClientRequest, loggedBytes = 0): boolean {
+  holdsBack({ session, bytes }: ClientRequest, loggedBytes = 0, replyBytes = 0): boolean {
+    bytes += replyBytes;
     const { running, plan } = this.#budget;
     const isSmall = bytes < QUEUED_BYTES_MIN && loggedBytes < 2 * plan.limits.writes;
     if (isSmall && !running.hasWaiters) return false;
@@ -54,6 +74,7 @@ export class RequestMemory {
     if (mustEnd && !session.idle) return true;
     if (isSmall) return false;
     if (holder === undefined) this.#holders.set(session, holder = this.#holderFor(session));
+    if (replyBytes > 0) this.#readers.add(session);
     return !running.hold(holder, heldBytes, bytes);
   }
 
@@ -71,10 +92,31 @@ export class RequestMemory {
       // A client that does not read its replies holds up only itself.
       if (session.pendingLog + session.pendingReads > session.deferredReads.length) continue;
       if (running.isWaiting(holder) && running.bytesOf(holder) === 0 && !session.closed) continue;
-      running.release(holder);
+      if (this.#readers.delete(session) && this.#isSending(session) && !running.isWaiting(holder)) {
+        this.#sending.set(holder, { session, untilMs: this.#answers.turnMs() + SENDING_MS_MAX });
+      } else running.release(holder);
       this.#holders.delete(session);
     }
     if (this.#holders.size < size) running.serve();
+  }
+
+  /** As `update`, and releases the bytes of replies that are sent. Returns the next deadline. */
+  tick(nowMs: number): number {
+    this.update();
+    for (const [holder, { session, untilMs }] of this.#sending) {
+      if (nowMs < untilMs && this.#isSending(session)) continue;
+      this.#sending.delete(holder);
+      this.#budget.running.release(holder);
+    }
+    return this.#sending.size > 0 ? nowMs + PROMPT_CHECK_MS : Infinity;
+  }
+
+  #isSending({ closed, outputBufferBytes }: Session): boolean {
+    return !closed && outputBufferBytes > OUTPUT_CHUNK_BYTES && this.#isTight;
+  }
+
+  get #isTight(): boolean {
+    return this.#budget.isShort || this.#answers.unread.areMany;
   }
 
   #holderFor(session: Session): Holder {

@@ -24,6 +24,7 @@ import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
 
 /** Such a command may always block, so that no client can stop the workers of another. */
 const SMALL_WAITER_BYTES = 4096;
+const WORKER_BYTES = 16 * 1024;
 const TOO_MUCH_BLOCKED = new ErrorReply(
   "OOM Blocked commands fill 'command-memory-limit': wait for fewer keys, or raise it",
 );
@@ -137,7 +138,8 @@ export class WaitingCommands {
 
   #hasSpace(bytes: number): boolean {
     const { version, memoryBytes } = this.#context;
-    return bytes <= SMALL_WAITER_BYTES || version < SINCE.metadataWithinMemory ||
+    const smallBytes = version >= SINCE.manyQueues ? WORKER_BYTES : SMALL_WAITER_BYTES;
+    return bytes <= smallBytes || version < SINCE.metadataWithinMemory ||
       this.#waiters.bytes + bytes <= REPLICATED_LIMITS.blocked(memoryBytes);
   }
 

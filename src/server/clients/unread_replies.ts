@@ -45,6 +45,8 @@ export class UnreadReplies {
   bytesMax = Infinity;
   /** Whether the process has no space for long replies, whatever the limit. */
   isProcessFull: () => boolean = () => false;
+  /** Whether reads that can wait should leave the rest of the space to those in the log. */
+  isReserved: () => boolean = () => false;
   /** Counts the slices that sockets have taken, which shows that clients are reading. */
   slices = 0;
   /** Whether the running read waits, and does not fail, if it is stopped for lack of space. */
@@ -110,6 +112,7 @@ export class UnreadReplies {
     if (isBlamed && this.isProcessFull()) {
       return onNoSpace === "lose" ? REPLY_DROPPED : NO_SPACE_NOW;
     }
+    if (isBlamed && onNoSpace === "wait" && this.isReserved()) return NO_SPACE_NOW;
     if (onNoSpace !== "lose") return this.refusalOf(reply, bytes, ownBytes);
     return this.#bytes > this.bytesMax * (1 + WRITES_SHARE) ? REPLY_DROPPED : undefined;
   }

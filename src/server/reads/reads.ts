@@ -125,7 +125,7 @@ export class Reads {
   readonly #calls: HeldCalls;
   readonly #waitingReads: WaitingReads;
   readonly #cold: ColdReads;
-  readonly #short: ShortReads;
+  readonly short: ShortReads;
   readonly noops: Noops;
   #gathered: Pending[] = [];
   readonly #rounds = new Map<number, Round>();
@@ -152,7 +152,7 @@ export class Reads {
     this.#context.countForTenant = options.countForTenant;
     this.#calls = new HeldCalls(scripting, stopwatchOf(options.clock));
     this.noops = new Noops(options.ops, options.metadata.source);
-    this.#short = new ShortReads(options.ops, tenants);
+    this.short = new ShortReads(options.ops, tenants);
     this.#cold = new ColdReads(options);
     this.#waitingReads = new WaitingReads({
       unread: options.unread,
@@ -199,7 +199,7 @@ export class Reads {
       const { raft, leadership } = this.#options;
       // Then a read point costs nothing.
       if (leadership().isLeader && !raft.hasOtherVoters && !session.isProxied) return false;
-      if (!this.#short.areShort(own)) return false;
+      if (!this.short.areShort(own)) return false;
     }
     removeReads(own, lists);
     for (const pending of own) {

@@ -7,12 +7,21 @@ import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 import { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Pending } from "../clients/session.ts";
+import type { QueuedCommand } from "../clients/transaction.ts";
 import { asReader } from "./script_reads.ts";
 
 /** The size of all reads that go to the log with a write, and of their replies. */
 const BYTES_MAX = 256 * 1024;
 /** The memory that one of them may use. */
 const WORK_BYTES = 4 * BYTES_MAX;
+/** The usual reads whose reply may have all of their key. */
+const OF_WHOLE_KEY: ReadonlySet<string> = new Set(
+  ("get json.get hgetall hkeys hvals smembers lrange xrange xrevrange " +
+    "zrange zrevrange zrangebyscore zrevrangebyscore").split(" "),
+);
+/** The memory of an element in a reply, and the largest estimate, as a range may be short. */
+const ELEMENT_BYTES = 64;
+const ESTIMATE_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
  * Estimates the replies of reads from this node's current data. Only short ones should go to the
@@ -31,31 +40,49 @@ export class ShortReads {
   areShort(reads: readonly Pending[]): boolean {
     const last = reads[reads.length - 1];
     if (this.#tooLong.has(last)) return false;
-    const { applied, misses } = this.#context.ops;
-    this.#context.beginEntry(applied);
     let bytesLeft = BYTES_MAX;
     let fits = false;
-    const measure = () =>
-      fits = reads.every((read) => (bytesLeft -= this.#bytesOf(read, bytesLeft)) >= 0);
+    this.#try(() => {
+      fits = reads.every((read) => (bytesLeft -= read.bytes + this.#bytesOf(read, bytesLeft)) >= 0);
+    });
+    if (!fits) this.#tooLong.add(last);
+    return fits;
+  }
+
+  /** The likely memory of a long reply; 0 for a short one, and if a slow disk would be needed. */
+  longBytes(read: QueuedCommand): number {
+    if (!OF_WHOLE_KEY.has(read.command.name)) return 0;
+    let bytes = 0;
+    this.#try(() => {
+      const { dataBytes = 0, size = 0, type } =
+        this.#context.ops.findWithoutUse(read.db, read.argv[1]) ?? {};
+      bytes = dataBytes + (type === "string" ? 0 : size * ELEMENT_BYTES);
+      const mayBePart = read.argv.length > 2;
+      if (bytes < BYTES_MAX || (mayBePart && this.#bytesOf(read, BYTES_MAX) < BYTES_MAX)) bytes = 0;
+    });
+    return Math.min(bytes, ESTIMATE_BYTES_MAX);
+  }
+
+  #try(measure: () => void): void {
+    const { applied, misses } = this.#context.ops;
+    this.#context.beginEntry(applied);
     try {
       if (misses.isSlow) new Attempt(misses, true).run(measure);
       else measure();
     } catch {
       // A limit was reached. The read itself gets any other error too, and handles it.
     }
-    if (!fits) this.#tooLong.add(last);
-    return fits;
   }
 
-  /** Scripts and transactions count only with their requests. */
-  #bytesOf({ db, argv, bytes }: Pending, bytesMax: number): number {
+  /** The size of a reply. Scripts and transactions are not tried. */
+  #bytesOf({ db, argv }: QueuedCommand, bytesMax: number): number {
     const known = resolve(argv);
-    if (known instanceof ErrorReply) return bytes;
+    if (known instanceof ErrorReply) return 0;
     const command = asReader(known, argv);
-    if (command.path !== "read" || command.runsScript || command.noScript) return bytes;
+    if (command.path !== "read" || command.runsScript || command.noScript) return 0;
     if (command.name === "keys") return Infinity;
     const context = this.#context;
     context.beginCommand(db, true, { noTouch: true, deepestFirst: false });
-    return bytes + memoryBytes(context.readAside(command, argv, bytesMax));
+    return memoryBytes(context.readAside(command, argv, bytesMax));
   }
 }

@@ -92,14 +92,19 @@ test.each([[128, []], [130, [10]]])("with %d MB of replies, a node sheds %j", (r
 test("connections that fill their account leave some for the other protocol, with a warning", () => {
   const descriptors = new DescriptorBudget();
   const warnings: string[] = [];
+  const { budget } = setUp();
+  budget.isShort = true;
   descriptors.openAccount(
-    setUp().budget,
+    budget,
     { log: (_: string, text: string) => warnings.push(text) } as never,
   );
   const { served } = descriptors.forResp(() => 10_000);
   while (!served.isFull) served.add({ on() {}, destroy() {} }, MIB);
   expect([served.bytes, warnings]).toEqual([64 * MIB, [expect.stringContaining("add memory")]]);
   expect(descriptors.forHttp().served.isFull).toBe(false);
+  budget.isShort = false;
+  while (!served.isFull) served.add({ on() {}, destroy() {} }, MIB);
+  expect(served.bytes).toBe(96 * MIB);
 });
 
 test("an account shrinks by its largest owner, so a small client on another port stays", () => {

@@ -11,7 +11,7 @@ import { encodeCommand, RespClient } from "../resp_client.ts";
 import { startProxy } from "../proxy/harness.ts";
 import { Listeners, WAYS_IN } from "../ways_in.ts";
 import { MIB, times } from "./consumers.ts";
-import { ORDINARY_LOADS } from "./ordinary_loads.ts";
+import { ORDINARY_LOADS, storeFiles } from "./ordinary_loads.ts";
 import { testIn256Mb } from "./small_node.ts";
 
 const VALUE = "v".repeat(10_000);
@@ -41,6 +41,7 @@ testIn256Mb("ordinary loads pass beside a process of 60 MB", async ({ runtime, w
       Promise.reject(new Error(name, { cause }))
     );
   }
+  await storeFiles(() => RespClient.open(port), 8e6);
   const info = await (await RespClient.open(port)).command("INFO", "memory") as string;
   expect(Number(/budget_available:(\d+)/.exec(info)![1]) / MIB).toBeWithin(180, 210);
 }, ["binary"]);
@@ -53,6 +54,7 @@ testIn256Mb("ordinary loads pass behind a proxy with 64 MB of buffers", async (o
       Promise.reject(new Error(name, { cause }))
     );
   }
+  await storeFiles(() => RespClient.open(port), 8e6);
   await node.kill9();
 }, ["binary"]);
 

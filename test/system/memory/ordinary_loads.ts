@@ -27,6 +27,7 @@ function text(bytes: number): string {
 }
 
 const READ = ["HGETALL", "catalog"];
+const WRITE = ["INCR", "n"];
 const SESSION = `session:${"a".repeat(36)}`;
 
 /** They run in this order, on one node. */
@@ -48,8 +49,10 @@ export const ORDINARY_LOADS: Readonly<Record<string, (open: Open) => Promise<voi
     together(
       open,
       30,
-      (at) => [[READ], [["MULTI"], READ, ["EXEC"]], [["INCR", "n"], READ]][at % 3],
+      (at) => [[READ], [["MULTI"], READ, ["EXEC"]], [WRITE, READ]][at % 3],
     ),
+  "24 clients read it before a write: in a transaction, or after another write": (open) =>
+    together(open, 24, (at) => [[["MULTI"], READ, WRITE, ["EXEC"]], [WRITE, READ, WRITE]][at % 2]),
   "200 clients store 200 kB each": (open) =>
     together(open, 200, (at) => [["SET", `page:${at}`, text(200_000)]]),
   "a transaction has 50,000 SETs": (open) =>
@@ -70,6 +73,9 @@ export const ORDINARY_LOADS: Readonly<Record<string, (open: Open) => Promise<voi
       1,
       () => times(3000, (i) => [["SET", `${i}`, text(10_000)], ["GET", `${i}`]]).flat(),
     ),
-  "4 clients store and read 8 MB each": (open) =>
-    together(open, 4, (at) => [["SET", `file:${at}`, text(8e6)], ["GET", `file:${at}`]]),
+  "4 clients store and read 4 MB each": (open) => storeFiles(open, 4e6),
 };
+
+export function storeFiles(open: Open, bytes: number): Promise<void> {
+  return together(open, 4, (at) => [["SET", `file:${at}`, text(bytes)], ["GET", `file:${at}`]]);
+}

@@ -42,7 +42,7 @@ test("large blocked commands have a limit, which does not stop small ones", asyn
   const popped = worker.command("BLPOP", key, "0");
   await until(async () => /blocked_clients:1/.test(`${await client.command("INFO")}`), "the wait");
   expect(textOf(await client.command("BLPOP", LONG, "0.01"))).toEqual(OOM);
-  expect(await client.command("BLPOP", "short", "0.01")).toBe(null);
+  expect(await client.command("BLPOP", ...times(40, (i) => `queue:name${i}`), "0.01")).toBe(null);
   await client.command("RPUSH", key, "job");
   expect(await popped).toEqual([key, "job"]);
   expect(await client.command("BLPOP", LONG, "0.01")).toBe(null);
