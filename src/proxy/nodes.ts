@@ -183,7 +183,7 @@ export class Nodes {
   #reviewHold(before: Node | undefined, nowMs: number): void {
     const { best } = this;
     const hasLostLeader = this.#usesLeader && before!.connection === undefined;
-    this.#usesLeader = best?.report!.isLeader === true;
+    this.#usesLeader = best?.report?.isLeader === true;
     if (best === undefined) return;
     if (before === undefined && this.#wasStopping) {
       this.#hold = { untilMs: nowMs + SUBSCRIBERS_FIRST_MS, isElection: false, moves: 0 };
