@@ -20,7 +20,8 @@ export async function failBehindProxy(
     const each of [
       counting("counter:a"),
       counting("counter:b"),
-      copying("page"),
+      copying("page:a"),
+      copying("page:b"),
       producing("jobs"),
       consuming("jobs"),
     ]

@@ -122,6 +122,29 @@ test("a node that can announce a long command only once has more time, but not f
   expect([run(14_000), run(3000)]).toEqual([true, false]);
 });
 
+test("a late reply for an abandoned stream reaches no other client", () => {
+  const { node, client, open, run } = start();
+  const reply = (stream: number, text: string) => {
+    const [numbers, payload] = [[text.length, 7, 7], Buffer.from(text)];
+    node.outputs[0].control({ stream, type: TO_PROXY.data, numbers, payload });
+    run(200);
+  };
+  client.write("GET a\r\n");
+  run(200);
+  client.destroy();
+  run(200);
+  node.outputs[0].control({ stream: 1, type: TO_PROXY.reset });
+  run(200);
+  let text = "";
+  const next = open();
+  next.on("data", (chunk: Buffer) => text += chunk);
+  next.write("GET b\r\n");
+  run(200);
+  reply(1, "+a\r\n");
+  reply(2, "+b\r\n");
+  expect(text).toBe("+b\r\n");
+});
+
 /** Kills the leader of three nodes, at which 200 clients wait. */
 function afterKill() {
   const { node, open, run } = start([1, 2, 3]);

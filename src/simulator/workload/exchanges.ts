@@ -36,7 +36,7 @@ export function* counting(key: Bytes): Conversation {
 /** Writes and reads a value of some kilobytes. */
 export function* copying(key: Bytes): Conversation {
   for (let n = 0;; n++) {
-    const value = `${n} `.repeat(500).slice(0, 1000);
+    const value = `${key} ${n} `.repeat(500).slice(0, 1000);
     yield [
       [["SET", key, value], ["MGET", ...Array(10).fill(key)]],
       `${OK}*10\r\n${bulk(value).repeat(10)}`,

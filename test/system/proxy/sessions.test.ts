@@ -142,16 +142,22 @@ test("blocked commands wait on through a planned restart", async () => {
 });
 
 test("the blocked command of an earlier attempt takes no element", async () => {
-  const reply = run(client, "BLPOP q 0");
+  // A new connection to the same address would end the earlier attempt.
+  const ways = [await Network.to(node.port), await Network.to(node.port)];
+  ways[1].isDown = true;
+  const own = await startProxy(ways.map(({ port }) => port));
+  const reply = run(await RespClient.open(own.port), "BLPOP q 0");
   await untilField(node.port, "blocked_clients", 1);
   const blocked = async () =>
     /^id=(\d+).*cmd=blpop(?![^]*cmd=blpop)/m.exec(`${await run(direct, "CLIENT LIST")}`)?.[1];
   const first = await blocked();
-  network.breakSilently();
+  [ways[0].isDown, ways[1].isDown] = [true, false];
+  ways[0].breakSilently();
   await until(async () => (await blocked() ?? first) !== first, "the next attempt");
   await run(direct, "RPUSH q 1 2");
   expect(await reply).toEqual([["q", "1"]]);
-  network.break();
+  await own.stop();
+  ways[0].break();
 });
 
 test("XREAD of $ misses no entry during a move", async () => {
