@@ -1,8 +1,9 @@
 import { Buffer } from "node:buffer";
 import { assert } from "../base/assert.ts";
-import { type Bytes, sliceBytes, writeBytes } from "../base/bytes.ts";
+import { type Bytes, sliceBytes, toBuffer, writeBytes } from "../base/bytes.ts";
 import { encodeReply, type Protocol, writeReply } from "../resp/encoder.ts";
 import type { Reply } from "../resp/reply.ts";
+import { RUNTIME_NAME } from "../runtime/runtime.ts";
 import type { StreamSocket } from "../sockets/types.ts";
 
 /** From this length on, output is copied to `memory` instead of joined to one string. */
@@ -43,7 +44,9 @@ export function writeParts(
 }
 
 export function writeShort(socket: StreamSocket, text: Bytes): void {
-  socket.write(text, "latin1");
+  // Deno's TLS sockets corrupt the bytes above 127 of strings that wait behind another write.
+  if (RUNTIME_NAME === "deno" && "encrypted" in socket) socket.write(toBuffer(text));
+  else socket.write(text, "latin1");
 }
 
 /** Writes the bytes [start, end) of a buffer, which may change afterwards. */
