@@ -128,6 +128,11 @@ test("peer frames: the same from any chunks, or FrameError", () => {
   });
 });
 
+test("a peer frame without a type is refused", () => {
+  const reader = new FrameReader(1000);
+  expect(() => (reader.push(Buffer.alloc(8)), reader.next())).toThrow(FrameError);
+});
+
 const MESSAGE: Message = {
   type: "append",
   from: 1,
@@ -164,6 +169,9 @@ test("batches and segments: decoded, or BatchFormatError", () => {
   const commands = [{ db: 0, argv: ["SET", "k", "v"] }, { db: 3, argv: [] }];
   const segment = encodeSegment({ node: 1, incarnation: 2, firstSequence: 3, commands });
   const batch = encodeBatch(1e12, 7, [segment, segment]);
+  for (let length = 0; length < batch.length; length++) {
+    expect(() => decodeBatch(batch.subarray(0, length))).toThrow(BatchFormatError);
+  }
   const input = fc.oneof(anyBytes(), damaged(batch), damaged(Buffer.from(segment, "latin1")));
   holds(input, (bytes) => {
     throwsOnly([BatchFormatError], () => decodeBatch(bytes));
