@@ -51,12 +51,14 @@ export async function small(): Promise<void> {
       } s waiting for memory`,
     );
   }
-  await step("the node is healthy, and its backup is complete", async () => {
-    await isHealthy();
-    await guest.sh(`balsa backup-check ${BACKUPS}`);
-  });
+  await step("the node is still healthy", isHealthy);
   await step("the node never restarted, and the kernel killed no process", async () => {
     const script = "systemctl show -P NRestarts balsa; dmesg | sed -n '/Out of memory/p'";
     assert.equal(await guest.sh(script), "0");
   });
+  // The check needs as much memory as a node, and /tmp is in memory.
+  await step(
+    "its backup is complete",
+    () => guest.sh(`systemctl stop balsa; TMPDIR=/var/tmp balsa backup-check ${BACKUPS}`),
+  );
 }
