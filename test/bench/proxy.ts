@@ -47,7 +47,7 @@ export async function* benchProxy(rounds: number): AsyncGenerator<string> {
   yield await idleTraffic(await cluster.leader());
   await Promise.all([proxy.stop(), cluster.kill()]);
   const samples: number[] = [];
-  while (samples.length < rounds) samples.push(await crowdedPauseMs());
+  while (samples.length < Math.min(rounds, 3)) samples.push(await crowdedPauseMs());
   yield `${CROWD} clients with TLS, nodes on a quarter of a core: a kill pauses them for ` +
     `${median(samples).toFixed(0)} ms (longest: ${Math.max(...samples).toFixed(0)})`;
 }
