@@ -111,9 +111,12 @@ test("an evicted key is announced, and MULTI and scripts make space, too", async
 });
 
 test("OBJECT FREQ counts uses with LFU, OBJECT IDLETIME reports the idle time", async () => {
+  const startMs = Date.now();
   await client.command("SET", "k", "v");
   expect(await client.command("OBJECT", "FREQ", "k")).toBeInstanceOf(RespError);
-  expect(await client.command("OBJECT", "IDLETIME", "k")).toBe(0);
+  // As in Redis, it counts the seconds that have begun since.
+  const idleSeconds = await client.command("OBJECT", "IDLETIME", "k");
+  expect(idleSeconds).toBeWithin(0, 2 + Math.floor((Date.now() - startMs) / 1000));
   await configure("maxmemory-policy allkeys-lfu lfu-log-factor 0");
   await client.command("SET", "new", "v");
   for (let i = 0; i < 10; i++) await client.command("GET", "new");
