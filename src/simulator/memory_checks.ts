@@ -87,8 +87,10 @@ export class MemoryInvariants {
     if (status.role === "leader" && status.term !== this.#ledTerm) {
       this.#ledTerm = status.term;
       const hasWaited = this.#nowMs - (this.#ledMs ?? this.#nowMs) >= recoveryWaitMs;
-      const [noop] = raft.entries(status.lastIndex, Infinity, 0)!;
-      if (hasLossMark(noop)) oracle.electedWithLossMark(status, hasWaited);
+      const [noop] = raft.entries(status.lastIndex, Infinity, 0) ?? [];
+      if (noop?.term !== status.term) {
+        oracle.violate("a leader begins with an entry of its term", `term ${status.term}`);
+      } else if (hasLossMark(noop)) oracle.electedWithLossMark(status, hasWaited);
     }
     if (status.leader !== 0) this.#ledMs = Math.max(status.contactMs, this.#ledMs ?? -Infinity);
   }

@@ -382,10 +382,12 @@ export class SimNode {
   #threw(process: Process, error: unknown): void {
     if (!process.isAlive || error instanceof ProcessDied) return;
     const { world } = this.#options;
-    const kind = damageOf(error)?.kind;
+    const { kind, lost } = damageOf(error) ?? {};
     const isOfLoss = kind === "rollback" || kind === "fork";
     if (isOfLoss) world.count(`restart after a ${kind}`);
-    const isExpected = isDiskFull(error) || isIoError(error) ||
+    // A later leader's snapshot does not show whether it has the entries. No loss is reported then.
+    const isPrecaution = kind === "rollback" && lost === undefined;
+    const isExpected = isDiskFull(error) || isIoError(error) || isPrecaution ||
       (isOfLoss ? world.oracle.hasLost : this.isDamaged && kind !== undefined);
     if (!isExpected) {
       const detail = stackOf(error);
