@@ -273,4 +273,6 @@ export const SINCE = {
   manyQueues: 11,
   /** A ticket has notes: the settings for its reads, and replies that only its node has. */
   ticketNotes: 11,
+  /** Long names and Lua code count as less memory. */
+  lowerEstimates: 11,
 } as const;

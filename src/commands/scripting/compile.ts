@@ -1,12 +1,11 @@
 import type { LuaEngine, LuaSource, ScriptOutcome } from "../../scripting/lua_engine.ts";
 import { SINCE } from "../../state_versions.ts";
+import { estimate } from "../../storage/meters/estimates.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import type { DataContext } from "../data_context.ts";
 
 /** The compiler's heap counts twice as much as that of a run, as a copy of it is kept. */
 const HEAP_SHARE = 1 / 2;
-/** Unlike a value, the text stays in memory. This keeps it near the size of the script cache. */
-const TEXT_FACTOR = 4;
 
 /** The meter for a script or library that a client sends; undefined in earlier versions. */
 export function compileMeterOf({ version, ops }: DataContext): WorkMeter | undefined {
@@ -17,9 +16,14 @@ export function compileMeterOf({ version, ops }: DataContext): WorkMeter | undef
  * Compiles within the memory of the running command. Throws TooMuchMemory. Known code must have no
  * `meter`: each node compiles it again at its own times.
  */
-export function compile(engine: LuaEngine, source: LuaSource, meter?: WorkMeter): ScriptOutcome {
+export function compile(
+  engine: LuaEngine,
+  source: LuaSource,
+  version: number,
+  meter?: WorkMeter,
+): ScriptOutcome {
   return engine.compile(source, (heapBytes) => {
-    meter?.memory.need(source.text.length * TEXT_FACTOR + heapBytes * HEAP_SHARE);
+    meter?.memory.need(source.text.length * estimate("luaByte", version) + heapBytes * HEAP_SHARE);
     meter?.pressure.relieve();
   });
 }

@@ -94,7 +94,8 @@ function sourceOf(sha1: Bytes, text: Bytes, head: ScriptHead): LuaSource {
 
 /** Returns Redis's error if a script does not compile. */
 function compileError(context: DataContext, source: LuaSource): ErrorReply | undefined {
-  const { kind, bytes } = compile(surroundingsOf(context).engine, source, compileMeterOf(context));
+  const { engine } = surroundingsOf(context);
+  const { kind, bytes } = compile(engine, source, context.version, compileMeterOf(context));
   if (kind === "done") return undefined;
   const { text } = decodeFromScript(bytes) as ErrorReply;
   return errQuoting(`Error compiling script (new function): ${text}`);

@@ -136,7 +136,7 @@ function readLibrary(
   if (isTaken(name)) return err(`Library '${name}' already exists`);
   const id = `library ${sha1Hex(code)}`;
   const source: LuaSource = { id, kind: "library", text: code.slice(length) };
-  const outcome = compile(engine, atVersion(source, version), charges?.meter);
+  const outcome = compile(engine, atVersion(source, version), version, charges?.meter);
   charges?.onCompiled(outcome);
   const functions = functionsOf(outcome, charges?.meter);
   if (functions instanceof ErrorReply) return functions;

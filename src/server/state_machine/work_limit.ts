@@ -47,7 +47,7 @@ export class WorkLimit {
     this.#isCalibrated = version >= SINCE.calibratedWork;
     this.tenants.beginBatch();
     this.#work.memory.end();
-    this.#work.memory.beginEntry(version >= SINCE.nameLimits ? memoryBytes : Infinity);
+    this.#work.memory.beginEntry(version, version >= SINCE.nameLimits ? memoryBytes : Infinity);
     const hasLimit = version >= SINCE.workLimits;
     this.#entryLeft = hasLimit ? this.#work.unitsMax * ENTRY_COMMANDS_MAX : Infinity;
     this.#setAllowed(Infinity);

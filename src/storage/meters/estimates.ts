@@ -1,31 +1,40 @@
 import { SINCE } from "../../state_versions.ts";
-import { ITEM_BYTES } from "./memory_meter.ts";
 
-/** The bytes that a command counts for each such thing, from a version of the state machine on. */
+/**
+ * The bytes that a command counts for each such thing: from `SINCE.countedCopies` on, and from
+ * `SINCE.lowerEstimates` on if that differs. Earlier versions count none of them.
+ */
 const ESTIMATES = {
   /** A number or a short string in a row of a reply. */
-  rowItem: { bytes: 24, since: SINCE.countedCopies },
-  aclRulePart: { bytes: ITEM_BYTES, since: SINCE.countedCopies },
+  rowItem: [24],
+  aclRulePart: [64],
   /** A byte of the arguments of `redis.call`. */
-  calledByte: { bytes: 1, since: SINCE.countedCopies },
-  jsonPathPart: { bytes: ITEM_BYTES, since: SINCE.countedCopies },
-  jsonPatternByte: { bytes: ITEM_BYTES, since: SINCE.countedCopies },
-  jsonReadMatch: { bytes: 24, since: SINCE.countedCopies },
+  calledByte: [1],
+  /** A byte of a new script or library. */
+  luaByte: [4, 1],
+  jsonPathPart: [64],
+  jsonPatternByte: [64],
+  jsonReadMatch: [24],
   /** A write also sorts the locations. */
-  jsonWriteMatch: { bytes: 80, since: SINCE.countedCopies },
+  jsonWriteMatch: [80],
   /** A byte of a parsed value that is written as text, and of that text's indentation. */
-  jsonValueByte: { bytes: 1 / 2, since: SINCE.countedCopies },
-  jsonLayoutByte: { bytes: 1, since: SINCE.countedCopies },
-  seriesLabelByte: { bytes: 3, since: SINCE.countedCopies },
-  seriesFilterValue: { bytes: 100, since: SINCE.countedCopies },
-  sortedByte: { bytes: 1, since: SINCE.countedCopies },
-  geoPoint: { bytes: ITEM_BYTES, since: SINCE.countedCopies },
+  jsonValueByte: [1 / 2],
+  jsonLayoutByte: [1],
+  seriesLabelByte: [3],
+  seriesFilterValue: [100],
+  sortedByte: [1],
+  geoPoint: [64],
   /** A byte by which the elements that are read exceed the average of their list. */
-  listByte: { bytes: 1, since: SINCE.countedCopies },
-} as const;
+  listByte: [1],
+  /** A byte of a new name. Each name is compared with the limit by itself. */
+  keyNameByte: [8, 2],
+  sortedNameByte: [4, 2],
+  sharedPrefixByte: [32, 8],
+};
 
-/** The bytes for one thing at a version; 0 before it was counted. */
-export function estimate(thing: keyof typeof ESTIMATES, version: number): number {
-  const { bytes, since } = ESTIMATES[thing];
-  return version < since ? 0 : bytes;
+export type Estimated = keyof typeof ESTIMATES;
+
+export function estimate(thing: Estimated, version: number): number {
+  if (version < SINCE.countedCopies) return 0;
+  return ESTIMATES[thing].at(version < SINCE.lowerEstimates ? 0 : -1)!;
 }

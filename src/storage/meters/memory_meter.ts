@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ExpectedError } from "../../base/errors.ts";
+import { estimate, type Estimated } from "./estimates.ts";
 import type { MemoryPressure } from "./memory_pressure.ts";
 
 /** What a key, an element or an argument counts besides its bytes. */
@@ -42,6 +43,7 @@ export class MemoryMeter {
   #max = Infinity;
   #scriptBytes = 0;
   #limitBytes = Infinity;
+  #version = 0;
   /** What this entry has counted for each value that it changes. */
   readonly #values = new Map<number | string, number>();
   /** The same for the keys of each database. An ID with both would be a copy of the name. */
@@ -54,7 +56,8 @@ export class MemoryMeter {
   }
 
   /** A log entry begins. `limitBytes` applies to new names, and to `needWithinLimit`. */
-  beginEntry(limitBytes: number): void {
+  beginEntry(version: number, limitBytes: number): void {
+    this.#version = version;
     this.#limitBytes = limitBytes;
     if (this.#values.size > 0) this.#values.clear();
     if (this.#keys.size > 0) this.#keys.clear();
@@ -150,7 +153,7 @@ export class MemoryMeter {
   /** Checks the name of a new key. SQLite copies each whole name that a lookup compares. */
   checkNewKey(key: Bytes): void {
     if (key.length <= FREE_NAME_BYTES) return;
-    const bytesMax = this.#nameBytesMax(1 / 8);
+    const bytesMax = this.#nameBytesMax("keyNameByte");
     if (key.length > bytesMax) this.#refuseName(key, `Use key names of at most ${bytesMax} bytes`);
   }
 
@@ -159,7 +162,8 @@ export class MemoryMeter {
    * Inner pages repeat the prefix that it shares with a neighbour, and each change copies them.
    */
   checkSortedName(name: Bytes, isShared: (prefix: Bytes) => boolean): void {
-    const [bytesMax, sharedMax] = [this.#nameBytesMax(1 / 4), this.#nameBytesMax(1 / 32)];
+    const bytesMax = this.#nameBytesMax("sortedNameByte");
+    const sharedMax = this.#nameBytesMax("sharedPrefixByte");
     if (name.length > bytesMax) {
       this.#refuseName(name, `Use members and names of at most ${bytesMax} bytes`);
     }
@@ -168,9 +172,9 @@ export class MemoryMeter {
     }
   }
 
-  #nameBytesMax(share: number): number {
+  #nameBytesMax(byte: Estimated): number {
     if (!this.isWriting || this.#max === Infinity) return Infinity;
-    return Math.floor(Math.max(LIMIT_BYTES_MIN, this.#limitBytes) * share);
+    return Math.floor(Math.max(LIMIT_BYTES_MIN, this.#limitBytes) / estimate(byte, this.#version));
   }
 
   #refuseName(name: Bytes, remedy: string): never {

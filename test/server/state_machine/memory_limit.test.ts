@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeEach, expect, spyOn, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
 import { SETTINGS_NAME } from "../../../src/commands/config/change.ts";
 import { COMMAND_MEMORY_IN_EFFECT, tooMuchMemory } from "../../../src/commands/memory_limit.ts";
-import type { Reply } from "../../../src/resp/reply.ts";
+import type { ErrorReply, Reply } from "../../../src/resp/reply.ts";
 import { SINCE, STATE_VERSION_NEWEST } from "../../../src/state_versions.ts";
 import { ApplyingNode, removeAll } from "../writes/applying_node.ts";
 
@@ -225,4 +225,21 @@ test("a name above the limit keeps its score or TTL until the limit is raised", 
   expect(changes.map((argv) => apply(argv))).toEqual([refused, refused]);
   setLimit(32 * 2 ** 20);
   expect(changes.map((argv) => apply(argv))).toEqual([1, [1]]);
+});
+
+test("longer names and scripts are accepted once all nodes are upgraded", () => {
+  add();
+  setVersion(SINCE.lowerEstimates - 1);
+  setLimit(16 * 2 ** 20);
+  const [long, prefix] = ["x".repeat(5 * 2 ** 20), "x".repeat(2 ** 20)];
+  apply(["ZADD", "z", "0", prefix]);
+  const commands = [
+    ["INCR", long],
+    ["ZADD", "z", "1", long],
+    ["ZADD", "z", "0", `${prefix}y`],
+    ["EVAL", `return 1 --${long}${prefix}`, "0"],
+  ];
+  for (const argv of commands) expect((apply(argv) as ErrorReply).text).toStartWith("OOM ");
+  setVersion(SINCE.lowerEstimates);
+  expect(commands.map((argv) => apply(argv))).toEqual([1, 1, 1, 1]);
 });

@@ -50,7 +50,7 @@ test("compiling a script counts", async (send) => {
   expect(await send(3, (at) => ["EVAL", script(at, 11), "0"])).toEqual(["OOM"]);
   expect(await send(3, (at) => ["EVAL_RO", script(at, 11), "0"])).toEqual(["OOM"]);
   expect(await send(3, (at) => ["SCRIPT", "LOAD", script(at, 11)])).toEqual(["OOM"]);
-  expect(await send(8, (at) => ["EVAL", script(at, 2), "0"])).toEqual(["ok"]);
+  expect(await send(8, (at) => ["EVAL", script(at, 5), "0"])).toEqual(["ok"]);
 });
 
 test("the heap of a library counts while it loads", async (send) => {
