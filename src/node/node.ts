@@ -56,6 +56,7 @@ import { AuditLog } from "../server/clients/audit_log.ts";
 import { serveProxies } from "./proxies.ts";
 import type { Proxies } from "../listeners/proxied/proxies.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
+import { accountOf } from "../server/monitoring/slow_log.ts";
 import { OUTPUT_FACTOR } from "../server/memory/budget.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
@@ -210,7 +211,9 @@ export class Node implements RunningServer {
     this.#descriptors.openAccount(this.#core.budget, new RepeatedLines(logger, clock));
     const { services, budget, cluster: { router: peers } } = this.#core;
     this.#router = new ShardRouter(this.#core, this.#parameters, this.#config.requestTimeoutMs);
-    this.#diagnostics = new Diagnostics(this.#limits, clock, services, budget.commandLogs);
+    this.#diagnostics = new Diagnostics(this.#limits, clock, services);
+    const { slowLog, largeCommands: { requests, replies } } = this.#diagnostics;
+    budget.open("slowlog", accountOf(() => [slowLog, requests, replies]));
     this.#stalls = new Stalls({
       workedMs: {
         "log-io": () => storage.log.metrics.blockedMs,

@@ -32,7 +32,6 @@ export function openAccounts(
   budget.onEvicted = () => clientMemory.evicted++;
   const reserve = pieceReserve(pieces, clock);
   budget.gauge.reservedBytes = () => Math.max(reserve(), 2 * group.writes.large.nextBytes);
-  connections.monitors.shownBytesMax = budget.plan.commandBytes / 16;
   connections.monitors.onAllocate = (bytes) => budget.allocates(bytes);
   backlog.heldBytesMax = budget.plan.limits.backlog;
   budget.open("documents", {

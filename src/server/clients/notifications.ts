@@ -7,7 +7,6 @@ import type { Tracking } from "./tracking.ts";
 import type { Watchers } from "./watches.ts";
 import type { MemoryBudget } from "../memory/budget.ts";
 import { ReplayState } from "../replay_state.ts";
-import { LEVEL } from "../memory/gauge.ts";
 
 /** Notifies this node's clients of the effects of commands as they are applied. */
 export interface Notifications {
@@ -61,7 +60,7 @@ function bytesOf({ channel, message }: Message): number {
 }
 
 export interface ClientNotificationsOptions {
-  readonly budget: Pick<MemoryBudget, "allocates" | "plan">;
+  readonly budget: Pick<MemoryBudget, "allocates">;
   readonly channels: Channels;
   readonly publishToShards: ShardsView["publish"];
   readonly tracking: Tracking;
@@ -117,12 +116,8 @@ export class ClientNotifications implements Notifications {
   #admits(message: Message): boolean {
     const { tenant } = message;
     if (this.#missed.includes(tenant)) return false;
-    const { budget } = this.#options;
     const bytes = bytesOf(message);
-    const bytesMax = budget.allocates(bytes, LEVEL.last)
-      ? budget.plan.sharedBytes / 2
-      : HELD_BYTES_MIN;
-    if (this.#heldBytes > bytesMax) {
+    if (!this.#options.budget.allocates(bytes) && this.#heldBytes > HELD_BYTES_MIN) {
       this.#missed.push(tenant);
       this.#held = this.#held.filter((each) => each.isForAll || each.tenant !== tenant);
       this.#heldBytes = this.#held.reduce((sum, each) => sum + bytesOf(each), 0);

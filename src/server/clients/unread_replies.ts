@@ -1,6 +1,5 @@
 import { ReplyTooLong } from "../../commands/data_context.ts";
 import { err, ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../resp/reply.ts";
-import { SharedValues } from "./shared_values.ts";
 import { ShortOfMemory } from "../../storage/meters/memory_pressure.ts";
 
 /** If other clients hold less than this share of the space, a reply is too long by itself. */
@@ -52,9 +51,8 @@ export class UnreadReplies {
   /** Whether the running read waits, and does not fail, if it is stopped for lack of space. */
   canWait = false;
   #bytes = 0;
-  readonly #values = new SharedValues();
-  /** The number of clients of each held reply that is no single value. */
-  readonly #holders = new Map<Reply, number>();
+  /** The copy of each held reply, and the number of its clients. */
+  readonly #held = new Map<Reply, { readonly reply: Reply; holders: number }>();
 
   get bytes(): number {
     return this.#bytes;
@@ -76,27 +74,18 @@ export class UnreadReplies {
 
   /** Holds a reply of this size (`memoryBytes`). It counts once for all its clients. */
   take(reply: Reply, bytes: number): HeldReply {
-    // A closure here must not use `reply`: the others would keep each client's copy in memory too.
-    if (typeof reply !== "string") return this.#takeObject(reply, bytes);
-    const value = this.#values.hold(reply);
-    if (value.holders === 1) this.hold(bytes);
+    const shared = this.#held.get(reply) ?? { reply, holders: 0 };
+    if (shared.holders++ === 0) {
+      this.#held.set(reply, shared);
+      this.hold(bytes);
+    }
+    // This must not use `reply`, or each client's copy would stay in memory too.
     const release = () => {
-      if (this.#values.release(value)) this.hold(-bytes);
+      if (--shared.holders > 0) return;
+      this.#held.delete(shared.reply);
+      this.hold(-bytes);
     };
-    return { reply: value.text, release };
-  }
-
-  #takeObject(reply: Reply, bytes: number): HeldReply {
-    this.#countHolder(reply, bytes, 1);
-    return { reply, release: () => this.#countHolder(reply, bytes, -1) };
-  }
-
-  #countHolder(reply: Reply, bytes: number, change: 1 | -1): void {
-    const before = this.#holders.get(reply) ?? 0;
-    const after = before + change;
-    if (after === 0) this.#holders.delete(reply);
-    else this.#holders.set(reply, after);
-    if (before === 0 || after === 0) this.hold(change * bytes);
+    return { reply: shared.reply, release };
   }
 
   /** The error that replaces a reply without space; undefined if there is space. */
@@ -106,7 +95,7 @@ export class UnreadReplies {
     onNoSpace: OnNoSpace,
     ownBytes = 0,
   ): ErrorReply | undefined {
-    if (typeof reply !== "string" && this.#holders.has(reply)) return undefined;
+    if (typeof reply !== "string" && this.#held.has(reply)) return undefined;
     // One log entry may answer any number of clients, and no account gives way meanwhile.
     const isBlamed = bytes > SINGLE_BYTES_MIN && this.#bytes >= this.bytesMax * BLAMED_SHARE;
     if (isBlamed && this.isProcessFull()) {
@@ -126,7 +115,7 @@ export class UnreadReplies {
     if (bytes <= this.freeBytes || reply instanceof TransactionReply) return undefined;
     // A single value is already in memory, and most clients cannot ask for less of it.
     const isValue = typeof reply === "string";
-    if (isValue && (this.freeBytes > 0 || this.#values.find(reply) !== undefined)) return undefined;
+    if (isValue && (this.freeBytes > 0 || this.#held.has(reply))) return undefined;
     return this.#refusal(isValue ? 0 : bytes + ownBytes, ownBytes);
   }
 

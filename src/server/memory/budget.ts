@@ -1,6 +1,5 @@
 import type { Clock } from "../../base/clock.ts";
 import { ByteQueue } from "./byte_queue.ts";
-import { CommandLogs } from "./command_logs.ts";
 import { LEVEL, MemoryGauge, type ProcessMemory } from "./gauge.ts";
 import { type AccountName, clusterLimits, type MemoryPlan } from "./plan.ts";
 import { SharedMessages } from "./shared_messages.ts";
@@ -12,6 +11,7 @@ import { SharedMessages } from "./shared_messages.ts";
 const GIVES_WAY: readonly { name: AccountName; level: number; keeps: number }[] = [
   { name: "documents", level: LEVEL.high, keeps: 0 },
   { name: "scripts", level: LEVEL.high, keeps: 0 },
+  { name: "slowlog", level: LEVEL.high, keeps: 1 }, // drops the oldest entries
   { name: "cache", level: LEVEL.high, keeps: 0 },
   { name: "tracking", level: LEVEL.high, keeps: 1 / 4 }, // invalidates the oldest keys
   { name: "messages", level: LEVEL.critical, keeps: 1 / 4 }, // closes the slowest subscribers
@@ -58,7 +58,6 @@ export class MemoryBudget {
   readonly arriving: ByteQueue;
   readonly running: ByteQueue;
   readonly messages: SharedMessages = new SharedMessages();
-  readonly commandLogs: CommandLogs;
   /** The number of forced collections. */
   collections = 0;
   /** Whether the pressure was high at the last measurement. */
@@ -96,8 +95,6 @@ export class MemoryBudget {
       () => limits.requests / (isBusy() ? 8 : 1),
     );
     this.open("requests", { bytes: () => arriving.bytes, shrink: (to) => arriving.shrink(to) });
-    this.commandLogs = new CommandLogs(limits.slowlog);
-    this.open("slowlog", { bytes: () => this.commandLogs.bytes });
     const { messages } = this;
     messages.onAllocate = (bytes) => this.allocates(bytes);
     messages.bytesMax = () => this.isShort ? limits.messages : plan.sharedBytes;

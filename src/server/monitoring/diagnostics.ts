@@ -13,11 +13,10 @@ import { LargeCommandLogs } from "./large_commands.ts";
 import { latencyEventOf, LatencyMonitor } from "./latency_monitor.ts";
 import { SlowLog } from "./slow_log.ts";
 import type { StallCause } from "./stalls.ts";
-import type { CommandLogs } from "../memory/command_logs.ts";
 
 /** What SLOWLOG, COMMANDLOG, LATENCY and HOTKEYS record of the commands that run. */
 export class Diagnostics implements CommandObserver {
-  readonly slowLog: SlowLog;
+  readonly slowLog: SlowLog = new SlowLog();
   readonly latencyMonitor: LatencyMonitor = new LatencyMonitor();
   readonly hotKeys: HotKeys;
   readonly largeCommands: LargeCommandLogs;
@@ -28,15 +27,9 @@ export class Diagnostics implements CommandObserver {
   readonly #services: Pick<OptionalServices, "stop">;
   #isStopped = false;
 
-  constructor(
-    limits: Limits,
-    clock: Clock,
-    services: Pick<OptionalServices, "stop">,
-    account: CommandLogs,
-  ) {
-    this.slowLog = new SlowLog(account);
+  constructor(limits: Limits, clock: Clock, services: Pick<OptionalServices, "stop">) {
     this.hotKeys = new HotKeys(clock);
-    this.largeCommands = new LargeCommandLogs(limits, clock, account);
+    this.largeCommands = new LargeCommandLogs(limits, clock);
     this.#limits = limits;
     this.#clock = clock;
     this.#services = services;

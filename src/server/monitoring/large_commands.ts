@@ -5,18 +5,15 @@ import { encodedBytes } from "../../resp/reply_slices.ts";
 import type { Session } from "../clients/session.ts";
 import type { Limits, SizeLogLimits } from "../limits.ts";
 import { CommandLog } from "./slow_log.ts";
-import type { CommandLogs } from "../memory/command_logs.ts";
 
 /** The logs of COMMANDLOG for commands with large requests, and with large replies. */
 export class LargeCommandLogs {
-  readonly requests: CommandLog;
-  readonly replies: CommandLog;
+  readonly requests: CommandLog = new CommandLog();
+  readonly replies: CommandLog = new CommandLog();
   readonly #limits: Limits;
   readonly #clock: Clock;
 
-  constructor(limits: Limits, clock: Clock, account: CommandLogs) {
-    this.requests = new CommandLog(account);
-    this.replies = new CommandLog(account);
+  constructor(limits: Limits, clock: Clock) {
     this.#limits = limits;
     this.#clock = clock;
   }

@@ -1,6 +1,8 @@
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { databaseNumber, type TenantId, tenantOf } from "../../storage/databases.ts";
+import { joinedIn } from "../../base/joined_bytes.ts";
+import { trim } from "./slow_log.ts";
 import { redacted } from "./redacted.ts";
 import type { Session } from "../clients/session.ts";
 import type { Deliveries } from "../clients/deliveries.ts";
@@ -20,6 +22,8 @@ const ADMIN =
 
 /** A byte takes up to four characters, and a line is copied four times. */
 const LINE_FACTOR = 16;
+/** What is shown of a command if the node has no space for all of it. */
+const SHORTENED = { wordsMax: 128, bytesMax: 4096 } as const;
 
 const ESCAPES: Readonly<Record<string, string>> = {
   "\\": "\\\\",
@@ -33,10 +37,8 @@ const ESCAPES: Readonly<Record<string, string>> = {
 
 /** Reports the commands that clients send to this node. */
 export class Monitors {
-  /** A line shows this much of a command's arguments, which escapes make up to four times as long. */
-  shownBytesMax = Infinity;
-  /** Announces the memory for a line. */
-  onAllocate: (bytes: number) => void = () => {};
+  /** Announces the memory for a line. Returns whether it fits. */
+  onAllocate: (bytes: number) => boolean = () => true;
   readonly #wallUs: () => number;
   readonly #deliveries: Deliveries;
   readonly #monitors = new Map<TenantId, Set<Monitor>>();
@@ -90,24 +92,16 @@ export class Monitors {
     const seconds = Math.floor(nowUs / 1_000_000);
     const rest = String(nowUs % 1_000_000).padStart(6, "0");
     const bytes = argv.reduce((sum, { length }) => sum + length, 0);
-    this.onAllocate(bytes + LINE_FACTOR * Math.min(bytes, this.shownBytesMax));
-    const words = shortened(redacted(argv), this.shownBytesMax).map(represent).join(" ");
+    const shown = this.onAllocate(LINE_FACTOR * bytes)
+      ? redacted(argv)
+      : trim(redacted(argv), SHORTENED, joinedIn(argv));
+    const words = shown.map(represent).join(" ");
     const line = `${seconds}.${rest} [${databaseNumber(db)} ${from}] ${words}`;
     this.#deliveries.run(tenantOf(db), line.length, () => {
       for (const monitor of monitors) monitor.receive(line);
       return monitors.size;
     });
   }
-}
-
-/** The first bytes of a command. What is left out is named as in the slow log. */
-function shortened(argv: readonly Bytes[], bytesMax: number): readonly Bytes[] {
-  let left = bytesMax;
-  const at = argv.findIndex(({ length }) => (left -= length) < 0);
-  if (at < 0) return argv;
-  const shown = [...argv.slice(0, at), `${argv[at].slice(0, left)}... (${-left} more bytes)`];
-  const more = argv.length - shown.length;
-  return more === 0 ? shown : [...shown, `... (${more} more arguments)`];
 }
 
 const ESCAPED = /[^ !#-[\]-~]/;

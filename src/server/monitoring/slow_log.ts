@@ -6,7 +6,7 @@ import type { KeptWords, Limits } from "../limits.ts";
 import type { Session } from "../clients/session.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import type { CommandLogs } from "../memory/command_logs.ts";
+import type { Account } from "../memory/budget.ts";
 
 /** The memory of an entry and of each of its words, besides their text. */
 const ENTRY_BYTES = 128;
@@ -29,12 +29,7 @@ export class SlowCounts {
 export class CommandLog {
   readonly entries: SlowLogEntry[] = [];
   bytes = 0;
-  readonly #account: CommandLogs | undefined;
   #nextId = 0;
-
-  constructor(account?: CommandLogs) {
-    this.#account = account;
-  }
 
   /** Adds an entry. `amount`: what exceeded the limit, in microseconds or bytes. */
   keep(
@@ -53,23 +48,26 @@ export class CommandLog {
         remoteAddress: session.remoteAddress,
         clientName: session.name,
       });
-      this.#count(bytesOf(this.entries[0]));
+      this.bytes += bytesOf(this.entries[0]);
     }
-    while (this.entries.length > entriesMax) this.#count(-bytesOf(this.entries.pop()!));
+    while (this.entries.length > entriesMax) this.bytes -= bytesOf(this.entries.pop()!);
   }
 
   shrink(bytes: number): void {
-    while (this.bytes > bytes) this.#count(-bytesOf(this.entries.pop()!));
+    while (this.bytes > bytes) this.bytes -= bytesOf(this.entries.pop()!);
   }
 
   reset(): void {
     this.shrink(0);
   }
+}
 
-  #count(bytes: number): void {
-    this.bytes += bytes;
-    this.#account?.changed(this, bytes);
-  }
+/** An owner of the account `slowlog`. When it gives way, each log keeps an equal share. */
+export function accountOf(logs: () => CommandLog[]): Account {
+  return {
+    bytes: () => logs().reduce((sum, { bytes }) => sum + bytes, 0),
+    shrink: (bytes) => logs().forEach((log, _, all) => log.shrink(bytes / all.length)),
+  };
 }
 
 function bytesOf({ argv, clientName }: SlowLogEntry): number {
@@ -109,7 +107,8 @@ export class SlowLog extends CommandLog {
   }
 }
 
-function trim(
+/** The first words of a command, and their first bytes. It says how much is left out. */
+export function trim(
   argv: readonly Bytes[],
   { wordsMax, bytesMax }: KeptWords,
   joined: readonly JoinedBytes[] | undefined,

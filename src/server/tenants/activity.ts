@@ -11,7 +11,6 @@ import { CommandLog } from "../monitoring/slow_log.ts";
 import { RateLimit } from "./rate_limit.ts";
 import { TenantShare } from "./share.ts";
 import type { WaitQueue } from "../clients/wait_queue.ts";
-import type { CommandLogs } from "../memory/command_logs.ts";
 
 /** Scripts can make up error codes, so their number and length are limited. */
 const ERROR_CODES_MAX = 32;
@@ -66,7 +65,7 @@ export class TenantActivity {
   streams = 0;
   readonly share: TenantShare;
   readonly rate: RateLimit = new RateLimit();
-  readonly slowLog: CommandLog;
+  readonly slowLog: CommandLog = new CommandLog();
   /** CONFIG RESETSTAT replaces it … */
   statistics: TenantStatistics = new TenantStatistics();
   /** … but not these counts for the administrator. */
@@ -76,9 +75,8 @@ export class TenantActivity {
   peakBytes = 0;
   view: NodeView | undefined;
 
-  constructor(tenant: TenantDefinition, waiting: WaitQueue, account: CommandLogs) {
+  constructor(tenant: TenantDefinition, waiting: WaitQueue) {
     this.tenant = tenant;
-    this.slowLog = new CommandLog(account);
     this.share = new TenantShare(waiting);
   }
 

@@ -14,6 +14,7 @@ import type { ClientTenant } from "../clients/client_tenant.ts";
 import { InnerSession, type Submit } from "../clients/inner_session.ts";
 import type { Session } from "../clients/session.ts";
 import type { Shards } from "../shards/shards.ts";
+import { accountOf } from "../monitoring/slow_log.ts";
 import { TenantActivity } from "./activity.ts";
 import { NamedTenant, type NamedTenantOptions, type TenantLogin } from "./named_tenant.ts";
 import type { TenantShare } from "./share.ts";
@@ -44,6 +45,8 @@ export class Tenants implements TenantsView {
     };
     this.table = metadata.tenants;
     connections.access.listeners.add(() => this.#changed());
+    const slowLogs = () => Array.from(this.#activities.values(), ({ slowLog }) => slowLog);
+    connections.budget.open("slowlog", accountOf(slowLogs));
   }
 
   /** The tenant of a login, which need not be valid. */
@@ -77,7 +80,6 @@ export class Tenants implements TenantsView {
       else {
         this.#activities.delete(id);
         hubs.delete(id);
-        activity.slowLog.reset();
       }
     }
   }
@@ -88,8 +90,7 @@ export class Tenants implements TenantsView {
     if (activity !== undefined) return activity;
     const tenant = this.table.withId(id);
     if (tenant === undefined) return undefined;
-    const { waiting, budget } = this.#options.connections;
-    activity = new TenantActivity(tenant, waiting, budget.commandLogs);
+    activity = new TenantActivity(tenant, this.#options.connections.waiting);
     this.#activities.set(id, activity);
     return activity;
   }

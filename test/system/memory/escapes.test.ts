@@ -46,11 +46,12 @@ test("an event stream ends with its reason at a message that it cannot convert",
   );
 });
 
-test("MONITOR shortens a large command", async () => {
-  const command = ["SET", "k", "\xff".repeat(8 * MIB), "EX", "5"];
-  const line = await heard("MONITOR\r\n", "port", command, 'arguments)"\r\n');
-  expect(line.slice(-80)).toEndWith(
-    `\\xff... (${7 * MIB + 4} more bytes)" "... (2 more arguments)"\r\n`,
+test("MONITOR shortens only a command for which there is no memory", async () => {
+  const lineOf = (value: string) =>
+    heard("MONITOR\r\n", "port", ["SET", "k", value, "EX", "5"], '"EX" "5"\r\n');
+  expect((await lineOf("x".repeat(2 * MIB))).length).toBeGreaterThan(2 * MIB);
+  expect((await lineOf("\xff".repeat(15 * MIB))).slice(-80)).toEndWith(
+    `\\xff... (${15 * MIB - 4096} more bytes)" "EX" "5"\r\n`,
   );
 });
 

@@ -1,4 +1,4 @@
-/** One command with more keyspace events than a node can hold for its subscribers. */
+/** One command with very many keyspace events. */
 
 import { expect } from "bun:test";
 import { TestCertificates } from "../cluster/certificates.ts";
@@ -44,3 +44,18 @@ for (const [name, request, port] of SUBSCRIPTIONS) {
     });
   }
 }
+
+testIn256Mb("one subscriber gets all 240,000 events of a command", async (options) => {
+  const server = await startBalsa({ ...options, args: ["--request-timeout=100s"] });
+  const visitor = new Visitor(server);
+  const client = await visitor.client();
+  await client.command("CONFIG", "SET", "notify-keyspace-events", "KEA");
+  let text = "";
+  const socket = visitor.send("PSUBSCRIBE *\r\n").on("data", (chunk) => text += chunk);
+  await until(() => text !== "", "the subscription");
+  await client.command("EVAL", "for i = 1, 120000 do redis.call('SET', 'k' .. i, 1) end", "0");
+  await until(() => socket.destroyed || text.endsWith("\nk120000\r\n"), "the events", 100_000);
+  expect(text.split("pmessage").length - 1).toBe(240_000);
+  visitor.leave();
+  await server.kill9();
+}, ["bun"]);

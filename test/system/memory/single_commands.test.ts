@@ -142,22 +142,24 @@ test("the rows of XINFO and XPENDING count", async (client) => {
   await expectOom(client, "EVAL redis.call('XPENDING', 'k', 0, '-', '+', 10000)");
 });
 
-test("a long slow log drops its oldest entries", async (client, visitor) => {
+test("a long slow log drops entries only when memory is short", async (client, visitor) => {
   await client.command("CONFIG", "SET", "slowlog-log-slower-than", "0", "slowlog-max-len", "99999");
   const command = ["EXISTS", ...times(31, (at) => `${at}`.padEnd(130))];
   await visitor.run(times(5000, () => command));
-  expect(await client.command("SLOWLOG", "LEN")).toBeWithin(128, 2000);
+  expect(await client.command("SLOWLOG", "LEN")).toBeGreaterThanOrEqual(5000);
+  for (let round = 0; round < 9; round++) await visitor.run(times(5000, () => command));
+  expect(await client.command("SLOWLOG", "LEN")).toBeWithin(128, 50_000);
 });
 
-test("a new key's name has an eighth of the limit at most", async (client) => {
-  const long = "x".repeat(2 * MIB + 1);
+test("a new key's name has half of the limit at most", async (client) => {
+  const long = "x".repeat(8 * MIB + 1);
   await client.pipeline([["SET", "s", "1"], ["RPUSH", "l", "a"]]);
   const lines = ["SET ? 1", "HSET ? f 1", "SETBIT ? 9000000 1", "MSET a 1 ? 1", "RPOPLPUSH l ?"];
   for (const line of [...lines, "RENAME s ?", "RENAME l ?", "COPY s ?", "COPY l ?"]) {
     const reply = await client.command(...line.replace("?", long).split(" "));
-    expect(textOf(reply), line).toMatch(/^OOM .* Use key names of at most 2097152 bytes/);
+    expect(textOf(reply), line).toMatch(/^OOM .* Use key names of at most 8388608 bytes/);
   }
-  await expectOom(client, "EVAL redis.call('DEL','s') redis.pcall('INCR',string.rep('x',8e6))");
+  await expectOom(client, "EVAL redis.call('DEL','s') redis.pcall('INCR',string.rep('x',9e6))");
   expect(await client.pipeline([["DBSIZE"], ["GET", "s"], ["LLEN", "l"]])).toEqual([2, "1", 1]);
   expect(await client.command("INCR", long.slice(1))).toBe(1);
   expect(await client.command("DEL", long.slice(1))).toBe(1);
@@ -168,25 +170,25 @@ test(
   async (client, visitor) => {
     const mover = await visitor.client();
     for (const line of ["BRPOPLPUSH l ? 0", "BLMOVE l ? LEFT LEFT 0", "BLMOVEM l ? LEFT LEFT 0"]) {
-      const reply = mover.command(...line.replace("?", "x".repeat(2 * MIB + 1)).split(" "));
+      const reply = mover.command(...line.replace("?", "x".repeat(8 * MIB + 1)).split(" "));
       const isBlocked = async () =>
         `${textOf(await client.command("INFO", "clients"))}`.includes("\nblocked_clients:1");
       await until(isBlocked, line);
       expect(await client.command("RPUSH", "l", "a")).toBe(1);
-      expect(textOf(await reply), line).toMatch(/^OOM .* Use key names of at most 2097152 bytes/);
+      expect(textOf(await reply), line).toMatch(/^OOM .* Use key names of at most 8388608 bytes/);
       expect(await client.pipeline([["LPOP", "l"], ["DBSIZE"]])).toEqual(["a", 0]);
     }
   },
 );
 
-test("names that are sorted have 4 MB at most, and differ within their first 512 kB", async (client) => {
+test("names that are sorted have 8 MB at most, and differ within their first 2 MB", async (client) => {
   const long = "x".repeat(2 * MIB);
   for (const line of ["ZADD z 1 ?", "XGROUP CREATE x ? 0 MKSTREAM", "VADD v VALUES 1 1 ?"]) {
     const add = async (name: string) =>
       `${textOf(await client.command(...line.replace("?", name).split(" ")))}`;
     expect(await add(`${long}5`)).toMatch(/^(1|OK)$/);
-    expect(await add(`b${long}${long}`)).toMatch(/^OOM .* at most 4194304 bytes/);
-    for (const last of "19") expect(await add(long + last)).toMatch(/^OOM .* first 524288 bytes/);
+    expect(await add(`b${long.repeat(4)}`)).toMatch(/^OOM .* at most 8388608 bytes/);
+    for (const last of "19") expect(await add(long + last)).toMatch(/^OOM .* first 2097152 bytes/);
     for (const first of "az") expect(await add(first + long)).toMatch(/^(1|OK)$/);
   }
   expect(await client.command("ZADD", "z", "2", `${long}1`)).toBe(1);
