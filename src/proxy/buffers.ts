@@ -54,6 +54,10 @@ export class Buffers<T extends Holder> {
     return this.#turn === holder;
   }
 
+  endTurn(holder: T): void {
+    if (this.hasTurn(holder)) this.#passTurn();
+  }
+
   /** Whether a buffer of this size may grow. If not, `throttle` is called when it may. */
   mayGrow(holder: T, bytes: number): boolean {
     if (!this.#isShort || bytes < this.windowBytes || (this.#turn ??= holder) === holder) {

@@ -45,6 +45,8 @@ export class NodeConnection {
    */
   quietMs = 0;
   silentMs = 0;
+  /** The long input that its streams have sent and the node has not answered: see link.ts. */
+  unansweredBytes = 0;
   readonly #socket: StreamSocket;
   readonly #outside: ProxyOutside;
   readonly #events: ConnectionEvents;

@@ -3,6 +3,7 @@ import { assert } from "../base/assert.ts";
 import { type FrameInput, NOTHING } from "../listeners/proxied/frames.ts";
 import type { StreamOutput } from "../listeners/proxied/output.ts";
 import {
+  FLAG,
   FRAME_BYTES,
   type Hello,
   type Mark,
@@ -14,6 +15,14 @@ import {
 import { ByteQueue, detached } from "./byte_queue.ts";
 import type { NodeConnection, StreamReader } from "./connection.ts";
 import type { Node } from "./node.ts";
+
+/**
+ * A node cannot stop reading a shared connection, and the windows of all streams may exceed its
+ * memory. While this much input is unanswered, a stream sends only the head of its next requests,
+ * until the node has seen that and renewed the window.
+ */
+const UNANSWERED_BYTES_MAX = 4 * 1024 * 1024;
+const HEAD_BYTES = 8 * 1024;
 
 /**
  * How an attempt has ended. `reset`: by its node. `refused` and `full`: before anything has run.
@@ -55,6 +64,8 @@ export class Link implements StreamReader {
   /** For how long another node would have been better. The relay adds to it. */
   failingMs = 0;
   hasSentEnd = false;
+  /** Whether its node makes the input wait. */
+  isPaused = false;
   /** Whether its node passes on every message of the client's subscriptions. */
   isSubscribed = false;
   /** The requests that restore the state, as far as they are not sent. */
@@ -68,13 +79,18 @@ export class Link implements StreamReader {
   #received = 0;
   #taken = 0;
   #sentTaken = 0;
+  /** How far the input is answered, and how far it was sent when a window was last requested. */
+  #answered: number;
+  #asked: number | undefined;
+  /** Its part of the connection's `unansweredBytes`. */
+  #countedBytes = 0;
 
   /** `payload`: the encoded `hello`. */
   constructor(node: Node, hello: Hello, payload: Buffer, state: Buffer) {
     this.node = node;
     this.connection = node.connection!;
     this.sentBefore = hello.sent;
-    this.sent = hello.start;
+    this.sent = this.#answered = hello.start;
     this.window = hello.start + WINDOW_BYTES;
     this.confirmed = hello.confirmed;
     this.#state = state.length > 0 ? state : NOTHING;
@@ -101,7 +117,13 @@ export class Link implements StreamReader {
       this.send(TO_NODE.data, confirmed, part);
     }
     end = Math.min(end, this.window);
-    if (end > this.sent) this.send(TO_NODE.data, confirmed, input.slice(this.sent, end));
+    const mustAsk = this.connection.unansweredBytes > UNANSWERED_BYTES_MAX &&
+      this.window - WINDOW_BYTES <= this.#answered;
+    const to = mustAsk ? Math.min(end, this.#answered + HEAD_BYTES) : end;
+    if (to > this.sent) this.send(TO_NODE.data, confirmed, input.slice(this.sent, to));
+    if (this.sent >= end || this.#asked === this.sent) return;
+    this.#asked = this.sent;
+    this.send(TO_NODE.ping, confirmed);
   }
 
   send(type: number, confirmed: number, input: Buffer = NOTHING): void {
@@ -109,6 +131,7 @@ export class Link implements StreamReader {
     if (this.events === undefined) return;
     this.confirmed = confirmed;
     this.sent += input.length;
+    this.#count();
     this.logTimeMs = this.connection.logTimeMs;
     this.#sentTaken = this.#taken;
     this.#stream.send(type, 0, [confirmed, this.logTimeMs, this.#taken], input);
@@ -127,6 +150,7 @@ export class Link implements StreamReader {
 
   close(): void {
     this.events = undefined;
+    this.#count();
     this.connection.reset(this.#stream);
   }
 
@@ -148,10 +172,20 @@ export class Link implements StreamReader {
     this.events?.received();
   }
 
+  #count(): void {
+    const open = this.events === undefined ? 0 : this.sent - this.#answered;
+    const bytes = Math.max(0, Math.min(WINDOW_BYTES, open - HEAD_BYTES));
+    this.connection.unansweredBytes += bytes - this.#countedBytes;
+    this.#countedBytes = bytes;
+  }
+
   #add(mark: Mark, bytes: Buffer, change: StateChange | undefined): void {
     const output = this.#output;
     const isWhole = mark.output === output.end + bytes.length;
     this.window = mark.window;
+    this.isPaused = (mark.flags & FLAG.paused) !== 0;
+    this.#answered = mark.answered;
+    this.#count();
     output.push(isWhole ? bytes : detached(bytes));
     if (isWhole && this.#marks === undefined) return this.#reached(mark, change);
     const marks = this.#marks ??= [];

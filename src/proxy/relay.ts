@@ -279,7 +279,10 @@ export class Relay implements LinkEvents, Holder {
     const isOpen = this.#phase === "open" || this.#phase === "ended";
     const inputBytes = this.#input.length;
     const isAhead = this.#input.end - (link?.sent ?? this.#answered) > UNSENT_BYTES_MAX;
-    client.pause(isOpen && (isAhead || !buffers.mayGrow(this, inputBytes)));
+    // The node's queue has its own order, and may be waiting for a client that needs the turn here.
+    const awaitsNode = link?.isPaused && link.heldBytes === 0 && inputBytes >= buffers.windowBytes;
+    if (awaitsNode) buffers.endTurn(this);
+    client.pause(isOpen && (isAhead || awaitsNode || !buffers.mayGrow(this, inputBytes)));
     if (isOpen && link !== undefined) this.#takeOutput(link);
     const before = this.heldBytes;
     this.heldBytes = isOpen && this.#link === link

@@ -26,7 +26,8 @@ const LONG_OUTPUT_BYTES = 16 * 1024;
 /** How far a connection has come. */
 export type Progress = Omit<Mark, "window" | "position">;
 /** The flags that do not pass from one attempt to the next. */
-const OF_ATTEMPT = FLAG.asks | FLAG.unsettled | FLAG.waits | FLAG.blocked | FLAG.unfenced;
+const OF_ATTEMPT = FLAG.asks | FLAG.unsettled | FLAG.waits | FLAG.blocked | FLAG.unfenced |
+  FLAG.paused;
 
 export interface TunnelOptions {
   readonly server: Server;
@@ -220,7 +221,7 @@ export class Tunnel implements StreamSocket {
     const { awaitsConfirmation, isUnsettled, isBlocked, isUnfenced } = this.attempt;
     return this.#progress.flags | (awaitsConfirmation ? FLAG.asks : 0) |
       (isUnsettled ? FLAG.unsettled : 0) | (isBlocked ? FLAG.blocked : 0) |
-      (isUnfenced ? FLAG.unfenced : 0);
+      (isUnfenced ? FLAG.unfenced : 0) | (this.#isPaused ? FLAG.paused : 0);
   }
 
   get #hasNewId(): boolean {

@@ -83,6 +83,8 @@ export const FLAG = {
   subscribed: 512,
   /** Earlier attempts are not fenced yet, so the proxy must confirm nothing further. */
   unfenced: 1024,
+  /** The node does not renew the window for now. */
+  paused: 2048,
 } as const;
 
 /** A point at which a connection can move. It has offsets in the input and in the output. */
