@@ -133,6 +133,11 @@ export class RequestDecoder {
     return undefined;
   }
 
+  /** Lets go of decoded input, if that is a large part of its chunk. */
+  compact(): void {
+    if (3 * this.#at > (this.#buffer?.length ?? Infinity)) this.#keepRest();
+  }
+
   /** Copies the rest of a chunk, so that a few bytes do not keep the whole chunk in memory. */
   #keepRest(): void {
     const buffer = this.#buffer;

@@ -8,6 +8,7 @@ import type { Waiters } from "./blocked_clients/waiters.ts";
 import { AccessControl } from "./clients/access_control.ts";
 import { Answers, type AnswersOptions } from "./clients/answers.ts";
 import { Channels } from "./clients/channels.ts";
+import { RepeatedLines } from "../base/repeated_lines.ts";
 import { ClientMemory } from "./clients/client_memory.ts";
 import { ClientTable, type ClientTotals } from "./clients/client_table.ts";
 import { InnerSession, type RunStep, type Submit } from "./clients/inner_session.ts";
@@ -148,7 +149,7 @@ export class Connections {
       repliesBytes: accounts.replies,
     });
     this.waiting = new WaitQueue(options.deadlines, (session) => answers.touch(session));
-    this.clientMemory = new ClientMemory(sessions);
+    this.clientMemory = new ClientMemory(sessions, new RepeatedLines(options.logger, clock));
     this.peerClients = new PeerClients({ peers, clock, sessions });
 
     // Access.

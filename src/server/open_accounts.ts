@@ -29,7 +29,7 @@ export function openAccounts(
   changes.recorder.onAllocate = (bytes) => pressure.grows(bytes);
   unread.isProcessFull = () => budget.hasReached(LEVEL.alone);
   budget.commandBytes = () => group.commandLimit.bytes;
-  budget.onEvicted = () => clientMemory.evicted++;
+  budget.onEvicted = () => clientMemory.countEvicted();
   const reserve = pieceReserve(pieces, clock);
   budget.gauge.reservedBytes = () => Math.max(reserve(), 2 * group.writes.large.nextBytes);
   connections.monitors.onAllocate = (bytes) => budget.allocates(bytes);

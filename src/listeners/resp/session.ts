@@ -27,6 +27,8 @@ import type { Server } from "../../server/server.ts";
 import { OutputQueue } from "../output_queue.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
+import { WINDOW_BYTES } from "../proxied/wire.ts";
+import { QUEUED_BYTES_MIN } from "../../server/admission/request_memory.ts";
 import { ModeProbe } from "./mode_probe.ts";
 import { TurnOutput } from "./turn_output.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
@@ -74,7 +76,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   /** A request that must wait for earlier ones. */
   #held: readonly Bytes[] | undefined;
   #protocolError: string | undefined;
-  /** Set from when a request has become large until it has begun. */
+  /** Set from when a request or a transaction has become large until it has begun. */
   #large: Holder | undefined;
   #paused = false;
   /** No more requests are accepted, and the connection closes after the pending replies. */
@@ -140,7 +142,12 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   get #inputBytes(): number {
     const heldBytes = this.#held?.reduce((sum, { length }) => sum + length, 0) ?? 0;
-    return heldBytes + this.#decoder.memoryBytes + (this.#socket.readableLength ?? 0);
+    return heldBytes + this.#decoder.memoryBytes + (this.#socket.readableLength ?? 0) +
+      this.#queuedBytes;
+  }
+
+  get #queuedBytes(): number {
+    return this.transaction?.memoryBytes ?? 0;
   }
 
   get messageBytes(): number {
@@ -371,12 +378,13 @@ export class RespSession extends Session implements ClientConnection, MessageRea
         : this.execute(argv);
       if (!isTaken) {
         this.#held = argv;
-        if (this.#large !== undefined || this.#server.admission.memory.isWaiting(this)) {
+        if (this.#large !== undefined || this.#awaitsMemory) {
+          this.#decoder.compact();
           this.#holdLarge();
         }
         break;
       }
-      this.#releaseLarge();
+      if (this.transaction === undefined) this.#releaseLarge();
       this.#decoder.authenticated = this.authenticated;
     }
     if (this.#protocolError !== undefined && this.#held === undefined && this.idle) {
@@ -439,13 +447,23 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (this.#large !== undefined && (this.outputBlocked || (this.blocked && this.#held))) {
       this.#releaseLarge();
     }
-    const isArriving = this.#exhausted && this.authenticated;
-    const freeBytes = isArriving ? QUEUED_INPUT_BYTES : INPUT_HIGH_WATER_BYTES;
-    const pause = this.#decoder.expectedBytes > freeBytes && !this.#mayRead();
+    const pause = this.#decoder.expectedBytes > this.#freeInputBytes && !this.#mayRead();
     if (pause === this.#paused) return;
     this.#paused = pause;
     if (pause) this.#socket.pause();
     else this.#socket.resume();
+  }
+
+  /** How much input it may buffer without asking. */
+  get #freeInputBytes(): number {
+    if (this.#exhausted && this.authenticated) return QUEUED_INPUT_BYTES - this.#queuedBytes;
+    return this.#awaitsMemory ? 0 : INPUT_HIGH_WATER_BYTES;
+  }
+
+  /** Whether its input waits behind a full queue. A blocked client is read, to notice its end. */
+  get #awaitsMemory(): boolean {
+    return this.#held !== undefined && this.#server.budget.running.hasWaiters && !this.blocked &&
+      this.#inputBytes >= QUEUED_BYTES_MIN;
   }
 
   #mayRead(): boolean {
@@ -461,15 +479,17 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #holdLarge(): boolean {
     if (this.#closing) return true;
     const evict = () => {
-      this.#server.clientMemory.evicted++;
+      this.#server.clientMemory.countEvicted();
       this.close(true);
     };
     const large = this.#large ??= {
       proceed: (hasSpace) => hasSpace ? this.#throttle() : evict(),
-      stalled: () => this.#held === undefined && evict(),
+      // A transaction may stay open for any time, and a proxy may hold the rest of a request.
+      stalled: () => this.#held === undefined && this.#releaseLarge(),
     };
     const aheadBytes = this.#socket.readableLength === 0 ? READ_AHEAD_BYTES : 0;
-    return this.#server.budget.arriving.hold(large, this.#inputBytes + aheadBytes);
+    const windowBytes = this.isProxied && this.#held === undefined ? WINDOW_BYTES : 0;
+    return this.#server.budget.arriving.hold(large, this.#inputBytes + aheadBytes, windowBytes);
   }
 
   #releaseLarge(): void {

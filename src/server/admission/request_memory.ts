@@ -17,7 +17,7 @@ import { waiterBytes } from "../blocked_clients/waiters.ts";
 import { NO_MEMORY_IN_TIME } from "../errors.ts";
 
 /** Shorter requests are bounded by their number (backlog.ts). */
-const QUEUED_BYTES_MIN = 4096;
+export const QUEUED_BYTES_MIN = 4096;
 /** Commands with fewer arguments are covered by the measurements of their input. */
 const ARGUMENTS_MIN = 64;
 /** How long a client that reads its reply slowly may delay the large requests of others. */
@@ -76,11 +76,6 @@ export class RequestMemory {
     if (holder === undefined) this.#holders.set(session, holder = this.#holderFor(session));
     if (replyBytes > 0) this.#readers.add(session);
     return !running.hold(holder, heldBytes, bytes);
-  }
-
-  isWaiting(session: Session): boolean {
-    const holder = this.#holders.get(session);
-    return holder !== undefined && this.#budget.running.isWaiting(holder);
   }
 
   /** Releases the bytes of the requests that are answered, and resumes the waiting ones. */

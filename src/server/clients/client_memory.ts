@@ -1,3 +1,4 @@
+import type { RepeatedLines } from "../../base/repeated_lines.ts";
 import { memoryOf } from "../../commands/connection/client_info.ts";
 import type { Session } from "./session.ts";
 import { TRACKED_PREFIX_BYTES } from "./tracked_prefixes.ts";
@@ -21,14 +22,21 @@ export class ClientMemory {
   /** The clients that were disconnected. */
   evicted = 0;
   readonly #sessions: Map<number, Session>;
+  readonly #lines: Pick<RepeatedLines, "log">;
   #maxBytes = 0;
   #measuredMs = -Infinity;
   /** The clients' memory at the last measurement, and an upper bound of its growth since. */
   #usedBytes = 0;
   #grownBytes = 0;
 
-  constructor(sessions: Map<number, Session>) {
+  constructor(sessions: Map<number, Session>, lines: Pick<RepeatedLines, "log">) {
     this.#sessions = sessions;
+    this.#lines = lines;
+  }
+
+  countEvicted(): void {
+    this.evicted++;
+    this.#lines.log("warn", "closed a client for memory: add memory, or send less at a time", {});
   }
 
   /** 0: no limit. */
@@ -86,7 +94,7 @@ export class ClientMemory {
   /** Returns the size of the sessions that are left. */
   #evict(sessions: Session[], sizeOf: (session: Session) => number, bytesMax: number): number {
     const drop = (session: Session) => {
-      this.evicted++;
+      this.countEvicted();
       session.close(true);
       // Its socket reports later that it is closed.
       this.#sessions.delete(session.id);
@@ -97,7 +105,7 @@ export class ClientMemory {
 
 /** The memory that a client takes beyond that of an idle one. */
 export function heldBytesOf(session: Session): number {
-  const { transaction, watches, subscription, tracking, name, libName, libVersion } = session;
+  const { watches, subscription, tracking, name, libName, libVersion } = session;
   let bytes = session.ownBufferBytes + (watches?.bytes ?? 0) + (subscription?.bytes ?? 0) +
     name.length + libName.length + libVersion.length + fieldsetsBytes(session.fieldsets);
   if (session.localRunning) bytes += session.blockedBytes;
@@ -105,5 +113,5 @@ export function heldBytesOf(session: Session): number {
     bytes += READ_BYTES + read.bytes + read.argv.length * ARGUMENT_OVERHEAD_BYTES;
   }
   for (const prefix of tracking?.prefixes ?? []) bytes += TRACKED_PREFIX_BYTES + prefix.length;
-  return bytes + session.laterBytes + (transaction?.memoryBytes ?? 0);
+  return bytes + session.laterBytes;
 }

@@ -202,7 +202,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
    * the reply must wait until other clients have read theirs.
    */
   abstract deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean | void;
-  /** The part of its buffers that is in no other account of the budget. */
+  /** The part of its buffers and its transaction that is in no other account of the budget. */
   get ownBufferBytes(): number {
     return 0;
   }

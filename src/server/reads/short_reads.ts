@@ -14,9 +14,9 @@ import { asReader } from "./script_reads.ts";
 const BYTES_MAX = 256 * 1024;
 /** The memory that one of them may use. */
 const WORK_BYTES = 4 * BYTES_MAX;
-/** The usual reads whose reply may have all of their key. */
+/** The usual reads whose reply may have all of their keys. */
 const OF_WHOLE_KEY: ReadonlySet<string> = new Set(
-  ("get json.get hgetall hkeys hvals smembers lrange xrange xrevrange " +
+  ("get mget json.get hgetall hkeys hvals smembers lrange xrange xrevrange " +
     "zrange zrevrange zrangebyscore zrevrangebyscore").split(" "),
 );
 /** The memory of an element in a reply, and the largest estimate, as a range may be short. */
@@ -54,10 +54,13 @@ export class ShortReads {
     if (!OF_WHOLE_KEY.has(read.command.name)) return 0;
     let bytes = 0;
     this.#try(() => {
-      const { dataBytes = 0, size = 0, type } =
-        this.#context.ops.findWithoutUse(read.db, read.argv[1]) ?? {};
-      bytes = dataBytes + (type === "string" ? 0 : size * ELEMENT_BYTES);
-      const mayBePart = read.argv.length > 2;
+      const keys = read.argv.slice(1, read.command.name === "mget" ? undefined : 2);
+      for (const key of keys) {
+        const { dataBytes = 0, size = 0, type } = this.#context.ops.findWithoutUse(read.db, key) ??
+          {};
+        bytes += dataBytes + (type === "string" ? 0 : size * ELEMENT_BYTES);
+      }
+      const mayBePart = read.argv.length > 1 + keys.length;
       if (bytes < BYTES_MAX || (mayBePart && this.#bytesOf(read, BYTES_MAX) < BYTES_MAX)) bytes = 0;
     });
     return Math.min(bytes, ESTIMATE_BYTES_MAX);

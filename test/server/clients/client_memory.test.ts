@@ -29,7 +29,7 @@ beforeEach(() => {
     close: () => closed.push(id),
   }));
   const sessions = new Map(clients.map((client, id) => [id, client as unknown as Session]));
-  memory = new ClientMemory(sessions);
+  memory = new ClientMemory(sessions, { log() {} });
 });
 
 test("the largest clients go until the others have space, but none with NO-EVICT", () => {

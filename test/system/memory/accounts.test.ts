@@ -100,7 +100,7 @@ const FILLS:
     ["subscriptions", "clients", (visitor) => kept(visitor, withNames("SUBSCRIBE", 40))],
     [
       "a transaction",
-      "clients",
+      "requests",
       (visitor) =>
         kept(visitor, [
           ["MULTI"],

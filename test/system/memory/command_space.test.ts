@@ -4,17 +4,17 @@ import { expect } from "bun:test";
 import { planMemory } from "../../../src/server/memory/plan.ts";
 import { sleep, startBalsa } from "../harness.ts";
 import { textOf } from "../resp_client.ts";
-import { encoded, MIB, times, Visitor, withNames } from "./consumers.ts";
+import { encoded, MIB, Visitor, withNames } from "./consumers.ts";
 import { testInMb } from "./small_node.ts";
 
 const LIMIT_MIB = planMemory(512 * MIB).commandBytes / MIB;
 const test = testInMb(512);
 
-/** Opens transactions of 4 MB each. */
+/** Opens connections that hold 4 MB each. */
 async function occupy(visitor: Visitor, count: number): Promise<void> {
-  const queued = encoded([["MULTI"], ...times(80, () => ["SET", "k", "v".repeat(50_000)])]);
+  const request = encoded([["CLIENT", "SETNAME", "v".repeat(4e6)]]);
   for (let at = 0; at < count; at++) {
-    visitor.send(queued);
+    visitor.send(request);
     await sleep(30);
   }
   await sleep(1000);

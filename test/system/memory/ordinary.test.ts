@@ -11,7 +11,7 @@ import { encodeCommand, RespClient } from "../resp_client.ts";
 import { startProxy } from "../proxy/harness.ts";
 import { Listeners, WAYS_IN } from "../ways_in.ts";
 import { MIB, times } from "./consumers.ts";
-import { ORDINARY_LOADS, storeFiles } from "./ordinary_loads.ts";
+import { ORDINARY_LOADS, storeFiles, storePages, together } from "./ordinary_loads.ts";
 import { testIn256Mb } from "./small_node.ts";
 
 const VALUE = "v".repeat(10_000);
@@ -57,6 +57,60 @@ testIn256Mb("ordinary loads pass behind a proxy with 64 MB of buffers", async (o
   await storeFiles(() => RespClient.open(port), 8e6);
   await node.kill9();
 }, ["binary"]);
+
+testIn256Mb("600 uploads wait in a proxy that has more memory than its node", async (options) => {
+  const node = await startBalsa({ ...options, args: ["--memory-mb=213"] });
+  const { port, httpPort } = await startProxy([node.port], ["--buffer-mb=512"]);
+  await storePages(() => RespClient.open(port), 600);
+  const head = "POST /set/k HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n";
+  const post = `${head}Content-Length: 200000\r\n\r\n${VALUE.repeat(20)}`;
+  const clients = [];
+  while (clients.length < 600) clients.push(await RespClient.open(httpPort));
+  await Promise.all(clients.map((client) => client.send(post).then(() => client.whenClosed())));
+  for (const { unread } of clients) expect(unread).toEndWith('{"result":"OK"}');
+  await node.kill9();
+}, ["binary"]);
+
+testIn256Mb("uploads take turns when both the proxy and its node are short", async (options) => {
+  const node = await startBalsa({ ...options, args: ["--memory-mb=213"] });
+  const { port } = await startProxy([node.port], ["--buffer-mb=32"]);
+  await together(() => RespClient.open(port), 50, () => [["SET", "k", VALUE.repeat(200)]]);
+  await node.kill9();
+}, ["binary"]);
+
+testIn256Mb("900 pipelines of medium writes wait", async (options) => {
+  const node = await startBalsa({ ...options, args: ["--memory-mb=213"] });
+  const set = ["SET", "k", VALUE.repeat(5)];
+  await together(() => RespClient.open(node.port), 900, () => [set, set]);
+  await node.kill9();
+}, ["binary"]);
+
+test("blocked clients with long pipelines hold up no upload through their proxy", async () => {
+  const { port } = await startProxy([(await startBalsa()).port]);
+  for (let at = 0; at < 30; at++) {
+    await (await RespClient.open(port)).send("BLPOP none 0\r\n" + PAIR.repeat(24));
+  }
+  await storePages(() => RespClient.open(port), 20);
+});
+
+test("an idle transaction makes way for large requests, and stays open", async () => {
+  const node = await startBalsa({ args: ["--memory-mb=256"] });
+  const clients = await Promise.all(times(4, () => RespClient.open(node.port)));
+  for (const client of clients) {
+    await client.pipeline([["MULTI"], ...times(700, () => ["SET", "k", VALUE])]);
+  }
+  for (const client of clients) expect(await client.command("EXEC")).toHaveLength(700);
+  await node.kill9();
+}, 90_000);
+
+test("the log says that a client was closed for memory", async () => {
+  const node = await startBalsa();
+  const client = await RespClient.open(node.port);
+  await client.command("CONFIG", "SET", "maxmemory-clients", "1mb");
+  await client.send("MULTI\r\n" + PAIR.repeat(110));
+  await until(() => node.output().includes("closed a client for memory"), "the warning");
+  await node.kill9();
+});
 
 test.each(["bun", "deno"] as const)(
   "%s: each listener serves a pipeline that is written before it is read",

@@ -9,7 +9,7 @@ type Open = () => Promise<RespClient>;
 type Commands = readonly (readonly string[])[];
 
 /** Each client writes all its commands before it reads, as redis-py does. No reply is an error. */
-async function together(open: Open, count: number, commandsOf: (at: number) => Commands) {
+export async function together(open: Open, count: number, commandsOf: (at: number) => Commands) {
   const clients: RespClient[] = [];
   while (clients.length < count) clients.push(await open());
   await Promise.all(clients.map(async (client, at) => {
@@ -28,6 +28,7 @@ function text(bytes: number): string {
 
 const READ = ["HGETALL", "catalog"];
 const WRITE = ["INCR", "n"];
+const PARTS = times(100, (at) => `part:${at}`);
 const SESSION = `session:${"a".repeat(36)}`;
 
 /** They run in this order, on one node. */
@@ -53,8 +54,15 @@ export const ORDINARY_LOADS: Readonly<Record<string, (open: Open) => Promise<voi
     ),
   "24 clients read it before a write: in a transaction, or after another write": (open) =>
     together(open, 24, (at) => [[["MULTI"], READ, WRITE, ["EXEC"]], [WRITE, READ, WRITE]][at % 2]),
-  "200 clients store 200 kB each": (open) =>
-    together(open, 200, (at) => [["SET", `page:${at}`, text(200_000)]]),
+  "200 clients store 200 kB each": (open) => storePages(open, 200),
+  "40 clients store 2 MB each in a transaction": (open) =>
+    together(
+      open,
+      40,
+      () => [["MULTI"], ...PARTS.map((key) => ["SET", key, text(20_000)]), ["EXEC"]],
+    ),
+  "40 clients read those by MGET, in a transaction with a write": (open) =>
+    together(open, 40, () => [["MULTI"], ["MGET", ...PARTS], WRITE, ["EXEC"]]),
   "a transaction has 50,000 SETs": (open) =>
     together(
       open,
@@ -75,6 +83,10 @@ export const ORDINARY_LOADS: Readonly<Record<string, (open: Open) => Promise<voi
     ),
   "4 clients store and read 4 MB each": (open) => storeFiles(open, 4e6),
 };
+
+export function storePages(open: Open, clients: number): Promise<void> {
+  return together(open, clients, (at) => [["SET", `page:${at}`, text(200_000)]]);
+}
 
 export function storeFiles(open: Open, bytes: number): Promise<void> {
   return together(open, 4, (at) => [["SET", `file:${at}`, text(bytes)], ["GET", `file:${at}`]]);
