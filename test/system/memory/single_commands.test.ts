@@ -169,11 +169,22 @@ test(
   "a blocked move to a name above the limit fails, and leaves the element",
   async (client, visitor) => {
     const mover = await visitor.client();
+    const info = async () => `${textOf(await client.command("INFO", "memory"))}`;
+    const setLimit = async (bytes: number) => {
+      await client.command("CONFIG", "SET", "command-memory-limit", `${bytes}`);
+      await until(
+        async () => (await info()).includes(`command_memory_limit:${bytes}`),
+        "the limit",
+      );
+    };
     for (const line of ["BRPOPLPUSH l ? 0", "BLMOVE l ? LEFT LEFT 0", "BLMOVEM l ? LEFT LEFT 0"]) {
+      // Such a command can block only under a higher limit.
+      await setLimit(40 * MIB);
       const reply = mover.command(...line.replace("?", "x".repeat(8 * MIB + 1)).split(" "));
       const isBlocked = async () =>
         `${textOf(await client.command("INFO", "clients"))}`.includes("\nblocked_clients:1");
       await until(isBlocked, line);
+      await setLimit(16 * MIB);
       expect(await client.command("RPUSH", "l", "a")).toBe(1);
       expect(textOf(await reply), line).toMatch(/^OOM .* Use key names of at most 8388608 bytes/);
       expect(await client.pipeline([["LPOP", "l"], ["DBSIZE"]])).toEqual(["a", 0]);
