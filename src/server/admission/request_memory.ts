@@ -20,7 +20,7 @@ import { NO_MEMORY_IN_TIME } from "../errors.ts";
 export const QUEUED_BYTES_MIN = 4096;
 /** Commands with fewer arguments are covered by the measurements of their input. */
 const ARGUMENTS_MIN = 64;
-/** How long a client that reads its reply slowly may delay the large requests of others. */
+/** How long a client that reads nothing of its reply may delay the large requests of others. */
 const SENDING_MS_MAX = 1000;
 const LISTING = /^(watch|[ps]?subscribe)$/;
 
@@ -37,14 +37,14 @@ export class RequestMemory {
   /** Those of them that expect a long reply from the log. */
   readonly #readers = new Set<Session>();
   /** While memory is short, the bytes of a long reply stay held until it is sent. */
-  readonly #sending = new Map<Holder, { readonly session: Session; readonly untilMs: number }>();
-  readonly #answers: Pick<Answers, "unread" | "turnMs">;
+  readonly #sending = new Map<Holder, { session: Session; leftBytes: number; untilMs: number }>();
+  readonly #answers: Pick<Answers, "unread">;
   /** The session that is being resumed at its timeout. */
   #overdue: Session | undefined;
 
   constructor(
     budget: MemoryBudget,
-    answers: Pick<Answers, "unread" | "turnMs">,
+    answers: Pick<Answers, "unread">,
     timeoutMs: number,
   ) {
     this.#answers = answers;
@@ -88,7 +88,7 @@ export class RequestMemory {
       if (session.pendingLog + session.pendingReads > session.deferredReads.length) continue;
       if (running.isWaiting(holder) && running.bytesOf(holder) === 0 && !session.closed) continue;
       if (this.#readers.delete(session) && this.#isSending(session) && !running.isWaiting(holder)) {
-        this.#sending.set(holder, { session, untilMs: this.#answers.turnMs() + SENDING_MS_MAX });
+        this.#sending.set(holder, { session, leftBytes: Infinity, untilMs: 0 });
       } else running.release(holder);
       this.#holders.delete(session);
     }
@@ -98,8 +98,14 @@ export class RequestMemory {
   /** As `update`, and releases the bytes of replies that are sent. Returns the next deadline. */
   tick(nowMs: number): number {
     this.update();
-    for (const [holder, { session, untilMs }] of this.#sending) {
-      if (nowMs < untilMs && this.#isSending(session)) continue;
+    for (const [holder, reply] of this.#sending) {
+      const { session } = reply;
+      if (session.outputBufferBytes < reply.leftBytes) {
+        reply.leftBytes = session.outputBufferBytes;
+        reply.untilMs = nowMs + SENDING_MS_MAX;
+        this.#budget.running.progressed();
+      }
+      if (nowMs < reply.untilMs && this.#isSending(session)) continue;
       this.#sending.delete(holder);
       this.#budget.running.release(holder);
     }
