@@ -60,7 +60,7 @@ function bytesOf({ channel, message }: Message): number {
 }
 
 export interface ClientNotificationsOptions {
-  readonly budget: Pick<MemoryBudget, "allocates">;
+  readonly budget: Pick<MemoryBudget, "allocates" | "open" | "plan">;
   readonly channels: Channels;
   readonly publishToShards: ShardsView["publish"];
   readonly tracking: Tracking;
@@ -84,6 +84,7 @@ export class ClientNotifications implements Notifications {
   constructor(options: ClientNotificationsOptions) {
     this.#options = options;
     this.replay = options.replay;
+    options.budget.open("messages", { bytes: () => this.#heldBytes });
   }
 
   beginChangesOf(session: Session | undefined): void {
@@ -116,8 +117,10 @@ export class ClientNotifications implements Notifications {
   #admits(message: Message): boolean {
     const { tenant } = message;
     if (this.#missed.includes(tenant)) return false;
+    const { budget } = this.#options;
     const bytes = bytesOf(message);
-    if (!this.#options.budget.allocates(bytes) && this.#heldBytes > HELD_BYTES_MIN) {
+    // They must not fill the process: V8 keeps freed pages, so it would stay short of memory.
+    if (this.#heldBytes > (budget.allocates(bytes) ? budget.plan.sharedBytes : HELD_BYTES_MIN)) {
       this.#missed.push(tenant);
       this.#held = this.#held.filter((each) => each.isForAll || each.tenant !== tenant);
       this.#heldBytes = this.#held.reduce((sum, each) => sum + bytesOf(each), 0);
@@ -138,20 +141,17 @@ export class ClientNotifications implements Notifications {
 
   release(): void {
     const [held, missed] = [this.#held.reverse(), this.#missed];
-    this.#forget();
+    [this.#held, this.#missed] = [[], []];
     if (missed.length > 0) this.#options.channels.missedHere(missed);
     // Each becomes garbage once it is sent.
     while (held.length > 0) this.#send(held.pop()!);
-  }
-
-  #forget(): void {
-    this.#held = [];
-    this.#missed = [];
     this.#heldBytes = 0;
   }
 
   retract(): void {
-    this.#forget();
+    this.#held = [];
+    this.#missed = [];
+    this.#heldBytes = 0;
     this.#options.tracking.retract();
     this.#options.watchers.retract();
   }

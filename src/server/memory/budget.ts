@@ -72,8 +72,8 @@ export class MemoryBudget {
   #untilMeasuredBytes = 0;
   #measurements = 0;
   #heldBytes = 0;
-  /** The most free bytes since the last collection, the replies then, and the end of its pause. */
-  #collected = { freeBytes: Infinity, replyBytes: 0, untilMs: 0 };
+  /** The most free bytes since the last collection, the output then, and the end of its pause. */
+  #collected = { freeBytes: Infinity, outputBytes: 0, untilMs: 0 };
   /** The allocation that has led to a collection, until the accounts have given way. */
   #wantedBytes: number | undefined;
   /** The free bytes when the last timer was set; undefined while it runs. */
@@ -158,7 +158,7 @@ export class MemoryBudget {
     const freeBytes = Math.max(gauge.read(), this.#collected.freeBytes);
     // With no more than it lacks, the next collection would be due at once.
     const spareBytes = GARBAGE_SHARE.margin * gauge.marginBytes;
-    let freedBytes = 0;
+    let freedBytes = this.#releasedBytes;
     for (const { name, level, keeps } of GIVES_WAY) {
       // No client loses its connection for an allocation that may be refused.
       const aheadBytes = level === LEVEL.high ? wantedBytes + spareBytes : 0;
@@ -179,8 +179,7 @@ export class MemoryBudget {
     if (comingBytes > 0 || !this.mayBuffer) this.#measurements++;
     last.freeBytes = Math.max(last.freeBytes, freeBytes);
     if (freeBytes - comingBytes < highBytes) {
-      const sentBytes = Math.max(0, last.replyBytes - this.#bytesOf("replies"));
-      const isWorthwhile = last.freeBytes - freeBytes + sentBytes + comingBytes >=
+      const isWorthwhile = last.freeBytes - freeBytes + this.#releasedBytes + comingBytes >=
         Math.max(garbageBytesMin, GARBAGE_SHARE.free * (last.freeBytes - gauge.at(LEVEL.ceiling)));
       if (isWorthwhile || this.#clock.monotonicMs() >= last.untilMs) {
         freeBytes = this.#collect(this.#wantedBytes = comingBytes);
@@ -191,6 +190,15 @@ export class MemoryBudget {
       (this.isShort ? 4 : 1);
     if (freeBytes < highBytes + garbageBytesMin) this.#watch(freeBytes);
     return freeBytes;
+  }
+
+  get #outputBytes(): number {
+    return this.#bytesOf("replies") + this.#bytesOf("messages");
+  }
+
+  /** Output that was sent or dropped since the last collection: garbage that shows as no growth. */
+  get #releasedBytes(): number {
+    return Math.max(0, this.#collected.outputBytes - this.#outputBytes);
   }
 
   #watch(freeBytes: number): void {
@@ -209,7 +217,7 @@ export class MemoryBudget {
     this.collections++;
     const [freeBytes, endMs] = [gauge.read(), this.#clock.monotonicMs()];
     const untilMs = endMs + PAUSE_FACTOR * (endMs - startMs);
-    this.#collected = { freeBytes, replyBytes: this.#bytesOf("replies"), untilMs };
+    this.#collected = { freeBytes, outputBytes: this.#outputBytes, untilMs };
     return freeBytes;
   }
 

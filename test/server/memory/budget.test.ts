@@ -171,3 +171,19 @@ test("the reads that wait behind an unread reply count for their client", () => 
   session.takeDeferred();
   expect(heldBytesOf(session)).toBe(0);
 });
+
+test.each(["check", "relieve"] as const)("%s knows that dropped messages are garbage", (step) => {
+  const mib = { messages: 100, clients: 40, garbage: 0 };
+  let nowMs = 0;
+  const clock = { ...SYSTEM_CLOCK, monotonicMs: () => nowMs, after: () => ({ cancel() {} }) };
+  const budget = new MemoryBudget(planMemory(256 * MIB), clock, {
+    privateBytes: () => (80 + mib.messages + mib.clients + mib.garbage) * MIB,
+    collect: () => (nowMs += 100, mib.garbage = 0),
+  });
+  budget.open("messages", { bytes: () => mib.messages * MIB });
+  budget.open("clients", { bytes: () => mib.clients * MIB, shrink: () => mib.clients = 0 });
+  expect(budget.allocates(MIB)).toBe(false);
+  Object.assign(mib, { messages: 0, garbage: 100 });
+  budget[step]();
+  expect([budget.allocates(MIB), mib.clients]).toEqual([true, 40]);
+});

@@ -47,11 +47,14 @@ for (const [name, request, port] of SUBSCRIPTIONS) {
     await client.command("CONFIG", "SET", "notify-keyspace-events", "KEA");
     for (let round = 0; round < 2; round++) {
       const heard = listen(visitor, request, port);
+      const events = () => heard.text.split("@").length - 1;
+      const hasEnded = () => heard.isClosed || heard.text.includes("event: dropped");
       await until(() => heard.text.includes("psubscribe"), "the subscription");
       expect(await client.command("EVAL", COUNT, "0", "20000")).toBeNumber();
-      await until(() => heard.text.split("@").length === 40_001, "the events");
+      await until(() => events() === 40_000 || hasEnded(), "the events");
+      expect([round, events()]).toEqual([round, 40_000]);
       expect(await client.command("EVAL", COUNT, "0", "700000")).toBeNumber();
-      await until(() => heard.isClosed || heard.text.includes("event: dropped"), "the end");
+      await until(hasEnded, "the end");
     }
     visitor.leave();
     await server.kill9();
