@@ -171,12 +171,12 @@ test("a client that reads nothing of a long reply is cut off when others need th
   const reply = Array.from({ length: 1000 }, () => "v".repeat(1000));
   session.deliver(reply);
   unread.bytesMax = unread.bytes * 3;
-  for (let nowMs = 0; nowMs <= 60_000; nowMs += 1000) session.checkUnread(nowMs);
+  for (let nowMs = 0; nowMs <= 60_000; nowMs += 1000) session.checkProgress(nowMs);
   expect(isDestroyed).toBe(false);
   unread.bytesMax = unread.bytes * 1.5;
-  for (let nowMs = 61_000; nowMs < 70_000; nowMs += 1000) session.checkUnread(nowMs);
+  for (let nowMs = 61_000; nowMs < 70_000; nowMs += 1000) session.checkProgress(nowMs);
   expect(isDestroyed).toBe(false);
-  session.checkUnread(71_000);
+  session.checkProgress(71_000);
   expect([isDestroyed, unread.bytes]).toEqual([true, 0]);
 });
 

@@ -146,7 +146,7 @@ function checkTimeouts(session: RespSession, { idleTimeoutMs }: Limits): void {
   const nowMs = SYSTEM_CLOCK.monotonicMs();
   const mayTimeOut = idleTimeoutMs > 0 && session.type === "normal" && session.idle;
   if (mayTimeOut && nowMs - session.lastActiveMs > idleTimeoutMs) session.close(true);
-  else session.checkUnread(nowMs);
+  else session.checkProgress(nowMs);
 }
 
 /** Serves a client, or a proxy if the first bytes are a proxy's. */

@@ -1,14 +1,12 @@
 import type { Buffer } from "node:buffer";
 import { type Bytes, freeMemory } from "../../base/bytes.ts";
 import {
-  INPUT_HIGH_WATER_BYTES,
   OUTPUT_CHUNK_BYTES,
   OUTPUT_HIGH_WATER_BYTES,
   OUTPUT_LIMIT_BYTES,
-  QUEUED_INPUT_BYTES,
   UNAUTHENTICATED_OUTPUT_BYTES,
 } from "../../constants.ts";
-import { ProtocolError, RequestDecoder, TOO_BIG } from "../../resp/decoder.ts";
+import { ProtocolError, TOO_BIG } from "../../resp/decoder.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { PROTOCOL_ERROR_PREFIX } from "../../resp/errors.ts";
 import { ErrorReply, PushReply, type Reply, Status } from "../../resp/reply.ts";
@@ -27,13 +25,11 @@ import type { Server } from "../../server/server.ts";
 import { OutputQueue } from "../output_queue.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
-import { WINDOW_BYTES } from "../proxied/wire.ts";
-import { QUEUED_BYTES_MIN } from "../../server/admission/request_memory.ts";
+import { Input } from "./input.ts";
 import { ModeProbe } from "./mode_probe.ts";
 import { TurnOutput } from "./turn_output.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
-import type { Holder } from "../../server/memory/byte_queue.ts";
 import type { MessageReader } from "../../server/memory/shared_messages.ts";
 import { INPUT_FACTOR } from "../../server/memory/budget.ts";
 import { type Message, messageBytes, messageParts } from "./message_parts.ts";
@@ -42,8 +38,6 @@ import type { Logger } from "../../base/log.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
-/** About what a stream of Node.js still reads after it is paused. */
-const READ_AHEAD_BYTES = 128 * 1024;
 
 /** When memory is short, clients that read nothing of much output for this long are disconnected. */
 const STALLED_MS = 10_000;
@@ -68,19 +62,12 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   readonly #socket: StreamSocket;
   readonly #limits: Limits;
   readonly #logger: Logger | undefined;
-  readonly #decoder = new RequestDecoder();
+  readonly #input: Input;
   readonly #probe = new ModeProbe();
   readonly #turn = new TurnOutput();
   /** Long output and everything that follows it. */
   readonly #queue: OutputQueue;
-  /** A request that must wait for earlier ones. */
-  #held: readonly Bytes[] | undefined;
   #protocolError: string | undefined;
-  /** Set from when a request or a transaction has become large until it has begun. */
-  #large: Holder | undefined;
-  #paused = false;
-  /** No more requests are accepted, and the connection closes after the pending replies. */
-  #closing = false;
   /** The server has closed its side of the connection. */
   #isEnded = false;
   #discardedBytes = 0;
@@ -91,8 +78,6 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   /** The unread bytes at the last check, and since when they have not changed. */
   #leftBytes = 0;
   #stalledSinceMs = 0;
-  /** The decoder has no complete request. */
-  #exhausted = true;
   /** Undefined until the first pop whose elements are held. */
   #pops: UnconfirmedPops | undefined;
 
@@ -109,6 +94,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#socket = socket;
     this.#limits = limits;
     this.#logger = logger;
+    this.#input = new Input(this, server, socket, limits);
     this.#queue = new OutputQueue(socket, scheduler, () => this.#proceed());
   }
 
@@ -126,7 +112,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   get queryBufferBytes(): number {
-    return this.#decoder.heldBytes;
+    return this.#input.decoder.heldBytes;
   }
 
   get outputBufferBytes(): number {
@@ -135,19 +121,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   override get ownBufferBytes(): number {
     const { bytes, replyBytes, messageBytes } = this.#queue;
-    // A large request is in its own account while it is read.
-    const input = this.#large === undefined ? this.#inputBytes : 0;
-    return input + this.outputBufferBytes - Math.min(bytes, replyBytes + messageBytes);
-  }
-
-  get #inputBytes(): number {
-    const heldBytes = this.#held?.reduce((sum, { length }) => sum + length, 0) ?? 0;
-    return heldBytes + this.#decoder.memoryBytes + (this.#socket.readableLength ?? 0) +
-      this.#queuedBytes;
-  }
-
-  get #queuedBytes(): number {
-    return this.transaction?.memoryBytes ?? 0;
+    return this.#input.ownBytes + this.outputBufferBytes -
+      Math.min(bytes, replyBytes + messageBytes);
   }
 
   get messageBytes(): number {
@@ -172,23 +147,24 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   /** Handles bytes from the socket. Their memory is given back if all of them are decoded. */
   receive(chunk: Buffer): void {
+    const input = this.#input;
     if (this.#isEnded) return this.#discard(chunk.length);
-    if (this.#closing || this.isFinishing || this.#protocolError !== undefined) return;
-    this.#decoder.bulkBytesMax = this.#limits.bulkBytesMax;
-    this.#decoder.requestBytesMax = this.#limits.requestBytesMax;
+    if (input.isClosing || this.isFinishing || this.#protocolError !== undefined) return;
+    input.decoder.bulkBytesMax = this.#limits.bulkBytesMax;
+    input.decoder.requestBytesMax = this.#limits.requestBytesMax;
     this.#server.metrics.bytesIn += chunk.length;
     this.#server.metrics.socketReads++;
     this.traffic.bytesIn += chunk.length;
     this.traffic.reads++;
     const wasBlocked = this.deferredReads.length > 0 && this.outputBlocked;
-    this.#decoder.push(chunk);
-    this.#server.metrics.recentInputBytes.add(this.#decoder.heldBytes);
+    input.decoder.push(chunk);
+    this.#server.metrics.recentInputBytes.add(input.decoder.heldBytes);
     this.#server.clientMemory.grew(chunk.length);
     this.#server.budget.receives(INPUT_FACTOR * chunk.length);
-    this.#exhausted = false;
+    input.isExhausted = false;
     if (wasBlocked && !this.outputBlocked) this.#server.resumeReads(this);
     this.#work();
-    if (this.#exhausted) freeMemory(chunk);
+    if (input.isExhausted) freeMemory(chunk);
   }
 
   /** The client has closed its side. Requests that it sent before are still answered. */
@@ -212,17 +188,16 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (this.closed || this.outputBlocked) return;
     this.#server.resumeReads(this);
     this.#work();
-    if (this.#closing) this.#endIfDone();
+    if (this.#input.isClosing) this.#endIfDone();
   }
 
   /** The socket is closed. */
   gone(): void {
     this.closed = true;
-    this.#closing = true;
+    this.#input.isClosing = true;
     this.#dropOutput();
     this.release();
-    this.#decoder.clear();
-    this.#held = undefined;
+    this.#input.clear();
     this.dropDeferred();
   }
 
@@ -232,7 +207,6 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#turn.clear();
     this.#queue.clear();
     this.#server.budget.messages.readers.delete(this);
-    this.#releaseLarge();
   }
 
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
@@ -315,7 +289,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   override flush(): void {
     this.#send();
     if (this.#queue.messageBytes > 0) this.#queue.writeMessages();
-    if (this.#paused) this.#throttle();
+    if (this.#input.isPaused) this.#input.throttle();
     this.#endIfDone();
     // Each full socket keeps a copy, and thousands may be written in one turn.
     if (this.#server.budget.isShort) this.#server.budget.relieve();
@@ -338,12 +312,11 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   }
 
   override close(now = false): void {
-    this.#closing = true;
+    this.#input.isClosing = true;
     if (!now) return this.#server.answers.touch(this);
     this.#isAborted = true;
     // The socket reports its end only later, and the memory may be needed now.
-    this.#decoder.clear();
-    this.#held = undefined;
+    this.#input.clear();
     this.#dropOutput();
     this.#socket.destroy();
   }
@@ -364,48 +337,47 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   /** Runs requests until one must wait or no complete one is left. */
   #work(): void {
+    const input = this.#input;
     this.onActivity?.();
-    this.#decoder.authenticated = this.authenticated;
-    while (!this.#closing && !this.outputBlocked) {
+    input.decoder.authenticated = this.authenticated;
+    while (!input.isClosing && !this.outputBlocked) {
       // The limits for the next request depend on an AUTH that is in progress.
       if (!this.authenticated && this.localRunning) break;
-      const argv = this.#held ?? this.#next();
+      const argv = input.held ?? this.#next();
       if (argv === undefined) break;
       if (isHttp(argv[0])) return this.close(true);
-      this.#held = undefined;
+      input.held = undefined;
       const isTaken = this.isSentinel && !isSentinelCommand(argv[0])
         ? this.#server.answers.unresolved(this, argv, unknownCommand(argv))
         : this.execute(argv);
       if (!isTaken) {
-        this.#held = argv;
-        if (this.#large !== undefined || this.#awaitsMemory) {
-          this.#decoder.compact();
-          this.#holdLarge();
-        }
+        input.hold(argv);
         break;
       }
-      if (this.transaction === undefined) this.#releaseLarge();
-      this.#decoder.authenticated = this.authenticated;
+      if (this.transaction === undefined) input.leaveQueue();
+      input.decoder.authenticated = this.authenticated;
     }
-    if (this.#protocolError !== undefined && this.#held === undefined && this.idle) {
+    if (this.#protocolError !== undefined && input.held === undefined && this.idle) {
       this.deliver(new ErrorReply(PROTOCOL_ERROR_PREFIX + this.#protocolError));
       this.#protocolError = undefined;
       this.close();
     }
-    this.#throttle();
+    input.throttle();
     if (this.inputEnded || this.isFinishing) this.#endIfDone();
   }
 
   /** Closes the server's side when everything is answered and no more requests will follow. */
   #endIfDone(): void {
+    const input = this.#input;
     // A request that has not begun does not run after `close`.
-    if (this.closed || !this.idle || (this.#held !== undefined && !this.#closing)) return;
+    if (this.closed || !this.idle || (input.held !== undefined && !input.isClosing)) return;
     if (
-      (this.inputEnded || this.isFinishing) && this.#exhausted && this.#protocolError === undefined
+      (this.inputEnded || this.isFinishing) && input.isExhausted &&
+      this.#protocolError === undefined
     ) {
-      this.#closing = true;
+      input.isClosing = true;
     }
-    if (!this.#closing) return;
+    if (!input.isClosing) return;
     this.#send();
     if (this.#queue.bytes > 0) return;
     this.#socket.end();
@@ -424,8 +396,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #next(): readonly Bytes[] | undefined {
     if (this.#protocolError !== undefined) return undefined;
     try {
-      const argv = this.#decoder.next();
-      this.#exhausted = argv === undefined;
+      const argv = this.#input.decoder.next();
+      this.#input.isExhausted = argv === undefined;
       if (argv !== undefined) this.#probe.see(argv);
       return argv;
     } catch (error) {
@@ -438,65 +410,6 @@ export class RespSession extends Session implements ClientConnection, MessageRea
       }
       return undefined;
     }
-  }
-
-  /** Stops reading from a client that must wait while many bytes of its requests are buffered. */
-  #throttle(): void {
-    if (this.closed) return;
-    // What waits for the client itself must not hold up the requests of others.
-    if (this.#large !== undefined && (this.outputBlocked || (this.blocked && this.#held))) {
-      this.#releaseLarge();
-    }
-    const pause = this.#decoder.expectedBytes > this.#freeInputBytes && !this.#mayRead();
-    if (pause === this.#paused) return;
-    this.#paused = pause;
-    if (pause) this.#socket.pause();
-    else this.#socket.resume();
-  }
-
-  /** How much input it may buffer without asking. */
-  get #freeInputBytes(): number {
-    if (this.#exhausted && this.authenticated) return QUEUED_INPUT_BYTES - this.#queuedBytes;
-    return this.#awaitsMemory ? 0 : INPUT_HIGH_WATER_BYTES;
-  }
-
-  /** Whether its input waits behind a full queue. A blocked client is read, to notice its end. */
-  get #awaitsMemory(): boolean {
-    return this.#held !== undefined && this.#server.budget.running.hasWaiters && !this.blocked &&
-      this.#inputBytes >= QUEUED_BYTES_MIN;
-  }
-
-  #mayRead(): boolean {
-    const { budget, admission } = this.#server;
-    if (!this.authenticated) return false;
-    if (this.outputBlocked) {
-      return budget.mayBuffer && this.queryBufferBytes < this.#limits.queryBufferBytesMax;
-    }
-    return this.#held === undefined ? this.#holdLarge() : admission.absenceGate.readsAhead(this);
-  }
-
-  /** Charges the request that has not begun. Returns whether it may grow. */
-  #holdLarge(): boolean {
-    if (this.#closing) return true;
-    const evict = () => {
-      this.#server.clientMemory.countEvicted();
-      this.close(true);
-    };
-    const large = this.#large ??= {
-      proceed: (hasSpace) => hasSpace ? this.#throttle() : evict(),
-      // A transaction may stay open for any time, and a proxy may hold the rest of a request.
-      stalled: () => this.#held === undefined && this.#releaseLarge(),
-    };
-    const aheadBytes = this.#socket.readableLength === 0 ? READ_AHEAD_BYTES : 0;
-    const windowBytes = this.isProxied && this.#held === undefined ? WINDOW_BYTES : 0;
-    return this.#server.budget.arriving.hold(large, this.#inputBytes + aheadBytes, windowBytes);
-  }
-
-  #releaseLarge(): void {
-    if (this.#large === undefined) return;
-    this.#server.budget.arriving.release(this.#large);
-    this.#server.budget.arriving.progressed();
-    this.#large = undefined;
   }
 
   #send(): void {
@@ -539,18 +452,17 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     return this.#outputLimit.hardBytes || Infinity;
   }
 
-  /**
-   * Disconnects a client whose unread replies take memory that others need. Called every second.
-   */
-  checkUnread(nowMs: number): void {
+  /** Frees what the client holds while it sends or reads nothing. Called every second. */
+  checkProgress(nowMs: number): void {
+    this.#input.checkIdle();
     this.#checkSoftLimit(nowMs);
     const { answers: { unread }, budget } = this.#server;
-    if (this.#paused) {
+    if (this.#input.isPaused) {
       // Memory may have become free.
       this.#proceed();
-      this.#throttle();
+      this.#input.throttle();
     }
-    const isStuck = this.#paused && this.outputBlocked;
+    const isStuck = this.#input.isPaused && this.outputBlocked;
     const hindersOthers = this.#queue.replyBytes > 0 && (unread.areMany || budget.isShort);
     const left = isStuck || hindersOthers ? this.outputBufferBytes : 0;
     if (left === 0 || left !== this.#leftBytes) {
@@ -568,8 +480,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#protocolError = PIPELINE_TOO_LONG;
     this.#discardedBytes = -this.#limits.queryBufferBytesMax;
     this.#leftBytes = 0;
-    this.#held = undefined;
-    this.#decoder.clear();
+    this.#input.clear();
     this.#work();
   }
 

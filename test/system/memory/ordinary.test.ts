@@ -103,6 +103,23 @@ test("an idle transaction makes way for large requests, and stays open", async (
   await node.kill9();
 }, 90_000);
 
+test.each(["node", "proxy"])("idle transactions at a %s leave the queue together", async (way) => {
+  const node = await startBalsa({ args: ["--memory-mb=256"] });
+  const { port } = way === "node" ? node : await startProxy([node.port]);
+  const [observer, ...clients] = await Promise.all(times(11, () => RespClient.open(port)));
+  for (const client of clients) {
+    await client.pipeline([["MULTI"], ...times(100, () => ["SET", "k", VALUE])]);
+  }
+  const bytesOf = async (account: string) => {
+    const info = `${await observer.command("INFO", "memory")}`;
+    return Number(new RegExp(`account_${account}:\\D*(\\d+)`).exec(info)![1]);
+  };
+  await until(async () => await bytesOf("requests") === 0, "an empty queue", 30_000);
+  expect(await bytesOf("clients")).toBeGreaterThan(1000 * VALUE.length);
+  for (const client of clients) expect(await client.command("EXEC")).toHaveLength(100);
+  await node.kill9();
+}, 90_000);
+
 test("the log says that a client was closed for memory", async () => {
   const node = await startBalsa();
   const client = await RespClient.open(node.port);

@@ -1,0 +1,142 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { INPUT_HIGH_WATER_BYTES, QUEUED_INPUT_BYTES } from "../../constants.ts";
+import { RequestDecoder } from "../../resp/decoder.ts";
+import { QUEUED_BYTES_MIN } from "../../server/admission/request_memory.ts";
+import type { Session } from "../../server/clients/session.ts";
+import type { Limits } from "../../server/limits.ts";
+import type { Holder } from "../../server/memory/byte_queue.ts";
+import type { Server } from "../../server/server.ts";
+import type { StreamSocket } from "../../sockets/types.ts";
+import { WINDOW_BYTES } from "../proxied/wire.ts";
+
+/** About what a stream of Node.js still reads after it is paused. */
+const READ_AHEAD_BYTES = 128 * 1024;
+
+/** The requests of a RESP client that have not begun, and the flow control of its socket. */
+export class Input {
+  readonly decoder: RequestDecoder = new RequestDecoder();
+  /** A request that must wait for earlier ones. */
+  held: readonly Bytes[] | undefined;
+  /** The decoder has no complete request. */
+  isExhausted = true;
+  /** No more requests are accepted, and the connection closes after the pending replies. */
+  isClosing = false;
+  isPaused = false;
+  readonly #session: Session;
+  readonly #server: Server;
+  readonly #socket: StreamSocket;
+  readonly #limits: Limits;
+  /** Its place in the queue, from when a request or transaction is large until it has begun. */
+  #place: Holder | undefined;
+  /** The received bytes at the last `checkIdle`; -1 if the socket was paused then. */
+  #checkedBytes = -1;
+
+  constructor(session: Session, server: Server, socket: StreamSocket, limits: Limits) {
+    this.#session = session;
+    this.#server = server;
+    this.#socket = socket;
+    this.#limits = limits;
+  }
+
+  /** Its memory, unless the queue counts that. */
+  get ownBytes(): number {
+    return this.#place === undefined ? this.#bytes : 0;
+  }
+
+  /** Keeps a request that cannot begin yet. */
+  hold(argv: readonly Bytes[]): void {
+    this.held = argv;
+    if (this.#place === undefined && !this.#awaitsMemory) return;
+    this.decoder.compact();
+    this.#charge();
+  }
+
+  clear(): void {
+    this.decoder.clear();
+    this.held = undefined;
+    this.leaveQueue();
+  }
+
+  leaveQueue(): void {
+    if (this.#place === undefined) return;
+    const { arriving } = this.#server.budget;
+    arriving.release(this.#place);
+    arriving.progressed();
+    this.#place = undefined;
+    // Its bytes count for the client again.
+    this.#session.onActivity?.();
+  }
+
+  /** Stops reading from a client that must wait while many bytes of its requests are buffered. */
+  throttle(): void {
+    const session = this.#session;
+    if (session.closed) return;
+    // What waits for the client itself must not hold up the requests of others.
+    if (this.#place !== undefined && (session.outputBlocked || (session.blocked && this.held))) {
+      this.leaveQueue();
+    }
+    const pause = this.decoder.expectedBytes > this.#freeBytes && !this.#mayRead();
+    if (pause === this.isPaused) return;
+    this.isPaused = pause;
+    if (pause) this.#socket.pause();
+    else this.#socket.resume();
+  }
+
+  /** Takes an idle transaction out of the queue, as it may stay open. Called every second. */
+  checkIdle(): void {
+    const { bytesIn } = this.#session.traffic;
+    const isEmpty = !this.isPaused && this.held === undefined && this.decoder.heldBytes === 0;
+    if (isEmpty && bytesIn === this.#checkedBytes) this.leaveQueue();
+    this.#checkedBytes = this.isPaused ? -1 : bytesIn;
+  }
+
+  get #bytes(): number {
+    const heldBytes = this.held?.reduce((sum, { length }) => sum + length, 0) ?? 0;
+    return heldBytes + this.decoder.memoryBytes + (this.#socket.readableLength ?? 0) +
+      this.#transactionBytes;
+  }
+
+  get #transactionBytes(): number {
+    return this.#session.transaction?.memoryBytes ?? 0;
+  }
+
+  /** How much it may buffer without asking. */
+  get #freeBytes(): number {
+    const isArriving = this.isExhausted && this.#session.authenticated;
+    if (isArriving) return QUEUED_INPUT_BYTES - this.#transactionBytes;
+    return this.#awaitsMemory ? 0 : INPUT_HIGH_WATER_BYTES;
+  }
+
+  /** Whether it waits behind a full queue. A blocked client is read, to notice its end. */
+  get #awaitsMemory(): boolean {
+    return this.held !== undefined && this.#server.budget.running.hasWaiters &&
+      !this.#session.blocked && this.#bytes >= QUEUED_BYTES_MIN;
+  }
+
+  #mayRead(): boolean {
+    const [session, { budget, admission }] = [this.#session, this.#server];
+    if (!session.authenticated) return false;
+    if (session.outputBlocked) {
+      return budget.mayBuffer && this.decoder.heldBytes < this.#limits.queryBufferBytesMax;
+    }
+    return this.held === undefined ? this.#charge() : admission.absenceGate.readsAhead(session);
+  }
+
+  /** Counts its bytes in the queue. Returns whether it may grow. */
+  #charge(): boolean {
+    if (this.isClosing) return true;
+    this.#place ??= {
+      proceed: (hasSpace) => hasSpace ? this.throttle() : this.#evict(),
+      // The connection stays open, as a proxy may hold the rest of a request.
+      stalled: () => this.held === undefined && this.leaveQueue(),
+    };
+    const aheadBytes = this.#socket.readableLength === 0 ? READ_AHEAD_BYTES : 0;
+    const windowBytes = this.#session.isProxied && this.held === undefined ? WINDOW_BYTES : 0;
+    return this.#server.budget.arriving.hold(this.#place, this.#bytes + aheadBytes, windowBytes);
+  }
+
+  #evict(): void {
+    this.#server.clientMemory.countEvicted();
+    this.#session.close(true);
+  }
+}
