@@ -208,7 +208,7 @@ function* members(facts: HealthFacts): Problems {
         `Start it, or repair the network.${ifLost}`,
         id,
       );
-    } else if (isLagging) {
+    } else if (isLagging || member.state === "snapshot") {
       yield problem(
         "member_lagging",
         `${nameOf(member)} lags behind the leader`,

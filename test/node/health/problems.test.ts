@@ -96,6 +96,7 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ],
   ["lost writes are kept", keptIn("/data/lost"), "writes_lost"],
   ["a member lags", third({ isLagging: true }), "member_lagging@3"],
+  ["a member needs a snapshot", third({ state: "snapshot" }), "member_lagging@3"],
   ["a member sends no report", third({ own: null }), "health_unknown@3"],
   ["no report from the leader", factsOf(THREE, { status: { nodeId: 2 } }), "health_unknown@2"],
   ["an election", factsOf(THREE, { status: { leader: 0 } }), "no_leader health_unknown@1"],
