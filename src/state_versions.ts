@@ -18,7 +18,7 @@
 /** The version of a log that has never raised it. Release 0.1.0 knows versions 1 to 4. */
 export const STATE_VERSION_FIRST: number = 1;
 /** The newest version that this release knows. Since 0.3.0, each release adds one version. */
-export const STATE_VERSION_NEWEST: number = 11;
+export const STATE_VERSION_NEWEST: number = 12;
 
 /** Each change of behaviour, with the version that introduced it. */
 export const SINCE = {
@@ -275,4 +275,5 @@ export const SINCE = {
   ticketNotes: 11,
   /** Long names and Lua code count as less memory. */
   lowerEstimates: 11,
+  // Version 12, in release 0.8.0.
 } as const;
