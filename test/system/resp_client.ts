@@ -157,10 +157,11 @@ export class RespClient {
     });
   }
 
-  /** Connects with TLS, to a server with any certificate. */
-  static async openSecure(port: number): Promise<RespClient> {
+  /** Connects with TLS, to a server with any certificate. A suspended one causes a timeout. */
+  static async openSecure(port: number, timeoutMs = 100_000): Promise<RespClient> {
     const socket = connectTls({ port, host: "127.0.0.1", rejectUnauthorized: false });
-    await once(socket, "secureConnect");
+    const timer = setTimeout(() => socket.destroy(new Error("TLS handshake timed out")), timeoutMs);
+    await once(socket, "secureConnect").finally(() => clearTimeout(timer));
     return new RespClient(socket);
   }
 

@@ -58,6 +58,8 @@ export interface ClusterNodeOptions {
   readonly env?: Readonly<Record<string, string>>;
   /** The password for `command` and `info`, if the node has one. */
   readonly password?: string;
+  /** A file of `balsa init`, which has the addresses. `port` then needs TLS. */
+  readonly config?: string;
   /** The command prefix for the process. */
   readonly wrapper?: readonly string[];
 }
@@ -115,10 +117,13 @@ export class ClusterNode {
   start(more: Readonly<Record<string, string>> = {}): void {
     const command = this.program ?? balsaCommand(this.runtime);
     if (command === undefined) throw new Error(`Cannot start: no ${this.runtime} here`);
-    const { wrapper = [], env } = this.#options;
-    const words = [...wrapper, ...command, "serve", "--data", this.data, "--host", this.host];
-    words.push("--port", String(this.port), "--http-port", "0");
-    words.push("--peer-port", String(this.peerPort), ...this.args);
+    const { wrapper = [], env, config } = this.#options;
+    const words = [...wrapper, ...command, "serve", "--data", this.data];
+    if (config === undefined) {
+      words.push("--host", this.host, "--port", String(this.port), "--http-port", "0");
+      words.push("--peer-port", String(this.peerPort));
+    } else words.push("--config", config);
+    words.push(...this.args);
     this.#running = launch(words, this.data, { ...CLUSTER_TUNING, ...env, ...more });
     const running = this.#running;
     running.server.exited.then((exit) => {
@@ -137,9 +142,20 @@ export class ClusterNode {
   /** Returns the connection for `command`, and opens a new one if it was closed. */
   async client(): Promise<RespClient> {
     if (this.#client === undefined || this.#client.closed) {
-      this.#client = await this.#authenticated(await RespClient.open(this.port, this.host));
+      this.#client = await this.connect();
     }
     return this.#client;
+  }
+
+  /** Opens a further connection, with TLS and the password if the node needs them. */
+  async connect(): Promise<RespClient> {
+    return await this.#authenticated(await this.#open());
+  }
+
+  #open(handshakeMs?: number): Promise<RespClient> {
+    return this.#options.config === undefined
+      ? RespClient.open(this.port, this.host)
+      : RespClient.openSecure(this.port, handshakeMs);
   }
 
   async #authenticated(client: RespClient): Promise<RespClient> {
@@ -198,7 +214,7 @@ export class ClusterNode {
     let client: RespClient | undefined;
     const timer = setTimeout(() => client?.close(), timeoutMs);
     try {
-      client = await RespClient.open(this.port, this.host);
+      client = await this.#open(timeoutMs);
       await this.#authenticated(client);
       const text = String(await client.command("INFO", section));
       const pairs = [...text.matchAll(/^([^#:\r\n]+):([^\r\n]*)/gm)];
@@ -247,13 +263,18 @@ export class TestCluster {
       node.program = options.program;
       node.start();
     }
+    await cluster.formed();
+    return cluster;
+  }
+
+  /** Waits until the first leader has raised the version. */
+  async formed(): Promise<void> {
     // Until the leader has heard from all members, commands behave as in the first release.
     const isRaised = async () => {
-      const info = await (await cluster.findLeader())?.info();
+      const info = await (await this.findLeader())?.info();
       return info !== undefined && info.raft_state_version !== "1";
     };
-    await cluster.#until(isRaised, "a leader and its state machine version", 60_000, SLOW_POLL_MS);
-    return cluster;
+    await this.#until(isRaised, "a leader and its state machine version", 60_000, SLOW_POLL_MS);
   }
 
   /** Adds a node with a new data directory or `data`, without waiting until it is ready. */

@@ -35,6 +35,8 @@ export class StrictClients {
   readonly #counts: number[] = [];
   #failure: unknown;
   #isStopped = false;
+  /** The password of further connections, if the cluster has one. */
+  password: string | undefined;
 
   /** Repeats a step, which throws at a wrong reply. */
   repeat(step: () => Promise<void>): void {
@@ -46,6 +48,7 @@ export class StrictClients {
 
   async converse(port: number, conversation: Conversation, protocol = 2): Promise<void> {
     const client = await RespClient.open(port);
+    if (this.password !== undefined) await client.command("AUTH", this.password);
     await client.pipeline([["HELLO", `${protocol}`], ["SELECT", "3"]]);
     this.repeat(async () => {
       const [requests, wanted] = conversation.next().value;
