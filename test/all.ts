@@ -54,7 +54,7 @@ const WAITING = [
  * the same files there as on a disk.
  */
 const ON_DISK = [
-  "test/chaos/**",
+  "test/{chaos,soak}/**",
   "test/{runtime,storage}/**",
   "test/system/{deploy,disks,memory}/**",
   "test/system/commands/{memory_limit,small_container,stalls}.test.ts",
