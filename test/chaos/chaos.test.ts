@@ -1,17 +1,12 @@
 import { afterAll, expect, test } from "bun:test";
-import { spawnSync } from "node:child_process";
-import { join } from "node:path";
 import { CheckClients } from "../../cli/check/clients.ts";
 import { Endpoint } from "../../cli/check/endpoint.ts";
 import {
-  bunPath,
   cleanupAll,
   DEFAULT_RUNTIME,
   freePort,
   launch,
   type Launched,
-  ROOT,
-  scratchDirectory,
   until,
 } from "../system/harness.ts";
 import { Disks } from "./disks.ts";
@@ -33,27 +28,15 @@ function canLosePower(): boolean {
   return result;
 }
 
-test("nodes killed, paused and stopped under load: the history is linearizable", async () => {
-  const faults = ["kill", "pause", "stop", "kill_two", "transfer"] as const;
-  const isWhole = false;
-  const nodes = 3;
-  const result = await runChaos({
-    nodes,
-    durationMs: 9000,
-    seed: 20260101,
-    faults,
-    runtimes: [DEFAULT_RUNTIME],
-    isWhole,
-    log,
-  });
-  expect(result.counts.reads + result.counts.writes).toBeGreaterThan(50);
-  expect(result.faults.size).toBeGreaterThan(0);
-}, 300_000);
-
 testWithPowerLoss(
   "nodes cut off, without power and without free space: the history is linearizable",
   async () => {
-    const faults = [...KINDS["partitions"], ...KINDS["power losses"], "disk_full", "kill"] as const;
+    const faults = [
+      ...KINDS["partitions"],
+      ...KINDS["power losses"],
+      "disk_full",
+      "kill_two",
+    ] as const;
     const options = { nodes: 3, durationMs: 10_000, seed: 20260102, faults, isWhole: true, log };
     const result = await runChaos({ ...options, runtimes: [DEFAULT_RUNTIME, "deno"] });
     expect(result.counts.reads + result.counts.writes).toBeGreaterThan(50);
@@ -61,40 +44,12 @@ testWithPowerLoss(
   300_000,
 );
 
-test("nodes deaf and mute in turn, and leadership handed over: linearizable", async () => {
-  const faults = ["kill", "pause", "isolate", "isolate_in", "isolate_out", "transfer"] as const;
-  const options = { nodes: 3, durationMs: 7000, seed: 20260103, faults, isWhole: true, log };
-  const result = await runChaos({ ...options, runtimes: [DEFAULT_RUNTIME] });
-  expect(result.counts.reads + result.counts.writes).toBeGreaterThan(20);
-}, 300_000);
-
 test("memory durability: partitions and the crash of a minority lose nothing", async () => {
   const faults = [...KINDS["partitions"], "kill", "power"] as const;
   const options = { nodes: 3, durationMs: 10_000, seed: 20260104, faults, isWhole: true, log };
   const result = await runChaos({ ...options, durability: "memory", runtimes: [DEFAULT_RUNTIME] });
   expect(result.counts.writes).toBeGreaterThan(20);
 }, 300_000);
-
-test("nodes on Bun, on Deno and of the compiled binary form one cluster", async () => {
-  process.env.BALSA_BINARY ??= makeExecutable();
-  const options = { nodes: 3, durationMs: 5000, seed: 7, isWhole: false, log };
-  const faults = ["kill", "stop"] as const;
-  const result = await runChaos({ ...options, faults, runtimes: ["bun", "deno", "binary"] });
-  expect([...result.runs.keys()].sort()).toEqual(["binary", "bun", "deno"]);
-  expect(result.counts.reads + result.counts.writes).toBeGreaterThan(20);
-}, 300_000);
-
-function makeExecutable(): string {
-  const binary = join(scratchDirectory(), "balsa");
-  const bundle = join(scratchDirectory(), "package");
-  const flags = "--compile --external better-sqlite3";
-  const script = `set -e; "$0" deploy/package/build.ts "$1"; cd "$1"
-    "$0" build ${flags} ./balsa.js ./*_worker.js --outfile "$2"`;
-  const words = ["-c", script, bunPath(), bundle, binary];
-  const built = spawnSync("sh", words, { cwd: ROOT, encoding: "utf8" });
-  if (built.status !== 0) throw new Error(built.stderr);
-  return binary;
-}
 
 test("partitions by proxies: the history is linearizable", async () => {
   const options = { nodes: 3, durationMs: 7000, seed: 20260103, isWhole: true, log };

@@ -1,0 +1,53 @@
+import { describe, expect, test } from "bun:test";
+import { floorsOf, keepsRising } from "./checks/resources.ts";
+import { Journal } from "./journal.ts";
+import { Counter } from "./loads/counters.ts";
+
+describe("the verdict", () => {
+  /** A journal at 100 s, whose host stalled until 95 s. */
+  function afterStall(stallMs: number): Journal {
+    let nowMs = 95_000;
+    const journal = new Journal(() => {}, () => nowMs);
+    journal.stalled(nowMs - stallMs, "a test");
+    nowMs = 100_000;
+    return journal;
+  }
+
+  test.each(
+    [
+      ["fail", 90_000, 4000, "failed", "failed"],
+      ["failUnlessStalled", 96_000, 4000, "failed", "passed"],
+      ["failUnlessStalled", 90_000, 500, "void", "passed"],
+      ["failLasting", 90_000, 500, "failed", "passed"],
+      ["failLasting", 90_000, 4000, "void", "passed"],
+    ] as const,
+  )("%s since %d ms, beside a stall of %d ms: %s", (method, fromMs, stallMs, timed, short) => {
+    const journal = afterStall(stallMs);
+    journal[method]("errors", "an error", fromMs);
+    expect(journal.conclude(true).verdict).toBe(timed);
+    expect(journal.conclude(false).verdict).toBe(short);
+  });
+
+  test("a run without findings is void if the host stalled for long", () => {
+    expect(afterStall(500).conclude(true).verdict).toBe("passed");
+    expect(afterStall(10_000).conclude(true).verdict).toBe("void");
+  });
+});
+
+test("a counter may skip only as many values as increments have failed", () => {
+  const problemsOf = (replies: readonly unknown[]): string[] => {
+    const counter = new Counter();
+    return replies.flatMap((reply) => counter.check(reply) ?? []);
+  };
+  expect(problemsOf([1, undefined, 2, 4])).toEqual([]);
+  expect(problemsOf([1, undefined, 3, 5])).toEqual(["went from 3 to 5"]);
+  expect(problemsOf([1, 2, 2])).toEqual(["went from 2 to 2"]);
+});
+
+test("a leak is steady growth, not garbage or one step", () => {
+  const leaks = (sample: (i: number) => number): boolean =>
+    keepsRising(floorsOf(Array.from({ length: 100 }, (_, i) => sample(i))), 0.5);
+  expect(leaks((i) => i % 10 + i / 20)).toBe(true);
+  expect(leaks((i) => i % 10)).toBe(false);
+  expect(leaks((i) => i < 50 ? 0 : 30)).toBe(false);
+});

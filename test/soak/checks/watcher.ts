@@ -1,0 +1,107 @@
+// Asks each node for its term and health, and reports the elections and alarms that have no cause.
+import { statusOf } from "../../../cli/admin/cluster_client.ts";
+import { callWithin, Connections, Endpoint } from "../../../cli/check/endpoint.ts";
+import type { SoakCluster } from "../cluster.ts";
+import type { Journal } from "../journal.ts";
+import type { Machine } from "../machine.ts";
+
+/** What a node said. */
+export interface View {
+  readonly askedMs: number;
+  readonly info: Readonly<Record<string, string>>;
+  readonly problems: readonly string[];
+}
+
+const POLL_MS = 500;
+const REPLY_MS = 5000;
+/** A stall of the host can cause an election or an alarm that is seen so much later. */
+const CAUSE_MS = 4000;
+/** A burst makes these true for a while. They must end, like all problems. */
+const UNDER_LOAD = ["member_lagging", "backup_slow", "health_unknown"];
+
+/** Returns the fields of a reply to INFO; none for any other reply. */
+export function fieldsOf(reply: unknown): Record<string, string> {
+  const lines = typeof reply === "string" ? [...reply.matchAll(/^(\w+):(.*)/gm)] : [];
+  return Object.fromEntries(lines.map(([, name, value]) => [name, value]));
+}
+
+export class Watcher {
+  readonly views = new Map<Machine, View>();
+  /** The leader of the highest term that had one. */
+  leader: Machine | undefined;
+  readonly #cluster: SoakCluster;
+  readonly #journal: Journal;
+  readonly #connections = new Connections();
+  readonly #endpoints = new Map<Machine, Endpoint>();
+  readonly #asked = new Set<Machine>();
+  readonly #timer = setInterval(() => this.#poll(), POLL_MS);
+  #term = 0;
+
+  constructor(cluster: SoakCluster, journal: Journal) {
+    this.#cluster = cluster;
+    this.#journal = journal;
+  }
+
+  /** Undefined if each node has reported since `sinceMs` that all is well. */
+  problemSince(sinceMs: number): string | undefined {
+    for (const node of this.#cluster.nodes) {
+      const view = this.views.get(node);
+      if (view === undefined || view.askedMs < sinceMs) return `${node.name} does not answer`;
+      if (view.problems.length > 0) return `${node.name} reports ${view.problems.join(", ")}`;
+      if (Number(view.info.raft_term) < this.#term) return `${node.name} has an old term`;
+    }
+    return this.leader === undefined ? "no node leads" : undefined;
+  }
+
+  close(): void {
+    clearInterval(this.#timer);
+    this.#connections.close();
+  }
+
+  #poll(): void {
+    for (const node of this.#cluster.nodes) {
+      if (node.state !== "running" || this.#asked.has(node)) continue;
+      this.#asked.add(node);
+      void this.#ask(node).then(() => this.#asked.delete(node));
+    }
+  }
+
+  async #ask(node: Machine): Promise<void> {
+    const endpoint = this.#endpoints.get(node) ?? new Endpoint(this.#cluster.endpointOf(node));
+    this.#endpoints.set(node, endpoint);
+    const askedMs = performance.now();
+    // `problemSince` reports a node that does not answer.
+    const client = await this.#connections.to(endpoint).catch(() => undefined);
+    if (client === undefined) return;
+    const [info, status] = await Promise.all([
+      callWithin(client, ["INFO", "raft", "persistence"], REPLY_MS),
+      callWithin(client, ["RAFT.CLUSTER", "STATUS"], REPLY_MS),
+    ]);
+    if (typeof info !== "string" || !Array.isArray(status)) return;
+    const problems = statusOf(status).problems!.map(({ code }) => code);
+    this.#check(node, { askedMs, info: fieldsOf(info), problems });
+  }
+
+  #check(node: Machine, view: View): void {
+    const journal = this.#journal;
+    const { askedMs, info, problems } = view;
+    const term = Number(info.raft_term);
+    if (term > this.#term) {
+      this.#term = term;
+      if (!journal.permits("election", askedMs)) {
+        const text = `term ${term} began, though ${this.leader?.name} had not failed`;
+        journal.failUnlessStalled("elections", text, askedMs - CAUSE_MS);
+      }
+    }
+    if (term === this.#term && info.raft_role === "leader" && node !== this.leader) {
+      this.leader = node;
+      journal.note(`  ${node.name} leads in term ${term}`);
+    }
+    const known = UNDER_LOAD.concat(this.views.get(node)?.problems ?? []);
+    this.views.set(node, view);
+    if (journal.permits("alarm", askedMs)) return;
+    for (const code of problems.filter((each) => !known.includes(each))) {
+      journal.failUnlessStalled("alarms", `${node.name} reports ${code}`, askedMs - CAUSE_MS);
+    }
+  }
+}

@@ -1,0 +1,150 @@
+// The cluster of docs/first-cluster.md, with each machine on a host of a PacketNetwork.
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import type { EndpointOptions } from "../../cli/check/endpoint.ts";
+import { runToEnd, scratchDirectory } from "../system/harness.ts";
+import { Dice } from "./dice.ts";
+import type { Journal } from "./journal.ts";
+import { Machine, type MachineOptions } from "./machine.ts";
+import type { Host, PacketNetwork } from "./network/packet_network.ts";
+import type { Program } from "./programs.ts";
+import type { Setup } from "./setup.ts";
+import { Share } from "./share.ts";
+
+/** Three voters, two proxies and a read replica. Host `n` is in region `n % 3`. */
+export const HOSTS = 6;
+export const RESP_PORT = 6379;
+export const PROXY_HTTP_PORT = 8080;
+
+export class SoakCluster {
+  readonly network: PacketNetwork;
+  readonly share: Share;
+  /** The output of `balsa init`. */
+  readonly folder = join(scratchDirectory(), "cluster");
+  readonly voters: Machine[] = [];
+  /** Proxy `n` is beside voter `n`. */
+  readonly proxies: Machine[] = [];
+  replica: Machine | undefined;
+  password = "";
+  /** The program of the operator's commands. */
+  readonly tool: Program;
+  readonly #setup: Setup;
+  readonly #journal: Journal;
+  readonly #programs: Iterator<Program>;
+  readonly #data = scratchDirectory();
+
+  constructor(
+    setup: Setup,
+    programs: readonly Program[],
+    network: PacketNetwork,
+    journal: Journal,
+  ) {
+    this.network = network;
+    this.share = new Share(setup.events.includes("full-share"));
+    this.tool = programs[0];
+    this.#setup = setup;
+    this.#journal = journal;
+    this.#programs = new Dice(setup.seed, "programs").deck(programs);
+  }
+
+  get nodes(): Machine[] {
+    return this.voters.concat(this.replica ?? []);
+  }
+
+  get machines(): Machine[] {
+    return this.nodes.concat(this.proxies);
+  }
+
+  /** Starts the voters and proxies, and does not wait for them. */
+  async start(): Promise<void> {
+    this.#shapeLinks();
+    const hosts = this.network.hosts.slice(0, 3);
+    const nodes = hosts.map(({ address }) => address).join();
+    await this.balsa("init", "--out", this.folder, "--nodes", nodes, "--backup-to", this.share.url);
+    this.password = /^password (.*)/m.exec(readFileSync(this.#configOf(hosts[0]), "utf8"))![1];
+    for (const host of hosts) this.voters.push(this.#startNode(`node${host.index + 1}`, host, []));
+    for (const host of this.network.hosts.slice(3, 5)) await this.#startProxy(host);
+  }
+
+  /** Starts the read replica for the first time. */
+  async addReplica(): Promise<void> {
+    const host = this.network.hosts[5];
+    await this.balsa("init", "--out", this.folder, "--add-node", host.address);
+    this.replica = this.#startNode("replica", host, ["--replica"]);
+  }
+
+  /** Runs a command of the operator. Throws if it fails. */
+  async balsa(...args: string[]): Promise<void> {
+    const { code, signal, output } = await runToEnd([...this.tool.command, ...args]);
+    if (code !== 0) {
+      throw new Error(`balsa ${args[0]} ended with ${code ?? signal}: ${output.trim()}`);
+    }
+  }
+
+  /** The flags with which a command reaches a node. */
+  flagsFor({ host }: Machine): string[] {
+    return ["--config", this.#configOf(host), "-h", host.address];
+  }
+
+  /** How a client reaches a node or proxy. */
+  endpointOf(machine: Machine): EndpointOptions {
+    const plain = { host: machine.host.address, port: RESP_PORT, password: this.password };
+    if (this.proxies.includes(machine)) return plain;
+    return { ...plain, tls: { ca: readFileSync(join(this.folder, "certs/ca.pem")) } };
+  }
+
+  /** The data directory of the node on a host. */
+  dataOf({ address }: Host): string {
+    return join(this.#data, address);
+  }
+
+  /** The bytes that each link has carried in each direction, in a fixed order. */
+  traffic(): number[] {
+    const { hosts } = this.network;
+    return hosts.flatMap((from) => hosts.map((to) => this.network.sentBytes(from, to)));
+  }
+
+  /** The most bytes that one link has carried since a call of `traffic`. */
+  trafficSince(before: readonly number[]): number {
+    return Math.max(...this.traffic().map((bytes, i) => bytes - before[i]));
+  }
+
+  #shapeLinks(): void {
+    const { regions } = this.#setup;
+    if (regions === undefined) return;
+    for (const a of this.network.hosts) {
+      for (const b of this.network.hosts.filter(({ index }) => index % 3 > a.index % 3)) {
+        const roundTripMs = regions.roundTripsMs[a.index % 3 + b.index % 3 - 1];
+        this.network.shape(a, b, { ...regions, roundTripMs });
+      }
+    }
+  }
+
+  #configOf({ address }: Host): string {
+    return join(this.folder, address, "balsa.conf");
+  }
+
+  #startNode(name: string, host: Host, flags: readonly string[]): Machine {
+    const args = ["serve", "--config", this.#configOf(host), "--data", this.dataOf(host), ...flags];
+    return this.#startMachine({ name, host, args, memoryMb: this.#setup.memoryMb });
+  }
+
+  async #startProxy(host: Host): Promise<void> {
+    await this.balsa("init", "--out", this.folder, "--add-proxy", host.address);
+    const folder = join(this.folder, `proxy-${host.address}`);
+    const [, text] = /^PROXY_FLAGS="(.*)"/m.exec(readFileSync(join(folder, "proxy.env"), "utf8"))!;
+    const flags = text.replace(/ --http-port \d+/, "").split(" ");
+    const args = ["proxy", ...flags.map((word) => word.replace("/etc/balsa-proxy", folder))];
+    args.push("--host", host.address, "--http-port", `${PROXY_HTTP_PORT}`);
+    args.push("--route", this.#setup.route);
+    this.proxies.push(this.#startMachine({ name: `proxy${this.proxies.length + 1}`, host, args }));
+  }
+
+  #startMachine(options: Omit<MachineOptions, "program">): Machine {
+    const program: Program = this.#programs.next().value;
+    const machine = new Machine({ ...options, program }, this.#journal);
+    this.#journal.note(`  ${machine.name} at ${machine.host.address} runs ${program.name}`);
+    machine.start();
+    return machine;
+  }
+}

@@ -1,0 +1,37 @@
+import type { Dice } from "../dice.ts";
+import type { Run } from "../run.ts";
+import { startCaches } from "./caches.ts";
+import { startCounters, startHttp } from "./counters.ts";
+import { startHistory } from "./history.ts";
+import type { Load } from "./load.ts";
+import { startImport, startOperator } from "./operator.ts";
+import { startPages } from "./pages.ts";
+import { startQueue } from "./queue.ts";
+import { startSessions } from "./sessions.ts";
+import { startSubscribers } from "./subscribers.ts";
+
+/** Each load, with the share of the seeds that draw it. */
+export const LOADS = {
+  history: { share: 1, start: startHistory },
+  counters: { share: 1, start: startCounters },
+  sessions: { share: 0.4, start: startSessions },
+  http: { share: 0.4, start: startHttp },
+  queue: { share: 0.4, start: startQueue },
+  pages: { share: 0.75, start: startPages },
+  subscribers: { share: 0.5, start: startSubscribers },
+  caches: { share: 0.5, start: startCaches },
+  import: { share: 0.4, start: startImport },
+  operator: { share: 0.6, start: startOperator },
+} satisfies Record<LoadName, { share: number; start(run: Run, dice: Dice): Load }>;
+
+export type LoadName =
+  | "history"
+  | "counters"
+  | "sessions"
+  | "http"
+  | "queue"
+  | "pages"
+  | "subscribers"
+  | "caches"
+  | "import"
+  | "operator";

@@ -1,0 +1,58 @@
+import { messageOf } from "../../src/base/errors.ts";
+import { sleep } from "../system/harness.ts";
+import { Watcher } from "./checks/watcher.ts";
+import type { SoakCluster } from "./cluster.ts";
+import type { Journal } from "./journal.ts";
+import type { Setup } from "./setup.ts";
+
+/** The limit for what must happen even on a slow host. */
+export const PATIENCE_MS = 120_000;
+
+/** What the loads, events and checks of a run share. */
+export class Run {
+  readonly setup: Setup;
+  readonly cluster: SoakCluster;
+  readonly journal: Journal;
+  readonly watcher: Watcher;
+  /** The open connections of the loads. */
+  readonly connections = new Set<{ close(): void }>();
+  readonly #loops: Promise<void>[] = [];
+  #isStopping = false;
+
+  constructor(setup: Setup, cluster: SoakCluster, journal: Journal) {
+    this.setup = setup;
+    this.cluster = cluster;
+    this.journal = journal;
+    this.watcher = new Watcher(cluster, journal);
+  }
+
+  /** The longest round trip between two machines. */
+  get roundTripMs(): number {
+    return Math.max(...this.setup.regions?.roundTripsMs ?? [0]);
+  }
+
+  /** Repeats some work, with a pause after each time, until `stop`. */
+  repeat(pauseMs: number, work: () => void | Promise<void>): void {
+    const loop = async (): Promise<void> => {
+      for (; !this.#isStopping; await sleep(pauseMs)) await work();
+    };
+    this.#loops.push(loop().catch((error) => this.journal.fail("errors", messageOf(error))));
+  }
+
+  /** Lets all repeated work end. */
+  async stop(): Promise<void> {
+    this.#isStopping = true;
+    await Promise.all(this.#loops);
+  }
+}
+
+/** Waits until `problem` returns undefined. After `limitMs`, returns its last result. */
+export async function lastingProblem(
+  limitMs: number,
+  problem: () => string | undefined | Promise<string | undefined>,
+): Promise<string | undefined> {
+  for (const endMs = performance.now() + limitMs;; await sleep(100)) {
+    const text = await problem();
+    if (text === undefined || performance.now() > endMs) return text;
+  }
+}

@@ -1,0 +1,173 @@
+// Bursts and events in turn, with calm between them.
+import { sleep } from "../system/harness.ts";
+import { Bystander } from "./checks/bystander.ts";
+import { HostMonitor } from "./checks/host.ts";
+import { awaitCalm, awaitHealth, awaitService, type Calm, measureCalm } from "./checks/recovery.ts";
+import { expectLevel } from "./checks/resources.ts";
+import { Dice } from "./dice.ts";
+import { type Event, type EventName, EVENTS } from "./events.ts";
+import type { Effect } from "./journal.ts";
+import type { Burst } from "./loads/load.ts";
+import type { Machine } from "./machine.ts";
+import { lastingProblem, PATIENCE_MS, type Run } from "./run.ts";
+
+/** The part of a run that a long event takes. It comes once. */
+const LONG_SHARE = 1 / 3;
+/** A shorter burst has too few reads beside it for a median. */
+const MEASURED_MS_MIN = 2000;
+
+/** A machine, by its role at the time of a step. */
+type Place = "leader" | "follower" | "far proxy";
+
+export class Schedule {
+  readonly #run: Run;
+  readonly #dice: Dice;
+  readonly #host: HostMonitor;
+  readonly #bystanders: readonly Bystander[];
+
+  constructor(run: Run) {
+    this.#run = run;
+    this.#dice = new Dice(run.setup.seed, "schedule");
+    this.#host = new HostMonitor(run);
+    this.#bystanders = run.cluster.proxies.map((proxy) => new Bystander(run, proxy));
+  }
+
+  /** Runs each event once, at the leader, until health shows it and the proxies serve. */
+  async runShort(): Promise<void> {
+    const { proxies } = this.#run.cluster;
+    for (const name of this.#run.setup.events) {
+      await sleep(500);
+      await this.#strike(
+        name,
+        "leader",
+        (victim) => awaitService(this.#run, proxies.filter((each) => each !== victim)),
+      );
+    }
+  }
+
+  /** Starts steps for `durationMs`: two bursts, then an event, and so on. */
+  async runFor(durationMs: number, bursts: readonly Burst[]): Promise<void> {
+    const [run, dice] = [this.#run, this.#dice];
+    const endMs = performance.now() + durationMs;
+    const places: Place[] = ["leader", "follower", "far proxy"];
+    const burstDeck = dice.deck(bursts.map((burst) => ({ burst, places: dice.deck(places) })));
+    const events = [...run.setup.events];
+    await sleep(3000);
+    const first = await measureCalm(run, this.#bystanders);
+    let calm = first;
+    for (let step = 0; performance.now() < endMs; step++) {
+      if (step % 3 < 2 && bursts.length > 0) {
+        const { burst, places } = burstDeck.next().value!;
+        await this.#measure(burst, places.next().value!, calm);
+      } else if (events.length > 0) {
+        const name = events.shift()!;
+        const { isLong }: Event = EVENTS[name];
+        if (!isLong) events.push(name);
+        const hold = isLong
+          ? () => expectLevel(run, LONG_SHARE * durationMs)
+          : this.#drawHold(bursts);
+        await this.#strike(name, dice.pick(["leader", "follower"] as const), hold);
+      }
+      calm = await awaitCalm(run, this.#bystanders, first);
+    }
+  }
+
+  /** Draws how long an event lasts, and whether a burst comes meanwhile. */
+  #drawHold(bursts: readonly Burst[]): (victim: Machine) => Promise<void> {
+    const { cluster, journal } = this.#run;
+    const holdMs = this.#dice.pick([1000, 5000, 12_000]);
+    const burst = this.#dice.pick([undefined, ...bursts.filter(({ needsCalm }) => !needsCalm)]);
+    const proxies = this.#dice.shuffled(cluster.proxies);
+    return async (victim) => {
+      const proxy = proxies.find((each) => each !== victim)!;
+      if (burst !== undefined) journal.note(`  meanwhile at ${proxy.name}: ${burst.name}`);
+      await Promise.all([sleep(holdMs), burst && this.#runBurst(burst, proxy)]);
+    };
+  }
+
+  #machineAt(place: Place): Machine {
+    const { cluster: { voters, proxies }, watcher: { leader } } = this.#run;
+    if (place === "leader") return leader!;
+    if (place === "follower") return this.#dice.pick(voters.filter((each) => each !== leader));
+    return this.#dice.pick(proxies.filter((_, i) => voters[i] !== leader));
+  }
+
+  async #runBurst(burst: Burst, at: Machine): Promise<number | void> {
+    const end = this.#run.journal.permit(burst.blocksOthers ? ["pause"] : []);
+    return await burst.run(at).finally(end);
+  }
+
+  /** Runs a burst alone, and checks what it costs the bystanders and the links. */
+  async #measure(burst: Burst, place: Place, calm: Calm): Promise<void> {
+    const { cluster, journal } = this.#run;
+    const at = this.#machineAt(place);
+    journal.begin(`${burst.name}, at the ${place} (${at.name})`);
+    const [startMs, before] = [performance.now(), cluster.traffic()];
+    const bytes = await this.#runBurst(burst, at);
+    const tookMs = performance.now() - startMs;
+    const runningShare = 1 - this.#host.waitingShare(startMs);
+    const isMeasured = !burst.blocksOthers && tookMs > MEASURED_MS_MIN;
+    for (const [i, bystander] of isMeasured ? this.#bystanders.entries() : []) {
+      const [busyMs, calmMs] = [bystander.medianMs(startMs), calm.mediansMs[i]].map(Math.round);
+      const text =
+        `small reads at ${bystander.proxy.name} take ${busyMs} ms, and ${calmMs} in calm`;
+      if (busyMs * runningShare <= 3 * calmMs + 300) journal.note(`  ${text}`);
+      else journal.failLasting("bystanders", text, startMs);
+    }
+    const carried = cluster.trafficSince(before);
+    if (bytes && carried > 1.5 * bytes + 2 * calm.bytesPerSecond * tookMs / 1000 + 2e6) {
+      const text = `a link carried ${(carried / 1e6).toFixed(1)} MB for ${
+        (bytes / 1e6).toFixed(1)
+      } MB`;
+      journal.failUnlessStalled("resources", text, startMs);
+    }
+    await awaitHealth(this.#run);
+  }
+
+  async #strike(
+    name: EventName,
+    voter: Place,
+    hold: (victim: Machine) => Promise<void>,
+  ): Promise<void> {
+    const { cluster, journal, watcher } = this.#run;
+    const event: Event = EVENTS[name];
+    const place =
+      ({ voter, leader: "leader", proxy: "far proxy" } as const)[event.victim ?? "leader"];
+    const victim = this.#machineAt(place);
+    const isFailover = event.victim !== undefined && victim === watcher.leader;
+    journal.begin(event.victim === undefined ? name : `${name} of the ${place} (${victim.name})`);
+    // Only the proxy hides a failover.
+    const failover = cluster.nodes.map((node): Effect => `errors at ${node.name}`).concat(
+      "election",
+    );
+    const endFailover = journal.permit(isFailover ? failover : []);
+    const endEvent = journal.permit(
+      event.effects.concat(event.victim ? `errors at ${victim.name}` : []),
+    );
+    const undo = await event.begin(this.#run, victim);
+    if (event.alarm !== undefined) {
+      await this.#awaitAlarm(event.alarm, isFailover ? victim : undefined);
+    }
+    if (event.isLong) await sleep(5000).then(endFailover);
+    await hold(victim);
+    journal.note("  it ends");
+    await undo?.();
+    cluster.network.heal();
+    if (event.victim !== undefined) victim.revive();
+    await awaitHealth(this.#run);
+    await awaitService(this.#run);
+    endFailover();
+    endEvent();
+  }
+
+  /** Waits until a leader other than `former` reports a problem. */
+  async #awaitAlarm(alarm: RegExp, former: Machine | undefined): Promise<void> {
+    const { journal, watcher } = this.#run;
+    const problem = await lastingProblem(PATIENCE_MS, () => {
+      if (watcher.leader === former) return "no other node leads";
+      const { problems } = watcher.views.get(watcher.leader!)!;
+      return problems.some((code) => alarm.test(code)) ? undefined : `health lacks ${alarm.source}`;
+    });
+    if (problem !== undefined) journal.fail("alarms", problem);
+  }
+}
