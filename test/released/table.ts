@@ -17,6 +17,7 @@ export const RELEASES: readonly Release[] = [
   { name: "0.4.0", commit: "aa61f42", stateVersion: 8 },
   { name: "0.5.0", commit: "5210f20", stateVersion: 9 },
   { name: "0.6.0", commit: "8cdd85e", stateVersion: 10 },
+  { name: "0.7.0", commit: "61022b9", stateVersion: 11 },
 ];
 
 /** The only release that stored elements in rows. */
