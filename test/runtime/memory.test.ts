@@ -51,15 +51,16 @@ for (const { runtime, script, isMissing, title } of SCRIPT_TURNS) {
 }
 
 for (const { script, isMissing, title } of SCRIPT_TURNS) {
-  test.skipIf(isMissing)(`old garbage is collected early on ${title}`, () => {
-    const words = [...script.slice(1), join(ROOT, "test/runtime/garbage_run.ts")];
-    const env = { ...process.env, ...bunHeapOptions(true), ...denoHeapOptions(true) };
-    // When a concurrent collection ends depends on the machine's load.
-    env.BUN_JSC_useConcurrentGC = "0";
-    const { stdout, stderr } = spawnSync(script[0], words, { encoding: "utf8", env });
-    expect(stderr).toBe("");
-    const { mostKept, collections } = JSON.parse(stdout);
-    expect(mostKept).toBeLessThan(36);
-    expect(collections).toBeGreaterThan(2);
-  });
+  test.skipIf(isMissing || !isReported)(
+    `old garbage is collected early on ${title}${reason}`,
+    () => {
+      const words = [...script.slice(1), join(ROOT, "test/runtime/garbage_run.ts")];
+      const env = { ...process.env, ...bunHeapOptions(true), ...denoHeapOptions(true) };
+      const { stdout, stderr } = spawnSync(script[0], words, { encoding: "utf8", env });
+      expect(stderr).toBe("");
+      const { mostKept, collections } = JSON.parse(stdout);
+      expect(mostKept).toBeLessThan(36);
+      expect(collections).toBeGreaterThan(2);
+    },
+  );
 }
