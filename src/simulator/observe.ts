@@ -26,6 +26,7 @@ import type { Oracle } from "./oracle/oracle.ts";
 import { noteBlocked, unread, unserved } from "./oracle/waiting.ts";
 import type { SimNode } from "./nodes/node.ts";
 import type { World } from "./world.ts";
+import { justifiesRollback } from "./invariants/rollbacks.ts";
 import { MemoryInvariants } from "./memory_checks.ts";
 import { proxiedRoleOf } from "../server/cluster/role.ts";
 
@@ -62,6 +63,9 @@ export function watch(
   }
   const { unsyncedMsMax = Infinity, recoveryWaitMs = 0 } = node.rules.raft;
   new MemoryInvariants({ id, group, storage, oracle, unsyncedMsMax, recoveryWaitMs });
+  node.mayRollBack = false;
+  before(raft, "step", (message) => node.mayRollBack ||= justifiesRollback(raft, message));
+  before(raft, "learn", (message) => node.mayRollBack ||= justifiesRollback(raft, message));
   watchTimeline(node, group, oracle);
   before(cluster.link, "forward", (to, term) => checkForward(node, to, term, world));
   watchRaft(group, cluster.link, world);

@@ -68,6 +68,8 @@ export class SimNode {
   isDamaged = false;
   /** It has a wrong value with a valid checksum, which only a verification can find. */
   hasLostWrite = false;
+  /** Whether its process has received a snapshot that justifies a rollback. */
+  mayRollBack: boolean = false;
   /** Processes that start before this time are of the first release. */
   upgradedAtMs = 0;
   /** What the release before the upgrade knows. */
@@ -387,6 +389,10 @@ export class SimNode {
     if (isOfLoss) world.count(`restart after a ${kind}`);
     // A later leader's snapshot does not show whether it has the entries. No loss is reported then.
     const isPrecaution = kind === "rollback" && lost === undefined;
+    if (isPrecaution && !this.mayRollBack) {
+      const invariant = "a rollback without a loss follows a snapshot over commits in memory";
+      world.oracle.violateAfterLoss(invariant, this.name);
+    }
     const isExpected = isDiskFull(error) || isIoError(error) || isPrecaution ||
       (isOfLoss ? world.oracle.hasLost : this.isDamaged && kind !== undefined);
     if (!isExpected) {
