@@ -11,6 +11,7 @@ import {
   sleep,
   until,
 } from "../harness.ts";
+import { ManualCluster } from "../manual_cluster.ts";
 import { type Decoded, RespClient, RespError } from "../resp_client.ts";
 
 const LONG = 180_000;
@@ -21,11 +22,13 @@ const WRITERS = 8;
 /** The expected number of elections on a slow machine. An unstable cluster has two per second. */
 const ELECTIONS_MAX = 4;
 
-/** Each test leaves it with all nodes running. */
-let cluster: TestCluster;
+/** Each test leaves them with all nodes running. */
+let cluster: ManualCluster;
+/** It has no TLS and no secret, and its followers report their role. */
+let plain: TestCluster;
 
 beforeAll(async () => {
-  cluster = await TestCluster.start();
+  [cluster, plain] = await Promise.all([ManualCluster.start(), TestCluster.start()]);
 }, LONG);
 afterAll(cleanupAll);
 
@@ -37,7 +40,7 @@ test(
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
     const [old, other] = await Promise.all(
-      [leader, follower].map((node) => RespClient.open(node.port)),
+      [leader, follower].map((node) => node.connect()),
     );
     expect(await old.command("SET", "key", "before")).toBe("OK");
     leader.signal("SIGSTOP");
@@ -58,10 +61,10 @@ test(
 );
 
 test("ROLE and INFO report where clients reach the others", async () => {
-  const leader = await cluster.leader();
-  const followers = await cluster.followers();
+  const leader = await plain.leader();
+  const followers = await plain.followers();
   const [master, slave] = await Promise.all(
-    [leader, followers[0]].map((node) => RespClient.open(node.port)),
+    [leader, followers[0]].map((node) => node.connect()),
   );
   await until(async () => {
     const [role, , replicas] = await master.command("ROLE") as [string, number, string[][]];
@@ -79,7 +82,7 @@ test("ROLE and INFO report where clients reach the others", async () => {
 test("SIGTERM of the leader hands over", async () => {
   const leader = await cluster.leader();
   const [follower] = await cluster.followers();
-  const client = await RespClient.open(follower.port);
+  const client = await follower.connect();
   let longestMs = 0;
   let count = 0;
   let isDone = false;
@@ -107,7 +110,7 @@ test("SIGTERM of the leader hands over", async () => {
 
 test("a key that expires is gone on every node, and stays gone after a failover", async () => {
   const leader = await cluster.leader();
-  const clients = await Promise.all(cluster.nodes.map(({ port }) => RespClient.open(port)));
+  const clients = await Promise.all(cluster.nodes.map((node) => node.connect()));
   const [first] = clients;
   expect(await first.command("FLUSHALL")).toBe("OK");
   await first.command("SET", "short", "1", "PX", "300");
@@ -121,7 +124,7 @@ test("a key that expires is gone on every node, and stays gone after a failover"
   await leader.kill9();
   await cluster.leader();
   for (const node of cluster.nodes.filter(({ isRunning }) => isRunning)) {
-    const client = await RespClient.open(node.port);
+    const client = await node.connect();
     expect(await client.command("EXISTS", "short")).toBe(0);
     expect(await client.command("DBSIZE")).toBe(1);
     expect(Number(await client.command("PTTL", "long"))).toBeGreaterThan(1000);
@@ -170,7 +173,7 @@ test(
     const cluster = await TestCluster.start({ args: secret });
     const leader = await cluster.leader();
     const [follower] = await cluster.followers();
-    const client = await RespClient.open(follower.port);
+    const client = await follower.connect();
     const term = async () => Number((await (await cluster.leader()).info())?.raft_term);
     const before = await term();
     const serves = async (): Promise<void> => {
@@ -235,7 +238,7 @@ test("a node of another cluster is refused", async () => {
   const two = await TestCluster.start({ nodes: 1 });
   await two.stop();
   // Start a node of the second cluster at the address of a node of the first.
-  const [lost] = await cluster.followers();
+  const [lost] = await plain.followers();
   await lost.kill9();
   const moved = new ClusterNode({
     port: lost.port,
@@ -245,19 +248,19 @@ test("a node of another cluster is refused", async () => {
     args: [],
   });
   moved.start();
-  const output = (): string => cluster.nodes.map((node) => node.output).join() + moved.output;
+  const output = (): string => plain.nodes.map((node) => node.output).join() + moved.output;
   await until(() => /another cluster/.test(output()), "the other cluster's node to be refused");
-  const survivor = cluster.nodes.find((node) => node.isRunning);
+  const survivor = plain.nodes.find((node) => node.isRunning);
   const client = await RespClient.open(survivor?.port ?? 0);
   expect(await client.command("SET", "key", "value")).toBe("OK");
   client.close();
   await moved.kill9();
   lost.start();
-  await cluster.converged();
+  await plain.converged();
 }, LONG);
 
 test("all nodes killed at once: everything acknowledged is there", async () => {
-  const client = await RespClient.open(cluster.nodes[1].port);
+  const client = await cluster.nodes[1].connect();
   const acknowledged: number[] = [];
   const write = async (first: number): Promise<void> => {
     for (let i = first;; i += WRITERS) {
@@ -272,7 +275,7 @@ test("all nodes killed at once: everything acknowledged is there", async () => {
   await cluster.leader();
   const digest = await cluster.converged();
   for (const node of cluster.nodes) {
-    const reader = await RespClient.open(node.port);
+    const reader = await node.connect();
     const values = await reader.pipeline(acknowledged.map((i) => ["GET", `key:${i}`]));
     expect(values).toEqual(acknowledged.map(String));
     reader.close();

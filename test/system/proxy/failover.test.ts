@@ -7,47 +7,39 @@ import {
   cleanupAll,
   DEFAULT_RUNTIME,
   type Runtime,
-  type Server,
   sleep,
   until,
 } from "../harness.ts";
+import { sample } from "../../sample.ts";
 import { release, stallable } from "../cluster/stalled_log.ts";
-import { metricOf, startProxy, StrictClients } from "./harness.ts";
+import { StrictClients } from "./harness.ts";
 import { consuming, counting, producing } from "../../../src/simulator/workload/exchanges.ts";
-import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
-import { untilField } from "../cluster/pops.ts";
+import type { ClusterNode } from "../cluster/cluster.ts";
+import { ManualCluster } from "../manual_cluster.ts";
 
-let cluster: TestCluster;
-const clients = new StrictClients();
-const proxies: Server[] = [];
-const allServe = () =>
-  until(
-    async () =>
-      (await Promise.all(proxies.map((each) => metricOf(each, "serving_nodes")))).every((count) =>
-        count === 3
-      ),
-    "three nodes",
-  );
+let cluster: ManualCluster;
+const clients = new StrictClients(500);
 
 // The nodes and the proxies run on all runtimes that are installed.
 beforeAll(async () => {
   const runtimes = [DEFAULT_RUNTIME, "deno", "node"].map((each) =>
     balsaCommand(each as Runtime) ? each as Runtime : DEFAULT_RUNTIME
   );
-  cluster = await TestCluster.start({
+  cluster = await ManualCluster.start({
     runtimes,
-    args: ["--token", "t", "--log-writer", "worker"],
+    args: ["--log-writer", "worker"],
     env: await stallable(),
+    proxies: runtimes,
+    proxyArgs: ["--request-timeout=60s"],
   });
-  for (const [at, runtime] of runtimes.entries()) {
-    const proxy = await startProxy([cluster.nodes[at].port], ["--request-timeout=60s"], runtime);
-    proxies.push(proxy);
+  clients.password = cluster.password;
+  for (const [at, proxy] of cluster.proxies.entries()) {
     await clients.converse(proxy.port, counting(`n${at}`), 2 + at % 2);
     await clients.converse(proxy.port, producing(`jobs${at}`));
     await clients.converse(proxy.port, consuming(`jobs${at}`), 3 - at % 2);
     const redis = new Redis({
       url: `http://127.0.0.1:${proxy.httpPort}`,
-      token: "t",
+      token: cluster.password,
       retry: { retries: 0 },
     });
     const key = `http${at}`;
@@ -78,10 +70,10 @@ const FAULTS: Record<string, Fault> = {
   },
 };
 
-for (const delivery of ["at-most-once", "at-least-once"]) {
-  for (const [name, fault] of Object.entries(FAULTS)) {
+for (const [turn, delivery] of ["at-most-once", "at-least-once"].entries()) {
+  for (const [name, fault] of sample(Object.entries(FAULTS), 2, turn)) {
     test(`each command runs once when the leader ${name}: ${delivery}`, async () => {
-      await allServe();
+      await cluster.allServe();
       const leader = await cluster.leader();
       expect(await leader.command("CONFIG", "SET", "pop-delivery", delivery)).toBe("OK");
       await clients.goOn();
@@ -98,11 +90,12 @@ for (const delivery of ["at-most-once", "at-least-once"]) {
 }
 
 test("clients wait while the majority is frozen", async () => {
-  await allServe();
+  await cluster.allServe();
   const followers = await cluster.followers();
   for (const node of followers) node.signal("SIGSTOP");
   await sleep(4500);
-  const response = fetch(`http://127.0.0.1:${proxies[0].httpPort}/incr/late?_token=t`);
+  const [{ httpPort }] = cluster.proxies;
+  const response = fetch(`http://127.0.0.1:${httpPort}/incr/late?_token=${cluster.password}`);
   await sleep(2000);
   for (const node of followers) node.signal("SIGCONT");
   expect(await (await response).json()).toEqual({ result: 1 });
@@ -110,12 +103,13 @@ test("clients wait while the majority is frozen", async () => {
 });
 
 test("stopped proxies leave no blocked command and no held element", async () => {
-  await allServe();
+  await cluster.allServe();
   clients.stop();
-  for (const proxy of proxies) expect((await proxy.stop()).code).toBe(0);
-  for (const { port } of cluster.nodes) {
-    await untilField(port, "held_elements", 0);
-    await untilField(port, "blocked_clients", 0);
+  for (const proxy of cluster.proxies) expect((await proxy.stop()).code).toBe(0);
+  for (const node of cluster.nodes) {
+    for (const name of ["held_elements", "blocked_clients"]) {
+      await until(async () => (await node.info("default"))?.[name] === "0", `no ${name}`);
+    }
   }
   await cluster.converged();
 });

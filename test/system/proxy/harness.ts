@@ -30,6 +30,9 @@ export async function metricOf({ httpPort }: Server, name: string): Promise<numb
   return Number(new RegExp(`^balsa_proxy_${name} (.*)`, "m").exec(page)![1]);
 }
 
+/** The time in which a test brings a fault about. */
+const FAULT_MS = 1000;
+
 /** Clients that know each reply in advance. */
 export class StrictClients {
   readonly #counts: number[] = [];
@@ -37,12 +40,22 @@ export class StrictClients {
   #isStopped = false;
   /** The password of further connections, if the cluster has one. */
   password: string | undefined;
+  readonly #restMs: number;
+  #busyUntilMs = 0;
+
+  /** `restMs`: the pause after a step, except during `goOn` and the fault that follows it. */
+  constructor(restMs: number = 0) {
+    this.#restMs = restMs;
+  }
 
   /** Repeats a step, which throws at a wrong reply. */
   repeat(step: () => Promise<void>): void {
     const at = this.#counts.push(0) - 1;
     (async () => {
-      for (; !this.#isStopped; this.#counts[at]++) await step();
+      for (; !this.#isStopped; this.#counts[at]++) {
+        await step();
+        if (this.#restMs > 0 && performance.now() > this.#busyUntilMs) await sleep(this.#restMs);
+      }
     })().catch((error) => this.#failure ??= error);
   }
 
@@ -61,11 +74,13 @@ export class StrictClients {
   /** Waits until each has made some more steps. */
   async goOn(): Promise<void> {
     const before = [...this.#counts];
+    this.#busyUntilMs = Infinity;
     await until(
       () =>
         this.#failure !== undefined || this.#counts.every((count, at) => count > before[at] + 10),
       "the clients to go on",
     );
+    this.#busyUntilMs = performance.now() + FAULT_MS;
     if (this.#failure !== undefined) throw this.#failure;
   }
 
