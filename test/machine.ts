@@ -1,6 +1,7 @@
 // What this machine offers for tests: runtimes, programs and permissions.
 import { describe, test } from "bun:test";
 import { balsaCommand, DEFAULT_RUNTIME, hasProgram, type Runtime } from "./system/harness.ts";
+import { IS_EXHAUSTIVE, oneOf } from "./sample.ts";
 
 /** Whether `npm run test:all` runs. It runs tests on each runtime. */
 export const RUNS_ALL = process.env.BALSA_TEST_ALL === "1";
@@ -28,6 +29,11 @@ export const TURNS = turnsOf(DEFAULT_RUNTIME);
 /** The runtimes that can run a script. */
 export const SCRIPT_TURNS = turnsOf("bun");
 
+/** For a test whose subject is no difference of runtimes: Bun or Deno, as `name` selects. */
+export function spreadTurns(name: string): readonly Turn[] {
+  return IS_EXHAUSTIVE ? TURNS : oneOf(TURNS.slice(0, 2), name);
+}
+
 /** Within a loop over TURNS, declares a test that does not depend on the runtime: in one turn. */
 export function testInFirstTurn(
   runtime: Runtime,
@@ -36,7 +42,9 @@ export function testInFirstTurn(
 }
 
 function turnsOf(first: Runtime): readonly Turn[] {
-  const runtimes: readonly Runtime[] = RUNS_ALL ? [first, "deno", "node"] : ["bun"];
+  const runtimes: readonly Runtime[] = RUNS_ALL
+    ? [first === "deno" ? "bun" : first, "deno", "node"]
+    : ["bun"];
   return [...new Set(runtimes)].map(turnOf);
 }
 

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { testWhere } from "../machine.ts";
 import { cleanupAll, hasProgram, scratchDirectory } from "../system/harness.ts";
+import { sample } from "../sample.ts";
 
 const test = testWhere(hasProgram("spin") && hasProgram("cc"), "spin and cc");
 const SLOW_MS = 600_000;
@@ -67,7 +68,7 @@ function search(without: string, bounds: Bounds): string {
   return run("./pan", "-w22");
 }
 
-for (const bounds of [TWO_WRITES, A_READ, THREE_TERMS, FOUR_TERMS]) {
+for (const bounds of sample([A_READ, TWO_WRITES, THREE_TERMS, FOUR_TERMS], 4)) {
   test(`all invariants hold in every state of ${JSON.stringify(bounds)}`, () => {
     const output = search("NONE", bounds);
     expect(output).toContain("errors: 0");
@@ -76,7 +77,7 @@ for (const bounds of [TWO_WRITES, A_READ, THREE_TERMS, FOUR_TERMS]) {
   }, SLOW_MS);
 }
 
-for (const [rule, name, bounds, invariant] of VARIANTS) {
+for (const [rule, name, bounds, invariant] of sample(VARIANTS, 5)) {
   test(`without ${rule}, I${invariant} fails`, () => {
     const found = /assertion violated \(\((\d+)==0\)/.exec(search(name, bounds));
     expect(Number(found?.[1])).toBe(invariant);

@@ -12,6 +12,7 @@ import { cleanupAll, ROOT, scratchDirectory } from "../system/harness.ts";
 import { checkOut, testWithRelease } from "./release.ts";
 import { type Code, codeIn, CURRENT, linesOf, openFile, State } from "./state.ts";
 import { everyForm, readsOf } from "./workload.ts";
+import { sample } from "../sample.ts";
 
 afterAll(cleanupAll);
 
@@ -96,7 +97,9 @@ async function expectNewSchema(path: string): Promise<void> {
 
 const FAULTS = ["crash", "power loss", "full disk"] as const;
 
-testWithRelease.each(FAULTS.flatMap((fault) => [[fault, 1], [fault, 4]] as const))(
+testWithRelease.each(
+  FAULTS.flatMap((fault, at) => sample([[fault, 4], [fault, 1]] as const, 2, at)),
+)(
   "a conversion continues after each %s, with data of version %d",
   async (fault, version) => {
     let path = await fileWithEveryForm(version);

@@ -25,7 +25,7 @@ testWithRelease(
     const current = await startProxy(nodes, ["--request-timeout=60s"]);
     const visitor = await RespClient.open(current.port);
     expect(textOf(await visitor.command("PING"))).toContain("upgrade the nodes first");
-    const clients = new StrictClients();
+    const clients = new StrictClients(500);
     for (const each of [counting("a"), copying("b"), producing("q"), consuming("q")]) {
       await clients
         .converse(port, each);

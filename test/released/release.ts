@@ -20,11 +20,11 @@ export function programOf({ commit }: Release): string[] {
   return [bunPath(), join(checkOut(commit), "cli/main.ts")];
 }
 
-/** Extracts a commit into a temporary directory, and returns that. */
+/** Extracts a commit, without these archives, into a temporary directory, and returns that. */
 export function checkOut(commit = FIRST_RELEASE.commit): string {
   const root = scratchDirectory();
   const archive = join(root, "source.tar");
-  execFileSync("git", ["archive", "-o", archive, commit], { cwd: ROOT });
+  execFileSync("git", ["archive", "-o", archive, commit, ":!test/released"], { cwd: ROOT });
   execFileSync("tar", ["-xf", archive, "-C", root]);
   symlinkSync(realpathSync(join(ROOT, "node_modules")), join(root, "node_modules"));
   return root;

@@ -14,14 +14,17 @@ import {
   startBalsa,
 } from "../system/harness.ts";
 import { RespClient } from "../system/resp_client.ts";
-import { archivesOf, RELEASES, RELEASES_BETWEEN } from "./table.ts";
+import { archivesOf, LAST_RELEASE, RELEASES, RELEASES_BETWEEN } from "./table.ts";
 import { viewOf } from "./view.ts";
+import { sample } from "../sample.ts";
 
 const FOLDER = join(ROOT, "test/released");
 /** An early build of 0.1.0, without backups. It stored all expiries as points in log time. */
 const EARLY_ARCHIVES = ["fbb69c4-stopped.tar.gz", "fbb69c4-killed.tar.gz"];
 const ARCHIVES = [...EARLY_ARCHIVES, ...RELEASES.flatMap(archivesOf)];
+const LATEST = archivesOf(LAST_RELEASE);
 const ONLY_READ = RELEASES_BETWEEN.flatMap(archivesOf).filter((name) => !name.includes("killed"));
+const EARLIER = ARCHIVES.filter((name) => ![...ONLY_READ, ...LATEST].includes(name));
 
 /**
  * How far a restart may move such a point: the errors of the stored clock, of the offset in the
@@ -51,13 +54,13 @@ async function dataOf(archive: string): Promise<string> {
   return data;
 }
 
-testWith("xz").each(ONLY_READ)("%s has the same data", async (name) => {
+testWith("xz").each(sample(ONLY_READ, 5, 4))("%s has the same data", async (name) => {
   const server = await startBalsa({ data: await dataOf(name), http: false });
   expect(await viewOf(server.port)).toEqual(expectedView(name));
   await server.kill9();
 });
 
-testWith("xz").each(ARCHIVES.filter((name) => !ONLY_READ.includes(name)))(
+testWith("xz").each([...sample(EARLIER, 3), ...LATEST])(
   "%s has the same data, also after a write and a crash",
   async (name) => {
     const data = await dataOf(name);

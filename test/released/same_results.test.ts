@@ -13,13 +13,14 @@ import { checkOut, testWithRelease } from "./release.ts";
 import { type Code, codeIn, CURRENT, linesOf, openFile, START_MS, State } from "./state.ts";
 import { LAST_RELEASE, releaseWith } from "./table.ts";
 import { everyForm, ON_EVERY_FORM, readsOf } from "./workload.ts";
+import { sample } from "../sample.ts";
 
 afterAll(cleanupAll);
 
 /** For longer runs, and for commits between releases. */
 const { BALSA_TEST_COMMIT, BALSA_TEST_VERSIONS, BALSA_TEST_SEED = "1" } = process.env;
 const VERSIONS = BALSA_TEST_VERSIONS?.split(",").map(Number) ??
-  Array.from({ length: LAST_RELEASE.stateVersion }, (_, at) => at + 1);
+  sample(Array.from({ length: LAST_RELEASE.stateVersion }, (_, at) => at + 1).reverse(), 7);
 const COMMANDS = Number(process.env.BALSA_TEST_COMMANDS ?? 500);
 
 const codeByCommit = new Map<string, Code>();

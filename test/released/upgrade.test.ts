@@ -29,6 +29,7 @@ import { TestShards } from "../system/shards/sharded.ts";
 import { programOf, testWithRelease } from "./release.ts";
 import { FIRST_RELEASE, LAST_RELEASE, type Release, RELEASES, RELEASES_BETWEEN } from "./table.ts";
 import { everyForm, ON_EVERY_FORM, readsOf } from "./workload.ts";
+import { IS_EXHAUSTIVE, sample } from "../sample.ts";
 
 afterAll(cleanupAll);
 
@@ -246,7 +247,7 @@ async function upgradeUnderLoad(
   await load.more(writes);
 }
 
-const testAtFullSize = testWithRelease.each([FIRST_RELEASE, LAST_RELEASE]);
+const testAtFullSize = testWithRelease.each(sample([LAST_RELEASE, FIRST_RELEASE], 2));
 
 testAtFullSize("$name is upgraded node by node under writes and backups", async (release) => {
   const backups = `file://${scratchDirectory()}`;
@@ -271,7 +272,10 @@ testAtFullSize("$name is upgraded node by node under writes and backups", async 
       await cluster.lead(node);
       return await backedUpIndex(node) >= Number(index);
     }, "the backup");
-    await expectRestored([backups, "--at", index], await viewOf(node.port));
+    // The last restore replays what each release has written.
+    if (isLast || IS_EXHAUSTIVE) {
+      await expectRestored([backups, "--at", index], await viewOf(node.port));
+    }
     if (!isLast) load = new Load(cluster.nodes, generator);
   }
   expect(Math.min(committed, aborted)).toBeGreaterThan(0);
@@ -281,7 +285,9 @@ testAtFullSize("$name is upgraded node by node under writes and backups", async 
   await cluster.stop();
 }, TIMEOUT_MS);
 
-testWithRelease.each([...RELEASES_BETWEEN])("$name is upgraded under writes", async (release) => {
+const testAtSmallSize = testWithRelease.each(sample(RELEASES_BETWEEN, 5));
+
+testAtSmallSize("$name is upgraded under writes", async (release) => {
   const small = everyForm(5).filter((argv) => !argv.some((word) => /^long:|^[a-z]+:1$/.test(word)));
   const cluster = await releasedCluster(release, {}, small);
   const load = new Load(cluster.nodes, new Generator(1, MAKERS.set, 0));
@@ -342,7 +348,7 @@ testWithRelease("snapshots go from 0.1.0 to this release, and never back", async
 
 const WITH_SHARDS = RELEASES.filter(({ stateVersion }) => stateVersion >= SINCE.shards);
 
-testWithRelease.each(WITH_SHARDS)(
+testWithRelease.each(sample(WITH_SHARDS.toReversed(), 5))(
   "killed shards of $name are upgraded in turn",
   async (release) => {
     const shards = await TestShards.separate(2, { program: programOf(release) });
@@ -369,8 +375,9 @@ testWithRelease.each(WITH_SHARDS)(
 );
 
 const OLDER = RELEASES.filter(({ stateVersion }) => stateVersion < STATE_VERSION_NEWEST);
+const testOnOlder = testWithRelease.each(sample(OLDER.toReversed(), 6));
 
-testWithRelease.each(OLDER)("$name refuses a directory after its upgrade", async (from) => {
+testOnOlder("$name refuses a directory after its upgrade", async (from) => {
   const data = join(scratchDirectory(), "data");
   const serve = [...programOf(from), "serve", "--data", data];
   serve.push("--port", await anyPort(), "--http-port", "0", "--peer-port", `${await freePort()}`);

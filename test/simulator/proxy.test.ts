@@ -1,10 +1,11 @@
 import { expect, test } from "bun:test";
 import { simulate } from "../../src/simulator/simulation.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
+import { sample } from "../sample.ts";
 
 test("behind a proxy, each command runs once while nodes and connections fail", async () => {
   const real = await loadSqlite();
-  for (const seed of [3, 5, 6, 9, 11, 14, 21, 26, 36, 44]) {
+  for (const seed of sample([3, 5, 6, 9, 11, 14, 21, 26, 36, 44], 4)) {
     const { violation, coverage } = await simulate({
       seed,
       nodes: 3,

@@ -15,6 +15,7 @@ import { publish, temporaryPath } from "../../src/storage/snapshots/snapshot.ts"
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { temporaryDirectory } from "./log/fixture.ts";
 import { hashFile } from "./snapshots/hash_file.ts";
+import { sample } from "../sample.ts";
 
 const driver = await loadSqlite();
 const root = temporaryDirectory();
@@ -231,7 +232,7 @@ test.each(["state.db", "log.db"])(
     write(storage, "a");
     await storage.close();
     for (let at = 16; at < 100; at++) {
-      for (const bit of [1, 64]) {
+      for (const bit of sample([1, 64], 2, at)) {
         const path = copyOf(storage);
         rmSync(join(path, "reserve"), { force: true });
         change(path, name, (bytes) => bytes[at] ^= bit);

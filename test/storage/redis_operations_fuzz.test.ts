@@ -7,6 +7,7 @@ import process from "node:process";
 import { fileURLToPath } from "node:url";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { fuzzRedisOperations } from "./redis_operations_fuzz.ts";
+import { sample } from "../sample.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url).href);
 const directory = mkdtempSync(join(tmpdir(), "balsa-fuzz-ops-"));
@@ -21,7 +22,7 @@ const seeds = FUZZ_SEED !== undefined
   ? [Number(FUZZ_SEED)]
   : FUZZ_SEEDS !== undefined
   ? Array.from({ length: Number(FUZZ_SEEDS) }, (_, i) => i + 1)
-  : [1, 2, 10, 3, 4, 77, 5, 6, 80];
+  : sample([1, 2, 10, 3, 4, 77, 5, 6, 80], 3, 2);
 
 for (const seed of seeds) {
   test(`the model and the storage agree on random calls, seed ${seed}`, () => {

@@ -26,7 +26,7 @@ async function runBun(cwd: string, args: readonly string[]): Promise<Run> {
   const child = spawn(process.execPath, args, {
     cwd,
     // Servers must run from the patched source.
-    env: { ...process.env, NO_COLOR: "1", BALSA_RUNTIME: "bun" },
+    env: { ...process.env, NO_COLOR: "1", BALSA_RUNTIME: "bun", BALSA_TEST_EXHAUSTIVE: "1" },
     stdio: ["ignore", "pipe", "pipe"],
     timeout: TIME_OUT_MS,
   });

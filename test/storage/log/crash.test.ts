@@ -11,6 +11,7 @@ import { openRaftLog } from "../../../src/storage/log/raft_log.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { entry, plain, stored, temporaryDirectory } from "./fixture.ts";
 import { testWith } from "../../machine.ts";
+import { oneOf } from "../../sample.ts";
 
 const driver = await loadSqlite();
 const WRITER = fileURLToPath(new URL("writing_process.ts", import.meta.url).href);
@@ -65,7 +66,8 @@ test("every append acknowledged before kill -9 is there after a reopen", async (
 }, 180_000);
 
 for (const point of CRASH_POINTS.filter((each) => /^(switch|append_in)/.test(each))) {
-  test.each(["inline", "worker"])(`kill -9 at ${point} loses nothing (%s)`, (writer) => {
+  const writers = oneOf(["inline", "worker"], point);
+  test.each(writers)(`kill -9 at ${point} loses nothing (%s)`, (writer) => {
     // The later passes come after a compaction, when databases are used again.
     for (const pass of /created|append/.test(point) ? [1, 1] : [1, 5, 2]) {
       const run = spawnSync(process.execPath, [WRITER, path, "2000", writer], {

@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { AwsClient } from "aws4fetch";
 import { runBalsa } from "../../cli/run_balsa.ts";
-import { serverPath, testWithServer, TURNS } from "../../machine.ts";
+import { serverPath, spreadTurns, testWithServer } from "../../machine.ts";
 import { cleanupAll, freePort, launch, scratchDirectory, startBalsa, until } from "../harness.ts";
 import { backedUp, call, FAST } from "./backed_up.ts";
 
@@ -45,7 +45,7 @@ testWithServer("WEED")(
   "each runtime backs up to a real S3 server, also after it was emptied",
   async () => {
     const endpoint = await startSeaweed();
-    for (const { runtime } of TURNS.filter(({ isMissing }) => !isMissing)) {
+    for (const { runtime } of spreadTurns(import.meta.file).filter(({ isMissing }) => !isMissing)) {
       const url = `s3://bucket/${runtime} backups`;
       const at = ["--backup-endpoint", endpoint];
       const args = ["--backup-to", url, ...at, ...FAST];

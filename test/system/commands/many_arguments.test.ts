@@ -6,6 +6,7 @@ import { commands } from "../../../src/commands/table.ts";
 import { TURNS } from "../../machine.ts";
 import { balsaCommand, cleanupAll, type Server, startBalsa } from "../harness.ts";
 import { encodeCommand, RespClient } from "../resp_client.ts";
+import { sample } from "../../sample.ts";
 
 afterAll(cleanupAll);
 
@@ -157,7 +158,7 @@ describe("deno with a small stack", () => {
 
   test("each variadic command answers a long list of any words", async () => {
     const client = await RespClient.open(balsa.port);
-    for (const name of VARIADIC) {
+    for (const name of sample(VARIADIC, 2)) {
       await ask(client, "DEL", expanded("DEL 1"));
       await ask(client, name, expanded(`${name} {1}`));
     }

@@ -8,6 +8,7 @@ import { testWhere } from "../../machine.ts";
 import { TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, type Server, startBalsa, until } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
+import { IS_EXHAUSTIVE, sample } from "../../sample.ts";
 
 const MIB = 2 ** 20;
 const LONG = 800_000;
@@ -31,10 +32,14 @@ const limitOf = async (client: RespClient) =>
   Number(/command_memory_limit:(\d+)/.exec(String(await client.command("INFO", "memory")))![1]) /
   MIB;
 
+/** The sample leaves out these keys, and the commands that use them. */
+const LEFT_OUT = IS_EXHAUSTIVE ? [] : ["set", "zset", "stream", "few", "wide list"];
+const isSampled = (argv: readonly string[]) => !argv.some((word) => LEFT_OUT.includes(word));
+
 /** Keys of 60 to 100 MB each: no node of 256 MB can hold one several times. */
 async function fill(client: RespClient): Promise<void> {
   const send = async (commands: readonly (readonly string[])[]) => {
-    const replies = await client.pipeline(commands);
+    const replies = await client.pipeline(commands.filter(isSampled));
     expect(replies.filter((reply) => reply instanceof RespError)).toEqual([]);
   };
   for (let j = 0; j < 60; j++) {
@@ -58,7 +63,7 @@ async function fill(client: RespClient): Promise<void> {
       ["XADD", "wide stream", "*", "f", value],
     ]);
   }
-  expect(await run(client, "XGROUP", "CREATE", "stream", "g", "0")).toBe("OK");
+  await send([["XGROUP", "CREATE", "stream", "g", "0"]]);
   expect(await run(client, "JSON.SET", "json", "$", JSON.stringify(Array(5000).fill(0)))).toBe(
     "OK",
   );
@@ -148,7 +153,7 @@ testInGroup("in 256 MB, each command runs or is refused, and the node starts aga
     await until(async () => await limitOf(client) === 16, "the limit of the smaller machine");
     const shown = (argv: readonly string[]) => argv.join(" ").slice(0, 80);
     const answer = async (argv: readonly string[]) => await run(client, ...argv).catch(String);
-    for (const argv of REFUSED) {
+    for (const argv of sample(REFUSED.filter(isSampled), 2)) {
       expect([shown(argv), (await answer(argv)).slice(0, OOM.length)]).toEqual([shown(argv), OOM]);
     }
     await run(client, "MULTI");
@@ -160,7 +165,7 @@ testInGroup("in 256 MB, each command runs or is refused, and the node starts aga
     expect([...queued]).toEqual(["QUEUED", expect.stringContaining(OOM)]);
     expect(await run(client, "EXEC")).toStartWith("EXECABORT");
     expect(await run(client, "EXISTS", "new", "new1")).toBe("0");
-    for (const [argv, reply] of SERVED) {
+    for (const [argv, reply] of SERVED.filter(([argv]) => isSampled(argv))) {
       expect([shown(argv), await answer(argv)]).toEqual([shown(argv), reply]);
     }
 

@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { TestCluster } from "../cluster/cluster.ts";
 import { RespClient } from "../resp_client.ts";
+import { sample } from "../../sample.ts";
 
 let cluster: TestCluster;
 beforeAll(async () => void (cluster = await TestCluster.start()));
@@ -19,7 +20,9 @@ async function seenDuring(work: Promise<unknown>, probe: () => Promise<unknown>)
   return seen.size;
 }
 
-test.each(["pipeline", "transactions", "connections"])("slow scripts: %s", async (kind) => {
+const KINDS = ["pipeline", "transactions", "connections"];
+
+test.each(sample(KINDS, 3))("slow scripts: %s", async (kind) => {
   const leader = await cluster.leader();
   const open = () => RespClient.open(leader.port);
   const script = ["EVAL", `for i = 1, 1.5e7 do end return redis.call('INCR', '${kind}')`, "0"];
@@ -34,7 +37,7 @@ test.each(["pipeline", "transactions", "connections"])("slow scripts: %s", async
   for (const client of clients) client.close();
 });
 
-test.each(["linearizable", "stale"])("slow reads: %s", async (level) => {
+test.each(sample(["linearizable", "stale"], 2))("slow reads: %s", async (level) => {
   const leader = await cluster.leader();
   const client = await RespClient.open(leader.port);
   await client.command("MSET", "a", "a".repeat(6000), "b", "b".repeat(6000));

@@ -7,17 +7,26 @@ import { Prng } from "../../../src/base/prng.ts";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, scratchDirectory, until } from "../harness.ts";
 import { balsa, problemsAt, repairsOf, whole } from "./support.ts";
+import { IS_EXHAUSTIVE } from "../../sample.ts";
 
 afterEach(cleanupAll);
 
 const SEED = Number(process.env.DAMAGE_SEED ?? 1);
 const ROUNDS = Number(process.env.DAMAGE_ROUNDS ?? 16);
+const IS_SAMPLE = !IS_EXHAUSTIVE && process.env.DAMAGE_ROUNDS === undefined;
 const BLOCK_BYTES = 4096;
 const numbers = (count: number) => Array.from({ length: count }, (_, n) => n);
 const READS = [
   ...numbers(1500).map((n) => `GET key:${n}`),
   ...["HGETALL hash", "ZRANGE zset 0 -1 WITHSCORES", "XRANGE stream - +", "KEYS *", "GET counter"],
 ].map((line) => line.split(" "));
+
+/** The sample ends after a quarter of the rounds, as soon as a node has noticed some damage. */
+function goesOn(round: number, rounds: number, isNoticed: boolean): boolean {
+  return round < (IS_SAMPLE && isNoticed ? rounds / 4 : rounds);
+}
+
+const hasRepaired = ({ nodes }: TestCluster) => nodes.some((node) => repairsOf(node) > 0);
 
 async function fill(node: ClusterNode): Promise<void> {
   const lines = numbers(1500).flatMap((n) => [
@@ -75,7 +84,7 @@ test("a single node gives no wrong value, or stops and names the file", async ()
   await node.stop();
   cpSync(node.data, stopped, { recursive: true });
   let refusals = 0;
-  for (let round = 0; round < ROUNDS; round++) {
+  for (let round = 0; goesOn(round, ROUNDS, refusals > 0); round++) {
     await node.wipe();
     cpSync(round % 2 === 0 ? killed : stopped, node.data, { recursive: true });
     const what = damage(node.data, random);
@@ -105,7 +114,8 @@ test("a cluster gives no wrong value, loses no write, and repairs itself", async
   const cluster = await TestCluster.start();
   await fill(cluster.nodes[0]);
   const expected = await read(cluster.nodes[0]);
-  for (let round = 0; round < ROUNDS; round++) {
+  let round = 0;
+  for (; goesOn(round, ROUNDS, hasRepaired(cluster)); round++) {
     const node = cluster.nodes[random.below(3)];
     expected[READS.length - 1] = `${await node.command("INCR", "counter")}`;
     await (round % 2 === 0 ? node.kill9() : node.stop());
@@ -121,8 +131,8 @@ test("a cluster gives no wrong value, loses no write, and repairs itself", async
     }, what);
     expect(await read(node), what).toEqual(expected);
   }
-  expect(expected.at(-1)).toBe(`${20 + ROUNDS}`);
-  expect(cluster.nodes.some((node) => repairsOf(node) > 0)).toBe(true);
+  expect(expected.at(-1)).toBe(`${20 + round}`);
+  expect(hasRepaired(cluster)).toBe(true);
 }, 600_000);
 
 /** Zeroes or removes a file of the log or of state.db, or puts an older copy in its place. */
@@ -143,7 +153,7 @@ test(
     const random = new Prng(SEED);
     const cluster = await TestCluster.start();
     let count = 0;
-    for (let round = 0; round < ROUNDS / 4; round++) {
+    for (let round = 0; goesOn(round, ROUNDS / 4, hasRepaired(cluster)); round++) {
       const first = random.below(3);
       const [intact, damaged, lagging] = [0, 1, 2].map((at) => cluster.nodes[(first + at) % 3]);
       await whole(cluster);
@@ -176,7 +186,7 @@ test(
       }
       expect(await problemsAt(intact), what).not.toContain("writes_lost");
     }
-    expect(cluster.nodes.some((node) => repairsOf(node) > 0)).toBe(true);
+    expect(hasRepaired(cluster)).toBe(true);
   },
   600_000,
 );

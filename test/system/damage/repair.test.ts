@@ -3,10 +3,11 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
 import { MEMBERSHIP } from "../../../src/storage/repair_records.ts";
-import { TURNS } from "../../machine.ts";
+import { spreadTurns } from "../../machine.ts";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, sleep, until } from "../harness.ts";
 import { balsa, edit, makeStale, problemsAt, repairsOf, whole } from "./support.ts";
+import { sample } from "../../sample.ts";
 
 afterEach(cleanupAll);
 
@@ -37,7 +38,7 @@ async function repaired(cluster: TestCluster, node: ClusterNode, count = 1): Pro
   );
 }
 
-for (const { runtime, isMissing, title } of TURNS) {
+for (const { runtime, isMissing, title } of spreadTurns(import.meta.file)) {
   test.skipIf(isMissing)(`a leader that reads a damaged row repairs itself, ${title}`, async () => {
     const { cluster, leader, followers } = await start({ runtimes: [runtime, runtime, runtime] });
     const id = await idOf(leader);
@@ -170,16 +171,19 @@ test("a replica repairs what a stale read meets, and never answers from an empty
   }
 });
 
-test.each(["state", "log"] as const)("the repair of the %s survives crashes", async (part) => {
-  const { cluster, followers: [node, other] } = await start();
-  for (const point of ["repair_decided", "repair_set_aside"]) {
-    await node.stop();
-    DAMAGE[part](node);
-    const value = await other.command("INCR", "counter");
-    node.start({ BALSA_TEST_CRASH: point });
-    await until(() => !node.isRunning, point);
-    node.start();
-    await whole(cluster);
-    expect(await node.command("GET", "counter")).toBe(`${value}`);
-  }
-});
+test.each(sample(["state", "log"] as const, 2))(
+  "the repair of the %s survives crashes",
+  async (part) => {
+    const { cluster, followers: [node, other] } = await start();
+    for (const point of ["repair_decided", "repair_set_aside"]) {
+      await node.stop();
+      DAMAGE[part](node);
+      const value = await other.command("INCR", "counter");
+      node.start({ BALSA_TEST_CRASH: point });
+      await until(() => !node.isRunning, point);
+      node.start();
+      await whole(cluster);
+      expect(await node.command("GET", "counter")).toBe(`${value}`);
+    }
+  },
+);

@@ -7,6 +7,7 @@ import { describeWhere, testWhere } from "../../machine.ts";
 import { cleanupAll, scratchDirectory, startRedis } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { CAN_RUN_IMAGE, Image, IMAGE_REQUIREMENT } from "./buildah.ts";
+import { sample } from "../../sample.ts";
 
 afterAll(cleanupAll);
 
@@ -80,13 +81,17 @@ describeWhere(CAN_RUN_IMAGE, IMAGE_REQUIREMENT)("the image", () => {
     expect([node.exposedPorts, node.health()]).toEqual([[6380], "healthy"]);
   });
 
-  test.each([
-    [NO_CAPABILITIES, 0],
-    [["--cap-drop", "CAP_CHOWN,CAP_DAC_OVERRIDE,CAP_FOWNER"], 10001],
-    [["--user", "redis", ...NO_CAPABILITIES], 999],
-    [["--user", "1234:1234"], 1234],
-    [["--env", "SKIP_DROP_PRIVS=1"], 0],
-  ])("with %j, runs twice on a new volume as user %d", async (flags, user) => {
+  test.each(sample<[string[], number]>(
+    [
+      [NO_CAPABILITIES, 0],
+      [["--cap-drop", "CAP_CHOWN,CAP_DAC_OVERRIDE,CAP_FOWNER"], 10001],
+      [["--user", "redis", ...NO_CAPABILITIES], 999],
+      [["--user", "1234:1234"], 1234],
+      [["--env", "SKIP_DROP_PRIVS=1"], 0],
+    ],
+    3,
+    2,
+  ))("with %j, runs twice on a new volume as user %d", async (flags, user) => {
     const volume = image.newVolume();
     for (const count of ["1", "2"]) {
       const node = await image.run(["redis-server", ...PASSWORD], { flags, volume });
@@ -96,7 +101,7 @@ describeWhere(CAN_RUN_IMAGE, IMAGE_REQUIREMENT)("the image", () => {
     }
   });
 
-  test.each([[0, 10001], [1000, 1000]])(
+  test.each(sample([[0, 10001], [1000, 1000]], 2))(
     "on a volume with other files of user %d, runs as %d and leaves them alone",
     async (owner, user) => {
       const volume = volumeOf(owner, { ".gitkeep": "", "notes.txt": "text" });
@@ -110,7 +115,7 @@ describeWhere(CAN_RUN_IMAGE, IMAGE_REQUIREMENT)("the image", () => {
     },
   );
 
-  test.each([999, 0])(
+  test.each(sample([999, 0], 2))(
     "imports a dump of user %d, saves over it, and reports its return",
     async (owner) => {
       const volume = volumeOf(owner, { "dump.rdb": dump });

@@ -6,6 +6,7 @@ import { explain } from "../../../src/checker/check.ts";
 import { type ClusterNode, SLOW_POLL_MS, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
+import { sample } from "../../sample.ts";
 
 const LONG = 180_000;
 /** Logs larger than this are purged. */
@@ -132,7 +133,7 @@ const INLINE = POINTS.map((point) => [point, "inline"] as const);
 const ON_WORKER = POINTS.filter((point) => point.startsWith("append"))
   .map((point) => [point, "worker"] as const);
 
-for (const [point, writer] of [...INLINE, ...ON_WORKER]) {
+for (const [point, writer] of sample([...INLINE, ...ON_WORKER], 2)) {
   test(`kill -9 at ${point} (${writer}): starts clean, catches up`, async () => {
     const node = await crash(point, writer);
     expect(node.lastExit?.signal).toBe("SIGKILL");

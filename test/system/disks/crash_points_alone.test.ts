@@ -7,6 +7,7 @@ import { explain } from "../../../src/checker/check.ts";
 import { ClusterNode } from "../cluster/cluster.ts";
 import { cleanupAll, DEFAULT_RUNTIME, freePort, scratchDirectory, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
+import { sample } from "../../sample.ts";
 
 // In a cluster, a node that lost acknowledged entries would get them back from other nodes. So this
 // test uses a single node.
@@ -76,13 +77,12 @@ const POINTS = CRASH_POINTS.filter((point) =>
   !/^(send|receive|install|repair|switch_created|append_in)/.test(point)
 );
 const ON_WORKER = POINTS.filter((point) => point.startsWith("append"));
+const CASES = [
+  ...POINTS.map((each) => [each, "inline"] as const),
+  ...ON_WORKER.map((each) => [each, "worker"] as const),
+];
 
-for (
-  const [point, writer] of [
-    ...POINTS.map((each) => [each, "inline"] as const),
-    ...ON_WORKER.map((each) => [each, "worker"] as const),
-  ]
-) {
+for (const [point, writer] of sample(CASES, 2, 1)) {
   test(`kill -9 of a node that is alone at ${point} (${writer}): starts clean`, async () => {
     await writesGoOn();
     await node.kill9();

@@ -13,6 +13,7 @@ import { TestCertificates } from "../cluster/certificates.ts";
 import { stallable } from "../cluster/stalled_log.ts";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { sample } from "../../sample.ts";
 
 const PRELOAD = fileURLToPath(new URL("live_bytes.ts", import.meta.url).href);
 
@@ -235,7 +236,7 @@ function expectTrue(ratio: number): void {
 
 const OPTIONS = { runtime: "bun", args: ["--log-writer", "inline"], env: ENV } as const;
 
-test.each(FILLS)("the memory of %s is in the account %s", async (_, name, fill) => {
+test.each(sample(FILLS, 2))("the memory of %s is in the account %s", async (_, name, fill) => {
   expectTrue((await growthOf(await startBalsa(OPTIONS), name, fill)).live);
 });
 

@@ -4,7 +4,9 @@ import { expect } from "bun:test";
 import { type Server, startBalsa, until } from "../harness.ts";
 import { textOf } from "../resp_client.ts";
 import { MIB, times, Visitor } from "./consumers.ts";
-import { testIn256Mb } from "./small_node.ts";
+import { sweepInMb } from "./small_node.ts";
+
+const testIn256Mb = sweepInMb(256);
 
 const LONG = "x".repeat(15 * MIB);
 

@@ -5,10 +5,10 @@ import { planMemory } from "../../../src/server/memory/plan.ts";
 import { sleep, startBalsa } from "../harness.ts";
 import { textOf } from "../resp_client.ts";
 import { encoded, MIB, Visitor, withNames } from "./consumers.ts";
-import { testInMb } from "./small_node.ts";
+import { sweepInMb } from "./small_node.ts";
 
 const LIMIT_MIB = planMemory(512 * MIB).commandBytes / MIB;
-const test = testInMb(512);
+const test = sweepInMb(512);
 
 /** Opens connections that hold 4 MB each. */
 async function occupy(visitor: Visitor, count: number): Promise<void> {

@@ -5,7 +5,9 @@ import { TestCertificates } from "../cluster/certificates.ts";
 import { freePort, startBalsa, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { times, Visitor } from "./consumers.ts";
-import { testIn256Mb } from "./small_node.ts";
+import { sweepInMb } from "./small_node.ts";
+
+const testIn256Mb = sweepInMb(256);
 
 const SUBSCRIBERS = 500;
 const SUBSCRIPTIONS = [

@@ -6,7 +6,7 @@ import { TestCertificates } from "../cluster/certificates.ts";
 import { freePort, startBalsa } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { times } from "./consumers.ts";
-import { testIn256Mb } from "./small_node.ts";
+import { BUN_AND_DENO, testIn256Mb } from "./small_node.ts";
 
 testIn256Mb("incomplete handshakes leave no memory behind", async (options) => {
   const env = (await TestCertificates.make("localhost")).environmentOf("localhost", "off");
@@ -21,4 +21,4 @@ testIn256Mb("incomplete handshakes leave no memory behind", async (options) => {
   const info = await (await RespClient.open(server.port)).command("INFO", "memory");
   await server.kill9();
   expect(info).toContain("budget_collections:0\r\n");
-});
+}, BUN_AND_DENO);

@@ -3,10 +3,11 @@
 import { expect } from "bun:test";
 import { randomUUID } from "node:crypto";
 import { Prng } from "../../../src/base/prng.ts";
-import { sleep, startBalsa, until } from "../harness.ts";
+import { type Runtime, sleep, startBalsa, until } from "../harness.ts";
 import { textOf } from "../resp_client.ts";
 import { CONSUMERS, DOCUMENT, encoded, MIB, times, Visitor, withNames } from "./consumers.ts";
 import { testInMb } from "./small_node.ts";
+import { sample } from "../../sample.ts";
 
 testInMb(512)("full accounts and the largest values fit into the heap", async (options) => {
   const node = await startBalsa(options);
@@ -32,7 +33,7 @@ testInMb(512)("full accounts and the largest values fit into the heap", async (o
   await until(async () => await next.command("SET", "large", value) === "OK", "free memory");
   await until(async () => await next.command("GET", "large") === value, "the value");
   await node.kill9();
-}, ["deno", "node"]);
+}, sample<Runtime>(["deno", "node"], 2));
 
 testInMb(2048)("the plan follows the heap limit that flags have set", async (options) => {
   const isNode = options.runtime === "node";

@@ -4,7 +4,9 @@ import { expect } from "bun:test";
 import { startBalsa, until } from "../harness.ts";
 import { RespClient, textOf } from "../resp_client.ts";
 import { MIB, times } from "./consumers.ts";
-import { testIn256Mb } from "./small_node.ts";
+import { sweepInMb } from "./small_node.ts";
+
+const testIn256Mb = sweepInMb(256);
 
 function test(title: string, run: (client: RespClient, url: string) => Promise<void>): void {
   testIn256Mb(title, async (options) => {

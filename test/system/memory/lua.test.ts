@@ -7,7 +7,9 @@ import { startBalsa } from "../harness.ts";
 import { RespClient, RespError } from "../resp_client.ts";
 import { issue, login } from "../tenants/logins.ts";
 import { MIB } from "./consumers.ts";
-import { testIn256Mb } from "./small_node.ts";
+import { sweepInMb } from "./small_node.ts";
+
+const testIn256Mb = sweepInMb(256);
 
 /** Returns the kinds of replies to a series of commands: "ok", or the code of an error. */
 type Send = (count: number, make: (at: number) => string[]) => Promise<string[]>;

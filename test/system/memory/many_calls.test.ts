@@ -4,7 +4,9 @@ import { expect } from "bun:test";
 import { startBalsa, until } from "../harness.ts";
 import { textOf } from "../resp_client.ts";
 import { MIB, times, Visitor } from "./consumers.ts";
-import { testIn256Mb } from "./small_node.ts";
+import { sweepInMb } from "./small_node.ts";
+
+const testIn256Mb = sweepInMb(256);
 
 const COUNT = "for i = 2, ARGV[1] do redis.call('INCR', 'counter') end " +
   "return redis.call('INCR', 'counter')";

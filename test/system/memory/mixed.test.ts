@@ -1,6 +1,6 @@
 /**
  * All kinds of consumers at random: with and without TLS, and through a proxy. MIXED_SECONDS is the
- * time for all four tests, MIXED_SEED chooses the consumers, and MIXED_MB is the memory of a node.
+ * time for all four setups, MIXED_SEED chooses the consumers, and MIXED_MB is the memory of a node.
  */
 
 import { afterAll, expect } from "bun:test";
@@ -24,6 +24,7 @@ import { RespClient, textOf } from "../resp_client.ts";
 import { CONSUMERS, MIB, type Ports, times, Visitor } from "./consumers.ts";
 import { startProxy } from "../proxy/harness.ts";
 import { TestCertificates } from "../cluster/certificates.ts";
+import { sample } from "../../sample.ts";
 
 const DURATION_MS = Number(process.env.MIXED_SECONDS ?? 60) * 1000 / 4;
 const SEED = Number(process.env.MIXED_SEED ?? 1);
@@ -158,7 +159,7 @@ async function mix(
 }
 
 const SETUPS = [["bun", 1], ["bun", 3], ["deno", 1], ["deno", 3]] as const;
-for (const [at, [runtime, count]] of SETUPS.entries()) {
+for (const [at, [runtime, count]] of sample([...SETUPS.entries()], 3)) {
   const canRun = probe !== undefined && balsaCommand(runtime) !== undefined;
   testWhere(canRun, `cgroups and ${runtime}`)(
     `${count} on ${runtime}: no node dies in ${MEMORY_MB} MB`,

@@ -12,7 +12,7 @@ import { startProxy } from "../proxy/harness.ts";
 import { Listeners, WAYS_IN } from "../ways_in.ts";
 import { MIB, times } from "./consumers.ts";
 import { ORDINARY_LOADS, storeFiles, storePages, together } from "./ordinary_loads.ts";
-import { testIn256Mb } from "./small_node.ts";
+import { sweepInMb, testIn256Mb } from "./small_node.ts";
 
 const VALUE = "v".repeat(10_000);
 const PAIR = encodeCommand(["SET", "k", VALUE]) + encodeCommand(["GET", "k"]);
@@ -58,7 +58,9 @@ testIn256Mb("ordinary loads pass behind a proxy with 64 MB of buffers", async (o
   await node.kill9();
 }, ["binary"]);
 
-testIn256Mb("600 uploads wait in a proxy that has more memory than its node", async (options) => {
+const testBurst = sweepInMb(256);
+
+testBurst("600 uploads wait in a proxy that has more memory than its node", async (options) => {
   const node = await startBalsa({ ...options, args: ["--memory-mb=213"] });
   const { port, httpPort } = await startProxy([node.port], ["--buffer-mb=512"]);
   await storePages(() => RespClient.open(port), 600);
@@ -71,14 +73,14 @@ testIn256Mb("600 uploads wait in a proxy that has more memory than its node", as
   await node.kill9();
 }, ["binary"]);
 
-testIn256Mb("uploads take turns when both the proxy and its node are short", async (options) => {
+testBurst("uploads take turns when both the proxy and its node are short", async (options) => {
   const node = await startBalsa({ ...options, args: ["--memory-mb=213"] });
   const { port } = await startProxy([node.port], ["--buffer-mb=32"]);
   await together(() => RespClient.open(port), 50, () => [["SET", "k", VALUE.repeat(200)]]);
   await node.kill9();
 }, ["binary"]);
 
-testIn256Mb("900 pipelines of medium writes wait", async (options) => {
+testBurst("900 pipelines of medium writes wait", async (options) => {
   const node = await startBalsa({ ...options, args: ["--memory-mb=213"] });
   const set = ["SET", "k", VALUE.repeat(5)];
   await together(() => RespClient.open(node.port), 900, () => [set, set]);
@@ -164,13 +166,3 @@ test("a pipeline beyond --memory-mb gets its first replies, and then the reason"
   expect(client.unread.slice(0, 11)).toBe("+OK\r\n$10000");
   expect(client.unread.slice(-200)).toMatch(/\r\n-ERR Protocol error: too long pipeline .*\r\n$/);
 }, 90_000);
-
-testIn256Mb("HTTP bodies wait for their turn, with or without a length", async (options) => {
-  const { httpPort } = await startBalsa(options);
-  const value = new Blob(["v".repeat(2 * MIB)]);
-  const replies = await Promise.all(times(40, async (at) => {
-    const body = at % 4 === 0 ? value : value.stream().pipeThrough(new TransformStream());
-    return (await fetch(`http://127.0.0.1:${httpPort}/set/${at}`, { method: "POST", body })).text();
-  }));
-  expect(new Set(replies)).toEqual(new Set(['{"result":"OK"}']));
-});

@@ -4,7 +4,9 @@ import { expect } from "bun:test";
 import { startBalsa, until } from "../harness.ts";
 import { type RespClient, textOf } from "../resp_client.ts";
 import { encoded, MIB, times, Visitor } from "./consumers.ts";
-import { testIn256Mb } from "./small_node.ts";
+import { sweepInMb } from "./small_node.ts";
+
+const testIn256Mb = sweepInMb(256);
 
 /** Commands count the same on all runtimes, so one is enough. */
 function test(title: string, run: (client: RespClient, visitor: Visitor) => Promise<void>): void {

@@ -6,7 +6,7 @@ import { freePort, startBalsa, until } from "../harness.ts";
 import { startProxy } from "../proxy/harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { MIB, times, Visitor } from "./consumers.ts";
-import { testIn256Mb } from "./small_node.ts";
+import { BUN_AND_DENO, testIn256Mb } from "./small_node.ts";
 
 const BODY = Buffer.alloc(MIB, "x");
 const HEAD = "POST /set/upload HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n" +
@@ -33,10 +33,10 @@ testIn256Mb("a node survives 500 concurrent uploads over HTTPS", async (options)
   await until(async () => await upload(visitor) === "200", "the end of the overload");
   visitor.leave();
   await server.kill9();
-});
+}, BUN_AND_DENO);
 
 testIn256Mb(
-  "uploads that wait are complete, also half-closed or through a proxy",
+  "uploads that wait are complete, also half-closed, through a proxy or without a length",
   async (options) => {
     const server = await startBalsa(options);
     const proxy = await startProxy([server.port]);
@@ -47,6 +47,13 @@ testIn256Mb(
       );
       visitor.leave();
     }
+    const value = new Blob([BODY, BODY]);
+    const replies = await Promise.all(times(40, async (at) => {
+      const body = at % 4 === 0 ? value : value.stream().pipeThrough(new TransformStream());
+      const url = `http://127.0.0.1:${server.httpPort}/set/${at}`;
+      return (await fetch(url, { method: "POST", body })).text();
+    }));
+    expect(new Set(replies)).toEqual(new Set(['{"result":"OK"}']));
     await Promise.all([proxy.kill9(), server.kill9()]);
   },
 );

@@ -6,6 +6,7 @@ import { makeGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
 import { cleanupAll, startBalsa, until } from "../harness.ts";
 import { times, Visitor } from "./consumers.ts";
+import { sample } from "../../sample.ts";
 
 const CLIENTS = 1000;
 const group = existsSync("/proc/self/cgroup") ? makeGroup(256) : undefined;
@@ -31,7 +32,7 @@ const CASES = [
   ],
 ] as const;
 
-for (const [name, bytes, request, expected] of CASES) {
+for (const [name, bytes, request, expected] of sample(CASES, 2)) {
   testWhere(group !== undefined, "cgroups")(name, async () => {
     const server = await startBalsa({ runtime: "bun", wrapper: group!.wrapper });
     const visitor = new Visitor(server);

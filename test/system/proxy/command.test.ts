@@ -16,7 +16,7 @@ import {
 import { RespClient, textOf } from "../resp_client.ts";
 import { metricOf, startProxy } from "./harness.ts";
 import { startCluster } from "../../../cli/library/cluster.ts";
-import { TURNS } from "../../machine.ts";
+import { spreadTurns, TURNS } from "../../machine.ts";
 import { TestCertificates } from "../cluster/certificates.ts";
 
 afterAll(cleanupAll);
@@ -120,7 +120,7 @@ test("startCluster offers one, which looks like a single primary", async () => {
   }
 });
 
-for (const { runtime, title, isMissing } of TURNS) {
+for (const { runtime, title, isMissing } of spreadTurns(import.meta.file)) {
   test.skipIf(isMissing)(`a node in a long read still counts as serving: ${title}`, async () => {
     const proxy = await startProxy([(await startBalsa({ runtime })).port]);
     const script = "local x = 0 for i = 1, ARGV[1] do x = x + i % 7 end return 1";

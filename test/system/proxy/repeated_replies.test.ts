@@ -8,6 +8,7 @@ import { cleanupAll, freePort, type Server, until } from "../harness.ts";
 import { encodeCommand, RespClient, RespError } from "../resp_client.ts";
 import { DATA, LOCAL, NOT_MOVED, OF_TOPOLOGY } from "./command_rows.ts";
 import { metricOf, Network, startProxy } from "./harness.ts";
+import { sample } from "../../sample.ts";
 
 type Requests = string[][];
 
@@ -159,10 +160,13 @@ test("each command has a row, and the rows for data are valid requests", async (
   expect(wrong.flat()).toEqual([]);
 });
 
-for (const [name, way] of Object.entries(WAYS)) {
+const STARTS = [...DATA_CASES.keys()].filter((at) => at % CASES_AT_ONCE === 0);
+
+// In the sample, each case takes one of the ways.
+for (const [turn, [name, way]] of Object.entries(WAYS).entries()) {
   test(`${name}: commands on data keep their replies, and later writes do not wait`, async () => {
     const [got, wanted]: string[][] = [[], []];
-    for (let at = 0; at < DATA_CASES.length; at += CASES_AT_ONCE) {
+    for (const at of sample(STARTS, Object.keys(WAYS).length, turn)) {
       const cases = DATA_CASES.slice(at, at + CASES_AT_ONCE);
       const texts = cases.map((each) => formsOf(each, way).map((form) => form(way, each)).join(""));
       await direct.command("FLUSHALL");
@@ -181,10 +185,10 @@ for (const [name, way] of Object.entries(WAYS)) {
   }, 300_000);
 }
 
-for (const name of ["RESP3", "HTTP"] as const) {
+for (const [turn, name] of (["RESP3", "HTTP"] as const).entries()) {
   test(`${name}: other commands run again, and the writes around them once`, async () => {
     const way = WAYS[name];
-    for (const form of [inPipeline, inTransaction]) {
+    for (const form of sample([inTransaction, inPipeline], 2, turn)) {
       const run = async (to: Pick<Server, Way["port"]>) => {
         await direct.command("FLUSHALL");
         const exchanges = await Promise.all(LOCAL_CASES.map(() => open(to, way)));

@@ -1,7 +1,7 @@
 // The clients of a proxy share its connection to a node.
 
 import { afterAll, expect, test } from "bun:test";
-import { TURNS } from "../../machine.ts";
+import { spreadTurns } from "../../machine.ts";
 import { untilField } from "../cluster/pops.ts";
 import { cleanupAll, startBalsa, until } from "../harness.ts";
 import { encodeCommand, RespClient, textOf } from "../resp_client.ts";
@@ -50,7 +50,7 @@ test("a new connection ends the streams of one whose end has not reached the nod
   expect(await client.command("CLIENT", "LIST")).not.toContain("name=idle");
 });
 
-for (const { runtime, title, isMissing } of TURNS) {
+for (const { runtime, title, isMissing } of spreadTurns(import.meta.file)) {
   test.skipIf(isMissing)(
     `with little memory, large requests and replies wait: ${title}`,
     async () => {

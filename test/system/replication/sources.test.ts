@@ -1,7 +1,7 @@
 /** Following real servers: what they send in rare cases, and where following stops. */
 
 import { afterAll, afterEach, beforeAll, expect, test } from "bun:test";
-import { TURNS } from "../../machine.ts";
+import { spreadTurns } from "../../machine.ts";
 import { cleanupAll, freePort, type Server, startBalsa, until } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { caughtUp, contentsOf, infoOf } from "./contents.ts";
@@ -136,7 +136,7 @@ REDIS_7.describe("a cluster that follows", () => {
     expect(await infoOf(balsa.port)).toMatchObject({ slave_priority: "7", replica_announced: "0" });
   });
 
-  for (const { runtime, title, isMissing } of TURNS) {
+  for (const { runtime, title, isMissing } of spreadTurns(import.meta.file)) {
     test.skipIf(isMissing)(`takes very large writes on ${title}`, async () => {
       const { port, from, follow } = await startSource(REDIS_7, ["--repl-timeout", "600"]);
       const node = await startBalsa({ runtime, http: false });

@@ -6,6 +6,7 @@ import { cleanupAll, type Server, startBalsa, until } from "../harness.ts";
 import { type Decoded, RespClient, RespError } from "../resp_client.ts";
 import { caughtUp, contentsOf, infoOf } from "./contents.ts";
 import { PEERS, REDIS_7 } from "./peers.ts";
+import { sample } from "../../sample.ts";
 
 afterAll(cleanupAll);
 
@@ -128,7 +129,7 @@ test("the tables have every write command", () => {
   expect(names.filter((name) => !measured.includes(name))).toEqual([]);
 });
 
-for (const peer of PEERS) {
+for (const peer of sample(PEERS, 3, 1)) {
   peer.describe(`a replica ${peer.name}`, () => {
     let balsa: Server;
     let replica: Server;

@@ -1,9 +1,10 @@
 import { expect, test } from "bun:test";
 import { bunPath, runToEnd } from "../harness.ts";
+import { sample } from "../../sample.ts";
 
 const LONG = 300_000;
 
-test.each(["search/model", "search/results", "clients/scan"])(
+test.each(sample(["search/results", "search/model", "clients/scan"], 2))(
   "%s passes on aged data",
   async (name) => {
     const bun = ["env", "BALSA_RUNTIME=bun", "BALSA_TEST_ALL=", bunPath()];

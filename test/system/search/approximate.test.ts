@@ -3,6 +3,7 @@ import { Prng } from "../../../src/base/prng.ts";
 import { cleanupAll, startBalsa } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { blob, pick } from "./random_queries.ts";
+import { sample } from "../../sample.ts";
 
 afterAll(cleanupAll);
 
@@ -28,7 +29,7 @@ function nearest(index: string, field: string, count: number, to: readonly numbe
   return ["FT.SEARCH", index, `*=>[KNN ${count} @${field} $q]`, ...options];
 }
 
-test.each([["clustered", 0.7], ["unclustered", 100]])(
+test.each(sample<[string, number]>([["unclustered", 100], ["clustered", 0.7]], 2))(
   "approximate search finds the nearest of %s vectors",
   async (_, spread) => {
     const server = await startBalsa({ http: false });
