@@ -142,6 +142,7 @@ export class Aggregation implements StepContext {
           continue;
         }
         const values = property === "__key" ? undefined : valuesOf(index, source!, property);
+        if (values?.[0] === null && dialect < 3 && !row.has(name)) row.set(name, null);
         add(name, property, values === undefined ? key : propertyText(index, values, dialect));
       }
       yield row;
