@@ -39,7 +39,7 @@ const SECTIONS: Record<string, Section> = {
   keyspace: ({ group }) => keyspaceSection(group, DEFAULT_TENANT),
   keysizes: ({ group }) => keySizesSection(group.ops, DEFAULT_TENANT),
 };
-const NOT_IN_DEFAULT = new Set(["commandstats", "latencystats", "hotkeys", "keysizes", "threads"]);
+const NOT_IN_DEFAULT = new Set(["commandstats", "latencystats", "keysizes", "threads"]);
 /** Many programs ask for "all" every few seconds, and this section reads many keys. */
 const NOT_IN_ALL = "keysizes";
 

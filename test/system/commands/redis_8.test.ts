@@ -81,6 +81,7 @@ test("HOTKEYS counts what the keys cost, from START to STOP", async () => {
     "busy",
   ]);
   expect(await run("INFO hotkeys")).toContain("hotkeys-tracking-active:1");
+  expect(await run("INFO")).toContain("hotkeys-tracking-active:1");
   expect(await run("HOTKEYS STOP")).toBe("OK");
   await run(`SET later ${"x".repeat(5000)}`);
   const { "by-net-bytes": bytes, "tracking-active": isActive } = (await get())!;
