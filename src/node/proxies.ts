@@ -11,8 +11,11 @@ export function serveProxies(
   acceptHttp: ProxiedNode["acceptHttp"],
 ): Proxies {
   const proxies = new Proxies({
-    standing: () =>
-      standingOf(core.group!, metadata, core.server!.admission.separationGate.separation),
+    standing: () => {
+      // A proxy asks every node, including those that it does not use yet.
+      core.connections!.channels.recent.hasHadProxy = true;
+      return standingOf(core.group!, metadata, core.server!.admission.separationGate.separation);
+    },
     members: (viewpoint) =>
       endpointsOf(core.clusterView!.status(), "sentinel", viewpoint)
         .map(({ member: { id }, host, port }) => ({ id, host, port })),

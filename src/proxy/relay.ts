@@ -44,6 +44,9 @@ const GIVEN_UP_MS = 200;
 const WRITES_FIRST_MS = 1000;
 /** How much a closed client may still send. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
+/** A cache is invalidated after this long without a node. Noticing a silent one takes as long. */
+const UNTRACKED_MS = 2000;
+const INVALIDATE_ALL = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
 
 export type AboutClient = Pick<Hello, "protocol" | "client" | "port">;
 
@@ -103,6 +106,8 @@ export class Relay implements LinkEvents, Holder {
   /** Ticks are added up, since a pause of the proxy is no failure of a node. */
   #quietMs = 0;
   #stalledMs = 0;
+  /** For how long no node could have invalidated the client's cache. */
+  #untrackedMs = 0;
   /** Whether an attempt has failed, and no later one has got any further. */
   #hasFailed = false;
   /** The wait before it leaves a node. It grows with each move, as a request may stall every node. */
@@ -142,6 +147,7 @@ export class Relay implements LinkEvents, Holder {
     this.#mayReconnect = true;
     const isAtRest = !isWaiting && this.heldBytes === 0 && (this.#flags & ~FLAG.waits) === 0;
     if (isAtRest && (this.#link === undefined || this.#link.node === nodes.best)) return;
+    if (this.#flags & FLAG.caches) this.#reviewCache(intervalMs);
     if (this.#client.isBehind) this.#client.stalledMs += intervalMs;
     this.#stalledMs = isWaiting && (this.#hasFailed || !isServed)
       ? this.#stalledMs + intervalMs
@@ -209,6 +215,7 @@ export class Relay implements LinkEvents, Holder {
     }
     if (!(mark.flags & FLAG.unfenced)) this.#confirmed = this.#answered;
     this.#flags = mark.flags;
+    if (output.length > 0) this.#untrackedMs = 0;
     this.#sinceMs = Math.max(this.#sinceMs, mark.sinceMs);
     if (output.length > 0) this.#position = Math.max(this.#position, mark.position);
     for (const bytes of output) this.#client.write(bytes);
@@ -290,6 +297,17 @@ export class Relay implements LinkEvents, Holder {
       : 0;
     if (this.heldBytes !== before) buffers.grew(this, this.heldBytes - before);
     if (this.#input.length > buffers.limitBytes) tooLarge(this);
+  }
+
+  /** A client reads its cache without any request, so it must be told that its node is gone. */
+  #reviewCache(intervalMs: number): void {
+    const link = this.#link;
+    const wasDue = this.#untrackedMs >= UNTRACKED_MS;
+    const isTracked = link !== undefined && link.node.rank !== RANK.unused;
+    this.#untrackedMs = isTracked ? 0 : this.#untrackedMs + intervalMs;
+    if (wasDue || this.#untrackedMs < UNTRACKED_MS || this.#phase !== "open") return;
+    if (this.#flags & FLAG.pinned || link?.isAmidReply) this.closed();
+    else this.#client.write(toBuffer(INVALIDATE_ALL));
   }
 
   #takeOutput(link: Link): void {
@@ -421,6 +439,7 @@ export class Relay implements LinkEvents, Holder {
       flags: this.#flags,
       waitedMs: this.isIdle ? undefined : Math.floor(clock.monotonicMs() - this.#waitingMs),
       position: this.#position,
+      hasGap: (this.#link === undefined && (this.#flags & FLAG.subscribed) !== 0) || undefined,
       consistency,
     };
     const payload = jsonPayload(hello);
@@ -434,6 +453,9 @@ export class Relay implements LinkEvents, Holder {
     if (!this.#handsOver(link)) {
       const isBound = this.#flags & (FLAG.stays | FLAG.pinned | FLAG.watches | FLAG.unsettled);
       if (!isBound && this.#input.length === 0 && nodes.shouldLeave(link.node)) this.#unlink();
+      // New connections could not name it in REDIRECT any more.
+      const redirects = this.#flags & FLAG.caches && this.#flags & FLAG.pinned;
+      if (redirects && this.#input.length === 0 && nodes.shouldLeave(link.node)) this.closed();
       return;
     }
     const isSettled = link.sent === this.#answered || this.#flags & (FLAG.waits | FLAG.blocked);

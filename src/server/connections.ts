@@ -77,6 +77,8 @@ export interface ConnectionsOptions extends
   // What connections read from the Raft group.
   readonly versions: () => StateVersions;
   readonly hasLease: LoginsOptions["hasLease"];
+  /** The position of the entry that is being applied. */
+  readonly position: () => number;
   readonly touches: Touches;
   readonly replay: ReplayState;
   readonly waiters: Waiters;
@@ -337,6 +339,7 @@ export class Connections {
       this.hasHadSubscriber = true;
       this.#gatesChanged();
     }
+    this.channels.recent.tenants.add(session.tenantId);
     session.subscription ??= this.channels.of(session.tenantId).open({
       isSecure: session.isSecure,
       localAddress: session.localAddress,

@@ -75,6 +75,7 @@ export class Loop {
       passwordAlias: options.passwordAlias,
       renamedCommands: options.renamedCommands,
       hasLease: () => this.group.reads.hasLease(),
+      position: () => this.group.seenPosition,
       budget: options.budget,
       submit,
       runStep,

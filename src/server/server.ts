@@ -159,9 +159,9 @@ export class Server {
 
   /** Begins an attempt of a proxy's session on this node. */
   beginAttempt(start: AttemptStart, events: AttemptEvents): ProxySessionAttempt {
-    const { ownProxySessions, transactions, tracking } = this.#connections;
+    const { ownProxySessions, transactions, tracking, channels: { recent } } = this.#connections;
     const { versions } = this.#group;
-    const parts = { server: this, ownProxySessions, transactions, tracking, versions };
+    const parts = { server: this, ownProxySessions, transactions, tracking, recent, versions };
     return new ProxySessionAttempt(parts, start, events);
   }
 

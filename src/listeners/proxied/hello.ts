@@ -29,6 +29,7 @@ const HelloSchema = v.object({
   port: v.optional(offset),
   waitedMs: v.optional(v.pipe(offset, v.minValue(0))),
   position: v.optional(offset),
+  hasGap: v.optional(v.boolean()),
   consistency: v.optional(v.pipe(v.string(), v.transform(parseConsistency))),
 });
 

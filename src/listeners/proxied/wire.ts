@@ -85,6 +85,8 @@ export const FLAG = {
   unfenced: 1024,
   /** The node does not renew the window for now. */
   paused: 2048,
+  /** A client-side cache depends on the connection. Unless it is pinned, it speaks RESP3. */
+  caches: 4096,
 } as const;
 
 /** A point at which a connection can move. It has offsets in the input and in the output. */

@@ -1,4 +1,5 @@
 import type { Session } from "../../server/clients/session.ts";
+import { usesRedirect } from "../../server/clients/tracking.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
 import { FLAG, type StateChange } from "../proxied/wire.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
@@ -35,14 +36,17 @@ export class ConnectionState {
     this.#session = session;
   }
 
-  /** FLAG.stays, FLAG.pinned, FLAG.subscribed and FLAG.silent. */
+  /** FLAG.stays, FLAG.pinned, FLAG.caches, FLAG.subscribed and FLAG.silent. */
   get flags(): number {
-    const { type, tracking, monitor, fieldsets, replyMode } = this.#session;
+    const { type, tracking, monitor, fieldsets, replyMode, protocol } = this.#session;
+    // A client's ID means nothing on another node.
+    const redirects = usesRedirect(this.#session);
+    const caches = redirects || (tracking !== undefined && protocol === 3);
     const isPinned = this.#isPinned || type === "slave" || fieldsets.size > 0 ||
-      Boolean(tracking?.redirect);
+      redirects;
     const stays = this.#knowsNode || type !== "normal" || tracking !== undefined ||
       monitor !== undefined;
-    return (isPinned ? FLAG.pinned : 0) | (stays ? FLAG.stays : 0) |
+    return (isPinned ? FLAG.pinned : 0) | (stays ? FLAG.stays : 0) | (caches ? FLAG.caches : 0) |
       (type === "pubsub" ? FLAG.subscribed : 0) | (replyMode === "on" ? 0 : FLAG.silent);
   }
 

@@ -196,6 +196,7 @@ export class ProxiedSession extends RespSession {
       this.watches.isDirty = this.mayWatch = true;
     }
     this.#tunnel.attempt.invalidate(this);
+    this.#tunnel.attempt.sendMissedMessages(this);
     if (this.type === "pubsub") this.#tunnel.subscribed();
   }
 

@@ -10,6 +10,7 @@ import { CHANNEL_SPACES, PubSub, type PubSubRelay, type Subscriber } from "./pub
 import type { Deliveries } from "./deliveries.ts";
 import { ALL_SPACES } from "./missed_messages.ts";
 import type { PublishFlow } from "./publish_flow.ts";
+import { type LoggedMessage, RecentMessages } from "./recent_messages.ts";
 import { RemoteNames } from "./remote_names.ts";
 import { SentMessages } from "./sent_messages.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
@@ -42,6 +43,7 @@ export class Channels {
   /** The tenants that have used pub/sub on this node. */
   readonly hubs: Map<TenantId, PubSub> = new Map();
   readonly flow: PublishFlow;
+  readonly recent: RecentMessages;
   readonly #onMissed: (subscribers: number) => void;
   /** For each member that has been connected. */
   readonly #sent = new Map<NodeId, SentMessages>();
@@ -62,6 +64,7 @@ export class Channels {
   constructor({ peers, clock, deliveries, flow, onMissed }: ChannelsOptions) {
     this.#deliveries = deliveries;
     this.flow = flow;
+    this.recent = new RecentMessages(clock);
     this.#onMissed = onMissed;
     this.#peers = peers;
     this.#clock = clock;
@@ -170,6 +173,15 @@ export class Channels {
     this.#deliveries.run(tenant, bytes, () => hub.deliver(space, channel, payload));
   }
 
+  /** As `deliver`, and keeps it. A subscriber that moves here gets it in only one of these ways. */
+  deliverAndKeep(message: LoggedMessage): void {
+    const { tenant, space, channel, payload } = message;
+    this.#deliveries.run(tenant, channel.length + payload.length, () => {
+      this.recent.add(message);
+      return this.hubs.get(tenant)?.deliver(space, channel, payload) ?? 0;
+    });
+  }
+
   #relayOf(tenant: TenantId): PubSubRelay {
     const remote = (space: ChannelSpace) => this.#remote.get(spaceWord(tenant, space));
     return {
@@ -188,6 +200,7 @@ export class Channels {
       const [kind, tenant = DEFAULT_TENANT] = word.split(" ");
       const space = CHANNEL_SPACES.find((each) => each === kind);
       if (space === undefined) return;
+      this.recent.tenants.add(Number(tenant));
       names = new RemoteNames(
         space,
         (name, change) => {

@@ -117,7 +117,7 @@ export class KeyspaceEvents implements TouchListener {
       eventClass === "miss"
         ? pubsub.publish("channel", channel, payload)
         : notifications.publish(tenant, "channel", channel, payload);
-    if (eventClass !== "miss" && !pubsub.isHeard) return;
+    if (eventClass !== "miss" && !pubsub.isHeard && !channels.recent.keeps(tenant)) return;
     if (eventClass === "miss") {
       ops.work.pressure.copies(channels.peerCount * MISS_COPIES * (MESSAGE_BYTES + key.length));
     }

@@ -63,6 +63,8 @@ export interface ClientNotificationsOptions {
   readonly budget: Pick<MemoryBudget, "allocates" | "open" | "plan">;
   readonly channels: Channels;
   readonly publishToShards: ShardsView["publish"];
+  /** The position of the entry that is being applied. */
+  readonly position: () => number;
   readonly tracking: Tracking;
   readonly watchers: Watchers;
   readonly replay: ReplayState;
@@ -105,8 +107,8 @@ export class ClientNotifications implements Notifications {
     message: Bytes,
     isForAll = false,
   ): void {
-    const hub = this.#options.channels.hubs.get(tenant);
-    if (this.replay.isActive || (hub === undefined && !isForAll)) return;
+    const { hubs, recent } = this.#options.channels;
+    if (this.replay.isActive || !(isForAll || hubs.has(tenant) || recent.keeps(tenant))) return;
     const held = { tenant, space, channel, message, isForAll };
     if (!this.isHolding) return this.#send(held);
     // Messages for other shards count toward the memory of their command.
@@ -131,7 +133,10 @@ export class ClientNotifications implements Notifications {
   }
 
   #send({ tenant, space, channel, message, isForAll }: Message): void {
-    this.#options.channels.deliver(tenant, space, channel, message);
+    const { channels, position } = this.#options;
+    if (this.isHolding && channels.recent.keeps(tenant)) {
+      channels.deliverAndKeep({ tenant, space, channel, payload: message, position: position() });
+    } else channels.deliver(tenant, space, channel, message);
     if (isForAll) this.#options.publishToShards(tenant, channel, message);
   }
 

@@ -283,6 +283,10 @@ export class Subscription implements SubscriptionView {
     return this.#names[space].size;
   }
 
+  has(space: ChannelSpace, name: Bytes): boolean {
+    return this.#names[space].has(name);
+  }
+
   get #total(): number {
     const { channel, pattern, shard } = this.#names;
     return channel.size + pattern.size + shard.size;

@@ -119,6 +119,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   subscription: Subscription | undefined;
   /** CLIENT TRACKING; undefined when it is off. */
   tracking: TrackingState | undefined;
+  /** Whether a client has named this one in CLIENT TRACKING … REDIRECT. */
+  isRedirectTarget = false;
   /** Ends CLIENT TRACKING. */
   endTracking: (() => void) | undefined;
   /** MONITOR; undefined when it is off. */

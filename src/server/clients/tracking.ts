@@ -107,6 +107,14 @@ export class Tracking implements TouchListener {
     }
     session.tracking = { ...options, prefixes: [...prefixes], isCaching: false, isBroken: false };
     session.endTracking = () => this.disable(session);
+    const target = options.redirect === 0
+      ? undefined
+      : this.#options.sessions.get(options.redirect);
+    if (target?.tenantId === session.tenantId) {
+      target.isRedirectTarget = true;
+      // Its proxy must learn of that.
+      this.#options.answers.touch(target);
+    }
     this.#clients.set(session.id, session);
     if (this.#clients.size === 1) this.#options.touches.update();
   }
@@ -325,7 +333,7 @@ export class Tracking implements TouchListener {
       }
       to = target;
     }
-    if (to.protocol === 3 || (to !== session && to.type === "pubsub")) {
+    if (to.protocol === 3 || (tracking.redirect !== 0 && to.type === "pubsub")) {
       this.#deliver(to, invalidationOf(keys, to.protocol));
     }
   }
@@ -334,6 +342,12 @@ export class Tracking implements TouchListener {
     this.#options.answers.touch(session);
     session.deliver(message);
   }
+}
+
+/** Whether a client is at either end of a REDIRECT, or has subscribed in order to be. */
+export function usesRedirect({ tracking, isRedirectTarget, subscription }: Session): boolean {
+  if (isRedirectTarget) return true;
+  return tracking ? tracking.redirect !== 0 : subscription?.has("channel", CHANNEL) === true;
 }
 
 const INVALIDATIONS = { 2: new WeakMap<object, PushReply>(), 3: new WeakMap<object, PushReply>() };

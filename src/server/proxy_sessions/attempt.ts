@@ -13,6 +13,7 @@ import { Server } from "../server.ts";
 import type { Transactions } from "../transactions.ts";
 import type { AttemptView, Pending, Session } from "../clients/session.ts";
 import { type ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../resp/reply.ts";
+import type { RecentMessages } from "../clients/recent_messages.ts";
 import type { Tracking } from "../clients/tracking.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { SINCE } from "../../state_versions.ts";
@@ -44,6 +45,8 @@ export interface AttemptStart extends Omit<Resume, "kind" | "id" | "tenant"> {
   readonly waitedMs?: number;
   /** The client has seen the log up to this position. */
   readonly position?: number;
+  /** Whether it is a subscriber that gets no further message from its former node. Since 0.8.0. */
+  readonly hasGap?: boolean;
   /** The level of a client that chooses none. */
   readonly consistency?: Consistency;
 }
@@ -63,6 +66,7 @@ interface Parts {
   readonly ownProxySessions: OwnProxySessions;
   readonly transactions: Pick<Transactions, "repeat">;
   readonly tracking: Pick<Tracking, "invalidateAll">;
+  readonly recent: Pick<RecentMessages, "after">;
   readonly versions: { readonly current: number };
 }
 
@@ -337,6 +341,16 @@ export class ProxySessionAttempt implements AttemptView {
   invalidate(session: Session): void {
     this.#session = session;
     if (session.tracking !== undefined) this.#parts.tracking.invalidateAll(session);
+  }
+
+  /** Sends a restored subscriber the messages of the log that it has missed. */
+  sendMissedMessages(session: Session): void {
+    const { hasGap, position } = this.#start;
+    const { subscription, tenantId } = session;
+    if (!hasGap || !position || subscription === undefined) return;
+    const { recent, server } = this.#parts;
+    server.answers.touch(session);
+    for (const message of recent.after(position, tenantId, subscription)) session.deliver(message);
   }
 
   get #takesNotes(): boolean {

@@ -199,6 +199,14 @@ const SCRIPTS: Readonly<Record<string, string>> = {
     s< 1
     a: CLIENT TRACKING OFF
     a: CLIENT GETREDIR`,
+  "redirected, to itself": `
+    s: PING
+    s: CLIENT TRACKING ON REDIRECT {s} BCAST
+    s: SUBSCRIBE __redis__:invalidate
+    p: SET k 1
+    s< 1
+    p: FLUSHALL
+    s< 1`,
   "errors": `
     a: CLIENT TRACKING
     a: CLIENT TRACKING MAYBE
