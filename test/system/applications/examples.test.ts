@@ -1,0 +1,69 @@
+// Runs the programs of docs/clients.md on the manual's cluster.
+import { afterAll, beforeAll, expect } from "bun:test";
+import { spawnSync } from "node:child_process";
+import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { testWhere, testWith } from "../../machine.ts";
+import { cleanupAll, ROOT, scratchDirectory } from "../harness.ts";
+import { ManualCluster } from "../manual_cluster.ts";
+import {
+  GO,
+  GO_FLAGS,
+  JARS,
+  JVM_FLAGS,
+  NEEDS_GO,
+  NEEDS_JARS,
+  run,
+  trustFlags,
+} from "./workloads.ts";
+
+const PYTHON = process.env.BALSA_PYTHON ?? "/usr/bin/python3";
+const PAGE = readFileSync(join(ROOT, "docs/clients.md"), "utf8");
+
+let cluster: ManualCluster;
+let directory: string;
+
+beforeAll(async () => {
+  cluster = await ManualCluster.start();
+  directory = scratchDirectory();
+});
+afterAll(cleanupAll);
+
+/** Writes the page's program in this language to a file, and returns its path. */
+function example(language: string, name: string): string {
+  const file = join(directory, name);
+  writeFileSync(file, PAGE.split("```" + language + "\n")[1].split("```")[0]);
+  return file;
+}
+
+/** Runs a command through a proxy, and then directly. It may begin with variables. */
+async function expectVisits(command: readonly string[]): Promise<void> {
+  const [node] = cluster.nodes;
+  await node.command("SET", "visits", "40");
+  for (const [i, server] of [cluster.proxies[0], node].entries()) {
+    const output = await run(["env", `REDIS_URL=${cluster.urlOf(server)}`, ...command]);
+    expect(output.split("\n")).toContain(`${41 + i}`);
+  }
+}
+
+testWith("node")("the example in JavaScript", async () => {
+  symlinkSync(join(ROOT, "node_modules"), join(directory, "node_modules"));
+  const node = process.env.BALSA_NODE ?? "node";
+  await expectVisits([`NODE_EXTRA_CA_CERTS=${cluster.caFile}`, node, example("js", "visits.mjs")]);
+});
+
+const hasRedisPy = spawnSync(PYTHON, ["-c", "import redis"]).status === 0;
+testWhere(hasRedisPy, "python3-redis")("the example in Python", async () => {
+  await expectVisits([`SSL_CERT_FILE=${cluster.caFile}`, PYTHON, example("python", "visits.py")]);
+});
+
+testWhere(JARS !== "", NEEDS_JARS)("the example in Java", async () => {
+  const flags = [...JVM_FLAGS, ...await trustFlags(cluster.caFile), "-cp", `${JARS}/*`];
+  await expectVisits(["java", ...flags, example("java", "Visits.java")]);
+});
+
+testWhere(GO !== "", NEEDS_GO)("the example in Go", async () => {
+  const program = join(directory, "visits");
+  await run([GO, "build", ...GO_FLAGS, "-o", program, example("go", "visits.go")]);
+  await expectVisits([`SSL_CERT_FILE=${cluster.caFile}`, program]);
+});
