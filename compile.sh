@@ -120,8 +120,10 @@ compile_with_bun() {
 compile_with_deno() {
   # A compiled program ignores DENO_V8_FLAGS, and may run on a small machine.
   v8_flags=$("$bun" --print 'require("./src/runtime/garbage.ts").denoHeapOptions(true).DENO_V8_FLAGS')
+  # Deno 2.9.6 keeps its code cache in the shared temporary directory, and loads that of any owner.
   if ! (cd "$bundle" && "$compiler" compile --allow-all --no-check --quiet ${2:+--target "$2"} \
-    --v8-flags="$v8_flags" --include package --output "$1" package/balsa.js) 2>"$work/errors"; then
+    --no-code-cache --v8-flags="$v8_flags" --include package --output "$1" \
+    package/balsa.js) 2>"$work/errors"; then
     cat "$work/errors" >&2
     if grep -qi 'denort\|base binary' "$work/errors"; then
       fail "deno compile needs denort and could not download it (see above). Set DENORT_BIN to \

@@ -139,7 +139,7 @@ async function probe(listeners: Listeners): Promise<void> {
   const cert = certFile ? readPemBlocks(certFile, "CERTIFICATE") : undefined;
   const key = keyFile ? readPemBlocks(keyFile, "PRIVATE KEY") : undefined;
   // No secret is sent, so the server's identity does not matter.
-  await ping(await RespClient.connect(host, tlsPort, { cert, key, rejectUnauthorized: false }));
+  await ping(await RespClient.connect(host, tlsPort, { cert, key, verifies: "nothing" }));
 }
 
 async function ping(client: RespClient): Promise<void> {

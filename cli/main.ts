@@ -35,6 +35,7 @@ async function main() {
   }
   const { isServing, runCommandLine } = await import("./subcommands.ts");
   (await import("../src/runtime/start_settings.ts")).applyStartSettings(isServing(argv.slice(2)));
+  (await import("../src/runtime/debugger.ts")).ignoreDebuggerSignal();
   // Exit even if something would keep the process alive.
   process.exit(await runCommandLine(argv.slice(2)));
 }

@@ -60,6 +60,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "constants",
     "state_versions",
     "runtime",
+    "sockets",
     "resp",
     "raft",
     "storage",
@@ -107,6 +108,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "constants",
     "state_versions",
     "runtime",
+    "sockets",
     "resp",
     "commands",
     "server",
@@ -218,6 +220,11 @@ describe("import layers", () => {
     expect(wrong).toEqual([]);
   });
 
+  test("all TLS goes through one module", () => {
+    const users = PROGRAM.filter((path) => /"node:(tls|https|http2)"/.test(read(path)));
+    expect(users).toEqual(["src/sockets/tls.ts"]);
+  });
+
   // resp may import node:buffer, which only handles bytes.
   const PURE = PROGRAM.filter((path) => /^src\/(raft|commands|resp|checker)\//.test(path));
   test("raft, commands, resp and checker import no runtime module", () => {
@@ -311,7 +318,7 @@ describe("files", () => {
 const FEW_ARGUMENTS = [
   "src/storage/checksums/",
   "cli/admin/cluster_client.ts",
-  "cli/certs/der.ts",
+  "src/base/der.ts",
   "cli/client/resp_client.ts",
   "cli/client/session.ts",
   "src/commands/config/types.ts",

@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname, join, resolve } from "node:path";
-import { certificatesIn } from "../../src/node/certificate_check.ts";
+import { certificatesIn } from "../../src/sockets/certificates.ts";
 import { readPemFile } from "../../src/runtime/text_file.ts";
 
 /** The folder of the CA. */

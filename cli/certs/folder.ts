@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "n
 import { isIP } from "node:net";
 import { join } from "node:path";
 import { messageOf } from "../../src/base/errors.ts";
-import { certificatesIn } from "../../src/node/certificate_check.ts";
+import { certificatesIn } from "../../src/sockets/certificates.ts";
 import { UsageError } from "../usage_error.ts";
 import { type Authority, certify, importKey, makeAuthority, makeKeys } from "./x509.ts";
 import { readPemFile } from "../../src/runtime/text_file.ts";

@@ -1,7 +1,17 @@
 import { createHash } from "node:crypto";
 import { isIP } from "node:net";
 import { contentOf, partsOf } from "../../src/base/der_parts.ts";
-import { ascii, bits, context, der, integer, oid, sequence, TAG, time } from "./der.ts";
+import {
+  ascii,
+  bits,
+  context,
+  der,
+  integer,
+  oid,
+  sequence,
+  TAG,
+  time,
+} from "../../src/base/der.ts";
 
 /** An authority that signs certificates. */
 export interface Authority {

@@ -1,4 +1,4 @@
-import type { ConnectionOptions } from "node:tls";
+import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
@@ -8,7 +8,7 @@ import { ConnectionError, RespClient } from "../client/resp_client.ts";
 export interface EndpointOptions {
   readonly host: string;
   readonly port: number;
-  readonly tls?: ConnectionOptions;
+  readonly tls?: TlsClientOptions;
   readonly password?: string;
   readonly user?: string;
   readonly durability?: string;

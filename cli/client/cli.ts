@@ -61,11 +61,11 @@ export async function cli(args: readonly string[], isRedisCli = false): Promise<
 function asRedisCli(options: SessionOptions): SessionOptions {
   const { host, tls } = options;
   // redis-cli checks no host names, so its health checks reach 127.0.0.1 with any name.
-  const isLocal = tls !== undefined && isLoopback(host);
+  const isLocal = tls?.verifies === "name" && isLoopback(host);
   return {
     ...options,
     coversShards: false,
-    ...(isLocal && { tls: { ...tls, checkServerIdentity: () => undefined } }),
+    ...(isLocal && { tls: { ...tls, verifies: "authority" } }),
     warn: (bytes) => void writeSync(2, Buffer.from(bytes, "latin1")),
   };
 }

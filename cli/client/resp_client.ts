@@ -1,5 +1,5 @@
 import { Buffer } from "node:buffer";
-import type { ConnectionOptions } from "node:tls";
+import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import { type Bytes, joinBuffers, toBuffer } from "../../src/base/bytes.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { encodeRequest } from "../../src/resp/encoder.ts";
@@ -14,7 +14,7 @@ const NOT_TLS = /wrong.version.number|packet.length.too.long|corrupt message|han
 const TLS_REMEDY = "If this is a plain port, omit --tls (or use redis://), or connect to the " +
   "server's --tls-port";
 /** The errors of the same libraries for a certificate from an unknown CA. */
-const UNKNOWN_CA = /unable.to.(verify|get.(local.)?issuer)|self.signed|UnknownIssuer/i;
+const UNKNOWN_CA = /unable.to.(verify|get.(local.)?issuer)|self.signed|UnknownIssuer|trusted CA/i;
 const HTTP_REMEDY = "This is an HTTP port: connect to the server's --port (6379 by default)";
 const CLOSED_REMEDY = "If this is a TLS port, add --tls; if it is a peer port, connect to the " +
   "server's --port";
@@ -56,7 +56,7 @@ export class RespClient {
   }
 
   /** Connects. Throws ConnectionError. */
-  static async connect(host: string, port: number, tls?: ConnectionOptions): Promise<RespClient> {
+  static async connect(host: string, port: number, tls?: TlsClientOptions): Promise<RespClient> {
     const client = new RespClient({ host, port, tls });
     return await client.#connected(hostPort(host, port), tls !== undefined);
   }

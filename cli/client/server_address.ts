@@ -1,5 +1,5 @@
 import process from "node:process";
-import type { ConnectionOptions } from "node:tls";
+import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import type { Settings } from "../flags.ts";
@@ -17,7 +17,7 @@ export interface ServerAddress {
   readonly host: string;
   readonly port: number;
   /** Absent without TLS. */
-  readonly tls?: ConnectionOptions;
+  readonly tls?: TlsClientOptions;
   readonly password: string;
   /** "" = the default user. */
   readonly user: string;

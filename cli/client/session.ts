@@ -1,4 +1,4 @@
-import type { ConnectionOptions } from "node:tls";
+import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
 import { isTenantPassword } from "../../src/commands/tenants/passwords.ts";
@@ -28,7 +28,7 @@ export interface SessionOptions {
   /** Whether changes of users and scans cover all shards. */
   readonly coversShards?: boolean;
   /** Absent without TLS. */
-  readonly tls?: ConnectionOptions;
+  readonly tls?: TlsClientOptions;
   readonly password: string;
   /** "": the default user. */
   readonly user: string;

@@ -1,5 +1,5 @@
 import type { Buffer } from "node:buffer";
-import type { ConnectionOptions } from "node:tls";
+import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import type { FlagTable } from "../flag.ts";
 import type { Settings } from "../flags.ts";
@@ -13,7 +13,7 @@ export const TLS_FLAGS = {
   cacert: {
     kind: kinds.text("FILE"),
     help: "CA certificates to verify the server (PEM)",
-    defaultText: "the system's",
+    defaultText: "the system's and Mozilla's",
     notInEnvironment: true,
   },
   cert: {
@@ -40,7 +40,7 @@ export type TlsSettings = Settings<typeof TLS_FLAGS>;
 export function tlsOptions(
   settings: Partial<TlsSettings>,
   isAsked = settings.tls,
-): ConnectionOptions | undefined {
+): TlsClientOptions | undefined {
   if (isAsked !== true) return undefined;
   if ((settings.cert === undefined) !== (settings.key === undefined)) {
     throw new UsageError("--cert and --key must be given together");
@@ -49,7 +49,7 @@ export function tlsOptions(
     ca: fileAt("cacert", settings),
     cert: fileAt("cert", settings),
     key: fileAt("key", settings),
-    rejectUnauthorized: !settings.insecure,
+    verifies: settings.insecure ? "nothing" : "name",
   };
 }
 

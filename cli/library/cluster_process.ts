@@ -109,7 +109,7 @@ export class ClusterProcess {
     await this.#ended;
   }
 
-  /** On Deno, a child's own `kill` sends only the first signal. */
+  /** On Deno 2.9.6, a child's own `kill` sends only the first signal. */
   #signal(name: NodeJS.Signals): void {
     try {
       if (this.#child?.pid !== undefined) process.kill(this.#child.pid, name);

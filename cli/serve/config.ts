@@ -121,7 +121,7 @@ function tlsConfig(settings: Settings<typeof SERVE_FLAGS>): TlsConfig | undefine
   const port = settings["tls-port"] || "off";
   const httpPort = settings["https-port"] || "off";
   const peers = settings["tls-peers"];
-  const [certFile, keyFile, caFile] = TLS_FILES.map((name) => settings[name] ?? "");
+  const [certFile, keyFile, caFile] = tlsFiles(settings);
   const isForClients = port !== "off" || httpPort !== "off";
   if (!isForClients && peers === "off") {
     const given = TLS_FILES.find((name) => settings[name] !== undefined);
@@ -162,12 +162,16 @@ function followsByTls(settings: Settings<typeof SERVE_FLAGS>): boolean {
 }
 
 function sourceTls(settings: Settings<typeof SERVE_FLAGS>): SourceTls {
-  const certFile = settings["tls-cert-file"] ?? "";
-  const keyFile = settings["tls-key-file"] ?? "";
+  const [certFile, keyFile, caFile] = tlsFiles(settings);
   if ((certFile === "") !== (keyFile === "")) {
     throw new UsageError("--tls-cert-file and --tls-key-file must be given together");
   }
-  return { certFile, keyFile, caFile: settings["tls-ca-cert-file"] ?? "" };
+  return { certFile, keyFile, caFile };
+}
+
+/** Absolute paths, as the files are read again when the working directory may be gone. */
+function tlsFiles(settings: Settings<typeof SERVE_FLAGS>): string[] {
+  return TLS_FILES.map((name) => settings[name] ? resolve(settings[name]) : "");
 }
 
 /**

@@ -1,8 +1,8 @@
 // Settings that restrict access. Each takes effect, or is a health problem.
-import tls from "node:tls";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { RUNTIME_NAME } from "../../src/runtime/runtime.ts";
 import type { ServeConfig } from "../../src/server/config.ts";
+import { checkContext, defaultCiphers } from "../../src/sockets/tls.ts";
 import type { TlsPolicy } from "../../src/base/tls_policy.ts";
 
 const VERSIONS = ["TLSv1.2", "TLSv1.3"] as const;
@@ -46,9 +46,7 @@ export function tlsPolicy(
     ? usable("tls-ciphersuites", whyNoSuites)
     : "";
   // node:tls has one list for both versions, and turns TLS 1.2 off if that has no cipher for it.
-  const list = suites
-    ? `${suites}:${ciphers || tls.DEFAULT_CIPHERS.replace(/TLS_\w+:/g, "")}`
-    : ciphers;
+  const list = suites ? `${suites}:${ciphers || defaultCiphers()}` : ciphers;
   return { minVersion: versions[0], maxVersion: versions.at(-1), ...list && { ciphers: list } };
 }
 
@@ -64,7 +62,7 @@ function whyNoSuites(list: string): string | undefined {
 
 function whyInvalid(ciphers: string): string | undefined {
   try {
-    tls.createSecureContext({ ciphers });
+    checkContext({ policy: { ciphers } });
     return undefined;
   } catch {
     return "the TLS library refuses this list, so give the full name of each cipher";

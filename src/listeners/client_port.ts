@@ -1,7 +1,10 @@
+import { SYSTEM_CLOCK } from "../base/clock.ts";
+import type { Logger } from "../base/log.ts";
+import { RepeatedLines } from "../base/repeated_lines.ts";
 import { ListenError } from "../runtime/listen_error.ts";
 import { bind } from "../sockets/node.ts";
 import { closeAfter, listenTcp } from "../sockets/tcp.ts";
-import { contextOptions, createTlsServer } from "../sockets/tls.ts";
+import { TlsServer } from "../sockets/tls.ts";
 import type { ListenOptions, SocketListener, StreamSocket, TlsMaterial } from "../sockets/types.ts";
 import { CONNECTION_BYTES, type ConnectionLimits } from "./connection_limit.ts";
 import { allIpv6Addresses } from "../runtime/addresses.ts";
@@ -26,6 +29,8 @@ export interface Admission {
 export interface ClientPortOptions
   extends Pick<ListenOptions, "host" | "port" | "path" | "ipv6Only" | "failed"> {
   readonly tls?: TlsMaterial;
+  /** For refused certificates. */
+  readonly logger?: Logger;
   readonly otherHosts?: OtherHosts;
 }
 
@@ -77,7 +82,7 @@ export async function openClientPort(
 }
 
 async function openAddress(
-  { tls, ...at }: ClientPortOptions,
+  { tls, logger, ...at }: ClientPortOptions,
   admission: Admission,
 ): Promise<ClientPort> {
   const options = {
@@ -87,7 +92,7 @@ async function openAddress(
     catchesExceptions: true,
   };
   try {
-    if (tls !== undefined) return await listenSecurely(options, admission, tls);
+    if (tls !== undefined) return await listenSecurely(options, admission, tls, logger);
     return await listenTcp(options, (socket) => {
       const verdict = admit(admission, socket, CONNECTION_BYTES.plain);
       if (verdict === "served") return admission.accept(socket);
@@ -130,9 +135,16 @@ async function listenSecurely(
   options: ListenOptions,
   admission: Admission,
   tls: TlsMaterial,
+  logger: Logger | undefined,
 ): Promise<ClientPort> {
-  // Failed handshakes are not logged, as a port scanner would fill the log.
-  const server = createTlsServer(tls, KEEP_ALIVE_MS, {
+  const lines = logger && new RepeatedLines(logger, SYSTEM_CLOCK);
+  const server = new TlsServer(tls, {
+    ...options,
+    failed({ remoteAddress: from }, reason) {
+      // Port scanners and the checks of load balancers fail for other reasons.
+      if (!/certificate/i.test(reason)) return;
+      lines?.log("warn", "the TLS handshake of a client failed", { from, reason }, String(from));
+    },
     begin(socket) {
       const verdict = admit(admission, socket, CONNECTION_BYTES.tls);
       const error = verdict === "served" ? undefined : admission.refusal();
@@ -146,7 +158,7 @@ async function listenSecurely(
     },
   });
   return {
-    ...await bind(server, options),
-    renew: (material) => server.setSecureContext(contextOptions(material)),
+    ...await bind(server.listener, options),
+    renew: (material) => server.renew(material),
   };
 }

@@ -44,7 +44,7 @@ export function writeParts(
 }
 
 export function writeShort(socket: StreamSocket, text: Bytes): void {
-  // Deno's TLS sockets corrupt the bytes above 127 of strings that wait behind another write.
+  // With TLS, Deno 2.9.6 corrupts the bytes above 127 of strings that wait behind another write.
   if (RUNTIME_NAME === "deno" && "encrypted" in socket) socket.write(toBuffer(text));
   else socket.write(text, "latin1");
 }

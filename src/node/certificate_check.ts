@@ -1,12 +1,21 @@
-import { Buffer } from "node:buffer";
-import { createPrivateKey, X509Certificate } from "node:crypto";
+import { createPrivateKey, type X509Certificate } from "node:crypto";
 import { maxOf } from "../base/arrays.ts";
-import { contentOf, partsOf } from "../base/der_parts.ts";
+import {
+  allowsPurpose,
+  allowsUsage,
+  certificatesIn,
+  hasIssued,
+  isSelfIssued,
+  oneLine,
+  pathOf,
+  type Purpose,
+} from "../sockets/certificates.ts";
+import { runtimeDefectOf } from "../sockets/tls.ts";
 import type { TlsMaterial } from "../sockets/types.ts";
 
 /** A reason why the other end of a connection would reject a certificate. */
 export interface Defect {
-  readonly kind: "expired" | "early" | "chain" | "serverAuth" | "clientAuth" | "usage" | "weak";
+  readonly kind: "expired" | "early" | "chain" | Purpose | "usage" | "weak" | "runtime";
   /** What is wrong, and the remedy. */
   readonly text: string;
 }
@@ -23,17 +32,6 @@ export interface CertificateUse {
 }
 
 const RSA_BITS_MIN = 2048;
-/** Object identifiers of RFC 5280, as the hexadecimal content of their DER. */
-const OID = {
-  keyUsage: "551d0f",
-  extendedKeyUsage: "551d25",
-  serverAuth: "2b06010505070301",
-  clientAuth: "2b06010505070302",
-} as const;
-const EXTENSIONS_TAG = 0xa3;
-/** Bits in the first byte of keyUsage. */
-const DIGITAL_SIGNATURE = 0x80;
-const KEY_CERT_SIGN = 0x04;
 
 /** Throws if TLS cannot be set up with these files. Not every runtime does when it takes them. */
 export function checkLoads({ cert, key, ca }: TlsMaterial): void {
@@ -43,16 +41,15 @@ export function checkLoads({ cert, key, ca }: TlsMaterial): void {
   }
 }
 
-/**
- * Returns the defects of files that pass `checkLoads`. The runtimes' TLS libraries differ in what
- * they check and expose, so extensions are read from the certificate's own bytes.
- */
+/** Returns the defects of files that pass `checkLoads`. */
 export function defectsOf(material: TlsMaterial, use: CertificateUse): readonly Defect[] {
   const chain = chainOf(material, use.nowMs);
   const problem = chainProblem(material, chain, use);
+  const ofRuntime = runtimeDefectOf(material, use.isForPeers);
   return [
     ...chain.path.flatMap((each, at) => [...defectsOfOne(each, at === 0, use)]),
     ...problem === undefined ? [] : [{ kind: "chain", text: problem } as const],
+    ...ofRuntime === undefined ? [] : [{ kind: "runtime", text: ofRuntime } as const],
   ];
 }
 
@@ -104,21 +101,17 @@ function* defectsOfOne(
   if (nowMs < from.getTime()) {
     yield { kind: "early", text: `${name} is not valid before ${from.toISOString()}` };
   }
-  const extended = extensionOf(certificate, OID.extendedKeyUsage);
-  const purposes = extended && partsOf(extended).map(hexContentOf);
-  if (isServer && purposes?.includes(OID.serverAuth) === false) {
+  if (isServer && !allowsPurpose(certificate, "serverAuth")) {
     yield { kind: "serverAuth", text: `${name} lacks serverAuth in its extendedKeyUsage` };
   }
-  if (isForPeers && purposes?.includes(OID.clientAuth) === false) {
+  if (isForPeers && !allowsPurpose(certificate, "clientAuth")) {
     const text = `${name} lacks clientAuth in its extendedKeyUsage: with --tls-peers, nodes ` +
       "are clients of each other, and need both serverAuth and clientAuth";
     yield { kind: "clientAuth", text };
   }
-  const usage = extensionOf(certificate, OID.keyUsage);
-  // The first byte of a bit string counts its unused bits.
-  if (usage && (contentOf(usage)[1] & (isOwn ? DIGITAL_SIGNATURE : KEY_CERT_SIGN)) === 0) {
-    const text = `${name} lacks ${isOwn ? "digitalSignature" : "keyCertSign"} in its keyUsage`;
-    yield { kind: "usage", text };
+  const usage = isOwn ? "digitalSignature" : "keyCertSign";
+  if (!allowsUsage(certificate, usage)) {
+    yield { kind: "usage", text: `${name} lacks ${usage} in its keyUsage` };
   }
   if (!isOwn && !certificate.ca && !isSelfIssued(certificate)) {
     yield { kind: "usage", text: `${name} is not a CA certificate (CA:TRUE)` };
@@ -141,15 +134,7 @@ interface Chain {
 function chainOf({ cert, ca }: TlsMaterial, nowMs: number): Chain {
   const [own, ...attached] = certificatesIn(cert);
   const authorities = certificatesIn(ca);
-  const path = [own];
-  for (let last = own; !isSelfIssued(last); path.push(last)) {
-    const issuers = [...authorities, ...attached].filter((each) =>
-      !path.includes(each) && hasIssued(each, last)
-    );
-    if (issuers.length === 0) break;
-    // A file may have an authority both with its former and its renewed certificate.
-    last = issuers.find(({ validTo }) => Date.parse(validTo) >= nowMs) ?? issuers[0];
-  }
+  const path = pathOf(own, [...authorities, ...attached], nowMs);
   const root = path[path.length - 1];
   const isTrusted = isSelfIssued(root) && authorities.some(({ raw }) => raw.equals(root.raw));
   return { path, isTrusted, attached: attached.length };
@@ -178,46 +163,4 @@ function chainProblem(
     before?.path.some((each) => !isSelfIssued(each) && hasIssued(each, last));
   if (!isIncomplete || isSelfIssued(last)) return undefined;
   return `the chain lacks the certificate of the issuer ${issuer}: append it to the certificate`;
-}
-
-function isSelfIssued({ subject, issuer }: X509Certificate): boolean {
-  return subject === issuer;
-}
-
-function hasIssued(issuer: X509Certificate, certificate: X509Certificate): boolean {
-  if (issuer.subject !== certificate.issuer) return false;
-  try {
-    return certificate.verify(issuer.publicKey);
-  } catch {
-    // Some runtimes throw if the key is of another type than the signature.
-    return false;
-  }
-}
-
-/** Parses each certificate of a PEM file. Throws if one is damaged or cut off. */
-export function certificatesIn(pem: Buffer | undefined): X509Certificate[] {
-  const blocks = pem?.toString("latin1").split(/(?=-----BEGIN [A-Z0-9 ]*CERTIFICATE-----)/) ?? [];
-  return blocks.filter((block) => /^-----BEGIN [A-Z0-9 ]*CERTIFICATE-/.test(block)).map((block) => {
-    try {
-      return new X509Certificate(block);
-    } catch {
-      throw new Error("a certificate in the files is damaged or cut off");
-    }
-  });
-}
-
-/** The DER value of an extension; undefined if the certificate does not have it. */
-function extensionOf({ raw }: X509Certificate, id: string): Uint8Array | undefined {
-  const extensions = partsOf(partsOf(raw)[0]).find((part) => part[0] === EXTENSIONS_TAG);
-  const found = extensions &&
-    partsOf(partsOf(extensions)[0]).map(partsOf).find(([name]) => hexContentOf(name) === id);
-  return found && contentOf(found[found.length - 1]);
-}
-
-function hexContentOf(value: Uint8Array): string {
-  return Buffer.from(contentOf(value)).toString("hex");
-}
-
-function oneLine(name = ""): string {
-  return name.replaceAll("\n", ", ");
 }

@@ -1,9 +1,9 @@
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
-import { createSecureContext } from "node:tls";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
+import { checkContext } from "../sockets/tls.ts";
 import type { TlsMaterial } from "../sockets/types.ts";
 import type { SourceTls, TlsConfig } from "../server/config.ts";
 import { readPemBlocks } from "../runtime/text_file.ts";
@@ -53,7 +53,7 @@ export class CertificateFiles {
     try {
       this.#material = read(config);
       checkLoads(this.#material);
-      createSecureContext(this.#material);
+      checkContext(this.#material);
       this.#review();
     } catch (error) {
       throw new CertificateError(`Cannot use the TLS certificate: ${messageOf(error)}`);
@@ -149,7 +149,7 @@ export class CertificateFiles {
     );
     if (added.length > 0) throw new Error(textOf(added));
     // The runtime's TLS library may have further requirements.
-    createSecureContext(material);
+    checkContext(material);
     this.#changed(material);
     this.#material = material;
     this.#logger.info("new TLS certificate loaded");
@@ -171,7 +171,7 @@ export function readSourceTls({ certFile, keyFile, caFile }: SourceTls): Partial
       key: keyFile === "" ? undefined : readPem(keyFile, "PRIVATE KEY"),
     };
     if (material.ca !== undefined) new X509Certificate(material.ca);
-    createSecureContext(material);
+    checkContext(material);
     return material;
   } catch (error) {
     throw new CertificateError(`Cannot use the files for TLS: ${messageOf(error)}`);

@@ -34,7 +34,7 @@ export class DescriptorBudget {
   constructor(limit = descriptorLimit(), open = openDescriptors() ?? OPEN_DEFAULT) {
     const share = (divisor: number, min: number, max: number) =>
       Math.min(Math.max(Math.floor(limit / divisor), min), max);
-    // Deno takes a descriptor for each connection that waits at a port.
+    // Deno 2.9.6 takes a descriptor for each connection that waits at a port.
     const own = open + share(8, 56, 256) + (RUNTIME_NAME === "deno" ? listenBacklog() : 0);
     const refused = share(64, 4, 128);
     this.#limit = limit;

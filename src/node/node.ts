@@ -433,7 +433,7 @@ export class Node implements RunningServer {
     this.#programBytes = runtimeBytes();
     const tls = () => {
       const { ca, cert, key } = this.#certificates?.material ?? this.#sourceTls;
-      return { ca, cert, key, ...(this.#config.tls ?? this.#config.sourceTls)?.policy };
+      return { ca, cert, key, policy: (this.#config.tls ?? this.#config.sourceTls)?.policy };
     };
     this.#core.run({
       config: this.#parameters,

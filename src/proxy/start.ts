@@ -1,4 +1,3 @@
-import { isIP } from "node:net";
 import { totalmem } from "node:os";
 import process from "node:process";
 import { sleep, SYSTEM_CLOCK } from "../base/clock.ts";
@@ -79,7 +78,7 @@ export async function startProxy(config: ProxyConfig, logger: Logger): Promise<R
     speaksTls: tls === undefined ? speaksTls : undefined,
     connect: ({ host, port }) =>
       tls === undefined ? connectTcp(host, port, KEEP_ALIVE_MS) : connectTls(
-        { servername: isIP(host) ? names.get(host) : host, ...tls.options, host, port },
+        { servername: names.get(host), ...tls.options, host, port },
         KEEP_ALIVE_MS,
       ),
   }, config);

@@ -1,29 +1,28 @@
-import { X509Certificate } from "node:crypto";
-import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { maxOf, minOf } from "../base/arrays.ts";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { CERTIFICATE_NOTICE_MS } from "../constants.ts";
 import { closeAfter } from "../sockets/tcp.ts";
-import { connectTls } from "../sockets/tls.ts";
+import { certificatesIn } from "../sockets/certificates.ts";
+import { checkContext, connectTls } from "../sockets/tls.ts";
+import type { TlsClientOptions } from "../sockets/types.ts";
 import type { HostPort } from "../transport/address.ts";
 import { failureOfError } from "./failures.ts";
 
 const LOOK_MS = 2000;
 const HANDSHAKE_MS = 5000;
-const CERTIFICATE = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
 
 /** The files for a proxy's TLS connections. New contents replace those in use if they load. */
 export class ProxyCertificates {
-  options: ConnectionOptions = {};
-  readonly #read: () => ConnectionOptions;
+  options: TlsClientOptions = {};
+  readonly #read: () => TlsClientOptions;
   /** When the file of each flag ceases to be of use, as Unix time. */
   #expiresMs = { "--cert": Infinity, "--cacert": Infinity };
   #rejection: string | undefined;
 
   /** Throws if the files do not load. */
-  constructor(read: () => ConnectionOptions) {
+  constructor(read: () => TlsClientOptions) {
     this.#read = read;
     this.#use(read());
   }
@@ -64,9 +63,9 @@ export class ProxyCertificates {
     return () => clearInterval(timer);
   }
 
-  #use(options: ConnectionOptions): void {
+  #use(options: TlsClientOptions): void {
     const [own, authorities] = [options.cert, options.ca].map(expiriesOf);
-    createSecureContext(options);
+    checkContext(options);
     // While a CA is replaced, the file has the old one too.
     this.#expiresMs = {
       "--cert": minOf(own, Infinity),
@@ -76,26 +75,24 @@ export class ProxyCertificates {
   }
 }
 
-function contentOf({ ca, cert, key }: ConnectionOptions): string {
+function contentOf({ ca, cert, key }: TlsClientOptions): string {
   return [ca, cert, key].join("\0");
 }
 
-function expiriesOf(pem: ConnectionOptions["cert"]): number[] {
+function expiriesOf(pem: TlsClientOptions["cert"]): number[] {
   if (pem === undefined) return [];
   if (!String(pem).includes("CERTIFICATE-----")) {
     throw new Error("a file has no certificate in PEM");
   }
-  return (String(pem).match(CERTIFICATE) ?? []).map((each) =>
-    Date.parse(new X509Certificate(each).validTo)
-  );
+  return certificatesIn(pem).map(({ validTo }) => Date.parse(validTo));
 }
 
 /** Whether an address answers a TLS handshake with a certificate, trusted or not. */
 export function speaksTls({ host, port }: HostPort): Promise<boolean> {
-  const socket = connectTls({ host, port }, HANDSHAKE_MS);
+  const socket = connectTls({ host, port, verifies: "nothing" }, HANDSHAKE_MS);
   closeAfter(socket, HANDSHAKE_MS);
   return new Promise<boolean>((resolve) => {
-    socket.on("secureConnect", () => resolve(true));
+    socket.once("secureConnect", () => resolve(true));
     socket.on("error", (error) => resolve(failureOfError(error).reason.includes("certificate")));
     socket.on("close", () => resolve(false));
   }).finally(() => socket.destroy());

@@ -5,7 +5,7 @@ import { RUNTIME_NAME } from "./runtime.ts";
 const C_LIBRARIES = ["libc.so.6", "libc.so"];
 const MACOS_LIBRARY = "/usr/lib/libSystem.B.dylib";
 /** The functions that are called on macOS too. The others get constants of Linux. */
-const ON_MACOS = ["getrlimit", "setrlimit"];
+const ON_MACOS = ["getrlimit", "setrlimit", "signal"];
 
 type CType = "u64" | "i32";
 
@@ -61,6 +61,26 @@ export function openC(name: string, types: readonly CType[]): CFunction | undefi
     }
   }
   return undefined;
+}
+
+/** A function of the C library that runs on another thread. */
+export type BackgroundCall = (...args: (number | bigint | Uint8Array)[]) => Promise<number>;
+
+const backgroundCalls = new Map<string, BackgroundCall | undefined>();
+
+/** Only on Deno: such a function that returns an `int`. Undefined without the permission. */
+export function backgroundC(
+  name: string,
+  parameters: readonly (CType | "buffer")[],
+): BackgroundCall | undefined {
+  if (!backgroundCalls.has(name)) {
+    const signature = { parameters, result: "i32", nonblocking: true };
+    // The empty name is the program's own, so that preloaded libraries apply as to its other calls.
+    const path = process.platform === "darwin" ? MACOS_LIBRARY : "";
+    const call: unknown = findFfi()?.dlopen(path, { [name]: signature }).symbols[name];
+    backgroundCalls.set(name, call as BackgroundCall | undefined);
+  }
+  return backgroundCalls.get(name);
 }
 
 /** The address of memory, for `callC`. 0 where that calls nothing. */

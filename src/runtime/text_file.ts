@@ -23,7 +23,7 @@ export function readPemFile(path: string): Buffer {
 
 /**
  * Returns the blocks of one kind in a PEM file, or all of it if it has none. One file may have both
- * a key and certificates, and Deno reads only its first block.
+ * a key and certificates, and Deno 2.9.6 reads only its first block.
  */
 export function readPemBlocks(path: string, kind: "CERTIFICATE" | "PRIVATE KEY"): Buffer {
   const all = readPemFile(path);

@@ -1,14 +1,17 @@
 import type { Buffer } from "node:buffer";
-import { connect, isIP, type Socket } from "node:net";
-import { connect as connectTls, type ConnectionOptions } from "node:tls";
-import { withBackpressure } from "../runtime/tls_backpressure.ts";
+import { connect } from "node:net";
+import { connectWithNode } from "../sockets/node.ts";
+import { connectTls } from "../sockets/tls.ts";
+import type { DialedSocket, TlsClientOptions } from "../sockets/types.ts";
 
+/** The idle time before the first TCP keepalive probe. */
+const KEEP_ALIVE_MS = 300_000;
 /** The longest delay that setTimeout accepts. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** A TCP port, with the options to verify its certificate if it has TLS; or a Unix socket. */
 export type RespAddress =
-  | { readonly host: string; readonly port: number; readonly tls?: ConnectionOptions }
+  | { readonly host: string; readonly port: number; readonly tls?: TlsClientOptions }
   | { readonly path: string };
 
 export interface RespConnectionEvents {
@@ -20,8 +23,8 @@ export interface RespConnectionEvents {
 /** The client's end of a connection to a RESP server: for MIGRATE, REPLICAOF and the CLI. */
 export class RespConnection {
   /** For flow control and idle timeouts. */
-  readonly socket: Pick<Socket, "pause" | "resume" | "setTimeout" | "ref" | "unref">;
-  readonly #socket: Socket;
+  readonly socket: Pick<DialedSocket, "pause" | "resume" | "setTimeout" | "ref" | "unref">;
+  readonly #socket: DialedSocket;
   readonly #events: RespConnectionEvents;
   readonly #waiting = new Set<() => void>();
   #state: "connecting" | "handshake" | "open" | "closed" = "connecting";
@@ -34,11 +37,10 @@ export class RespConnection {
     const enter = (state: "handshake" | "open") => {
       if (this.#state === "closed" || this.#state === "open") return;
       this.#state = state;
-      if (state === "open") socket.setNoDelay(true);
       this.#changed();
     };
-    socket.on("connect", () => enter(tls === undefined ? "open" : "handshake"));
-    socket.on("secureConnect", () => enter("open"));
+    socket.once("connect", () => enter(tls === undefined ? "open" : "handshake"));
+    socket.once("secureConnect", () => enter("open"));
     socket.on("data", (chunk: Buffer) => {
       if (this.#state !== "closed") events.received(chunk);
       this.#changed();
@@ -48,7 +50,7 @@ export class RespConnection {
     // An end during the handshake is followed by an error with the reason.
     socket.on("end", () => this.#state === "open" && this.close());
     socket.on("close", () => this.close());
-    socket.on("timeout", () => this.close());
+    socket.once("timeout", () => this.close());
   }
 
   /** "handshake": TCP is connected, and TLS is not yet. */
@@ -95,11 +97,9 @@ export class RespConnection {
   }
 }
 
-function dial(address: RespAddress): Socket {
+function dial(address: RespAddress): DialedSocket {
   if ("path" in address) return connect(address);
   const { host, port, tls } = address;
-  if (tls === undefined) return connect({ host, port });
-  return withBackpressure(
-    connectTls({ host, port, ...isIP(host) ? {} : { servername: host }, ...tls }),
-  );
+  if (tls === undefined) return connectWithNode(host, port, KEEP_ALIVE_MS);
+  return connectTls({ ...tls, host, port }, KEEP_ALIVE_MS);
 }

@@ -1,87 +1,220 @@
-import type { Socket } from "node:net";
-import {
-  connect,
-  type ConnectionOptions,
-  createServer,
-  type SecureContextOptions,
-  type Server,
-  type TLSSocket,
-} from "node:tls";
-import { tcpOptions } from "./node.ts";
-import type { TlsMaterial } from "./types.ts";
-import { withBackpressure } from "../runtime/tls_backpressure.ts";
+// The only user of node:tls. README.md lists what it corrects in each runtime.
+import { Buffer } from "node:buffer";
+import type { X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { isIP, type Server, type Socket } from "node:net";
+import process from "node:process";
+import { setImmediate } from "node:timers";
+import tls, { type ConnectionOptions, type SecureContextOptions, type TLSSocket } from "node:tls";
 import { RUNTIME_NAME } from "../runtime/runtime.ts";
+import { certificatesIn, hasVersion3, pathOf } from "./certificates.ts";
+import { addBackpressure, DeferredTlsSocket } from "./deno_tls.ts";
+import { distrustOf, OLD_VERSION } from "./deno_trust.ts";
+import { connectWithNode, tcpOptions } from "./node.ts";
+import type { DialedSocket, StreamSocket, TlsClientOptions, TlsMaterial } from "./types.ts";
 
+const IS_DENO = RUNTIME_NAME === "deno";
 const MIN_VERSION = "TLSv1.2";
+/** The longest handshake message that Java accepts. Other libraries allow 64 to 256 kB. */
+const HANDSHAKE_BYTES_MAX = 32 * 1024;
+
+/** Where to connect with TLS. */
+export interface TlsDial extends TlsClientOptions {
+  readonly host: string;
+  readonly port: number;
+  /** Called with the SHA-256 fingerprint of the server's certificate, before any data. */
+  readonly onCertificate?: (fingerprint: string) => void;
+}
+
+/** Opens a TLS connection. Writes wait until the server is verified; a failure is an `error`. */
+export function connectTls(dial: TlsDial, keepAliveMs: number): DialedSocket {
+  if (!IS_DENO) return handshake(dial).setNoDelay(true).setKeepAlive(true, keepAliveMs);
+  const tcp = connectWithNode(dial.host, dial.port, keepAliveMs);
+  return new DeferredTlsSocket(tcp, () => handshake(dial, tcp));
+}
+
+function handshake(dial: TlsDial, tcp?: Socket): TLSSocket {
+  const { host, port, verifies = "name", servername = isIP(host) ? undefined : host } = dial;
+  const ca = verifies === "nothing" ? undefined : dial.ca ?? defaultAuthorities();
+  const options: ConnectionOptions = {
+    ...contextOptions({ ...dial, ca }),
+    ...tcp === undefined ? { port } : { socket: tcp },
+    host,
+    servername,
+    rejectUnauthorized: verifies !== "nothing",
+    checkServerIdentity(name, certificate) {
+      const reason = IS_DENO && ca && distrustOf(socket, parsed(ca), "serverAuth");
+      if (reason) return new Error(reason);
+      dial.onCertificate?.(certificate.fingerprint256);
+      return verifies === "name" ? tls.checkServerIdentity(name, certificate) : undefined;
+    },
+  };
+  const socket = tls.connect(options);
+  return socket;
+}
 
 /** Receives a connection whose TLS handshake is complete. */
-export type Secured = (socket: TLSSocket) => void;
+export type Secured = (socket: StreamSocket) => void;
 
 /** What a TLS server does with its connections. */
-export interface TlsHandlers {
+export interface TlsServerOptions {
+  readonly keepAliveMs: number;
+  /** Whether a connection stays open for writes after the other side has ended its own. */
+  readonly allowHalfOpen: boolean;
   /**
    * A handshake begins; undefined closes the connection. The caller must limit its time, as the
    * option handshakeTimeout only reports an error, and not on every runtime.
    */
   begin(socket: Socket): Secured | undefined;
-  /** A handshake has failed. Its connection is closed next. */
-  failed?(socket: Socket, error: Error): void;
+  /** A handshake has failed, or the client is refused. Its connection is closed next. */
+  failed(socket: StreamSocket, reason: string): void;
 }
 
-/** A server that sets up TLS on the connections that it accepts, or gets as `connection` events. */
-export function createTlsServer(
-  tls: TlsMaterial,
-  keepAliveMs: number,
-  handlers: TlsHandlers,
-): Server {
+/** Sets up TLS on the connections that its `listener` accepts, and on those that it adopts. */
+export class TlsServer {
+  readonly #server: tls.Server;
+  readonly #options: TlsServerOptions;
+  #material: TlsMaterial;
   /** By the addresses of both ends, as no runtime exposes the TCP socket of a TLS socket. */
-  const handshakes = new Map<string, Secured>();
-  const server = createServer({
-    ...tcpOptions(keepAliveMs),
-    ...contextOptions(tls),
-    // Deno's timer would hold a connection that closes amid its handshake for two minutes.
-    handshakeTimeout: RUNTIME_NAME === "deno" ? -1 : undefined,
-    requestCert: tls.authClients !== "no",
-    rejectUnauthorized: tls.authClients === "yes",
-  }, (socket) => {
-    const ends = endsOf(socket);
-    const secured = handshakes.get(ends);
-    handshakes.delete(ends);
-    const isUntrusted = tls.authClients === "optional" && hasUntrustedCertificate(socket);
-    if (secured === undefined || isUntrusted) socket.on("error", () => {}).destroy();
-    else secured(withBackpressure(socket).setNoDelay(true));
-  });
-  server.on("connection", (socket: Socket) => {
+  readonly #handshakes = new Map<string, Secured>();
+
+  constructor(material: TlsMaterial, options: TlsServerOptions) {
+    this.#material = material;
+    this.#options = options;
+    this.#server = tls.createServer({
+      ...tcpOptions(options.keepAliveMs),
+      ...serverContext(material),
+      // Deno 2.9.6 would hold a connection that closes amid its handshake until this timeout.
+      handshakeTimeout: IS_DENO ? -1 : undefined,
+      requestCert: material.authClients !== "no",
+      // Deno 2.9.6 does not tell which certificate it has refused, so #refusalOf decides.
+      rejectUnauthorized: material.authClients === "yes" && !IS_DENO,
+    }, (socket) => this.#finish(socket));
+    this.#server.on("connection", (socket: Socket) => this.#begin(socket));
+    this.#server.on("tlsClientError", (error, socket) => {
+      this.#fail(socket, socket.authorizationError ? unverified(socket) : error.message);
+    });
+  }
+
+  get listener(): Server {
+    return this.#server;
+  }
+
+  /** New connections get this certificate, and are verified with these CAs. */
+  renew(material: TlsMaterial): void {
+    this.#server.setSecureContext(serverContext(material));
+    this.#material = material;
+  }
+
+  /** Takes a connection of another listener, in the `data` event of its `first` bytes. */
+  adopt(socket: Socket, first: Buffer): void {
+    socket.pause().unshift(first);
+    const wrap = (): boolean => !socket.destroyed && this.#server.emit("connection", socket);
+    // Deno 2.9.6 goes on reading in this turn, and would pass those bytes to TLS first.
+    if (IS_DENO) setImmediate(wrap);
+    else wrap();
+  }
+
+  #begin(socket: Socket): void {
     socket.on("error", () => {});
-    const secured = handlers.begin(socket);
+    const secured = this.#options.begin(socket);
     if (secured === undefined) return void socket.destroy();
-    const ends = endsOf(socket);
+    const [handshakes, ends] = [this.#handshakes, endsOf(socket)];
     handshakes.set(ends, secured);
     socket.on("close", () => handshakes.get(ends) === secured && handshakes.delete(ends));
-  });
-  server.on("tlsClientError", (error, socket) => {
-    handlers.failed?.(socket, error);
-    socket.destroy();
-  });
-  return server;
+  }
+
+  #finish(socket: TLSSocket): void {
+    const ends = endsOf(socket);
+    const secured = this.#handshakes.get(ends);
+    this.#handshakes.delete(ends);
+    if (secured === undefined) return this.#fail(socket, "the connection is closed");
+    const refusal = this.#refusalOf(socket);
+    if (refusal !== undefined) return this.#fail(socket, refusal);
+    // Not before, or a connection that ends amid its handshake would stay open.
+    socket.allowHalfOpen = this.#options.allowHalfOpen;
+    if (IS_DENO) addBackpressure(socket);
+    secured(socket.setNoDelay(true));
+  }
+
+  #refusalOf(socket: TLSSocket): string | undefined {
+    const { authClients, ca } = this.#material;
+    if (authClients === "no") return undefined;
+    if (!socket.authorized && Object.keys(socket.getPeerCertificate() ?? {}).length === 0) {
+      return authClients === "yes" ? "the client has sent no certificate" : undefined;
+    }
+    const reason = IS_DENO ? distrustOf(socket, parsed(ca!), "clientAuth") : undefined;
+    return reason ?? (socket.authorized ? undefined : unverified(socket));
+  }
+
+  #fail(socket: TLSSocket, reason: string): void {
+    this.#options.failed(socket, reason);
+    socket.on("error", () => {}).destroy();
+  }
 }
 
-/** The options for a server's context. A new certificate replaces all of them. */
-export function contextOptions({ cert, key, ca, policy }: TlsMaterial): SecureContextOptions {
+/** Throws if the runtime's TLS library does not take these files, or this policy. */
+export function checkContext(options: TlsClientOptions): void {
+  tls.createSecureContext(contextOptions(options));
+}
+
+/** The runtime's ciphers for TLS 1.2, as a list of OpenSSL. */
+export function defaultCiphers(): string {
+  return tls.DEFAULT_CIPHERS.replace(/TLS_\w+:/g, "");
+}
+
+/**
+ * Returns why connections would fail with valid files on this runtime, and the remedy.
+ * `isForPeers`: whether nodes verify each other with them.
+ */
+export function runtimeDefectOf(material: TlsMaterial, isForPeers: boolean): string | undefined {
+  if (!IS_DENO) return undefined;
+  const { cert, ca, authClients } = material;
+  if (isForPeers && !hasVersion3(parsed(cert)[0])) return `the certificate ${OLD_VERSION}`;
+  if (ca === undefined || (authClients === "no" && !isForPeers)) return undefined;
+  const bytes = [cert, ca].flatMap(parsed).reduce((sum, { raw }) => sum + raw.length, 0);
+  if (bytes <= HANDSHAKE_BYTES_MAX) return undefined;
+  return `Deno sends all ${parsed(ca).length} certificates of --tls-ca-cert-file in each ` +
+    "handshake, which clients refuse as too long: keep only the CAs of your clients and nodes";
+}
+
+function contextOptions({ cert, key, ca, policy }: TlsClientOptions): SecureContextOptions {
   return { cert, key, ca, minVersion: MIN_VERSION, ...policy };
 }
 
-/** Opens a TLS connection, which fails unless an authority has signed the server's certificate. */
-export function connectTls(options: ConnectionOptions, keepAliveMs: number): TLSSocket {
-  const socket = connect({ minVersion: MIN_VERSION, ...options, rejectUnauthorized: true });
-  return withBackpressure(socket).setNoDelay(true).setKeepAlive(true, keepAliveMs);
+function serverContext(material: TlsMaterial): SecureContextOptions {
+  const { cert, ca, authClients } = material;
+  if (!IS_DENO || ca === undefined || authClients !== "no") return contextOptions(material);
+  // Deno 2.9.6 appends all CAs to the chain. Other runtimes append the missing issuers.
+  const issuers = pathOf(parsed(cert).at(-1)!, parsed(ca), Date.now()).slice(1);
+  return { ...contextOptions(material), ca: issuers.map(String) };
+}
+
+const parsedFiles = new WeakMap<Buffer, readonly X509Certificate[]>();
+
+function parsed(pem: Buffer): readonly X509Certificate[] {
+  if (!parsedFiles.has(pem)) parsedFiles.set(pem, certificatesIn(pem));
+  return parsedFiles.get(pem)!;
+}
+
+let defaults: Buffer | undefined;
+
+/** The system's CAs, and those that the runtime trusts by itself: Mozilla's, and added ones. */
+function defaultAuthorities(): Buffer {
+  if (defaults !== undefined) return defaults;
+  // Node.js has getCACertificates from 22.15 on.
+  const all = tls.getCACertificates === undefined
+    ? [...tls.rootCertificates]
+    : [...tls.getCACertificates("default"), ...tls.getCACertificates("system")];
+  if (IS_DENO && process.env.DENO_CERT) all.push(readFileSync(process.env.DENO_CERT, "latin1"));
+  const distinct = new Map(all.map((pem) => [pem.replace(/\s/g, ""), pem]));
+  return defaults = Buffer.from([...distinct.values()].join("\n"), "latin1");
+}
+
+function unverified({ authorizationError }: TLSSocket): string {
+  return `the certificate cannot be verified: ${authorizationError}`;
 }
 
 function endsOf({ remoteAddress, remotePort, localAddress }: Socket): string {
   return `${remoteAddress} ${remotePort} ${localAddress}`;
-}
-
-/** Whether the client has shown a certificate that none of the authorities has signed. */
-function hasUntrustedCertificate(socket: TLSSocket): boolean {
-  return !socket.authorized && Object.keys(socket.getPeerCertificate() ?? {}).length > 0;
 }

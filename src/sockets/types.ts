@@ -29,10 +29,19 @@ export interface StreamSocket {
   on(event: "error", listener: (error: Error) => void): unknown;
 }
 
+/** An outgoing connection. It reports `connect`, and with TLS then `secureConnect`. */
+export interface DialedSocket extends StreamSocket {
+  write(data: string | Uint8Array, encoding?: "latin1"): boolean;
+  setTimeout(timeoutMs: number): unknown;
+  ref(): unknown;
+  unref(): unknown;
+  once(event: "connect" | "secureConnect" | "timeout", listener: () => void): unknown;
+}
+
 /** Where and how to listen. */
 export interface ListenOptions {
   readonly host: string;
-  /** Whether "::" takes no IPv4 clients. Deno ignores it. */
+  /** Whether "::" takes no IPv4 clients. Deno 2.9.6 ignores it. */
   readonly ipv6Only?: boolean;
   /** 0 picks a free port. */
   readonly port: number;
@@ -65,4 +74,14 @@ export interface TlsMaterial {
   readonly ca?: Buffer;
   readonly authClients: "no" | "optional" | "yes";
   readonly policy?: TlsPolicy;
+}
+
+/** What a TLS client shows, and how it verifies its server. Files are in PEM. */
+export interface TlsClientOptions extends Partial<Pick<TlsMaterial, "cert" | "key" | "policy">> {
+  /** The trusted authorities; by default the system's and the runtime's. */
+  readonly ca?: Buffer;
+  /** The name that the certificate must have, if it is not that of the host. */
+  readonly servername?: string;
+  /** "name" (the default): the authority and the server's name. */
+  readonly verifies?: "name" | "authority" | "nothing";
 }

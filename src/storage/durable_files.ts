@@ -1,5 +1,6 @@
-import { closeSync, fsync, fsyncSync, openSync, renameSync, rmSync } from "node:fs";
+import { closeSync, fsyncSync, openSync, renameSync, rmSync } from "node:fs";
 import process from "node:process";
+import { fsyncInBackground } from "../runtime/background_files.ts";
 import type { Disk } from "./disk_interface.ts";
 import { errnoOf } from "./files.ts";
 
@@ -95,10 +96,7 @@ export function durableFiles(calls: FileCalls): DurableFiles {
 export const SYSTEM_CALLS: FileCalls = {
   platform: process.platform,
   fsync: fsyncSync,
-  fsyncInBackground: (fd) =>
-    new Promise((resolve, reject) => {
-      fsync(fd, (error) => error === null ? resolve() : reject(error));
-    }),
+  fsyncInBackground,
   // Node and Deno do this in fsync, Bun does not.
   flushDrive: process.platform === "darwin" && process.versions.bun !== undefined
     ? fcntlOf("/usr/lib/libSystem.B.dylib", F_FULLFSYNC)

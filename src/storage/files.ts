@@ -9,7 +9,7 @@ export function errnoOf(error: unknown): string | undefined {
   const { code, errno } = (error ?? {}) as { code?: unknown; errno?: unknown };
   if (code === "UNKNOWN" && QUOTA_ERRNOS.has(errno)) return "EDQUOT";
   if (typeof code === "string") return code;
-  // Deno gives this error no code.
+  // Deno 2.9.6 gives this error no code.
   return error instanceof Error && /quota exceeded/i.test(error.message) ? "EDQUOT" : undefined;
 }
 

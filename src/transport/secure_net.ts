@@ -1,12 +1,11 @@
 import type { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
-import type { Server as TlsServer } from "node:tls";
 import type { Timer } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import { listenWithNode } from "../sockets/node.ts";
 import { closeAfter } from "../sockets/tcp.ts";
-import { connectTls, createTlsServer } from "../sockets/tls.ts";
+import { connectTls, TlsServer } from "../sockets/tls.ts";
 import { type HostPort, originOf } from "./address.ts";
 import {
   KEEP_ALIVE_MS,
@@ -61,23 +60,19 @@ export function secureNet(
 
 function connectSecurely(
   { host, port }: HostPort,
-  { cert, key, ca, policy }: PeerCertificate,
+  certificate: PeerCertificate,
 ): PeerSocket {
+  let fingerprint = "";
   const socket = connectTls({
+    ...certificate,
     host,
     port,
-    cert,
-    key,
-    ca,
-    ...policy,
     // Nodes move to other addresses, so host names are not checked. The cluster secret rules out a
     // man in the middle, as its proof covers the certificate: see handshake.ts.
-    checkServerIdentity: () => undefined,
+    verifies: "authority",
+    onCertificate: (shown) => fingerprint = shown,
   }, KEEP_ALIVE_MS);
-  const channel = {
-    isReached: false,
-    fingerprint: () => socket.getPeerCertificate().fingerprint256 ?? "",
-  };
+  const channel = { isReached: false, fingerprint: () => fingerprint };
   socket.once("connect", () => channel.isReached = true);
   return Object.assign(socket, { channel });
 }
@@ -109,11 +104,8 @@ class TlsDetector {
     this.#setups.set(from, closeAfter(socket, SETUP_TIMEOUT_MS));
     socket.once("close", () => this.#settle(from));
     socket.once("data", (chunk: Buffer) => {
-      if (chunk[0] === TLS_FIRST_BYTE) {
-        socket.pause();
-        socket.unshift(chunk);
-        this.#setUp(socket, from);
-      } else {
+      if (chunk[0] === TLS_FIRST_BYTE) this.#setUp(socket, chunk, from);
+      else {
         this.#settle(from);
         this.#accept(socket);
         socket.emit("data", chunk);
@@ -121,9 +113,9 @@ class TlsDetector {
     });
   }
 
-  #setUp(socket: Socket, from: string): void {
+  #setUp(socket: Socket, first: Buffer, from: string): void {
     try {
-      this.#server().emit("connection", socket);
+      this.#server().adopt(socket, first);
     } catch (error) {
       this.#refused(from, `no TLS: ${messageOf(error)}`);
       socket.destroy();
@@ -141,12 +133,14 @@ class TlsDetector {
     if (this.#tls !== undefined && this.#used === certificate) return this.#tls;
     const { fingerprint256 } = new X509Certificate(certificate.cert);
     const channel = { isReached: true, fingerprint: () => fingerprint256 };
-    const server = createTlsServer({ ...certificate, authClients: "yes" }, KEEP_ALIVE_MS, {
+    const server = new TlsServer({ ...certificate, authClients: "yes" }, {
+      keepAliveMs: KEEP_ALIVE_MS,
+      allowHalfOpen: false,
       begin: () => (socket) => {
         this.#settle(originOf(socket));
         this.#accept(Object.assign(socket, { channel }));
       },
-      failed: (socket, error) => this.#refused(originOf(socket), `TLS failed: ${error.message}`),
+      failed: (socket, reason) => this.#refused(originOf(socket), `TLS failed: ${reason}`),
     });
     this.#used = certificate;
     this.#tls = server;

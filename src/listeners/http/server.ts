@@ -19,6 +19,7 @@ import {
 } from "./connection.ts";
 import { errorJson } from "./reply.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
+import type { Logger } from "../../base/log.ts";
 import { dropLargest, type MemoryBudget } from "../../server/memory/budget.ts";
 
 /** The time limit for each state of a connection, in milliseconds. */
@@ -39,6 +40,7 @@ export interface HttpServerOptions {
   readonly budget?: MemoryBudget;
   /** HTTPS. */
   readonly tls?: TlsMaterial;
+  readonly logger?: Logger;
 }
 
 const TIMEOUTS: HttpTimeouts = {
@@ -143,8 +145,9 @@ export class HttpServer {
   }
 
   async #listen(): Promise<void> {
-    const { host, otherHosts, port, tls, connections = noConnectionLimits() } = this.#options;
-    this.#net = await openClientPort({ host, otherHosts, port, tls, failed: () => {} }, {
+    const { host, otherHosts, port, tls, logger, connections = noConnectionLimits() } =
+      this.#options;
+    this.#net = await openClientPort({ host, otherHosts, port, tls, logger, failed: () => {} }, {
       limits: connections,
       accept: (socket) => this.accept(socket),
       refusal: () => TOO_MANY,

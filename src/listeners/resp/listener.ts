@@ -86,7 +86,7 @@ export class RespListener {
     const { host, otherHosts, port, path, tls, logger } = options;
     const failed = (error: Error): void =>
       logger.error("RESP listener failed", { error: error.message });
-    const net = await openClientPort({ host, otherHosts, port, path, tls, failed }, {
+    const net = await openClientPort({ host, otherHosts, port, path, tls, logger, failed }, {
       limits: options.connections,
       accept: (socket) => accept(current(), options, accepted, socket),
       refusal() {

@@ -143,6 +143,7 @@ export class HttpGateway {
         otherHosts,
         port,
         tls,
+        logger: this.#options.logger,
         scheduler,
         connections,
         answer,

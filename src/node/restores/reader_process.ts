@@ -1,5 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { type ChildProcess, spawn } from "node:child_process";
+import { leaveDeletedDirectory } from "../../runtime/working_directory.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { RequestDecoder } from "../../resp/decoder.ts";
 import type { SelfCommand } from "../../runtime/self_command.ts";
@@ -17,6 +18,7 @@ export class ReaderProcess {
   #errors = "";
 
   constructor({ program, args }: SelfCommand, task: RestoreTask) {
+    leaveDeletedDirectory();
     const child = spawn(program, [...args, READER_COMMAND], { stdio: "pipe", windowsHide: true });
     this.#child = child;
     child.stdin.on("error", () => {}); // The process may have ended already.

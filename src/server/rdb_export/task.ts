@@ -59,7 +59,7 @@ export function writeRdbInWorker(task: RdbTask): Promise<RdbFile> {
     worker.once("message", (result: RdbTaskResult) => {
       if ("file" in result) resolve(result.file);
       else reject(new SqliteError(result.message, result.code));
-      // This comes last, as Deno reports the exit within the call.
+      // This comes last, as Deno 2.9.6 reports the exit within the call.
       worker.terminate();
     });
     const died = (cause: unknown) =>

@@ -1,4 +1,4 @@
-import type { ConnectionOptions } from "node:tls";
+import type { TlsClientOptions } from "../../sockets/types.ts";
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
@@ -32,7 +32,7 @@ export interface SourceSetup {
   /** --replicaof, for a cluster that has never received a REPLICAOF. */
   readonly initial?: readonly [host: Bytes, port: number];
   /** The certificates for tls-replication. */
-  readonly tls: () => ConnectionOptions;
+  readonly tls: () => TlsClientOptions;
   /** This node's port for clients. */
   readonly port: () => number;
 }

@@ -1,4 +1,4 @@
-import type { ConnectionOptions } from "node:tls";
+import type { TlsClientOptions } from "../../sockets/types.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { Logger } from "../../base/log.ts";
 import { quoted } from "../../commands/help.ts";
@@ -22,7 +22,7 @@ export interface SourceSessionOptions {
   /** The arguments of AUTH; none without a password. */
   readonly credentials: readonly Bytes[];
   /** Undefined without TLS. */
-  readonly tls?: ConnectionOptions;
+  readonly tls?: TlsClientOptions;
   /** This node's port for clients, which the source shows. */
   readonly port: number;
   /** The address that the source is to show for this node. */

@@ -1,5 +1,6 @@
-import { closeSync, openSync, read } from "node:fs";
-import { CachedReads, FILE_READS_MAX, SHARES_DESCRIPTORS } from "../../runtime/file_reads.ts";
+import { closeSync, openSync } from "node:fs";
+import { readInBackground } from "../../runtime/background_files.ts";
+import { CachedReads, FILE_READS_MAX } from "../../runtime/file_reads.ts";
 import { BtreePage } from "./btree_page.ts";
 import { WalIndex } from "./wal_index.ts";
 
@@ -28,9 +29,8 @@ export class FilePages {
   readonly #pageBytes: number;
   readonly #cached: CachedReads;
   readonly #open: number[] = [];
-  /** The descriptors of each file, which reads use in turn. */
-  readonly #database: number[] = [];
-  readonly #wal: number[] = [];
+  #database: number | undefined;
+  #wal: number | undefined;
   #index: WalIndex | undefined;
   /** Most walks pass the same inner pages. */
   readonly #inner = new Map<number, { readonly page: BtreePage; usedMs: number }>();
@@ -40,7 +40,6 @@ export class FilePages {
   readonly #background: (readonly [number, OnPage])[] = [];
   #urgentReads = 0;
   #backgroundReads = 0;
-  #turn = 0;
 
   constructor(path: string, pageBytes: number) {
     this.#path = path;
@@ -73,7 +72,7 @@ export class FilePages {
     const frame = this.#index!.frameOf(number);
     let bytes: Uint8Array | undefined;
     try {
-      bytes = this.#cached.read(this.#descriptor(frame, 0), this.#position(number, frame));
+      bytes = this.#cached.read(this.#descriptor(frame), this.#position(number, frame));
     } catch {
       // The file cannot be opened.
     }
@@ -122,9 +121,8 @@ export class FilePages {
     if (isUrgent) this.#urgentReads++;
     else this.#backgroundReads++;
     try {
-      const at = SHARES_DESCRIPTORS ? 0 : this.#turn = (this.#turn + 1) % FILE_READS_MAX;
-      read(this.#descriptor(frame, at), bytes, 0, bytes.length, position, (error, count) => {
-        this.#ended(page, !error && count === bytes.length, isUrgent, onPage);
+      readInBackground(this.#descriptor(frame), bytes, position, (isRead) => {
+        this.#ended(page, isRead, isUrgent, onPage);
       });
     } catch {
       queueMicrotask(() => this.#ended(page, false, isUrgent, onPage));
@@ -158,9 +156,9 @@ export class FilePages {
     return WAL_HEADER_BYTES + frame * FRAME_HEADER_BYTES + (frame - 1) * this.#pageBytes;
   }
 
-  #descriptor(frame: number, at: number): number {
-    const descriptors = frame === 0 ? this.#database : this.#wal;
-    return descriptors[at] ??= this.#openFile(frame === 0 ? "" : "-wal");
+  #descriptor(frame: number): number {
+    if (frame === 0) return this.#database ??= this.#openFile("");
+    return this.#wal ??= this.#openFile("-wal");
   }
 
   #openFile(suffix: string): number {

@@ -54,7 +54,7 @@ export function checkSqliteVersion(
     : "install Deno or a new Node.js";
   const advice = isApples
     ? `Bun takes that of macOS: run "brew install sqlite", or ${otherwise}.`
-    : "Update the runtime or the package.";
+    : `Update the runtime${process.versions.deno ? " to Deno 2.9.1 or newer" : " or the package"}.`;
   throw new SqliteTooOldError(
     `Cannot use ${driver}: its SQLite is ${version}, and one older than ${SQLITE_VERSION_MIN} ` +
       `can corrupt a database (WAL reset). ${advice}`,

@@ -1,5 +1,6 @@
 import { URL } from "node:url";
 import { Worker } from "node:worker_threads";
+import { leaveDeletedDirectory } from "../../runtime/working_directory.ts";
 
 /**
  * Starts a worker from the folder of the file whose `import.meta.url` is given, by default this
@@ -14,5 +15,6 @@ export function startWorker(
   const file = beside.endsWith(".ts") ? name : name.replace(/ts$/, "js");
   // `smol` makes Bun start with a small heap. By default each thread gathers 32 MB of garbage.
   const options = { workerData, smol: true };
+  leaveDeletedDirectory();
   return new Worker(new URL(`./${file}`, beside), options);
 }

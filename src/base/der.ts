@@ -1,4 +1,4 @@
-import { pushAll } from "../../src/base/arrays.ts";
+import { pushAll } from "./arrays.ts";
 
 /** ASN.1 values in DER: the part that certificates need (ITU-T X.690). */
 

@@ -1,0 +1,112 @@
+// Reads X.509 certificates (RFC 5280). The runtimes differ in what they expose of one, so its
+// fields are taken from its own bytes.
+import { Buffer } from "node:buffer";
+import { constants, verify, X509Certificate } from "node:crypto";
+import { contentOf, partsOf } from "../base/der_parts.ts";
+
+/** What a certificate is shown for. */
+export type Purpose = "serverAuth" | "clientAuth";
+
+/** Object identifiers, as the hexadecimal content of their DER. */
+const OID = {
+  keyUsage: "551d0f",
+  extendedKeyUsage: "551d25",
+  serverAuth: "2b06010505070301",
+  clientAuth: "2b06010505070302",
+} as const;
+const EXTENSIONS_TAG = 0xa3;
+/** The DER of the version field, which version 1 omits. */
+const VERSION_3 = Buffer.from("a003020102", "hex");
+/** Bits in the first byte of keyUsage. */
+const KEY_USAGE = { digitalSignature: 0x80, keyCertSign: 0x04 } as const;
+
+/** Parses each certificate of a PEM file. Throws if one is damaged or cut off. */
+export function certificatesIn(pem: Buffer | undefined): X509Certificate[] {
+  const blocks = pem?.toString("latin1").split(/(?=-----BEGIN [A-Z0-9 ]*CERTIFICATE-----)/) ?? [];
+  return blocks.filter((block) => /^-----BEGIN [A-Z0-9 ]*CERTIFICATE-/.test(block)).map((block) => {
+    try {
+      return new X509Certificate(block);
+    } catch {
+      throw new Error("a certificate in the files is damaged or cut off");
+    }
+  });
+}
+
+/** A certificate, its issuer, and so on, as far as `candidates` has them. `nowMs` is Unix time. */
+export function pathOf(
+  own: X509Certificate,
+  candidates: readonly X509Certificate[],
+  nowMs: number,
+): X509Certificate[] {
+  const path = [own];
+  for (let last = own; !isSelfIssued(last); path.push(last)) {
+    const issuers = candidates.filter((each) => !path.includes(each) && hasIssued(each, last));
+    if (issuers.length === 0) break;
+    // A file may have an authority both with its former and its renewed certificate.
+    last = issuers.find(({ validTo }) => Date.parse(validTo) >= nowMs) ?? issuers[0];
+  }
+  return path;
+}
+
+export function isSelfIssued({ subject, issuer }: X509Certificate): boolean {
+  return subject === issuer;
+}
+
+/** Whether a certificate names this issuer, and has its signature. */
+export function hasIssued(issuer: X509Certificate, certificate: X509Certificate): boolean {
+  if (issuer.subject !== certificate.issuer) return false;
+  if (isValid(() => certificate.verify(issuer.publicKey))) return true;
+  // That method of Deno 2.9.6 knows neither RSA-PSS nor P-521.
+  const [signed, , bits] = partsOf(certificate.raw);
+  return [256, 384, 512].some((size) =>
+    isValid(() => {
+      const key = issuer.publicKey;
+      const pss = { key, padding: constants.RSA_PKCS1_PSS_PADDING, saltLength: size / 8 };
+      const signature = contentOf(bits).subarray(1);
+      return verify(`sha${size}`, signed, key.asymmetricKeyType === "ec" ? key : pss, signature);
+    })
+  );
+}
+
+function isValid(check: () => boolean): boolean {
+  try {
+    return check();
+  } catch {
+    // Some runtimes throw if the key is of another type than the signature.
+    return false;
+  }
+}
+
+export function hasVersion3({ raw }: X509Certificate): boolean {
+  return VERSION_3.equals(partsOf(partsOf(raw)[0])[0]);
+}
+
+/** Whether the extendedKeyUsage of a certificate, if it has one, names this purpose. */
+export function allowsPurpose(certificate: X509Certificate, purpose: Purpose): boolean {
+  const purposes = extensionOf(certificate, OID.extendedKeyUsage);
+  return purposes === undefined || partsOf(purposes).map(hexContentOf).includes(OID[purpose]);
+}
+
+/** The same for its keyUsage. */
+export function allowsUsage(certificate: X509Certificate, usage: keyof typeof KEY_USAGE): boolean {
+  const bits = extensionOf(certificate, OID.keyUsage);
+  // The first byte of a bit string counts its unused bits.
+  return bits === undefined || (contentOf(bits)[1] & KEY_USAGE[usage]) !== 0;
+}
+
+/** A subject or an issuer, for a message. */
+export function oneLine(name: string = ""): string {
+  return name.replaceAll("\n", ", ");
+}
+
+/** The DER value of an extension; undefined if the certificate does not have it. */
+function extensionOf({ raw }: X509Certificate, id: string): Uint8Array | undefined {
+  const extensions = partsOf(partsOf(raw)[0]).find((part) => part[0] === EXTENSIONS_TAG);
+  const found = extensions &&
+    partsOf(partsOf(extensions)[0]).map(partsOf).find(([name]) => hexContentOf(name) === id);
+  return found && contentOf(found[found.length - 1]);
+}
+
+function hexContentOf(value: Uint8Array): string {
+  return Buffer.from(contentOf(value)).toString("hex");
+}

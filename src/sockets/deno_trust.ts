@@ -1,0 +1,74 @@
+// A second check of the other side's certificate, on Deno. It only adds refusals to Deno's own.
+//
+// Deno 2.9.6 compares only names if its parser rejects a certificate of a server's chain, as it does
+// for X.509 version 1. It then does not check that the other side has the key either, which cannot
+// be made up for. And it accepts any client that resumes a session, whatever CAs it has by then.
+import { Buffer } from "node:buffer";
+import { X509Certificate } from "node:crypto";
+import type { Socket } from "node:net";
+import { bits, sequence, TAG } from "../base/der.ts";
+import { contentOf, partsOf } from "../base/der_parts.ts";
+import {
+  allowsPurpose,
+  hasIssued,
+  hasVersion3,
+  oneLine,
+  pathOf,
+  type Purpose,
+} from "./certificates.ts";
+
+/** What follows "the certificate" in a message about one that Deno cannot verify. */
+export const OLD_VERSION: string = "has X.509 version 1, which Deno cannot verify: issue it with " +
+  "an extension (openssl x509 -req -extfile FILE, or balsa certs), or run Balsa on Bun";
+/** How many certificates of a chain are searched for issuers. Each may cost a signature check. */
+const ISSUERS_MAX = 10;
+
+interface Handle {
+  readonly _handle?: { getPeerCertificateChain?(): { certificates: Uint8Array[] } | null };
+}
+
+/** Returns why the certificate that the other side has shown is refused; undefined if it is not. */
+export function distrustOf(
+  socket: Socket,
+  authorities: readonly X509Certificate[],
+  purpose: Purpose,
+): string | undefined {
+  // The public interface does not give the bytes as they were sent.
+  const sent = (socket as Handle)._handle?.getPeerCertificateChain?.()?.certificates ?? [];
+  try {
+    const chain = sent.slice(0, 1 + ISSUERS_MAX).map((each) => new X509Certificate(each));
+    const reason = isCanonical(sent[0]) ? defectOf(chain, authorities, purpose) : "is malformed";
+    return reason && `the certificate of ${oneLine(chain[0].subject)} ${reason}`;
+  } catch {
+    return "the certificate cannot be read";
+  }
+}
+
+function defectOf(
+  [own, ...attached]: readonly X509Certificate[],
+  authorities: readonly X509Certificate[],
+  purpose: Purpose,
+): string | undefined {
+  if (!hasVersion3(own)) return OLD_VERSION;
+  const nowMs = Date.now();
+  const { fingerprint256 } = own;
+  if (authorities.some((each) => each.fingerprint256 === fingerprint256)) return undefined;
+  for (const each of pathOf(own, attached.filter(({ ca }) => ca), nowMs)) {
+    if (nowMs > Date.parse(each.validTo)) return "has expired";
+    if (nowMs < Date.parse(each.validFrom)) return "is not valid yet";
+    if (!allowsPurpose(each, purpose)) return `lacks ${purpose} in its extendedKeyUsage`;
+    if (authorities.some((authority) => hasIssued(authority, each))) return undefined;
+  }
+  return "is not signed by a trusted CA";
+}
+
+/**
+ * Whether the bytes outside the signed part are the only ones that DER allows. Others would make
+ * Deno's parser reject the copy of a valid certificate.
+ */
+function isCanonical(certificate: Uint8Array): boolean {
+  const [signed, , signature] = partsOf(certificate);
+  const algorithm = partsOf(signed).find(([tag]) => tag === TAG.sequence)!;
+  const canonical = sequence(signed, algorithm, bits(contentOf(signature).subarray(1)));
+  return Buffer.compare(canonical, certificate) === 0;
+}
