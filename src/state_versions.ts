@@ -276,4 +276,6 @@ export const SINCE = {
   /** Long names and Lua code count as less memory. */
   lowerEstimates: 11,
   // Version 12, in release 0.8.0.
+  /** Nodes have control connections, and leaders report the batches that they drop. */
+  controlConnections: 12,
 } as const;

@@ -54,7 +54,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   storage: ["base", "constants", "state_versions", "raft", "runtime"],
   scripting: ["base", "constants"],
   commands: ["base", "constants", "state_versions", "resp", "storage", "scripting"],
-  transport: ["base", "constants", "raft", "runtime", "sockets"],
+  transport: ["base", "constants", "state_versions", "raft", "runtime", "sockets"],
   server: [
     "base",
     "constants",

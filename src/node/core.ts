@@ -58,6 +58,8 @@ export interface NodeCoreOptions {
   readonly stateVersion?: number;
   /** Called regularly while the node works on its data. */
   readonly onWork?: () => void;
+  /** Called with each sign of life that a long turn sends to other nodes. */
+  readonly onBusy?: () => void;
   /** Called with the delay of each timer of the loop. */
   readonly onWake?: (lateMs: number) => void;
   /** Where the backups of `config.backup` go. */
@@ -327,6 +329,7 @@ export class NodeCore {
       }),
       blockedSnapshot: () => this.cluster.snapshots.missingSpace,
       outdatedPeers: () => this.cluster.snapshots.outdatedPeers,
+      slowPeers: () => this.cluster.snapshots.catchUps.slowPeers,
       wrongAddresses: () => this.cluster.wrongAddresses,
       finding: () => this.#verifier?.finding,
       repairs: DAMAGE_HISTORY.read(storage.disk, storage.directory.path)?.repairs ?? [],
@@ -363,8 +366,11 @@ export class NodeCore {
     const onSent = (nowMs: number) => {
       this.group?.driver.lag.running(nowMs, this.deadlines.wakeMs);
       this.group?.absence.working(nowMs);
+      this.#options.onBusy?.();
     };
-    const signs = new SignsOfLife({ raft, link, clock, onSent });
+    const { heartbeatMs } = { ...RAFT_DEFAULTS, ...this.#options.raft };
+    const tickedMs = () => this.group?.driver.tickedMs ?? Infinity;
+    const signs = new SignsOfLife({ raft, link, clock, heartbeatMs, tickedMs, onSent });
     ops.work.listener = () => {
       signs.give();
       this.group?.working();

@@ -63,6 +63,8 @@ import { OUTPUT_FACTOR } from "../server/memory/budget.ts";
 const STOP_GRACE_MS = 5000;
 /** After that, how long it waits for the release of their popped elements. */
 const RELEASE_MS = 500;
+/** How long it first waits for a lagging voter. With the other steps, a stop takes under 30 s. */
+const CATCH_UP_MS = 20_000;
 /** How long a stopping leader waits for another node to take over. */
 const HANDOVER_MS = 2000;
 /** How long it waits for proxies to move another subscriber. */
@@ -186,18 +188,15 @@ export class Node implements RunningServer {
         : undefined;
     const { ops, directory } = storage;
     const heavy = this.#heavy = new HeavyEntry(directory.path, ops, logger);
-    const onWork = () => {
-      const [sinceMs, nowMs] = [this.#core.deadlines.nowMs, clock.monotonicMs()];
-      heavy.working(nowMs - sinceMs);
-      this.#proxies.working(sinceMs, nowMs);
-    };
+    const onWork = () => heavy.working(clock.monotonicMs() - this.#core.deadlines.nowMs);
+    const onBusy = () => this.#proxies.busy();
     const onWake = (lateMs: number) => {
       this.#stalls.woke(lateMs);
       this.#loopDelayMs.observe(lateMs);
       this.#lateMs = Math.max(this.#lateMs, lateMs);
     };
     const around = { onWork, outside, fatal, restartToJoin, backups, certificate, consolePorts };
-    this.#core = new NodeCore({ config, logger, storage, onWake, ...around });
+    this.#core = new NodeCore({ config, logger, storage, onWake, onBusy, ...around });
     this.#proxies = serveProxies(
       this.#core,
       storage.metadata,
@@ -507,6 +506,7 @@ export class Node implements RunningServer {
 
   async #stop(drainMs: number): Promise<void> {
     const { group, connections } = this.#core;
+    await this.#core.cluster.awaitOtherVoters(CATCH_UP_MS);
     if (group !== undefined) await this.#drain(group, drainMs);
     if (connections !== undefined) await this.#awaitSubscribers(connections);
     this.#certificates?.stop();

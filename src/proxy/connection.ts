@@ -14,7 +14,10 @@ import {
 } from "./failures.ts";
 import type { ProxyOutside } from "./outside.ts";
 
-/** How long a node may be silent after it has announced a long command, if it cannot repeat that. */
+/**
+ * How long a node may be silent after a sign of life that it cannot repeat: with TLS, one of 0.7.0
+ * or on Node.js.
+ */
 const BUSY_MS = 15_000;
 const STREAM_MAX = 2 ** 30 - 1;
 

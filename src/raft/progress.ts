@@ -2,6 +2,8 @@ import type { NodeId, PeerStatus, RaftOptions } from "./types.ts";
 
 /** The most unanswered appends to a node that is far away. */
 const INFLIGHT_FAR_MAX = 64;
+/** From this size on, appends may take much longer to arrive than heartbeats. */
+const BACKLOG_BYTES = 16 * 1024;
 
 /**
  * What the leader knows about one node.
@@ -30,6 +32,8 @@ export class Progress {
   /** The largest commit index sent to this node. */
   commitSent = 0;
   memoryCommitSent = 0;
+  /** The same for heartbeats alone. */
+  heartbeatCommit = 0;
   /** The largest round that this node answered. */
   roundAcked = 0;
   /** The largest round that this node was sent a heartbeat for. */
@@ -46,6 +50,7 @@ export class Progress {
   readonly #sizes: number[];
   #windowHead = 0;
   #windowCount = 0;
+  /** In `probe`, the size of the last probe with entries. */
   #windowBytes = 0;
   /** How many unanswered appends are allowed now. */
   #limit: number;
@@ -69,6 +74,11 @@ export class Progress {
 
   get inflight(): number {
     return this.#windowCount;
+  }
+
+  /** Whether a further append would wait behind many bytes. */
+  get hasBacklog(): boolean {
+    return this.#windowBytes >= BACKLOG_BYTES;
   }
 
   get inflightFull(): boolean {
@@ -129,6 +139,7 @@ export class Progress {
     this.nudged = false;
     if (this.state === "probe") {
       this.paused = true;
+      if (bytes > 0) this.#windowBytes = bytes;
       return;
     }
     if (lastIndex < this.next) return;

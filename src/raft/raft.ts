@@ -69,6 +69,9 @@ const ROUND_TRIPS_PER_SHORT_LEASE = 4;
 /** A follower that gets no heartbeat ticks after this many intervals: longer gaps are stalls. */
 const TICK_HEARTBEATS_MAX = 1.5;
 
+/** For how many election timeouts a leader's bytes stand for its messages. */
+const TRANSFER_TIMEOUTS_MAX = 10;
+
 const NOT_LEADER: Proposed = Object.freeze({ ok: false, reason: "not_leader" });
 
 /**
@@ -325,6 +328,14 @@ export class Raft implements RaftCore {
     if (leading !== undefined && peer?.isPrompt) askAllVoters(this.#state, leading);
     if (peer?.state === "replicate") peer.becomeProbe(peer.match + 1);
     if (this.#state.role === "follower" && id === this.#state.leader) this.#state.leaderLost();
+  }
+
+  reportTransfer(id: NodeId): void {
+    const state = this.#state;
+    if (state.role !== "follower" || id !== state.leader) return;
+    // The sender may have stepped down.
+    if (state.nowMs - state.contactMs > TRANSFER_TIMEOUTS_MAX * state.baseTimeoutMs) return;
+    state.timerStartMs = state.nowMs;
   }
 
   shortenLease(roundTripMs: number): ShortLease | undefined {

@@ -27,7 +27,9 @@ function sendAppend(state: RaftState, leading: Leadership, peer: Progress): bool
   const { log, options } = state;
   const prevIndex = peer.next - 1;
   const prevTerm = log.term(prevIndex);
-  const isEmpty = prevIndex === log.lastIndex || peer.inflightFull;
+  // A long probe may still be on its way, so it is repeated without its entries.
+  const isEmpty = prevIndex === log.lastIndex || peer.inflightFull ||
+    (peer.state === "probe" && peer.hasBacklog);
   const entries = prevTerm === undefined || isEmpty
     ? NO_ENTRIES
     : log.slice(peer.next, log.lastIndex + 1, options.appendBytesMax);
@@ -61,6 +63,10 @@ function sendAppend(state: RaftState, leading: Leadership, peer: Progress): bool
 function replicateTo(state: RaftState, leading: Leadership, peer: Progress): void {
   const { log } = state;
   if (peer.fedUntilMs > state.nowMs) return;
+  // The peer's clients wait for the commit index, and a heartbeat overtakes the appends.
+  if (peer.hasBacklog && Math.min(peer.match, log.commit) > peer.heartbeatCommit) {
+    if (!state.holdsCommitNotice) sendHeartbeat(state, leading, peer);
+  }
   // All appends in the window may have been lost. An empty append finds out, and costs a follower
   // that is only slow no memory.
   if (peer.nudged && peer.inflightFull) {
@@ -91,6 +97,7 @@ export function heartbeatTo(state: RaftState, leading: Leadership, peer: Progres
 
 export function sendHeartbeat(state: RaftState, leading: Leadership, peer: Progress): void {
   peer.roundAsked = leading.rounds.last;
+  peer.heartbeatCommit = Math.min(peer.match, state.log.commit);
   state.sendNow(heartbeatTo(state, leading, peer));
 }
 

@@ -444,6 +444,11 @@ export interface RaftCore {
    */
   reportUnreachable(id: NodeId): void;
   /**
+   * Bytes of a peer are arriving. If that is the leader, an election waits for a few timeouts. They
+   * may be old, so no vote, lease or read depends on them.
+   */
+  reportTransfer(id: NodeId): void;
+  /**
    * Shortens a leader's lease for the rest of its term, if the round trip to a majority leaves the
    * short lease useful. Returns the promise to pass to the voters, once the lease is short.
    */

@@ -60,7 +60,8 @@ export class GroupChecks {
     const isIdle = writes.isIdle && coldWrites.isEmpty && reads.isIdle;
     if (isIdle && appliedWaiters.isEmpty && !versions.isAwaited) return Infinity;
     const earlyMs = group.isIsolated ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS) : 0;
-    writes.abandonOverdue(overdueMs + earlyMs);
+    const waitsOn = !group.isIsolated && writes.awaitsLink(nowMs, requestTimeoutMs);
+    if (!waitsOn) writes.abandonOverdue(overdueMs + earlyMs);
     coldWrites.abandonOverdue(overdueMs);
     reads.abandonOverdue(overdueMs + earlyMs);
     // Without disk space, the entries that reads wait for would not come in time.

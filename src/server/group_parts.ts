@@ -16,6 +16,7 @@ import { loadData } from "./cold_data/needed_data.ts";
 import { Absence } from "./clients/absence.ts";
 import { tenantOf } from "../storage/databases.ts";
 import { popDeliveryOf } from "./pops/mode.ts";
+import { ForwardNotices } from "./writes/forward_notices.ts";
 import { PieceTurns } from "./writes/piece_turns.ts";
 import { stopwatchOf } from "../base/clock.ts";
 
@@ -78,6 +79,7 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
     time,
     prng,
     link,
+    notices: new ForwardNotices(options.peers),
     identity,
     pieceBytes,
     memory,

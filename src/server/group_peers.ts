@@ -1,4 +1,5 @@
 import type { Deadlines } from "../base/deadlines.ts";
+import { isVoter } from "../raft/quorum.ts";
 import type { Message, NodeId } from "../raft/types.ts";
 import { DigestHistory } from "./cluster/digest_check.ts";
 import type { RaftGroup, RaftGroupOptions } from "./group.ts";
@@ -85,6 +86,18 @@ export class GroupPeers {
   /** The digest of another node at an applied index. */
   receiveDigest(from: NodeId, index: number, digest: number): void {
     this.#scheduler.guard(() => this.#digests.receive(from, index, digest));
+  }
+
+  /** Many bytes are arriving from a node, or at it. */
+  transferring(id: NodeId): void {
+    const { raft, leadership: { isLeader, leader }, writes } = this.#group;
+    raft.reportTransfer(id);
+    if (isLeader ? isVoter(raft.configuration, id) : id === leader) writes.transferring();
+  }
+
+  /** Requests for read points, or their answers, may be lost. */
+  interrupted(id: NodeId): void {
+    if (id === this.#group.leadership.leader) this.#group.reads.leaderChanged();
   }
 
   disconnected(id: NodeId): void {

@@ -3,7 +3,8 @@ import type { Message, NodeId } from "../raft/types.ts";
 
 /** Sends the server's messages to other nodes. None is certain to arrive. */
 export interface PeerLink {
-  send(messages: readonly Message[]): void;
+  /** `isAmidTurn`: the loop is busy, and the messages must not wait for the end of its turn. */
+  send(messages: readonly Message[], isAmidTurn?: boolean): void;
   /** Sends commands to the leader of `term`, as an encoded segment; false if it is out of reach. */
   forward(leader: NodeId, term: number, segment: Bytes, inMemory: boolean): boolean;
   /** Asks the leader for a read point; false if it is out of reach. */
@@ -33,6 +34,10 @@ export interface PeerRun {
 export interface PeerListener {
   connected(peer: PeerRun): void;
   disconnected(node: NodeId): void;
+  /** Called repeatedly while many bytes arrive from a node, or at it. They may be old. */
+  transferring?(node: NodeId): void;
+  /** Urgent messages from or to a node may be lost, although it stays connected. */
+  interrupted?(node: NodeId): void;
 }
 
 /** Receives a named message. `words[0]` is its name. */
@@ -45,10 +50,10 @@ export type MessageHandler = (from: NodeId, words: readonly Bytes[]) => void;
 export interface PeerMessages {
   /** Sets the handler of a name. */
   on(name: string, handler: MessageHandler): void;
-  /** Returns false if the node is not connected. */
-  send(to: NodeId, words: readonly Bytes[]): boolean;
+  /** Returns false if the node is not connected. An urgent message may overtake others. */
+  send(to: NodeId, words: readonly Bytes[], priority?: "urgent"): boolean;
   /** Sends a message to all connected members. */
-  broadcast(words: readonly Bytes[]): void;
+  broadcast(words: readonly Bytes[], priority?: "urgent"): void;
   /** Adds a listener, and reports the existing connections to it. */
   watch(listener: PeerListener): void;
 }

@@ -23,7 +23,12 @@ export interface AcceptanceOptions {
   readonly stuck: (invariant: string, detail: string) => void;
 }
 
-const ELECTIONS = ["failOverFast", "electOnSlowDisks", "keepLeaderWhileStarved"] as const;
+const ELECTIONS = [
+  "failOverFast",
+  "electOnSlowDisks",
+  "keepLeaderWhileStarved",
+  "keepLeaderWhileBusy",
+] as const;
 const LIMIT_MS = 60_000;
 /** A change may meet another one, or a leader that was just elected. */
 const ATTEMPTS_MAX = 4;

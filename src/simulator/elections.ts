@@ -1,4 +1,6 @@
 import type { AcceptanceOptions } from "./acceptance.ts";
+import { SINCE } from "../state_versions.ts";
+import { ThinLinks } from "./nodes/thin_links.ts";
 import type { SimNode } from "./nodes/node.ts";
 
 /** After this time, voters have measured their delays, and a leader has shortened its lease. */
@@ -11,6 +13,9 @@ const TERMS_MAX = 4;
 /** How long starved nodes have to adapt, and how long they are watched then. */
 const ADAPTED_MS = 10_000;
 const STARVED_MS = 15_000;
+/** The rate of a thin link, and the longest burst or command, in election timeouts. */
+const THIN_BYTES_PER_MS = 100;
+const BUSY_TIMEOUTS = 8;
 
 /** What elections must do on fast, slow and starved machines. A failed step returns false. */
 export class Elections {
@@ -79,6 +84,37 @@ export class Elections {
     await this.#pass(STARVED_MS);
     if (this.#term - before <= (hadLeader ? 0 : TERMS_MAX)) return true;
     stuck("a starved cluster keeps its leader", `${this.#term - before} terms`);
+    return false;
+  }
+
+  /** Links are full and commands are long, for many election timeouts: no election follows. */
+  async keepLeaderWhileBusy(): Promise<boolean> {
+    const { world: { network, electionTimeoutMs }, world, random, stuck } = this.#options;
+    await this.#pass(MEASURED_MS);
+    if (
+      this.#leader === undefined ||
+      this.#voters.some(({ knows }) => knows < SINCE.controlConnections)
+    ) return true;
+    world.count("busy links and processors");
+    const before = this.#term;
+    network.thinLinks = new ThinLinks(THIN_BYTES_PER_MS, random.next() * electionTimeoutMs / 8);
+    for (const { process, core, storage, rules } of this.#voters) {
+      const forMs = BUSY_TIMEOUTS * electionTimeoutMs * (0.5 + random.next() / 2);
+      // Nodes ignore a message of this name.
+      process?.enter(() =>
+        core!.cluster.router.broadcast(["burst", "x".repeat(forMs * THIN_BYTES_PER_MS)])
+      );
+      await this.#pass(forMs + electionTimeoutMs);
+      process?.enter(() => {
+        process.workMs = 1;
+        for (let ms = 0; ms < forMs; ms++) storage!.ops.work.step(rules.workLimits.stepsPerCheck);
+        process.workMs = 0;
+      });
+      await this.#pass(forMs + electionTimeoutMs);
+    }
+    network.thinLinks = undefined;
+    if (this.#term === before) return true;
+    stuck("a busy cluster keeps its leader", `${this.#term - before} terms`);
     return false;
   }
 

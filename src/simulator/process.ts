@@ -44,6 +44,8 @@ export class Process {
   readonly sockets = new Set<SimSocket>();
   /** The time that the present work has taken so far. */
   lagMs = 0;
+  /** The time that commands take between two calls of the work meter's listener. */
+  workMs = 0;
   readonly clock: Clock;
   readonly #options: ProcessOptions;
   readonly #startMs: number;

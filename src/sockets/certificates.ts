@@ -16,7 +16,7 @@ const OID = {
 } as const;
 const EXTENSIONS_TAG = 0xa3;
 /** The DER of the version field, which version 1 omits. */
-const VERSION_3 = Buffer.from("a003020102", "hex");
+const VERSION_3 = Buffer.from([0xa0, 3, 2, 1, 2]);
 /** Bits in the first byte of keyUsage. */
 const KEY_USAGE = { digitalSignature: 0x80, keyCertSign: 0x04 } as const;
 

@@ -57,6 +57,9 @@ export class DeferredTlsSocket extends EventEmitter implements DialedSocket {
     });
   }
 
+  get stream(): Socket {
+    return this.#socket;
+  }
   get remoteAddress(): string | undefined {
     return this.#socket.remoteAddress;
   }

@@ -215,6 +215,8 @@ export interface RedisOperations {
    * key is on which page differs between nodes.
    */
   names(db: number, request: NamesRequest): NamePage<ScannedKey>;
+  /** All keys of such a range in no order, in a group for each `count` rows. Change none meanwhile. */
+  allNames(db: number, request: NamesRequest): Iterable<Iterable<ScannedKey>>;
   /** A page of folders and keys of one level, in order. It does not read what is in a folder. */
   folders(db: number, request: FoldersRequest): NamePage<Bytes>;
   /** A number that changes whenever all keys of a database are replaced at once. */

@@ -59,6 +59,10 @@ export const FRAME = {
   timing: 25,
   /** As `forward`, for commands of `memory` durability. */
   forwardMemory: 40,
+  /** `bytes f64`, on a control connection: how much has arrived on the message connection. */
+  delivered: 41,
+  /** On a control connection: the sender's loop is too busy to send pings. */
+  busy: 42,
 } as const;
 
 export interface Frame {
@@ -73,7 +77,7 @@ export class FrameError extends Error {
   override name = "FrameError";
 }
 
-const HEADER_BYTES = 5;
+export const HEADER_BYTES = 5;
 
 /** Encodes `length u32` (of all that follows), `type u8` and the payload, big-endian. */
 export function encodeFrame(type: number, payload: Uint8Array): Buffer {

@@ -7,7 +7,7 @@ import { type Entropy, randomHex } from "../base/entropy.ts";
 export const PEER_PROTOCOL = 2;
 
 /** What a connection is for: see README.md. */
-export type Purpose = "messages" | "snapshot" | "request" | "shard";
+export type Purpose = "messages" | "control" | "snapshot" | "request" | "shard";
 
 const hex32 = v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/));
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
@@ -60,7 +60,7 @@ export type PeerIdentity = Readonly<v.InferOutput<typeof IdentitySchema>> & Newe
 const HelloSchema = v.object({
   ...IDENTITY,
   protocol: count,
-  purpose: v.picklist(["messages", "snapshot", "request", "shard"]),
+  purpose: v.picklist(["messages", "control", "snapshot", "request", "shard"]),
   /** The node that the dialer wants to reach; 0: any node. */
   toNodeId: count,
   nonce: hex32,

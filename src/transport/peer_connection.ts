@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../base/clock.ts";
 import type { Entropy } from "../base/entropy.ts";
+import { sendImmediately } from "../sockets/immediate.ts";
 import { originOf } from "./address.ts";
 import {
   encodeFrame,
@@ -9,6 +10,7 @@ import {
   FrameError,
   frameInParts,
   FrameReader,
+  HEADER_BYTES,
   writeFrame,
 } from "./frame.ts";
 import {
@@ -94,11 +96,16 @@ type State = "hello" | "challenge" | "proof" | "welcome" | "welcomed" | "establi
  */
 export class PeerConnection {
   readonly dialed: boolean;
+  dialedAddress: string | undefined;
   purpose: Purpose = "messages";
   remote: PeerIdentity = UNKNOWN_PEER;
   readonly remoteAddress: string;
   /** Pings sent since the peer was last heard. The owner of the connection counts them. */
   pingsUnheard = 0;
+  /** The bytes of all frames so far, and a listener for each read. */
+  sentBytes = 0;
+  receivedBytes = 0;
+  onRead: (() => void) | undefined;
   readonly #socket: PeerSocket;
   readonly #options: ConnectionOptions;
   readonly #reader = new FrameReader(HANDSHAKE_BYTES_MAX);
@@ -133,11 +140,12 @@ export class PeerConnection {
   /** Introduces this node on a connection that it has opened. `to.nodeId` 0: to any node. */
   static dial(
     socket: PeerSocket,
-    to: { readonly nodeId: number; readonly purpose: Purpose },
+    to: { readonly nodeId: number; readonly purpose: Purpose; readonly address?: string },
     options: ConnectionOptions,
   ): PeerConnection {
     const connection = new PeerConnection(socket, true, options);
     connection.purpose = to.purpose;
+    connection.dialedAddress = to.address;
     connection.#hello = encodeIntroduction({
       protocol: PEER_PROTOCOL,
       purpose: to.purpose,
@@ -195,6 +203,7 @@ export class PeerConnection {
 
   #write(type: number, payload: Uint8Array): void {
     const socket = this.#socket;
+    this.sentBytes += HEADER_BYTES + payload.length;
     if (payload.length > COPIED_BYTES_MAX) {
       for (const part of frameInParts(type, payload)) socket.write(part);
     } else if (socket.writeCopy === undefined) socket.write(encodeFrame(type, payload));
@@ -204,6 +213,8 @@ export class PeerConnection {
   #receive(chunk: Buffer): void {
     this.pingsUnheard = 0;
     this.#isHeard = true;
+    this.receivedBytes += chunk.length;
+    this.onRead?.();
     if (this.#state === "hello" && chunk[0] === TLS_FIRST_BYTE) return this.close(SPEAKS_TLS);
     try {
       this.#reader.push(chunk);
@@ -298,6 +309,7 @@ export class PeerConnection {
   #establish(): void {
     this.#timer.cancel();
     this.#state = "established";
+    if (this.purpose === "control") sendImmediately(this.#socket);
     this.#options.established(this);
   }
 

@@ -4,6 +4,8 @@ import { type Entropy, randomFraction } from "../base/entropy.ts";
 import { messageOf } from "../base/errors.ts";
 import type { LogFields, Logger } from "../base/log.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
+import { SINCE } from "../state_versions.ts";
+import { MemberLink, type Priority } from "./member_link.ts";
 import { FRAME, type Frame } from "./frame.ts";
 import type { PeerIdentity, Purpose } from "./handshake.ts";
 import { splitAddress } from "./address.ts";
@@ -37,6 +39,10 @@ export interface PeersOptions {
   /** A message connection to `remote` is established. */
   readonly connected: (remote: PeerIdentity) => void;
   readonly disconnected: (nodeId: number) => void;
+  /** Called repeatedly while many bytes arrive from a member, or at it. */
+  readonly transferring?: (nodeId: number) => void;
+  /** The control connection to a connected member has ended, so urgent frames may be lost. */
+  readonly interrupted?: (nodeId: number) => void;
   /** A member has refused this node, because it was removed. */
   readonly removed?: () => void;
   /** The payload of a ping; empty: none. */
@@ -62,13 +68,9 @@ const DIAL_RETRY_MS_MAX = 1000;
 /** The node with the lower id lets the other dial first, so that only one connection is made. */
 const DIAL_DELAY_MS = 300;
 const PING_INTERVAL_MS = 2000;
-/**
- * After this many pings in a row without any sign of the peer, its connection is closed. TCP alone
- * may need minutes to notice a cut, and as long again to recover after it.
- */
-const PINGS_UNHEARD_MAX = 3;
 /** Why a node refuses peers until it has founded or joined a cluster. */
 export const IN_NO_CLUSTER = "this node is in no cluster yet";
+const NO_LINK = "its message connection has ended";
 /**
  * The other side gives its reason for ending TLS in an alert, but not every runtime passes it on.
  */
@@ -84,7 +86,7 @@ interface Member {
    * tried once.
    */
   foundAt: string | undefined;
-  connection: PeerConnection | undefined;
+  link: MemberLink | undefined;
   dialing: boolean;
   retryMs: number;
   timer: Timer | undefined;
@@ -99,6 +101,7 @@ export class Peers {
   readonly #connections = new Set<PeerConnection>();
   #listener: PeerListener | undefined;
   #ping: Timer | undefined;
+  #pingedMs = Infinity;
   #stopped = false;
 
   constructor(options: PeersOptions) {
@@ -134,16 +137,16 @@ export class Peers {
   ): void {
     for (const [id, member] of this.#members) {
       if (addresses.has(id)) continue;
-      if (member.connection !== undefined && awaited(id)) continue;
+      if (member.link !== undefined && awaited(id)) continue;
       // Close it while the node is still a member, so that its end is reported like any other.
-      member.connection?.close("it is no longer a member");
+      member.link?.close("it is no longer a member");
       this.#members.delete(id);
       member.timer?.cancel();
     }
     for (const [id, address] of addresses) {
       const member = this.#members.get(id);
       if (member === undefined) this.#addMember(id, address);
-      else if (member.connection === undefined && member.address !== address) {
+      else if (member.link === undefined && member.address !== address) {
         const wasUnknown = member.address === "";
         member.address = address;
         if (wasUnknown && !member.dialing) this.#planDial(member, 0);
@@ -152,28 +155,28 @@ export class Peers {
   }
 
   isConnected(id: number): boolean {
-    return this.#members.get(id)?.connection !== undefined;
+    return this.#members.get(id)?.link !== undefined;
   }
 
   /** Whether the connection to a member speaks TLS. */
   isSecure(id: number): boolean {
-    return this.#members.get(id)?.connection?.isSecure ?? false;
+    return this.#members.get(id)?.link?.messages.isSecure ?? false;
   }
 
   /** The members without a message connection. */
   missing(): number[] {
-    return [...this.#members.values()].flatMap(({ id, connection }) => connection ? [] : id);
+    return [...this.#members.values()].flatMap(({ id, link }) => link ? [] : id);
   }
 
   /** The address that a connected member gives as its own. */
   addressOf(id: number): string | undefined {
-    return this.#members.get(id)?.connection?.remote.address;
+    return this.#members.get(id)?.link?.messages.remote.address;
   }
 
   /** Another node has reached a member at `address`. If not connected, this node dials it there. */
   found(id: number, address: string): void {
     const member = this.#members.get(id);
-    if (member === undefined || member.connection !== undefined) return;
+    if (member === undefined || member.link !== undefined) return;
     if (address === member.address || address === member.foundAt) return;
     member.foundAt = address;
     if (!member.dialing) this.#planDial(member, 0);
@@ -181,13 +184,19 @@ export class Peers {
 
   /** The members with a message connection, as they have introduced themselves. */
   connected(): PeerIdentity[] {
-    return [...this.#members.values()].flatMap(({ connection }) => connection?.remote ?? []);
+    return [...this.#members.values()].flatMap(({ link }) => link?.messages.remote ?? []);
   }
 
-  /** Sends on the message connection. Returns false if there is none. */
-  send(to: number, type: number, payload: Uint8Array): boolean {
+  /** Sends a frame to a member. Returns false if it is not connected. */
+  send(to: number, type: number, payload: Uint8Array, priority: Priority = "ordered"): boolean {
     this.#options.sending?.(payload.length);
-    return this.#members.get(to)?.connection?.send(type, payload) ?? false;
+    return this.#members.get(to)?.link?.send(type, payload, priority) ?? false;
+  }
+
+  /** Call it repeatedly during a long turn, which delays the pings. */
+  working(): void {
+    if (this.#options.clock.monotonicMs() - this.#pingedMs < 1.5 * PING_INTERVAL_MS) return;
+    for (const { link } of this.#members.values()) link?.pingAtOnce();
   }
 
   /**
@@ -227,8 +236,12 @@ export class Peers {
     this.#stopped = true;
     this.#ping?.cancel();
     this.#listener?.close();
-    for (const { timer } of this.#members.values()) timer?.cancel();
+    const members = [...this.#members.values()];
     this.#members.clear();
+    for (const { timer, link } of members) {
+      timer?.cancel();
+      link?.close("");
+    }
     for (const connection of [...this.#connections]) connection.close("");
   }
 
@@ -242,7 +255,7 @@ export class Peers {
       id,
       address,
       foundAt: undefined,
-      connection: undefined,
+      link: undefined,
       dialing: false,
       retryMs: DIAL_RETRY_MS_MIN,
       timer: undefined,
@@ -258,7 +271,7 @@ export class Peers {
 
   #dialMember(member: Member): void {
     if (this.#stopped || this.#members.get(member.id) !== member) return;
-    if (member.connection !== undefined || member.dialing) return;
+    if (member.link !== undefined || member.dialing) return;
     const address = member.foundAt ?? member.address;
     // The member will dial this node, or another node will find it.
     if (address === "") return;
@@ -281,7 +294,7 @@ export class Peers {
     member.dialing = false;
     if (member.foundAt === address) member.foundAt = undefined;
     // The member has dialed this node in the meantime.
-    if (member.connection !== undefined) return;
+    if (member.link !== undefined) return;
     if (reason === REMOVED) this.#options.removed?.();
     if (reason !== "") this.#warn("no connection", { node: member.id, address, reason });
     member.retryMs = Math.min(member.retryMs * 2, DIAL_RETRY_MS_MAX);
@@ -310,13 +323,16 @@ export class Peers {
       const secrets = isNextTried ? others : options.secrets;
       this.#dial(address, to, { ...options, secrets }, isClear || isClearNext);
     };
-    this.#connections.add(PeerConnection.dial(socket, to, { ...options, closed }));
+    this.#connections.add(PeerConnection.dial(socket, { ...to, address }, { ...options, closed }));
   }
 
   #accept(socket: PeerSocket): void {
     const { unknownPeersMax = UNKNOWN_PEERS_MAX } = this.#options.net;
-    const ofShards = [...this.#handlers.keys()].filter(({ purpose }) => purpose === "shard").length;
-    if (this.#stopped || this.#connections.size - this.#members.size - ofShards > unknownPeersMax) {
+    const known =
+      [...this.#handlers.keys()].filter(({ purpose }) =>
+        purpose === "shard" || purpose === "control"
+      ).length;
+    if (this.#stopped || this.#connections.size - this.#members.size - known > unknownPeersMax) {
       socket.on("error", () => {});
       socket.destroy();
       return;
@@ -342,7 +358,12 @@ export class Peers {
   }
 
   #refuse(remote: PeerIdentity, purpose: Purpose): string | undefined {
-    const present = this.#members.get(remote.nodeId)?.connection;
+    const present = this.#members.get(remote.nodeId)?.link?.messages;
+    if (purpose === "control") {
+      const isSame = present?.remote.clusterId === remote.clusterId &&
+        present.remote.runs[0] === remote.runs[0];
+      return isSame ? undefined : NO_LINK;
+    }
     const isAnother = purpose === "messages" && present !== undefined &&
       present.pingsUnheard < 2 && present.remote.runs[0] !== remote.runs[0];
     if (isAnother) {
@@ -356,6 +377,7 @@ export class Peers {
   }
 
   #established(connection: PeerConnection): void {
+    if (connection.purpose === "control") return this.#attachControl(connection);
     if (connection.purpose !== "messages") {
       const handler = this.#options.accepted(connection);
       // `accepted` may have closed the connection: its handler then gets no more calls.
@@ -373,22 +395,60 @@ export class Peers {
       member = this.#newMember(nodeId, address);
     }
     member.dialing = false;
-    const existing = member.connection;
-    if (existing !== undefined) {
+    const former = member.link;
+    if (former !== undefined) {
+      const existing = former.messages;
       if (this.#isTheBetter(existing, connection)) return connection.close("");
-      member.connection = undefined;
-      existing.close("");
+      member.link = undefined;
+      former.close("");
       // Another run means that the former process is gone. The same run continues over the new
       // connection.
       if (existing.remote.runs[0] !== connection.remote.runs[0]) this.#options.disconnected(nodeId);
     }
-    member.connection = connection;
+    const { clock, transferring } = this.#options;
+    const link = member.link = new MemberLink(connection, clock, () => transferring?.(nodeId));
     member.address = address;
     member.retryMs = DIAL_RETRY_MS_MIN;
     member.timer?.cancel();
     this.#options.logger.info("connected", { node: nodeId, address });
     connection.send(FRAME.ping, this.#options.word());
     this.#options.connected(connection.remote);
+    this.#dialControl(link);
+  }
+
+  /** The node that has opened the message connection opens this one, at the same address. */
+  #dialControl(link: MemberLink): void {
+    const { remote: { nodeId, knows }, dialedAddress, isSecure, isEstablished } = link.messages;
+    if (dialedAddress === undefined || !isEstablished || link.hasDialed) return;
+    if (Math.min(knows, this.#options.local().knows) < SINCE.controlConnections) return;
+    link.hasDialed = true;
+    this.#dial(dialedAddress, { nodeId, purpose: "control" }, {
+      ...this.#connectionOptions(),
+      established: (connection) => {
+        if (link.messages.isEstablished) this.#attachControl(connection);
+        else connection.close("");
+      },
+      closed: (connection, reason) => {
+        link.hasDialed = false;
+        this.#closed(connection, reason);
+        if (reason === "" || !link.messages.isEstablished) return;
+        this.#repeated.log("info", "no control connection", { node: nodeId, reason });
+      },
+    }, !isSecure);
+  }
+
+  #attachControl(connection: PeerConnection): void {
+    const { nodeId } = connection.remote;
+    const link = this.#members.get(nodeId)?.link;
+    // The link may have been replaced since the handshake checked it.
+    if (link === undefined || this.#refuse(connection.remote, "control")) {
+      return connection.close("");
+    }
+    this.#handlers.set(connection, {
+      frame: (frame) => link.receive(frame) || this.#frame(link.messages, frame),
+      closed: () => link.messages.isEstablished && this.#options.interrupted?.(nodeId),
+    });
+    link.attach(connection);
   }
 
   /**
@@ -419,8 +479,9 @@ export class Peers {
     }
     const { nodeId } = connection.remote;
     const member = this.#members.get(nodeId);
-    if (member?.connection === connection) {
-      member.connection = undefined;
+    if (member?.link?.messages === connection) {
+      member.link.close("");
+      member.link = undefined;
       this.#options.logger.info("disconnected", { node: nodeId, reason });
       this.#options.disconnected(nodeId);
       this.#planDial(member, DIAL_RETRY_MS_MIN);
@@ -439,12 +500,15 @@ export class Peers {
    * Logs a warning, or at the level info what is normal during a bootstrap or a membership change.
    */
   #warn(message: string, fields: LogFields & { readonly reason: string }, key?: string): void {
-    const isNormal = [IN_NO_CLUSTER, SPEAKS_TLS].some((reason) => fields.reason.endsWith(reason));
+    const isNormal = [IN_NO_CLUSTER, SPEAKS_TLS, NO_LINK].some((reason) =>
+      fields.reason.endsWith(reason)
+    );
     const level = isNormal ? "info" : "warn";
     this.#repeated.log(level, message, fields, key);
   }
 
   #planPing(): void {
+    this.#pingedMs = this.#options.clock.monotonicMs();
     this.#ping = this.#options.clock.after(PING_INTERVAL_MS, () => {
       this.#planPing();
       this.#pingAll();
@@ -453,10 +517,10 @@ export class Peers {
 
   #pingAll(): void {
     const word = this.#options.word();
-    for (const { connection } of this.#members.values()) {
-      if (connection === undefined) continue;
-      if (connection.pingsUnheard >= PINGS_UNHEARD_MAX) connection.close("it does not respond");
-      else if (connection.send(FRAME.ping, word)) connection.pingsUnheard++;
+    for (const { link } of this.#members.values()) {
+      if (link === undefined) continue;
+      link.ping(word);
+      this.#dialControl(link);
     }
   }
 }

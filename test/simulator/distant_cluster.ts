@@ -10,9 +10,11 @@ import { Limits } from "../../src/server/limits.ts";
 import { SimProxy } from "../../src/simulator/clients/proxied.ts";
 import { drainLater, loadDrain } from "../../src/simulator/drain.ts";
 import { type NodeRules, nodeRules } from "../../src/simulator/invariants/node_rules.ts";
+import type { MemoryMachine } from "../../src/simulator/nodes/machine.ts";
 import { SimNetwork } from "../../src/simulator/nodes/net.ts";
 import { SimNode } from "../../src/simulator/nodes/node.ts";
 import { SimStream } from "../../src/simulator/nodes/stream.ts";
+import type { ThinLinks } from "../../src/simulator/nodes/thin_links.ts";
 import { Oracle } from "../../src/simulator/oracle/oracle.ts";
 import { Scheduler } from "../../src/simulator/scheduler.ts";
 import { Trace } from "../../src/simulator/trace.ts";
@@ -50,7 +52,8 @@ export class DistantCluster {
     this.#world = new World(this.scheduler, network, new Oracle(), new Trace(false));
   }
 
-  async start(): Promise<void> {
+  /** `bufferBytes`: of the proxy. */
+  async start(bufferBytes?: number): Promise<void> {
     await loadCatalog(commands);
     const world = this.#world;
     const drawn = nodeRules(this.#random, world.electionTimeoutMs = 1000);
@@ -72,8 +75,22 @@ export class DistantCluster {
     for (const { name, group } of world.nodes) {
       world.proxyDistancesMs.set(name, group!.leadership.isLeader ? TRIP_MS / 2 : TRIP_MS);
     }
-    this.#proxy = new SimProxy(world, this.#random, world.nodes);
+    this.#proxy = new SimProxy(world, this.#random, world.nodes, bufferBytes);
     await this.pause(5000);
+  }
+
+  /** Limits the links between the nodes, and lets 1,024 steps of a command take `workMs`. */
+  slowDown(links: ThinLinks, workMs = 0): void {
+    this.#world.network.thinLinks = links;
+    for (const { process, rules, machine } of this.#world.nodes) {
+      (machine as MemoryMachine).disk.spaceBytes = 2 ** 30;
+      process!.workMs = workMs * rules.workLimits.stepsPerCheck! / 1024;
+    }
+  }
+
+  /** The most bytes that a node has sent to another one since `slowDown`. */
+  get sentBytesMax(): number {
+    return Math.max(...this.#world.network.thinLinks!.sentBytes.values());
   }
 
   groupOf(route: "leader" | "follower") {

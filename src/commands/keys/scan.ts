@@ -3,7 +3,7 @@ import { err, ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../re
 import type { PagedOperations } from "../../storage/collections/types.ts";
 import type { ScannedKey } from "../../storage/redis_operations.ts";
 import { KEY_TYPES } from "../../storage/types.ts";
-import type { NamePage, Page, PageRequest } from "../../storage/types.ts";
+import type { Page, PageRequest } from "../../storage/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { readCommand } from "../define.ts";
@@ -52,18 +52,17 @@ function keysByName(context: DataContext, pattern: Bytes, prefix: Bytes, part: B
   const { ops, db } = context;
   const matching: Bytes[] = [];
   const [to, size] = [nameAfter(prefix), ops.size(db)];
-  for (let from: Bytes | undefined = prefix; from !== undefined;) {
+  for (const group of ops.allNames(db, { from: prefix, to, part, count: NAMES_PER_PAGE })) {
     ops.work.list(db, Math.min(NAMES_PER_PAGE, size), size);
-    const page: NamePage<ScannedKey> = ops.names(db, { from, to, part, count: NAMES_PER_PAGE });
-    for (const key of page.found) {
-      ops.work.step();
+    let count = 0;
+    for (const key of group) {
+      if (++count > NAMES_PER_PAGE) ops.work.list(db, 1, size);
       if (!globMatches(pattern, key.key, ops.work) || !context.isLiving(key)) continue;
       context.take(key.key.length);
       matching.push(key.key);
     }
-    from = page.next;
   }
-  return matching;
+  return ops.work.sorted(matching, (a, b) => a < b ? -1 : 1);
 }
 
 /** KEYS from the pages of SCAN, which have the expiries, so that it needs no lookups. */

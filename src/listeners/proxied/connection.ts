@@ -6,6 +6,7 @@ import { MOVED_CLIENTS_FACTOR } from "../../constants.ts";
 import { isLoopback } from "../../runtime/addresses.ts";
 import type { Server } from "../../server/server.ts";
 import { legacyStanding, type NodeStanding } from "../../server/proxy_sessions/standing.ts";
+import { sendImmediately } from "../../sockets/immediate.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { CONNECTION_BYTES, type ConnectionLimit } from "../connection_limit.ts";
 import { FrameInput } from "./frames.ts";
@@ -41,6 +42,7 @@ export class ProxyConnection {
   /** The same for all connections of a proxy to this node; undefined until its first probe. */
   name: string | undefined;
   readonly #socket: StreamSocket;
+  readonly #sendsImmediately: boolean;
   readonly #options: ProxyConnectionOptions;
   readonly #input: FrameInput;
   readonly #output: FrameOutput;
@@ -53,6 +55,7 @@ export class ProxyConnection {
     const { format, defer, proxies } = this.#options = options;
     const { remoteAddress, remotePort, localAddress, localPort } = this.#socket = socket;
     this.#ends = { remoteAddress, remotePort, localAddress, localPort };
+    this.#sendsImmediately = sendImmediately(socket);
     this.isShared = format === "shared";
     this.#input = new FrameInput(format, WINDOW_BYTES);
     this.#output = new FrameOutput(socket, { format, defer, dataType: TO_PROXY.data });
@@ -98,10 +101,10 @@ export class ProxyConnection {
     this.#output.control({ type: TO_PROXY.report, flags, numbers: [logTimeMs], payload });
   }
 
-  /** Says that the node is in a long command. With TLS, the runtimes send one write in a turn. */
+  /** Says that the node is in a long command. The flag says that it cannot repeat that. */
   busy(): void {
     if (this.name === undefined || this.#socket.writableLength > 0) return;
-    this.#output.control({ type: TO_PROXY.busy, flags: this.#options.viewpoint.isSecure ? 1 : 0 });
+    this.#output.control({ type: TO_PROXY.busy, flags: Number(!this.#sendsImmediately) });
     this.#output.flush();
   }
 

@@ -1,11 +1,10 @@
 import type { Viewpoint } from "../../commands/discovery/endpoints.ts";
-import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS, PROXY_MOVE_MS } from "../../constants.ts";
+import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../../constants.ts";
 import type { NodeStanding } from "../../server/proxy_sessions/standing.ts";
 import type { ProxyConnection } from "./connection.ts";
 import type { Tunnel } from "./tunnel.ts";
 import { FLAG, type Report } from "./wire.ts";
 
-const BUSY_INTERVAL_MS = PROXY_MOVE_MS / 4;
 const PORT_MAX = 65_535;
 
 /** What a node offers to proxies. */
@@ -24,7 +23,6 @@ export class Proxies {
   /** Whether the node accepts no more clients, as it stops. */
   isClosing = false;
   readonly #addresses = new Set<string>();
-  #busyMs = 0;
 
   constructor(node: ProxiedNode) {
     this.node = node;
@@ -48,10 +46,8 @@ export class Proxies {
     return now?.standing === "isolated" ? nowMs + BACKGROUND_CHECK_MS : Infinity;
   }
 
-  /** Call it regularly during work that began at `sinceMs`, or the node is taken for frozen. */
-  working(sinceMs: number, nowMs: number): void {
-    if (nowMs - Math.max(sinceMs, this.#busyMs) < BUSY_INTERVAL_MS) return;
-    this.#busyMs = nowMs;
+  /** Sends a sign of life during a long turn, or the node would be taken for frozen. */
+  busy(): void {
     for (const each of this.connections) each.busy();
   }
 

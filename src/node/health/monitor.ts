@@ -71,6 +71,7 @@ export interface HealthMonitorOptions {
   readonly finding: () => string | undefined;
   readonly repairs: DamageHistory["repairs"];
   readonly outdatedPeers: () => NodeId[];
+  readonly slowPeers: () => NodeId[];
   readonly wrongAddresses: () => NodeFacts["wrongAddresses"];
   readonly certificate: () => CertificateFacts | undefined;
   readonly access?: () => AccessFacts;
@@ -180,7 +181,7 @@ export class HealthMonitor {
     if (!isDue && summary === this.#sent.summary) return;
     this.#sent = { summary, atMs: nowMs };
     const report: HealthReport = { facts, verdict };
-    this.#options.peers.broadcast(["health", utf8Encode(JSON.stringify(report))]);
+    this.#options.peers.broadcast(["health", utf8Encode(JSON.stringify(report))], "urgent");
   }
 
   get #isLoading(): boolean {
@@ -236,6 +237,7 @@ export class HealthMonitor {
   #ownFacts(): NodeFacts {
     const { group, replicaLimit, services, backup, certificate } = this.#options;
     const { memory: { durableState }, dataLimits, replicas: { problem } } = group;
+    const slowPeers = this.#options.slowPeers();
     return {
       applied: durableState.index,
       digest: durableState.digest,
@@ -245,6 +247,7 @@ export class HealthMonitor {
       repairs:
         this.#options.repairs.filter(({ atMs }) => group.wallMs() - atMs < REPAIRS_MS).length,
       outdatedPeers: this.#options.outdatedPeers(),
+      slowPeers: slowPeers.length > 0 ? slowPeers : undefined,
       wrongAddresses: this.#options.wrongAddresses(),
       exceededLimits: dataLimits.of(DEFAULT_TENANT).filter((limit) =>
         dataLimits.refusesWrites(limit)

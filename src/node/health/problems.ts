@@ -208,6 +208,13 @@ function* members(facts: HealthFacts): Problems {
         `Start it, or repair the network.${ifLost}`,
         id,
       );
+    } else if (reports(facts).some(([, { slowPeers }]) => slowPeers?.includes(id))) {
+      yield problem(
+        "member_lagging",
+        `${nameOf(member)} cannot catch up: its link or its disk is slower than the writes`,
+        "Give it a faster link or disk, or write less. On a link with packet loss, use BBR.",
+        id,
+      );
     } else if (isLagging || member.state === "snapshot") {
       yield problem(
         "member_lagging",

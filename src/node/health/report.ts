@@ -32,6 +32,8 @@ const NodeFactsSchema = v.object({
   blockedSnapshot: optionalSpace,
   /** The nodes that need a snapshot from this one, and whose release cannot read it. */
   outdatedPeers: v.optional(v.array(number)),
+  /** The nodes that have received a snapshot from this one, and fall further behind. */
+  slowPeers: v.optional(v.array(number)),
   /** The connected members that this node does not reach at their address. */
   wrongAddresses: v.optional(v.array(WrongAddressSchema)),
   /** The limits that refuse writes: that of a database, or without `db` that of `maxmemory`. */

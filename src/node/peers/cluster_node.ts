@@ -33,6 +33,7 @@ import { ClusterLink } from "./link.ts";
 import { Members } from "./members.ts";
 import { PeerMemory } from "./memory.ts";
 import { OtherCluster } from "./other_cluster.ts";
+import { OtherVoters } from "./other_voters.ts";
 import { PeerTimes } from "./peer_times.ts";
 import { answerRequests, PeerRequests } from "./requests.ts";
 import { PeerRouter } from "./router.ts";
@@ -108,6 +109,7 @@ export class ClusterNode {
   #cluster: Cluster | undefined;
   #addressCheck: AddressCheck | undefined;
   #otherCluster: OtherCluster | undefined;
+  #otherVoters: OtherVoters | undefined;
 
   constructor(options: ClusterNodeOptions) {
     const { config, logger, storage, outside } = options;
@@ -322,6 +324,12 @@ export class ClusterNode {
     group.onTermApplied = () => this.#forks.announce();
     this.link.attach(this.#peers, this.router, group);
     this.#feed.attach(this.router, group);
+    this.#otherVoters = new OtherVoters({
+      group,
+      peers: this.router,
+      clock: this.#outside.clock,
+      logger: this.#logger,
+    });
     this.#donor = new Donor({
       raft: group.raft,
       peers: this.#peers,
@@ -388,6 +396,11 @@ export class ClusterNode {
     return isBusy ? nowMs + PROMPT_CHECK_MS : Infinity;
   }
 
+  /** Before a stop: waits while a voter catches up that the others need for their majority. */
+  async awaitOtherVoters(timeoutMs: number): Promise<void> {
+    await this.#otherVoters?.caughtUp(timeoutMs);
+  }
+
   /** Lets another voter, if there is one, take over before this leader stops. */
   async handOver(timeoutMs: number): Promise<void> {
     const group = this.#group;
@@ -443,6 +456,8 @@ export class ClusterNode {
         this.router.connected(peer);
       },
       disconnected: (nodeId) => this.router.disconnected(nodeId),
+      transferring: (nodeId) => this.router.transferring(nodeId),
+      interrupted: (nodeId) => this.router.interrupted(nodeId),
       removed: () => this.#members.refused(),
       word: () => this.#times.word(),
       heard: (from, word) => this.#times.heard(from, word),

@@ -40,7 +40,7 @@ export interface FeedOptions {
   readonly log: Pick<LogStore, "term" | "entries" | "snapshot">;
   readonly snapshots: Pick<
     Snapshots,
-    "feed" | "holds" | "isSendingTo" | "isReceiving" | "isInstalling"
+    "catchUps" | "feed" | "holds" | "isSendingTo" | "isReceiving" | "isInstalling"
   >;
   readonly peers: () => Peers;
   readonly deadlines: Pick<Deadlines, "add" | "noteActivity">;
@@ -115,13 +115,18 @@ export class Feed {
         if (this.#isSearching(group.monotonicMs(), group)) this.#report(nodeId, FED_MS, group);
       },
       disconnected: () => {},
+      transferring: (node) => {
+        if (node === this.#feeder) this.#heardMs = group.monotonicMs();
+      },
     });
   }
 
   /** Handles a request, or the response to this node's request. */
   #receive(from: NodeId, payload: Buffer, nowMs: number, group: Group): void {
     if (payload.length === NUMBER_BYTES) {
-      this.#waiting.set(from, { after: payload.readDoubleBE(0), sinceMs: nowMs });
+      const after = payload.readDoubleBE(0);
+      this.#waiting.set(from, { after, sinceMs: nowMs });
+      this.#options.snapshots.catchUps.reached(from, after, nowMs);
       return;
     }
     if (from !== this.#feeder) return;
@@ -236,7 +241,7 @@ export class Feed {
   #report(to: NodeId, forMs: number, { raft }: Group): void {
     const { commit, persistedIndex } = raft.status();
     const words = numbers(Math.min(commit, persistedIndex), forMs);
-    this.#options.peers().send(to, FRAME.fed, words);
+    this.#options.peers().send(to, FRAME.fed, words, "urgent");
   }
 
   /** The connected node at the address, which may name its port for nodes or for clients. */

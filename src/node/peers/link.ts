@@ -72,14 +72,17 @@ export class ClusterLink implements PeerLink {
     router.watch({
       connected: (peer) => group.peers.connected(peer),
       disconnected: (node) => group.peers.disconnected(node),
+      transferring: (node) => group.peers.transferring(node),
+      interrupted: (node) => group.peers.interrupted(node),
     });
   }
 
-  send(messages: readonly Message[]): void {
+  send(messages: readonly Message[], isAmidTurn = false): void {
+    if (isAmidTurn) this.#peers?.working();
     for (const message of messages) {
-      if (this.#peers?.isConnected(message.to)) {
-        this.#peers.send(message.to, FRAME.raft, encodeMessage(message));
-      }
+      if (!this.#peers?.isConnected(message.to)) continue;
+      const priority = isAmidTurn ? "immediate" : message.type === "append" ? "ordered" : "urgent";
+      this.#peers.send(message.to, FRAME.raft, encodeMessage(message), priority);
     }
   }
 
@@ -93,11 +96,11 @@ export class ClusterLink implements PeerLink {
   requestReadPoint(leader: NodeId, id: number, byLease = false): boolean {
     // A leader before 0.7.0 ignores the second number, and asks its majority.
     const payload = byLease ? numbers(id, 1) : numbers(id);
-    return this.#peers?.send(leader, FRAME.readRequest, payload) ?? false;
+    return this.#peers?.send(leader, FRAME.readRequest, payload, "urgent") ?? false;
   }
 
   answerReadPoint(to: NodeId, id: number, index: number, term = 0): void {
-    this.#peers?.send(to, FRAME.readPoint, numbers(id, index, term));
+    this.#peers?.send(to, FRAME.readPoint, numbers(id, index, term), "urgent");
   }
 
   announceDigest(to: NodeId, index: number, digest: number): void {

@@ -59,8 +59,8 @@ export class PeerDelays {
     for (const { nodeId, knows } of peers.connected()) {
       // The first release does not know these frames.
       if (knows < SINCE.peerReports || !voters.includes(nodeId)) continue;
-      peers.send(nodeId, FRAME.echo, numbers(group.monotonicMs()));
-      peers.send(nodeId, FRAME.timing, report);
+      peers.send(nodeId, FRAME.echo, numbers(group.monotonicMs()), "urgent");
+      peers.send(nodeId, FRAME.timing, report, "urgent");
     }
     raft.farthestMs = maxOf(roundTripsMs);
     this.#setDelay(group);
@@ -71,7 +71,7 @@ export class PeerDelays {
     if (payload.length !== NUMBER_BYTES) return;
     const sentMs = payload.readDoubleBE(0);
     if (sentMs > 0) {
-      peers.send(from, FRAME.echo, numbers(-sentMs));
+      peers.send(from, FRAME.echo, numbers(-sentMs), "urgent");
       return;
     }
     const delayMs = nowMs + sentMs;

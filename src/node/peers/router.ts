@@ -53,12 +53,12 @@ export class PeerRouter implements PeerMessages {
     for (const peer of this.#peers().connected()) listener.connected(peer);
   }
 
-  send(to: NodeId, words: readonly Bytes[]): boolean {
-    return this.#peers().send(to, FRAME.named, toBuffer(encodeArguments(words)));
+  send(to: NodeId, words: readonly Bytes[], priority?: "urgent"): boolean {
+    return this.#peers().send(to, FRAME.named, toBuffer(encodeArguments(words)), priority);
   }
 
-  broadcast(words: readonly Bytes[]): void {
-    for (const { nodeId } of this.#peers().connected()) this.send(nodeId, words);
+  broadcast(words: readonly Bytes[], priority?: "urgent"): void {
+    for (const { nodeId } of this.#peers().connected()) this.send(nodeId, words, priority);
   }
 
   /** Dispatches a frame from a member. An invalid frame is logged, and throws nothing. */
@@ -77,6 +77,14 @@ export class PeerRouter implements PeerMessages {
 
   connected(peer: PeerRun): void {
     for (const listener of this.#listeners) listener.connected(peer);
+  }
+
+  transferring(node: NodeId): void {
+    for (const listener of this.#listeners) listener.transferring?.(node);
+  }
+
+  interrupted(node: NodeId): void {
+    for (const listener of this.#listeners) listener.interrupted?.(node);
   }
 
   disconnected(node: NodeId): void {

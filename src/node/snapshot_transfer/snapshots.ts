@@ -19,6 +19,7 @@ import { isDiskFull } from "../../storage/files.ts";
 import { SqliteError } from "../../storage/sqlite/types.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import type { FrameHandler } from "../../transport/peers.ts";
+import { CatchUps } from "./catch_ups.ts";
 import { SnapshotIntake } from "./intake.ts";
 import { PeerRefusal, SnapshotSender } from "./sender.ts";
 import { SnapshotSource } from "./source.ts";
@@ -99,6 +100,7 @@ export interface SnapshotCounts {
 /** Makes, sends, receives and installs the snapshots of one node: see README.md. */
 export class Snapshots implements SnapshotService {
   readonly counts: SnapshotCounts = { made: 0, sent: 0, installed: 0 };
+  readonly catchUps: CatchUps;
   missingSpace: MissingSpace | undefined;
   readonly #options: SnapshotsOptions;
   readonly #repeated: RepeatedLines;
@@ -119,6 +121,7 @@ export class Snapshots implements SnapshotService {
     const { storage, logger, fatal } = options;
     this.#options = options;
     this.#repeated = new RepeatedLines(logger, options.clock);
+    this.catchUps = new CatchUps(storage.log);
     this.#intake = new SnapshotIntake({
       clock: options.clock,
       store: storage.snapshots,
@@ -145,7 +148,7 @@ export class Snapshots implements SnapshotService {
 
   /** Snapshots in progress need the log after this index; Infinity: none does. */
   hold(): number {
-    let hold = this.#source.hold;
+    let hold = Math.min(this.#source.hold, this.catchUps.hold);
     for (const { index } of this.#transfers.values()) hold = Math.min(hold, index);
     return hold;
   }
@@ -158,6 +161,12 @@ export class Snapshots implements SnapshotService {
   tick(nowMs: number): void {
     const group = this.#group;
     if (group === undefined) return;
+    if (!this.catchUps.isEmpty) {
+      for (const { id, match, heardMs } of group.raft.status().peers) {
+        this.catchUps.reached(id, match, heardMs);
+      }
+      this.catchUps.tick(nowMs, (id) => this.#transfers.has(id));
+    }
     for (const [id, transfer] of this.#transfers) {
       const isWanted = transfer.isFed
         ? nowMs - transfer.askedMs < FED_HOLD_MS
@@ -410,9 +419,12 @@ export class Snapshots implements SnapshotService {
   // --- sending ---------------------------------------------------------------------------------
 
   async #serve(peer: NodeId, transfer: Transfer): Promise<void> {
-    const { logger } = this.#options;
+    const { logger, clock } = this.#options;
+    const beganMs = clock.monotonicMs();
     try {
       const info = await this.#send(peer, transfer);
+      const nowMs = clock.monotonicMs();
+      this.catchUps.begin(peer, info.index, nowMs, nowMs - beganMs);
       this.counts.sent++;
       logger.info("snapshot sent", { node: peer, index: info.index });
       this.#retryMs.delete(peer);

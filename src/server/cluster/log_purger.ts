@@ -17,7 +17,7 @@ interface Mark {
 /** The other users of the log. */
 export interface LogUsers {
   status(): RaftStatus;
-  /** The first index after the snapshots being made and sent; Infinity without any. */
+  /** The first index that snapshots and their receivers need; Infinity without any. */
   snapshotHold(): number;
   /** The space on the disk. */
   diskState(): DiskState;
@@ -43,8 +43,8 @@ export function logBytesOn(volumeBytes: number): number {
  * Compacts the log: purges the entries that state.db durably covers, by size and age. It keeps the
  * newer half of the log's allowed size, for followers that were briefly disconnected. It also keeps
  * the entries that an active follower still needs, up to the hard limit, and those after a snapshot
- * that is being sent. As free space runs out, it keeps less and finally nothing, and shrinks the
- * file.
+ * until its receiver has caught up. As free space runs out, it keeps less and finally nothing, and
+ * shrinks the file.
  */
 export class LogPurger {
   readonly #storage: NodeStorage;
@@ -201,8 +201,8 @@ export class LogPurger {
     const { log } = this.#storage;
     let limit = Infinity;
     // A transfer starts again if the log is gone when it ends, and each attempt costs the whole
-    // state. So a transfer may hold as much log as the state is large.
-    if (log.bytes < Math.max(hardMax, this.#storage.stateBytes())) {
+    // state. On a link that is faster than the writes, the log grows by less than that meanwhile.
+    if (log.bytes < hardMax + this.#storage.stateBytes()) {
       limit = users.snapshotHold();
     }
     if (log.bytes > hardMax) return limit;

@@ -128,6 +128,11 @@ export class RaftDriver {
     return this.#inProgress > 0;
   }
 
+  /** The time of the last tick. */
+  get tickedMs(): number {
+    return this.#tickMs;
+  }
+
   /** When the next tick is due. */
   get dueMs(): number {
     const dueMs = this.raft.nextTickMs();

@@ -1,5 +1,4 @@
 import type { Clock } from "../../base/clock.ts";
-import { RAFT_DEFAULTS } from "../../constants.ts";
 import type { RaftCore } from "../../raft/types.ts";
 import type { PeerLink } from "../peer_link.ts";
 
@@ -7,13 +6,16 @@ export interface SignsOfLifeOptions {
   readonly raft: RaftCore;
   readonly link: PeerLink;
   readonly clock: Clock;
-  /** Called with the monotonic time whenever heartbeats are sent. */
+  readonly heartbeatMs: number;
+  /** When the loop last sent the heartbeats that were due, on the monotonic clock. */
+  readonly tickedMs: () => number;
+  /** Called with the monotonic time whenever heartbeats are sent, to inform proxies too. */
   readonly onSent: (nowMs: number) => void;
 }
 
 /**
- * Sends heartbeats during a long command, so that other nodes know that this one is alive. Sockets
- * send written data immediately, although nothing is received until the command ends.
+ * Shows other nodes and proxies that a long turn of the loop makes progress. The storage calls it
+ * as it visits keys, elements and rows, so a frozen process or a hung disk falls silent at once.
  */
 export class SignsOfLife {
   readonly #options: SignsOfLifeOptions;
@@ -23,13 +25,13 @@ export class SignsOfLife {
     this.#options = options;
   }
 
-  /** Call it repeatedly during the work. It sends at the usual heartbeat interval. */
+  /** Call it repeatedly during the work. It sends nothing in short turns. */
   give(): void {
-    const { raft, link, clock, onSent } = this.#options;
+    const { raft, link, clock, heartbeatMs, tickedMs, onSent } = this.#options;
     const nowMs = clock.monotonicMs();
-    if (nowMs - this.#sentMs < RAFT_DEFAULTS.heartbeatMs) return;
+    if (nowMs - Math.max(this.#sentMs, tickedMs()) < heartbeatMs / 2) return;
     this.#sentMs = nowMs;
-    link.send(raft.signsOfLife());
+    link.send(raft.signsOfLife(), true);
     onSent(nowMs);
   }
 }

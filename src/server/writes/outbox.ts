@@ -60,15 +60,15 @@ export class Outbox {
     if (pending.piece !== undefined) this.pieces++;
   }
 
-  /** Takes the next unsent commands, at least one, up to BATCH_BYTES_MAX. Marks them sent. */
-  takeUnsent(): OutboxBatch {
+  /** Takes the next unsent commands, at least one, up to a size. Marks them sent. */
+  takeUnsent(bytesMax: number = BATCH_BYTES_MAX): OutboxBatch {
     const start = this.#unsent;
     let bytes = 0;
     let end = start;
     for (; end < this.#items.length; end++) {
       const item = this.#at(end);
       const size = item.bytes + (item.ticket === undefined ? 0 : ticketBytes(item.ticket));
-      if (end > start && bytes + size > BATCH_BYTES_MAX) break;
+      if (end > start && bytes + size > bytesMax) break;
       bytes += size;
     }
     assert(end > start, "there is something unsent");
@@ -133,6 +133,13 @@ export class Outbox {
       if (pending !== undefined) taken.push([at, pending]);
     }
     return taken;
+  }
+
+  /** The numbers of the sent commands that are withdrawn. */
+  get withdrawn(): number[] {
+    return [...this.held()]
+      .filter(({ pending, sent }) => sent && (pending.piece?.whole ?? pending).isWithdrawn)
+      .map(({ at }) => this.#headSequence + at - this.#head);
   }
 
   /** The held commands, oldest first, with whether they were sent, and `at` for `blank`. */

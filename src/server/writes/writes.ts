@@ -1,10 +1,11 @@
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, toBuffer } from "../../base/bytes.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { Prng } from "../../base/prng.ts";
 import {
+  BACKGROUND_CHECK_MS,
   BATCH_BYTES_MAX,
   COMMAND_BYTES_MAX,
   PIECE_BYTES,
@@ -35,6 +36,7 @@ import type { PeerLink } from "../peer_link.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import type { MemoryDurability } from "../cluster/memory_durability.ts";
 import type { ClientRequest } from "../clients/request.ts";
+import type { ForwardNotices } from "./forward_notices.ts";
 import { Gathering } from "./gathering.ts";
 import type { PieceTurns } from "./piece_turns.ts";
 
@@ -48,6 +50,7 @@ export interface WritesOptions {
   readonly time: LogClock;
   readonly prng: Prng;
   readonly link: PeerLink;
+  readonly notices: ForwardNotices;
   readonly identity: Identity;
   readonly leadership: () => Leadership;
   /** Carries out what a proposal has caused. */
@@ -77,6 +80,10 @@ export interface WritesOptions {
 
 /** After this long without progress, commands sent to the leader are sent again. */
 const RESEND_AFTER_MS = 2000;
+/** While their link is busy, commands wait for this many request timeouts without progress. */
+const BUSY_TIMEOUTS_MAX = 6;
+/** A leader passes a batch on only when it has all of it, so short ones use both links at once. */
+const FORWARDED_BYTES_MAX = 256 * 1024;
 /** Limit for segments of other nodes in one entry. */
 export const SEGMENTS_PER_ENTRY_MAX = 200;
 /** The forwarded commands that a leader queues, in windows. It drops more, which are sent again. */
@@ -112,6 +119,15 @@ export class Writes {
   #owns = 0;
   #ownsTerm = 0;
   #progressMs = 0;
+  /** When a command was last applied, or one came after an idle time. */
+  #movedMs = 0;
+  /** When the link to the leader, or on the leader to a voter, last carried many bytes. */
+  #transferMs = -Infinity;
+  #withdrawnMs = -Infinity;
+  /** The term in which the sent commands were sent. */
+  #term = 0;
+  /** Whether commands of other nodes did not fit into the last entry. */
+  #isForeignTurn = false;
   #tickProposed = false;
   /**
    * The entry that ends version 1 of the state machine, until it is applied; else 0. Later entries
@@ -214,6 +230,28 @@ export class Writes {
   resend(): void {
     this.withdraw();
     this.outbox.resend();
+    this.#options.notices.wasDropped = false;
+  }
+
+  /** The link that commands depend on carries many bytes, behind which they may wait for long. */
+  transferring(): void {
+    const { clock, leadership, notices, identity } = this.#options;
+    const nowMs = this.#transferMs = clock.monotonicMs();
+    if (leadership().isLeader || nowMs - this.#withdrawnMs < BACKGROUND_CHECK_MS) return;
+    this.#withdrawnMs = nowMs;
+    if (this.withdraw() === 0) return;
+    notices.withdraw(leadership().leader, identity.incarnation, this.outbox.withdrawn);
+  }
+
+  /** Whether commands only wait for a busy link. They then neither time out nor are sent again. */
+  awaitsLink(nowMs: number, requestTimeoutMs: number): boolean {
+    const { ops, notices, leadership, isHeldBack } = this.#options;
+    if (nowMs - this.#transferMs >= RESEND_AFTER_MS || this.outbox.length === 0) return false;
+    if (nowMs - this.#movedMs >= BUSY_TIMEOUTS_MAX * requestTimeoutMs) return false;
+    // Leaders of earlier releases drop batches without a notice.
+    return leadership().isLeader
+      ? !isHeldBack()
+      : ops.applied.version >= SINCE.controlConnections && !notices.wasDropped;
   }
 
   /** Sends the unsent commands: into the log on the leader, otherwise to the leader. */
@@ -222,7 +260,7 @@ export class Writes {
     if (this.#socketRead === "done") return this.#options.schedule();
     if (!this.hasUnsent && this.#foreign.length === 0) return;
     if (this.outbox.length === 0 && !this.large.isEmpty) {
-      this.#progressMs = this.#options.clock.monotonicMs();
+      this.#progressMs = this.#movedMs = this.#options.clock.monotonicMs();
     }
     this.large.feed(!this.#options.raft.hasOtherVoters);
     const { isLeader, leader, term } = this.#options.leadership();
@@ -231,7 +269,7 @@ export class Writes {
     // This node's clients may have seen entries that the leader lacks (protocol.md, T2).
     if (ops.applied.term !== term) return;
     while (leader !== 0 && this.outbox.hasUnsent && !this.outbox.hasSent(this.#windowBytes)) {
-      const batch = this.outbox.takeUnsent();
+      const batch = this.outbox.takeUnsent(FORWARDED_BYTES_MAX);
       const { nodeId, incarnation } = identity;
       const segment = encodeSegment({ node: nodeId, incarnation, ...batch });
       if (!link.forward(leader, term, segment, this.#isInMemory(batch))) {
@@ -268,7 +306,9 @@ export class Writes {
 
   #push(pending: Pending): void {
     // Count the time without progress from now on, not from the last command before an idle time.
-    if (this.outbox.length === 0) this.#progressMs = this.#options.clock.monotonicMs();
+    if (this.outbox.length === 0) {
+      this.#progressMs = this.#movedMs = this.#options.clock.monotonicMs();
+    }
     this.outbox.push(pending);
   }
 
@@ -321,7 +361,7 @@ export class Writes {
     this.#awaitsEntry = false;
     if (!this.#hasSettled) return;
     this.#hasSettled = false;
-    this.#progressMs = this.#options.clock.monotonicMs();
+    this.#progressMs = this.#movedMs = this.#options.clock.monotonicMs();
     this.#gathering.applied(this.#progressMs, this.outbox.unsentLength);
   }
 
@@ -340,7 +380,7 @@ export class Writes {
 
   /** Takes commands of another node's clients. If it cannot, they are dropped and sent again. */
   receive(from: NodeId, term: number, bytes: Uint8Array, inMemory = false): void {
-    const { leadership, hasSpaceFor } = this.#options;
+    const { leadership, hasSpaceFor, notices } = this.#options;
     const { isLeader, term: ownTerm } = leadership();
     if (!isLeader || term !== ownTerm) return;
     let segment: Segment;
@@ -354,16 +394,18 @@ export class Writes {
     const { incarnation, firstSequence, commands } = segment;
     const next = this.#nextOf(segment);
     // There is a gap: earlier commands were dropped. Later ones must not overtake them.
-    if (next !== undefined && firstSequence > next) return;
+    if (next !== undefined && firstSequence > next) return notices.dropped(from);
     const isOver = this.#foreignBytes + bytes.length >
         Math.min(UNCOMMITTED_BYTES_MAX, WINDOWS_MAX * this.#windowBytes) ||
       (bytes.length > SMALL_ENTRY_BYTES && !hasSpaceFor(this.waitingBytes + bytes.length));
     if (isOver) {
       this.#expected.set(from, { incarnation, next: firstSequence });
-      return;
+      return notices.dropped(from);
     }
     const end = firstSequence + commands.length;
     this.#expected.set(from, { incarnation, next: Math.max(next ?? 0, end) });
+    const cleared = notices.withoutWithdrawn(segment);
+    if (cleared !== undefined) [segment, bytes] = [cleared, toBuffer(encodeSegment(cleared))];
     this.#foreign.push({ segment, bytes, inMemory });
     this.#foreignBytes += bytes.length;
   }
@@ -392,8 +434,12 @@ export class Writes {
 
   /** The leader or the term has changed: all commands that are not applied yet go to the leader. */
   leaderChanged(): void {
+    const { term } = this.#options.leadership();
     this.#proposedIndex = 0;
-    this.resend();
+    // A term has one leader, which has lost nothing if this node has only doubted it for a moment.
+    if (term === this.#term) this.withdraw();
+    else this.resend();
+    this.#term = term;
     this.#foreign = [];
     this.#foreignBytes = 0;
     this.#expected.clear();
@@ -454,7 +500,8 @@ export class Writes {
     while (this.outbox.hasUnsent || this.#foreign.length > 0) {
       if (raft.uncommitted >= ENTRIES_IN_FLIGHT_MAX) return;
       const segments: Segment[] = [];
-      const own = this.outbox.hasUnsent ? this.outbox.takeUnsent() : undefined;
+      const yields = this.#isForeignTurn && this.#foreign.length > 0;
+      const own = this.outbox.hasUnsent && !yields ? this.outbox.takeUnsent() : undefined;
       if (own !== undefined) {
         const { nodeId, incarnation } = identity;
         const { firstSequence, commands } = own;
@@ -462,6 +509,7 @@ export class Writes {
       }
       const encoded: EntrySegment[] = segments.slice();
       const foreign = this.#takeForeign(segments[0]);
+      this.#isForeignTurn = own !== undefined && this.#foreign.length > 0;
       for (const { segment, bytes } of foreign) {
         segments.push(segment);
         encoded.push(bytes);

@@ -40,7 +40,12 @@ export class SimProxy {
   readonly #proxies = new WeakMap<NodeCore, Proxies>();
   #isLeaving = false;
 
-  constructor(world: World, random: Prng, nodes: readonly SimNode[]) {
+  constructor(
+    world: World,
+    random: Prng,
+    nodes: readonly SimNode[],
+    bufferBytes: number = BUFFER_BYTES,
+  ) {
     const { scheduler } = world;
     this.#world = world;
     this.#random = random;
@@ -59,7 +64,7 @@ export class SimProxy {
     }, {
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
       closesSubscribers: false,
-      bufferBytes: BUFFER_BYTES,
+      bufferBytes,
       route: random.next() < 0.5 ? "leader" : "nearest",
     });
     this.core.nodes.setGiven(nodes.map(({ name }) => ({ host: name, port: 1 })));

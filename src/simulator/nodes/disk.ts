@@ -27,6 +27,7 @@ const NOTHING = new Uint8Array(0);
  * power loss.
  */
 export class SimDisk implements Disk {
+  spaceBytes: number = SPACE_BYTES;
   readonly names = new Map<string, Inode>();
   #durableNames = new Map<string, Inode>();
   readonly #open = new Map<number, { inode: Inode; path: string; flags: string }>();
@@ -240,11 +241,11 @@ export class SimDisk implements Disk {
   }
 
   freeBytes(): number {
-    return this.#faults.isFull ? 0 : SPACE_BYTES;
+    return this.#faults.isFull ? 0 : this.spaceBytes;
   }
 
   totalBytes(): number {
-    return SPACE_BYTES;
+    return this.spaceBytes;
   }
 
   /** A connection to a database is opened (1) or closed (-1). */

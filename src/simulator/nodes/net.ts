@@ -5,6 +5,7 @@ import { FRAME } from "../../transport/frame.ts";
 import type { Net, PeerListener, PeerSocket } from "../../transport/net.ts";
 import type { Scheduler } from "../scheduler.ts";
 import type { Process } from "../process.ts";
+import type { ThinLinks } from "./thin_links.ts";
 import { WAITING_WORDS } from "../workload/free_databases.ts";
 
 /** How a network treats what is sent; shares are probabilities. */
@@ -79,6 +80,8 @@ export class SimNetwork {
   /** Ends of connections with bytes or news that wait until a cut has healed. */
   #waiting: (() => void)[] = [];
   frames = 0;
+  /** While it is set, frames have no faults. Set it only when no late frame is in transit. */
+  thinLinks: ThinLinks | undefined;
 
   constructor(scheduler: Scheduler, random: Prng, rules: NetRules) {
     this.scheduler = scheduler;
@@ -329,6 +332,7 @@ export class SimSocket implements PeerSocket {
       this.#held.push(bytes);
       return;
     }
+    if (net.thinLinks !== undefined) return this.#sendInPackets(bytes, net.thinLinks);
     if (random.next() < rules.breakShare) return this.#breakLater();
     const arrivalMs = this.#process.sendMs + this.#latencyMs();
     if (FREE_FRAMES.has(bytes[FRAME_TYPE_AT])) {
@@ -357,6 +361,17 @@ export class SimSocket implements PeerSocket {
     }
     this.arrivalMs = Math.max(this.arrivalMs, arrivalMs);
     this.#deliver(bytes, this.arrivalMs, true);
+  }
+
+  #sendInPackets(frame: Uint8Array, links: ThinLinks): void {
+    const { host, sendMs } = this.#process;
+    const latencyMs = this.#latencyMs();
+    for (
+      const { bytes, sentMs } of links.packets(`${host}>${this.remoteAddress}`, this, frame, sendMs)
+    ) {
+      this.#strictMs = this.arrivalMs = Math.max(this.arrivalMs, sentMs + latencyMs);
+      this.#deliver(bytes, this.arrivalMs, true);
+    }
   }
 
   #breakLater(): void {

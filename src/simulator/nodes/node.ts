@@ -317,6 +317,7 @@ export class SimNode {
         memory,
       },
       fatal: (error) => this.#threw(process, error),
+      onWork: () => process.lagMs += process.workMs,
       // Earlier releases never shorten their lease.
       raft: this.knows < SINCE.shortLeases
         ? { ...rules.raft, shortLeaseTimeoutMs: undefined }

@@ -69,7 +69,8 @@ export class SimStream implements StreamSocket {
       const listeners = this.#listeners[event] ?? [];
       for (const listener of event === "close" ? listeners.splice(0) : listeners) listener(chunk!);
     };
-    this.arrivesMs = Math.max(this.arrivesMs, this.#scheduler.nowMs + this.peer.distanceMs) + 0.01 +
+    const sentMs = this.peer.#process?.sendMs ?? this.#scheduler.nowMs;
+    this.arrivesMs = Math.max(this.arrivesMs, sentMs + this.peer.distanceMs) + 0.01 +
       this.#random.next();
     this.#scheduler.at(this.arrivesMs, () => {
       if (this.#process === undefined) emit();

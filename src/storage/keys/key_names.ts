@@ -28,6 +28,13 @@ export function folderOf(key: Bytes, prefix: Bytes, delimiter: Bytes): Bytes {
   return at < 0 ? key : key.slice(0, at + delimiter.length);
 }
 
+/** Among long names, the search for a page's end would pass far more than the page can have. */
+function rowsAfter(from: Bytes, count: number): number {
+  return from.length > SHORT_NAME_BYTES
+    ? Math.min(count, Math.ceil(GROUP_BYTES / from.length))
+    : count;
+}
+
 /** The keys of one slot by name. Records in memory override the rows in SQL. */
 export class KeyNames {
   readonly #rows: RowsByName;
@@ -45,17 +52,57 @@ export class KeyNames {
   }
 
   /** See RedisOperations.names. */
-  page({ from, to, part, count }: NamesRequest): NamePage<ScannedKey> {
-    // Among long names, the search for the end would pass far more of them than the page can have.
-    if (from.length > SHORT_NAME_BYTES) {
-      count = Math.min(count, Math.ceil(GROUP_BYTES / from.length));
+  page(request: NamesRequest): NamePage<ScannedKey> {
+    const { from, to, part, count } = request;
+    const limit = Math.min(count, FOUND_MAX) + 1;
+    // Each page passes all keys that are not in SQL yet, so it passes a matching number of rows.
+    const unflushed = this.#created.lastId - this.#created.storedLastId;
+    const rows = part !== "" && unflushed > FOUND_MAX ? Math.max(count, unflushed) : count;
+    const { next, found } = this.#storedPage({ ...request, count: rows }, limit);
+    const hasPart = (name: Bytes) => name.includes(part) ? name : undefined;
+    const createdMax = Math.min(limit, rowsAfter(from, count) + 1);
+    const created = this.#firstCreated({ from, to: next ?? to }, createdMax, hasPart);
+    const end = created.length === createdMax ? created[createdMax - 1] : next;
+    return {
+      next: end,
+      found: found.concat(created.map((name) => scannedKey(this.#records.peek(name)!)))
+        .filter(({ key }) => end === undefined || key < end)
+        .sort((a, b) => a.key < b.key ? -1 : 1),
+    };
+  }
+
+  /** See RedisOperations.allNames. */
+  *all(request: NamesRequest): Iterable<Iterable<ScannedKey>> {
+    for (let from: Bytes | undefined = request.from; from !== undefined;) {
+      const page = this.#storedPage({ ...request, from }, FOUND_MAX + 1);
+      from = page.next;
+      yield from === undefined ? this.#withCreated(page.found, request) : page.found;
     }
+  }
+
+  *#withCreated(
+    stored: readonly ScannedKey[],
+    { from, to, part }: NamesRequest,
+  ): Iterable<ScannedKey> {
+    yield* stored;
+    const { storedLastId, lastId } = this.#created;
+    for (let id = storedLastId + 1; id <= lastId; id++) {
+      const record = this.#created.at(id);
+      const name = record?.name;
+      if (name === undefined || name < from || (to !== undefined && name >= to)) continue;
+      if (name.includes(part) && !this.#shards.hides(name)) yield scannedKey(record!);
+    }
+  }
+
+  /** A page of the keys that have a row, unordered. It reads up to `limit` matches of each kind. */
+  #storedPage({ from, to, part, count }: NamesRequest, limit: number): NamePage<ScannedKey> {
+    count = rowsAfter(from, count);
+    limit = Math.min(limit, count + 1);
     let end = to;
     for (const kind of NAME_KINDS) {
       const [row] = this.#rows.names(this.#slot, kind, { from, to: end }, 1, count);
       if (row !== undefined) end = row.key;
     }
-    const limit = Math.min(count, FOUND_MAX) + 1;
     const found: ScannedKey[] = [];
     for (const kind of NAME_KINDS) {
       const rows = this.#rows.matching(this.#slot, kind, { from, to: end }, part, limit);
@@ -67,18 +114,8 @@ export class KeyNames {
         found.push(record === undefined ? row : scannedKey(record));
       }
     }
-    const hasPart = (name: Bytes) => name.includes(part) ? name : undefined;
-    const created = this.#firstCreated({ from, to: end }, limit, hasPart);
-    if (created.length === limit) end = created[limit - 1];
-    for (const name of created) {
-      const record = this.#records.peek(name);
-      if (record !== undefined) found.push(scannedKey(record));
-    }
-    return {
-      next: end === to ? undefined : end,
-      found: found.filter(({ key }) => end === undefined || key < end)
-        .sort((a, b) => a.key < b.key ? -1 : 1),
-    };
+    if (end === to) return { next: undefined, found };
+    return { next: end, found: found.filter(({ key }) => key < end!) };
   }
 
   /** See RedisOperations.folders. */

@@ -116,8 +116,10 @@ export class Keyspace implements ValueHost, CachedKeys {
     this.#stored = new StoredNames(tables, this, (name) => hashOf(name, this.#seed));
   }
 
-  readonly #findById = (hash: number, id: number): CacheRecord | undefined =>
-    this.#cache.findById(hash, this.space, id, 0);
+  readonly #findById = (hash: number, id: number): CacheRecord | undefined => {
+    this.context.work.step();
+    return this.#cache.findById(hash, this.space, id, 0);
+  };
 
   /** The keyspace's row in `database`. */
   get row(): StoredDatabase {
@@ -131,6 +133,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   peek(key: Bytes): CacheRecord | undefined {
     const cache = this.#cache;
     if (key !== this.#lastKey) {
+      this.context.work.step();
       this.#lastKey = key;
       this.#lastHash = hashOf(key, this.#seed);
     } else if (cache.moves === this.#lastMoves) return this.#lastRecord;

@@ -290,6 +290,10 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     return this.#keyNames(db).page(request);
   }
 
+  allNames(db: number, request: NamesRequest): Iterable<Iterable<ScannedKey>> {
+    return this.#keyNames(db).all(request);
+  }
+
   folders(db: number, request: FoldersRequest): NamePage<Bytes> {
     return this.#keyNames(db).folders(request);
   }

@@ -64,7 +64,7 @@ export class StateStore {
       this.state.cache.dropDerived();
       this.state.cache.shrink(0);
     };
-    this.misses = new CacheMisses(options.loader);
+    this.misses = new CacheMisses(options.loader, this.work);
     this.#checkpointer = options.checkpointer ?? new InlineCheckpointer(sql);
     this.state = this.#open(sql);
   }

@@ -110,6 +110,7 @@ export class WorkMeter {
    * that way, so the first pass counts a tenth of its work.
    */
   list(db: number, count: number, size: number): void {
+    this.step(count);
     if (!this.isCalibrated) return this.spendOfTenant(db, count * TENANT_UNITS.listedKey);
     const isFirst = this.listedKeys < size;
     this.listedKeys += count;

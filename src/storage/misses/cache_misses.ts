@@ -1,4 +1,5 @@
 import { Histogram, TIME_BOUNDS_MS } from "../../base/histogram.ts";
+import type { WorkMeter } from "../meters/work_meter.ts";
 import type { PageLoader, Seek } from "./types.ts";
 
 /** The loads that one attempt starts before it waits for them. */
@@ -10,6 +11,9 @@ const ROUND_LOADS_MAX = 128;
 const LOADS_MAX = 512;
 /** An attempt remembers its loads, so after this many it is not used for further commands. */
 const SHARED_LOADS_MAX = 4096;
+
+/** The steps of work for a statement, which may wait a millisecond for the disk. */
+const STATEMENT_STEPS = 32;
 
 /** A read that has stopped this often blocks instead, as each run repeats the work of the last. */
 export const STOPS_MAX = 64;
@@ -25,12 +29,14 @@ export class CacheMisses {
   loads = 0;
   /** The attempt whose reads are running. */
   current: Attempt | undefined;
+  readonly #work: Pick<WorkMeter, "step"> | undefined;
   readonly #loader: PageLoader | undefined;
   /** The loads in progress, with the callbacks of the attempts that wait for each. */
   readonly #loading = new Map<string, (() => void)[]>();
 
   /** Without a loader, all reads block. */
-  constructor(loader?: PageLoader) {
+  constructor(loader?: PageLoader, work?: Pick<WorkMeter, "step">) {
+    this.#work = work;
     this.#loader = loader;
   }
 
@@ -47,6 +53,7 @@ export class CacheMisses {
   /** Runs a statement that reads these entries. Within an attempt, it may throw NOT_LOADED. */
   read<T>(seek: Seek, statement: () => T): T {
     if (this.current?.load(seek) === false) throw NOT_LOADED;
+    this.#work?.step(STATEMENT_STEPS + Math.abs(seek.count));
     const loader = this.#loader;
     if (loader === undefined) return statement();
     const begun = loader.beginRead();

@@ -1,4 +1,6 @@
 import { join } from "node:path";
+import type { Host } from "../../soak/network/packet_network.ts";
+import { TestCertificates } from "../../system/cluster/certificates.ts";
 import { ClusterNode, TestCluster } from "../../system/cluster/cluster.ts";
 import {
   DEFAULT_RUNTIME,
@@ -12,6 +14,7 @@ import { DistantLink } from "./link.ts";
 
 /** The round trip between any two regions. */
 export const TRIP_MS = 50;
+const SECRET = "the-secret-of-this-benchmark";
 const VALUE = "v".repeat(100);
 
 export type Kind = "write" | "linearizable" | "lease" | "stale" | "read and write";
@@ -24,7 +27,7 @@ export interface Store {
   readonly peerLinks: readonly DistantLink[];
   readonly kinds: readonly Kind[];
   /** Resolves to a function that sends one request, and throws at an error. */
-  connect(port: number, kind: Kind): Promise<(key: string) => Promise<unknown>>;
+  connect(port: number, kind: Kind): Promise<(key: string, value?: string) => Promise<unknown>>;
   term(): Promise<number>;
   stop(): Promise<unknown>;
 }
@@ -33,26 +36,41 @@ export async function linkTo(port: number): Promise<DistantLink> {
   return new DistantLink(await freePort(), port, TRIP_MS / 2);
 }
 
-async function makePlaces() {
+/** The address of each client port that is not on this machine's loopback. */
+const addresses = new Map<number, string>();
+
+/** On `hosts`, nodes use TLS between them. Otherwise each is behind a DistantLink. */
+async function makePlaces(hosts?: readonly Host[]) {
+  const certificates = hosts && await TestCertificates.make(...hosts.map(({ address }) => address));
   const places = [];
-  while (places.length < 3) {
+  for (let at = 0; at < 3; at++) {
+    const { address: host = "127.0.0.1", wrapper = [] } = hosts?.[at] ?? {};
     const [port, peerPort] = [await freePort(), await freePort()];
-    const link = await linkTo(peerPort);
+    const links = hosts ? [] : [await linkTo(peerPort)];
+    const address = `${host}:${links[0]?.port ?? peerPort}`;
     const data = join(scratchDirectory(), "data");
-    places.push({ port, peerPort, link, data, address: `127.0.0.1:${link.port}` });
+    const env = certificates?.environmentOf(host, "required");
+    addresses.set(port, host);
+    places.push({ host, wrapper, port, peerPort, links, data, address, env });
   }
   return places;
 }
 
-export async function startBalsaStore(): Promise<Store> {
-  const places = await makePlaces();
+export async function startBalsaStore(hosts?: readonly Host[]): Promise<Store> {
+  const places = await makePlaces(hosts);
   const founding = ["--bootstrap-expect=3", `--join=${places.map(({ address }) => address)}`];
   const cluster = new TestCluster(
     places.map((place) =>
       new ClusterNode({
         ...place,
         runtime: DEFAULT_RUNTIME,
-        args: ["--advertise", place.address, ...founding],
+        args: [
+          "--advertise",
+          place.address,
+          "--insecure",
+          `--cluster-secret=${SECRET}`,
+          ...founding,
+        ],
       })
     ),
   );
@@ -62,14 +80,14 @@ export async function startBalsaStore(): Promise<Store> {
   return {
     name: "Balsa",
     nodes: [leader, ...cluster.nodes.filter((node) => node !== leader)],
-    peerLinks: places.map(({ link }) => link),
+    peerLinks: places.flatMap(({ links }) => links),
     kinds: ["write", "linearizable", "read and write", "lease", "stale"],
     async connect(port, kind) {
-      const client = await RespClient.open(port);
+      const client = await RespClient.open(port, addresses.get(port));
       if (!kind.endsWith("write")) await client.command("CLIENT", "CONSISTENCY", kind);
-      return async (key) => {
+      return async (key, value = VALUE) => {
         const reads = kind === "write" ? [] : [["GET", key]];
-        const writes = kind.endsWith("write") ? [["SET", key, VALUE]] : [];
+        const writes = kind.endsWith("write") ? [["SET", key, value]] : [];
         for (const reply of await client.pipeline([...reads, ...writes])) {
           if (reply instanceof RespError) throw new Error(reply.text);
         }
@@ -83,23 +101,29 @@ export async function startBalsaStore(): Promise<Store> {
 /** Calls etcd's JSON gateway. */
 async function call(port: number, path: string, body: object = {}) {
   const options = { method: "POST", body: JSON.stringify(body) };
-  const response = await fetch(`http://127.0.0.1:${port}/v3/${path}`, options);
+  const response = await fetch(
+    `http://${addresses.get(port) ?? "127.0.0.1"}:${port}/v3/${path}`,
+    options,
+  );
   if (!response.ok) throw new Error(await response.text());
   return await response.json();
 }
 
-export async function startEtcdStore(program: string): Promise<Store> {
-  const places = await makePlaces();
-  const nodes = places.map(({ port, peerPort, address, data }) => {
+export async function startEtcdStore(program: string, hosts?: readonly Host[]): Promise<Store> {
+  const places = await makePlaces(hosts);
+  const scheme = hosts ? "https" : "http";
+  const nodes = places.map(({ host, wrapper, port, peerPort, address, data }) => {
     const words = [
+      ...wrapper,
       program,
       `--name=n${port}`,
       `--data-dir=${data}`,
-      `--initial-cluster=${places.map((each) => `n${each.port}=http://${each.address}`)}`,
-      `--listen-client-urls=http://127.0.0.1:${port}`,
-      `--advertise-client-urls=http://127.0.0.1:${port}`,
-      `--listen-peer-urls=http://127.0.0.1:${peerPort}`,
-      `--initial-advertise-peer-urls=http://${address}`,
+      `--initial-cluster=${places.map((each) => `n${each.port}=${scheme}://${each.address}`)}`,
+      `--listen-client-urls=http://${host}:${port}`,
+      `--advertise-client-urls=http://${host}:${port}`,
+      `--listen-peer-urls=${scheme}://${host}:${peerPort}`,
+      `--initial-advertise-peer-urls=${scheme}://${address}`,
+      `--peer-auto-tls=${hosts !== undefined}`,
       "--log-level=error",
     ];
     return { ...launch(words, data, {}).server, port };
@@ -112,12 +136,12 @@ export async function startEtcdStore(program: string): Promise<Store> {
   return {
     name: `etcd ${(await status()).version}`,
     nodes,
-    peerLinks: places.map(({ link }) => link),
+    peerLinks: places.flatMap(({ links }) => links),
     kinds: ["write", "linearizable", "read and write", "stale"],
     connect: (port, kind) =>
-      Promise.resolve((name) => {
+      Promise.resolve((name, value = VALUE) => {
         const range = { key: btoa(name), serializable: kind === "stale" };
-        const put = { key: btoa(name), value: btoa(VALUE) };
+        const put = { key: btoa(name), value: btoa(value) };
         if (kind === "write") return call(port, "kv/put", put);
         if (kind !== "read and write") return call(port, "kv/range", range);
         return call(port, "kv/txn", { success: [{ requestRange: range }, { requestPut: put }] });

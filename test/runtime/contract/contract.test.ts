@@ -21,7 +21,7 @@ for (const { runtime, script, isMissing, title } of SCRIPT_TURNS) {
       const words = [
         program,
         ...script.slice(1),
-        join(import.meta.dirname, `${subject}.ts`),
+        join(import.meta.dirname!, `${subject}.ts`),
         folder,
       ];
       const run = launch(words, "", {

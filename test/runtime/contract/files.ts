@@ -13,7 +13,7 @@ import { runSqliteSuite } from "../../storage/sqlite/suite.ts";
 import { claim, end, pathOf } from "./support.ts";
 
 ignoreDebuggerSignal();
-const driver = await loadSqlite("auto");
+const driver = await loadSqlite();
 
 await claim("the default driver passes the suite for SQLite", () => ok(runSqliteSuite(driver) > 0));
 

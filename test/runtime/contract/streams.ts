@@ -1,6 +1,10 @@
 // How connections carry bytes, with and without TLS.
 import { equal, ok } from "node:assert/strict";
 import { Buffer } from "node:buffer";
+import { spawn } from "node:child_process";
+import { openSync, readFileSync, statSync } from "node:fs";
+import { RUNTIME_NAME } from "../../../src/runtime/runtime.ts";
+import { sendImmediately } from "../../../src/sockets/immediate.ts";
 import { connect, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { writeShort } from "../../../src/listeners/socket_writes.ts";
@@ -8,7 +12,7 @@ import { connectWithNode, listenWithNode } from "../../../src/sockets/node.ts";
 import { listenTcp } from "../../../src/sockets/tcp.ts";
 import { connectTls } from "../../../src/sockets/tls.ts";
 import type { StreamSocket } from "../../../src/sockets/types.ts";
-import { claim, closed, end, LOOPBACK, pem, serveTls, until } from "./support.ts";
+import { claim, closed, end, LOOPBACK, pathOf, pem, serveTls, until } from "./support.ts";
 
 const { host } = LOOPBACK;
 const dial = (port: number) => connectTls({ host, port, ca: pem("ca") }, 30_000);
@@ -57,6 +61,38 @@ for (const isSecure of [false, true]) {
     });
   }
 }
+
+await claim("TLS sends amid a turn, and in order, except on Node.js", async () => {
+  const { promise, resolve } = Promise.withResolvers<StreamSocket>();
+  const { port } = await serveTls({}, resolve);
+  const file = pathOf("received");
+  const words = ["s_client", "-quiet", "-connect", `${host}:${port}`];
+  spawn("openssl", words, { stdio: ["pipe", openSync(file, "w"), "ignore"] });
+  const socket = await promise;
+  if (!sendImmediately(socket)) return equal(RUNTIME_NAME, "node");
+  await sleep(100);
+  let sent = "";
+  const write = (text: string) => {
+    sent += text;
+    writeShort(socket, text);
+  };
+  for (const length of [1, 100_000, 1, 1]) {
+    for (const letter of "ab\xff") write(letter.repeat(length));
+    for (const endMs = Date.now() + 30_000; statSync(file).size < sent.length;) {
+      ok(Date.now() < endMs);
+    }
+  }
+  // More than the system's buffers take.
+  for (const letter of "cde") {
+    write(letter.repeat(6_000_000));
+  }
+  write("last");
+  await until(() => statSync(file).size >= sent.length && socket.writableLength === 0);
+  ok(readFileSync(file, "latin1") === sent);
+  socket.resume();
+  socket.end();
+  await closed(socket);
+});
 
 await claim("a connection that ends amid its handshake is closed", async () => {
   const { port } = await serveTls({}, () => {});

@@ -4,6 +4,7 @@ import type { RaftCore } from "../../../src/raft/types.ts";
 import { decodeBatch, decodeSegment, encodeSegment } from "../../../src/server/entries/batch.ts";
 import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED } from "../../../src/server/errors.ts";
 import type { Leadership } from "../../../src/server/cluster/leadership.ts";
+import { ForwardNotices } from "../../../src/server/writes/forward_notices.ts";
 import { Writes } from "../../../src/server/writes/writes.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
 import { FakeClock, FakeLink, fakePrng, FakeSession, fakeTime, pendingOf } from "../fakes.ts";
@@ -56,6 +57,7 @@ beforeEach(() => {
     prng: fakePrng(),
     memory: { isAvailable: true, use() {} },
     link,
+    notices: new ForwardNotices({ on() {}, send: () => true }),
     identity: { clusterId: "", nodeId: 1, incarnation: 3, runs: [] },
     leadership: () => leadership,
     advance: () => {},
@@ -429,5 +431,5 @@ test("a follower forwards an eighth of the command limit at a time", () => {
   expect(sent().length).toBe(5);
   writes.settle(1);
   writes.send();
-  expect(sent().at(-1)).toEndWith(": 6 fg");
+  expect(sent().at(-1)).toEndWith(": 6 f");
 });

@@ -277,6 +277,10 @@ export class ModelRedisOperations implements StateStorage {
     return { next, found: keys.map((key) => ({ ...this.find(db, key)!, key })) };
   }
 
+  allNames(db: number, request: NamesRequest): Iterable<Iterable<ScannedKey>> {
+    return [this.names(db, { ...request, count: Infinity }).found];
+  }
+
   folders(db: number, request: FoldersRequest): NamePage<Bytes> {
     const { from, to, prefix, delimiter, count } = request;
     const inRange = [...this.#databases[db].keys.keys()].filter((key) =>

@@ -1,0 +1,86 @@
+import { type Clock, sleep } from "../../base/clock.ts";
+import type { Logger } from "../../base/log.ts";
+import { PROMPT_CHECK_MS } from "../../constants.ts";
+import type { NodeId } from "../../raft/types.ts";
+import type { RaftGroup } from "../../server/group.ts";
+import type { PeerMessages } from "../../server/peer_link.ts";
+
+/** A question, and its answer `POSITION, index, whether it receives a snapshot`. */
+const ASK = "position?";
+const POSITION = "position";
+/** A voter has caught up when it reaches this node's commit index within this time. */
+const CAUGHT_UP_MS = 1000;
+/** A voter without progress for this long is not waited for. */
+const STALLED_MS = 5000;
+
+export interface OtherVotersOptions {
+  readonly group: Pick<RaftGroup, "raft" | "identity" | "leadership" | "isReceivingSnapshot">;
+  readonly peers: Pick<PeerMessages, "on" | "send">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Before a planned stop: finds out whether the other voters can commit without this node. */
+export class OtherVoters {
+  readonly #options: OtherVotersOptions;
+  readonly #positions = new Map<NodeId, { readonly index: number; readonly movedMs: number }>();
+
+  constructor(options: OtherVotersOptions) {
+    const { group, peers, clock } = this.#options = options;
+    peers.on(ASK, (from) => {
+      const words = [group.raft.durableIndex, Number(group.isReceivingSnapshot)].map(String);
+      peers.send(from, [POSITION].concat(words), "urgent");
+    });
+    peers.on(POSITION, (from, [, index, isReceiving]) => {
+      if (this.#positions.get(from)?.index === Number(index) && isReceiving !== "1") return;
+      this.#positions.set(from, { index: Number(index), movedMs: clock.monotonicMs() });
+    });
+  }
+
+  /** Waits while a voter catches up without which writes would pause. This node serves meanwhile. */
+  async caughtUp(timeoutMs: number): Promise<void> {
+    const { group, clock, logger } = this.#options;
+    const startMs = clock.monotonicMs();
+    let round = { goal: group.raft.durableIndex, beganMs: startMs };
+    for (
+      let isLogged = false;;
+      await sleep(clock, isLogged ? CAUGHT_UP_MS / 10 : PROMPT_CHECK_MS)
+    ) {
+      const nowMs = clock.monotonicMs();
+      const isLong = nowMs - round.beganMs > CAUGHT_UP_MS;
+      const { lagging, canCatchUp } = this.#ask(round.goal, startMs, nowMs);
+      if (lagging.length === 0) {
+        if (!isLong || nowMs - startMs >= timeoutMs) return;
+        round = { goal: group.raft.durableIndex, beganMs: nowMs };
+      } else if (!canCatchUp || nowMs - startMs >= timeoutMs) {
+        if (!isLogged) return;
+        return logger.warn("stopping: writes pause until a lagging voter has caught up", {
+          nodes: lagging.join(),
+        });
+      } else if (isLong && !isLogged) {
+        isLogged = true;
+        logger.warn("the stop waits for a lagging voter to catch up, as writes would pause", {
+          nodes: lagging.join(),
+          secondsMax: timeoutMs / 1000,
+        });
+      }
+    }
+  }
+
+  /** Asks the voters that have not reached `goal`. Returns them, unless the others are a majority. */
+  #ask(goal: number, startMs: number, nowMs: number): { lagging: NodeId[]; canCatchUp: boolean } {
+    const { group: { raft, identity, leadership }, peers } = this.#options;
+    const { voters } = raft.configuration;
+    const others = voters.filter((id) => id !== identity.nodeId);
+    const lagging = others.filter((id) => (this.#positions.get(id)?.index ?? -1) < goal);
+    const missing = (voters.length >> 1) + 1 - (others.length - lagging.length);
+    if (missing <= 0 || others.length === voters.length) return { lagging: [], canCatchUp: true };
+    const moving = lagging.filter((id) => {
+      const known = this.#positions.get(id);
+      // A frozen node does not answer, nor does one before 0.8.0.
+      const untilMs = known === undefined ? startMs + CAUGHT_UP_MS : known.movedMs + STALLED_MS;
+      return nowMs < untilMs && peers.send(id, [ASK], "urgent");
+    });
+    return { lagging, canCatchUp: moving.length >= missing && leadership.leader !== 0 };
+  }
+}

@@ -1,0 +1,53 @@
+import type { NodeId } from "../../raft/types.ts";
+import type { Segment } from "../entries/batch.ts";
+import type { PeerMessages } from "../peer_link.ts";
+import { PIECE_NAME } from "./pieces.ts";
+
+/** From a leader: it has dropped a batch of the receiver. */
+const DROPPED = "batch-dropped";
+/** `WITHDRAWN, incarnation, number…`: all sent commands whose clients have left. */
+const WITHDRAWN = "withdrawn";
+
+/** The messages about forwarded commands. They overtake the commands on a busy link. */
+export class ForwardNotices {
+  /** Whether a leader has dropped a batch since this node last sent its commands again. */
+  wasDropped = false;
+  readonly #peers: Pick<PeerMessages, "send">;
+  readonly #withdrawn = new Map<NodeId, { incarnation: number; numbers: ReadonlySet<number> }>();
+
+  constructor(peers: Pick<PeerMessages, "on" | "send">) {
+    this.#peers = peers;
+    peers.on(DROPPED, () => this.wasDropped = true);
+    peers.on(WITHDRAWN, (from, words) => {
+      const numbers = new Set(words.slice(2).map(Number));
+      this.#withdrawn.set(from, { incarnation: Number(words[1]), numbers });
+    });
+  }
+
+  /** On the leader: asks a node to send its commands again, after a pause. */
+  dropped(node: NodeId): void {
+    this.#peers.send(node, [DROPPED], "urgent");
+  }
+
+  /** Asks the leader not to run these commands if they are still on their way (protocol.md, A5). */
+  withdraw(leader: NodeId, incarnation: number, numbers: readonly number[]): void {
+    this.#peers.send(leader, [WITHDRAWN, `${incarnation}`].concat(numbers.map(String)), "urgent");
+  }
+
+  /** A copy of a segment with empty commands for the withdrawn ones; undefined if it has none. */
+  withoutWithdrawn(segment: Segment): Segment | undefined {
+    const { node, incarnation, firstSequence, commands } = segment;
+    const withdrawn = this.#withdrawn.get(node);
+    if (withdrawn?.incarnation !== incarnation) return undefined;
+    const isWithdrawn = (at: number): boolean => withdrawn.numbers.has(firstSequence + at);
+    if (!commands.some((_, at) => isWithdrawn(at))) return undefined;
+    return {
+      ...segment,
+      commands: commands.map(({ db, argv, ticket }, at) => ({
+        db,
+        argv: !isWithdrawn(at) ? argv : argv[0] === PIECE_NAME ? [PIECE_NAME] : [],
+        ticket,
+      })),
+    };
+  }
+}

@@ -1,0 +1,39 @@
+/** A frame arrives in parts of this size. */
+const PACKET_BYTES = 4096;
+
+/** Gives each direction between two machines a rate, and a queue that its connections share. */
+export class ThinLinks {
+  /** By direction. */
+  readonly sentBytes: Map<string, number> = new Map();
+  readonly #bytesPerMs: number;
+  readonly #queueMs: number;
+  /** When each direction, and each connection, has sent all that it was given. */
+  readonly #linksMs = new Map<string, number>();
+  readonly #socketsMs = new WeakMap<object, number>();
+
+  constructor(bytesPerMs: number, queueMs: number) {
+    this.#bytesPerMs = bytesPerMs;
+    this.#queueMs = queueMs;
+  }
+
+  /** The parts of a frame that is written at `nowMs`, and when each has left the link. */
+  *packets(
+    direction: string,
+    socket: object,
+    frame: Uint8Array,
+    nowMs: number,
+  ): Iterable<{ readonly bytes: Uint8Array; readonly sentMs: number }> {
+    this.sentBytes.set(direction, (this.sentBytes.get(direction) ?? 0) + frame.length);
+    for (let at = 0; at < frame.length; at += PACKET_BYTES) {
+      const bytes = frame.subarray(at, at + PACKET_BYTES);
+      const ownMs = Math.max(nowMs, this.#socketsMs.get(socket) ?? 0);
+      const linkMs = Math.max(ownMs, this.#linksMs.get(direction) ?? 0);
+      // What does not fit into the queue waits in its own socket, and delays no other.
+      const queuedMs = Math.min(linkMs, nowMs + this.#queueMs);
+      const sentMs = Math.max(ownMs, queuedMs) + bytes.length / this.#bytesPerMs;
+      this.#linksMs.set(direction, linkMs + bytes.length / this.#bytesPerMs);
+      this.#socketsMs.set(socket, sentMs);
+      yield { bytes, sentMs };
+    }
+  }
+}

@@ -1,0 +1,70 @@
+// A plain socket hands each write to the system at once. A TLS socket sends one write in a turn of
+// the loop, and holds the others until the next. These functions reach below the runtimes' public
+// interfaces, so test/runtime/contract checks them.
+import { Buffer } from "node:buffer";
+import type { Socket } from "node:net";
+import { RUNTIME_NAME } from "../runtime/runtime.ts";
+import { DeferredTlsSocket } from "./deno_tls.ts";
+
+/** Deno 2.9.6 encrypts up to 48 KiB of a write at once. */
+const SLICE_BYTES = 32 * 1024;
+const BUFFER = "buffer" as BufferEncoding;
+
+interface SecureStream extends Socket {
+  encrypted?: boolean;
+  /** On Deno: the TCP socket, and the state of TLS. */
+  readonly _parent?: Socket;
+  readonly _handle?: {
+    readonly _nativeTcpHandle?: object;
+    attach(tcp: object): void;
+    attachJsStream(): void;
+    drainEncOut(): Uint8Array;
+  };
+}
+
+/**
+ * Makes an open connection send each write at once, also amid a long turn. Returns false if the
+ * runtime cannot: Node.js 24 with TLS.
+ */
+export function sendImmediately(connection: object): boolean {
+  const socket: SecureStream = connection instanceof DeferredTlsSocket
+    ? connection.stream
+    : connection as Socket;
+  if (socket.encrypted !== true) return true;
+  if (RUNTIME_NAME !== "bun") return RUNTIME_NAME === "deno" && writeThroughTcp(socket);
+  // Bun 1.4.5 delays the callback of a finished write only if this property is set.
+  const write = socket._write.bind(socket);
+  socket._write = (chunk, encoding, done) => {
+    socket.encrypted = false;
+    write(chunk, encoding, done);
+    socket.encrypted = true;
+  };
+  return true;
+}
+
+/** Takes the encrypted bytes from Deno 2.9.6, as it does itself for TLS over a JavaScript stream. */
+function writeThroughTcp(socket: SecureStream): boolean {
+  const { _handle: tls, _parent: tcp } = socket;
+  if (!tcp || !tls?._nativeTcpHandle || !tls.attachJsStream || !tls.drainEncOut) return false;
+  const encrypt = socket._write.bind(socket);
+  const send = (bytes: Buffer, done: (error?: Error | null) => void): void => {
+    if (tcp.destroyed) return done(new Error("the connection is closed"));
+    const records: Uint8Array[] = [];
+    tls.attachJsStream();
+    for (let at = 0; at < bytes.length; at += SLICE_BYTES) {
+      encrypt(bytes.subarray(at, at + SLICE_BYTES), BUFFER, () => {});
+      records.push(tls.drainEncOut());
+    }
+    tls.attach(tls._nativeTcpHandle!);
+    tcp._write(Buffer.concat(records), BUFFER, done);
+  };
+  socket._write = (chunk, encoding, done) => send(bytesOf({ chunk, encoding }), done);
+  socket._writev = (chunks, done) => send(Buffer.concat(chunks.map(bytesOf)), done);
+  return true;
+}
+
+function bytesOf(
+  { chunk, encoding }: { chunk: string | Buffer; encoding: BufferEncoding },
+): Buffer {
+  return typeof chunk === "string" ? Buffer.from(chunk, encoding) : chunk;
+}

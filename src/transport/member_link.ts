@@ -1,0 +1,138 @@
+import { Buffer } from "node:buffer";
+import type { Clock, Timer } from "../base/clock.ts";
+import { FRAME, type Frame } from "./frame.ts";
+import type { PeerConnection } from "./peer_connection.ts";
+
+/**
+ * - `ordered`: the frame follows all earlier ones of this kind.
+ * - `urgent`: it overtakes a backlog of those.
+ * - `immediate`: it does not wait for the end of the turn either.
+ */
+export type Priority = "ordered" | "urgent" | "immediate";
+
+/** From this many undelivered bytes on, there is a backlog. Receivers report each such amount. */
+const BACKLOG_BYTES = 16 * 1024;
+/** The reads within this time share a report. */
+const REPORT_MS = 10;
+/** A backlog that does not move for this long is stalled. */
+const STALL_MS = 2000;
+/**
+ * After this many pings in a row without any sign of the peer, a connection is closed. TCP alone
+ * may need minutes to notice a cut, and as long again to recover after it.
+ */
+const PINGS_UNHEARD_MAX = 3;
+const NOTHING = new Uint8Array(0);
+
+/** The message connection to a member, and the control connection that bypasses its backlog. */
+export class MemberLink {
+  readonly messages: PeerConnection;
+  /** Whether this node has dialed a control connection that has not ended. */
+  hasDialed = false;
+  #control: PeerConnection | undefined;
+  readonly #clock: Clock;
+  readonly #onTransfer: () => void;
+  /** Of the message connection's bytes: what the peer has reported, and what this node has. */
+  #deliveredBytes = 0;
+  #reportedBytes = 0;
+  #reportTimer: Timer | undefined;
+  /** When the backlog began or last moved, and when a report was last sent or received. */
+  #movedMs = -Infinity;
+  #reportMs = -Infinity;
+  #bytesAtPing = 0;
+
+  /** `onTransfer` is called repeatedly while many bytes arrive, at either end. */
+  constructor(messages: PeerConnection, clock: Clock, onTransfer: () => void) {
+    this.messages = messages;
+    this.#clock = clock;
+    this.#onTransfer = onTransfer;
+    messages.onRead = () => {
+      if (messages.receivedBytes - this.#reportedBytes < BACKLOG_BYTES) return;
+      this.#reportTimer ??= clock.after(REPORT_MS, () => {
+        this.#reportTimer = undefined;
+        this.#report();
+        this.#progressed();
+      });
+    };
+  }
+
+  /** Undefined while there is none, and with releases before 0.8.0. */
+  get control(): PeerConnection | undefined {
+    return this.#control?.isEstablished ? this.#control : undefined;
+  }
+
+  /** Takes a new control connection, in place of any other. */
+  attach(control: PeerConnection): void {
+    this.#control?.close("");
+    this.#control = control;
+    this.#report();
+  }
+
+  /** Returns false if the link is closed. */
+  send(type: number, payload: Uint8Array, priority: Priority): boolean {
+    const control = priority === "ordered" ? undefined : this.control;
+    // Heartbeats must not hide that appends no longer arrive, so they do not pass a stalled backlog.
+    if (control !== undefined && (priority === "immediate" || this.#hasMovingBacklog)) {
+      return control.send(type, payload);
+    }
+    const hadBacklog = this.#hasBacklog;
+    const isSent = this.messages.send(type, payload);
+    if (!hadBacklog && this.#hasBacklog) this.#movedMs = this.#clock.monotonicMs();
+    return isSent;
+  }
+
+  /** Handles a frame of the control connection. Returns false if it is not about the link. */
+  receive({ type, payload }: Frame): boolean {
+    if (type === FRAME.busy) this.messages.pingsUnheard = 0;
+    else if (type === FRAME.delivered && payload.length >= 8) {
+      this.#deliveredBytes = payload.readDoubleBE(0);
+      this.#movedMs = this.#clock.monotonicMs();
+      this.#progressed();
+    } else return false;
+    return true;
+  }
+
+  /** Call it regularly. It closes a silent connection, and shows the peer that the others work. */
+  ping(word: Uint8Array): void {
+    const { messages } = this;
+    for (const each of [messages, this.#control]) {
+      if (each !== undefined && each.pingsUnheard++ >= PINGS_UNHEARD_MAX) {
+        each.close("it does not respond");
+      }
+    }
+    (this.control ?? messages).send(FRAME.ping, word);
+    if (messages.sentBytes === this.#bytesAtPing) messages.send(FRAME.ping, NOTHING);
+    this.#bytesAtPing = messages.sentBytes;
+  }
+
+  /** Stands for the pings of both connections, during a long turn. */
+  pingAtOnce(): void {
+    if (this.control !== undefined) this.send(FRAME.busy, NOTHING, "immediate");
+  }
+
+  close(reason: string): void {
+    this.#reportTimer?.cancel();
+    this.messages.close(reason);
+    this.#control?.close("");
+  }
+
+  get #hasBacklog(): boolean {
+    return this.messages.sentBytes - this.#deliveredBytes >= BACKLOG_BYTES;
+  }
+
+  get #hasMovingBacklog(): boolean {
+    return this.#hasBacklog && this.#clock.monotonicMs() - this.#movedMs < STALL_MS;
+  }
+
+  #report(): void {
+    const payload = Buffer.allocUnsafe(8);
+    payload.writeDoubleBE(this.#reportedBytes = this.messages.receivedBytes);
+    this.control?.send(FRAME.delivered, payload);
+  }
+
+  /** The heartbeats of an idle link add up to a report too, but only now and then. */
+  #progressed(): void {
+    const beforeMs = this.#reportMs;
+    this.#reportMs = this.#clock.monotonicMs();
+    if (this.#reportMs - beforeMs < STALL_MS) this.#onTransfer();
+  }
+}

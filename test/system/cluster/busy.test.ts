@@ -1,0 +1,106 @@
+// Real processes that are busy, or behind a thin link. The simulator's busy.test.ts has the bursts.
+import { afterEach, expect, test } from "bun:test";
+import { randomBytes } from "node:crypto";
+import { canRelayPackets, PacketNetwork, RELAY_NEEDS } from "../../soak/network/packet_network.ts";
+import { testWhere } from "../../machine.ts";
+import { cleanupAll, DEFAULT_RUNTIME, scratchDirectory, sleep, until } from "../harness.ts";
+import { ManualCluster } from "../manual_cluster.ts";
+import { ClusterNode, TestCluster } from "./cluster.ts";
+
+const LOOP = "local x = 0 for i = 1, tonumber(ARGV[1]) do x = x + i end return 1";
+const page = () => randomBytes(50_000).toString("hex");
+let network: PacketNetwork | undefined;
+
+afterEach(() => {
+  cleanupAll();
+  network?.close();
+  network = undefined;
+});
+
+test.each(["bun", "deno"] as const)(
+  "with TLS on %s, a long read causes no election and runs once",
+  async (runtime) => {
+    const cluster = await ManualCluster.start({ runtimes: [runtime], proxies: [DEFAULT_RUNTIME] });
+    const [node] = cluster.nodes;
+    await until(async () => {
+      await node.command("RAFT.TRANSFER", (await node.info())!.raft_node_id);
+      return await cluster.leader() === node;
+    }, "the first node to lead");
+    await cluster.allServe();
+    const client = await cluster.connect();
+    await client.command("SET", "page", page());
+    const { raft_term } = (await node.info())!;
+    // The transaction is one turn, in which each script stays within its limit.
+    const scripts = Array(4).fill(["EVAL_RO", LOOP, "0", "100000000"]);
+    const replies = await client.pipeline([["GET", "page"], ["MULTI"], ...scripts, ["EXEC"]]);
+    expect(replies.at(-1)).toEqual([1, 1, 1, 1]);
+    expect(await node.info()).toMatchObject({ raft_role: "leader", raft_term });
+    const stats = await Promise.all(cluster.nodes.map((each) => each.info("commandstats")));
+    expect(stats.filter((each) => each!.cmdstat_eval_ro !== undefined)).toHaveLength(1);
+    await cluster.kill();
+  },
+);
+
+function nodeOn(at: number, args: string[], env = {}): ClusterNode {
+  const { address: host, wrapper } = network!.hosts[at];
+  args = [...args, "--insecure", "--cluster-secret=the-secret-of-these-tests"];
+  const data = `${scratchDirectory()}/data`;
+  return new ClusterNode({
+    host,
+    wrapper,
+    port: 6379,
+    peerPort: 16379,
+    data,
+    args,
+    env,
+    runtime: DEFAULT_RUNTIME,
+  });
+}
+
+const onLinks = testWhere(canRelayPackets(), RELAY_NEEDS);
+
+onLinks("a distant replica needs one snapshot, though the log is purged meanwhile", async () => {
+  network = await PacketNetwork.open(2);
+  network.shape(network.hosts[0], network.hosts[1], { roundTripMs: 30, bytesPerSecond: 3e6 });
+  const leader = nodeOn(0, [], { BALSA_TEST_LOG_BYTES: "1000000" });
+  leader.start();
+  await leader.ready();
+  for (let at = 0; at < 180; at++) await leader.command("SET", `old${at}`, page());
+  await leader.command("RAFT.SNAPSHOT");
+  const replica = nodeOn(1, ["--replica", "--join", leader.address]);
+  replica.start();
+  const snapshots = () => replica.output.split("snapshot installed").length - 1;
+  await until(async () => {
+    const before = Number((await leader.info())!.raft_applied);
+    for (const key of "abc") await leader.command("SET", key, page());
+    await sleep(170);
+    return snapshots() > 1 || Number((await replica.info())?.raft_applied) >= before;
+  }, "the replica to catch up");
+  expect(snapshots()).toBe(1);
+});
+
+onLinks("a planned stop of any other voter waits for a lagging one, and says so", async () => {
+  const { hosts } = network = await PacketNetwork.open(3);
+  const founding = [
+    "--bootstrap-expect=3",
+    `--join=${hosts.map(({ address }) => `${address}:16379`)}`,
+  ];
+  const cluster = new TestCluster([0, 1, 2].map((at) => nodeOn(at, founding)));
+  for (const role of [0, 1]) {
+    for (const node of cluster.nodes) if (!node.isRunning) node.start();
+    await cluster.formed();
+    await cluster.converged();
+    const nodes = await cluster.leaderFirst();
+    const [leader, , lagging] = nodes;
+    const link = [leader, lagging].map((node) => hosts[cluster.nodes.indexOf(node)]);
+    network.shape(link[0], link[1], { bytesPerSecond: 100_000 });
+    await (await leader.client()).pipeline(Array(40).fill(["SET", "page", page()]));
+    const written = Number((await leader.info())!.raft_commit);
+    network.shape(link[0], link[1], { bytesPerSecond: 800_000 });
+    const before = nodes[role].output.length;
+    expect(await nodes[role].stop()).toBe(0);
+    expect(nodes[role].output.slice(before)).toContain("the stop waits for a lagging voter");
+    expect(Number((await lagging.info())!.raft_commit)).toBeGreaterThanOrEqual(written);
+    network.shape(link[0], link[1], {});
+  }
+});
