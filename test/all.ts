@@ -1,4 +1,4 @@
-// Runs each test file once, in a process of its own, with servers on every runtime. Ends with the
+// Runs each test file once, in a process of its own, with servers on several runtimes. Ends with the
 // slowest files and with counts in the format of `bun test`.
 // Usage: bun test/all.ts [--quick COMMAND] [--check COMMAND]… [--update-timings] [PATH…]
 //   PATH               only the files whose path contains it
@@ -59,6 +59,11 @@ const ON_DISK = [
   "test/system/{deploy,disks,memory}/**",
   "test/system/commands/{memory_limit,small_container,stalls}.test.ts",
 ];
+/**
+ * A checksum of the path selects one in eight of these files for Deno, where a test takes two to
+ * three times the processor time. In the other folders, tests choose their runtimes.
+ */
+const SPREAD = ["test/system/{access,clients,eviction,replication,search,shards,tenants}/**"];
 const TEST_TIMEOUT_MS = 120_000;
 /** A file that runs this long hangs where no test's timeout applies. It is killed, and fails. */
 const HANG_TIMEOUT_MS = 15 * 60_000;
@@ -137,6 +142,11 @@ function isIn(patterns: readonly string[], file: string): boolean {
   return patterns.some((pattern) => new Bun.Glob(pattern).match(file));
 }
 
+function runtimeOf(file: string): string {
+  const isOnDeno = isIn(SPREAD, file) && Bun.hash.crc32(file) % 8 === 6;
+  return process.env.BALSA_RUNTIME ?? (isOnDeno ? "deno" : "binary");
+}
+
 function fileJob(file: string): Job {
   const computes = isIn(COMPUTING, file);
   const testMs = computes ? LONG_TIMEOUT_MS : TEST_TIMEOUT_MS;
@@ -146,7 +156,7 @@ function fileJob(file: string): Job {
     load: computes ? "computes" : isIn(WAITING, file) ? "waits" : "mixed",
     places: 1,
     command: computes ? ["nice", "-n", "10", ...command] : command,
-    env: isIn(ON_DISK, file) ? environment : inMemory,
+    env: { ...isIn(ON_DISK, file) ? environment : inMemory, BALSA_RUNTIME: runtimeOf(file) },
     timeoutMs: computes ? LONG_TIMEOUT_MS : HANG_TIMEOUT_MS,
     counts: countsOf,
   };
@@ -215,7 +225,8 @@ async function run(job: Job): Promise<void> {
   const signal = child.signalCode === null ? "" : `, ended by ${child.signalCode}`;
   const cpuMs = Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1000;
   totalCpuMs += cpuMs;
-  const times = `${seconds(ms)}, processor ${seconds(cpuMs)}`;
+  const runtime = job.env.BALSA_RUNTIME === "deno" ? "on Deno, " : "";
+  const times = `${runtime}${seconds(ms)}, processor ${seconds(cpuMs)}`;
   console.log(`${counts.fail === 0 ? "ok    " : "FAILED"} ${job.name} (${times}${signal})`);
   for (const line of linesToShow(unshown, counts)) console.log(line);
 }
