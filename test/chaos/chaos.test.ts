@@ -44,18 +44,21 @@ testWithPowerLoss(
   300_000,
 );
 
-test("memory durability: partitions and the crash of a minority lose nothing", async () => {
-  const faults = [...KINDS["partitions"], "kill", "power"] as const;
-  const options = { nodes: 3, durationMs: 10_000, seed: 20260104, faults, isWhole: true, log };
-  const result = await runChaos({ ...options, durability: "memory", runtimes: [DEFAULT_RUNTIME] });
-  expect(result.counts.writes).toBeGreaterThan(20);
-}, 300_000);
-
-test("partitions by proxies: the history is linearizable", async () => {
-  const options = { nodes: 3, durationMs: 7000, seed: 20260103, isWhole: true, log };
-  const faults = KINDS["partitions"];
-  await runChaos({ ...options, faults, useProxies: true, runtimes: [DEFAULT_RUNTIME] });
-}, 300_000);
+test(
+  "memory durability: partitions by proxies and the crash of a minority lose nothing",
+  async () => {
+    const faults = [...KINDS["partitions"], "kill", "power"] as const;
+    const options = { nodes: 3, durationMs: 10_000, seed: 20260104, faults, isWhole: true, log };
+    const result = await runChaos({
+      ...options,
+      durability: "memory",
+      useProxies: true,
+      runtimes: [DEFAULT_RUNTIME],
+    });
+    expect(result.counts.writes).toBeGreaterThan(20);
+  },
+  300_000,
+);
 
 testWithPowerLoss(
   "a power loss shows what kill -9 does not: redis-server without fsync",

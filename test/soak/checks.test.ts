@@ -1,5 +1,4 @@
 import { describe, expect, test } from "bun:test";
-import { floorsOf, keepsRising } from "./checks/resources.ts";
 import { Journal } from "./journal.ts";
 import { Counter } from "./loads/counters.ts";
 
@@ -42,12 +41,4 @@ test("a counter may skip only as many values as increments have failed", () => {
   expect(problemsOf([1, undefined, 2, 4])).toEqual([]);
   expect(problemsOf([1, undefined, 3, 5])).toEqual(["went from 3 to 5"]);
   expect(problemsOf([1, 2, 2])).toEqual(["went from 2 to 2"]);
-});
-
-test("a leak is steady growth, not garbage or one step", () => {
-  const leaks = (sample: (i: number) => number): boolean =>
-    keepsRising(floorsOf(Array.from({ length: 100 }, (_, i) => sample(i))), 0.5);
-  expect(leaks((i) => i % 10 + i / 20)).toBe(true);
-  expect(leaks((i) => i % 10)).toBe(false);
-  expect(leaks((i) => i < 50 ? 0 : 30)).toBe(false);
 });

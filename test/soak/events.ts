@@ -1,6 +1,7 @@
 // What happens to machines. A majority of the voters can always reach each other.
 import { rm } from "node:fs/promises";
 import { Connections, Endpoint } from "../../cli/check/endpoint.ts";
+import { messageOf } from "../../src/base/errors.ts";
 import { encodeRequest } from "../../src/resp/encoder.ts";
 import { Client } from "./client.ts";
 import type { Effect } from "./journal.ts";
@@ -91,9 +92,10 @@ async function vanish(run: Run): Promise<() => void> {
   const part = Buffer.from(request.slice(0, Math.min(request.length / 2, run.setup.capacity / 10)));
   const pool = run.cluster.machines.flatMap((machine) => Array<Machine>(5).fill(machine));
   const connections = pool.map(() => new Connections());
+  const startMs = performance.now();
   await Promise.all(pool.map(async (machine, i) => {
     const connection = await connections[i].to(new Endpoint(run.cluster.endpointOf(machine)));
     await connection.send(part);
-  }));
+  })).catch((error) => run.journal.failUnlessStalled("errors", messageOf(error), startMs));
   return () => connections.forEach((each) => each.close());
 }

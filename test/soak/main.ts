@@ -18,7 +18,7 @@ Runs the manual's cluster under ordinary loads and events, and expects no harm. 
 setup. It tests BALSA_BINARY and --package, or without either, both builds of this checkout.
 
   --package DIR      the bundle of a release (dist/package), to run on Deno
-  --seconds N        how long new steps start (300)
+  --seconds N        how long new steps start (300); from 300 on, an outage of minutes may follow
   --short            each event once, no bursts, and only the checks that do not depend on time
   --loads NAME,…     instead of the drawn ones: ${Object.keys(LOADS).join(", ")}
   --events NAME,…    the same: ${Object.keys(EVENTS).join(", ")}
@@ -26,6 +26,8 @@ setup. It tests BALSA_BINARY and --package, or without either, both builds of th
 
 Exit codes: 0 passed, 1 failed, 2 could not start, 3 void: the host stalled.`;
 
+/** A shorter run draws no outage, which would take most of its time. */
+const OUTAGE_FROM_MS = 300_000;
 const EXIT_CODES = { passed: 0, failed: 1, unusable: 2, void: 3 };
 
 function namesOf<T extends string>(
@@ -76,7 +78,8 @@ async function main(): Promise<number> {
   if (!values.isolated && !values.plan) return await runIsolated();
   const drawn = drawSetup(testSeed(randomInt(1_000_000)));
   const loads = namesOf(values.loads, LOADS) ?? drawn.loads;
-  const setup = { ...drawn, loads, events: namesOf(values.events, EVENTS) ?? drawn.events };
+  const events = drawn.events.filter((name) => name !== "outage" || durationMs >= OUTAGE_FROM_MS);
+  const setup = { ...drawn, loads, events: namesOf(values.events, EVENTS) ?? events };
   console.log(describeSetup(setup));
   if (values.plan) return 0;
   if (loads.includes("operator") && !hasProgram("sqlite3")) throw new Error("Cannot find sqlite3");

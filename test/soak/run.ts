@@ -16,6 +16,8 @@ export class Run {
   readonly watcher: Watcher;
   /** The open connections of the loads. */
   readonly connections = new Set<{ close(): void }>();
+  /** While set, clients stay connected and send nothing. */
+  isIdle = false;
   readonly #loops: Promise<void>[] = [];
   #isStopping = false;
 
@@ -34,7 +36,7 @@ export class Run {
   /** Repeats some work, with a pause after each time, until `stop`. */
   repeat(pauseMs: number, work: () => void | Promise<void>): void {
     const loop = async (): Promise<void> => {
-      for (; !this.#isStopping; await sleep(pauseMs)) await work();
+      for (; !this.#isStopping; await sleep(pauseMs)) if (!this.isIdle) await work();
     };
     this.#loops.push(loop().catch((error) => this.journal.fail("errors", messageOf(error))));
   }

@@ -11,8 +11,6 @@ import type { Burst } from "./loads/load.ts";
 import type { Machine } from "./machine.ts";
 import { lastingProblem, PATIENCE_MS, type Run } from "./run.ts";
 
-/** The part of a run that a long event takes. It comes once. */
-const LONG_SHARE = 1 / 3;
 /** A shorter burst has too few reads beside it for a median. */
 const MEASURED_MS_MIN = 2000;
 
@@ -45,13 +43,15 @@ export class Schedule {
     }
   }
 
-  /** Starts steps for `durationMs`: two bursts, then an event, and so on. */
+  /** Starts steps for `durationMs`: two bursts, then an event, and so on. Long events follow. */
   async runFor(durationMs: number, bursts: readonly Burst[]): Promise<void> {
     const [run, dice] = [this.#run, this.#dice];
     const endMs = performance.now() + durationMs;
     const places: Place[] = ["leader", "follower", "far proxy"];
     const burstDeck = dice.deck(bursts.map((burst) => ({ burst, places: dice.deck(places) })));
-    const events = [...run.setup.events];
+    const isLong = (name: EventName): boolean => "isLong" in EVENTS[name];
+    const events = run.setup.events.filter((name) => !isLong(name));
+    const voters = dice.deck(["leader", "follower"] as const);
     await sleep(3000);
     const first = await measureCalm(run, this.#bystanders);
     let calm = first;
@@ -61,14 +61,14 @@ export class Schedule {
         await this.#measure(burst, places.next().value!, calm);
       } else if (events.length > 0) {
         const name = events.shift()!;
-        const { isLong }: Event = EVENTS[name];
-        if (!isLong) events.push(name);
-        const hold = isLong
-          ? () => expectLevel(run, LONG_SHARE * durationMs)
-          : this.#drawHold(bursts);
-        await this.#strike(name, dice.pick(["leader", "follower"] as const), hold);
+        events.push(name);
+        await this.#strike(name, voters.next().value!, this.#drawHold(bursts));
       }
       calm = await awaitCalm(run, this.#bystanders, first);
+    }
+    for (const name of run.setup.events.filter(isLong)) {
+      await this.#strike(name, voters.next().value!, () => expectLevel(run));
+      await awaitCalm(run, this.#bystanders, first);
     }
   }
 

@@ -4,15 +4,18 @@ import { sleep } from "../../system/harness.ts";
 import type { Machine } from "../machine.ts";
 import { lastingProblem, type Run } from "../run.ts";
 
-const PARTS = 5;
-/** A shorter time shows only how caches and compiled code grow. */
-const LEVEL_MS_MIN = 90_000;
+/** Servers first give back what the load took. */
+const SETTLE_MS = 30_000;
+const WINDOW_MS = 45_000;
+/** Garbage alone can grow for minutes. */
+const WINDOWS_MAX = 7;
 /** Threads and connections that start on demand keep some. */
 const MORE_DESCRIPTORS_MAX = 40;
 
+/** `stepMax`: by how much the lowest value of a window may exceed that of the one before. */
 const RESOURCES = [
-  { unit: "MB", read: anonymousMb, perMinuteMax: 1.5 },
-  { unit: "descriptors", read: descriptorsOf, perMinuteMax: 3 },
+  { unit: "MB", read: anonymousMb, stepMax: 0.75 },
+  { unit: "descriptors", read: descriptorsOf, stepMax: 0 },
 ];
 
 function anonymousMb({ pid }: Machine): number {
@@ -23,39 +26,37 @@ function descriptorsOf({ pid }: Machine): number {
   return readdirSync(`/proc/${pid}/fd`).length;
 }
 
-/** The lowest sample of each fifth of a series, which leaves out garbage. */
-export function floorsOf(samples: readonly number[]): number[] {
-  const size = samples.length / PARTS;
-  return Array.from(
-    { length: PARTS },
-    (_, i) => Math.min(...samples.slice(i * size, (i + 1) * size)),
+/**
+ * Watches the running servers until each resource has stopped rising, and reports those that do not.
+ * Clients are idle meanwhile: under load, caches and compiled code grow faster than most leaks.
+ */
+export async function expectLevel(run: Run): Promise<void> {
+  const { cluster, journal, watcher } = run;
+  run.isIdle = watcher.isPaused = true;
+  await sleep(SETTLE_MS);
+  let rising = cluster.machines.flatMap((machine) =>
+    RESOURCES.map((resource) => ({ ...resource, machine, floors: [] as number[] }))
   );
-}
-
-/** Whether each floor exceeds the one before it by more than `step`. */
-export function keepsRising(floors: readonly number[], step: number): boolean {
-  return floors.slice(1).every((floor, i) => floor - floors[i] > step);
-}
-
-/** Waits for `durationMs`, in which no resource of a running server may keep rising. */
-export async function expectLevel({ cluster, journal }: Run, durationMs: number): Promise<void> {
-  if (durationMs < LEVEL_MS_MIN) {
-    journal.note("  too short to check for leaks");
-    return await sleep(durationMs);
+  for (let i = 0; i < WINDOWS_MAX && rising.length > 0; i++) {
+    for (const endMs = performance.now() + WINDOW_MS; performance.now() < endMs; await sleep(250)) {
+      rising = rising.filter(({ machine }) => machine.state === "running");
+      for (const { machine, read, floors } of rising) {
+        floors[i] = Math.min(floors[i] ?? Infinity, read(machine));
+      }
+    }
+    if (i === 0) continue;
+    rising = rising.filter(({ floors, stepMax }) => floors[i] - floors[i - 1] > stepMax);
+    const figures = rising.map(({ machine, floors, unit }) =>
+      `${machine.name} ${Math.round(floors[i])} ${unit}`
+    );
+    journal.note(`  still rising: ${figures.join(", ") || "nothing"}`);
   }
-  let series = cluster.machines.flatMap((machine) =>
-    RESOURCES.map((resource) => ({ ...resource, machine, samples: [] as number[] }))
-  );
-  for (const endMs = performance.now() + durationMs; performance.now() < endMs; await sleep(250)) {
-    series = series.filter(({ machine }) => machine.state === "running");
-    for (const { machine, read, samples } of series) samples.push(read(machine));
-  }
-  for (const { machine, unit, samples, perMinuteMax } of series) {
-    const floors = floorsOf(samples);
-    const text = `${floors.map((floor) => Number(floor.toFixed(1))).join(", ")} ${unit}`;
-    if (keepsRising(floors, perMinuteMax * durationMs / 60_000 / PARTS)) {
-      journal.fail("resources", `${machine.name} keeps growing: ${text}`);
-    } else journal.note(`  ${machine.name} had ${text}`);
+  run.isIdle = watcher.isPaused = false;
+  for (const { machine, unit, floors } of rising) {
+    journal.fail(
+      "resources",
+      `${machine.name} keeps growing: ${floors.map(Math.round).join(", ")} ${unit}`,
+    );
   }
 }
 

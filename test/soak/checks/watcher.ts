@@ -29,6 +29,8 @@ export class Watcher {
   readonly views = new Map<Machine, View>();
   /** The leader of the highest term that had one. */
   leader: Machine | undefined;
+  /** While set, it asks nothing. It sees the elections of that time afterwards. */
+  isPaused = false;
   readonly #cluster: SoakCluster;
   readonly #journal: Journal;
   readonly #connections = new Connections();
@@ -36,6 +38,8 @@ export class Watcher {
   readonly #asked = new Set<Machine>();
   readonly #timer = setInterval(() => this.#poll(), POLL_MS);
   #term = 0;
+  /** When the latest view was asked for. */
+  #askedMs = 0;
 
   constructor(cluster: SoakCluster, journal: Journal) {
     this.#cluster = cluster;
@@ -59,6 +63,7 @@ export class Watcher {
   }
 
   #poll(): void {
+    if (this.isPaused) return;
     for (const node of this.#cluster.nodes) {
       if (node.state !== "running" || this.#asked.has(node)) continue;
       this.#asked.add(node);
@@ -85,12 +90,14 @@ export class Watcher {
   #check(node: Machine, view: View): void {
     const journal = this.#journal;
     const { askedMs, info, problems } = view;
+    const causeMs = Math.min(this.#askedMs, askedMs) - CAUSE_MS;
+    this.#askedMs = askedMs;
     const term = Number(info.raft_term);
     if (term > this.#term) {
       this.#term = term;
       if (!journal.permits("election", askedMs)) {
         const text = `term ${term} began, though ${this.leader?.name} had not failed`;
-        journal.failUnlessStalled("elections", text, askedMs - CAUSE_MS);
+        journal.failUnlessStalled("elections", text, causeMs);
       }
     }
     if (term === this.#term && info.raft_role === "leader" && node !== this.leader) {
@@ -101,7 +108,7 @@ export class Watcher {
     this.views.set(node, view);
     if (journal.permits("alarm", askedMs)) return;
     for (const code of problems.filter((each) => !known.includes(each))) {
-      journal.failUnlessStalled("alarms", `${node.name} reports ${code}`, askedMs - CAUSE_MS);
+      journal.failUnlessStalled("alarms", `${node.name} reports ${code}`, causeMs);
     }
   }
 }

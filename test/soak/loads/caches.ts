@@ -36,7 +36,7 @@ class Cache {
   #listenerId: string | undefined;
   #isRedirected = false;
   /** It is made before its read, so that an invalidation cannot overtake it. */
-  #entry: { value: number; freshMs: number } | undefined;
+  #entry: { value: number; staleMs?: number } | undefined;
 
   constructor(run: Run, proxy: Machine, kind: "RESP3" | "REDIRECT") {
     this.#run = run;
@@ -55,18 +55,18 @@ class Cache {
   async use(latest: number): Promise<void> {
     const [entry, nowMs] = [this.#entry, performance.now()];
     if (entry === undefined) return await this.#fill();
-    if (entry.value >= latest || this.#reader.machine.state === "frozen") entry.freshMs = nowMs;
-    if (nowMs - entry.freshMs < STALE_MS_MAX) return;
-    this.#fail(`is connected, and stale for ${inSeconds(STALE_MS_MAX)}`, entry.freshMs);
+    const isStale = entry.value < latest && this.#reader.machine.state !== "frozen";
+    entry.staleMs = isStale ? entry.staleMs ?? nowMs : undefined;
+    if (entry.staleMs === undefined || nowMs - entry.staleMs < STALE_MS_MAX) return;
+    this.#fail(`is connected, and stale for ${inSeconds(STALE_MS_MAX)}`, entry.staleMs);
   }
 
   async #fill(): Promise<void> {
     if (this.#listener && !this.#isRedirected) return await this.#redirect(this.#listener);
-    const entry = this.#entry = { value: 0, freshMs: 0 };
+    const entry = this.#entry = { value: 0 };
     const reply = await this.#reader.call("GET", KEY);
     if (reply === undefined) this.#entry = undefined;
     entry.value = Number(reply);
-    entry.freshMs = performance.now();
   }
 
   async #redirect(listener: Client): Promise<void> {

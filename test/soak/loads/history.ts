@@ -5,10 +5,11 @@ import type { Run } from "../run.ts";
 import type { Load } from "./load.ts";
 
 /** The clients of `balsa check`, at all voters and proxies. Their history must be linearizable. */
-export function startHistory({ cluster, journal, setup }: Run): Load {
+export function startHistory(run: Run): Load {
+  const { cluster, journal, setup } = run;
   const endpoints = cluster.machines.map((machine) => new Endpoint(cluster.endpointOf(machine)));
   const clients = new CheckClients({
-    endpoints: () => endpoints,
+    endpoints: () => run.isIdle ? [] : endpoints,
     clients: 3,
     depth: 2,
     seed: setup.seed,

@@ -1,6 +1,7 @@
 // What people do by hand, beside the applications.
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import { messageOf } from "../../../src/base/errors.ts";
 import { runToEnd, scratchDirectory } from "../../system/harness.ts";
 import { Client } from "../client.ts";
 import type { Dice } from "../dice.ts";
@@ -57,14 +58,15 @@ export function startOperator(run: Run): Load {
   };
 }
 
-/** Doubles the work until it takes long, as hosts differ in speed. */
+/** Raises the work until it takes long, as hosts differ in speed. */
 async function runLongScript(run: Run, at: Machine): Promise<void> {
   const client = new Client(run, at);
   await client.connect();
-  for (let rounds = 5e6, tookMs = 0; tookMs < SCRIPT_MS && rounds < 2e8; rounds *= 2) {
+  for (let rounds = 5e6, tookMs = 0; tookMs < SCRIPT_MS && rounds < 2e8;) {
     const startMs = performance.now();
     if (await client.call("EVAL_RO", LOOP, "0", `${rounds}`) === undefined) break;
     tookMs = performance.now() - startMs;
+    rounds = Math.round(rounds * Math.min(3, 1.2 * SCRIPT_MS / tookMs));
   }
   client.close();
 }
@@ -72,8 +74,11 @@ async function runLongScript(run: Run, at: Machine): Promise<void> {
 async function inspect({ cluster, journal }: Run, at: Machine): Promise<void> {
   const file = join(scratchDirectory(), "manual.backup");
   const node = cluster.voters[at.host.index % 3];
-  await cluster.balsa("backup", file, ...cluster.flagsFor(node));
-  await rm(file);
+  const startMs = performance.now();
+  await cluster.balsa("backup", file, ...cluster.flagsFor(node)).catch((error) =>
+    journal.failUnlessStalled("errors", messageOf(error), startMs)
+  );
+  await rm(file, { force: true });
   for (const { name, host } of cluster.voters) {
     const database = join(cluster.dataOf(host), "state.db");
     const query = ["sqlite3", "-cmd", ".timeout 10000", database, "SELECT 1 FROM redis LIMIT 10"];
