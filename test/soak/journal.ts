@@ -100,9 +100,9 @@ export class Journal {
     this.#add({ check, text, step: this.#step, period: undefined });
   }
 
-  /** Records a fault that counts only if the host did not stall from `fromMs` until now. */
-  failUnlessStalled(check: Check, text: string, fromMs: number): void {
-    this.#add({ check, text, step: this.#step, period: { fromMs, toMs: this.#now() } });
+  /** Records a fault that counts only if the host did not stall in this period. */
+  failUnlessStalled(check: Check, text: string, fromMs: number, toMs: number = this.#now()): void {
+    this.#add({ check, text, step: this.#step, period: { fromMs, toMs } });
   }
 
   /** Records a fault that has lasted since `fromMs`, unless the host stalled for a quarter of that. */

@@ -51,7 +51,12 @@ export function startSubscribers(run: Run, dice: Dice): Load {
         if (performance.now() < confirmedMs + DELIVERY_MS) continue;
         const age = inSeconds(performance.now() - sentMs);
         const problem = `${lacking.size} open subscribers lack a message of ${age} ago`;
-        journal.failUnlessStalled("messages", problem, sentMs - IN_TRANSIT_MS);
+        journal.failUnlessStalled(
+          "messages",
+          problem,
+          sentMs - IN_TRANSIT_MS,
+          confirmedMs + IN_TRANSIT_MS,
+        );
       }
       messages.delete(text);
     }
