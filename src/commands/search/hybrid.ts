@@ -106,7 +106,7 @@ class Fusion {
 export function ftHybrid(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const args = new Arguments(argv, 2);
   const fusion = new Fusion(args);
-  const pipeline = new Pipeline(args, { dialect: 2, sortedRows: Infinity });
+  const pipeline = new Pipeline(args, { dialect: 2, sortedRows: Infinity, takesNoSort: true });
   if (pipeline.cursor !== undefined) throw unsupported("WITHCURSOR in FT.HYBRID");
   if (!pipeline.hasLimit) pipeline.steps.push(limitStep(0, ROWS_DEFAULT));
   if (!pipeline.hasLoad) {

@@ -97,6 +97,18 @@ test("FT.HYBRID adds the reciprocal ranks of both searches", async () => {
   const command = "FT.HYBRID idx SEARCH salt VSIM @v $q COMBINE RRF 2 CONSTANT 0 PARAMS 2 q";
   expect((await run(command, blob([0])) as unknown[])[3])
     .toEqual([["__score", "1.5", "__key", "b"], ["__score", "1", "__key", "a"]]);
+  expect((await run(command, blob([0]), "NOSORT") as unknown[])[3]).toHaveLength(2);
+});
+
+test("APPLY without AS names its result after the expression", async () => {
+  await run("FT.CREATE idx SCHEMA n NUMERIC");
+  await run("HSET a n 2");
+  expect(await run("FT.AGGREGATE idx * LOAD 1 @n APPLY @n*3")).toEqual([1, [
+    "n",
+    "2",
+    "@n*3",
+    "6",
+  ]]);
 });
 
 test("a transaction may search unless it writes", async () => {

@@ -31,11 +31,16 @@ export class Pipeline extends CommonOptions {
   readonly #sortedRows: number;
 
   /** `sortedRows`: how many rows SORTBY keeps without MAX or LIMIT. */
-  constructor(args: Arguments, { dialect = 1, sortedRows = SORTED_DEFAULT } = {}) {
+  constructor(
+    args: Arguments,
+    { dialect = 1, sortedRows = SORTED_DEFAULT, takesNoSort = false } = {},
+  ) {
     super();
     this.dialect = dialect;
     this.#sortedRows = sortedRows;
     while (!args.isEnd) {
+      // It permits any order, including the usual one.
+      if (takesNoSort && args.accept("NOSORT")) continue;
       if (!this.accept(args)) this.#take(args);
       if (this.steps.length > STEPS_MAX) {
         throw new SearchError(`An aggregation has at most ${STEPS_MAX} steps`);
@@ -45,21 +50,18 @@ export class Pipeline extends CommonOptions {
 
   #take(args: Arguments): void {
     const { steps } = this;
-    const expression = (option: string) =>
-      parseExpression(args.text(option), (name) => this.#use(name));
+    const expression = (text: Bytes) => parseExpression(text, (name) => this.#use(name));
     if (args.accept("LOAD")) this.#load(args);
     else if (args.accept("ADDSCORES")) this.addsScores = true;
-    else if (args.accept("FILTER")) steps.push(filterStep(expression("FILTER")));
+    else if (args.accept("FILTER")) steps.push(filterStep(expression(args.text("FILTER"))));
     else if (args.accept("LIMIT")) {
       this.#limit(args.integer("LIMIT"), args.integer("LIMIT"));
     } else if (args.accept("GROUPBY")) this.#group(args);
     else if (args.accept("SORTBY")) this.#sort(args);
     else if (args.accept("APPLY")) {
-      const computed = expression("APPLY");
-      if (!args.accept("AS")) {
-        throw new SearchError("APPLY needs AS and a name after its expression");
-      }
-      const name = args.text("AS");
+      const text = args.text("APPLY");
+      const computed = expression(text);
+      const name = args.accept("AS") ? args.text("AS") : text;
       this.#made.add(name);
       steps.push(applyStep(name, computed));
     } else if (args.accept("WITHCURSOR")) {
