@@ -108,6 +108,8 @@ async function startCluster(): Promise<Store> {
 async function startControl(): Promise<Store> {
   const [port, data] = [await freePort(), scratchDirectory()];
   const flags = `--bind 127.0.0.1 --port ${port} --appendonly yes --appendfsync always`.split(" ");
+  // Spring Session sets this once, and Redis forgets it in a restart.
+  flags.push("--notify-keyspace-events", "Egx");
   const start = async () => {
     const running = launch([serverPath("REDIS8"), ...flags, "--dir", data], data, {});
     await running.waitFor(/Ready to accept/);
