@@ -21,8 +21,6 @@ const QUICK = join(ROOT, "test/quick.toml");
 const TIMINGS = join(ROOT, "test/timings.json");
 /** Many tests wait for timers, so more files run at a time than CI has processors. */
 const PLACES = 3;
-/** The value of `--parallel` in `npm test`. */
-const QUICK_PLACES = 2;
 /**
  * These only compute, and no result of theirs depends on real time. They run beside the others at
  * a low priority, so they use the processors while those wait, and delay none of their servers.
@@ -162,8 +160,9 @@ function fileJob(file: string): Job {
   };
 }
 
+/** The quick tests keep two processors busy, so they take all places. */
 function quickJob(line: string): Job {
-  return { ...checkJob(line), places: QUICK_PLACES, env: environment, counts: countsOf };
+  return { ...checkJob(line), places: PLACES, env: environment, counts: countsOf };
 }
 
 function checkJob(line: string): Job {

@@ -8,7 +8,7 @@ export type Load = "mixed" | "computes" | "waits";
 
 export interface Queued {
   readonly load: Load;
-  /** The number of test files that it runs at a time. */
+  /** The number of places that it takes. A test file takes one. */
   readonly places: number;
 }
 
