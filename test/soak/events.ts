@@ -3,6 +3,7 @@ import { rm } from "node:fs/promises";
 import { Connections, Endpoint } from "../../cli/check/endpoint.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { encodeRequest } from "../../src/resp/encoder.ts";
+import { Status } from "../../src/resp/reply.ts";
 import { Client } from "./client.ts";
 import type { Effect } from "./journal.ts";
 import type { Machine } from "./machine.ts";
@@ -36,11 +37,7 @@ export const EVENTS = {
   "transfer": {
     victim: "leader",
     effects: PLANNED,
-    begin: async (run, leader) => {
-      const client = new Client(run, leader);
-      await client.call("RAFT.TRANSFER_LEADER");
-      client.close();
-    },
+    begin: transfer,
   },
   "new-replica": { effects: ["alarm", "errors at replica"], begin: startEmptyReplica },
   "freeze-proxy": {
@@ -75,6 +72,15 @@ function cut({ cluster }: Run, { host }: Machine, way: "incoming" | "outgoing" |
     if (way !== "outgoing") cluster.network.cut(other, host);
     if (way !== "incoming") cluster.network.cut(host, other);
   }
+}
+
+/** The leader gives up a transfer whose target is slow. */
+async function transfer(run: Run, leader: Machine): Promise<void> {
+  const [client, startMs] = [new Client(run, leader), performance.now()];
+  const reply = await (await client.connect())?.call("RAFT.TRANSFER_LEADER").catch(messageOf);
+  client.close();
+  if (reply instanceof Status) return;
+  run.journal.failUnlessStalled("errors", `the transfer failed: ${JSON.stringify(reply)}`, startMs);
 }
 
 /** Adds the replica, or replaces its disk. */

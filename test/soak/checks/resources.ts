@@ -27,7 +27,7 @@ function descriptorsOf({ pid }: Machine): number {
 }
 
 /**
- * Watches the running servers until each resource has stopped rising, and reports those that do not.
+ * Watches the servers until each resource has stopped rising, and reports those that do not.
  * Clients are idle meanwhile: under load, caches and compiled code grow faster than most leaks.
  */
 export async function expectLevel(run: Run): Promise<void> {
