@@ -189,7 +189,10 @@ function contentOf(
   };
   const textOf = (property: Bytes) => {
     const term = distances.get(property);
-    if (term === undefined) return propertyText(index, valuesOf(index, source, property), dialect);
+    if (term === undefined) {
+      const values = valuesOf(index, source, property);
+      return values[0] === null && dialect < 3 ? undefined : propertyText(index, values, dialect);
+    }
     const distance = candidate.distance(term);
     return distance === Infinity ? undefined : distanceText(distance);
   };

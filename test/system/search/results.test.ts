@@ -36,12 +36,13 @@ test.each([1e-30, 0.1, 1e25, 3e38])("a cosine does not depend on the scale %d", 
   expect(await nearest(blob([size, size]))).toBe("a d 0 b d 2");
 });
 
-test("an aggregation groups a JSON null apart from the text null", async () => {
+test("a JSON null is not returned as the text null", async () => {
   await run("FT.CREATE idx ON JSON SCHEMA $.city AS city TEXT");
   await run("JSON.SET a $", '{"city":null}');
   await run("JSON.SET b $", '{"city":"null"}');
   expect(await run("FT.AGGREGATE idx * GROUPBY 1 @city DIALECT 2"))
     .toEqual([2, ["city", null], ["city", "null"]]);
+  expect(await run("FT.SEARCH idx * RETURN 1 city")).toEqual([2, "a", [], "b", ["city", "null"]]);
 });
 
 test("a squared distance may exceed the range of FLOAT32", async () => {
