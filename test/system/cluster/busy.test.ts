@@ -17,13 +17,13 @@ afterEach(() => {
   network = undefined;
 });
 
-test.each(["bun", "deno"] as const)(
+test.each([...new Set([DEFAULT_RUNTIME, "deno"] as const)])(
   "with TLS on %s, a long read causes no election and runs once",
   async (runtime) => {
     const cluster = await ManualCluster.start({ runtimes: [runtime], proxies: [DEFAULT_RUNTIME] });
     const [node] = cluster.nodes;
     await until(async () => {
-      await node.command("RAFT.TRANSFER", (await node.info())!.raft_node_id);
+      await node.command("RAFT.TRANSFER_LEADER", (await node.info())!.raft_node_id);
       return await cluster.leader() === node;
     }, "the first node to lead");
     await cluster.allServe();
