@@ -28,6 +28,8 @@ export interface SettingSources {
   readonly takesAnyValue?: boolean;
   /** Whether flags may also follow positional arguments. */
   readonly mixed?: boolean;
+  /** Gets a warning for each flag or variable that is ignored. By default, they go to stderr. */
+  readonly warn?: (text: string) => void;
 }
 
 export interface ParsedCommandLine<T extends FlagTable> {
@@ -54,7 +56,7 @@ export function parseCommandLine<const T extends FlagTable>(
   sources: SettingSources,
 ): ParsedCommandLine<T> {
   const named = withAliases(table);
-  const { values, positionals, help } = parseTokens(
+  const { values, positionals, help, replaced } = parseTokens(
     named,
     sources.args,
     sources.mixed,
@@ -64,12 +66,24 @@ export function parseCommandLine<const T extends FlagTable>(
   // --help must work even if the environment has invalid settings.
   const differences: string[] = [];
   if (help) return { settings: settings as Settings<T>, positionals, help, differences };
-  const environment = sources.environment ?? {};
+  const { environment = {}, warn = warnOnce } = sources;
+  for (const name of replaced) {
+    warn(`--${name} is given more than once: only the last value counts`);
+  }
   for (const [name, flag] of Object.entries(table)) {
     const names = namesOf(name, flag);
-    const given = names.find((each) => values.has(each));
-    const variable = names.map((each) => environmentName((sources.variablePrefix ?? "") + each))
-      .find((each) => isSetting(each, environment[each]));
+    const [given, ...otherFlags] = names.filter((each) => values.has(each));
+    const [variable, ...otherVariables] = names
+      .map((each) => environmentName((sources.variablePrefix ?? "") + each))
+      .filter((each) => isSetting(each, environment[each]));
+    for (const other of otherFlags.filter((each) => values.get(each) !== values.get(given))) {
+      warn(`--${other} is ignored: --${given} is the same setting`);
+    }
+    for (
+      const other of otherVariables.filter((each) => environment[each] !== environment[variable])
+    ) {
+      warn(`${other} is ignored: ${variable} is the same setting`);
+    }
     if (given !== undefined) {
       settings[name] = checkedValue(flag, values.get(given) ?? "true", `--${given}`);
     } else if (variable !== undefined && !flag.notInEnvironment) {
@@ -101,6 +115,14 @@ export function parseCommandLine<const T extends FlagTable>(
   }
   for (const [name, flag] of Object.entries(table)) settings[name] ??= flag.default;
   return { settings: settings as Settings<T>, positionals, help, differences };
+}
+
+const warned = new Set<string>();
+
+/** Some commands parse their arguments twice. */
+function warnOnce(text: string): void {
+  if (!warned.has(text)) console.error(`balsa: warning: ${text}`);
+  warned.add(text);
 }
 
 /** The variables that name a file with the value of a secret flag, as BALSA_PASSWORD_FILE. */

@@ -8,6 +8,8 @@ export interface TokenResult {
   readonly values: Map<string, string | undefined>;
   readonly positionals: readonly string[];
   readonly help: boolean;
+  /** The flags of which a later value has replaced an earlier one. */
+  readonly replaced: ReadonlySet<string>;
 }
 
 /**
@@ -22,6 +24,7 @@ export function parseTokens(
 ): TokenResult {
   const positionals: string[] = [];
   const values = new Map<string, string | undefined>();
+  const replaced = new Set<string>();
   let help = false;
   // In non-strict mode parseArgs returns tokens, and Balsa words the errors itself.
   const { tokens } = parseArgs({
@@ -33,14 +36,19 @@ export function parseTokens(
   });
   for (const token of tokens) {
     if (token.kind === "option-terminator") {
-      return { values, positionals: [...positionals, ...args.slice(token.index + 1)], help };
+      return {
+        values,
+        positionals: [...positionals, ...args.slice(token.index + 1)],
+        help,
+        replaced,
+      };
     }
     if (token.kind === "positional" && mixed) {
       positionals.push(token.value);
       continue;
     }
     if (token.kind === "positional") {
-      return { values, positionals: args.slice(token.index), help };
+      return { values, positionals: args.slice(token.index), help, replaced };
     }
     if (token.name === "help") {
       help = true;
@@ -60,11 +68,13 @@ export function parseTokens(
           `--${token.name}=VALUE)`,
       );
     }
-    const former = flag.isRepeatable || flag.isCumulative ? values.get(token.name) : undefined;
-    const separator = flag.isCumulative ? "\n" : " ";
+    const separator = flag.isCumulative ? "\n" : flag.isRepeatable ? " " : flag.kind.separator;
+    const former = separator === undefined ? undefined : values.get(token.name);
+    const differs = values.has(token.name) && values.get(token.name) !== token.value;
+    if (differs && separator === undefined) replaced.add(token.name);
     values.set(token.name, former === undefined ? token.value : former + separator + token.value);
   }
-  return { values, positionals, help };
+  return { values, positionals, help, replaced };
 }
 
 function parseArgsOptions(table: FlagTable) {

@@ -10,6 +10,8 @@ import { parseAddress } from "./peer_address.ts";
 export interface ValueKind<T> {
   /** The placeholder in the help, as "PORT"; "" for a switch without a value. */
   readonly placeholder: string;
+  /** For a list: what joins the values of a flag that is given several times. */
+  readonly separator?: string;
   readonly fromText: (text: string) => unknown;
   readonly schema: v.GenericSchema<unknown, T>;
 }
@@ -101,6 +103,7 @@ export function joinTargets(): ValueKind<readonly string[]> {
   const normal = (item: string) => nameInDns(item) ?? normalAddress(item, false);
   return {
     placeholder: "HOST:PEERPORT[,…]|dns:NAME",
+    separator: ",",
     fromText: (value) => value,
     schema: v.pipe(
       v.union([v.string(), v.array(v.string())], message),
@@ -152,6 +155,7 @@ export function addresses(
   };
   return {
     placeholder,
+    separator: ",",
     fromText: (value) => value,
     schema: v.pipe(
       v.string(message),

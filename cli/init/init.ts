@@ -46,6 +46,8 @@ const SECRET_BYTES = 24;
 const ENVIRONMENT_FILE = "balsa.env";
 /** The port of a proxy whose machine has a node at the usual one. */
 const PROXY_PORT_BESIDE_NODE = 7379;
+/** From its RESP port to its HTTP port. The application itself often has 8080. */
+const PROXY_HTTP_OFFSETS = [2000, -2000];
 
 /** `balsa init`. Returns the exit code. */
 export async function init(args: readonly string[]): Promise<number> {
@@ -155,13 +157,17 @@ function addProxy(cluster: ClusterFolder, text: string, ports: Partial<Ports>): 
   }
   const nodes = cluster.nodes.map(nodeIn);
   const { name, host, port: given = ports.resp } = machineOf(text, "--add-proxy");
-  const port = (given === undefined ? [DEFAULT_PORTS.resp, PROXY_PORT_BESIDE_NODE] : [given])
-    .find((each) => !nodes.flatMap(addressesOf).includes(hostPort(host, each)));
-  if (port === undefined) throw new UsageError("--add-proxy: a node has that port: name another");
+  const isFree = (port: number) =>
+    port > 0 && port <= 65_535 && !nodes.flatMap(addressesOf).includes(hostPort(host, port));
+  const resp = (given === undefined ? [DEFAULT_PORTS.resp, PROXY_PORT_BESIDE_NODE] : [given]).find(
+    isFree,
+  );
+  const http = resp && PROXY_HTTP_OFFSETS.map((offset) => resp + offset).find(isFree);
+  if (!resp || !http) throw new UsageError("--add-proxy: a node has that port: name another");
   const folder = unusedPath(cluster.path, `proxy-${name}`);
   fs.mkdirSync(folder);
   fs.copyFileSync(join(cluster.certificates, "ca.pem"), join(folder, "ca.pem"));
-  fs.writeFileSync(join(folder, PROXY_FILE), texts.proxyText(nodes, port));
+  fs.writeFileSync(join(folder, PROXY_FILE), texts.proxyText(nodes, { resp, http }));
   // The proxy runs as a user of its own, whatever the umask is here.
   fs.chmodSync(folder, 0o755);
   for (const file of fs.readdirSync(folder)) fs.chmodSync(join(folder, file), 0o644);
@@ -169,8 +175,9 @@ function addProxy(cluster: ClusterFolder, text: string, ports: Partial<Ports>): 
     `${folder}  for the proxy on ${host}`,
     "",
     "Install it there as /etc/balsa-proxy, for balsa-proxy.service. Or run in the folder:",
-    `  balsa proxy ${texts.proxyFlags(nodes, port, "ca.pem")}`,
-    `Applications connect to redis://default:PASSWORD@127.0.0.1:${port}.`,
+    `  balsa proxy ${texts.proxyFlags(nodes, { resp, http }, "ca.pem")}`,
+    `Applications connect to redis://default:PASSWORD@127.0.0.1:${resp}.`,
+    `Its /health and /metrics are at http://127.0.0.1:${http}.`,
   ].join("\n"));
 }
 

@@ -77,15 +77,21 @@ function listenHost(host: string): string {
   return isLoopback(host) ? host : isIP(host) === 4 ? "0.0.0.0" : "*";
 }
 
+export interface ProxyPorts {
+  readonly resp: number;
+  readonly http: number;
+}
+
 /** The flags of a proxy, with the path of its CA. */
-export function proxyFlags(nodes: readonly PlannedNode[], port: number, ca: string): string {
-  return `--nodes ${addressList(nodes, "resp")} --port ${port} --tls --cacert ${ca}`;
+export function proxyFlags(nodes: readonly PlannedNode[], ports: ProxyPorts, ca: string): string {
+  return `--nodes ${addressList(nodes, "resp")} --port ${ports.resp} --http-port ${ports.http} ` +
+    `--tls --cacert ${ca}`;
 }
 
 /** The content of proxy.env. */
-export function proxyText(nodes: readonly PlannedNode[], port: number): string {
+export function proxyText(nodes: readonly PlannedNode[], ports: ProxyPorts): string {
   return `# The environment of balsa-proxy.service. This folder has no secrets.
-PROXY_FLAGS="${proxyFlags(nodes, port, "/etc/balsa-proxy/ca.pem")}"
+PROXY_FLAGS="${proxyFlags(nodes, ports, "/etc/balsa-proxy/ca.pem")}"
 `;
 }
 

@@ -1,5 +1,12 @@
 import process from "node:process";
-import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import {
+  environmentName,
+  flagHelp,
+  parseCommandLine,
+  type Settings,
+  withAliases,
+} from "../flags.ts";
+import { isOfService } from "../service_variables.ts";
 import {
   PROXY_DEFAULTS,
   type ProxyConfig,
@@ -26,10 +33,12 @@ const REQUEST_TIMEOUT_MS_MAX = 60_000;
 
 /** `balsa proxy`: serves clients until it is stopped. Returns the exit code. */
 export async function proxy(args: readonly string[]): Promise<number> {
+  const ignored = unknownVariables();
   const { settings, positionals, help } = parseCommandLine(PROXY_FLAGS, {
     args,
     environment: process.env,
     variablePrefix: "proxy-",
+    warn: (text) => ignored.push(text),
   });
   if (help) {
     console.log(proxyHelp());
@@ -37,6 +46,7 @@ export async function proxy(args: readonly string[]): Promise<number> {
   }
   if (positionals.length > 0) throw new UsageError(`proxy takes flags only: ${positionals[0]}`);
   const logger = createLogger({ level: settings["log-level"], format: settings["log-format"] });
+  for (const text of ignored) logger.warn(text);
   const config = { ...configOf(settings), ...await hostsOf(settings.host, logger) };
   const stopped = stopRequested();
   // Clients must not lose their connections with a terminal, or with the reader of the log.
@@ -63,6 +73,18 @@ export async function proxy(args: readonly string[]): Promise<number> {
   logger.info("stopping", { reason: await stopped });
   await running.stop(settings.drain);
   return 0;
+}
+
+/** Returns a warning for each BALSA_PROXY_… variable that is no setting. */
+function unknownVariables(): string[] {
+  const known = Object.keys(withAliases(PROXY_FLAGS)).map((flag) =>
+    environmentName(`proxy-${flag}`)
+  );
+  return Object.entries(process.env)
+    .filter(([name, value]) =>
+      /^BALSA_PROXY_/i.test(name) && value && !known.includes(name) && !isOfService(name, value)
+    )
+    .map(([name]) => `${name} is not a setting and is ignored (balsa proxy --help lists all)`);
 }
 
 function configOf(settings: Settings<typeof PROXY_FLAGS>): Omit<ProxyConfig, "host"> {

@@ -63,6 +63,7 @@ async function serveWith(
 ): Promise<number> {
   const visibleSecrets = hideSecrets({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, args);
   const line = redisArguments(args, isRedisServer);
+  const ignored: string[] = [];
   const { settings, positionals, help, differences } = parseCommandLine(
     { ...SERVE_FLAGS, ...PARAMETER_FLAGS },
     {
@@ -70,6 +71,7 @@ async function serveWith(
       environment: { ...(isRedisServer && REDIS_SERVER_DEFAULTS), ...process.env },
       readFile: (path) => readFileSync(path === "-" && line.file === "-" ? 0 : path),
       prefersFile: line.file !== undefined,
+      warn: (text) => ignored.push(text),
     },
   );
   if (help) {
@@ -103,6 +105,7 @@ async function serveWith(
       ...visibleSecrets,
       ...line.differences,
       ...differences,
+      ...ignored,
       ...start.warnings,
       ...config.backup?.url.startsWith("s3://") ? await awsWarnings() : [],
     ],

@@ -1,6 +1,7 @@
 import { endpointsOf } from "../commands/discovery/endpoints.ts";
 import { type ProxiedNode, Proxies } from "../listeners/proxied/proxies.ts";
 import type { Metadata } from "../server/metadata.ts";
+import { CatchUpCheck } from "../server/proxy_sessions/catch_up_check.ts";
 import { standingOf } from "../server/proxy_sessions/standing.ts";
 import type { NodeCore } from "./core.ts";
 
@@ -10,11 +11,17 @@ export function serveProxies(
   metadata: Metadata,
   acceptHttp: ProxiedNode["acceptHttp"],
 ): Proxies {
+  const catchUp = new CatchUpCheck({
+    monotonicMs: () => core.group!.monotonicMs(),
+    appliedIndex: () => core.group!.ops.applied.index,
+    read: () => core.connections!.ownProxySessions.catchUp(),
+  });
   const proxies = new Proxies({
     standing: () => {
       // A proxy asks every node, including those that it does not use yet.
       core.connections!.channels.recent.hasHadProxy = true;
-      return standingOf(core.group!, metadata, core.server!.admission.separationGate.separation);
+      const { separation } = core.server!.admission.separationGate;
+      return catchUp.review(standingOf(core.group!, metadata, separation));
     },
     members: (viewpoint) =>
       endpointsOf(core.clusterView!.status(), "sentinel", viewpoint)

@@ -14,6 +14,8 @@ export class Client {
   isPaused = false;
   /** For how long it has read nothing of its replies. The relay adds to it. */
   stalledMs = 0;
+  /** The size of the replies that came after its connection had closed. */
+  lostBytes = 0;
   #queue: Buffer[] | undefined;
   #queuedBytes = 0;
 
@@ -30,7 +32,7 @@ export class Client {
   }
 
   write(bytes: Buffer): void {
-    if (this.isClosed) return;
+    if (this.isClosed) return void (this.lostBytes += bytes.length);
     if (!this.isBehind) return writeCopy(this.socket, bytes, 0, bytes.length);
     (this.#queue ??= []).push(detached(bytes));
     this.#queuedBytes += bytes.length;

@@ -4,6 +4,8 @@ import { FrameInput } from "../listeners/proxied/frames.ts";
 import { FrameOutput, StreamOutput } from "../listeners/proxied/output.ts";
 import { MAGIC, type Report, TO_NODE, TO_PROXY } from "../listeners/proxied/wire.ts";
 import type { StreamSocket } from "../sockets/types.ts";
+import { type HostPort, joinAddress } from "../transport/address.ts";
+import { BulkPool } from "./bulk_pool.ts";
 import {
   type Failure,
   failureOfError,
@@ -19,6 +21,8 @@ import type { ProxyOutside } from "./outside.ts";
  * or on Node.js.
  */
 const BUSY_MS = 15_000;
+/** The timeouts of bulk connections pause while a probe is unanswered for this long. */
+const ANSWERS_MS = 1000;
 const STREAM_MAX = 2 ** 30 - 1;
 
 /** Receives the frames of one stream. */
@@ -56,6 +60,7 @@ export class NodeConnection {
   readonly #input = new FrameInput("shared", Infinity);
   readonly #output: FrameOutput;
   readonly #streams = new Map<number, StreamReader>();
+  #bulk: BulkPool | undefined;
   #lastStream = 0;
   /** When the unanswered probe was sent. */
   #askedMs: number | undefined;
@@ -84,6 +89,30 @@ export class NodeConnection {
     return this.#streams.size > 0;
   }
 
+  get bulkConnections(): number {
+    return this.#bulk?.connections.all.size ?? 0;
+  }
+
+  /** From now on, long frames use further connections to this address, if the node accepts them. */
+  useBulkConnections(address: HostPort): void {
+    if (this.#bulk !== undefined || !this.report?.acceptsBulk) return;
+    this.#bulk = new BulkPool({
+      shared: this.#output,
+      token: this.#outside.randomName(),
+      connect: () => this.#outside.connect(address),
+      handle: (frame) => this.#handle(frame),
+      heard: () => this.#heard(),
+      failed: () => this.close({ reason: "a bulk connection has failed" }),
+      refused: () =>
+        this.#outside.logger.warn(
+          "cannot open a bulk connection: large values may delay other clients",
+          {
+            node: joinAddress(address.host, address.port),
+          },
+        ),
+    });
+  }
+
   /** Opens a stream, which the node learns with its first frame. */
   open(reader: StreamReader): StreamOutput {
     assert(this.#phase === "open", "a stream needs a node that has answered");
@@ -98,6 +127,7 @@ export class NodeConnection {
   reset(output: StreamOutput): void {
     if (this.#streams.delete(output.stream) && this.#phase === "open") output.abort(TO_NODE.reset);
     else output.clear();
+    this.#bulk?.forget(output.stream);
   }
 
   /** Asks for a report, unless one is due. */
@@ -115,6 +145,8 @@ export class NodeConnection {
   tick(intervalMs: number): void {
     this.quietMs += intervalMs;
     if (this.#askedMs !== undefined && this.quietMs > this.#busyMs) this.silentMs += intervalMs;
+    const waitedMs = this.#outside.clock.monotonicMs() - (this.#askedMs ?? Infinity);
+    if (waitedMs < ANSWERS_MS) this.#bulk?.tick(intervalMs);
   }
 
   close(failure: Failure): void {
@@ -123,6 +155,7 @@ export class NodeConnection {
     this.#input.clear();
     this.#output.flush();
     this.#socket.destroy();
+    this.#bulk?.close();
     this.#events.closed(this, failure);
     for (const reader of this.#streams.values()) reader.lost();
     assert(this.#streams.size === 0, "no stream outlives its connection");
@@ -134,20 +167,26 @@ export class NodeConnection {
       return this.close(failureOfReply(chunk));
     }
     this.#phase = "open";
-    const { silentMs } = this;
     const frames = this.#input;
+    this.#heard();
+    frames.push(chunk);
+    while (frames.next()) if (!this.#bulk?.connections.intercepts(frames)) this.#handle(frames);
+  }
+
+  #heard(): void {
+    const { silentMs } = this;
     this.quietMs = this.silentMs = 0;
     if (silentMs > 0) this.#events.heard(this, silentMs);
-    frames.push(chunk);
-    while (frames.next()) {
-      const { type, stream } = frames;
-      this.#busyMs = type === TO_PROXY.busy && frames.flags === 1 ? BUSY_MS : 0;
-      if (type === TO_PROXY.report) this.#reported(frames);
-      const reader = this.#streams.get(stream);
-      const isLast = type === TO_PROXY.reset || type === TO_PROXY.refused || type === TO_PROXY.left;
-      if (isLast) this.#streams.delete(stream);
-      reader?.receive(frames);
-    }
+  }
+
+  #handle(frame: FrameInput): void {
+    const { type, stream } = frame;
+    this.#busyMs = type === TO_PROXY.busy && frame.flags === 1 ? BUSY_MS : 0;
+    if (type === TO_PROXY.report) this.#reported(frame);
+    const reader = this.#streams.get(stream);
+    const isLast = type === TO_PROXY.reset || type === TO_PROXY.refused || type === TO_PROXY.left;
+    if (isLast) this.#streams.delete(stream);
+    reader?.receive(frame);
   }
 
   #reported(frame: FrameInput): void {

@@ -68,6 +68,10 @@ export class Link implements StreamReader {
   isPaused = false;
   /** Whether its node passes on every message of the client's subscriptions. */
   isSubscribed = false;
+  /** Whether it is a subscriber's, whose node has announced its stop while another one served. */
+  owesHandover = false;
+  /** Whether further input waits for a move to a better node. */
+  holdsInput = false;
   /** The requests that restore the state, as far as they are not sent. */
   #state: Buffer;
   readonly #stream: StreamOutput;
@@ -109,6 +113,12 @@ export class Link implements StreamReader {
     return this.#output.start > this.#markedOutput;
   }
 
+  /** Whether the last mark was made after all that was sent had reached the node. */
+  get isMarkCurrent(): boolean {
+    return this.window - WINDOW_BYTES === this.sent && this.#marks === undefined &&
+      this.#output.end === this.#markedOutput;
+  }
+
   /** Sends the state, and then the input up to an offset, as far as the window allows. */
   feed(input: ByteQueue, end: number, confirmed: number): void {
     if (this.#state.length > 0 && this.window > this.sent) {
@@ -121,7 +131,12 @@ export class Link implements StreamReader {
       this.window - WINDOW_BYTES <= this.#answered;
     const to = mustAsk ? Math.min(end, this.#answered + HEAD_BYTES) : end;
     if (to > this.sent) this.send(TO_NODE.data, confirmed, input.slice(this.sent, to));
-    if (this.sent >= end || this.#asked === this.sent) return;
+    if (this.sent < end) this.askForMark(confirmed);
+  }
+
+  /** Asks once for each amount of sent input. */
+  askForMark(confirmed: number): void {
+    if (this.#asked === this.sent) return;
     this.#asked = this.sent;
     this.send(TO_NODE.ping, confirmed);
   }

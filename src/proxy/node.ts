@@ -20,6 +20,8 @@ const FADE_MS = 120_000;
 /** What a node on a small share of a core may need for each client that moves to it. */
 const MOVE_MS = 20;
 const ROUND_TRIPS = { first: 3, kept: 16 } as const;
+/** Below this round-trip time, one connection carries megabytes a second even with packet loss. */
+const DISTANT_MS = 5;
 /** A command must carry a log time that the cluster still takes for recent. */
 const CURRENT_MS = PROXY_SESSION_CERTAIN_MS / 6;
 
@@ -158,6 +160,9 @@ export class Node implements ConnectionEvents {
     if (askedMs !== undefined) {
       this.#askedMs = askedMs;
       if (this.#roundTripsMs.push(nowMs - askedMs) > ROUND_TRIPS.kept) this.#roundTripsMs.shift();
+      const isDistant = this.#roundTripsMs.length >= ROUND_TRIPS.first &&
+        this.roundTripMs >= DISTANT_MS;
+      if (isDistant) connection.useBulkConnections(this.address);
     }
     onChange(this, resumes);
     if (former !== connection) former?.close(SILENT);

@@ -79,10 +79,15 @@ function countOf(nodes: Nodes["all"]): number {
 function metricsOf(sources: PageSources): string {
   const { nodes, counts, clients, heldBytes, certificates } = sources;
   const expiresMs = certificates?.expiresMs ?? Infinity;
+  const bulk = nodes.all.reduce(
+    (sum, { connection }) => sum + (connection?.bulkConnections ?? 0),
+    0,
+  );
   const rows: readonly (readonly [name: string, value: number, help: string])[] = [
     ["clients", clients, "Open connections of clients"],
     ["buffered_bytes", heldBytes, "Unanswered requests and unread replies"],
     ["serving_nodes", countOf(nodes.all.filter(({ serves }) => serves)), "Nodes that can serve"],
+    ["bulk_connections", bulk, "Further connections to distant nodes, for large values"],
     ["problems", problemsOf(sources).length, "Problems that /health lists"],
     ["certificate_expiry_timestamp_seconds", expiresMs / 1000, "When --cert or --cacert expires"],
     ["connections_total", counts.connections, "Accepted connections"],

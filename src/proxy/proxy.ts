@@ -55,6 +55,7 @@ export class ProxyCore implements PageSources {
       outside,
       nodes: this.nodes,
       counts: this.counts,
+      handovers: new Set(),
       ownResponse: (request) => {
         const response = ownResponse(request, this);
         this.#hasServedHttp ||= response === undefined;
@@ -103,10 +104,13 @@ export class ProxyCore implements PageSources {
   }
 
   #tick(): void {
-    const { clock } = this.#options.outside;
+    const { outside: { clock }, handovers } = this.#options;
     const nowMs = clock.monotonicMs();
     this.nodes.tick(TICK_MS);
     this.#options.buffers.tick(TICK_MS);
+    for (const each of handovers) {
+      if (each.hasFailed || each.next.isSubscribed) handovers.delete(each);
+    }
     for (const relay of this.#relays) relay.tick(TICK_MS, nowMs);
     this.#log();
     this.#timer = clock.after(TICK_MS, () => this.#tick());

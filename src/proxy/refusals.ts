@@ -19,6 +19,8 @@ export interface Circumstances {
   readonly mayWait: boolean;
   /** Those of the last mark. */
   readonly flags: number;
+  /** Whether the requests after the first may still be served. */
+  readonly isFirstOnly?: boolean;
 }
 
 export interface Refusals {
@@ -39,7 +41,7 @@ function errorOf(wasSent: boolean, reasons: string): Bytes {
 /** The errors for the complete requests in `input`. */
 export function refuseResp(
   input: Buffer,
-  { sentBytes, reasons, mayWait, flags }: Circumstances,
+  { sentBytes, reasons, mayWait, flags, isFirstOnly }: Circumstances,
 ): Refusals {
   const decoder = new RequestDecoder();
   let [text, count, bytes] = ["", 0, 0];
@@ -47,6 +49,7 @@ export function refuseResp(
   decoder.push(input);
   try {
     for (let argv; (argv = decoder.next()) !== undefined; count++) {
+      if (isFirstOnly && count > 0) break;
       if (mayWait && next !== "close" && isWait(argv, flags)) {
         return { text, count, bytes, next: "wait" };
       }

@@ -44,6 +44,12 @@ const GIVEN_UP_MS = 200;
 const WRITES_FIRST_MS = 1000;
 /** How much a closed client may still send. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
+/** The requests of a client that has gone still run, until their replies have this size. */
+const LOST_BYTES_MAX = 256 * 1024;
+/** More new subscribers at once would make a small node confirm them too late. */
+const HANDOVERS_MAX = 128;
+/** After a timeout, a node without a majority has this long to serve the stale reads that waited. */
+const STALE_READS_MS = 2000;
 /** A cache is invalidated after this long without a node. Noticing a silent one takes as long. */
 const UNTRACKED_MS = 2000;
 const INVALIDATE_ALL = ">2\r\n$10\r\ninvalidate\r\n_\r\n";
@@ -56,6 +62,8 @@ export interface RelayOptions {
   readonly nodes: Nodes;
   readonly buffers: Buffers<Relay>;
   readonly counts: ProxyCounts;
+  /** Those whose next node has not confirmed the subscriptions, as of the last tick. */
+  readonly handovers: Set<Handover>;
   /** How long requests wait while no node serves them. */
   readonly requestTimeoutMs: number;
   /** Whether a subscriber is closed instead of moved. */
@@ -113,6 +121,8 @@ export class Relay implements LinkEvents, Holder {
   /** The wait before it leaves a node. It grows with each move, as a request may stall every node. */
   #patienceMs = 0;
   #mayReconnect = true;
+  /** The input up to `end` has timed out, and only its stale reads may still be served. */
+  #timedOut: { readonly end: number; leftMs: number } | undefined;
 
   constructor(socket: StreamSocket, about: AboutClient, options: RelayOptions) {
     this.#options = options;
@@ -145,16 +155,19 @@ export class Relay implements LinkEvents, Holder {
     const isWaiting = !this.isIdle || this.#phase === "leaving";
     this.#quietMs += intervalMs;
     this.#mayReconnect = true;
-    const isAtRest = !isWaiting && this.heldBytes === 0 && (this.#flags & ~FLAG.waits) === 0;
+    const isAtRest = !isWaiting && this.heldBytes === 0 &&
+      (this.#flags & ~(FLAG.waits | FLAG.stale)) === 0;
     if (isAtRest && (this.#link === undefined || this.#link.node === nodes.best)) return;
     if (this.#flags & FLAG.caches) this.#reviewCache(intervalMs);
     if (this.#client.isBehind) this.#client.stalledMs += intervalMs;
     this.#stalledMs = isWaiting && (this.#hasFailed || !isServed)
       ? this.#stalledMs + intervalMs
       : 0;
+    if (isServed) this.#timedOut = undefined;
     if (this.#stalledMs > 0 && !isServed) {
       nodes.isNeeded = true;
-      const isDue = this.#stalledMs >= requestTimeoutMs || nodes.isHopeless;
+      const isDue = this.#stalledMs >= requestTimeoutMs || nodes.isHopeless ||
+        (this.#hasTimedOut && (this.#timedOut!.leftMs -= intervalMs) <= 0);
       if ((isDue || this.#stalledMs % OUTAGE_MS === 0) && this.#isOverdue(nowMs)) this.drop();
       else if (isDue) this.#refuse();
     }
@@ -222,6 +235,8 @@ export class Relay implements LinkEvents, Holder {
   }
 
   received(): void {
+    if (this.#flags & FLAG.needsMajority && this.#hasTimedOut) this.#refuse();
+    if (this.#client.lostBytes > LOST_BYTES_MAX) this.closed();
     if (this.#link !== undefined) this.#followRoute(this.#link);
     this.#pump();
     const link = this.#link;
@@ -258,7 +273,7 @@ export class Relay implements LinkEvents, Holder {
     if (ending === "reset" && this.#completeHandover(link)) return;
     const isSubscribed = (this.#flags & FLAG.subscribed) !== 0;
     // A planned stop must not lose messages in silence.
-    const hasGap = isSubscribed && (closesSubscribers || this.#handover?.next.isSubscribed);
+    const hasGap = isSubscribed && (closesSubscribers || link.owesHandover);
     const isRefused = ending === "refused" || ending === "full";
     this.#unlink();
     if (isRefused) this.#sent = link.sentBefore;
@@ -323,8 +338,10 @@ export class Relay implements LinkEvents, Holder {
     const { windowBytes, fullWindowBytes, isFull } = buffers;
     const hasTurn = buffers.hasTurn(this);
     link.take(windowBytes, hasTurn && !isFull ? fullWindowBytes - windowBytes : 0);
-    // No wait would let this reply be held whole.
-    if (link.isAmidReply || (hasTurn && isFull)) {
+    // Only a write shows whether a client that has ended its side still reads.
+    const mayBeGone = (client.isClosed || this.#hasGivenUp) && link.heldBytes > LOST_BYTES_MAX;
+    // With full buffers, no wait would let this reply be held whole.
+    if (link.isAmidReply || mayBeGone || (hasTurn && isFull)) {
       for (const bytes of link.takeUnmarked()) client.write(bytes);
     }
   }
@@ -333,6 +350,11 @@ export class Relay implements LinkEvents, Holder {
   get #owesLog(): boolean {
     return this.#state.id !== "" &&
       (this.#sent > this.#confirmed || (this.#flags & FLAG.unsettled) !== 0);
+  }
+
+  get #hasTimedOut(): boolean {
+    return this.#phase !== "leaving" && this.#phase !== "over" &&
+      this.#answered < (this.#timedOut?.end ?? 0);
   }
 
   #receive(chunk: Buffer): void {
@@ -383,7 +405,8 @@ export class Relay implements LinkEvents, Holder {
         this.#sinceMs = connection.logTimeMs;
         this.#timeline = connection.report!.timeline;
       }
-      const end = this.#handsOver(link) ? Math.max(this.#sent, this.#answered) : this.#input.end;
+      const isHeld = link.holdsInput && this.#phase === "open";
+      const end = isHeld ? Math.max(this.#sent, this.#answered) : this.#input.end;
       const reached = Math.min(end, link.window);
       if (reached > this.#answered) this.#sent = Math.max(this.#sent, reached);
       link.feed(this.#input, end, this.#confirmed);
@@ -446,26 +469,41 @@ export class Relay implements LinkEvents, Holder {
     return payload.length > WINDOW_BYTES ? undefined : new Link(node, hello, payload, state);
   }
 
-  /** Leaves a node that is not the best one, at a moment when the client cannot notice. */
+  /** Leaves a node that is not the best one: holds the input, and lets the open requests end. */
   #followRoute(link: Link): void {
-    const { nodes, closesSubscribers } = this.#options;
+    const { nodes } = this.#options;
+    const flags = this.#flags;
+    link.holdsInput = false;
     if (link.node === nodes.best || this.#phase !== "open") return;
-    if (!this.#handsOver(link)) {
-      const isBound = this.#flags & (FLAG.stays | FLAG.pinned | FLAG.watches | FLAG.unsettled);
-      if (!isBound && this.#input.length === 0 && nodes.shouldLeave(link.node)) this.#unlink();
-      // New connections could not name it in REDIRECT any more.
-      const redirects = this.#flags & FLAG.caches && this.#flags & FLAG.pinned;
-      if (redirects && this.#input.length === 0 && nodes.shouldLeave(link.node)) this.closed();
-      return;
-    }
+    if (this.#handsOver(link)) return this.#handOver(link);
+    if (!nodes.shouldLeave(link.node)) return;
+    const isEmpty = this.#input.length === 0;
+    // New connections could not name it in REDIRECT any more.
+    if (flags & FLAG.caches && flags & FLAG.pinned && isEmpty) return this.closed();
+    if (flags & (FLAG.stays | FLAG.pinned | FLAG.watches | FLAG.blocked)) return;
+    if (isEmpty && !(flags & FLAG.unsettled)) return this.#unlink();
+    // An HTTP client has a pause after each response, and silent requests have no marks.
+    if (this.#about.protocol === "http" || flags & FLAG.silent) return;
+    link.holdsInput = true;
+    // The node may have the first part of a request, whose rest is held.
+    const isIncomplete = flags & FLAG.waits && link.isMarkCurrent;
+    if ((this.#sent <= this.#answered || isIncomplete) && !(flags & FLAG.unsettled)) this.#unlink();
+    else link.askForMark(this.#confirmed);
+  }
+
+  #handOver(link: Link): void {
+    const { nodes, handovers, closesSubscribers } = this.#options;
+    link.holdsInput = link.owesHandover = true;
     const isSettled = link.sent === this.#answered || this.#flags & (FLAG.waits | FLAG.blocked);
     if (
       !isSettled || link.hasSentEnd || this.#handover?.hasFailed === false || !this.#mayReconnect
     ) return;
     if (closesSubscribers) return this.lost("failed");
+    if (handovers.size >= HANDOVERS_MAX) return;
     this.#mayReconnect = false;
     const next = this.#attempt(nodes.best!);
     this.#handover = next && new Handover(link, next, this.#input, this.#answered);
+    if (this.#handover !== undefined) handovers.add(this.#handover);
   }
 
   /** Whether the client is a subscriber whose node stops, while another one serves. */
@@ -506,10 +544,15 @@ export class Relay implements LinkEvents, Holder {
 
   /** Answers the waiting requests with errors, up to the first that is meant to wait. */
   #refuse(): void {
-    const { nodes, counts, closesSubscribers } = this.#options;
+    const { nodes, counts, closesSubscribers, consistency } = this.#options;
     if (this.#phase === "leaving") return this.left();
     const isSubscribed = (this.#flags & FLAG.subscribed) !== 0;
     const isInTransaction = this.#input.start < this.#answered;
+    const isStale = this.#flags & FLAG.stale || consistency?.startsWith("stale");
+    const timedOut = this.#hasTimedOut
+      ? this.#timedOut!
+      : { end: this.#input.end, leftMs: STALE_READS_MS };
+    const isFirstOnly = Boolean(isStale) && nodes.best?.serves === false && timedOut.leftMs > 0;
     const refuse = this.#about.protocol === "http" ? refuseHttp : refuseResp;
     const { text, count, bytes, next } = refuse(
       this.#input.slice(this.#answered, this.#input.end),
@@ -518,13 +561,17 @@ export class Relay implements LinkEvents, Holder {
         reasons: nodes.reasons,
         mayWait: !isInTransaction && !(nodes.isHopeless && this.#sent === 0),
         flags: this.#flags,
+        isFirstOnly,
       },
     );
     const isUncounted = this.#flags & (FLAG.silent | FLAG.pinned) || this.#link?.isAmidReply;
     const isOver = next === "close" || this.#phase === "ended" || isInTransaction || isUncounted ||
       (closesSubscribers && isSubscribed);
     this.#stalledMs = 0;
+    this.#timedOut = isFirstOnly && count > 0 ? timedOut : undefined;
     if (count === 0 && next === "wait" && !isOver) return;
+    this.#flags &= ~FLAG.needsMajority;
+    this.#mayReconnect ||= isFirstOnly;
     this.#unlink();
     counts.refusals += count;
     this.#input.take(this.#answered += bytes);

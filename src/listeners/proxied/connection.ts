@@ -9,15 +9,28 @@ import { legacyStanding, type NodeStanding } from "../../server/proxy_sessions/s
 import { sendImmediately } from "../../sockets/immediate.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { CONNECTION_BYTES, type ConnectionLimit } from "../connection_limit.ts";
+import { BULK_CONNECTIONS_MAX, BulkConnection, BulkConnections } from "./bulk.ts";
 import { FrameInput } from "./frames.ts";
 import { helloOf } from "./hello.ts";
 import { FrameOutput, StreamOutput } from "./output.ts";
 import type { Proxies } from "./proxies.ts";
 import { Tunnel } from "./tunnel.ts";
-import { type Format, type Hello, type Report, TO_NODE, TO_PROXY, WINDOW_BYTES } from "./wire.ts";
+import {
+  BULK,
+  type Format,
+  type Hello,
+  type Report,
+  TO_NODE,
+  TO_PROXY,
+  WINDOW_BYTES,
+} from "./wire.ts";
 
 /** A proxy always reads. A connection that leaves this much of reports and ends unread is closed. */
 const EXCESS_BYTES_MAX = 1024 * 1024;
+/** What may wait for a bulk connection, besides the windows of the open streams. */
+const DELAYED_BYTES_MAX = 16 * 1024 * 1024;
+/** The least interval of the signs of life on bulk connections. */
+const ALIVE_MS = 1500;
 const NAME_BYTES_MAX = 64;
 
 export interface ProxyConnectionOptions {
@@ -49,6 +62,12 @@ export class ProxyConnection {
   readonly #ends: Pick<StreamSocket, "remoteAddress" | "remotePort" | "localAddress" | "localPort">;
   #members: Report["members"];
   #reported = "";
+  /** Its bulk connections, and the token with which they join. */
+  #bulk: BulkConnections | undefined;
+  #token: string | undefined;
+  #aliveMs = -Infinity;
+  /** Set if it is a bulk connection itself. */
+  #joined: { readonly shared: ProxyConnection; readonly own: BulkConnection } | undefined;
   #phase: "unused" | "used" | "closed" = "unused";
 
   constructor(socket: StreamSocket, options: ProxyConnectionOptions) {
@@ -66,8 +85,10 @@ export class ProxyConnection {
 
   /** The buffers for which it may be closed. With a login, it carries ordinary clients. */
   get heldBytes(): number {
-    for (const { attempt } of this.tunnels.values()) if (attempt.isAuthenticated) return 0;
-    return this.#input.heldBytes + this.#socket.writableLength;
+    const { tunnels } = this.#joined?.shared ?? this;
+    for (const { attempt } of tunnels.values()) if (attempt.isAuthenticated) return 0;
+    return this.#input.heldBytes + this.#socket.writableLength + (this.#bulk?.heldBytes ?? 0) +
+      (this.#joined?.own.earlyBytes ?? 0);
   }
 
   /** Handles its bytes after MAGIC. */
@@ -76,12 +97,10 @@ export class ProxyConnection {
     if (this.#phase === "closed") return;
     frames.push(chunk);
     while (this.#output.excessBytes <= EXCESS_BYTES_MAX && frames.next()) {
-      const { type } = frames;
-      if (type === TO_NODE.hello) this.#open(frames.stream, helloOf(frames.payload));
-      else if (type === TO_NODE.probe) this.#probed(frames);
-      else if (type === TO_NODE.window) this.#resize(frames.number(0));
-      else this.#pass(frames);
+      if (this.#joined !== undefined) this.#joined.shared.#bulk!.receive(this.#joined.own, frames);
+      else if (!this.#bulk?.intercepts(frames)) this.#handle(frames);
     }
+    (this.#joined?.shared ?? this).#limitDelayed();
     if (frames.isTooLong || this.#output.excessBytes > EXCESS_BYTES_MAX) this.destroy();
     else if (frames.heldBytes > 0) this.#options.server.budget.receives(chunk.length);
   }
@@ -91,6 +110,7 @@ export class ProxyConnection {
     const report: Report = {
       ...standing,
       isFull: this.#options.limit.isFull,
+      acceptsBulk: true,
       members: this.#members,
     };
     const json = JSON.stringify(this.isShared ? report : { ...report, logTimeMs });
@@ -118,6 +138,48 @@ export class ProxyConnection {
     assert(this.tunnels.size === 0, "no stream outlives its connection");
     this.#output.flush();
     this.#socket.destroy();
+    this.#bulk?.close();
+    const { shared, own } = this.#joined ?? {};
+    if (shared !== undefined && shared.#bulk!.all.get(own!.id) === own) shared.destroy();
+  }
+
+  #handle(frame: FrameInput): void {
+    const { type } = frame;
+    if (type === TO_NODE.hello) this.#open(frame.stream, helloOf(frame.payload));
+    else if (type === TO_NODE.probe) this.#probed(frame);
+    else if (type === TO_NODE.window) this.#resize(frame.number(0));
+    else if (type === BULK.offer) this.#offered(frame);
+    else if (type === BULK.join) this.#join(frame);
+    else this.#pass(frame);
+  }
+
+  #offered({ flags, payload }: FrameInput): void {
+    if (!this.isShared) return this.destroy();
+    this.#token = payload.toString("latin1", 0, NAME_BYTES_MAX);
+    this.#bulk ??= new BulkConnections(this.#output, {
+      handle: (frame) => this.#handle(frame),
+      finished: (connection) => this.#bulk!.end(connection),
+      failed: () => this.destroy(),
+    });
+    this.#bulk.offer(flags === 1);
+  }
+
+  #join({ flags: id, payload }: FrameInput): void {
+    const token = payload.toString("latin1", 0, NAME_BYTES_MAX);
+    const shared = [...this.#options.proxies.connections].find((each) => each.#token === token);
+    if (shared === undefined || !this.isShared || this.#bulk !== undefined) return this.destroy();
+    const bulk = shared.#bulk!;
+    if (bulk.all.has(id) || bulk.all.size >= BULK_CONNECTIONS_MAX) return this.destroy();
+    const own = new BulkConnection(id, this.#socket, this.#output);
+    this.#joined = { shared, own };
+    this.#output.control({ type: BULK.alive });
+    bulk.all.set(id, own);
+    bulk.opened(own);
+  }
+
+  #limitDelayed(): void {
+    const bytesMax = DELAYED_BYTES_MAX + 2 * WINDOW_BYTES * this.tunnels.size;
+    if (this.#bulk !== undefined && this.#bulk.heldBytes > bytesMax) this.destroy();
   }
 
   get #standing(): NodeStanding {
@@ -126,11 +188,17 @@ export class ProxyConnection {
   }
 
   #probed({ flags, payload }: FrameInput): void {
-    const { proxies, viewpoint } = this.#options;
+    const { proxies, viewpoint, server } = this.#options;
     this.name ??= payload.toString("latin1", 0, NAME_BYTES_MAX);
     if (flags === 1) this.#members = proxies.node.members(viewpoint);
     else if (!this.isShared) this.#members = undefined;
     this.report(this.#standing, true);
+    const nowMs = server.monotonicMs();
+    if (nowMs - this.#aliveMs < ALIVE_MS) return;
+    this.#aliveMs = nowMs;
+    for (const { socket, output } of this.#bulk?.all.values() ?? []) {
+      if (socket.writableLength === 0) output.control({ type: BULK.alive });
+    }
   }
 
   #resize(windowBytes: number): void {

@@ -118,6 +118,11 @@ export class FrameInput {
       : this.#buffer.subarray(this.#payloadAt, this.#end);
   }
 
+  /** The whole frame. It shares its memory, as `payload` does. */
+  get encoded(): Buffer {
+    return this.#buffer.subarray(this.#at, this.#end);
+  }
+
   get mark(): Mark {
     return {
       flags: this.flags,

@@ -9,7 +9,7 @@ import { type Format, FRAME_BYTES } from "./wire.ts";
 const BATCH_BYTES = 128 * 1024;
 const SLICE_BYTES = 32 * 1024 - FRAME_BYTES;
 /** Frames up to the first size need no turn, while the socket has less than the second to send. */
-const SHORT_BYTES = 2048;
+export const SHORT_BYTES = 2048;
 const UNSENT_BYTES_MAX = 2 * BATCH_BYTES;
 const NO_NUMBERS: readonly number[] = [];
 
@@ -30,6 +30,13 @@ export interface FrameOutputOptions {
   readonly defer: (run: () => void) => void;
 }
 
+/** Other connections for long frames: see bulk.ts. */
+export interface BulkOutput {
+  /** Whether a stream may write a long frame. If not, its `took` is called when it may. */
+  takes(stream: StreamOutput): boolean;
+  write(frame: Frame): void;
+}
+
 /** The frames of a connection. Those of one turn are written together. */
 export class FrameOutput {
   readonly options: FrameOutputOptions;
@@ -39,6 +46,7 @@ export class FrameOutput {
   excessBytes = 0;
   /** The streams that wait for the socket, in the order of their turns. */
   readonly waiting: Set<StreamOutput> = new Set();
+  bulk: BulkOutput | undefined;
   readonly #socket: StreamSocket;
   #batch: Batch | undefined;
   #bytes = 0;
@@ -150,12 +158,14 @@ export class StreamOutput {
     payload: Buffer = NOTHING,
   ): void {
     let frame: Frame | undefined = { stream: this.stream, type, flags, numbers, payload };
-    while (this.#queue === undefined && this.#space > 0 && this.#connection.takes(payload.length)) {
+    while (
+      this.#queue === undefined && this.#connection.takes(payload.length) && this.#mayWrite(frame)
+    ) {
       if ((frame = this.#writeSlice(frame)) === undefined) return;
     }
     (this.#queue ??= []).push({ ...frame, payload: Buffer.from(frame.payload) });
     this.queuedBytes += FRAME_BYTES + frame.payload.length;
-    if (this.#space > 0) this.#connection.waiting.add(this);
+    if (this.#mayWrite(this.#queue[0])) this.#connection.waiting.add(this);
   }
 
   /** Sends a frame in place of those that wait. */
@@ -184,7 +194,7 @@ export class StreamOutput {
     assert(queue !== undefined, "only a stream with frames waits");
     const end = this.#sent + SLICE_BYTES;
     let count = 0;
-    while (count < queue.length && this.#sent < end && this.#space > 0) {
+    while (count < queue.length && this.#sent < end && this.#mayWrite(queue[count])) {
       const rest = this.#writeSlice(queue[count]);
       // A failed write has closed the connection.
       if (this.#queue !== queue) return;
@@ -193,7 +203,9 @@ export class StreamOutput {
       else queue[count] = rest;
     }
     queue.splice(0, count);
-    if (queue.length > 0) return void (this.#space > 0 && this.#connection.waiting.add(this));
+    if (queue.length > 0) {
+      return void (this.#mayWrite(queue[0]) && this.#connection.waiting.add(this));
+    }
     assert(this.queuedBytes === 0, "frames are uncounted as they were counted");
     this.#queue = undefined;
     this.onDrain?.();
@@ -203,13 +215,22 @@ export class StreamOutput {
     return this.#taken + this.#connection.windowBytes - this.#sent;
   }
 
+  #mayWrite({ payload }: Frame): boolean {
+    const { bulk } = this.#connection;
+    return this.#space > 0 &&
+      (bulk === undefined || payload.length <= SHORT_BYTES || bulk.takes(this));
+  }
+
   /** Returns the rest of the frame, if there is one. */
   #writeSlice(frame: Frame): Frame | undefined {
     const { payload, type } = frame;
     const bytes = Math.min(SLICE_BYTES, Math.ceil(this.#space));
     const isCut = payload.length > bytes && type === this.#connection.options.dataType;
     this.#sent += FRAME_BYTES + (isCut ? bytes : payload.length);
-    this.#connection.write(isCut ? { ...frame, payload: payload.subarray(0, bytes) } : frame);
+    const slice = isCut ? { ...frame, payload: payload.subarray(0, bytes) } : frame;
+    const { bulk } = this.#connection;
+    if (bulk !== undefined && slice.payload.length > SHORT_BYTES) bulk.write(slice);
+    else this.#connection.write(slice);
     return isCut ? { ...frame, payload: payload.subarray(bytes) } : undefined;
   }
 }

@@ -27,7 +27,7 @@ const LONG_OUTPUT_BYTES = 16 * 1024;
 export type Progress = Omit<Mark, "window" | "position">;
 /** The flags that do not pass from one attempt to the next. */
 const OF_ATTEMPT = FLAG.asks | FLAG.unsettled | FLAG.waits | FLAG.blocked | FLAG.unfenced |
-  FLAG.paused;
+  FLAG.paused | FLAG.needsMajority;
 
 export interface TunnelOptions {
   readonly server: Server;

@@ -61,6 +61,20 @@ export const TO_PROXY = {
   subscribed: 9,
 } as const;
 
+/** The frames for bulk connections, in both directions (since 0.8.0). The flags are a connection's ID. */
+export const BULK = {
+  /** A token. With flags of 1, the proxy opens bulk connections when it sees long frames. */
+  offer: 16,
+  /** The token: the first frame of a bulk connection. */
+  join: 17,
+  /** On a bulk connection: the answer to `join`, and a sign of life after a probe. */
+  alive: 18,
+  /** Stands for the next frame of a bulk connection. */
+  reference: 19,
+  /** No reference to it follows. The node answers once it has all its frames, and the proxy closes it. */
+  end: 20,
+} as const;
+
 /** The flags of a mark. */
 export const FLAG = {
   /** The node awaits a confirmation. */
@@ -87,6 +101,10 @@ export const FLAG = {
   paused: 2048,
   /** A client-side cache depends on the connection. Unless it is pinned, it speaks RESP3. */
   caches: 4096,
+  /** The connection's reads need no majority … */
+  stale: 8192,
+  /** … but its oldest unanswered request does. */
+  needsMajority: 16_384,
 } as const;
 
 /** A point at which a connection can move. It has offsets in the input and in the output. */
@@ -139,6 +157,8 @@ export interface Hello extends AttemptStart {
 export interface Report extends Omit<NodeStanding, "logTimeMs"> {
   /** Whether it has reached its `maxclients`. */
   readonly isFull: boolean;
+  /** Whether it accepts bulk connections. */
+  readonly acceptsBulk?: boolean;
   readonly members?: readonly {
     readonly id: number;
     readonly host: string;

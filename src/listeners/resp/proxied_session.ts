@@ -8,6 +8,7 @@ import { encodeRequest } from "../../resp/encoder.ts";
 import { NOT_KEPT } from "../../server/proxy_sessions/other_commands.ts";
 import { Watches } from "../../server/clients/watches.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { isStale } from "../../commands/levels.ts";
 import { FLAG, type StateChange } from "../proxied/wire.ts";
 import type { Tunnel } from "../proxied/tunnel.ts";
 
@@ -36,10 +37,12 @@ export class ProxiedSession extends RespSession {
   /** Where the last request that has begun ends, and where the open transaction starts. */
   #end: number;
   #kept: number;
-  /** The request in progress that may change the state. No other one runs beside it. */
+  /** The request in progress that may change the state. Only `#joined` run beside it. */
   #changing:
     | { readonly name: string; readonly argv: readonly Bytes[]; hasFailed: boolean }
     | undefined;
+  /** The changes of subscriptions that share its wait for the other nodes. */
+  readonly #joined: { readonly name: string; readonly argv: readonly Bytes[] }[] = [];
   #changes = 0;
   /** The `memoryTimeline` that the proxy has. */
   #sentTimeline: number | undefined;
@@ -92,8 +95,11 @@ export class ProxiedSession extends RespSession {
     const isInLine = isOfState && command?.path === "local" &&
       (command.ignoresEarlierCommands || command.runsInTurn) &&
       this.replyMode === "on" && !this.tracking?.isCaching && !this.isRestoring;
-    const changes = isOfState && !isInLine;
-    if (!this.idle && (changes || this.#changing !== undefined || this.isRestoring)) return false;
+    const joins = !this.isRestoring && command !== undefined && this.mayJoin(command);
+    const changes = isOfState && !isInLine && !joins;
+    if (!this.idle && !joins && (changes || this.#changing !== undefined || this.isRestoring)) {
+      return false;
+    }
     if (changes) {
       this.#mark();
       this.#changing = { name: command?.name ?? "", argv, hasFailed: false };
@@ -106,9 +112,10 @@ export class ProxiedSession extends RespSession {
       ? this.#restoreTimeline(argv) || (command?.path === "local" && super.execute(argv))
       : attempt.execute(this, hello.blocked?.end === end ? hello.blocked.argv : argv, end, true);
     if (!isTaken) {
-      this.#changing = undefined;
+      if (changes) this.#changing = undefined;
       return false;
     }
+    if (joins) this.#joined.push({ name: command.name, argv });
     this.#isHeld = false;
     this.#end = end;
     if (this.transaction === undefined) this.#kept = end;
@@ -160,10 +167,6 @@ export class ProxiedSession extends RespSession {
     this.#tunnel.move();
   }
 
-  override missedMessages(): void {
-    super.close();
-  }
-
   #restoreTimeline([name, timeline]: readonly Bytes[]): boolean {
     if (name !== MEMORY_WRITES) return false;
     this.#sentTimeline = this.#tunnel.attempt.memoryTimeline = Number(timeline);
@@ -177,6 +180,18 @@ export class ProxiedSession extends RespSession {
     return { ...change, before: change.before + encodeRequest([MEMORY_WRITES, `${timeline}`]) };
   }
 
+  /** Adds the changes of `#joined`. A complete list among them is the present one. */
+  #withJoined(first: StateChange): StateChange {
+    if (this.#joined.length === 0) return first;
+    const subscriptions = [first.subscriptions ?? []];
+    for (const { name, argv } of this.#joined.splice(0)) {
+      const change = this.#state.changed(name, argv, false);
+      if (change.isComplete) return change;
+      subscriptions.push(change.subscriptions ?? []);
+    }
+    return { ...first, subscriptions: subscriptions.flat() };
+  }
+
   /** Acts on the end of a request that had the connection for itself. */
   #review(): void {
     if (!this.idle) return;
@@ -185,7 +200,9 @@ export class ProxiedSession extends RespSession {
       const { name, argv, hasFailed } = this.#changing;
       this.#changing = undefined;
       if (!hasFailed) this.#state.noteLogin(name, argv);
-      if (!this.isRestoring) this.#mark(this.#state.changed(name, argv, hasFailed));
+      if (!this.isRestoring) {
+        this.#mark(this.#withJoined(this.#state.changed(name, argv, hasFailed)));
+      }
     }
     const { answered, flags } = this.#tunnel.hello;
     if (!this.isRestoring || this.#end < answered) return;
@@ -218,9 +235,10 @@ export class ProxiedSession extends RespSession {
     const waits = this.blocked !== undefined || isIncomplete;
     const sentMs = this.pendingLog > 0 ? this.#begun[0]?.sentMs ?? 0 : attempt.sentMs;
     const sinceMs = isRepeating ? 0 : sentMs;
+    const ofStale = FLAG.stale | (attempt.awaitsFence ? FLAG.needsMajority : 0);
     this.#tunnel.mark({
       flags: flags | this.#state.flags | (waits ? FLAG.waits : 0) |
-        (this.#mustClose ? FLAG.pinned : 0),
+        (this.#mustClose ? FLAG.pinned : 0) | (isStale(this.consistency) ? ofStale : 0),
       output: this.outputBytes,
       answered,
       kept,

@@ -8,7 +8,7 @@ import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { tooEarly } from "../../commands/since.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
-import type { Readiness } from "../../server/cluster/readiness.ts";
+import { CAUGHT_UP_MS, type Readiness } from "../../server/cluster/readiness.ts";
 import type { NodeCore } from "../core.ts";
 import type { BackupOverview } from "../backups/overview.ts";
 import type { History } from "../../server/monitoring/history.ts";
@@ -17,9 +17,6 @@ import type { MetricsPage } from "../metrics_page.ts";
 import { makeHttpAudit } from "./audit.ts";
 
 const JOINING: NodeState = { index: 0, node: 0, role: "joining", clusterId: "" };
-
-/** How long GET /ready waits for its read, which only a healthy node answers. */
-const READY_WAIT_MS = 1000;
 
 /** Runs the commands of HTTP requests in sessions of their own, once `core` has a server. */
 export function makeHttpExecutor(
@@ -133,7 +130,7 @@ export async function readiness(core: NodeCore): Promise<Readiness> {
   }
   // Not by a command, which may be disabled.
   const read = core.connections!.logins.catchUp().then((error) => error ?? "done");
-  const reply = await within(READY_WAIT_MS, read);
+  const reply = await within(CAUGHT_UP_MS, read);
   if (reply === "done") return { ready: true, reason: "" };
   if (reply instanceof ErrorReply) return { ready: false, reason: utf8Decode(reply.text) };
   const { index } = group.ops.applied;

@@ -66,7 +66,7 @@ export class Announcements {
       if (unaware.size === 0) this.#open.delete(own);
       this.#stopWaiting(announcement, node);
       if (skippedMs < confirmedMs) continue;
-      for (const each of hub.subscribersAt(confirmedMs, space, names)) affected.add(each);
+      for (const each of hub.subscribersAt(skippedMs, space, names)) affected.add(each);
     }
     return affected;
   }

@@ -117,7 +117,8 @@ export class Answers {
 
   /** Runs a local command. Returns false if commands of the session in progress come first. */
   runLocal(session: Session, command: LocalCommand, argv: readonly Bytes[]): boolean {
-    const isEarly = !session.idle;
+    const joins = session.mayJoin(command);
+    const isEarly = !session.idle && !joins;
     if (
       isEarly && !(session.mayAnswerLater && (command.ignoresEarlierCommands || command.runsInTurn))
     ) {
@@ -134,6 +135,9 @@ export class Answers {
         if (refusal === undefined) this.#run(session, command, argv, isSkipped, deliverNow);
         else deliverNow(session, refusal);
       }, bytes);
+    } else if (joins) {
+      session.localJoins();
+      session.subscription!.join(() => this.#run(session, command, argv, isSkipped, deliverJoined));
     } else this.#run(session, command, argv, isSkipped, deliver);
     return true;
   }
@@ -315,6 +319,10 @@ function deliver(session: Session, reply: Reply): void {
 
 function deliverNow(session: Session, reply: Reply): void {
   session.deliver(reply);
+}
+
+function deliverJoined(session: Session, reply: Reply): void {
+  session.subscription!.afterHeld(() => session.deliver(reply));
 }
 
 function isDenial(reply: Reply): reply is ErrorReply {

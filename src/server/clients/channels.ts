@@ -281,7 +281,10 @@ export class Channels {
       this.#sendCounts(node, String(id), tenant, space, names)
     );
     if (nodes.length === 0 || !isNew) return undefined;
-    return this.#announcements.add(id, { hub: this.of(tenant), space, names }, nodes);
+    const hub = this.of(tenant);
+    // Other names are forwarded already, or belong to an earlier announcement.
+    const first = names.filter((name) => hub.countHere(space, name) === 1);
+    return this.#announcements.add(id, { hub, space, names: first }, nodes);
   }
 
   #publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): number {

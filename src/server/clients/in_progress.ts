@@ -21,6 +21,8 @@ const NONE: readonly Ready[] = [];
  * done. Local commands that need nothing of the others (PING, MULTI) run at once, and their replies
  * wait. Those that need nothing of later ones (PUBLISH) run in their turn, and hold nothing back.
  *
+ * Changes of subscriptions may join a SUBSCRIBE that waits for other nodes.
+ *
  * EXEC and a blocked command count as local from their beginning to their reply; the steps of an
  * EXEC are reads and log commands beside it.
  */
@@ -28,6 +30,8 @@ export class InProgress<T> {
   #reads = 0;
   #logged = 0;
   #isLocal = false;
+  /** The commands that are answered together with the local one. */
+  #joined = 0;
   /** Encoded size of this client's commands in the log, counted since the log last had none. */
   #logBytes = 0;
   #unansweredBytes = 0;
@@ -92,7 +96,10 @@ export class InProgress<T> {
 
   /** The number of requests that have begun and await their replies, at the end of a turn. */
   get unanswered(): number {
-    return Math.max(this.#reads + this.#logged + this.#ready.length, Number(this.#isLocal));
+    return Math.max(
+      this.#reads + this.#logged + this.#ready.length,
+      Number(this.#isLocal) + this.#joined,
+    );
   }
 
   /** Whether a command may run now whose reply comes after those of the commands in progress. */
@@ -169,9 +176,15 @@ export class InProgress<T> {
     this.#isLocal = true;
   }
 
+  localJoins(): void {
+    assert(this.#isLocal, "a command joins one in progress");
+    this.#joined++;
+  }
+
   localEnds(): void {
     assert(this.#isLocal, "a local command that ends had begun");
     this.#isLocal = false;
+    this.#joined = 0;
   }
 
   /** Defers a read, which stays in progress. */

@@ -1,3 +1,4 @@
+import { PIPELINE_DEPTH_MAX } from "../../constants.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type {
   ChannelSpace,
@@ -257,7 +258,10 @@ export class Subscription implements SubscriptionView {
   /** Names that were added, but not announced to other nodes yet. */
   #fresh: (readonly [ChannelSpace, Bytes])[] = [];
   #isWaiting = false;
-  #held: PushReply[] = [];
+  /** Further waits of the announcement in progress. It takes them until its own is over. */
+  #joined: Promise<void>[] | undefined;
+  #isJoining = false;
+  #held: (PushReply | (() => void))[] = [];
   #heldBytes = 0;
 
   constructor(hub: PubSub, subscriber: Subscriber, changed: (total: number) => void) {
@@ -322,8 +326,29 @@ export class Subscription implements SubscriptionView {
     }
     this.#fresh = [];
     if (waits.length === 0) return undefined;
+    if (this.#isJoining) return void this.#joined!.push(Promise.all(waits).then(() => {}));
+    const joined: Promise<void>[] = this.#joined = [];
     this.#isWaiting = true;
-    return Promise.all(waits).then(() => {});
+    return Promise.all(waits).then(async () => {
+      this.#joined = undefined;
+      if (joined.length > 0) await Promise.all(joined);
+    });
+  }
+
+  get isJoinable(): boolean {
+    return this.#joined !== undefined && this.#held.length < PIPELINE_DEPTH_MAX;
+  }
+
+  /** Runs a change, for whose names the announcement in progress waits too. */
+  join(change: () => void): void {
+    this.#isJoining = true;
+    change();
+    this.#isJoining = false;
+  }
+
+  /** Calls back in `confirmed`, after the messages so far. */
+  afterHeld(run: () => void): void {
+    this.#held.push(run);
   }
 
   #hold(message: PushReply): void {
@@ -339,7 +364,10 @@ export class Subscription implements SubscriptionView {
     const held = this.#held;
     this.#held = [];
     this.#heldBytes = 0;
-    for (const message of held) this.#subscriber.receive(message);
+    for (const each of held) {
+      if (typeof each === "function") each();
+      else this.#subscriber.receive(each);
+    }
   }
 
   /** Unsubscribes the client from channels that have left the shard. */

@@ -6,7 +6,7 @@ import {
   type Durability,
 } from "../../commands/client_view.ts";
 import type { TrackingState } from "../../commands/connection/tracking_view.ts";
-import type { DataCommand } from "../../commands/command.ts";
+import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import type { Fieldsets } from "../../commands/hashes/import.ts";
 import { isStale } from "../../commands/levels.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
@@ -26,6 +26,7 @@ import type { PopReceiver } from "./unconfirmed_pops.ts";
 import type { UnconfirmedLogin } from "./logins.ts";
 import type { Ticket } from "../entries/ticket.ts";
 
+const OF_SUBSCRIPTIONS = /^[ps]?(un)?subscribe$/;
 const NO_FIELDSETS: Fieldsets = new Map();
 
 /** What the path of a request needs of a proxy's session: see ../proxy_sessions/attempt.ts. */
@@ -33,6 +34,8 @@ export interface AttemptView {
   /** Whether reads go through the log, and whether a write may be tried as a read. */
   readonly logsReads: boolean;
   readonly mayTry: boolean;
+  /** Whether an earlier attempt has sent the current request. */
+  readonly isRepeated: boolean;
   /** Whether a write must wait, as a repeated earlier request could see it. */
   holdsWrite(): boolean;
   /** A request has its reply. Without `pending`, it is the latest request. */
@@ -220,6 +223,12 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
    * the replies in progress. A session without a connection goes on.
    */
   dismiss(_now: boolean): void {}
+
+  /** Whether a command may share the wait of a SUBSCRIBE for the other nodes. */
+  mayJoin({ name }: RunnableCommand): boolean {
+    return this.localRunning && this.subscription?.isJoinable === true &&
+      OF_SUBSCRIPTIONS.test(name) && OF_SUBSCRIPTIONS.test(this.lastCommand);
+  }
 
   /** The client may have missed messages, and must subscribe again. */
   missedMessages(): void {

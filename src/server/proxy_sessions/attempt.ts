@@ -16,6 +16,7 @@ import { type ErrorReply, type Reply, TransactionReply, unknownOutcome } from ".
 import type { RecentMessages } from "../clients/recent_messages.ts";
 import type { Tracking } from "../clients/tracking.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
+import { PROXY_SESSION_CERTAIN_MS } from "../../constants.ts";
 import { SINCE } from "../../state_versions.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import { isLogin, repetitionOf } from "./repetition.ts";
@@ -102,6 +103,8 @@ export class ProxySessionAttempt implements AttemptView {
   /** Whether this node has applied the writes of the earlier attempts. */
   #caughtUp: boolean | "asked";
   #hasRepeatedLogin = false;
+  /** Whether a stale read has begun although a later request may have run. */
+  #readsUnfenced = false;
   #isOver = false;
   /** Of the current request. */
   #number = 0;
@@ -152,6 +155,14 @@ export class ProxySessionAttempt implements AttemptView {
   /** Whether the log still needs a confirmation, so that the proxy must repeat it after a move. */
   get isUnsettled(): boolean {
     return this.#toSettle > this.#settled || this.#settling > 0;
+  }
+
+  get isRepeated(): boolean {
+    return this.#number <= this.#start.sent;
+  }
+
+  get awaitsFence(): boolean {
+    return this.#earlier === "asked";
   }
 
   get isBlocked(): boolean {
@@ -220,6 +231,8 @@ export class ProxySessionAttempt implements AttemptView {
   }
 
   answered(reply: Reply, pending?: Pending): void {
+    // The read may have waited for the disk, and seen that write.
+    if (this.#readsUnfenced && this.#earlier === "unknown" && this.#hasLaterWrite) this.#fail();
     if (pending?.inMemory && this.memoryTimeline === undefined && this.#takesNotes) {
       if ((pending.command.tries ?? pending.command).path === "write") {
         this.memoryTimeline = this.#parts.ownProxySessions.timeline;
@@ -361,6 +374,11 @@ export class ProxySessionAttempt implements AttemptView {
     return restriction === undefined || this.#takesNotes;
   }
 
+  /** Whether this node has applied a write whose reply the client lacks. */
+  get #hasLaterWrite(): boolean {
+    return this.#parts.ownProxySessions.lastWriteOf(this.id) > this.#start.answered;
+  }
+
   get #lacksConfirmation(): boolean {
     return this.#confirmed < Math.min(this.#unkept.toConfirm, this.confirmable);
   }
@@ -384,13 +402,23 @@ export class ProxySessionAttempt implements AttemptView {
     this.#events.changed();
   }
 
-  /** A request that writes nothing needs no fence if no later one may have run already (S4). */
+  /** A request that writes nothing needs no fence if it cannot see a later one (S4). */
   #needsFence(session: Session, argv: readonly Bytes[], number: number): boolean {
     if (!session.authenticated) return false;
-    const { position, sent, confirmed, answered } = this.#start;
+    const { position, sent, confirmed, answered, sinceMs } = this.#start;
     const command = this.#parts.server.commandOf(argv);
     const mayWrite = this.logsReads || command?.path === "write" || command?.name === "exec";
-    if (mayWrite || number < sent || position === undefined) return true;
+    if (mayWrite || position === undefined) return true;
+    if (number < sent) {
+      const isHarmless = command?.path === "read" ||
+        repetitionOf(command, argv, true) === "runs again";
+      const mayHaveExpired = this.sentMs - sinceMs >= PROXY_SESSION_CERTAIN_MS;
+      if (!isHarmless || !isStale(session.consistency) || mayHaveExpired || this.#hasLaterWrite) {
+        return true;
+      }
+      this.#readsUnfenced = true;
+      return false;
+    }
     // A write may have got an error from the proxy. Stale reads go on without a majority.
     if (number !== this.#oldest || confirmed < answered) return !isStale(session.consistency);
     this.#earlier = "none";
@@ -408,6 +436,7 @@ export class ProxySessionAttempt implements AttemptView {
 
   async #resume(session: Session): Promise<void> {
     this.#earlier = "asked";
+    this.#events.changed();
     const { attempt, answered, sent, sinceMs, timeline } = this.#start;
     const record = await this.#parts.ownProxySessions.resume({
       kind: "resume",

@@ -1,4 +1,5 @@
 import type { ProxySessionRecord, ProxySessionTable } from "./table.ts";
+import type { Bytes } from "../../base/bytes.ts";
 import type { Durability } from "../../commands/client_view.ts";
 import type { Resume, Settle } from "./session_commands.ts";
 import { PROXY_SESSION_NAME } from "../blocked_clients/waiting_commands.ts";
@@ -35,6 +36,11 @@ export class OwnProxySessions {
   /** Changes when writes may have been lost. */
   get timeline(): number {
     return this.#options.settings.timelines.skippedVersions;
+  }
+
+  /** The number of a session's last write that this node has applied. */
+  lastWriteOf(id: Bytes): number {
+    return this.#options.table.find(id)?.last ?? 0;
   }
 
   /** Resolves to whether this node has applied all that any node has answered before. */

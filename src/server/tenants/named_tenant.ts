@@ -88,8 +88,9 @@ export class NamedTenant implements ClientTenant {
   permitted(request: ClientRequest): ClientRequest | boolean {
     const refusal = this.#refusal(request);
     if (refusal === undefined) return this.#holdsBack(request) ? false : request;
-    // A transaction that was admitted at another node is delayed, but not refused.
-    if (request.session.isRestoring && refusal.text.startsWith(RATE_EXCEEDED)) {
+    // What another node may have admitted is delayed, but not refused.
+    const { isRestoring, attempt } = request.session;
+    if ((isRestoring || attempt?.isRepeated) && refusal.text.startsWith(RATE_EXCEEDED)) {
       this.#options.clock.after(BACKGROUND_CHECK_MS, () => request.session.resume());
       return false;
     }
@@ -102,7 +103,7 @@ export class NamedTenant implements ClientTenant {
     if (tenant === undefined) return TENANT_REMOVED;
     const refusal = this.refusal(command, argv);
     // A client whose MULTI or SELECT is refused would run its next commands in the wrong way.
-    if (refusal !== undefined || !isRated(this, session, command)) return refusal;
+    if (refusal !== undefined || !isRated(this, session, command, argv)) return refusal;
     // A transaction is refused at its first command or not at all. Later commands pay for it.
     if (session.transaction?.commands.length) return undefined;
     const { rate } = this.#options.activityOf(tenant.id)!;
@@ -126,7 +127,7 @@ export class NamedTenant implements ClientTenant {
     const isIndexed = command.path === "write" && argv.length > 2 &&
       this.#options.metadata.search.covering(session.db, argv[1]).length > 0;
     activity.share.admitted(session, bytes, isIndexed);
-    if (isRated(this, session, command)) activity.rate.count();
+    if (isRated(this, session, command, argv)) activity.rate.count();
   }
 
   ran(
@@ -174,9 +175,15 @@ const OF_CONNECTION = /^(client\|(?!list|kill).*|[ps]?subscribe|monitor|readonly
 /** Whether `max-rate` applies. It never does to an administrator. */
 function isRated(
   { credential }: ClientTenant,
-  { isRestoring }: Session,
-  { path, name }: RunnableCommand,
+  { isRestoring, attempt }: Session,
+  command: RunnableCommand,
+  argv: readonly Bytes[],
 ): boolean {
+  const { path, name } = command;
+  // It was counted when it began to wait.
+  if (attempt?.isRepeated && command.path !== "local" && command.waiting?.mayWait(argv)) {
+    return false;
+  }
   if (isRestoring && OF_CONNECTION.test(name)) return false;
   return credential !== undefined && (path !== "local" || !UNRATED.test(name));
 }

@@ -73,7 +73,9 @@ test("an added node has the edited settings, and a proxy's folder is public", as
     .toEqual(["advertise d", "tls-cert-file d.pem", "tls-key-file d.key", "https-port 443"]);
   expect(added).toContain("maxmemory 1gb");
   expect(added.join()).not.toMatch(/bootstrap-expect|prefer-leader/);
-  expect(read("proxy-b/proxy.env")).toContain("--nodes a:7000,b:6379,b:6380,d:7000 --port 7379");
+  expect(read("proxy-b/proxy.env")).toContain(
+    "--nodes a:7000,b:6379,b:6380,d:7000 --port 7379 --http-port 9379",
+  );
   expect(["", "ca.pem", "proxy.env"].map((name) => statSync(join(out, "proxy-b", name)).mode & 7))
     .toEqual([5, 4, 4]);
   expect((await attempt("init --add-node d")).stderr).toContain("d:7000 would be used twice");

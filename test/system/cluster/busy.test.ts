@@ -20,7 +20,10 @@ afterEach(() => {
 test.each([...new Set([DEFAULT_RUNTIME, "deno"] as const)])(
   "with TLS on %s, a long read causes no election and runs once",
   async (runtime) => {
-    const cluster = await ManualCluster.start({ runtimes: [runtime], proxies: [DEFAULT_RUNTIME] });
+    const cluster = await ManualCluster.start({
+      runtimes: [runtime, DEFAULT_RUNTIME, DEFAULT_RUNTIME],
+      proxies: [DEFAULT_RUNTIME],
+    });
     const [node] = cluster.nodes;
     await until(async () => {
       await node.command("RAFT.TRANSFER_LEADER", (await node.info())!.raft_node_id);

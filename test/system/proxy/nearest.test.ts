@@ -72,6 +72,10 @@ test("while the region is cut off, stale reads go on, and no others", async () =
   expect((await response).status).toBeGreaterThanOrEqual(500);
   expect(textOf(await reader.command("INCR", "m"))).toMatch(/^(UNKNOWN|CLUSTERDOWN) /);
   expect(await reader.command("GET", "n")).toBe("7");
+  const [read, write] = [["GET", "n"], ["INCR", "m"]];
+  const mixed = await reader.pipeline([read, read, write, read, read, write, read, read]);
+  expect(mixed.map((each) => `${textOf(each)}`.replace(/^(UNKNOWN|CLUSTERDOWN) .*/, "-")).join(""))
+    .toBe("77-77-77");
   expect(await (await RespClient.open(stale.port)).command("GET", "n")).toBe("7");
   expect(await (await get(stale)).json()).toEqual({ result: "7" });
   const ready = [stale, strict].map(({ httpPort }) => fetch(`http://127.0.0.1:${httpPort}/ready`));

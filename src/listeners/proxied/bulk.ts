@@ -1,0 +1,221 @@
+// With packet loss, TCP limits the rate of each connection, and nothing overtakes the bytes in its
+// buffer. So long frames travel on further connections. The shared one has a reference in the
+// place of each, which keeps the order of a stream.
+
+import { Buffer } from "node:buffer";
+import type { StreamSocket } from "../../sockets/types.ts";
+import { type Frame, FrameInput } from "./frames.ts";
+import { type BulkOutput, type FrameOutput, SHORT_BYTES, type StreamOutput } from "./output.ts";
+import { BULK, FRAME_BYTES } from "./wire.ts";
+
+export const BULK_CONNECTIONS_MAX = 32;
+/** The long frames that the shared connection carries while the first bulk connection opens. */
+const SHARED_BYTES_MAX = 64 * 1024;
+/** A bulk connection is not read while this much of it is ahead of its references. */
+const EARLY_BYTES_MAX = 128 * 1024;
+
+/** A place in the order of a stream. It has no bytes until its frame has come. */
+interface Slot {
+  readonly stream: number;
+  bytes: Buffer | undefined;
+}
+
+export class BulkConnection {
+  readonly id: number;
+  readonly socket: StreamSocket;
+  readonly output: FrameOutput;
+  /** `ending`: this side writes no more. `ended`: neither does the other. */
+  phase: "new" | "open" | "ending" | "ended" = "new";
+  /** The stream that has last written here, and the number of that write. */
+  stream = 0;
+  lastWrite = 0;
+  /** Frames without their reference, and references without their frame. One of these is empty. */
+  readonly early: Buffer[] = [];
+  readonly awaited: Slot[] = [];
+  earlyBytes = 0;
+
+  constructor(id: number, socket: StreamSocket, output: FrameOutput) {
+    this.id = id;
+    this.socket = socket;
+    this.output = output;
+  }
+}
+
+export interface BulkEvents {
+  /** A frame that has waited is next in its stream. */
+  handle(frame: FrameInput): void;
+  /** The other side has ended a connection, and all its frames have come. It is removed. */
+  finished(connection: BulkConnection): void;
+  /** Frames are lost, so the shared connection must close. */
+  failed(): void;
+  /** A stream sends or receives a long frame. */
+  used?(stream: number): void;
+}
+
+/** The bulk connections that belong to a shared one, at either end. */
+export class BulkConnections implements BulkOutput {
+  readonly all: Map<number, BulkConnection> = new Map();
+  /** The memory of the frames that wait for earlier ones of their streams. */
+  heldBytes = 0;
+  readonly #shared: FrameOutput;
+  readonly #events: BulkEvents;
+  /** For each stream that lacks a frame: that one, and all after it. */
+  readonly #slots = new Map<number, Slot[]>();
+  readonly #blocked = new Set<StreamOutput>();
+  #isOffered = false;
+  #sharedBytes = 0;
+  #writes = 0;
+
+  constructor(shared: FrameOutput, events: BulkEvents) {
+    this.#shared = shared;
+    this.#events = events;
+    shared.bulk = this;
+  }
+
+  /** Sets whether long frames should wait for a bulk connection, as the proxy would open one. */
+  offer(isOffered: boolean): void {
+    this.#isOffered = isOffered;
+    this.#changed();
+  }
+
+  /** Both sides know a connection of `all`. */
+  opened(connection: BulkConnection): void {
+    connection.phase = "open";
+    connection.socket.on("drain", () => this.#resume());
+    this.#changed();
+  }
+
+  /** Tells the other side that this one writes no more to a connection. */
+  end(connection: BulkConnection): void {
+    if (connection.phase === "open") connection.phase = "ending";
+    this.#shared.control({ type: BULK.end, flags: connection.id });
+    this.#changed();
+  }
+
+  close(): void {
+    const all = [...this.all.values()];
+    for (const each of [this.all, this.#slots, this.#blocked]) each.clear();
+    for (const { socket } of all) socket.destroy();
+  }
+
+  takes(stream: StreamOutput): boolean {
+    const connection = this.#connectionOf(stream.stream);
+    const isFull = connection?.socket.writableNeedDrain ??
+      (this.#isOffered && this.#sharedBytes >= SHARED_BYTES_MAX);
+    if (isFull) this.#blocked.add(stream);
+    return !isFull;
+  }
+
+  write(frame: Frame): void {
+    const { stream } = frame;
+    const connection = this.#connectionOf(stream);
+    this.#events.used?.(stream);
+    if (connection === undefined) {
+      this.#sharedBytes += frame.payload.length;
+      return this.#shared.write(frame);
+    }
+    connection.stream = stream;
+    connection.lastWrite = ++this.#writes;
+    this.#shared.control({ stream, type: BULK.reference, flags: connection.id });
+    connection.output.write(frame);
+    connection.output.flush();
+  }
+
+  /** Takes a frame of the shared connection. Returns false if the caller should handle it now. */
+  intercepts(frame: FrameInput): boolean {
+    const { type, stream } = frame;
+    if (type !== BULK.reference && type !== BULK.end) {
+      if (stream === 0) return false;
+      if (frame.payload.length > SHORT_BYTES) this.#events.used?.(stream);
+      if (!this.#slots.has(stream)) return false;
+      this.#fill(this.#addSlot(stream), Buffer.from(frame.encoded));
+      return true;
+    }
+    const connection = this.all.get(frame.flags);
+    if (connection === undefined) this.#events.failed();
+    else if (type === BULK.reference) this.#referred(connection, stream);
+    else {
+      connection.phase = "ended";
+      this.#finishIfDone(connection);
+    }
+    return true;
+  }
+
+  /** Takes a stream's frame from a bulk connection. */
+  receive(connection: BulkConnection, { encoded }: FrameInput): void {
+    const slot = connection.awaited.shift();
+    if (slot !== undefined) {
+      this.#fill(slot, encoded);
+      return this.#finishIfDone(connection);
+    }
+    connection.early.push(encoded);
+    if ((connection.earlyBytes += encoded.length) > EARLY_BYTES_MAX) connection.socket.pause();
+  }
+
+  /** A stream keeps its connection, or takes the least recently used one that is not full. */
+  #connectionOf(stream: number): BulkConnection | undefined {
+    let best: BulkConnection | undefined;
+    for (const each of this.all.values()) {
+      if (each.phase !== "open") continue;
+      if (each.stream === stream) return each;
+      if (best === undefined || costOf(each) < costOf(best)) best = each;
+    }
+    return best;
+  }
+
+  #changed(): void {
+    this.#sharedBytes = 0;
+    this.#resume();
+  }
+
+  #resume(): void {
+    const blocked = [...this.#blocked];
+    this.#blocked.clear();
+    for (const stream of blocked) stream.took(0);
+  }
+
+  #referred(connection: BulkConnection, stream: number): void {
+    const slot = this.#addSlot(stream);
+    const bytes = connection.early.shift();
+    this.#events.used?.(stream);
+    if (bytes === undefined) return void connection.awaited.push(slot);
+    const wasPaused = connection.earlyBytes > EARLY_BYTES_MAX;
+    connection.earlyBytes -= bytes.length;
+    this.#fill(slot, bytes);
+    if (wasPaused && connection.earlyBytes <= EARLY_BYTES_MAX) connection.socket.resume();
+  }
+
+  #addSlot(stream: number): Slot {
+    const slot: Slot = { stream, bytes: undefined };
+    const slots = this.#slots.get(stream);
+    if (slots === undefined) this.#slots.set(stream, [slot]);
+    else slots.push(slot);
+    this.heldBytes += FRAME_BYTES;
+    return slot;
+  }
+
+  #fill(slot: Slot, bytes: Buffer): void {
+    slot.bytes = bytes;
+    this.heldBytes += bytes.length;
+    // A frame may close the connection, which removes all slots.
+    const slots = this.#slots.get(slot.stream) ?? [];
+    while (slots[0]?.bytes !== undefined && this.#slots.has(slot.stream)) {
+      const next = slots.shift()!.bytes!;
+      if (slots.length === 0) this.#slots.delete(slot.stream);
+      this.heldBytes -= FRAME_BYTES + next.length;
+      const frame = new FrameInput("shared", Infinity);
+      frame.push(next);
+      frame.next();
+      this.#events.handle(frame);
+    }
+  }
+
+  #finishIfDone(connection: BulkConnection): void {
+    if (connection.phase !== "ended" || connection.awaited.length > 0) return;
+    if (this.all.delete(connection.id)) this.#events.finished(connection);
+  }
+}
+
+function costOf({ socket, lastWrite }: BulkConnection): number {
+  return socket.writableNeedDrain ? Infinity : lastWrite;
+}

@@ -1,0 +1,159 @@
+import { Buffer } from "node:buffer";
+import {
+  BULK_CONNECTIONS_MAX,
+  BulkConnection,
+  BulkConnections,
+  type BulkEvents,
+} from "../listeners/proxied/bulk.ts";
+import { FrameInput } from "../listeners/proxied/frames.ts";
+import { FrameOutput } from "../listeners/proxied/output.ts";
+import { BULK, MAGIC } from "../listeners/proxied/wire.ts";
+import type { StreamSocket } from "../sockets/types.ts";
+
+/** The demand is the number of open streams with long frames within this time. */
+const DEMAND_MS = 2000;
+/** Connections beyond the highest demand of this period are closed. */
+const IDLE_MS = 30_000;
+/** More TLS handshakes at once would delay a small node. */
+const DIALS_MAX = 4;
+const DIAL_MS = 5000;
+const REDIAL_MS = 30_000;
+/** How long a bulk connection may be silent while its node answers on the shared one. */
+const SILENT_MS = 20_000;
+const ID_MAX = 2 ** 16 - 1;
+
+export interface BulkPoolOptions extends Pick<BulkEvents, "handle" | "failed"> {
+  readonly shared: FrameOutput;
+  /** Secret: whoever has it receives replies. */
+  readonly token: string;
+  connect(): StreamSocket;
+  /** Bytes have come from the node. */
+  heard(): void;
+  /** A connection could not be opened. */
+  refused(): void;
+}
+
+/** Opens a bulk connection for each stream with long frames, and closes idle ones. */
+export class BulkPool {
+  readonly connections: BulkConnections;
+  readonly #options: BulkPoolOptions;
+  readonly #streams = new Set<number>();
+  readonly #heardMs = new WeakMap<BulkConnection, number>();
+  /** The sum of the ticks. */
+  #nowMs = 0;
+  #peakDemand = 0;
+  /** Until this time, none is opened. */
+  #redialMs: number | undefined;
+  #lastId = 0;
+
+  constructor(options: BulkPoolOptions) {
+    const { shared, handle, failed } = this.#options = options;
+    this.connections = new BulkConnections(shared, {
+      handle,
+      failed,
+      finished: ({ socket }) => {
+        socket.destroy();
+        this.#grow();
+      },
+      used: (stream) => {
+        this.#peakDemand = Math.max(this.#peakDemand, this.#streams.add(stream).size);
+        this.#grow();
+      },
+    });
+    this.#offer(undefined);
+  }
+
+  /** A stream has ended. */
+  forget(stream: number): void {
+    this.#streams.delete(stream);
+  }
+
+  /** Call it only while the node answers. */
+  tick(intervalMs: number): void {
+    const nowMs = this.#nowMs += intervalMs;
+    if (nowMs >= (this.#redialMs ?? Infinity)) this.#offer(undefined);
+    for (const each of this.connections.all.values()) {
+      const limitMs = each.phase === "new" ? DIAL_MS : SILENT_MS;
+      if (nowMs - this.#heardMs.get(each)! >= limitMs) this.#lost(each);
+    }
+    if (nowMs % DEMAND_MS < intervalMs) this.#streams.clear();
+    if (nowMs % IDLE_MS >= intervalMs) return;
+    const idle = this.#inPhase("open").slice(this.#peakDemand);
+    this.#peakDemand = 0;
+    for (const each of idle) this.connections.end(each);
+  }
+
+  close(): void {
+    this.#redialMs = Infinity;
+    this.connections.close();
+  }
+
+  #inPhase(phase: BulkConnection["phase"]): BulkConnection[] {
+    return [...this.connections.all.values()].filter((each) => each.phase === phase);
+  }
+
+  #offer(redialMs: number | undefined): void {
+    const { shared, token } = this.#options;
+    const isOffered = (this.#redialMs = redialMs) === undefined;
+    shared.control({ type: BULK.offer, flags: Number(isOffered), payload: Buffer.from(token) });
+    this.connections.offer(isOffered);
+  }
+
+  #grow(): void {
+    const wanted = Math.min(this.#peakDemand, BULK_CONNECTIONS_MAX);
+    const { all } = this.connections;
+    while (
+      all.size < wanted && this.#redialMs === undefined && this.#inPhase("new").length < DIALS_MAX
+    ) {
+      this.#dial();
+    }
+  }
+
+  #dial(): void {
+    const { shared, token, connect } = this.#options;
+    const { all } = this.connections;
+    do this.#lastId = this.#lastId % ID_MAX + 1; while (all.has(this.#lastId));
+    const socket = connect();
+    const connection = new BulkConnection(
+      this.#lastId,
+      socket,
+      new FrameOutput(socket, shared.options),
+    );
+    const frames = new FrameInput("shared", Infinity);
+    all.set(connection.id, connection);
+    this.#heardMs.set(connection, this.#nowMs);
+    socket.on("data", (chunk: Buffer) => this.#receive(connection, frames, chunk));
+    socket.on("error", () => this.#lost(connection));
+    socket.on("close", () => this.#lost(connection));
+    socket.write(MAGIC.shared, "latin1");
+    connection.output.control({
+      type: BULK.join,
+      flags: connection.id,
+      payload: Buffer.from(token),
+    });
+  }
+
+  #receive(connection: BulkConnection, frames: FrameInput, chunk: Buffer): void {
+    if (!this.connections.all.has(connection.id)) return;
+    if (connection.phase === "new") {
+      if (chunk[0] !== BULK.alive) return this.#lost(connection);
+      this.connections.opened(connection);
+      this.#grow();
+    }
+    this.#heardMs.set(connection, this.#nowMs);
+    frames.push(chunk);
+    while (frames.next()) {
+      if (frames.type !== BULK.alive) this.connections.receive(connection, frames);
+    }
+    // Without its references, the shared connection may be the silent one.
+    if (connection.awaited.length > 0) this.#options.heard();
+  }
+
+  #lost(connection: BulkConnection): void {
+    if (!this.connections.all.delete(connection.id)) return;
+    connection.socket.destroy();
+    if (connection.phase !== "new" || connection.awaited.length > 0) return this.#options.failed();
+    if (this.#redialMs === undefined) this.#options.refused();
+    this.#offer(this.#nowMs + REDIAL_MS);
+  }
+}
