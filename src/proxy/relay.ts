@@ -473,7 +473,7 @@ export class Relay implements LinkEvents, Holder {
   #followRoute(link: Link): void {
     const { nodes } = this.#options;
     const flags = this.#flags;
-    link.holdsInput = false;
+    link.holdsInput = this.#handover?.hasFailed === false;
     if (link.node === nodes.best || this.#phase !== "open") return;
     if (this.#handsOver(link)) return this.#handOver(link);
     if (!nodes.shouldLeave(link.node)) return;
@@ -494,10 +494,10 @@ export class Relay implements LinkEvents, Holder {
   #handOver(link: Link): void {
     const { nodes, handovers, closesSubscribers } = this.#options;
     link.holdsInput = link.owesHandover = true;
-    const isSettled = link.sent === this.#answered || this.#flags & (FLAG.waits | FLAG.blocked);
-    if (
-      !isSettled || link.hasSentEnd || this.#handover?.hasFailed === false || !this.#mayReconnect
-    ) return;
+    if (link.hasSentEnd || this.#handover?.hasFailed === false || !this.#mayReconnect) return;
+    const isSettled = link.sent === this.#answered || this.#flags & FLAG.blocked ||
+      (this.#flags & FLAG.waits && link.isMarkCurrent);
+    if (!isSettled) return link.askForMark(this.#confirmed);
     if (closesSubscribers) return this.lost("failed");
     if (handovers.size >= HANDOVERS_MAX) return;
     this.#mayReconnect = false;

@@ -1,6 +1,6 @@
 // Spring Boot on Lettuce, Jedis, Redisson, go-redis and rueidis, through one round of faults.
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { describeWhere, serverPath, testWhere } from "../../machine.ts";
+import { describeWhere, serverPath } from "../../machine.ts";
 import { cleanupAll, freePort, launch, scratchDirectory, sleep, until } from "../harness.ts";
 import { ManualCluster } from "../manual_cluster.ts";
 import { GO, JARS, NEEDS_GO, NEEDS_JARS, type Step, type Way, Workloads } from "./workloads.ts";
@@ -27,7 +27,6 @@ describeWhere(JARS !== "" && GO !== "", JARS === "" ? NEEDS_JARS : NEEDS_GO)("Ja
   let store: Store;
   let workloads: Workloads;
   let lockedMs: number;
-  let missedInRestart: Step[] | undefined;
 
   beforeAll(async () => {
     store = await (process.env.BALSA_TEST_STORE === "redis" ? startControl() : startCluster());
@@ -67,27 +66,14 @@ describeWhere(JARS !== "" && GO !== "", JARS === "" ? NEEDS_JARS : NEEDS_GO)("Ja
 
   test("they survive a rolling restart", async () => {
     await store.restart();
-    const harm = await findHarm();
-    missedInRestart = harm.filter(isMissedMessage);
-    expect(harm.filter((step) => !isMissedMessage(step))).toEqual([]);
+    await expectNoHarm();
   }, TEST_MS);
-
-  testWhere(
-    process.env.BALSA_TEST_EXHAUSTIVE === "1",
-    "BALSA_TEST_EXHAUSTIVE=1, as it is known to fail at times on an overloaded machine",
-  )("no subscriber of the proxy has missed a message in that restart", () => {
-    expect(missedInRestart).toEqual([]);
-  });
 
   test("Redisson's watchdog has kept its lock beyond the lease", async () => {
     await until(() => performance.now() > lockedMs + LEASE_MS, "the end of the first lease");
     await expectNoHarm();
   }, TEST_MS);
 });
-
-function isMissedMessage({ workload, outcome }: Step): boolean {
-  return outcome === "missed" && /session-expiry|waiter|delayed-queue|local-cache/.test(workload);
-}
 
 async function startCluster(): Promise<Store> {
   const cluster = await ManualCluster.start();

@@ -105,6 +105,7 @@ test("pipelined changes of subscriptions share one wait, and survive a planned s
   for (const client of [direct, proxied]) {
     await client.send(requests.map(encodeCommand).join(""));
     const first = await client.read();
+    expect(first).toEqual(["subscribe", "c0", 1]);
     // All have run before the first is confirmed.
     expect(await leader.command("PUBSUB", "NUMSUB", "c299")).toEqual([
       "c299",
