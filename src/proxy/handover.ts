@@ -3,6 +3,31 @@ import { type Mark, type StateChange, TO_NODE } from "../listeners/proxied/wire.
 import { type ByteQueue, detached } from "./byte_queue.ts";
 import type { Link, LinkEvents } from "./link.ts";
 
+/** How many subscribers may await their next node at once. A small one would confirm more too late. */
+const UNCONFIRMED = { first: 8, max: 256 } as const;
+
+/** Paces the handovers of a crowd: each that succeeds admits two more. */
+export class Handovers {
+  readonly #unconfirmed = new Set<Handover>();
+  #limit: number = UNCONFIRMED.first;
+
+  get isFull(): boolean {
+    return this.#unconfirmed.size >= this.#limit;
+  }
+
+  add(handover: Handover): void {
+    this.#unconfirmed.add(handover);
+  }
+
+  tick(): void {
+    if (this.#unconfirmed.size === 0) this.#limit = UNCONFIRMED.first;
+    for (const each of this.#unconfirmed) {
+      if (each.next.isSubscribed) this.#limit = Math.min(this.#limit + 1, UNCONFIRMED.max);
+      if (each.next.isSubscribed || each.hasFailed) this.#unconfirmed.delete(each);
+    }
+  }
+}
+
 /**
  * Moves a subscriber from a node that stops, without a gap. The next attempt subscribes first. The
  * former one ends after all messages up to that moment, and then the next one's output follows.

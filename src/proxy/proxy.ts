@@ -1,5 +1,6 @@
 import type { Timer } from "../base/clock.ts";
 import { Buffers } from "./buffers.ts";
+import { Handovers } from "./handover.ts";
 import { ownResponse, type PageSources, problemsOf, ProxyCounts } from "./pages.ts";
 import { type AboutClient, Relay, type RelayOptions } from "./relay.ts";
 import { Nodes, type Route } from "./nodes.ts";
@@ -55,7 +56,7 @@ export class ProxyCore implements PageSources {
       outside,
       nodes: this.nodes,
       counts: this.counts,
-      handovers: new Set(),
+      handovers: new Handovers(),
       ownResponse: (request) => {
         const response = ownResponse(request, this);
         this.#hasServedHttp ||= response === undefined;
@@ -108,9 +109,7 @@ export class ProxyCore implements PageSources {
     const nowMs = clock.monotonicMs();
     this.nodes.tick(TICK_MS);
     this.#options.buffers.tick(TICK_MS);
-    for (const each of handovers) {
-      if (each.hasFailed || each.next.isSubscribed) handovers.delete(each);
-    }
+    handovers.tick();
     for (const relay of this.#relays) relay.tick(TICK_MS, nowMs);
     this.#log();
     this.#timer = clock.after(TICK_MS, () => this.#tick());

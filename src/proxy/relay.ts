@@ -17,7 +17,7 @@ import type { StreamSocket } from "../sockets/types.ts";
 import type { Buffers, Holder } from "./buffers.ts";
 import { ByteQueue } from "./byte_queue.ts";
 import { Client } from "./client.ts";
-import { Handover } from "./handover.ts";
+import { Handover, type Handovers } from "./handover.ts";
 import { KeptState } from "./kept_state.ts";
 import { type Ending, Link, type LinkEvents } from "./link.ts";
 import { type Node, PATIENCE_MS_MAX, RANK } from "./node.ts";
@@ -46,8 +46,6 @@ const WRITES_FIRST_MS = 1000;
 const DISCARDED_BYTES_MAX = 1024 * 1024;
 /** The requests of a client that has gone still run, until their replies have this size. */
 const LOST_BYTES_MAX = 256 * 1024;
-/** More new subscribers at once would make a small node confirm them too late. */
-const HANDOVERS_MAX = 128;
 /** After a timeout, a node without a majority has this long to serve the stale reads that waited. */
 const STALE_READS_MS = 2000;
 /** A cache is invalidated after this long without a node. Noticing a silent one takes as long. */
@@ -62,8 +60,7 @@ export interface RelayOptions {
   readonly nodes: Nodes;
   readonly buffers: Buffers<Relay>;
   readonly counts: ProxyCounts;
-  /** Those whose next node has not confirmed the subscriptions, as of the last tick. */
-  readonly handovers: Set<Handover>;
+  readonly handovers: Handovers;
   /** How long requests wait while no node serves them. */
   readonly requestTimeoutMs: number;
   /** Whether a subscriber is closed instead of moved. */
@@ -499,7 +496,7 @@ export class Relay implements LinkEvents, Holder {
       (this.#flags & FLAG.waits && link.isMarkCurrent);
     if (!isSettled) return link.askForMark(this.#confirmed);
     if (closesSubscribers) return this.lost("failed");
-    if (handovers.size >= HANDOVERS_MAX) return;
+    if (handovers.isFull) return;
     this.#mayReconnect = false;
     const next = this.#attempt(nodes.best!);
     this.#handover = next && new Handover(link, next, this.#input, this.#answered);

@@ -1,6 +1,7 @@
 import { rmdirSync } from "node:fs";
 import { canRelayPackets, RELAY_NEEDS } from "../../soak/network/packet_network.ts";
 import { benchBursts } from "./bursts.ts";
+import { benchProxyBulk } from "./proxy_bulk.ts";
 import { cpuSeconds, sleep, until } from "../../system/harness.ts";
 import { metricOf, startProxy } from "../../system/proxy/harness.ts";
 import { RespClient } from "../../system/resp_client.ts";
@@ -22,8 +23,10 @@ type Rows = string[][];
 
 /** Measures three distant nodes, and those of `etcd` if it is given. Yields the tables. */
 export async function* benchRegions(seconds: number, etcd?: string): AsyncGenerator<string> {
-  if (canRelayPackets()) yield* benchBursts(3 * seconds, etcd);
-  else yield `Thin links are left out without ${RELAY_NEEDS}.`;
+  if (canRelayPackets()) {
+    yield* benchBursts(3 * seconds, etcd);
+    yield await benchProxyBulk(3 * seconds);
+  } else yield `Thin links are left out without ${RELAY_NEEDS}.`;
   yield `Three regions, ${TRIP_MS} ms apart. The load is ${RATE} requests a second.`;
   const balsa = await startBalsaStore();
   yield await proxyLatencies(balsa, seconds);
