@@ -171,7 +171,8 @@ function sourceTls(settings: Settings<typeof SERVE_FLAGS>): SourceTls {
 
 /** Absolute paths, as the files are read again when the working directory may be gone. */
 function tlsFiles(settings: Settings<typeof SERVE_FLAGS>): string[] {
-  return TLS_FILES.map((name) => settings[name] ? resolve(settings[name]) : "");
+  const files = [settings["tls-cert-file"], settings["tls-key-file"], settings["tls-ca-cert-file"]];
+  return files.map((file) => file ? resolve(file) : "");
 }
 
 /**

@@ -226,7 +226,8 @@ export class Server {
     const { share, memory } = this.admission;
     if (session.localRunning || this.#backlog.holdsBack(session)) return false;
     this.#options.deadlines.noteActivity();
-    this.#requestMs = this.#options.deadlines.nowMs;
+    const isOwn = request.command.isStep && session.connection === undefined;
+    if (!isOwn) this.#requestMs = this.#options.deadlines.nowMs;
     share.seen(session);
     // A command that may block holds back all later ones, and would delay the replies to earlier
     // ones.

@@ -1,4 +1,5 @@
 import { describe, expect, test } from "bun:test";
+import { resolve } from "node:path";
 import { parseCommandLine } from "../../../cli/flags.ts";
 import { isLoopback } from "../../../cli/peer_address.ts";
 import { serveConfig } from "../../../cli/serve/config.ts";
@@ -67,7 +68,12 @@ describe("serveConfig", () => {
     const all = [...pair, "--tls-ca-cert-file", "ca.pem"];
     expect(configOf().tls).toBeUndefined();
     expect(configOf("--tls-peers", "optional", ...all).tls)
-      .toMatchObject({ peers: "optional", port: "off", httpPort: "off", caFile: "ca.pem" });
+      .toMatchObject({
+        peers: "optional",
+        port: "off",
+        httpPort: "off",
+        caFile: resolve("ca.pem"),
+      });
     expect(configOf("--tls-port", "1", ...all).tls).toMatchObject({ peers: "off", port: 1 });
     expect(() => configOf("--tls-peers", "required")).toThrow("set --tls-cert-file");
     expect(() => configOf("--tls-peers", "required", ...pair)).toThrow("needs --tls-ca-cert-file");

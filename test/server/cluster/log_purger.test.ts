@@ -142,9 +142,9 @@ test("a follower that is silent, or waits for a snapshot, holds nothing", async 
   expect(kept()).toBeLessThanOrEqual(SOFT);
 });
 
-test("what follows a snapshot in progress is kept, up to the size of the data", async () => {
+test("what follows a snapshot in progress is kept, up to the limit plus the size of the data", async () => {
   snapshotHold = 20;
-  stateBytes = 2 * LOG_BYTES_HARD_MAX;
+  stateBytes = LOG_BYTES_HARD_MAX;
   await append(2 * HARD - 1);
   expect(snapshot.index).toBeLessThanOrEqual(20);
   await append(SOFT);
