@@ -1,9 +1,10 @@
 import { expect, test } from "bun:test";
+import type { FlagTable } from "../../cli/flag.ts";
 import { parseCommandLine } from "../../cli/flags.ts";
 import { PROXY_FLAGS } from "../../cli/proxy/flags.ts";
 import { SERVE_FLAGS } from "../../cli/serve/flags.ts";
 
-function parse(table, line: string, environment = {}) {
+function parse<T extends FlagTable>(table: T, line: string, environment = {}) {
   const warnings: string[] = [];
   const warn = (text: string) => warnings.push(text);
   return {

@@ -4,6 +4,7 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../src/base/prng.ts";
 import { ProxyConnection } from "../../src/listeners/proxied/connection.ts";
 import { Proxies } from "../../src/listeners/proxied/proxies.ts";
+import type { Tunnel } from "../../src/listeners/proxied/tunnel.ts";
 import { MAGIC } from "../../src/listeners/proxied/wire.ts";
 import { ProxyCore } from "../../src/proxy/proxy.ts";
 import { SimStream } from "../../src/simulator/nodes/stream.ts";
@@ -22,14 +23,17 @@ const STANDING = {
 /** A proxy, and a node that echoes each client's bytes. */
 function start(seed: number, distanceMs = 40) {
   const [scheduler, random] = [new Scheduler(), new Prng(seed)];
-  const defer = (run) => void scheduler.after(0, run);
+  const defer = (run: () => void) => void scheduler.after(0, run);
   const monotonicMs = () => scheduler.nowMs;
-  const clock = { monotonicMs, after: (ms, run) => (scheduler.after(ms, run), { cancel() {} }) };
+  const clock = {
+    monotonicMs,
+    after: (ms: number, run: () => void) => (scheduler.after(ms, run), { cancel() {} }),
+  };
   const nothing = () => {};
   const attempt = { id: "", confirm: nothing, settleSoon: nothing, end: nothing };
   const options = {
     format: "shared",
-    proxies: new Proxies({ standing: () => STANDING, members: () => [] }),
+    proxies: new Proxies({ standing: () => STANDING, members: () => [] } as never),
     server: {
       monotonicMs,
       metrics: {},
@@ -40,8 +44,8 @@ function start(seed: number, distanceMs = 40) {
     limit: { reaches: () => false, add: nothing },
     clock,
     defer,
-    acceptResp: (tunnel) =>
-      tunnel.on("data", (chunk) => {
+    acceptResp: (tunnel: Tunnel) =>
+      tunnel.on("data", (chunk: Buffer) => {
         const { written, received } = tunnel;
         tunnel.mark({
           flags: 0,
@@ -58,15 +62,15 @@ function start(seed: number, distanceMs = 40) {
     const near = SimStream.open(scheduler, random);
     if (network.isFull) return near.peer.destroy(), near;
     for (const end of [near, near.peer]) end.distanceMs = distanceMs * (0.2 + 2 * random.next());
-    const connection = new ProxyConnection(near.peer, options);
+    const connection = new ProxyConnection(near.peer, options as never);
     let bytes = 0;
     near.peer.on(
       "data",
-      (chunk) => (bytes += chunk.length) > MAGIC.shared.length && connection.receive(chunk),
+      (chunk: Buffer) => (bytes += chunk.length) > MAGIC.shared.length && connection.receive(chunk),
     );
     if (network.sockets.push(near) === 1) {
       for (const end of [near, near.peer]) {
-        end.on("data", (chunk) => network.sharedBytes += chunk.length);
+        end.on("data", (chunk: Buffer) => network.sharedBytes += chunk.length);
       }
     }
     return near;
@@ -80,8 +84,12 @@ function start(seed: number, distanceMs = 40) {
     for (const endMs = scheduler.nowMs + durationMs; scheduler.nowMs < endMs;) scheduler.take()?.();
   };
   const clients = Array.from({ length: 40 }, () => {
-    const client = { socket: SimStream.open(scheduler, random), sent: [], got: [] };
-    client.socket.on("data", (chunk) => client.got.push(chunk));
+    const client = {
+      socket: SimStream.open(scheduler, random),
+      sent: [] as Buffer[],
+      got: [] as Buffer[],
+    };
+    client.socket.on("data", (chunk: Buffer) => client.got.push(chunk));
     core.accept(client.socket.peer, { protocol: "resp" });
     return client;
   });
@@ -90,7 +98,7 @@ function start(seed: number, distanceMs = 40) {
     for (; rounds > 0; rounds--, run(100)) {
       for (const { socket, sent } of clients.slice(0, count)) {
         sent.push(Buffer.alloc(rounds % 2 ? 10 : 5000 + random.below(60_000), `${random.next()}`));
-        socket.write(sent.at(-1));
+        socket.write(sent.at(-1)!);
       }
     }
   };

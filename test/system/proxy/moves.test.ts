@@ -1,6 +1,7 @@
 // What a move must not cost a client, on the manual's cluster.
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
+import type { ClusterNode } from "../cluster/cluster.ts";
 import { cleanupAll, DEFAULT_RUNTIME, sleep, until } from "../harness.ts";
 import { ManualCluster } from "../manual_cluster.ts";
 import { encodeCommand, RespClient } from "../resp_client.ts";
@@ -21,7 +22,7 @@ const times = <T>(length: number, make: (at: number) => T) =>
 const readAll = (client: RespClient, count: number) =>
   Promise.all(times(count, () => client.read()));
 
-async function lead(node): Promise<void> {
+async function lead(node: ClusterNode): Promise<void> {
   await until(async () => {
     await node.command("RAFT.TRANSFER_LEADER", (await node.info())!.raft_node_id);
     return await cluster.leader() === node;
@@ -141,7 +142,7 @@ test("a planned stop hands over a crowd of subscribers without a gap", async () 
   await publisher.command("PUBLISH", "news", "end");
   for (const each of subscribers) {
     const seen = new Set();
-    while (!seen.has("end")) seen.add((await each.read())[2]);
+    while (!seen.has("end")) seen.add((await each.read() as string[])[2]);
     expect(seen.size).toBe(count + 1);
     each.close();
   }
