@@ -23,7 +23,7 @@ const TIMINGS = join(ROOT, "test/timings.json");
 const PLACES = 3;
 /**
  * These only compute, and no result of theirs depends on real time. They run beside the others at
- * a low priority, so they use the processors while those wait, and delay none of their servers.
+ * a low priority, so they use the processors while those wait, and hardly delay their servers.
  */
 const COMPUTING = [
   "test/simulator/{coverage,proxy,seeds}.test.ts",
@@ -153,7 +153,7 @@ function fileJob(file: string): Job {
     name: file,
     load: computes ? "computes" : isIn(WAITING, file) ? "waits" : "mixed",
     places: 1,
-    command: computes ? ["nice", "-n", "10", ...command] : command,
+    command: computes ? ["nice", "-n", "5", ...command] : command,
     env: { ...isIn(ON_DISK, file) ? environment : inMemory, BALSA_RUNTIME: runtimeOf(file) },
     timeoutMs: computes ? LONG_TIMEOUT_MS : HANG_TIMEOUT_MS,
     counts: countsOf,

@@ -42,7 +42,7 @@ export class BulkPool {
   /** The sum of the ticks. */
   #nowMs = 0;
   #peakDemand = 0;
-  /** Until this time, none is opened. */
+  /** Until this time, none is opened; Infinity if none is wanted. */
   #redialMs: number | undefined;
   #lastId = 0;
 
@@ -63,6 +63,11 @@ export class BulkPool {
     this.#offer(undefined);
   }
 
+  /** A node that was only busy may have seemed distant. */
+  setWanted(isWanted: boolean): void {
+    if (isWanted === (this.#redialMs === Infinity)) this.#offer(isWanted ? undefined : Infinity);
+  }
+
   /** A stream has ended. */
   forget(stream: number): void {
     this.#streams.delete(stream);
@@ -78,7 +83,7 @@ export class BulkPool {
     }
     if (nowMs % DEMAND_MS < intervalMs) this.#streams.clear();
     if (nowMs % IDLE_MS >= intervalMs) return;
-    const idle = this.#inPhase("open").slice(this.#peakDemand);
+    const idle = this.#inPhase("open").slice(this.#redialMs === Infinity ? 0 : this.#peakDemand);
     this.#peakDemand = 0;
     for (const each of idle) this.connections.end(each);
   }

@@ -93,9 +93,10 @@ export class NodeConnection {
     return this.#bulk?.connections.all.size ?? 0;
   }
 
-  /** From now on, long frames use further connections to this address, if the node accepts them. */
-  useBulkConnections(address: HostPort): void {
-    if (this.#bulk !== undefined || !this.report?.acceptsBulk) return;
+  /** Sets whether long frames use further connections to this address, if the node accepts them. */
+  useBulkConnections(isWanted: boolean, address: HostPort): void {
+    if (this.#bulk !== undefined) return this.#bulk.setWanted(isWanted);
+    if (!isWanted || !this.report?.acceptsBulk) return;
     this.#bulk = new BulkPool({
       shared: this.#output,
       token: this.#outside.randomName(),

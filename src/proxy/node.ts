@@ -162,7 +162,7 @@ export class Node implements ConnectionEvents {
       if (this.#roundTripsMs.push(nowMs - askedMs) > ROUND_TRIPS.kept) this.#roundTripsMs.shift();
       const isDistant = this.#roundTripsMs.length >= ROUND_TRIPS.first &&
         this.roundTripMs >= DISTANT_MS;
-      if (isDistant) connection.useBulkConnections(this.address);
+      connection.useBulkConnections(isDistant, this.address);
     }
     onChange(this, resumes);
     if (former !== connection) former?.close(SILENT);

@@ -150,3 +150,12 @@ test.each(["closed", "silent"])("clients go on after a bulk connection is %s", (
   run(25_000);
   expect([isEchoed(), core.counts.moves]).toEqual([true, 3]);
 });
+
+test("they close when a node turns out to be near", () => {
+  const { core, network, run, send, isEchoed, open } = start(7);
+  send(2);
+  network.sockets[0].distanceMs = network.sockets[0].peer.distanceMs = 0;
+  send(2, 320);
+  run(1000);
+  expect([isEchoed(), open(), core.counts.moves]).toEqual([true, 1, 0]);
+});

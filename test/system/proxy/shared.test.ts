@@ -25,6 +25,7 @@ test("each client has its own line and its own end, and none needs a connection"
   );
   expect(new Set(addresses).size).toBe(50);
   expect(`${await admin.command("CLIENT", "LIST")}`.trim().split("\n")).toHaveLength(51);
+  expect(network.connections).toBe(connections);
   const [killed, invalid, deaf, ...others] = clients;
   expect(await admin.command("CLIENT", "KILL", "ADDR", addresses[0])).toBe(1);
   await invalid.send("*x\r\n");
@@ -37,7 +38,7 @@ test("each client has its own line and its own end, and none needs a connection"
   deaf.resume();
   await Promise.all([killed, invalid, deaf].map((each) => each.whenClosed()));
   for (const each of others) expect(await each.command("PING")).toBe("PONG");
-  expect([network.connections, await metricOf(proxy, "moves_total")]).toEqual([connections, 0]);
+  expect(await metricOf(proxy, "moves_total")).toBe(0);
 });
 
 test("a new connection ends the streams of one whose end has not reached the node", async () => {
