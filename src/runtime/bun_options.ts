@@ -3,7 +3,7 @@ import process from "node:process";
 
 const PREFIX = "BUN_JSC_";
 /** A release that is known to have the options, and needs no trial. */
-const KNOWN_VERSION = "1.4.5";
+const KNOWN_VERSION = "1.5.0";
 const TIMEOUT_MS = 10_000;
 
 /**
