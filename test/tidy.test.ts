@@ -121,7 +121,7 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "hono": ["listeners"],
   "valibot": ["listeners", "transport", "node", "cli"],
   "@logtape/logtape": ["server"],
-  "prom-client": ["node"],
+  "prom-client": ["server"],
   "snowball-stemmers": ["base"],
   "aws4fetch": ["node"],
   "@aws-sdk/credential-provider-node": ["node"],

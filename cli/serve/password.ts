@@ -1,5 +1,5 @@
 import { utf8Encode } from "../../src/base/bytes.ts";
-import type { PasswordAlias } from "../../src/server/clients/access_control.ts";
+import type { PasswordAlias } from "../../src/server/access_control/access_control.ts";
 import type { FlagTable } from "../flag.ts";
 import type { Settings } from "../flags.ts";
 import { redisPassword } from "../redis_environment.ts";

@@ -14,7 +14,7 @@ import {
   pathCommandRoutes,
 } from "./http/command_routes.ts";
 import { type HttpEnv, isRefusal, Refused } from "./http/context.ts";
-import type { HttpCounts } from "./http/counts.ts";
+import type { HttpCounts } from "../server/metrics/http_counts.ts";
 import { PATH_EXAMPLES } from "./http/examples.ts";
 import { fromResponse, targetOf, toRequest } from "./http/fetch_adapter.ts";
 import {

@@ -9,7 +9,7 @@ import { ClusterWatch } from "./http/cluster_watch.ts";
 import { CommandRequests } from "./http/command_routes.ts";
 import { HttpCommands } from "./http/commands.ts";
 import { CorsPolicy } from "./http/cors.ts";
-import { HttpCounts } from "./http/counts.ts";
+import { HttpCounts } from "../server/metrics/http_counts.ts";
 import { HttpResponses } from "./http/response.ts";
 import { Senders } from "./http/senders.ts";
 import { type HttpExecutor } from "./http/types.ts";

@@ -2,7 +2,7 @@ import type { Buffer } from "node:buffer";
 import type { Clock } from "../base/clock.ts";
 import { writeCopy } from "../listeners/socket_writes.ts";
 import type { StreamSocket } from "../sockets/types.ts";
-import { detached } from "./byte_queue.ts";
+import { detached } from "./stream_buffer.ts";
 
 /** How long a closed client has to read its last replies. */
 const LINGER_MS = 30_000;

@@ -1,6 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { type Mark, type StateChange, TO_NODE } from "../listeners/proxied/wire.ts";
-import { type ByteQueue, detached } from "./byte_queue.ts";
+import { detached, type StreamBuffer } from "./stream_buffer.ts";
 import type { Link, LinkEvents } from "./link.ts";
 
 /** How many subscribers may await their next node at once. A small one would confirm more too late. */
@@ -35,12 +35,12 @@ export class Handovers {
 export class Handover implements LinkEvents {
   readonly next: Link;
   readonly #former: Link;
-  readonly #input: ByteQueue;
+  readonly #input: StreamBuffer;
   readonly #answered: number;
   readonly #held: Parameters<LinkEvents["marked"]>[] = [];
 
   /** The client's requests after `answered` wait until the handover ends. */
-  constructor(former: Link, next: Link, input: ByteQueue, answered: number) {
+  constructor(former: Link, next: Link, input: StreamBuffer, answered: number) {
     this.next = next;
     this.#former = former;
     this.#input = input;

@@ -12,7 +12,7 @@ import {
   TO_PROXY,
   WINDOW_BYTES,
 } from "../listeners/proxied/wire.ts";
-import { ByteQueue, detached } from "./byte_queue.ts";
+import { detached, StreamBuffer } from "./stream_buffer.ts";
 import type { NodeConnection, StreamReader } from "./connection.ts";
 import type { Node } from "./node.ts";
 
@@ -76,7 +76,7 @@ export class Link implements StreamReader {
   #state: Buffer;
   readonly #stream: StreamOutput;
   /** The output after the last mark that it has reached, and the marks that it has not. */
-  readonly #output = new ByteQueue();
+  readonly #output = new StreamBuffer();
   #marks: AwaitedMark[] | undefined;
   #markedOutput = 0;
   /** The size of the frames that have come, that the relay has taken, and that the node knows as taken. */
@@ -120,7 +120,7 @@ export class Link implements StreamReader {
   }
 
   /** Sends the state, and then the input up to an offset, as far as the window allows. */
-  feed(input: ByteQueue, end: number, confirmed: number): void {
+  feed(input: StreamBuffer, end: number, confirmed: number): void {
     if (this.#state.length > 0 && this.window > this.sent) {
       const part = this.#state.subarray(0, this.window - this.sent);
       this.#state = part.length < this.#state.length ? this.#state.subarray(part.length) : NOTHING;

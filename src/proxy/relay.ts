@@ -15,7 +15,7 @@ import {
 import { MAXCLIENTS_REACHED } from "../resp/errors.ts";
 import type { StreamSocket } from "../sockets/types.ts";
 import type { Buffers, Holder } from "./buffers.ts";
-import { ByteQueue } from "./byte_queue.ts";
+import { StreamBuffer } from "./stream_buffer.ts";
 import { Client } from "./client.ts";
 import { Handover, type Handovers } from "./handover.ts";
 import { KeptState } from "./kept_state.ts";
@@ -85,7 +85,7 @@ export class Relay implements LinkEvents, Holder {
   readonly #client: Client;
   readonly #about: AboutClient;
   readonly #name: string;
-  readonly #input = new ByteQueue();
+  readonly #input = new StreamBuffer();
   readonly #state = new KeptState();
   #link: Link | undefined;
   #handover: Handover | undefined;

@@ -5,19 +5,23 @@ import { type Reply, Status } from "../resp/reply.ts";
 import type { Identity } from "../storage/log/types.ts";
 import { Blocking, type BlockingOptions } from "./blocked_clients/blocking.ts";
 import type { Waiters } from "./blocked_clients/waiters.ts";
-import { AccessControl } from "./clients/access_control.ts";
+import { AccessControl } from "./access_control/access_control.ts";
 import { Answers, type AnswersOptions } from "./clients/answers.ts";
-import { Channels } from "./clients/channels.ts";
+import { Channels } from "./pubsub/channels.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
 import { ClientMemory } from "./clients/client_memory.ts";
 import { ClientTable, type ClientTotals } from "./clients/client_table.ts";
 import { InnerSession, type RunStep, type Submit } from "./clients/inner_session.ts";
-import { KeyspaceEvents } from "./clients/keyspace_events.ts";
-import { ClientNotifications } from "./clients/notifications.ts";
-import { type Subscription } from "./clients/pubsub.ts";
-import { RestTokens } from "./clients/rest_tokens.ts";
-import { Outlets } from "./clients/script_outlets.ts";
-import { makePending, type Pending, type Session } from "./clients/session.ts";
+import { KeyspaceEvents } from "./pubsub/keyspace_events.ts";
+import { ClientNotifications } from "./pubsub/notifications.ts";
+import { RestTokens } from "./access_control/rest_tokens.ts";
+import { Outlets } from "./pubsub/script_outlets.ts";
+import {
+  makePending,
+  type Pending,
+  type Session,
+  type SessionSubscription,
+} from "./clients/session.ts";
 import type { Touches } from "./clients/touches.ts";
 import { Tracking } from "./clients/tracking.ts";
 import type { LoopOptions } from "./options.ts";
@@ -28,9 +32,9 @@ import { Monitors } from "./monitoring/monitors.ts";
 import { ObservedCalls } from "./monitoring/observed_calls.ts";
 import { MOVED_NAME } from "./writes/moved_key.ts";
 import { EXEC_NAME } from "./writes/transaction_entry.ts";
-import { ScriptCounts } from "./clients/script_counts.ts";
+import { ScriptCounts } from "./pubsub/script_counts.ts";
 import { Deliveries } from "./clients/deliveries.ts";
-import { PublishFlow } from "./clients/publish_flow.ts";
+import { PublishFlow } from "./pubsub/publish_flow.ts";
 import { PeerClients } from "./clients/peer_clients.ts";
 import { WaitQueue } from "./clients/wait_queue.ts";
 import type { Bytes } from "../base/bytes.ts";
@@ -38,7 +42,7 @@ import type { Durability } from "../commands/client_view.ts";
 import { WAITING } from "./blocked_clients/waiting_commands.ts";
 import { requestOf } from "./clients/request.ts";
 import { OwnPops, type OwnPopsOptions } from "./pops/own_pops.ts";
-import { Logins, type LoginsOptions } from "./clients/logins.ts";
+import { Logins, type LoginsOptions } from "./access_control/logins.ts";
 import { promisesToRead } from "./reads/script_reads.ts";
 import type { ReplayState } from "./replay_state.ts";
 import { OwnProxySessions } from "./proxy_sessions/own_sessions.ts";
@@ -334,7 +338,7 @@ export class Connections {
   }
 
   /** Returns the subscriptions of a session. The first call creates them. */
-  subscriptionOf(session: Session): Subscription {
+  subscriptionOf(session: Session): SessionSubscription {
     if (!this.hasHadSubscriber) {
       this.hasHadSubscriber = true;
       this.#gatesChanged();

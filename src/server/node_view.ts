@@ -19,7 +19,7 @@ import type { TenantsView } from "../commands/tenants/view.ts";
 import type { ErrorReply, Reply } from "../resp/reply.ts";
 import { DEFAULT_TENANT } from "../storage/databases.ts";
 import type { ClientPause } from "./admission/pause.ts";
-import type { AccessControl } from "./clients/access_control.ts";
+import type { AccessControl } from "./access_control/access_control.ts";
 import type { Connections } from "./connections.ts";
 import type { RaftGroup } from "./group.ts";
 import type { Metrics } from "./metrics/metrics.ts";

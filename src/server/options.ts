@@ -1,5 +1,5 @@
 import type { Deadlines } from "../base/deadlines.ts";
-import type { PasswordAlias } from "./clients/access_control.ts";
+import type { PasswordAlias } from "./access_control/access_control.ts";
 import type { RenamedCommands } from "../commands/renamed.ts";
 import type { ConfigStore } from "../commands/config/store.ts";
 import type { Announcement, ClusterStatus } from "../commands/server/cluster_view.ts";

@@ -22,7 +22,7 @@ import { databaseId } from "../../src/storage/databases.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { FakeSession, NOBODY_POPS, NOBODY_WAITS, pendingOf } from "../server/fakes.ts";
 import { INDEX, KINDS } from "./work_kinds.ts";
-import { noNotifications } from "../../src/server/clients/notifications.ts";
+import { noNotifications } from "../../src/server/pubsub/notifications.ts";
 
 const UNIT_NS = 100;
 const FACTOR_MAX = 5;

@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe as describeFlag } from "../../cli/flags.ts";
 import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "../../cli/serve/flags.ts";
-import { FAMILIES } from "../../src/node/metric_families.ts";
+import { FAMILIES } from "../../src/server/metrics/metric_families.ts";
 
 function page(path: string): string {
   return readFileSync(fileURLToPath(new URL(`../../${path}`, import.meta.url).href), "utf8");

@@ -29,7 +29,7 @@ import type { PubSubView } from "../../src/commands/pubsub/view.ts";
 import type { Fieldsets } from "../../src/commands/hashes/import.ts";
 import { HotKeys } from "../../src/server/monitoring/hot_keys.ts";
 import { LatencyMonitor } from "../../src/server/monitoring/latency_monitor.ts";
-import { PubSub, type Subscription } from "../../src/server/clients/pubsub.ts";
+import { PubSub, type Subscription } from "../../src/server/pubsub/pubsub.ts";
 import { Transaction } from "../../src/server/clients/transaction.ts";
 import { err, ErrorReply, OK, type PushReply, type Reply } from "../../src/resp/reply.ts";
 import { SlowLog } from "../../src/server/monitoring/slow_log.ts";

@@ -3,7 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { CopyFormat } from "../../commands/server/cluster_view.ts";
 import { queryArguments } from "./arguments.ts";
 import { type HttpEnv, orRefuse, Refused, send, sendJson } from "./context.ts";
-import type { HttpCounts } from "./counts.ts";
+import type { HttpCounts } from "../../server/metrics/http_counts.ts";
 import { backupBody } from "./reply_body.ts";
 import { BINARY_TYPE, type HttpResponses } from "./response.ts";
 import type { Senders } from "./senders.ts";

@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import { encodingOf } from "../../base/decode_text.ts";
 import { HTTP_BODY_BYTES_PER_S_MIN, QUEUED_INPUT_BYTES } from "../../constants.ts";
 import type { BodyReceiver, RequestBody } from "./protocol/request_body.ts";
-import type { HttpCounts } from "./counts.ts";
+import type { HttpCounts } from "../../server/metrics/http_counts.ts";
 import { HttpProblem } from "./types.ts";
 import { JSON_ITEMS_MAX } from "./json.ts";
 import type { MemoryBudget } from "../../server/memory/budget.ts";

@@ -3,7 +3,7 @@ import { RATE_EXCEEDED, TENANT_REMOVED } from "../../commands/tenants/limits.ts"
 import { type BodyStream, HttpResponse } from "./protocol/response.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { HttpCounts } from "./counts.ts";
+import type { HttpCounts } from "../../server/metrics/http_counts.ts";
 import type { ReplyFormat } from "./request_options.ts";
 import { errorJson, replyBytes } from "./reply.ts";
 import type { HttpExecutor, HttpStatus, NodeState, Position, Refusal } from "./types.ts";

@@ -5,7 +5,7 @@ import type { ShardsStatus } from "../../commands/shards_view.ts";
 import type { Consistency, Durability } from "../../commands/client_view.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import type { Monitors } from "../../server/monitoring/monitors.ts";
-import type { PubSub } from "../../server/clients/pubsub.ts";
+import type { PubSub } from "../../server/pubsub/pubsub.ts";
 import type { UnreadReplies } from "../../server/clients/unread_replies.ts";
 import type { WatchedKey } from "../../server/clients/watches.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";

@@ -13,7 +13,7 @@ import type { NodeCore } from "../core.ts";
 import type { BackupOverview } from "../backups/overview.ts";
 import type { History } from "../../server/monitoring/history.ts";
 import { SINCE } from "../../state_versions.ts";
-import type { MetricsPage } from "../metrics_page.ts";
+import type { MetricsPage } from "../../server/metrics/metrics_page.ts";
 import { makeHttpAudit } from "./audit.ts";
 
 const JOINING: NodeState = { index: 0, node: 0, role: "joining", clusterId: "" };

@@ -25,9 +25,9 @@ import { BackupOverview } from "../backups/overview.ts";
 import { EarlierValuesReader } from "../restores/earlier_values.ts";
 import { KeyRestorer, type KeyRestorerOptions } from "../restores/key_restorer.ts";
 import { makeHttpExecutor } from "./executor.ts";
-import { MetricsPage } from "../metrics_page.ts";
-import type { MetricSources } from "../metric_families.ts";
-import { TenantMetrics } from "../metric_tenants.ts";
+import { MetricsPage } from "../../server/metrics/metrics_page.ts";
+import type { MetricSources } from "../../server/metrics/metric_families.ts";
+import { TenantMetrics } from "../../server/metrics/metric_tenants.ts";
 import type { NodeCore } from "../core.ts";
 import type { Tunnel } from "../../listeners/proxied/tunnel.ts";
 

@@ -11,7 +11,7 @@ import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { BackupError } from "../backups/copy_file.ts";
 import type { Segment } from "../backups/objects.ts";
 import { entryTimeMs } from "../backups/source.ts";
-import { noNotifications } from "../../server/clients/notifications.ts";
+import { noNotifications } from "../../server/pubsub/notifications.ts";
 
 /** state.db is written after this many bytes of entries. */
 const FLUSH_BYTES = 32 * 1024 * 1024;

@@ -1,4 +1,5 @@
 import { Buffer } from "node:buffer";
+import type { SnapshotCounts } from "../../server/metrics/metrics.ts";
 import type { ClusterView } from "../../commands/server/cluster_view.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
@@ -89,13 +90,6 @@ const FED_HOLD_MS = 10_000;
 const FLUSH_WAIT_MS = 30_000;
 /** How long it then waits until followers and the backup have them too. */
 const RELEASE_WAIT_MS = 3000;
-
-/** Counts of snapshots since the start. */
-export interface SnapshotCounts {
-  made: number;
-  sent: number;
-  installed: number;
-}
 
 /** Makes, sends, receives and installs the snapshots of one node: see README.md. */
 export class Snapshots implements SnapshotService {

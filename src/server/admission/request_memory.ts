@@ -8,7 +8,7 @@ import {
 import type { ClientRequest } from "../clients/request.ts";
 import type { Answers } from "../clients/answers.ts";
 import { heldBytesOf } from "../clients/client_memory.ts";
-import { INDEXED_PATTERN_BYTES } from "../clients/patterns.ts";
+import { INDEXED_PATTERN_BYTES } from "../pubsub/patterns.ts";
 import type { Session } from "../clients/session.ts";
 import type { MemoryBudget } from "../memory/budget.ts";
 import type { Holder } from "../memory/byte_queue.ts";

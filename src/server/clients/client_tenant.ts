@@ -5,10 +5,14 @@ import type { ErrorReply } from "../../resp/reply.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import type { Credential } from "../../storage/metadata/tenants.ts";
 import { type TenantTraits, traitsOf } from "../../storage/tenant_traits.ts";
-import type { AccessControl } from "./access_control.ts";
 import type { CommandObserver } from "./answers.ts";
 import type { ClientRequest } from "./request.ts";
 import type { Session } from "./session.ts";
+
+/** The ACL check of a request: see ../access_control/access_control.ts. */
+interface UserRules {
+  checked(request: ClientRequest): ClientRequest | boolean;
+}
 
 /** The tenant of a session or an HTTP request, as the client has entered it. */
 export interface ClientTenant extends Pick<CommandObserver, "ran"> {
@@ -25,7 +29,7 @@ export interface ClientTenant extends Pick<CommandObserver, "ran"> {
   /** The error if the client may not run a command, whichever ACL user it is. */
   refusal(command: RunnableCommand, argv: readonly Bytes[]): ErrorReply | undefined;
   /** Returns a request as it may run, true if it was rejected, or false if it must wait. */
-  permitted(request: ClientRequest, users: Pick<AccessControl, "checked">): ClientRequest | boolean;
+  permitted(request: ClientRequest, users: UserRules): ClientRequest | boolean;
   /** A permitted request has passed all other checks, and has begun. */
   admitted(request: ClientRequest): void;
   rejected(session: Session, command: RunnableCommand | undefined, reply: ErrorReply): void;

@@ -14,7 +14,7 @@ import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import { databaseId, databaseNumber, type TenantId, tenantOf } from "../../storage/databases.ts";
 import { type ClientTenant, DEFAULT_CLIENT_TENANT } from "./client_tenant.ts";
 import { InProgress } from "./in_progress.ts";
-import type { Subscription } from "./pubsub.ts";
+import type { ChannelSpace, SubscriptionView } from "../../commands/pubsub/view.ts";
 import { type QueuedCommand, Transaction } from "./transaction.ts";
 import type { User } from "../../storage/metadata/users.ts";
 import { UnwrittenShare } from "./unwritten_share.ts";
@@ -23,11 +23,34 @@ import type { Watches } from "./watches.ts";
 import type { DefaultLevels } from "./levels.ts";
 import type { ClientRequest } from "./request.ts";
 import type { PopReceiver } from "./unconfirmed_pops.ts";
-import type { UnconfirmedLogin } from "./logins.ts";
 import type { Ticket } from "../entries/ticket.ts";
 
 const OF_SUBSCRIPTIONS = /^[ps]?(un)?subscribe$/;
 const NO_FIELDSETS: Fieldsets = new Map();
+
+/** A login by users that may have been outdated. */
+export interface UnconfirmedLogin {
+  /** The first confirmation that was requested after it. */
+  readonly round: number;
+  readonly hasPassword: boolean;
+  /** Whether the present users would accept it. */
+  readonly isValid: () => boolean;
+  /** Since when a command waits for the confirmation. */
+  awaitedMs?: number;
+  failure?: { readonly reply: ErrorReply; readonly untilMs: number };
+}
+
+/** What a session needs of its subscriptions: see `Subscription` in ../pubsub/pubsub.ts. */
+export interface SessionSubscription extends SubscriptionView {
+  readonly bytes: number;
+  readonly isJoinable: boolean;
+  has(space: ChannelSpace, name: Bytes): boolean;
+  join(change: () => void): void;
+  afterHeld(run: () => void): void;
+  confirmed(): void;
+  endShardChannels(isMeant: (name: Bytes) => boolean): void;
+  close(): void;
+}
 
 /** What the path of a request needs of a proxy's session: see ../proxy_sessions/attempt.ts. */
 export interface AttemptView {
@@ -119,7 +142,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   readonly deepestFirst: boolean = false;
   replyMode: "on" | "off" | "skip" = "on";
   /** The channels that the client is subscribed to; undefined until the first. */
-  subscription: Subscription | undefined;
+  subscription: SessionSubscription | undefined;
   /** CLIENT TRACKING; undefined when it is off. */
   tracking: TrackingState | undefined;
   /** Whether a client has named this one in CLIENT TRACKING … REDIRECT. */

@@ -254,3 +254,10 @@ export class Metrics {
     return counts;
   }
 }
+
+/** Counts of snapshots since the start. */
+export interface SnapshotCounts {
+  made: number;
+  sent: number;
+  installed: number;
+}

@@ -12,7 +12,7 @@ import { HotKeys } from "./hot_keys.ts";
 import { LargeCommandLogs } from "./large_commands.ts";
 import { latencyEventOf, LatencyMonitor } from "./latency_monitor.ts";
 import { SlowLog } from "./slow_log.ts";
-import type { StallCause } from "./stalls.ts";
+import type { StallCause } from "../metrics/stalls.ts";
 
 /** What SLOWLOG, COMMANDLOG, LATENCY and HOTKEYS record of the commands that run. */
 export class Diagnostics implements CommandObserver {

@@ -15,7 +15,7 @@ import { isVoter } from "../../raft/quorum.ts";
 import { proxiedRoleOf, roleOf } from "../cluster/role.ts";
 import type { SlowCounts } from "./slow_log.ts";
 import type { ChannelSpace } from "../../commands/pubsub/view.ts";
-import type { PubSub } from "../clients/pubsub.ts";
+import type { PubSub } from "../pubsub/pubsub.ts";
 
 type Lines = InfoLines;
 type Section = (sources: InfoSources) => Lines;

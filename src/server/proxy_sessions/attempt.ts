@@ -13,7 +13,7 @@ import { Server } from "../server.ts";
 import type { Transactions } from "../transactions.ts";
 import type { AttemptView, Pending, Session } from "../clients/session.ts";
 import { type ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../resp/reply.ts";
-import type { RecentMessages } from "../clients/recent_messages.ts";
+import type { RecentMessages } from "../pubsub/recent_messages.ts";
 import type { Tracking } from "../clients/tracking.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { PROXY_SESSION_CERTAIN_MS } from "../../constants.ts";

@@ -4,8 +4,8 @@ import { PUBLISH_BYTES_MAX } from "../../constants.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import { isInRoster, type ShardId } from "../../storage/metadata/shard_state.ts";
-import { MissedMessages } from "../clients/missed_messages.ts";
-import { MESSAGE_BYTES } from "../clients/publish_flow.ts";
+import { MissedMessages } from "../pubsub/missed_messages.ts";
+import { MESSAGE_BYTES } from "../pubsub/publish_flow.ts";
 import { isTransient } from "./calls.ts";
 import type { ShardOptions } from "./options.ts";
 

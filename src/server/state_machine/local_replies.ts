@@ -2,7 +2,7 @@ import { DataContext } from "../../commands/data_context.ts";
 import type { Reply } from "../../resp/reply.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import type { LocalBlocking } from "../blocked_clients/waiting_commands.ts";
-import type { Notifications } from "../clients/notifications.ts";
+import type { Notifications } from "../pubsub/notifications.ts";
 import type { OwnMessages } from "../clients/own_messages.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import type { LocalPops } from "../pops/pop_commands.ts";

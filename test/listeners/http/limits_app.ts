@@ -4,7 +4,7 @@ import { HttpApp } from "../../../src/listeners/http_app.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
 import type { HttpExecutor } from "../../../src/listeners/http/types.ts";
 import { Monitors } from "../../../src/server/monitoring/monitors.ts";
-import { PubSub } from "../../../src/server/clients/pubsub.ts";
+import { PubSub } from "../../../src/server/pubsub/pubsub.ts";
 import { fakeExecutor } from "./fake_app.ts";
 import { Deliveries } from "../../../src/server/clients/deliveries.ts";
 import { FakeWaiting } from "../../server/fakes.ts";

@@ -3,7 +3,7 @@ import type { HttpExecutor } from "../../../src/listeners/http/types.ts";
 import { HttpApp } from "../../../src/listeners/http_app.ts";
 import { ErrorReply } from "../../../src/resp/reply.ts";
 import { DEFAULT_CLIENT_TENANT } from "../../../src/server/clients/client_tenant.ts";
-import { PubSub } from "../../../src/server/clients/pubsub.ts";
+import { PubSub } from "../../../src/server/pubsub/pubsub.ts";
 import type { Monitors } from "../../../src/server/monitoring/monitors.ts";
 import { traitsOf } from "../../../src/storage/tenant_traits.ts";
 import { fakeExecutor } from "./fake_app.ts";

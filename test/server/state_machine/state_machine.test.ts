@@ -21,7 +21,7 @@ import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { configurationOf } from "../../raft/cluster.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
 import { FakeSession, NOBODY_POPS, NOBODY_WAITS, pendingOf, SILENT } from "../fakes.ts";
-import { noNotifications } from "../../../src/server/clients/notifications.ts";
+import { noNotifications } from "../../../src/server/pubsub/notifications.ts";
 
 await loadCatalog(commands);
 

@@ -17,7 +17,7 @@ import type { WorkLimits } from "../../../src/storage/keys/options.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { dump } from "../../storage/redis_operations_fuzz.ts";
 import { FakeSession, NOBODY_POPS, NOBODY_WAITS, pendingOf } from "../fakes.ts";
-import { noNotifications } from "../../../src/server/clients/notifications.ts";
+import { noNotifications } from "../../../src/server/pubsub/notifications.ts";
 
 const driver = await loadSqlite();
 await loadCatalog(commands);

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { FAMILIES } from "../../../src/node/metric_families.ts";
+import { FAMILIES } from "../../../src/server/metrics/metric_families.ts";
 import { serverPath, testWhere, testWithServer } from "../../machine.ts";
 import { ClusterNode } from "../cluster/cluster.ts";
 import {

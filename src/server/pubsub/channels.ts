@@ -7,7 +7,7 @@ import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
 import type { PeerMessages, PeerRun } from "../peer_link.ts";
 import { Announcements } from "./announcements.ts";
 import { CHANNEL_SPACES, PubSub, type PubSubRelay, type Subscriber } from "./pubsub.ts";
-import type { Deliveries } from "./deliveries.ts";
+import type { Deliveries } from "../clients/deliveries.ts";
 import { ALL_SPACES } from "./missed_messages.ts";
 import type { PublishFlow } from "./publish_flow.ts";
 import { type LoggedMessage, RecentMessages } from "./recent_messages.ts";

@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import { assert } from "../base/assert.ts";
 
 /** The bytes [start, end) of a stream, as the chunks in which they came. */
-export class ByteQueue {
+export class StreamBuffer {
   start = 0;
   end = 0;
   #chunks: Buffer[] = [];

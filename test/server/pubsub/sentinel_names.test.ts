@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
-import type { Channels } from "../../../src/server/clients/channels.ts";
-import { SentinelNames } from "../../../src/server/clients/sentinel_names.ts";
+import type { Channels } from "../../../src/server/pubsub/channels.ts";
+import { SentinelNames } from "../../../src/server/pubsub/sentinel_names.ts";
 import { FakeCluster } from "../../commands/fake_views.ts";
 
 test("subscribers learn of a leader after the clients that wait for its address", () => {

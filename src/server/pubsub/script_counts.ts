@@ -5,7 +5,7 @@ import type { ScriptSurroundings } from "../../commands/scripting/surroundings.t
 import type { TenantId } from "../../storage/databases.ts";
 import { withCounts, withoutUser } from "../entries/run_as.ts";
 import type { Channels } from "./channels.ts";
-import type { Session } from "./session.ts";
+import type { Session } from "../clients/session.ts";
 
 /** The most bytes of names that a script takes into the log from each source. */
 const NAMES_BYTES_MAX = 8 * 1024;

@@ -1,7 +1,7 @@
 import { expect, mock, test } from "bun:test";
 import { setImmediate } from "node:timers";
-import { FAMILIES } from "../../src/node/metric_families.ts";
-import { MetricsPage } from "../../src/node/metrics_page.ts";
+import { FAMILIES } from "../../../src/server/metrics/metric_families.ts";
+import { MetricsPage } from "../../../src/server/metrics/metrics_page.ts";
 
 test("a page reads its sources once, and is formatted in later turns of the loop", async () => {
   let hasTurned = false;

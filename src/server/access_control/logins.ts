@@ -4,9 +4,9 @@ import type { RunnableCommand } from "../../commands/command.ts";
 import { CONFIG_PARAMETERS } from "../../commands/config/parameters.ts";
 import { readCommand } from "../../commands/define.ts";
 import { ErrorReply, OK } from "../../resp/reply.ts";
-import type { RunStep } from "./inner_session.ts";
-import type { Call, ClientRequest } from "./request.ts";
-import type { ClientConnection, Session } from "./session.ts";
+import type { RunStep } from "../clients/inner_session.ts";
+import type { Call, ClientRequest } from "../clients/request.ts";
+import type { ClientConnection, Session } from "../clients/session.ts";
 import { AWAY_MS } from "../../constants.ts";
 import { WITHDRAWN } from "../errors.ts";
 
@@ -22,18 +22,6 @@ const REFUSAL_WAIT_MS = 500;
 /** Local commands that change the cluster through its leader. */
 const CHANGES =
   /^(acl\|load|tenant\|(?!list|use|help).*|raft\.(node|shard)\|(add|promote|remove|fix|sync)|raft\.(transfer_leader|cluster\|clear)|(cluster\||sentinel\|)?failover|cluster\|migrateslots|replicaof|slaveof|migrate)$/;
-
-/** A login by users that may have been outdated. */
-export interface UnconfirmedLogin {
-  /** The first confirmation that was requested after it. */
-  readonly round: number;
-  readonly hasPassword: boolean;
-  /** Whether the present users would accept it. */
-  readonly isValid: () => boolean;
-  /** Since when a command waits for the confirmation. */
-  awaitedMs?: number;
-  failure?: { readonly reply: ErrorReply; readonly untilMs: number };
-}
 
 export interface LoginsOptions {
   readonly clock: Clock;

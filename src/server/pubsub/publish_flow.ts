@@ -1,6 +1,6 @@
 import type { RunnableCommand } from "../../commands/command.ts";
-import type { ClientRequest } from "./request.ts";
-import type { WaitQueue } from "./wait_queue.ts";
+import type { ClientRequest } from "../clients/request.ts";
+import type { WaitQueue } from "../clients/wait_queue.ts";
 
 /** Publishers wait while a node or shard has not confirmed this many bytes of messages. */
 const UNCONFIRMED_BYTES_MAX = 4 * 1024 * 1024;

@@ -2,9 +2,9 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { ShardsView } from "../../commands/shards_view.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import type { Channels } from "./channels.ts";
-import type { Session } from "./session.ts";
-import type { Tracking } from "./tracking.ts";
-import type { Watchers } from "./watches.ts";
+import type { Session } from "../clients/session.ts";
+import type { Tracking } from "../clients/tracking.ts";
+import type { Watchers } from "../clients/watches.ts";
 import type { MemoryBudget } from "../memory/budget.ts";
 import { ReplayState } from "../replay_state.ts";
 

@@ -1,7 +1,7 @@
 import type { Metric } from "prom-client";
-import type { Histogram } from "../base/histogram.ts";
+import type { Histogram } from "../../base/histogram.ts";
 import { FAMILIES, type MetricSources, type Sample } from "./metric_families.ts";
-import { nextTurn } from "../runtime/next_turn.ts";
+import { nextTurn } from "../../runtime/next_turn.ts";
 
 /** The lines that are formatted in one turn of the loop. A page has some hundreds. */
 const LINES_PER_TURN = 32;

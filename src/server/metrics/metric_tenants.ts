@@ -1,5 +1,5 @@
-import type { TenantUsage } from "../commands/tenants/view.ts";
-import type { TenantDefinition } from "../storage/metadata/tenants.ts";
+import type { TenantUsage } from "../../commands/tenants/view.ts";
+import type { TenantDefinition } from "../../storage/metadata/tenants.ts";
 
 /** The most tenants that have a label of their own. */
 const LABELS_MAX = 100;

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import type { ChannelSpace } from "../../../src/commands/pubsub/view.ts";
-import { Channels, type ChannelsOptions } from "../../../src/server/clients/channels.ts";
+import { Channels, type ChannelsOptions } from "../../../src/server/pubsub/channels.ts";
 import type { MessageHandler } from "../../../src/server/peer_link.ts";
 import { FakeClock } from "../fakes.ts";
 

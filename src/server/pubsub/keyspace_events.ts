@@ -13,7 +13,7 @@ import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Channels } from "./channels.ts";
 import type { ClientNotifications } from "./notifications.ts";
 import { MESSAGE_BYTES } from "./publish_flow.ts";
-import type { Touches, TouchListener } from "./touches.ts";
+import type { Touches, TouchListener } from "../clients/touches.ts";
 
 /** The letter of each class in notify-keyspace-events. */
 const LETTERS: Readonly<Record<EventClass, string>> = {

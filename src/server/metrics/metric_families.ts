@@ -1,26 +1,25 @@
 import process from "node:process";
-import type { Histogram } from "../base/histogram.ts";
-import { countSlots } from "../base/slots.ts";
-import type { ClusterStatus } from "../commands/server/cluster_view.ts";
-import { shortShardId } from "../commands/shards_view.ts";
-import { BALSA_VERSION } from "../constants.ts";
-import type { HttpCounts } from "../listeners/http/counts.ts";
-import type { RaftStatus } from "../raft/types.ts";
-import { RUNTIME_NAME, RUNTIME_VERSION } from "../runtime/runtime.ts";
-import type { RaftGroup } from "../server/group.ts";
-import type { CommandMetrics } from "../server/metrics/metrics.ts";
-import type { NodeStorage } from "../server/node_storage.ts";
-import type { Server } from "../server/server.ts";
-import { DEFAULT_TENANT } from "../storage/databases.ts";
+import type { Histogram } from "../../base/histogram.ts";
+import { countSlots } from "../../base/slots.ts";
+import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
+import { shortShardId } from "../../commands/shards_view.ts";
+import { BALSA_VERSION } from "../../constants.ts";
+import type { HttpCounts } from "./http_counts.ts";
+import type { RaftStatus } from "../../raft/types.ts";
+import { RUNTIME_NAME, RUNTIME_VERSION } from "../../runtime/runtime.ts";
+import type { RaftGroup } from "../group.ts";
+import type { CommandMetrics, SnapshotCounts } from "./metrics.ts";
+import type { NodeStorage } from "../node_storage.ts";
+import type { Server } from "../server.ts";
+import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import {
   hasEnded,
   type ShardId,
   type ShardState,
   slotsOf,
-} from "../storage/metadata/shard_state.ts";
+} from "../../storage/metadata/shard_state.ts";
 import type { TenantSeries } from "./metric_tenants.ts";
-import type { SnapshotCounts } from "./snapshot_transfer/snapshots.ts";
-import type { Stalls } from "../server/monitoring/stalls.ts";
+import type { Stalls } from "./stalls.ts";
 
 export interface MetricSources {
   readonly server: Pick<Server, "metrics" | "sessions" | "budget">;

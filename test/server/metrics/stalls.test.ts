@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { Stalls, type StallsOptions } from "../../../src/server/monitoring/stalls.ts";
+import { Stalls, type StallsOptions } from "../../../src/server/metrics/stalls.ts";
 
 type Work = keyof StallsOptions["workedMs"];
 const KINDS: Work[] = ["log-io", "command", "flush", "expire-cycle", "eviction-cycle", "requests"];

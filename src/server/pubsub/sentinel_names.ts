@@ -5,7 +5,7 @@ import { sentinelSection } from "../../commands/discovery/sentinel_port.ts";
 import type { SentinelView } from "../../commands/discovery/sentinel_view.ts";
 import type { ClusterStatus, ClusterView } from "../../commands/server/cluster_view.ts";
 import { tenantOf } from "../../storage/databases.ts";
-import type { PubSub } from "../clients/pubsub.ts";
+import type { PubSub } from "./pubsub.ts";
 import type { Channels } from "./channels.ts";
 
 /** The master name that Redis's documentation uses. */

@@ -22,7 +22,7 @@ import type { SettingsTable } from "../../storage/metadata/settings.ts";
 import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 import { hashPassword, type User, type UsersTable } from "../../storage/metadata/users.ts";
 import type { Limits } from "../limits.ts";
-import type { Answers } from "./answers.ts";
+import type { Answers } from "../clients/answers.ts";
 import {
   asFull,
   asUser,
@@ -33,9 +33,9 @@ import {
   withCounts,
   withoutUser,
 } from "../entries/run_as.ts";
-import { DEFAULT_CLIENT_TENANT } from "./client_tenant.ts";
-import type { Pending, Session } from "./session.ts";
-import { type ClientRequest, requestOf } from "./request.ts";
+import { DEFAULT_CLIENT_TENANT } from "../clients/client_tenant.ts";
+import type { Pending, Session } from "../clients/session.ts";
+import { type ClientRequest, requestOf } from "../clients/request.ts";
 import { DEFAULT_USER_NAME } from "../../constants.ts";
 import type { Logins } from "./logins.ts";
 import { type RenamedCommands, withOriginalName } from "../../commands/renamed.ts";

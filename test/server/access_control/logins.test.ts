@@ -4,7 +4,7 @@ import type { RunnableCommand } from "../../../src/commands/command.ts";
 import { resolve } from "../../../src/commands/table.ts";
 import { AWAY_MS } from "../../../src/constants.ts";
 import { InnerSession } from "../../../src/server/clients/inner_session.ts";
-import { Logins } from "../../../src/server/clients/logins.ts";
+import { Logins } from "../../../src/server/access_control/logins.ts";
 import { requestOf } from "../../../src/server/clients/request.ts";
 import type { ClientConnection } from "../../../src/server/clients/session.ts";
 

@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { globMatches } from "../../../src/commands/glob.ts";
-import { Patterns } from "../../../src/server/clients/patterns.ts";
+import { Patterns } from "../../../src/server/pubsub/patterns.ts";
 
 test("Patterns finds what a comparison with each would, and tries no unrelated one", () => {
   const long = "n".repeat(200);
