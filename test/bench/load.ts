@@ -34,8 +34,12 @@ const WRITTEN_OUT: ReadonlyMap<Load["command"], { keys: number; words: readonly 
   ]);
 
 /** Runs redis-benchmark on `port`, with random keys and values of 64 bytes. */
-export async function runLoad(port: number, load: Load): Promise<Measured> {
-  const words = ["-p", String(port), "-c", String(load.clients)];
+export async function runLoad(
+  port: number,
+  load: Load,
+  flags: readonly string[] = [],
+): Promise<Measured> {
+  const words = [...flags, "-p", String(port), "-c", String(load.clients)];
   words.push("-P", String(load.pipeline), "-n", String(load.requests), "-d", String(VALUE_BYTES));
   const written = WRITTEN_OUT.get(load.command);
   words.push("-r", String(written?.keys ?? KEYS), "--csv");
@@ -67,8 +71,8 @@ export function parseCsv(text: string, command: string): Measured {
 }
 
 /** Sets every key once, so that each GET finds a value. */
-export async function fill(port: number): Promise<void> {
-  const words = ["-p", String(port), "-c", "50", "-P", "16", "-n", String(3 * KEYS)];
+export async function fill(port: number, flags: readonly string[] = []): Promise<void> {
+  const words = [...flags, "-p", String(port), "-c", "50", "-P", "16", "-n", String(3 * KEYS)];
   words.push("-r", String(KEYS), "-d", String(VALUE_BYTES), "-t", "set", "--csv");
   await capture("redis-benchmark", words);
 }

@@ -27,6 +27,7 @@ import { benchHttp } from "./http.ts";
 import { fill, type Load, runLoad, SCRIPT } from "./load.ts";
 import { benchBulkLoad, benchMillionKeys } from "./million_keys.ts";
 import { benchLargeKeys } from "./large_keys.ts";
+import { benchManual } from "./manual.ts";
 import { benchMixes } from "./mixes.ts";
 import { benchDurability, benchOverview } from "./overview/overview.ts";
 import { type Memory, renderTable, type Row, rowName, type Sample, summarize } from "./report.ts";
@@ -58,6 +59,8 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 --steady --read-ms N [--limit-mb 256]: the same with data beyond memory, beside $KVROCKS
 
 --overview [--quick]: common commands beside Redis, in about nine minutes
+
+--manual [--quick] [--fsync-ms 2]: the manual's cluster, with TLS, backups and a proxy
 
 --proxy [--quick]: the rates of balsa proxy beside twemproxy; its memory, traffic and pauses
 
@@ -273,6 +276,8 @@ async function main(): Promise<void> {
       defaults: { type: "boolean", default: false },
       mixes: { type: "boolean", default: false },
       failover: { type: "boolean", default: false },
+      manual: { type: "boolean", default: false },
+      "fsync-ms": { type: "string", default: "2" },
       proxy: { type: "boolean", default: false },
       regions: { type: "boolean", default: false },
       tls: { type: "boolean", default: false },
@@ -299,6 +304,11 @@ async function main(): Promise<void> {
   if (values.overview || values.durability) {
     const effort = values.quick ? { rounds: 1, scale: 0.2 } : { rounds: ROUNDS, scale: 1 };
     const blocks = values.overview ? benchOverview(effort) : benchDurability(effort);
+    for await (const block of blocks) console.log(`${block}\n`);
+    return;
+  }
+  if (values.manual) {
+    const blocks = benchManual(values.quick ? 1 : ROUNDS, Number(values["fsync-ms"]));
     for await (const block of blocks) console.log(`${block}\n`);
     return;
   }

@@ -43,7 +43,7 @@ export async function* benchProxy(rounds: number): AsyncGenerator<string> {
   } MB`;
   for (const client of clients) client.close();
   yield await rates(await cluster.leader(), proxy, rounds);
-  yield await pauses(cluster, proxy, rounds);
+  yield await measurePauses(cluster, proxy, await RespClient.open(proxy.port), rounds);
   yield await idleTraffic(await cluster.leader());
   await Promise.all([proxy.stop(), cluster.kill()]);
   const samples: number[] = [];
@@ -145,8 +145,13 @@ async function crowdedPauseMs(): Promise<number> {
 }
 
 /** The longest wait of a client that counts, while the leader fails. */
-async function pauses(cluster: TestCluster, proxy: Server, rounds: number): Promise<string> {
-  const [client, clients] = [await RespClient.open(proxy.port), new StrictClients()];
+export async function measurePauses(
+  cluster: TestCluster,
+  proxy: Server,
+  client: RespClient,
+  rounds: number,
+): Promise<string> {
+  const clients = new StrictClients();
   let [count, longestMs] = [0, 0];
   clients.repeat(async () => {
     const startMs = performance.now();
