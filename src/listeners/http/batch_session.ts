@@ -19,13 +19,26 @@ const START: Position = { index: 0, position: 0 };
 
 export type BatchOptions = SessionOptions & Omit<ExecuteOptions, "consistency">;
 
-/** A session without a connection. It runs a list of commands in order and collects the replies. */
+/**
+ * Runs the commands of one HTTP request: a single command, a pipeline or a transaction. To the
+ * server it is a client like any other, but it collects its replies instead of writing them to a
+ * socket.
+ *
+ * `run` submits commands until the server accepts no more. The server calls `resume` when it does
+ * again, `deliver` with each reply, and `flush` at the end of a loop turn.
+ *
+ * Invariants:
+ * - Each command gets one reply, in order. If MULTI is refused, that error is the only reply.
+ * - Collected replies count towards `--replies-mb` until `run` resolves.
+ * - After a redirection to another shard, no further command starts here.
+ * - A change of the user's permissions applies to the remaining commands.
+ */
 export class BatchSession extends Session {
   readonly takesBothProtocols = true;
   readonly hasReadOnlyToken: boolean;
   readonly queryBufferBytes = 0;
   readonly outputBufferBytes = 0;
-  /** As Upstash's servers answer. */
+  /** A JSON path with `..` returns inner values first, as at Upstash. */
   override readonly deepestFirst = true;
   /** Set after large reads: further reads wait, so that other clients get their turn. */
   outputBlocked = false;
@@ -39,8 +52,9 @@ export class BatchSession extends Session {
   readonly #executeProxied: ((argv: readonly Bytes[]) => boolean) | undefined;
   /** The first redirection. It is also the reply of all commands that have not begun. */
   #redirection: ErrorReply | undefined;
+  /** The index of the next command to submit. */
   #next = 0;
-  readonly #held: HeldReplies;
+  readonly #heldReplies: HeldReplies;
   /** The total size of all replies so far. */
   #heldBytes = 0;
   /** Bytes read since the last pause, including refused replies. */
@@ -52,7 +66,7 @@ export class BatchSession extends Session {
     super(options);
     this.#server = server;
     this.#commands = commands;
-    this.#held = new HeldReplies(server.answers.unread);
+    this.#heldReplies = new HeldReplies(server.answers.unread);
     this.authenticated = true;
     this.db = options.db ?? 0;
     this.enter(options.tenant ?? DEFAULT_CLIENT_TENANT);
@@ -81,15 +95,19 @@ export class BatchSession extends Session {
     this.restriction = this.#server.access.restrictionOf(user);
   }
 
-  /** Runs the commands. */
+  /** Runs the commands. Resolves to their replies, and the log position after the last. */
   run(): Promise<Outcome> {
     return new Promise((resolve) => {
       this.#resolve = resolve;
       this.#server.access.listeners.add(this.#onUsersChanged);
-      this.#work();
+      this.#submitCommands();
     });
   }
 
+  /**
+   * Collects a reply, or an error in its place if there is no memory for it. Returns false if the
+   * read should instead wait for memory and run again.
+   */
   override deliver(reply: Reply, onNoSpace?: OnNoSpace): boolean {
     const { answers: { unread }, metrics } = this.#server;
     const bytes = memoryBytes(reply);
@@ -107,7 +125,7 @@ export class BatchSession extends Session {
       return this.deliver(refusal);
     }
     this.#heldBytes += bytes;
-    this.#replies.push(this.#held.add(reply, bytes));
+    this.#replies.push(this.#heldReplies.add(reply, bytes));
     if (this.#replies.length === this.#commands.length) this.#position = this.#server.position;
     return true;
   }
@@ -123,7 +141,7 @@ export class BatchSession extends Session {
       this.outputBlocked = false;
       this.#readBytes = 0;
       this.#server.resumeReads(this);
-      this.#work();
+      this.#submitCommands();
     }, this.#readBytes / READ_BYTES_PER_MS);
   }
 
@@ -132,7 +150,7 @@ export class BatchSession extends Session {
   }
 
   override resume(): void {
-    this.#work();
+    this.#submitCommands();
   }
 
   override flush(): void {
@@ -143,7 +161,10 @@ export class BatchSession extends Session {
     this.closed = true;
   }
 
-  #work(): void {
+  /**
+   * Submits commands until one must wait. Ends a batch that is empty or whose MULTI was refused.
+   */
+  #submitCommands(): void {
     // Checked before each command, as this function is called again after the refusal.
     while (this.#next < this.#commands.length && !this.#isRefusedTransaction()) {
       if (this.outputBlocked || !this.#execute(this.#commands[this.#next])) return;
@@ -154,6 +175,7 @@ export class BatchSession extends Session {
     this.#end();
   }
 
+  /** Returns false if the command must wait, and be submitted again. */
   #execute(argv: readonly Bytes[]): boolean {
     if (this.#redirection !== undefined) {
       if (!this.idle) return false;
@@ -175,7 +197,7 @@ export class BatchSession extends Session {
     this.#server.access.listeners.delete(this.#onUsersChanged);
     // Release the replies now: the response that contains them counts them next, before anything
     // else runs.
-    this.#held.release();
+    this.#heldReplies.release();
     this.#server.ended(this);
     this.#resolve?.({ replies: this.#replies, position: this.#position });
     // Parts of the server refer to their latest session until another one comes.

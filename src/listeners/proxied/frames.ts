@@ -1,10 +1,18 @@
-// A frame is a header, some f64 and a payload. The header has, by its format:
-// shared: `type u8, count of f64 u8, length of the payload u32, flags u16, stream u32`
-// single: `type u8, flags u8, length of the payload u32`, and always five f64
+// The framing between `balsa proxy` and a node. One connection carries many clients, each as a
+// numbered stream. This file encodes and splits frames; wire.ts defines their types and meaning.
+//
+// A frame is a header, a list of numbers (f64, such as stream offsets) and a payload, big-endian.
+// The header depends on the connection's format:
+//
+//   shared   type u8, count of numbers u8, payload length u32, flags u16, stream u32
+//   single   type u8, flags u8, payload length u32
+//
+// `single` is the format of release 0.6.0. It has one stream, and always five numbers.
 
 import { Buffer } from "node:buffer";
 import type { Format, Mark } from "./wire.ts";
 
+/** The size of the header, and so the offset of the numbers. */
 const NUMBERS_AT = { shared: 12, single: 6 } as const;
 const SINGLE_NUMBERS = 5;
 /** The memory of a chunk besides its bytes. */
@@ -41,8 +49,17 @@ export function encodeHeader(view: DataView, at: number, format: Format, frame: 
   return at + 8 * count;
 }
 
-/** Cuts a connection's bytes into frames. Its getters describe the frame that `next` has found. */
+/**
+ * Splits a connection's bytes into frames: `push` a chunk, then call `next` until it returns false.
+ * It is a cursor, to avoid an object for each frame: the getters describe the current frame, and
+ * are valid until the following `next`.
+ *
+ * Invariants:
+ * - The current frame is complete, and contiguous in `#buffer`.
+ * - A payload above the limit is detected from its header, before it is buffered.
+ */
 export class FrameInput {
+  /** Whether `next` has met a payload above the limit. No further frame can be read. */
   isTooLong = false;
   readonly #isShared: boolean;
   readonly #numbersAt: number;
@@ -50,9 +67,9 @@ export class FrameInput {
   #buffer: Buffer = NOTHING;
   #view = NO_VIEW;
   /** Where the current frame and its payload begin, and where they end. */
-  #at = 0;
+  #frameAt = 0;
   #payloadAt = 0;
-  #end = 0;
+  #frameEnd = 0;
   /** Later chunks. Only a frame that spans several is copied. */
   #chunks: Buffer[] = [];
   #chunksBytes = 0;
@@ -70,59 +87,62 @@ export class FrameInput {
 
   /** Call it only when `next` has returned false. */
   push(chunk: Buffer): void {
-    if (this.#buffer.length === 0) return this.#read(chunk);
+    if (this.#buffer.length === 0) return this.#setBuffer(chunk);
     this.#chunks.push(chunk);
     this.#chunksBytes += chunk.length;
   }
 
   /** Drops all input. */
   clear(): void {
-    this.#read(NOTHING);
+    this.#setBuffer(NOTHING);
     this.#chunksBytes = this.#chunks.length = 0;
   }
 
   /** Goes to the next frame. Returns false if that is incomplete or too long. */
   next(): boolean {
-    if (this.#end === this.#buffer.length) {
-      this.#read(this.#chunks.shift() ?? NOTHING);
+    if (this.#frameEnd === this.#buffer.length) {
+      this.#setBuffer(this.#chunks.shift() ?? NOTHING);
       this.#chunksBytes -= this.#buffer.length;
     }
-    if (!this.#has(this.#numbersAt)) return false;
-    const count = this.#isShared ? this.#buffer[this.#end + 1] : SINGLE_NUMBERS;
+    if (!this.#gather(this.#numbersAt)) return false;
+    const count = this.#isShared ? this.#buffer[this.#frameEnd + 1] : SINGLE_NUMBERS;
     const headerBytes = this.#numbersAt + 8 * count;
-    const payloadBytes = this.#view.getUint32(this.#end + 2);
+    const payloadBytes = this.#view.getUint32(this.#frameEnd + 2);
     this.isTooLong = payloadBytes > this.#payloadBytesMax;
-    if (this.isTooLong || !this.#has(headerBytes + payloadBytes)) return false;
-    this.#at = this.#end;
-    this.#payloadAt = this.#at + headerBytes;
-    this.#end = this.#payloadAt + payloadBytes;
+    if (this.isTooLong || !this.#gather(headerBytes + payloadBytes)) return false;
+    this.#frameAt = this.#frameEnd;
+    this.#payloadAt = this.#frameAt + headerBytes;
+    this.#frameEnd = this.#payloadAt + payloadBytes;
     return true;
   }
 
   get type(): number {
-    return this.#buffer[this.#at];
+    return this.#buffer[this.#frameAt];
   }
 
   get flags(): number {
-    return this.#isShared ? this.#view.getUint16(this.#at + 6) : this.#buffer[this.#at + 1];
+    return this.#isShared
+      ? this.#view.getUint16(this.#frameAt + 6)
+      : this.#buffer[this.#frameAt + 1];
   }
 
   get stream(): number {
-    return this.#isShared ? this.#view.getUint32(this.#at + 8) : 1;
+    return this.#isShared ? this.#view.getUint32(this.#frameAt + 8) : 1;
   }
 
-  /** It shares its memory with the frames of other streams. */
+  /** A view of the received chunk. Keeping it keeps the whole chunk in memory. */
   get payload(): Buffer {
-    return this.#payloadAt === this.#end
+    return this.#payloadAt === this.#frameEnd
       ? NOTHING
-      : this.#buffer.subarray(this.#payloadAt, this.#end);
+      : this.#buffer.subarray(this.#payloadAt, this.#frameEnd);
   }
 
   /** The whole frame. It shares its memory, as `payload` does. */
   get encoded(): Buffer {
-    return this.#buffer.subarray(this.#at, this.#end);
+    return this.#buffer.subarray(this.#frameAt, this.#frameEnd);
   }
 
+  /** The flags and numbers of a `data` or `state` frame from a node, by name. */
   get mark(): Mark {
     return {
       flags: this.flags,
@@ -137,22 +157,28 @@ export class FrameInput {
 
   /** 0 if the frame has fewer numbers. */
   number(index: number): number {
-    const at = this.#at + this.#numbersAt + 8 * index;
+    const at = this.#frameAt + this.#numbersAt + 8 * index;
     return at < this.#payloadAt ? this.#view.getFloat64(at) : 0;
   }
 
-  #read(buffer: Buffer): void {
+  #setBuffer(buffer: Buffer): void {
     this.#buffer = buffer;
     this.#view = buffer === NOTHING ? NO_VIEW : viewOf(buffer);
-    this.#end = 0;
+    this.#frameEnd = 0;
   }
 
-  #has(bytes: number): boolean {
-    const left = this.#buffer.length - this.#end;
+  /**
+   * Makes the next `bytes` contiguous in `#buffer`. Returns false if they have not all arrived. As
+   * `next` follows each `push`, only the last chunk can reach beyond them.
+   */
+  #gather(bytes: number): boolean {
+    const left = this.#buffer.length - this.#frameEnd;
     if (left >= bytes) return true;
     if (left + this.#chunksBytes < bytes) return false;
     const last = this.#chunks.at(-1)!;
-    this.#read(Buffer.concat([this.#buffer.subarray(this.#end)].concat(this.#chunks), bytes));
+    this.#setBuffer(
+      Buffer.concat([this.#buffer.subarray(this.#frameEnd)].concat(this.#chunks), bytes),
+    );
     this.#chunksBytes -= bytes - left;
     this.#chunks = this.#chunksBytes === 0 ? [] : [last.subarray(-this.#chunksBytes)];
     return true;

@@ -3,17 +3,26 @@ import type { DataCommand } from "../../commands/command.ts";
 import { since } from "../../commands/since.ts";
 import { SINCE } from "../../state_versions.ts";
 
-/**
- * `STREAM_NAME step word …`:
- * - `begin`: a full sync begins, and the stream if there is none.
- * - `made`: the file of a full sync is made.
- * - `ping`: replicas are there.
- * - `publish channel message`, `spublish channel message`: a client has sent a message.
- * - `idle`: no replica has been there for some time. `resume`: one continues.
- * - `off`: the stream ends.
- */
+/** The name of `STREAM` in the log. */
 export const STREAM_NAME = "\0stream";
 
+/**
+ * The internal command that controls the replication stream, which Redis replicas read after PSYNC.
+ * It has nothing to do with the stream data type.
+ *
+ * Every node derives that stream from the log, and must have the same bytes at the same offsets, so
+ * that a replica can resume at any node. So whatever else changes the stream goes through the log
+ * too, as `STREAM_NAME step [word …]`. `StreamPosition` describes the state that the steps change.
+ *
+ * - `begin`: a full sync begins. If the stream is off, a new one starts at offset 0.
+ * - `made`: the RDB file of that full sync is complete.
+ * - `ping`: replicas are still connected. Sends them a PING.
+ * - `publish channel message`, `spublish channel message`: sends them a client's message.
+ * - `idle`: no replica has been connected for some time, so `memory` writes need not wait for
+ *   disks.
+ * - `resume`: a replica continues from its offset, which ends the idle state.
+ * - `off`: the stream ends. The next replica needs a full sync.
+ */
 export const STREAM: DataCommand = since(SINCE.redisReplication, {
   name: "psync",
   arity: -2,

@@ -48,7 +48,23 @@ export function databasePath(logPath: string, number: number): string {
   return number === 0 ? logPath : logPath.replace(/(\.db)?$/, `-${number}$1`);
 }
 
-/** The databases of a log, which take the appends in turn. See README.md in this folder. */
+/**
+ * Spreads the Raft log over several SQLite databases, so that most entries are written to disk only
+ * once. In a single database, a checkpoint would copy each from the -wal file. Here a full database
+ * is left as it is until its entries are compacted, and is then emptied and reused.
+ *
+ * A database is in one of three states:
+ * - active: it takes all appends;
+ * - sealed: it was active, and still has live entries (neither compacted nor truncated);
+ * - unused: it has no live entries, and may become the next active one.
+ *
+ * Invariants, also after a crash at any point:
+ * - The active database is the one with the highest `turn.number` in its `meta` table. A switch is
+ *   one transaction in the next database, which writes a higher number.
+ * - The active database alone records which others are sealed, and where their live entries end. So
+ *   no change of the log needs a transaction over two files.
+ * - Only an unused database is emptied.
+ */
 export class LogRotation {
   /** The database that takes all writes. */
   active: LogDatabase;
@@ -59,8 +75,8 @@ export class LogRotation {
   #sealed: readonly Sealed[] = [];
   /** The unused database that a LogWriter was asked to empty. */
   #emptied: LogDatabase | undefined;
-  /** Whether it was asked to create the next database. */
-  #isCreated = false;
+  /** Whether a LogWriter was asked to create the next database. */
+  #isNextCreated = false;
   #databaseBytes: number;
   /** Estimates for the active database: its rows, its -wal file, and the rows in that file. */
   #usedBytes = 0;
@@ -155,8 +171,8 @@ export class LogRotation {
   }
 
   /**
-   * The next step toward a switch that is due soon, for the next job of a LogWriter. It has the
-   * many fsyncs of creating and emptying a database, which the switch would otherwise wait for.
+   * When the active database is nearly full, returns a job for the LogWriter's thread: to create or
+   * to empty the next database. Both take many fsyncs, which the switch would otherwise wait for.
    */
   preparation(): Preparation | undefined {
     if (this.#emptied !== undefined || this.#fullShare < PREPARED_SHARE) return undefined;
@@ -167,14 +183,14 @@ export class LogRotation {
 
   #prepare(): Preparation | undefined {
     const next = this.#databases.find((each) => this.#isUnused(each)) ??
-      (this.#isCreated ? this.#add() : undefined);
+      (this.#isNextCreated ? this.#add() : undefined);
     if (next !== undefined) {
       next.share();
       return { empties: this.#emptied = next };
     }
     const path = this.#clearNextPath();
     if (path === undefined) return undefined;
-    this.#isCreated = true;
+    this.#isNextCreated = true;
     return { creates: { path, salt: this.active.meta.format.salt } };
   }
 
@@ -216,6 +232,7 @@ export class LogRotation {
     for (const database of this.#databases) database.close();
   }
 
+  /** How full the active database is: at 1, a switch is due. */
   get #fullShare(): number {
     return Math.max(this.#usedBytes, this.#walBytes) / this.#databaseBytes;
   }
@@ -244,6 +261,7 @@ export class LogRotation {
     return database;
   }
 
+  /** Opens the databases after log.db, checks them, and finds the active one. */
   #load(): void {
     const { salt, databases = 1 } = this.active.meta.format;
     for (let number = 1; number < databases; number++) {
@@ -289,8 +307,10 @@ export class LogRotation {
   #add(): LogDatabase | undefined {
     const { disk } = this.#options;
     const number = this.#databases.length;
-    const path = this.#isCreated ? databasePath(this.#options.path, number) : this.#clearNextPath();
-    this.#isCreated = false;
+    const path = this.#isNextCreated
+      ? databasePath(this.#options.path, number)
+      : this.#clearNextPath();
+    this.#isNextCreated = false;
     if (path === undefined) return undefined;
     const { meta } = this.#databases[0];
     const { salt } = meta.format;
@@ -328,6 +348,7 @@ export class LogRotation {
     else database.rows.deleteOldest(index);
   }
 
+  /** Seals the active database at `lastIndex`, and activates the empty `next`. */
   #switchTo(next: LogDatabase, lastIndex: number): void {
     const { meta } = this.active;
     const last = { database: this.#databases.indexOf(this.active), last: lastIndex };

@@ -14,22 +14,33 @@ import { unlessDamaged } from "../sqlite/errors.ts";
 import { readPragma } from "../sqlite/open.ts";
 import { writeFirstPage } from "./schema.ts";
 
-/** The intact rows of a damaged log. It changes the files, so give it a copy. */
+/**
+ * Reads what is left of a damaged Raft log, for `balsa salvage`. A node refuses such a log; this
+ * class opens each of its databases (see ../log/rotation.ts) as far as it can. It overwrites
+ * damaged headers and WAL checksums so that SQLite accepts the files, so give it a copy.
+ *
+ * Invariants:
+ * - Entries come only from rows whose own checksum is valid.
+ * - They have consecutive indexes, and their terms never decrease. Nothing after a gap is returned.
+ *
+ * `lastIndex` and `mayLackEnd` let the caller report what was lost.
+ */
 export class SalvagedLog {
-  /** The highest index that a row or the witness names. */
+  /** The highest index known to have existed, from a row or the file of ../log/witness.ts. */
   readonly lastIndex: number = 0;
   /** Whether damage may hide entries after `lastIndex`. */
   readonly mayLackEnd: boolean = false;
   readonly #databases: SqlDatabase[] = [];
   readonly #rows: readonly LogRows[];
 
-  /** `incarnation`: that of the last start of the node, or 0. */
+  /** `incarnation`: the number of the node's last start, or 0 if it is unknown. */
   constructor(driver: SqliteDriver, logPath: string, incarnation: number) {
     this.lastIndex = readLogWitness(SYSTEM_DISK, dirname(logPath))?.lastIndex ?? 0;
     for (let number = 0; number < DATABASES_MAX; number++) {
       const path = databasePath(logPath, number);
       if (!SYSTEM_DISK.size(path)) continue;
       if (findWalDamage(SYSTEM_DISK, path) !== undefined) {
+        // SQLite would drop all frames after the damaged one, although their rows may be intact.
         const wal = readFileSync(`${path}-wal`);
         acceptAllFrames(wal);
         writeFileSync(`${path}-wal`, wal);
@@ -46,8 +57,10 @@ export class SalvagedLog {
     const [format] = this.#databases.flatMap((sql) =>
       unlessDamaged(() => new LogMeta(sql).format) ?? []
     );
+    // A missing database may have had the newest entries.
     this.mayLackEnd ||= !SYSTEM_DISK.size(logPath) ||
       this.#databases.length < (format?.databases ?? 1);
+    // If no database records the last start, these files are older than the node's state.
     this.mayLackEnd ||= !this.#databases.some((sql) =>
       (unlessDamaged(() => new LogMeta(sql).read("identity"))?.incarnation ?? 0) >= incarnation
     );
@@ -58,18 +71,19 @@ export class SalvagedLog {
 
   /** The entries after a position, up to the first that is missing. */
   *after({ index, term }: Pick<Entry, "index" | "term">): Generator<Entry> {
-    const held: (LogRow | undefined)[] = [];
-    const ends = this.#rows.map((rows) =>
+    // The record of which database has which entries may be damaged, so all are searched.
+    const currentRows: (LogRow | undefined)[] = [];
+    const lastIndexes = this.#rows.map((rows) =>
       unlessDamaged(() => rows.atOrBefore(Number.MAX_SAFE_INTEGER)?.last ?? 0) ?? Infinity
     );
     for (index++;; index++) {
       let found: Entry | undefined;
       for (const [at, rows] of this.#rows.entries()) {
-        if (index > (held[at]?.last ?? 0) && index <= ends[at]) {
-          held[at] = unlessDamaged(() => rows.atOrBefore(index));
+        if (index > (currentRows[at]?.last ?? 0) && index <= lastIndexes[at]) {
+          currentRows[at] = unlessDamaged(() => rows.atOrBefore(index));
         }
-        const entry = held[at]?.entries[index - held[at].first];
-        // A sealed database keeps entries that a later leader has replaced.
+        const entry = currentRows[at]?.entries[index - currentRows[at].first];
+        // A sealed database keeps entries that a later leader has replaced: the highest term wins.
         if (entry !== undefined && entry.term >= term) [found, term] = [entry, entry.term];
       }
       if (found === undefined) return;
@@ -94,7 +108,10 @@ function openIfValid(driver: SqliteDriver, path: string): SqlDatabase | undefine
   return undefined;
 }
 
-/** The roots of the tables follow the first page, in the order of the schema. */
+/**
+ * Rebuilds a damaged first page, which has SQLite's header and schema, and opens the database. That
+ * is possible because the roots of the two tables are always pages 2 and 3.
+ */
 function withNewFirstPage(driver: SqliteDriver, path: string): SqlDatabase | undefined {
   const [log, meta] = LOG_SCHEMA.split(";").map((sql) => sql.trim());
   writeFirstPage(path, {
