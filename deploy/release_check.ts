@@ -52,7 +52,7 @@ try {
     executableWay(executable ?? join(ROOT, "dist/balsa")),
   ];
   if (installed !== undefined) {
-    await check("the package has the files that its README links to", () => hasLinked(installed));
+    await check("the package has the files that its pages link to", () => hasLinked(installed));
     await check("bunx balsa beside the Node.js on the PATH", () => runsWithBunx(installed));
   }
   for (const way of ways) await check(`${way.name}: SET over RESP and HTTP`, () => serves(way));
@@ -128,10 +128,12 @@ function packageWays(cwd: string): Way[] {
 
 function hasLinked(cwd: string): void {
   const root = join(cwd, "node_modules/balsa");
-  const links = readFileSync(join(root, "README.md"), "utf8").matchAll(/\]\(([^):#]+)[)#]/g);
-  const missing = [...links].map(([, path]) => path).filter((path) =>
-    !existsSync(join(root, path))
-  );
+  const pages = readdirSync(root, { recursive: true, encoding: "utf8" })
+    .filter((path) => path.endsWith(".md"));
+  const missing = pages.flatMap((page) =>
+    [...readFileSync(join(root, page), "utf8").matchAll(/\]\(([^):#]+)[)#]/g)]
+      .map(([, target]) => join(dirname(page), target))
+  ).filter((path) => !existsSync(join(root, path)));
   if (missing.length > 0) throw new Error(`missing: ${missing.join(", ")}`);
 }
 

@@ -82,7 +82,10 @@ describe("the documentation", () => {
     expect(broken).toEqual([]);
   });
 
-  test("its links lead to files", () => {
+  test("its links lead to files, also within the npm package", () => {
+    const globs = ["README.md", "LICENSE", ...JSON.parse(page("package.json")).files]
+      .map((pattern) => new Bun.Glob(`${pattern}{,/**}`));
+    const isPacked = (path: string) => globs.some((glob) => glob.match(path));
     const pages = execFileSync("git", ["ls-files", "-co", "--exclude-standard", "*.md"], {
       cwd: fileURLToPath(new URL("../..", import.meta.url).href),
       encoding: "utf8",
@@ -91,6 +94,7 @@ describe("the documentation", () => {
       [...page(path).matchAll(/\]\(([^)#:]+)(#[^)]*)?\)/g)]
         .map(([, target]) => join(dirname(path), target))
         .filter((target) =>
+          (isPacked(path) && !isPacked(target)) ||
           !existsSync(fileURLToPath(new URL(`../../${target}`, import.meta.url).href))
         )
         .map((target) => `${path}: ${target}`)

@@ -14,7 +14,7 @@ import {
 import { startNode } from "./run_balsa.ts";
 
 test("the README's examples answer so", async () => {
-  const { respPort, httpPort, dispose } = await startNode();
+  const { respPort, httpPort, directory, dispose } = await startNode();
   try {
     const page = readFileSync(join(ROOT, "README.md"), "utf8");
     const shown = /```console\n(.*?)```/s.exec(page)![1];
@@ -26,6 +26,11 @@ test("the README's examples answer so", async () => {
       answers += `${line}\n${output.trimEnd()}\n`;
     }
     expect(answers).toBe(shown);
+
+    await runToEnd([...balsaCommand(DEFAULT_RUNTIME)!, "snapshot", "-p", `${respPort}`]);
+    const [, query, rows] = /^\$ (sqlite3 .*)\n([^`]*)/m.exec(page)!;
+    const { output } = await runToEnd(["sh", "-c", query.replace("balsa-data", directory)]);
+    expect(output).toBe(rows);
   } finally {
     await dispose();
   }

@@ -1,11 +1,12 @@
-// Runs the programs of docs/clients.md on the manual's cluster.
-import { afterAll, beforeAll, expect } from "bun:test";
+// Runs the programs of docs/clients.md, and the manual's proxy commands, on the manual's cluster.
+import { afterAll, beforeAll, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { testWhere, testWith } from "../../machine.ts";
 import { cleanupAll, ROOT, scratchDirectory } from "../harness.ts";
 import { ManualCluster } from "../manual_cluster.ts";
+import { startProxy } from "../proxy/harness.ts";
 import {
   GO,
   GO_FLAGS,
@@ -45,6 +46,20 @@ async function expectVisits(command: readonly string[]): Promise<void> {
     expect(output.split("\n")).toContain(`${41 + i}`);
   }
 }
+
+test.each(["clients", "proxy", "jobs"])("the proxy commands of %s.md", async (name) => {
+  const page = readFileSync(join(ROOT, `docs/${name}.md`), "utf8").replaceAll("\\\n", "");
+  const commands = [...page.matchAll(/^balsa proxy --nodes \S+(.*)/gm)];
+  expect(commands).not.toBeEmpty();
+  for (const [, rest] of commands) {
+    const flags = rest.replace("ca.pem", cluster.caFile).match(/\S+/g) ?? [];
+    const proxy = await startProxy(cluster.nodes.map(({ port }) => port), flags);
+    const client = await cluster.connect(proxy);
+    expect(await client.command("SET", "page", name)).toBe("OK");
+    client.close();
+    await proxy.stop();
+  }
+});
 
 testWith("node")("the example in JavaScript", async () => {
   symlinkSync(join(ROOT, "node_modules"), join(directory, "node_modules"));
