@@ -15,6 +15,7 @@ import {
 import { TestCluster } from "../system/cluster/cluster.ts";
 import { RespClient } from "../system/resp_client.ts";
 import { benchFailover, type FailoverRow, measureFailover, renderFailover } from "./failover.ts";
+import { benchBackupFiles } from "./backup_files.ts";
 import { benchBackups } from "./backups.ts";
 import { benchCold } from "./cold.ts";
 import { benchCosts } from "./costs.ts";
@@ -75,7 +76,7 @@ const HELP = `bun run bench [--nodes 3] [--quick] [--out FILE]: SET and GET besi
 
 Instead of these: --streams, --scripts, --mixes [--nodes 3], --http, --tls, --growth, --ceiling,
 --costs, --large-keys, --start, --slow-disk, --small-machine, --million, --backups, --files,
---failover, --scaling, --bulk, --search, --types, --shards [writes|move|large-key].
+--backup-files, --failover, --scaling, --bulk, --search, --types, --shards [writes|move|large-key].
 BALSA_RUNTIME=deno|binary|node measures another runtime; test/bench/README.md has the details.`;
 
 /** The subject of the table. */
@@ -261,6 +262,7 @@ async function main(): Promise<void> {
       start: { type: "boolean", default: false },
       stalls: { type: "boolean", default: false },
       backups: { type: "boolean", default: false },
+      "backup-files": { type: "boolean", default: false },
       files: { type: "boolean", default: false },
       "read-ms": { type: "string" },
       scaling: { type: "boolean", default: false },
@@ -359,6 +361,10 @@ async function main(): Promise<void> {
   }
   if (values.backups) {
     console.log(`\n${await benchBackups(values.quick ? 0.2 : 1)}`);
+    return;
+  }
+  if (values["backup-files"]) {
+    console.log(`\n${await benchBackupFiles(values.quick ? 0.01 : 1)}`);
     return;
   }
   if (values.files) {

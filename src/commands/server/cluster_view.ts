@@ -79,6 +79,12 @@ export interface BackupStatus {
   readonly error?: string;
   /** Whether `error` only says that work in progress takes long. */
   readonly isSlow?: boolean;
+  /** Absent unless the location is nearly full. */
+  readonly lowSpace?: {
+    readonly unit: "bytes" | "files";
+    readonly free: number;
+    readonly needed: number;
+  };
 }
 
 /** Something that an operator should act on. */

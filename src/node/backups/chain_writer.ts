@@ -4,10 +4,9 @@ import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { BackupConfig } from "../../server/config.ts";
 import type { Point } from "./archive.ts";
-import { audit, intact, type Unusable } from "./audit.ts";
+import { audit, COMPARED_ENTRIES, intact, type Unusable } from "./audit.ts";
 import { type Author, snapshotDirectory, type SnapshotRef, wholeMs } from "./layout.ts";
 import type { BackupObjects } from "./objects.ts";
-import { prune } from "./prune.ts";
 import type { Shipper } from "./shipper.ts";
 import { publish, uploadParts } from "./snapshot_upload.ts";
 import type { BackupSource, SourceSnapshot } from "./source.ts";
@@ -17,7 +16,6 @@ const AUDIT_INTERVALS = 15;
 const AUDIT_MS_MAX = 600_000;
 /** The interval between listings grows in proportion to the number of objects, in units of this. */
 const AUDIT_OBJECTS = 2000;
-const PRUNE_MS = 3_600_000;
 const LOG_WAIT_MS = 20;
 
 export interface ChainOptions
@@ -38,6 +36,8 @@ export interface ChainOwner {
   retryMs(): number;
   /** Asks for the next segment now, as a snapshot waits for it. */
   hurryLog(): void;
+  /** Protects the parts of a snapshot from pruning, until its upload has ended. */
+  uploadBegins(directory: string): void;
 }
 
 /** A stored chain has a snapshot, and a new one begins with an open snapshot of this node. */
@@ -54,7 +54,7 @@ export class Abandoned extends Error {
   }
 }
 
-/** The snapshots, audits and pruning of a chain that this leader appends to, until it is closed. */
+/** The snapshots and audits of a chain that this leader appends to, until it is closed. */
 export class ChainWriter {
   readonly kind = "writing";
   readonly shipper: Shipper;
@@ -62,10 +62,12 @@ export class ChainWriter {
   snapshot: Point | undefined;
   /** Why the last attempt to write a snapshot failed. */
   error: string | undefined;
+  /** Its next snapshot needs no log before this index. */
+  neededIndex = 0;
   readonly #options: ChainOptions;
   readonly #owner: ChainOwner;
   /** When each kind of work is due, on the monotonic clock. */
-  readonly #dueMs = { snapshot: 0, prune: 0, audit: 0 };
+  readonly #dueMs = { snapshot: 0, audit: 0 };
   /** The first snapshot of a new chain, until its upload begins. */
   #opened: SourceSnapshot | undefined;
   #isClosed = false;
@@ -85,11 +87,10 @@ export class ChainWriter {
     this.#planAudit(start.objectCount);
   }
 
-  /** Starts a snapshot or a pruning, if one is due. The result never rejects. */
-  startDueWork(nowMs: number): Promise<void> | undefined {
+  /** Starts a snapshot, if one is due. The result never rejects. */
+  startDueSnapshot(nowMs: number): Promise<void> | undefined {
     const hasNewEntries = this.shipper.position > (this.snapshot?.index ?? -1);
-    if (nowMs >= this.#dueMs.snapshot && hasNewEntries) return this.#writeSnapshot();
-    return this.snapshot !== undefined && nowMs >= this.#dueMs.prune ? this.#prune() : undefined;
+    return nowMs >= this.#dueMs.snapshot && hasNewEntries ? this.#writeSnapshot() : undefined;
   }
 
   /** Retries a failed first snapshot at once, since nothing can be restored without it. */
@@ -138,10 +139,10 @@ export class ChainWriter {
       this.#check();
       this.error = undefined;
       this.#dueMs.snapshot = clock.monotonicMs() + snapshotEveryMs;
-      this.#dueMs.prune = 0;
     } catch (error) {
       if (this.#isClosed) return;
       this.error = `a snapshot failed: ${messageOf(error)}`;
+      this.neededIndex = this.shipper.position - COMPARED_ENTRIES;
       this.#dueMs.snapshot = this.#owner.retryMs();
       warn("backup failed, retrying", this.error);
     }
@@ -158,6 +159,7 @@ export class ChainWriter {
     const logTimeMs = snapshot.copy.logTimeMs || source.logTimeMs();
     const taken = { ...snapshot.copy, timeMs, logTimeMs };
     const directory = snapshotDirectory(this.shipper.chain, taken, randomHex(entropy, 4));
+    this.#owner.uploadBegins(directory);
     const options = { objects, clock, directory, check: () => this.#check() };
     const stored = await uploadParts(snapshot, options).finally(() => snapshot.reader.close());
     // The log must reach a snapshot before it counts: the next leader continues after both.
@@ -170,22 +172,6 @@ export class ChainWriter {
     if (this.snapshot === undefined) this.#planAudit(0);
     this.snapshot = { index, timeMs };
     logger.info("snapshot backed up", { index });
-  }
-
-  async #prune(): Promise<void> {
-    const { objects: { store }, source, keep, clock, warn } = this.#options;
-    this.#dueMs.prune = clock.monotonicMs() + PRUNE_MS;
-    await prune({
-      store,
-      chain: this.shipper.chain,
-      term: this.#owner.author.term,
-      keep,
-      logTimeMs: source.logTimeMs(),
-      wallOffsetMs: source.applied().wall.offsetMs,
-      check: () => this.#check(),
-    }).catch((error) => {
-      if (!this.#isClosed) warn("old backups cannot be deleted", messageOf(error));
-    });
   }
 
   #check(): void {

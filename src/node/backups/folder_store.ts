@@ -1,9 +1,12 @@
 import { randomBytes } from "node:crypto";
-import { mkdir, open, readdir, readFile, rename, rm, rmdir, stat, unlink } from "node:fs/promises";
+import type { Stats } from "node:fs";
+import { mkdir, open, readFile, rename, rm, rmdir, stat, statfs, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import process from "node:process";
+import { sortedNames } from "../../runtime/sorted_names.ts";
+import { spaceOf } from "../../storage/file_system.ts";
 import type { Mount } from "./mount.ts";
-import type { BackupStore, StoredObject } from "./store.ts";
+import type { BackupStore, StoredObject, StoreSpace } from "./store.ts";
 
 const TEMPORARY = /^\.tmp-/;
 /** How many files of a listing are measured at the same time. */
@@ -41,7 +44,11 @@ export class FolderStore implements BackupStore {
     }
     await this.#mount?.mark();
     const made = await mkdir(directory, { recursive: true, mode: 0o700 });
-    await write(path, bytes);
+    await write(path, bytes).catch(async (error) => {
+      // Each attempt to upload a snapshot has a new directory.
+      await this.#removeEmptyParents(name);
+      throw error;
+    });
     // Each new directory is an entry of the one above it.
     for (let at = directory; made !== undefined && at.length >= made.length; at = dirname(at)) {
       await syncDirectory(dirname(at));
@@ -56,7 +63,15 @@ export class FolderStore implements BackupStore {
 
   async remove(name: string): Promise<void> {
     await unlessMissing(unlink(join(this.#path, name)));
-    // Only empty directories are removed.
+    await this.#removeEmptyParents(name);
+  }
+
+  async space(): Promise<StoreSpace> {
+    const counts = await statfs(this.#path);
+    return { ...spaceOf(this.#path, counts), freeFiles: counts.ffree, totalFiles: counts.files };
+  }
+
+  async #removeEmptyParents(name: string): Promise<void> {
     for (let at = dirname(name); at !== "."; at = dirname(at)) {
       if (!await rmdir(join(this.#path, at)).then(() => true, () => false)) return;
     }
@@ -70,40 +85,42 @@ export class FolderStore implements BackupStore {
   async directories(prefix: string): Promise<string[]> {
     await this.#mount?.check();
     const found: string[] = [];
-    for (const name of await this.#entries("")) {
+    const hasObjects = async (below: string) => !(await this.#below(below, "").next()).done;
+    for (const name of await unlessMissing(sortedNames(this.#path)) ?? []) {
       // Only what may be a chain is entered: others may be unreadable, such as lost+found.
-      if (!name.startsWith(prefix) || !/^[0-9a-f-]+\/$/.test(name)) continue;
-      if ((await this.#below(name, "").next()).done !== true) found.push(name.slice(0, -1));
+      if (!name.startsWith(prefix) || !/^[0-9a-f-]+$/.test(name)) continue;
+      if (!(await this.#stat(name))?.isDirectory()) continue;
+      // The directories of the log take much longer to read.
+      if (await hasObjects(`${name}/snapshots/`) || await hasObjects(`${name}/`)) found.push(name);
     }
     return found;
   }
 
   async *#below(directory: string, after: string): AsyncGenerator<StoredObject> {
-    const names = await this.#entries(directory);
-    const files = names.filter((name) => !name.endsWith("/") && name > after);
-    for (let at = 0; at < files.length; at += STAT_BATCH) {
-      const batch = files.slice(at, at + STAT_BATCH);
-      const stats = await Promise.all(
-        batch.map((name) => unlessMissing(stat(join(this.#path, name)))),
-      );
-      for (const [i, name] of batch.entries()) {
-        if (stats[i] !== undefined) yield { name, bytes: stats[i].size };
+    const first = after.startsWith(directory) ? after.slice(directory.length).split("/")[0] : "";
+    const names = await unlessMissing(sortedNames(join(this.#path, directory), first));
+    for (const batch of inBatches(names ?? [])) {
+      const found = await Promise.all(batch.map((name) => this.#stat(directory + name)));
+      for (const [at, stats] of found.entries()) {
+        const name = directory + batch[at];
+        if (stats?.isDirectory()) yield* this.#below(`${name}/`, after);
+        else if (stats !== undefined && name > after) yield { name, bytes: stats.size };
       }
-    }
-    for (const name of names) {
-      const isWanted = name.endsWith("/") && (name > after || after.startsWith(name));
-      if (isWanted) yield* this.#below(name, after);
     }
   }
 
-  /** The sorted names in a directory. Those of directories end with "/". */
-  async #entries(directory: string): Promise<string[]> {
-    const path = join(this.#path, directory);
-    return (await unlessMissing(readdir(path, { withFileTypes: true })) ?? [])
-      .filter(({ name }) => !TEMPORARY.test(name))
-      .map((entry) => `${directory}${entry.name}${entry.isDirectory() ? "/" : ""}`)
-      .sort();
+  #stat(name: string): Promise<Stats | undefined> {
+    return unlessMissing(stat(join(this.#path, name)));
   }
+}
+
+/** Leaves out the files that are being written. */
+function* inBatches(names: Iterable<string>): Iterable<readonly string[]> {
+  const batch: string[] = [];
+  for (const name of names) {
+    if (!TEMPORARY.test(name) && batch.push(name) === STAT_BATCH) yield batch.splice(0);
+  }
+  yield batch;
 }
 
 /** Writes a file under another name first, so that it is never incomplete. */

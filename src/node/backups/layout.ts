@@ -28,6 +28,8 @@ export interface SegmentRef extends StoredObject {
 
 /** A snapshot, as the names of its objects describe it. */
 export interface SnapshotRef {
+  /** With its "/". */
+  readonly directory: string;
   readonly term: number;
   readonly index: number;
   /** When it was taken, in whole Unix milliseconds. */
@@ -135,12 +137,13 @@ export async function listSnapshots(store: BackupStore, chain: Chain): Promise<S
     directories.get(match[1])!.push({ object, match });
   }
   return [...directories.values()].map((found): SnapshotRef => {
-    const [, , term, index, timeMs, logTimeMs] = found[0].match;
+    const [, directory, term, index, timeMs, logTimeMs] = found[0].match;
     const descriptor = found.find(({ match }) => match[6] === "s");
     const parts = found.filter(({ match }) => match[6] === "");
     // Descriptors of chain 0 do not name the number of parts.
     const count = Number(descriptor?.match[7] ?? parts.at(-1)?.match[7]);
     return {
+      directory,
       term: Number(term),
       index: Number(index),
       timeMs: Number(timeMs),

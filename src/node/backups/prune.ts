@@ -12,9 +12,13 @@ import type { BackupStore } from "./store.ts";
 
 export interface PruneOptions {
   readonly store: BackupStore;
-  /** The chain that this leader writes, and its term. It uploads no snapshot meanwhile. */
+  /** The newest chain that this leader knows, and the leader's term. */
   readonly chain: Chain;
   readonly term: number;
+  /** If that chain has no snapshot yet: its first one will need the log from this index on. */
+  readonly neededIndex: number;
+  /** The directories of the snapshots that the leader uploads meanwhile. */
+  readonly uploads: ReadonlySet<string>;
   readonly keep: readonly KeepRule[];
   /** Log time now, and how far the time of day is ahead of it. */
   readonly logTimeMs: number;
@@ -29,11 +33,12 @@ interface Found extends SnapshotRef {
 }
 
 /**
- * Deletes what `--backup-keep` does not keep of one cluster, and unfinished uploads. The oldest
- * object goes first, so an interruption leaves no gap.
+ * Deletes what `--backup-keep` does not keep of one cluster, and what failed uploads have left. The
+ * oldest object goes first, so an interruption leaves no gap. Returns the newest complete snapshot,
+ * which always stays, with the log after it.
  */
-export async function prune(options: PruneOptions): Promise<void> {
-  const { store, chain: own, term, keep, logTimeMs, wallOffsetMs, check } = options;
+export async function prune(options: PruneOptions): Promise<SnapshotRef | undefined> {
+  const { store, chain: own, term, uploads, keep, logTimeMs, wallOffsetMs, check } = options;
   const remove = async (name: string) => {
     check();
     await store.remove(name);
@@ -48,23 +53,33 @@ export async function prune(options: PruneOptions): Promise<void> {
   const { snapshots, base } = kept(all.filter(({ isComplete }) => isComplete), keep, logTimeMs);
   const baseAt = base === undefined ? 0 : all.indexOf(base);
   for (const [at, each] of all.entries()) {
+    if (uploads.has(each.directory)) continue;
     const isAbandoned = each.descriptor === undefined && each.term <= term;
     if (!isAbandoned && (at >= baseAt || snapshots.includes(each))) continue;
     if (each.descriptor !== undefined) await remove(each.descriptor);
     for (const { name } of each.parts) await remove(name);
   }
-  if (base === undefined) return;
-  for (const chain of chains.filter(({ number }) => number <= base.chain.number)) {
-    const endIndex = chain === base.chain ? base.index : Infinity;
+  const firstKeptIndex = (chain: Chain): number => {
+    if (chain === base?.chain) return base.index;
+    if (chain.number < (base?.chain.number ?? 0)) return Infinity;
+    const hasSnapshot = all.some((each) => each.chain === chain && each.descriptor !== undefined);
+    if (hasSnapshot || chain.number === 0) return 0;
+    // Log without a snapshot restores nothing, and takes the space that the snapshot needs.
+    return chain.number < own.number ? Infinity : options.neededIndex;
+  };
+  for (const chain of chains) {
+    const endIndex = firstKeptIndex(chain);
+    if (endIndex <= 0) continue;
     for await (const { name, last } of listSegments(store, chain)) {
       if (last < endIndex) await remove(name);
       else if (chain.number > 0) break;
     }
-    if (chain.number > 0 || chain === base.chain) continue;
+    if (chain.number > 0 || chain === base?.chain) continue;
     // The catalog of the earlier layout is not read, but a leader of its release would continue it.
     for await (const { name } of store.list(`${chainDirectory(chain)}pages/`)) await remove(name);
     for await (const { name } of store.list("manifests/")) {
       if (name.startsWith(`manifests/${chain.cluster}-`)) await remove(name);
     }
   }
+  return snapshots.at(-1);
 }

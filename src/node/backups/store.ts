@@ -4,6 +4,14 @@ export interface StoredObject {
   readonly bytes: number;
 }
 
+/** The space and the inodes of a file system. A total of 0 means that it has no such limit. */
+export interface StoreSpace {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  readonly freeFiles: number;
+  readonly totalFiles: number;
+}
+
 /**
  * A backup location: a directory or a bucket. An object is written once and never changed. All
  * methods reject with an error whose message is one line and holds no secret.
@@ -21,4 +29,6 @@ export interface BackupStore {
   list(directory: string, after?: string): AsyncIterable<StoredObject>;
   /** The top-level directories that hold objects and begin with `prefix`, without their "/". */
   directories(prefix: string): Promise<string[]>;
+  /** Absent for a bucket: S3 has no request for a quota. */
+  space?(): Promise<StoreSpace>;
 }

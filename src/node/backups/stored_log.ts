@@ -91,13 +91,18 @@ export class StoredLog {
    */
   async segments({ first, last }: Span): Promise<SegmentRef[]> {
     const found: SegmentRef[] = [];
+    let missing = last - first + 1;
+    if (missing <= 0) return found;
     for await (const segment of this.#list(first)) {
       const run = this.#runs.find((each) =>
         each.first <= segment.first && segment.first <= each.last &&
         compareAuthors(each.author, segment.author) === 0
       );
       if (run === undefined || segment.first > Math.min(last, segment.last)) continue;
-      if (run.last >= first) found.push({ ...segment, last: Math.min(segment.last, run.last) });
+      if (run.last < first) continue;
+      found.push({ ...segment, last: Math.min(segment.last, run.last) });
+      missing -= Math.min(segment.last, run.last, last) - Math.max(segment.first, first) + 1;
+      if (missing === 0) break;
     }
     return found.sort((a, b) => a.first - b.first);
   }

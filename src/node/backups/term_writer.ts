@@ -1,5 +1,6 @@
 import { messageOf } from "../../base/errors.ts";
 import { randomHex } from "../../base/entropy.ts";
+import type { BackupStatus } from "../../commands/server/cluster_view.ts";
 import type { Point } from "./archive.ts";
 import { audit, COMPARED_ENTRIES, continuation, type Unusable } from "./audit.ts";
 import {
@@ -10,7 +11,9 @@ import {
   timeOfDayMs,
 } from "./chain_writer.ts";
 import { type Author, wholeMs } from "./layout.ts";
+import { Pruner, type PruneScope } from "./pruner.ts";
 import { Shipper } from "./shipper.ts";
+import { lowSpaceOf, SpaceWatch } from "./space_watch.ts";
 
 const RETRY_MS_MAX = 30_000;
 const IDLE_MARK_MS = 60_000;
@@ -25,7 +28,7 @@ type State = { readonly kind: "unknown" } | Unusable | ChainWriter | { readonly 
 /**
  * Writes the backup during one term of this node as the leader: see README.md. It works in rounds,
  * one at a time, each of which lists the location, begins a chain or appends to its log. Beside the
- * rounds, the chain has one task at a time: a snapshot or a pruning. Times are monotonic.
+ * rounds, one snapshot is uploaded at a time, and old objects are pruned. Times are monotonic.
  */
 export class TermWriter implements ChainOwner {
   readonly author: Author;
@@ -45,8 +48,10 @@ export class TermWriter implements ChainOwner {
   };
   /** The chains that this term has begun, and the earliest time for another. */
   readonly #begun = { count: 0, nextMs: 0 };
-  /** A task may outlast its chain, and the next chain waits for it. */
-  #task: Promise<void> | undefined;
+  /** An upload may outlast its chain, and the next chain waits for it. */
+  #upload: Promise<void> | undefined;
+  readonly #pruner: Pruner;
+  readonly #spaceWatch: SpaceWatch;
   #idleMarkDueMs: number;
   #isHurried = false;
   /** Since when entries wait that the backup lacks; undefined once it has caught up. */
@@ -55,6 +60,8 @@ export class TermWriter implements ChainOwner {
   constructor(options: ChainOptions, term: number) {
     this.#options = options;
     this.author = { term, id: randomHex(options.entropy, 4) };
+    this.#pruner = new Pruner(options, term);
+    this.#spaceWatch = new SpaceWatch(options.objects.store);
     this.#idleMarkDueMs = options.clock.monotonicMs() + IDLE_MARK_MS;
   }
 
@@ -73,6 +80,11 @@ export class TermWriter implements ChainOwner {
 
   get snapshot(): Point | undefined {
     return this.#chain?.snapshot;
+  }
+
+  get lowSpace(): BackupStatus["lowSpace"] {
+    const { space } = this.#spaceWatch;
+    return space && lowSpaceOf(space, this.#pruner.snapshotBytes);
   }
 
   /** Why the backup is unhealthy; undefined if it is healthy. */
@@ -104,9 +116,10 @@ export class TermWriter implements ChainOwner {
     return this.failures > 0 || (this.#state.kind === "unusable" && mustWait);
   }
 
-  /** When the next round begins; 0 while work is in progress, whose end may make more work due. */
+  /** When the next work begins; 0 while work is in progress, whose end may make more work due. */
   get dueMs(): number {
-    return this.#round.isRunning || this.#task !== undefined ? 0 : this.#round.dueMs;
+    if (this.#round.isRunning || this.#upload !== undefined) return 0;
+    return Math.min(this.#round.dueMs, this.#chain === undefined ? Infinity : this.#pruner.dueMs);
   }
 
   /** Starts the work that is due. */
@@ -116,7 +129,13 @@ export class TermWriter implements ChainOwner {
       const round = this.#startRound(nowMs);
       if (round !== undefined) void this.#finishRound(round, nowMs);
     }
-    this.#task ??= chain?.startDueWork(nowMs)?.finally(() => this.#task = undefined);
+    this.#upload ??= chain?.startDueSnapshot(nowMs)?.finally(() => {
+      this.#upload = undefined;
+      this.#pruner.uploadEnded();
+    });
+    const scope = nowMs >= this.#pruner.dueMs ? this.#pruneScope : undefined;
+    if (scope !== undefined) this.#pruner.tick(nowMs, scope);
+    this.#spaceWatch.tick(nowMs);
   }
 
   /** From now on, applied entries are written at once: the node is about to stop. */
@@ -128,6 +147,7 @@ export class TermWriter implements ChainOwner {
 
   end(): void {
     this.#enter({ kind: "ended" });
+    this.#pruner.end();
   }
 
   retryMs(): number {
@@ -138,6 +158,22 @@ export class TermWriter implements ChainOwner {
 
   hurryLog(): void {
     if (this.#round.error === undefined) this.#round.dueMs = 0;
+  }
+
+  uploadBegins(directory: string): void {
+    this.#pruner.uploadBegins(directory);
+  }
+
+  /** Undefined until the location has been listed, and while this leader may be deposed. */
+  get #pruneScope(): PruneScope | undefined {
+    const state = this.#state;
+    if (state.kind === "writing") {
+      return { chain: state.shipper.chain, neededIndex: state.neededIndex };
+    }
+    const { source } = this.#options;
+    if (state.kind !== "unusable" || state.number === undefined) return undefined;
+    if (source.confirmedMs() < this.#enteredMs) return undefined;
+    return { chain: { cluster: source.cluster(), number: state.number }, neededIndex: 0 };
   }
 
   get #chain(): ChainWriter | undefined {
@@ -192,6 +228,8 @@ export class TermWriter implements ChainOwner {
       this.#behindSince = "failure";
       round.untilIndex = 0;
       round.dueMs = this.retryMs();
+      // Stores report a lack of space in many ways, so any failure may be one.
+      this.#pruner.hurry();
       warn("backup failed, retrying", round.error);
     } finally {
       round.isRunning = false;

@@ -55,6 +55,7 @@ export class BackupWriter {
     const isNew = clock.monotonicMs() < this.#termStartMs + TAKEOVER_MS;
     if (isNew && term.isTakingOver) return { place, intervalMs, ageMs: this.#ageMs };
     const error = term.problem ?? (this.#isLate ? "the backup lacks recent writes" : "");
+    const { lowSpace } = term;
     return {
       place,
       intervalMs,
@@ -67,6 +68,7 @@ export class BackupWriter {
       failures: error === "" ? 0 : Math.max(1, term.failures),
       error,
       ...error !== "" && term.isWorking && { isSlow: true },
+      ...lowSpace && { lowSpace },
     };
   }
 

@@ -48,6 +48,7 @@ export const SEVERITIES = {
   disk_space_low: "warning",
   snapshot_blocked: "warning",
   backup_slow: "warning",
+  backup_space_low: "warning",
   backup_flags_differ: "warning",
   replicaof_syncing: "warning",
   certificate_expiring: "warning",
@@ -432,6 +433,15 @@ function* backups(facts: HealthFacts): Problems {
   if (isOld) {
     const message = `the backup lacks the writes of the last ${Math.ceil(ageMs / 1000)} s`;
     yield problem("backup_old", message, `Check the bandwidth and ${check}`);
+  }
+  if (backup.lowSpace !== undefined) {
+    const { unit, free, needed } = backup.lowSpace;
+    const amount = unit === "bytes" ? sizeOf : (count: number) => `${count} inodes`;
+    yield problem(
+      "backup_space_low",
+      `the backup location ${place} has ${amount(free)} free, and should have ${amount(needed)}`,
+      "Enlarge it, or restart the nodes with a shorter --backup-keep.",
+    );
   }
 }
 

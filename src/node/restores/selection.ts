@@ -70,9 +70,15 @@ export async function* plans(objects: BackupObjects, selection: Selection): Asyn
       locked ??= error;
     });
     let isFound = false;
+    let firstLog: StoredLog | undefined;
+    let wholeLog: StoredLog | undefined;
     for (const snapshot of inOrderOfUse(archive?.snapshots ?? [], sinceMs)) {
       if (isAfter(snapshot, until)) continue;
-      const plan = await planFrom(archive!, snapshot, until);
+      // The first snapshot usually serves. All others share one listing.
+      const log = firstLog === undefined
+        ? firstLog = await archive!.log(snapshot.index)
+        : wholeLog ??= await archive!.log();
+      const plan = await planFrom({ archive: archive!, snapshot, log }, until);
       // After the wall clock was set back, the log of an older snapshot may reach a later time.
       if (plan === undefined && until !== "latest" && "timeMs" in until) continue;
       if (plan === undefined && sinceMs !== undefined) continue;
@@ -146,11 +152,9 @@ export async function abandonedWarning(
 
 /** Undefined if the log does not reach the moment from this snapshot. */
 async function planFrom(
-  archive: Archive,
-  snapshot: Snapshot,
+  { archive, snapshot, log }: Pick<Plan, "archive" | "snapshot" | "log">,
   until: Moment,
 ): Promise<Plan | undefined> {
-  const log = await archive.log(snapshot.index);
   let last = log.reach(snapshot.index);
   if (until === "latest") {
     const later = [...archive.snapshots, ...archive.broken].some(({ index }) => index > last);

@@ -33,6 +33,9 @@ export class Site {
   isDown = false;
   /** Requests never end. */
   isSilent = false;
+  /** Whether the location has space for an object. */
+  fits: (name: string, bytes: number) => boolean = () => true;
+  keep = [{ count: 1, periodMs: KEEP_MS }, { count: 3, periodMs: 2 * KEEP_MS }];
 
   readonly random: Prng;
 
@@ -61,12 +64,16 @@ export class Site {
 
   /** The store as a node reaches it. */
   remote(): MemoryStore {
-    return this.store.through(async (run) => {
+    const store = this.store.through(async (run) => {
       await new Promise<void>((resolve) => this.scheduler.after(this.random.below(60), resolve));
       if (this.isSilent) await new Promise(() => {});
       if (this.isDown) throw new Error("the location is down");
       return await run();
     });
+    const put = store.put.bind(store);
+    store.put = (name, bytes) =>
+      this.fits(name, bytes.length) ? put(name, bytes) : Promise.reject(new Error("no space"));
+    return store;
   }
 }
 
@@ -171,7 +178,7 @@ export class ModelCluster {
       clock,
       entropy: { bytes: (count) => Uint8Array.from({ length: count }, () => random.below(256)) },
       logger: SILENT,
-      keep: [{ count: 1, periodMs: KEEP_MS }, { count: 3, periodMs: 2 * KEEP_MS }],
+      keep: this.site.keep,
       snapshotEveryMs: 20_000,
       logEveryMs: LOG_EVERY_MS,
     });

@@ -67,3 +67,16 @@ test("a listing is in the order of the names, and leaves out empty directories",
   await store.remove("b2/log/1/1");
   expect(existsSync(join(path, "b2"))).toBe(false);
 });
+
+test("a long directory is listed in order, from any name on", async () => {
+  const path = join(directory, "long");
+  mkdirSync(join(path, "a1"), { recursive: true });
+  const names = Array.from({ length: 300 }, (_, i) => `a1/${String(i * 37).padStart(16, "0")}`);
+  for (const name of [...names, "a1/.tmp-1", "b2"]) writeFileSync(join(path, name), "");
+  const store = new FolderStore(path);
+  for (const count of [0, 1, 64, 299, 300]) {
+    const listed = await Array.fromAsync(store.list("a1/", names[count - 1]));
+    expect(listed.map(({ name }) => name)).toEqual(names.slice(count));
+  }
+  expect(await store.directories("")).toEqual(["a1"]);
+});

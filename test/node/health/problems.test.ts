@@ -154,6 +154,11 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["a good backup", backup({}, [BACKS_UP, BACKS_UP, { role: "replica" }]), ""],
   ["a failing backup", backup({ failures: 1, error: "403" }), "backup_failing"],
   ["no snapshot", backup({ snapshotIndex: 0, failures: 1, error: "x" }), "backup_no_snapshot"],
+  [
+    "a nearly full backup share",
+    backup({ lowSpace: { unit: "bytes", free: 1, needed: 2 } }),
+    "backup_space_low",
+  ],
   ["a slow backup", backup({ failures: 1, isSlow: true, ageMs: 9000 }), "backup_slow"],
   ["a slow first snapshot", backup({ snapshotIndex: 0, failures: 1, isSlow: true }), "backup_slow"],
   [

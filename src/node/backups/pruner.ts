@@ -1,0 +1,84 @@
+import { messageOf } from "../../base/errors.ts";
+import type { ChainOptions } from "./chain_writer.ts";
+import { prune, type PruneOptions } from "./prune.ts";
+
+const PRUNE_MS = 3_600_000;
+
+/** The newest chain that a leader knows. */
+export type PruneScope = Pick<PruneOptions, "chain" | "neededIndex">;
+
+/** Prunes during one term. It waits for no upload, since an upload may be waiting for space. */
+export class Pruner {
+  /** The stored size of the newest complete snapshot, as of the last pruning. */
+  snapshotBytes = 0;
+  readonly #options: ChainOptions;
+  readonly #term: number;
+  #phase: "idle" | "running" | "ended" = "idle";
+  #dueMs = 0;
+  /** The directory of the upload in progress. */
+  #upload: string | undefined;
+  /** The uploads that have overlapped this pruning, whose listing may lack their descriptors. */
+  readonly #spared = new Set<string>();
+
+  constructor(options: ChainOptions, term: number) {
+    this.#options = options;
+    this.#term = term;
+  }
+
+  /** When the next pruning begins, on the monotonic clock. */
+  get dueMs(): number {
+    return this.#dueMs;
+  }
+
+  /** Starts a pruning, if one is due. */
+  tick(nowMs: number, scope: PruneScope): void {
+    if (this.#phase !== "idle" || nowMs < this.#dueMs) return;
+    this.#phase = "running";
+    this.#dueMs = nowMs + PRUNE_MS;
+    this.#spared.clear();
+    if (this.#upload !== undefined) this.#spared.add(this.#upload);
+    void this.#prune(scope);
+  }
+
+  /** Makes a pruning due. */
+  hurry(): void {
+    this.#dueMs = 0;
+  }
+
+  uploadBegins(directory: string): void {
+    this.#spared.add(this.#upload = directory);
+  }
+
+  /** A finished upload may replace older snapshots, and a failed one leaves its parts. */
+  uploadEnded(): void {
+    this.#upload = undefined;
+    this.hurry();
+  }
+
+  /** A pruning in progress deletes nothing more. */
+  end(): void {
+    this.#phase = "ended";
+  }
+
+  async #prune(scope: PruneScope): Promise<void> {
+    const { objects: { store }, source, keep, warn } = this.#options;
+    try {
+      const newest = await prune({
+        ...scope,
+        store,
+        term: this.#term,
+        uploads: this.#spared,
+        keep,
+        logTimeMs: source.logTimeMs(),
+        wallOffsetMs: source.applied().wall.offsetMs,
+        check: () => {
+          if (this.#phase === "ended") throw new Error("the term has ended");
+        },
+      });
+      this.snapshotBytes = newest?.parts.reduce((sum, { bytes }) => sum + bytes, 0) ?? 0;
+    } catch (error) {
+      if (this.#phase !== "ended") warn("old backups cannot be deleted", messageOf(error));
+    }
+    if (this.#phase !== "ended") this.#phase = "idle";
+  }
+}

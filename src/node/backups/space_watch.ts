@@ -1,0 +1,39 @@
+import type { BackupStatus } from "../../commands/server/cluster_view.ts";
+import type { BackupStore, StoreSpace } from "./store.ts";
+
+const LOOK_MS = 2000;
+/** This part of a location should be free, up to these amounts. Light writes make a file a second. */
+const RESERVE = { share: 0.1, bytesMax: 10 * 1024 ** 3, filesMax: 100_000 } as const;
+
+/** What a location lacks for its reserve and the next snapshot; undefined if nothing. */
+export function lowSpaceOf(space: StoreSpace, snapshotBytes: number): BackupStatus["lowSpace"] {
+  const { freeBytes, totalBytes, freeFiles, totalFiles } = space;
+  const bytes = Math.min(Math.ceil(totalBytes * RESERVE.share), RESERVE.bytesMax) + snapshotBytes;
+  if (totalBytes > 0 && freeBytes < bytes) return { unit: "bytes", free: freeBytes, needed: bytes };
+  const files = Math.min(Math.ceil(totalFiles * RESERVE.share), RESERVE.filesMax);
+  // CephFS reports -1 free inodes.
+  const isLow = freeFiles >= 0 && freeFiles < files;
+  return isLow ? { unit: "files", free: freeFiles, needed: files } : undefined;
+}
+
+/** Measures the free space of a location, one request at a time: a share may hang. */
+export class SpaceWatch {
+  /** Undefined if the location does not tell. */
+  space: StoreSpace | undefined;
+  readonly #store: BackupStore;
+  #dueMs = 0;
+
+  constructor(store: BackupStore) {
+    this.#store = store;
+  }
+
+  tick(nowMs: number): void {
+    if (nowMs < this.#dueMs) return;
+    this.#dueMs = Infinity;
+    // The uploads report a location that fails.
+    void this.#store.space?.().catch(() => undefined).then((space) => {
+      this.space = space;
+      this.#dueMs = nowMs + LOOK_MS;
+    });
+  }
+}
