@@ -1,4 +1,3 @@
-import { setTimeout } from "node:timers/promises";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { utf8Decode } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
@@ -7,6 +6,11 @@ import { redirectOf } from "../client/shards/topology.ts";
 
 /** Each waits a second for a leader. */
 const STALE_ATTEMPTS = 5;
+/**
+ * The pieces of 64 KiB that are requested ahead. A distant node needs many to fill the link. A near
+ * one gets few, as its other clients wait while it answers them.
+ */
+const AHEAD = { min: 4, perRoundTripMs: 2, max: 128 } as const;
 
 /** The node refuses, or its copy is damaged. */
 export class CopyError extends Error {
@@ -29,27 +33,43 @@ export async function awaitWrites(client: RespClient): Promise<string | undefine
   }
 }
 
-/**
- * Yields the chunks of a RAFT.BACKUP copy, `bytes` in total. After each chunk it pauses for as long
- * as the chunk took. Throws CopyError.
- */
+/** Yields the pieces of a RAFT.BACKUP copy, `bytes` in total. Throws CopyError. */
 export async function* copyPieces(
-  client: RespClient,
+  client: Pick<RespClient, "call">,
   id: Bytes,
   bytes: number,
 ): AsyncGenerator<Bytes> {
-  let offset = 0;
-  while (true) {
-    const beganMs = performance.now();
+  let roundTripMs = Infinity;
+  const read = async (offset: number, length?: number): Promise<Bytes> => {
+    const startMs = performance.now();
     const piece = await client.call("RAFT.BACKUP", id, String(offset));
+    roundTripMs = Math.min(roundTripMs, performance.now() - startMs);
     if (typeof piece !== "string") throw copyRefusal(piece);
-    offset += piece.length;
-    if (piece === "") break;
+    const fits = piece !== "" && offset + piece.length <= bytes;
+    if (length === undefined ? fits : piece.length === length) return piece;
+    throw new CopyError("the node sent an incomplete copy");
+  };
+  // The first piece may be a header. The second has the size of all others but the last.
+  let offset = 0;
+  let pieceBytes = 0;
+  for (let left = 2; left > 0 && offset < bytes; left--) {
+    const piece = await read(offset);
+    pieceBytes = piece.length;
+    offset += pieceBytes;
     yield piece;
-    // Leave time for the node's other clients, which share its event loop.
-    await setTimeout(performance.now() - beganMs);
   }
-  if (offset !== bytes) throw new CopyError("the node sent an incomplete copy");
+  const requested: Promise<Bytes>[] = [];
+  while (offset < bytes || requested.length > 0) {
+    const ahead = Math.min(AHEAD.max, AHEAD.min + Math.floor(roundTripMs * AHEAD.perRoundTripMs));
+    for (; offset < bytes && requested.length < ahead; offset += pieceBytes) {
+      const piece = read(offset, Math.min(pieceBytes, bytes - offset));
+      piece.catch(() => {}); // It is awaited below.
+      requested.push(piece);
+    }
+    yield await requested.shift()!;
+  }
+  // This closes the copy.
+  await read(bytes, 0);
 }
 
 export function copyRefusal(reply: Reply): CopyError {

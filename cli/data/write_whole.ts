@@ -1,4 +1,4 @@
-import { rmSync, statSync } from "node:fs";
+import { rmSync, statSync, writeSync } from "node:fs";
 import { type FileHandle, open, rename, rm } from "node:fs/promises";
 import process from "node:process";
 
@@ -7,7 +7,7 @@ const INTERRUPTED = 130;
  * The bytes written between two syncs. One long fsync at the end would delay those of a server on
  * the same disk: by 300 ms for 100 MB.
  */
-const SYNC_BYTES = 256 * 1024;
+const SYNC_BYTES = 4 * 1024 * 1024;
 
 /** Receives the bytes of a file in their order. */
 export type Output = Pick<GrowingFile, "write">;
@@ -23,12 +23,15 @@ export class GrowingFile {
   }
 
   async write(bytes: Uint8Array): Promise<void> {
-    await this.#syncing;
-    await this.#file.writeFile(bytes);
+    // A write on another thread takes longer to start than this one takes.
+    for (let at = 0; at < bytes.length;) {
+      at += writeSync(this.#file.fd, bytes, at, bytes.length - at);
+    }
     this.#unsyncedBytes += bytes.length;
     if (this.#unsyncedBytes < SYNC_BYTES) return;
     this.#unsyncedBytes = 0;
-    // The next bytes are received during the sync.
+    await this.#syncing;
+    // The next bytes are written during the sync.
     this.#syncing = this.#file.sync();
     this.#syncing.catch(() => {}); // It is awaited above, or below.
   }
