@@ -1,9 +1,10 @@
 import { createPrivateKey, type X509Certificate } from "node:crypto";
-import { maxOf } from "../base/arrays.ts";
 import {
   allowsPurpose,
   allowsUsage,
   certificatesIn,
+  type Expiry,
+  expiryOf,
   hasIssued,
   isSelfIssued,
   oneLine,
@@ -53,33 +54,28 @@ export function defectsOf(material: TlsMaterial, use: CertificateUse): readonly 
   ];
 }
 
-/** The end of a certificate's validity. */
-export interface Expiry {
-  /** Unix time. */
-  readonly atMs: number;
+/** The expiry of a certificate that a node relies on. */
+export interface NamedExpiry extends Expiry {
   /** The name of the CA that it belongs to; undefined for the node's own certificate. */
   readonly authority?: string;
 }
 
-/** The first expiry among the node's certificate, its issuers, and the CAs of its clients. */
-export function firstExpiry(material: TlsMaterial, nowMs: number): Expiry {
+/** The expiries of the node's issuers, the CAs of its clients, and its own certificate. */
+export function expiriesOf(material: TlsMaterial, nowMs: number): NamedExpiry[] {
   const [own, ...issuers] = chainOf(material, nowMs).path;
   const authorities = certificatesIn(material.ca);
-  const expiryOf = (ca: X509Certificate): Expiry => {
+  const ofAuthority = (ca: X509Certificate): NamedExpiry => {
     // The file may also have its renewed certificate.
     const same = authorities.filter((each) =>
       each.subject === ca.subject && keyOf(each) === keyOf(ca)
     );
-    const atMs = maxOf([ca, ...same].map(({ validTo }) => Date.parse(validTo)));
-    return { atMs, authority: oneLine(ca.subject) };
+    const [last] = [ca, ...same].map(expiryOf).sort((a, b) => b.atMs - a.atMs);
+    return { ...last, authority: oneLine(ca.subject) };
   };
-  const ofClients = material.authClients === "no" ? [] : authorities.map(expiryOf);
+  const ofClients = material.authClients === "no" ? [] : authorities.map(ofAuthority);
   // Beside a valid CA, an expired one is taken to be replaced.
   const valid = ofClients.filter(({ atMs }) => atMs >= nowMs);
-  return [...issuers.map(expiryOf), ...valid.length > 0 ? valid : ofClients].reduce(
-    (first, each) => each.atMs <= first.atMs ? each : first,
-    { atMs: Date.parse(own.validTo) },
-  );
+  return [...issuers.map(ofAuthority), ...valid.length > 0 ? valid : ofClients, expiryOf(own)];
 }
 
 function keyOf({ publicKey }: X509Certificate): string {

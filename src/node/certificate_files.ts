@@ -1,8 +1,10 @@
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
+import { minOf } from "../base/arrays.ts";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
+import { isExpiring, mostUrgent } from "../sockets/certificates.ts";
 import { checkContext } from "../sockets/tls.ts";
 import type { TlsMaterial } from "../sockets/types.ts";
 import type { SourceTls, TlsConfig } from "../server/config.ts";
@@ -11,10 +13,9 @@ import {
   checkLoads,
   type Defect,
   defectsOf,
-  type Expiry,
-  firstExpiry,
+  expiriesOf,
+  type NamedExpiry,
 } from "./certificate_check.ts";
-import { CERTIFICATE_NOTICE_MS } from "../constants.ts";
 import type { CertificateFacts } from "./health/report.ts";
 
 const LOOK_MS = 2000;
@@ -32,8 +33,7 @@ export class CertificateError extends Error {
  */
 export class CertificateFiles {
   #material: TlsMaterial;
-  /** Of the certificates in use, the one that expires first. */
-  #expiry: Expiry = { atMs: Infinity };
+  #expiries: readonly NamedExpiry[] = [];
   /** The defects of the certificate in use. */
   #defects: readonly Defect[] = [];
   /** Why the current content of the files is not in use; undefined if it is. */
@@ -73,6 +73,7 @@ export class CertificateFiles {
     const defects = this.#defects.filter(({ kind }) => !isExpired || kind !== "expired");
     return {
       certificateExpiresMs: this.#expiry.atMs,
+      certificateNoticeMs: this.#expiry.noticeMs,
       certificateAuthority: this.#expiry.authority,
       certificateDefect: defects.length === 0 ? undefined : textOf(defects),
       certificateRejection: this.#rejection,
@@ -93,6 +94,10 @@ export class CertificateFiles {
     clearInterval(this.#timer);
   }
 
+  get #expiry(): NamedExpiry {
+    return mostUrgent(this.#expiries, SYSTEM_CLOCK.wallMs())!;
+  }
+
   #defectsOf(material: TlsMaterial, former?: TlsMaterial): readonly Defect[] {
     const { port, httpPort, peers } = this.#config;
     const isServer = [port, httpPort, peers].some((each) => each !== "off");
@@ -106,14 +111,15 @@ export class CertificateFiles {
     const before = textOf(this.#defects);
     const isDue = nowMs >= this.#reviewMs;
     if (!isDue && before === "" && nowMs < this.#expiry.atMs) return;
-    this.#expiry = firstExpiry(this.#material, nowMs);
+    this.#expiries = expiriesOf(this.#material, nowMs);
     this.#defects = this.#defectsOf(this.#material);
     const reason = textOf(this.#defects);
     if (!isDue && reason === before) return;
-    this.#reviewMs = nowMs + DAY_MS;
+    const noticesMs = this.#expiries.map(({ atMs, noticeMs }) => atMs - noticeMs);
+    this.#reviewMs = minOf([nowMs + DAY_MS, ...noticesMs.filter((ms) => ms > nowMs)]);
     const { atMs, authority } = this.#expiry;
     if (reason !== "") this.#logger.error("the TLS certificate in use is invalid", { reason });
-    else if (atMs - nowMs <= CERTIFICATE_NOTICE_MS) {
+    else if (isExpiring(this.#expiry, nowMs)) {
       this.#logger.warn("the TLS certificate expires soon", {
         until: new Date(atMs).toISOString(),
         authority,

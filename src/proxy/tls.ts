@@ -1,10 +1,15 @@
-import { maxOf, minOf } from "../base/arrays.ts";
+import { minOf } from "../base/arrays.ts";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
-import { CERTIFICATE_NOTICE_MS } from "../constants.ts";
 import { closeAfter } from "../sockets/tcp.ts";
-import { certificatesIn } from "../sockets/certificates.ts";
+import {
+  certificatesIn,
+  type Expiry,
+  expiryOf,
+  isExpiring,
+  mostUrgent,
+} from "../sockets/certificates.ts";
 import { checkContext, connectTls } from "../sockets/tls.ts";
 import type { TlsClientOptions } from "../sockets/types.ts";
 import type { HostPort } from "../transport/address.ts";
@@ -17,8 +22,8 @@ const HANDSHAKE_MS = 5000;
 export class ProxyCertificates {
   options: TlsClientOptions = {};
   readonly #read: () => TlsClientOptions;
-  /** When the file of each flag ceases to be of use, as Unix time. */
-  #expiresMs = { "--cert": Infinity, "--cacert": Infinity };
+  /** For each flag, the expiries that end the use of its file. */
+  #expiries: Readonly<Record<string, readonly Expiry[]>> = {};
   #rejection: string | undefined;
 
   /** Throws if the files do not load. */
@@ -28,19 +33,17 @@ export class ProxyCertificates {
   }
 
   get expiresMs(): number {
-    return minOf(Object.values(this.#expiresMs));
+    return minOf(Object.values(this.#expiries).flat().map(({ atMs }) => atMs), Infinity);
   }
 
   get problems(): readonly string[] {
     const nowMs = SYSTEM_CLOCK.wallMs();
-    return Object.entries(this.#expiresMs)
-      .filter(([, ms]) => ms - nowMs <= CERTIFICATE_NOTICE_MS)
-      .map(([flag, ms]) =>
-        `the certificate of ${flag} ${ms < nowMs ? "expired" : "expires"} at ${
-          new Date(ms).toISOString()
-        }`
-      )
-      .concat(this.#rejection ?? []);
+    return Object.entries(this.#expiries).flatMap(([flag, expiries]) => {
+      const expiry = mostUrgent(expiries, nowMs);
+      if (expiry === undefined || !isExpiring(expiry, nowMs)) return [];
+      const verb = expiry.atMs < nowMs ? "expired" : "expires";
+      return `the certificate of ${flag} ${verb} at ${new Date(expiry.atMs).toISOString()}`;
+    }).concat(this.#rejection ?? []);
   }
 
   /** Reads the files every few seconds, until the result is called. */
@@ -67,10 +70,8 @@ export class ProxyCertificates {
     const [own, authorities] = [options.cert, options.ca].map(expiriesOf);
     checkContext(options);
     // While a CA is replaced, the file has the old one too.
-    this.#expiresMs = {
-      "--cert": minOf(own, Infinity),
-      "--cacert": maxOf(authorities, 0) || Infinity,
-    };
+    const last = authorities.sort((a, b) => a.atMs - b.atMs).slice(-1);
+    this.#expiries = { "--cert": own, "--cacert": last };
     this.options = options;
   }
 }
@@ -79,12 +80,12 @@ function contentOf({ ca, cert, key }: TlsClientOptions): string {
   return [ca, cert, key].join("\0");
 }
 
-function expiriesOf(pem: TlsClientOptions["cert"]): number[] {
+function expiriesOf(pem: TlsClientOptions["cert"]): Expiry[] {
   if (pem === undefined) return [];
   if (!String(pem).includes("CERTIFICATE-----")) {
     throw new Error("a file has no certificate in PEM");
   }
-  return certificatesIn(pem).map(({ validTo }) => Date.parse(validTo));
+  return certificatesIn(pem).map(expiryOf);
 }
 
 /** Whether an address answers a TLS handshake with a certificate, trusted or not. */

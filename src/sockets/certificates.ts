@@ -20,6 +20,37 @@ const VERSION_3 = Buffer.from([0xa0, 3, 2, 1, 2]);
 /** Bits in the first byte of keyUsage. */
 const KEY_USAGE = { digitalSignature: 0x80, keyCertSign: 0x04 } as const;
 
+/** The longest warning before a certificate expires. */
+export const CERTIFICATE_NOTICE_MS = 21 * 86_400_000;
+/** Automatic renewal is usual when a half or a third of the lifetime is left. */
+const NOTICE_SHARE = 1 / 5;
+
+/** The end of a certificate's validity. */
+export interface Expiry {
+  /** Unix time. */
+  readonly atMs: number;
+  /** For how long before that it is a problem. */
+  readonly noticeMs: number;
+}
+
+/** The notice is in proportion to the certificate's lifetime. */
+export function expiryOf({ validFrom, validTo }: X509Certificate): Expiry {
+  const atMs = Date.parse(validTo);
+  const lifetimeMs = Math.max(0, atMs - Date.parse(validFrom));
+  return { atMs, noticeMs: Math.min(CERTIFICATE_NOTICE_MS, Math.round(lifetimeMs * NOTICE_SHARE)) };
+}
+
+/** Whether a certificate expires soon, or has expired. */
+export function isExpiring({ atMs, noticeMs }: Expiry, nowMs: number): boolean {
+  return atMs - nowMs <= noticeMs;
+}
+
+/** The first of the expiries that are a problem, or else the first of all. */
+export function mostUrgent<T extends Expiry>(expiries: readonly T[], nowMs: number): T | undefined {
+  const sorted = expiries.toSorted((a, b) => a.atMs - b.atMs);
+  return sorted.find((each) => isExpiring(each, nowMs)) ?? sorted[0];
+}
+
 /** Parses each certificate of a PEM file. Throws if one is damaged or cut off. */
 export function certificatesIn(pem: Buffer | undefined): X509Certificate[] {
   const blocks = pem?.toString("latin1").split(/(?=-----BEGIN [A-Z0-9 ]*CERTIFICATE-----)/) ?? [];

@@ -1,4 +1,4 @@
-import { CERTIFICATE_NOTICE_MS } from "../../constants.ts";
+import { CERTIFICATE_NOTICE_MS } from "../../sockets/certificates.ts";
 import { maxOf } from "../../base/arrays.ts";
 import type { ClusterStatus, MemberView, Problem } from "../../commands/server/cluster_view.ts";
 import type { NodeFacts } from "./report.ts";
@@ -474,13 +474,14 @@ function* nodes(facts: HealthFacts): Problems {
   for (const [member, own] of reports(facts)) {
     const {
       certificateExpiresMs = Infinity,
+      certificateNoticeMs = CERTIFICATE_NOTICE_MS,
       certificateAuthority,
       certificateDefect,
       certificateRejection,
       stoppedServices,
     } = own;
     const leftMs = certificateExpiresMs - facts.nowMs;
-    if (leftMs <= CERTIFICATE_NOTICE_MS) {
+    if (leftMs <= certificateNoticeMs) {
       const what = certificateAuthority === undefined
         ? "TLS certificate"
         : `CA ${certificateAuthority}`;

@@ -40,8 +40,10 @@ const NodeFactsSchema = v.object({
   exceededLimits: v.array(v.object({ db: optionalNumber, maxBytes: number })),
   /** `min-replicas-to-write`; absent unless it refuses writes. */
   unmetReplicasMin: optionalNumber,
-  /** The first expiry of a certificate that the node relies on, as Unix time; absent without TLS. */
+  /** The most urgent expiry among the node's certificates, as Unix time; absent without TLS. */
   certificateExpiresMs: v.optional(v.pipe(number, v.minValue(0), v.maxValue(8.64e15))),
+  /** For how long before that it is a problem. Absent before 0.8.0. */
+  certificateNoticeMs: optionalNumber,
   /** The name of the CA, if that certificate is not the node's own. */
   certificateAuthority: v.optional(v.string()),
   /** Why clients or nodes would reject the TLS certificate in use. */

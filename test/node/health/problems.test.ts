@@ -69,7 +69,8 @@ const backup = (more: Partial<BackupStatus>, others: Member[] = []) =>
 const source = (link: string) => factsOf(THREE, { source: { address: "r:1", link, problem: "" } });
 const keptIn = (folder: string) =>
   factsOf(THREE, { lostWrites: [{ node: 2, from: 5, to: 7, folder }] });
-const expires = (days: number) => third({ own: { certificateExpiresMs: NOW_MS + days * DAY_MS } });
+const expires = (days: number, certificateNoticeMs?: number) =>
+  third({ own: { certificateExpiresMs: NOW_MS + days * DAY_MS, certificateNoticeMs } });
 
 const shardWith = (users: number) => ({
   id: "a",
@@ -181,6 +182,8 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["a disconnected source", source("connect"), "replicaof_disconnected"],
   ["a full sync", source("sync"), "replicaof_syncing"],
   ["a certificate with 22 days", expires(22), ""],
+  ["a short-lived certificate", expires(2, DAY_MS), ""],
+  ["one that was not renewed", expires(0.9, DAY_MS), "certificate_expiring@3"],
   ["a certificate with 20 days", expires(20), "certificate_expiring@3"],
   ["an invalid certificate", third({ own: { certificateDefect: "a" } }), "certificate_invalid@3"],
   ["a user without a password", third({ own: { localOnlyUsers: ["a"] } }), "password_missing@3"],

@@ -114,7 +114,7 @@ test("every node shows one node's certificate, stopped service and wrong data", 
   const { folder } = await TestCertificates.make();
   const certify = async (days: number) =>
     folder.certify(await folder.readAuthority(), { name: "a", hosts: ["a"] }, days);
-  await certify(5);
+  await certify(0.2);
   const cluster = await TestCluster.start({ args: HTTP });
   const node = await cluster.add(["--replica"]);
   await node.ready();
