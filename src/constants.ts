@@ -148,8 +148,6 @@ export const PROXY_SESSION_LIFE_MS = 120_000;
 export const PROXY_SESSION_CERTAIN_MS = PROXY_SESSION_LIFE_MS * 3 / 4;
 /** A proxy leaves a node that is silent, or cannot serve, for at least this long. */
 export const PROXY_MOVE_MS = 700;
-/** A certificate that expires within this time is a problem. */
-export const CERTIFICATE_NOTICE_MS = 21 * 86_400_000;
 /** Clients that a proxy moves here were admitted elsewhere, and may exceed `maxclients` so far. */
 export const MOVED_CLIENTS_FACTOR = 3;
 

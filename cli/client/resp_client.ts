@@ -68,7 +68,7 @@ export class RespClient {
 
   async #connected(address: string, isTls: boolean): Promise<this> {
     const connection = this.#connection;
-    await connection.until(() => connection.state === "open", CONNECT_TIMEOUT_MS);
+    await connection.opened(CONNECT_TIMEOUT_MS);
     if (connection.state === "open") return this;
     const cause = this.#failure?.cause;
     const step = connection.state === "handshake" ? ` to the TLS handshake. ${TLS_REMEDY}` : "";

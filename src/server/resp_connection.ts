@@ -1,5 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { connect } from "node:net";
+import { lookedUp } from "../sockets/lookups.ts";
 import { connectWithNode } from "../sockets/node.ts";
 import { connectTls } from "../sockets/tls.ts";
 import type { DialedSocket, TlsClientOptions } from "../sockets/types.ts";
@@ -26,6 +27,7 @@ export class RespConnection {
   readonly socket: Pick<DialedSocket, "pause" | "resume" | "setTimeout" | "ref" | "unref">;
   readonly #socket: DialedSocket;
   readonly #events: RespConnectionEvents;
+  readonly #lookup: Promise<void> | undefined;
   readonly #waiting = new Set<() => void>();
   #state: "connecting" | "handshake" | "open" | "closed" = "connecting";
 
@@ -34,6 +36,7 @@ export class RespConnection {
     this.#events = events;
     const tls = "path" in address ? undefined : address.tls;
     const socket = this.socket = this.#socket = dial(address);
+    this.#lookup = "path" in address ? undefined : lookedUp(address.host);
     const enter = (state: "handshake" | "open") => {
       if (this.#state === "closed" || this.#state === "open") return;
       this.#state = state;
@@ -56,6 +59,12 @@ export class RespConnection {
   /** "handshake": TCP is connected, and TLS is not yet. */
   get state(): "connecting" | "handshake" | "open" | "closed" {
     return this.#state;
+  }
+
+  /** Waits until it is open, as `until` does. The lookup of its name does not count, as in Redis. */
+  async opened(timeoutMs: number): Promise<boolean> {
+    await this.#lookup;
+    return await this.until(() => this.#state === "open", timeoutMs);
   }
 
   /** Sends bytes. Returns false if more should wait for `drained`. */

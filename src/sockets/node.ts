@@ -1,5 +1,6 @@
 import { connect, createServer, type Server, type ServerOpts, type Socket } from "node:net";
 import { listenBacklog } from "../runtime/descriptors.ts";
+import { lookup } from "./lookups.ts";
 import type { ListenOptions, SocketListener } from "./types.ts";
 
 /** Listens with node:net, which all runtimes have. Only its sockets can be handed to TLS. */
@@ -14,7 +15,7 @@ export function listenWithNode(
 
 /** Opens a connection with node:net. */
 export function connectWithNode(host: string, port: number, keepAliveMs: number): Socket {
-  return connect({ host, port, ...tcpOptions(keepAliveMs) }).setNoDelay(true);
+  return connect({ host, port, lookup, ...tcpOptions(keepAliveMs) }).setNoDelay(true);
 }
 
 /** The options of every TCP connection. With keepalive, TCP detects a dead end while it is idle. */

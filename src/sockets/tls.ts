@@ -10,6 +10,7 @@ import { RUNTIME_NAME } from "../runtime/runtime.ts";
 import { certificatesIn, hasVersion3, pathOf } from "./certificates.ts";
 import { addBackpressure, DeferredTlsSocket } from "./deno_tls.ts";
 import { distrustOf, OLD_VERSION } from "./deno_trust.ts";
+import { lookup } from "./lookups.ts";
 import { connectWithNode, tcpOptions } from "./node.ts";
 import type { DialedSocket, StreamSocket, TlsClientOptions, TlsMaterial } from "./types.ts";
 
@@ -38,7 +39,7 @@ function handshake(dial: TlsDial, tcp?: Socket): TLSSocket {
   const ca = verifies === "nothing" ? undefined : dial.ca ?? defaultAuthorities();
   const options: ConnectionOptions = {
     ...contextOptions({ ...dial, ca }),
-    ...tcp === undefined ? { port } : { socket: tcp },
+    ...tcp === undefined ? { port, lookup } : { socket: tcp },
     host,
     servername,
     rejectUnauthorized: verifies !== "nothing",

@@ -23,15 +23,16 @@ export class DnsServer {
     });
   }
 
-  static start(): Promise<DnsServer> {
+  static start(port = 0, host = "127.0.0.1"): Promise<DnsServer> {
     const socket = createSocket("udp4");
     return new Promise((resolve) => {
-      socket.bind(0, "127.0.0.1", () => resolve(new DnsServer(socket)));
+      socket.bind(port, host, () => resolve(new DnsServer(socket)));
     });
   }
 
   get address(): string {
-    return `127.0.0.1:${(this.#socket.address() as AddressInfo).port}`;
+    const { address, port } = this.#socket.address() as AddressInfo;
+    return `${address}:${port}`;
   }
 
   stop(): void {

@@ -1,3 +1,4 @@
+import { lookedUp } from "../../../src/sockets/lookups.ts";
 import { ConnectionError, type RespClient } from "../resp_client.ts";
 import { connectTo, type ServerAddress } from "../server_address.ts";
 import { enterTenant } from "../tenant.ts";
@@ -27,6 +28,7 @@ export async function dialAny(dial: Dial, nodes: readonly PeerAddress[]): Promis
   for (const node of nodes.filter(({ port }) => port !== 0)) {
     const opening = dial(node);
     try {
+      await Promise.race([lookedUp(node.host), opening]);
       return await within(LOGIN_MS, opening);
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;

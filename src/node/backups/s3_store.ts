@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { AwsV4Signer } from "aws4fetch";
 import { type Clock, sleep } from "../../base/clock.ts";
+import { systemLookup } from "../../sockets/lookups.ts";
 import { CredentialCache, type S3Credentials } from "./s3_credentials.ts";
 import type { S3Location } from "./s3_settings.ts";
 import type { BackupStore, StoredObject } from "./store.ts";
@@ -47,6 +48,8 @@ export class S3Store implements BackupStore {
   readonly place: string;
   readonly #options: S3StoreOptions;
   readonly #credentials: CredentialCache;
+  /** How long the server's name took to resolve after the last timeout. `fetch` does not tell. */
+  #lookupMs = 0;
 
   constructor(options: S3StoreOptions) {
     this.place = options.place;
@@ -174,7 +177,7 @@ export class S3Store implements BackupStore {
     const { clock, timeoutMs = SILENCE_MS } = this.#options;
     const abort = new AbortController();
     const watch = (ms: number) => clock.after(Math.ceil(ms), () => abort.abort());
-    let timer = watch(timeoutMs + uploadMs);
+    let timer = watch(this.#lookupMs + timeoutMs + uploadMs);
     try {
       const response = await fetch(url, { ...init, redirect: "manual", signal: abort.signal });
       const reader = response.body?.getReader();
@@ -187,7 +190,13 @@ export class S3Store implements BackupStore {
         chunks.push(value);
       }
     } catch (error) {
-      throw abort.signal.aborted ? new Error("no answer in time") : error;
+      if (!abort.signal.aborted) throw error;
+      const startMs = clock.monotonicMs();
+      systemLookup(url.hostname).then(
+        () => this.#lookupMs = clock.monotonicMs() - startMs,
+        () => {},
+      );
+      throw new Error("no answer in time");
     } finally {
       timer.cancel();
     }

@@ -46,9 +46,8 @@ export class MigrationConnection {
     timeoutMs: number,
   ): Promise<MigrationConnection | undefined> {
     const connection = new MigrationConnection(host, port);
-    const isOpen = () => connection.#connection.state === "open";
-    await connection.#connection.until(isOpen, timeoutMs);
-    if (isOpen()) return connection;
+    await connection.#connection.opened(timeoutMs);
+    if (connection.#connection.state === "open") return connection;
     connection.close();
     return undefined;
   }
