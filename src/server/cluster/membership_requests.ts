@@ -472,10 +472,20 @@ export class Cluster implements ClusterView {
       const error = refusalText(refusal, { kind: "transfer", id: to }, configuration);
       return { ok: false, error };
     }
+    let target = to;
+    let endIndex = Infinity;
     while (group.monotonicMs() < deadlineMs) {
-      const { role, leader, transferTarget } = group.raft.status();
+      const { role, leader, transferTarget, peers, lastIndex, baseTimeoutMs } = group.raft.status();
       if (leader !== 0 && leader !== identity.nodeId) return { ok: true, id: leader };
-      if (role === "leader" && transferTarget === 0) {
+      // A target with the whole log is told to campaign, and may win after the leader has given up.
+      target ||= transferTarget;
+      if (transferTarget !== 0) endIndex = lastIndex;
+      const isTold = peers.some(({ id, match }) => id === target && match >= endIndex);
+      const isGivenUp = role === "leader" && transferTarget === 0;
+      if (isGivenUp && isTold) {
+        const waitMs = Math.max(ANSWER_WAIT_MS, 2 * baseTimeoutMs);
+        deadlineMs = Math.min(deadlineMs, group.monotonicMs() + waitMs);
+      } else if (isGivenUp) {
         return {
           ok: false,
           error: "the transfer was aborted: the target did not catch up in time",

@@ -210,3 +210,24 @@ test("a follower asks for the holders of an entry only once a majority cannot fo
   const cluster = clusterWith(group, { ask: () => Promise.resolve({ ok: true, id: 2 }) });
   expect([await cluster.holders(9), await cluster.holders(10)]).toEqual([2, 0]);
 });
+
+test.each<[string, number, number, object]>([
+  ["lags is aborted", 9, Infinity, { ok: false, error: expect.stringContaining("aborted") }],
+  ["campaigns late succeeds", 10, 1500, { ok: true, id: 2 }],
+  ["may still campaign is unconfirmed", 10, Infinity, { ok: false, isUnknown: true }],
+])("a transfer to a node that %s", async (_, match, electedMs, answer) => {
+  let nowMs = 0;
+  const status = (): Partial<RaftStatus> => ({
+    ...STATUS,
+    ...nowMs < electedMs ? { role: "leader", leader: 1 } : { role: "follower", leader: 2 },
+    transferTarget: nowMs < 800 ? 2 : 0,
+    peers: [{ id: 2, match } as PeerStatus],
+  });
+  const cluster = clusterWith({
+    raft: { status },
+    leadership: { isLeader: true, term: 1, leader: 1 },
+    monotonicMs: () => nowMs += 100,
+    transferLeader: () => undefined,
+  });
+  expect(await cluster.request({ kind: "transfer", id: 2 })).toMatchObject(answer);
+});
