@@ -276,6 +276,8 @@ export const SINCE = {
   /** Long names and Lua code count as less memory. */
   lowerEstimates: 11,
   // Version 12, in release 0.8.0.
+  /** A combination that is stored into a large one of its sources writes and counts its changes. */
+  combinedInPlace: 12,
   /** Nodes have control connections, and leaders report the batches that they drop. */
   controlConnections: 12,
 } as const;

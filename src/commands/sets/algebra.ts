@@ -6,8 +6,6 @@ import {
   combine,
   countCombined,
   EMPTY_INPUT,
-  storedBytes,
-  storedBytesMin,
 } from "../../storage/collections/combine.ts";
 import { sortByInsertion } from "../../storage/collections/insertion_order.ts";
 import type { CombinedInput, SetOperations } from "../../storage/collections/types.ts";
@@ -24,6 +22,7 @@ import { HyperLogLog } from "../hyperloglogs/value.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseAtLeast } from "../parse.ts";
 import { inReplyOrder } from "./members.ts";
+import { storeCombination } from "./store.ts";
 import { verbatim } from "../rewrite.ts";
 
 const NUMKEYS_NOT_POSITIVE = err("numkeys should be greater than 0");
@@ -67,17 +66,12 @@ function stored(event: Bytes, combination: Combination): DataRun {
     const sets = setsAt(context, argv.slice(2));
     if (sets instanceof ErrorReply) return sets;
     const inputs = inputsOf(combination, sets);
-    context.willKeep(storedBytesMin(inputs, combination));
-    const result = combine(inputs, combination);
-    context.willKeep(storedBytes(result));
-    const before = context.find(argv[1])?.type;
-    context.ops.del(context.db, argv[1]);
-    if (result.length > 0) {
-      context.ops.edit(context.db, argv[1], "set").assign(result);
-      context.notifyOverwritten(argv[1], before);
-      context.notify("set", event, argv[1]);
-    } else if (before !== undefined) context.notify("generic", "del", argv[1]);
-    return result.length;
+    const own = sets[argv.slice(2).indexOf(argv[1])];
+    return storeCombination(context, { key: argv[1], type: "set", event }, {
+      combination,
+      inputs,
+      own,
+    });
   };
 }
 

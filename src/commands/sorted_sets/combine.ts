@@ -7,11 +7,10 @@ import {
   countCombined,
   EMPTY_INPUT,
   type ScoreRule,
-  storedBytesMin,
 } from "../../storage/collections/combine.ts";
 import { compareScored } from "../../storage/collections/compare_scored.ts";
 import type {
-  CombinedElement,
+  CombinedInput,
   SetOperations,
   SortedSetOperations,
 } from "../../storage/collections/types.ts";
@@ -21,6 +20,7 @@ import { countedReadCommand, type DataRun, FIRST_KEY, writeCommand } from "../de
 import { parseDouble } from "../numbers/double.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseAtLeast, parseOffset } from "../parse.ts";
+import { storeCombination } from "../sets/store.ts";
 import { membersReply } from "./range.ts";
 import {
   type Aggregate,
@@ -30,7 +30,7 @@ import {
   numberOrZero,
   type Source,
 } from "./sources.ts";
-import { storeCombined, storeSortedSet } from "./store.ts";
+import { storeSortedSet } from "./store.ts";
 import { type Commands, verbatim } from "../rewrite.ts";
 import { legacyCombine } from "./legacy.ts";
 
@@ -66,7 +66,8 @@ function combined(form: Form): DataRun {
     if (keyCount < 1) return err(`at least 1 input key is needed for '${form.name}' command`);
     if (keyCount > argv.length - countAt - 1) return SYNTAX_ERROR;
     const optionsAt = countAt + 1 + keyCount;
-    const inputs = argv.slice(countAt + 1, optionsAt).map((key) => findInput(context, key));
+    const keys = argv.slice(countAt + 1, optionsAt);
+    const inputs = keys.map((key) => findInput(context, key));
     if (inputs.includes(WRONG_TYPE)) return WRONG_TYPE;
     const options = parseOptions(argv, optionsAt, keyCount, form);
     if (options instanceof ErrorReply) return options;
@@ -79,12 +80,19 @@ function combined(form: Form): DataRun {
       const smallestFirst = bySize(sources).map(({ input }) => input);
       return countCombined(smallestFirst, form.operation, options.limit || Infinity);
     }
+    const plan = planOf(form.operation, sources, options);
     if (form.result === "store") {
-      context.willKeep(storedBytesMin(sources.map(({ input }) => input), form.operation));
+      const own: Source | undefined = sources[keys.indexOf(argv[1])];
+      return storeCombination(context, { key: argv[1], type: "zset", event: form.name }, {
+        ...plan,
+        combination: form.operation,
+        own: own?.input,
+        rescores: own?.weight !== 1 || options.ignoresScores,
+      });
     }
-    const members = combineSources(form.operation, sources, options);
+    const limit = options.limit || Infinity;
+    const members = combine(plan.inputs, form.operation, { score: plan.score, limit });
     if (form.result === "count") return members.length;
-    if (form.result === "store") return storeCombined(context, argv[1], members, form.name);
     return membersReply(context, members.sort(compareScored), options.withScores);
   };
 }
@@ -102,12 +110,12 @@ function sourceOf(input: Input, weight: number): Source {
   return { input: isMissing ? EMPTY_INPUT : input, weight };
 }
 
-/** Returns the members of the result, in any order. */
-function combineSources(
+/** The inputs in the order of their combination, and the rule for their scores. */
+function planOf(
   operation: Combination,
   sources: readonly Source[],
-  { aggregate, ignoresScores, limit }: Options,
-): CombinedElement[] {
+  { aggregate, ignoresScores }: Options,
+): { readonly inputs: readonly CombinedInput[]; readonly score: ScoreRule } {
   const sorted = operation === "diff" ? sources : bySize(sources);
   const weighted = (input: number, score: number) =>
     sorted[input].weight * (ignoresScores ? 1 : score);
@@ -118,8 +126,7 @@ function combineSources(
       return aggregate(total, operation === "union" ? numberOrZero(own) : own);
     },
   };
-  const inputs = sorted.map(({ input }) => input);
-  return combine(inputs, operation, { score, limit: limit === 0 ? Infinity : limit });
+  return { inputs: sorted.map(({ input }) => input), score };
 }
 
 function parseOptions(

@@ -75,6 +75,24 @@ export function countCombined(
   return count;
 }
 
+/** The members of `input` that any of the others has, with its scores. It is not read as a whole. */
+export function* sharedWith(
+  input: CombinedInput,
+  others: readonly CombinedInput[],
+): Iterable<CombinedElement> {
+  const work = meterOf([input]);
+  const seen = new NameMap<true>();
+  for (const other of others) {
+    for (const { name } of other.elements()) {
+      work.spend(LOOKUP_UNITS);
+      const score = input.score(name);
+      if (score === undefined || seen.shardOf(name).has(name)) continue;
+      seen.shardOf(name).set(name, true);
+      yield { name, insertion: 0, score };
+    }
+  }
+}
+
 /** The least that a stored combination counts as memory, as far as the inputs' sizes show it. */
 export function storedBytesMin(inputs: readonly CombinedInput[], combination: Combination): number {
   if (combination !== "union" && inputs.length > 1) return 0;

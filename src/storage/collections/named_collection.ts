@@ -21,7 +21,7 @@ import type { CombinedElement, ElementPage } from "./types.ts";
 import { GROUP_BYTES, limitAt, SCAN_BYTES } from "../groups.ts";
 
 /** Collections with up to this many elements are listed in the order of insertion. */
-const INSERTION_ORDER_MAX = 1024;
+export const INSERTION_ORDER_MAX = 1024;
 
 /** The section of the elements. The key is the hash of the name, the tag its insertion number. */
 export const BY_NAME = 0;
@@ -182,7 +182,7 @@ export abstract class NamedCollection extends PagedValue {
   /** Adds an element of another collection of this type. */
   protected abstract addCopy(element: NamedElement, source: this): void;
 
-  /** Gives an empty collection the result of a set operation, by calling `add` for each element. */
+  /** Adds the result of a set operation, by calling `add` for each element. */
   protected assignWith(
     result: readonly CombinedElement[],
     add: (element: CombinedElement, insertion: number | undefined) => void,

@@ -84,7 +84,7 @@ export interface SetOperations extends PagedOperations, CombinedInput {
   has(member: Bytes): boolean;
   /** Returns true when the member is new. */
   add(member: Bytes): boolean;
-  /** Gives an empty set the result of `combine`. */
+  /** Adds the result of `combine`, whose insertion numbers must be unused. */
   assign(result: readonly CombinedElement[]): void;
   remove(member: Bytes): boolean;
   /** All members. Do not change the set during the iteration. */
@@ -131,7 +131,7 @@ export interface ListOperations {
 export interface SortedSetOperations extends PagedOperations, CombinedInput {
   /** Returns true when the member is new. The score must not be NaN. -0 is stored as 0. */
   set(member: Bytes, score: number): boolean;
-  /** Gives an empty sorted set the result of `combine`. */
+  /** Sets the members of a result of `combine`, whose insertion numbers must be unused. */
   assign(result: readonly CombinedElement[]): void;
   remove(member: Bytes): boolean;
   /** Removes `count` members, from rank `start` on. */

@@ -1,0 +1,92 @@
+// Stores combinations of sets and sorted sets.
+import type { Bytes } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
+import {
+  type Combination,
+  combine,
+  type ScoreRule,
+  storedBytes,
+  storedBytesMin,
+} from "../../storage/collections/combine.ts";
+import {
+  type Changes,
+  changesByComparison,
+  changesByLookups,
+} from "../../storage/collections/combine_changes.ts";
+import { sortByInsertion } from "../../storage/collections/insertion_order.ts";
+import type { CombinedElement, CombinedInput } from "../../storage/collections/types.ts";
+import { STORED_UNITS } from "../../storage/meters/work_meter.ts";
+import { NO_EXPIRY } from "../../storage/redis_operations.ts";
+import type { DataContext } from "../data_context.ts";
+
+export interface Destination {
+  readonly key: Bytes;
+  readonly type: "set" | "zset";
+  /** The name of the keyspace event. */
+  readonly event: string;
+}
+
+export interface StoredCombination {
+  readonly combination: Combination;
+  readonly inputs: readonly CombinedInput[];
+  readonly score?: ScoreRule;
+  /** The input that is the destination, if there is one. */
+  readonly own: CombinedInput | undefined;
+  /** Whether a member that only this input has may get another score. */
+  readonly rescores?: boolean;
+}
+
+/** Like `storeMembers`. A large destination that is also an input gets only its changes. */
+export function storeCombination(
+  context: DataContext,
+  to: Destination,
+  stored: StoredCombination,
+): number {
+  const { combination, inputs, score, own, rescores } = stored;
+  const mayEdit = own !== undefined && context.version >= SINCE.combinedInPlace &&
+    context.find(to.key)?.type === to.type;
+  const few = mayEdit && !rescores ? changesByLookups(own, inputs, stored) : undefined;
+  if (few !== undefined) return storeChanges(context, to, few);
+  context.willKeep(storedBytesMin(inputs, combination));
+  const members = combine(inputs, combination, { score });
+  const changes = mayEdit ? changesByComparison(own, members) : undefined;
+  return changes ? storeChanges(context, to, changes) : storeMembers(context, to, members);
+}
+
+/** Replaces a key of any type by these members, or deletes it if there are none. Returns their number. */
+export function storeMembers(
+  context: DataContext,
+  { key, type, event }: Destination,
+  members: readonly CombinedElement[],
+): number {
+  context.willKeep(storedBytes(members));
+  const before = context.find(key)?.type;
+  context.ops.del(context.db, key);
+  if (members.length > 0) {
+    context.ops.edit(context.db, key, type).assign(members);
+    context.notifyOverwritten(key, before);
+    context.notify(type, event, key);
+  } else if (before !== undefined) context.notify("generic", "del", key);
+  return members.length;
+}
+
+/** To clients the key is replaced: it loses its expiry, fails a WATCH, and has the same events. */
+function storeChanges(
+  context: DataContext,
+  { key, type, event }: Destination,
+  { written, removed }: Changes,
+): number {
+  const { ops, db } = context;
+  context.willKeep(storedBytes(written) + storedBytes(removed));
+  ops.work.spend(removed.length * STORED_UNITS);
+  ops.setExpiry(db, key, NO_EXPIRY);
+  const target = ops.edit(db, key, type);
+  const { lastInsertion } = target;
+  const added = sortByInsertion([...written]);
+  target.assign(added.map((each, at) => ({ ...each, insertion: lastInsertion + at + 1 })));
+  for (const { name } of removed) target.remove(name);
+  context.notify("new", "new", key);
+  context.notifyOverwritten(key, type);
+  context.notify(type, event, key);
+  return target.size;
+}
