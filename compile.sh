@@ -18,11 +18,14 @@ bun_targets=(
 
 usage() {
   cat <<TEXT
-Usage: ./compile.sh [--with deno|bun] [--target TARGET | --all | --for-tests] [--output FILE]
+Usage: ./compile.sh [--with deno|bun] [--aot] [--target TARGET | --all | --for-tests]
+                    [--output FILE]
 
 Makes dist/balsa (dist/balsa.exe for Windows) and dist/SHA256SUMS.
 
   --with deno|bun   the runtime that goes into it (deno)
+  --aot             with bun: compile ahead of time, for this platform only. It needs less memory
+                    and no warm-up, but has a lower peak rate. Bun's compiler is experimental
   --target TARGET   another platform than this one
   --all             each platform, as dist/balsa-TARGET
   --for-tests       dist/test-balsa instead, which tests can make crash; not for production
@@ -48,6 +51,7 @@ fail() {
 with=deno
 target=
 all=
+aot=
 for_tests=
 output=
 while [ $# -gt 0 ]; do
@@ -58,6 +62,7 @@ while [ $# -gt 0 ]; do
       printf -v "${1#--}" %s "$2"
       shift 2
       ;;
+    --aot) aot=yes && shift ;;
     --all) all=yes && shift ;;
     --for-tests) for_tests=$1 && shift ;;
     -h | --help) usage && exit 0 ;;
@@ -71,6 +76,8 @@ case "$with" in
   *) fail "--with must be deno or bun, not $with" 2 ;;
 esac
 [ -z "$all" ] || [ -z "$target" ] || fail "--all and --target exclude each other" 2
+[ -z "$aot" ] || [ "$with" = bun ] || fail "--aot needs --with bun" 2
+[ -z "$aot" ] || [ -z "$all$target" ] || fail "--aot is for this platform only" 2
 [ -z "$for_tests" ] || [ -z "$all$target" ] || fail "--for-tests is for this platform only" 2
 [ -z "$all" ] || [ -z "$output" ] || fail "--all and --output exclude each other" 2
 case "$output" in "" | /*) ;; *) output=$caller/$output ;; esac
@@ -101,8 +108,8 @@ fi
 mkdir -p dist
 # Built aside and moved: a running dist/balsa is left alone, a failure leaves the old one.
 work=$(mktemp -d "$PWD/dist/.build.XXXXXX")
-# What is compiled is the bundle of the npm package. deno compile takes in all packages that it
-# finds beside or above a program: nothing is here.
+# Without --aot, what is compiled is the bundle of the npm package. deno compile takes in all
+# packages that it finds beside or above a program: nothing is here.
 bundle=$(mktemp -d)
 trap 'rm -rf "$work" "$bundle"' EXIT
 
@@ -115,6 +122,10 @@ compile_with_bun() {
     --no-compile-autoload-tsconfig --no-compile-autoload-package-json \
     --external better-sqlite3 ${2:+--target="$2"} \
     ./balsa.js ./*_worker.js --outfile "$1")
+}
+
+compile_with_bun_aot() {
+  "$compiler" deploy/package/ahead_of_time.ts "$1" $for_tests
 }
 
 compile_with_deno() {
@@ -138,7 +149,7 @@ or build with the other runtime: ./compile.sh --with bun"
 # Makes dist/$1, or the file of --output, for the platform $2.
 make_executable() {
   case "$2" in *windows*) set -- "$1.exe" "$2" ;; esac
-  "compile_with_$with" "$work/$1" "$2"
+  "compile_with_$with${aot:+_aot}" "$work/$1" "$2"
   [ -f "$work/$1" ] || fail "$with made no executable"
   if [ -z "$2" ]; then
     # It must run where there is no node_modules.
@@ -157,7 +168,7 @@ fi
 bun=node_modules/.bin/bun
 [ -x "$bun" ] || bun=$(command -v bun) || fail "no bun in node_modules/.bin or PATH: run npm install"
 "$bun" --version >/dev/null 2>&1 || node node_modules/bun/install.js
-"$bun" deploy/package/build.ts "$bundle/package" $for_tests
+[ -n "$aot" ] || "$bun" deploy/package/build.ts "$bundle/package" $for_tests
 if [ -n "$for_tests" ]; then
   make_executable test-balsa ""
   exit

@@ -4,15 +4,12 @@
 import { chmodSync, cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import process from "node:process";
-import { fileURLToPath } from "node:url";
 import { buildConsole } from "../../console/build.ts";
+import { EXTERNAL, ROOT, WORKERS } from "./sources.ts";
 
-const ROOT = fileURLToPath(new URL("../..", import.meta.url).href);
 const OUT = resolve(process.argv[2] ?? join(ROOT, "dist/package"));
 /** Keeps the switches of src/base/test_switch.ts. */
 const IS_FOR_TESTS = process.argv[3] === "--for-tests";
-/** Loaded at run time, and only where the runtime's own SQLite is too old. */
-const EXTERNAL = "better-sqlite3";
 
 rmSync(OUT, { recursive: true, force: true });
 const ofConsole = await buildConsole();
@@ -22,15 +19,12 @@ writeLicenses(packagesOf([...ofConsole.inputs, ...ofProgram]));
 
 /** Returns the source files that went in. */
 async function bundle(): Promise<readonly string[]> {
-  const workers = readdirSync(join(ROOT, "src"), { recursive: true, encoding: "utf8" })
-    .filter((path) => path.endsWith("_worker.ts")).sort()
-    .map((path) => join(ROOT, "src", path));
   const result = await Bun.build({
     entrypoints: [
       join(ROOT, "cli/main.ts"),
       join(ROOT, "cli/library/index.ts"),
       join(ROOT, "cli/library/node_worker.ts"),
-      ...workers,
+      ...WORKERS,
     ],
     outdir: OUT,
     target: "node",

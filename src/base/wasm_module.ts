@@ -9,10 +9,20 @@ export interface PackedModule {
   readonly data: string;
 }
 
-/** Unpacks and compiles a module. */
-export function compileModule({ sha256, data }: PackedModule): WebAssembly.Module {
+/** What a build with `--aot` has in place of a packed module. */
+export interface BuiltInModule {
+  readonly compile: () => WebAssembly.Module;
+}
+
+/** Compiles a module. Throws a CompileError if the processor lacks its instructions. */
+export function compileModule(packed: PackedModule | BuiltInModule): WebAssembly.Module {
+  return "compile" in packed ? packed.compile() : new WebAssembly.Module(unpackModule(packed));
+}
+
+/** Returns the content of a module's .wasm file. */
+export function unpackModule({ sha256, data }: PackedModule): Uint8Array<ArrayBuffer> {
   const bytes = inflateRawSync(Buffer.from(data, "base64"));
   const found = createHash("sha256").update(bytes).digest("hex");
   assert(found === sha256, "the module is the one that was built");
-  return new WebAssembly.Module(bytes);
+  return bytes;
 }

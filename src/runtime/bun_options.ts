@@ -1,5 +1,6 @@
 import { spawnSync } from "node:child_process";
 import process from "node:process";
+import { IS_AOT } from "./runtime.ts";
 
 const PREFIX = "BUN_JSC_";
 /** A release that is known to have the options, and needs no trial. */
@@ -15,8 +16,9 @@ export function withoutRefusedOptions(
 ): Readonly<Record<string, string>> {
   const options = Object.keys(variables).filter((name) => name.startsWith(PREFIX));
   if (options.length === 0 || process.versions.bun === KNOWN_VERSION) return variables;
-  // With BUN_BE_BUN, a compiled executable is Bun itself. At the root it finds no bunfig.toml.
-  const { status } = spawnSync(process.execPath, ["--eval", "0"], {
+  // With BUN_BE_BUN, an executable is Bun itself, unless it was compiled ahead of time. At the root
+  // it finds no bunfig.toml.
+  const { status } = spawnSync(process.execPath, IS_AOT ? ["version"] : ["--eval", "0"], {
     env: { ...variables, BUN_BE_BUN: "1", LD_LIBRARY_PATH: process.env.LD_LIBRARY_PATH },
     cwd: "/",
     stdio: "ignore",
