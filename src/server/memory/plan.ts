@@ -3,11 +3,14 @@ import {
   SCRIPT_IMAGES_BYTES_MAX,
   UNCOMMITTED_BYTES_MAX,
 } from "../../constants.ts";
+import { IS_AOT } from "../../runtime/runtime.ts";
 import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
 
 const MIB = 1024 * 1024;
-/** The heaps, threads and code of a busy node whose accounts are empty. */
-const RUNTIME_BYTES = 128 * MIB;
+/** The heaps, threads and code of a busy node whose accounts are empty, with a JIT compiler. */
+const JIT_RUNTIME_BYTES = 128 * MIB;
+/** The same for this build. No replicated limit may depend on it. */
+const RUNTIME_BYTES = IS_AOT ? 80 * MIB : JIT_RUNTIME_BYTES;
 /** The memory of a thread that reads all data. */
 export const THREAD_BYTES: number = 24 * MIB;
 
@@ -53,7 +56,7 @@ export function planMemory(
   const runtimeBytes = Math.min(RUNTIME_BYTES, totalBytes / 2);
   const sharedBytes = Math.floor(Math.min(totalBytes * 7 / 8 - runtimeBytes, heapBytes / 2));
   // Data take up to eight times their size on the way to disk.
-  const commandBytes = wholeMib(Math.min((totalBytes - RUNTIME_BYTES) / 8, heapBytes / 4), 4);
+  const commandBytes = wholeMib(Math.min((totalBytes - JIT_RUNTIME_BYTES) / 8, heapBytes / 4), 4);
   const repliesBytes = wholeMib(Math.min(totalBytes / 8, heapBytes / 2), 64);
   return {
     totalBytes,
