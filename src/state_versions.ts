@@ -280,4 +280,6 @@ export const SINCE = {
   combinedInPlace: 12,
   /** Nodes have control connections, and leaders report the batches that they drop. */
   controlConnections: 12,
+  /** cjson and cmsgpack stop at 1,000 levels, and not where the stack of the runtime ends. */
+  luaNesting: 12,
 } as const;

@@ -120,6 +120,7 @@ export class LuaEngine {
     return this.#guard((instance) => {
       instance.restore(this.#image(imageName(source.id, source)));
       instance.lua.set_budget(host.unitsMax, countingOf(host));
+      if (host.limitsNesting) instance.lua.limit_nesting(NESTING_MAX);
       instance.host = host;
       const input = keys.concat(args);
       if (functionName !== undefined) input.unshift(functionName);
@@ -248,6 +249,9 @@ const WORDS = Array.from({ length: 1024 }, (_, value) => makeWord(value));
 function errorOutcome(text: Bytes): ScriptOutcome {
   return { kind: "error", bytes: "-" + sized(text) };
 }
+
+/** The default of cjson. Below Lua's 200 nested C calls, V8's stack holds only a few thousand. */
+const NESTING_MAX = 1000;
 
 const NO_SPACE = errorOutcome("not enough memory");
 const STACK_OVERFLOW = errorOutcome("stack overflow");

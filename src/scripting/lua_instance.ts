@@ -16,6 +16,8 @@ export interface ScriptHost {
   readonly countsHost?: boolean;
   /** Whether conversions of numbers, JSON and MessagePack count too. */
   readonly countsConversions?: boolean;
+  /** Whether cjson and cmsgpack stop at a depth for which every runtime has enough stack. */
+  readonly limitsNesting?: boolean;
   /** Called about every millisecond of the run. */
   working?(): void;
   /** Whether all work counts, as since version 2 of the state machine: see `wasm/build.sh`. */
@@ -48,6 +50,7 @@ interface LuaExports {
   exchange_room(bytes: number): number;
   exchange(): number;
   exchange_used(): number;
+  limit_nesting(levels: number): void;
   set_budget(units: number, counting: number): void;
   budget_left(): number;
   is_exhausted(): number;

@@ -103,6 +103,7 @@ export class ScriptCalls implements ScriptHost {
   readonly countsAll: boolean;
   readonly countsHost: boolean;
   readonly countsConversions: boolean;
+  readonly limitsNesting: boolean;
   credit = 0;
   /**
    * Whether the script has called a write command. Then later writes are allowed even without
@@ -135,6 +136,7 @@ export class ScriptCalls implements ScriptHost {
     this.countsAll = context.version >= SINCE.workLimits;
     this.countsHost = context.ops.work.isCalibrated;
     this.countsConversions = this.countsHost && context.version >= SINCE.conversionWork;
+    this.limitsNesting = context.version >= SINCE.luaNesting;
     this.unitsMax = scriptUnitsMax(context);
   }
 

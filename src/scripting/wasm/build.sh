@@ -137,6 +137,14 @@ patch lua_cjson.c 'switch (lua_type(l, -1)) {' 'CONVERTS_IN(l, 12); &'
 patch lua_cjson.c 'json.data = luaL_checklstring(l, 1, &json_len);' '& CONVERTS_IN(l, json_len >> 1);'
 patch lua_cjson.c 'switch (token->type) {' 'CONVERTS_IN(l, 4); &'
 patch lua_cmsgpack.c 'int t = lua_type(L,-1);' '& CONVERTS_IN(L, 8);'
+# Nested values may not use up the host's stack either.
+patch lua_cjson.c 'current_depth <= cfg->encode_max_depth' '& \&\& MAY_NEST(current_depth)'
+patch lua_cjson.c 'json->current_depth <= json->cfg->decode_max_depth' \
+  '& \&\& MAY_NEST(json->current_depth)'
+patch lua_cmsgpack.c '^    int err;' '& int depth;'
+patch lua_cmsgpack.c 'cursor->left = len;' '& cursor->depth = 0;'
+patch lua_cmsgpack.c 'mp_decode_to_lua_[a-z]*(L,c,l);' \
+  '{ if (!MAY_NEST(++c->depth)) luaL_error(L, "stack overflow (too deep a table)"); & c->depth--; }'
 
 core=(lapi lcode ldebug ldo ldump lfunc lgc llex lmem lobject lopcodes lparser lstate lstring ltable
   ltm lundump lvm lzio strbuf fpconv lauxlib lbaselib lmathlib ltablib lstrlib lua_cjson lua_struct

@@ -76,5 +76,8 @@ int is_marked_array(struct lua_State *L);
 /* Depth of the pattern that is being matched: see build.sh. */
 extern int match_depth;
 #define MATCH_DEPTH_MAX 200
+/* memory.c: whether cjson and cmsgpack may descend to this depth. A limit of 0 is none. */
+extern int nesting_max;
+#define MAY_NEST(depth) ((depth) <= nesting_max || nesting_max == 0)
 
 #endif

@@ -29,6 +29,7 @@ int counts_more;
 char *exchange;
 size_t exchange_used;
 int match_depth;
+int nesting_max;
 static size_t exchange_size;
 static unsigned char *heap_end;
 static void *free_blocks[SIZES];
@@ -135,6 +136,7 @@ EXPORT(exchange_room) char *exchange_room_for_host(size_t bytes) { return exchan
 EXPORT(exchange) char *exchange_now(void) { return exchange; }
 EXPORT(exchange_used) size_t exchange_used_now(void) { return exchange_used; }
 EXPORT(budget_left) double budget_left(void) { return (double)budget; }
+EXPORT(limit_nesting) void limit_nesting(int levels) { nesting_max = levels; }
 EXPORT(set_budget) void set_budget(double units, int is_more_counted) {
   budget = (int64_t)units;
   counts_more = is_more_counted;
