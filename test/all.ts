@@ -62,6 +62,15 @@ const ON_DISK = [
  * three times the processor time. In the other folders, tests choose their runtimes.
  */
 const SPREAD = ["test/system/{access,clients,eviction,replication,search,shards,tenants}/**"];
+/**
+ * These start many short-lived processes. Those that are not on Deno get the executable of `--aot`,
+ * which needs no warm-up.
+ */
+const AHEAD_OF_TIME = [
+  "test/released/released.test.ts",
+];
+/** It compares that executable with the other builds. */
+const BUILDS = "test/system/cluster/builds.test.ts";
 const TEST_TIMEOUT_MS = 120_000;
 /** A file that runs this long hangs where no test's timeout applies. It is killed, and fails. */
 const HANG_TIMEOUT_MS = 15 * 60_000;
@@ -103,6 +112,10 @@ const environment = {
   BALSA_BINARY: process.env.BALSA_BINARY ?? makeExecutable("balsa"),
   BALSA_TEST_BINARY: process.env.BALSA_TEST_BINARY ?? makeExecutable("test-balsa", "--for-tests"),
   BALSA_TEST_PACKAGE: process.env.BALSA_TEST_PACKAGE ?? makePackage(),
+  BALSA_TEST_AOT: process.env.BALSA_TEST_AOT ??
+    (files.some((file) => file === BUILDS || isAheadOfTime(file))
+      ? makeExecutable("aot-balsa", "--aot", "--output", "dist/aot-balsa")
+      : undefined),
 };
 const inMemory = { ...environment, TMPDIR: memoryDirectory() ?? process.env.TMPDIR };
 let totalCpuMs = 0;
@@ -145,6 +158,11 @@ function runtimeOf(file: string): string {
   return process.env.BALSA_RUNTIME ?? (isOnDeno ? "deno" : "binary");
 }
 
+function isAheadOfTime(file: string): boolean {
+  return process.env.BALSA_RUNTIME === undefined && runtimeOf(file) === "binary" &&
+    isIn(AHEAD_OF_TIME, file);
+}
+
 function fileJob(file: string): Job {
   const computes = isIn(COMPUTING, file);
   const testMs = computes ? LONG_TIMEOUT_MS : TEST_TIMEOUT_MS;
@@ -154,7 +172,11 @@ function fileJob(file: string): Job {
     load: computes ? "computes" : isIn(WAITING, file) ? "waits" : "mixed",
     places: 1,
     command: computes ? ["nice", "-n", "5", ...command] : command,
-    env: { ...isIn(ON_DISK, file) ? environment : inMemory, BALSA_RUNTIME: runtimeOf(file) },
+    env: {
+      ...isIn(ON_DISK, file) ? environment : inMemory,
+      BALSA_RUNTIME: runtimeOf(file),
+      BALSA_BINARY: isAheadOfTime(file) ? environment.BALSA_TEST_AOT : environment.BALSA_BINARY,
+    },
     timeoutMs: computes ? LONG_TIMEOUT_MS : HANG_TIMEOUT_MS,
     counts: countsOf,
   };
@@ -225,7 +247,8 @@ async function run(job: Job): Promise<void> {
   const cpuMs = Number(child.resourceUsage()?.cpuTime.total ?? 0) / 1000;
   totalCpuMs += cpuMs;
   const runtime = job.env.BALSA_RUNTIME === "deno" ? "on Deno, " : "";
-  const times = `${runtime}${seconds(ms)}, processor ${seconds(cpuMs)}`;
+  const build = isAheadOfTime(job.name) ? "ahead of time, " : "";
+  const times = `${runtime}${build}${seconds(ms)}, processor ${seconds(cpuMs)}`;
   console.log(`${counts.fail === 0 ? "ok    " : "FAILED"} ${job.name} (${times}${signal})`);
   for (const line of linesToShow(unshown, counts)) console.log(line);
 }

@@ -40,7 +40,9 @@ await Bun.build({
 
 /** Bun compiles a module that it finds in the source as base64, and would interpret a packed one. */
 function inlineModule({ path }: { readonly path: string }) {
-  const base64 = Buffer.from(unpackModule(JSON.parse(readFileSync(path, "utf8")))).toString("base64");
+  const base64 = Buffer.from(unpackModule(JSON.parse(readFileSync(path, "utf8")))).toString(
+    "base64",
+  );
   const module = `new WebAssembly.Module(Uint8Array.fromBase64("${base64}"))`;
   return { contents: `export default { compile: () => ${module} };`, loader: "js" as const };
 }

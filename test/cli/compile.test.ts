@@ -54,6 +54,8 @@ describe("compile.sh", () => {
       ["--all", "--target=x86_64-apple-darwin"],
       "compile.sh: --all and --target exclude each other\n",
     ],
+    [["--aot"], "compile.sh: --aot needs --with bun\n"],
+    [["--with=bun", "--aot", "--all"], "compile.sh: --aot is for this platform only\n"],
     [["--fast"], "compile.sh: unknown argument --fast (--help lists them)\n"],
     [["--target", "bun-linux-x64"], "compile.sh: deno has no target bun-linux-x64; it has: "],
     [

@@ -15,8 +15,9 @@ import { soak } from "./soak.ts";
 const HELP = `[BALSA_SEED=N] [BALSA_BINARY=FILE] bun run soak [FLAGS]
 
 Runs the manual's cluster under ordinary loads and events, and expects no harm. The seed draws the
-setup. It tests BALSA_BINARY and --package, or without either, both builds of this checkout.
+setup. It tests BALSA_BINARY, --aot and --package, or without any, all builds of this checkout.
 
+  --aot FILE         an executable of ./compile.sh --with bun --aot
   --package DIR      the bundle of a release (dist/package), to run on Deno
   --seconds N        how long new steps start (300); from 300 on, an outage of minutes may follow
   --short            each event once, no bursts, and only the checks that do not depend on time
@@ -58,6 +59,7 @@ async function main(): Promise<number> {
   const { values } = parseArgs({
     options: {
       help: { type: "boolean", short: "h" },
+      aot: { type: "string" },
       package: { type: "string" },
       seconds: { type: "string", default: "300" },
       short: { type: "boolean" },
@@ -84,7 +86,7 @@ async function main(): Promise<number> {
   if (values.plan) return 0;
   if (loads.includes("operator") && !hasProgram("sqlite3")) throw new Error("Cannot find sqlite3");
   execFileSync("ip", ["link", "set", "lo", "up"]);
-  const programs = programsOf(process.env.BALSA_BINARY, values.package);
+  const programs = programsOf(process.env.BALSA_BINARY, values.package, values.aot);
   for (const { name, command } of programs) console.log(`${name}: ${command.at(-1)}`);
   // Servers would take these for settings.
   for (const name in process.env) if (/^BALSA_(?!TEST_KEEP)/.test(name)) delete process.env[name];

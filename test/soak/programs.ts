@@ -11,15 +11,19 @@ export interface Program {
   readonly env: Readonly<Record<string, string>>;
 }
 
-/** Returns only the named executable and package. If neither is named, builds both. */
-export function programsOf(binary: string | undefined, bundle: string | undefined): Program[] {
-  if (!binary && !bundle) {
-    [binary, bundle] = [join(scratchDirectory(), "balsa"), join(scratchDirectory(), "package")];
+/** Returns only the named executables and package. If none is named, builds all three. */
+export function programsOf(binary?: string, bundle?: string, aot?: string): Program[] {
+  if (!binary && !bundle && !aot) {
+    [binary, bundle, aot] = ["balsa", "package", "balsa"].map((name) =>
+      join(scratchDirectory(), name)
+    );
+    execFileSync(join(ROOT, "compile.sh"), ["--with", "bun", "--aot", "--output", aot]);
     execFileSync(join(ROOT, "compile.sh"), ["--with", "bun", "--output", binary]);
     execFileSync(bunPath(), ["deploy/package/build.ts", bundle], { cwd: ROOT });
   }
   const programs: Program[] = [];
   if (binary) programs.push({ name: "the executable", command: [existing(binary)], env: {} });
+  if (aot) programs.push({ name: "the executable of --aot", command: [existing(aot)], env: {} });
   if (bundle) {
     const deno = balsaCommand("deno")?.slice(0, -1);
     if (deno === undefined) throw new Error("Cannot find Deno: run npm install");
