@@ -1,9 +1,13 @@
-import { readdir } from "node:fs/promises";
+import { readdir, stat } from "node:fs/promises";
 import { setImmediate } from "node:timers/promises";
 
 /** Names that share this many characters are sorted together: about 1,000 segments of a backup. */
 const PREFIX_LENGTH = 13;
 const NAMES_PER_TURN = 4096;
+/** One system call reads this many names. */
+const ATOMIC_NAMES = 256;
+/** A directory that was modified so recently may be growing. It allows for the clock of a share. */
+const RECENT_MS = 120_000;
 
 interface DenoFiles {
   readonly Deno?: { readDir(path: string): AsyncIterable<{ readonly name: string }> };
@@ -11,21 +15,38 @@ interface DenoFiles {
 
 /**
  * The names in a directory from `first` on, in ascending order. They are sorted as they are taken,
- * so that 100,000 of them do not stop the event loop. Rejects with the system's error.
+ * so that 100,000 of them do not stop the event loop. Names that are added in ascending order
+ * meanwhile leave no gap. Rejects with the system's error.
  */
 export async function sortedNames(path: string, first = ""): Promise<Iterable<string>> {
+  const startMs = Date.now();
+  const { groups, count, last } = await read(path, (name) => name >= first);
+  if (count <= ATOMIC_NAMES || (await stat(path)).mtimeMs < startMs - RECENT_MS) {
+    return inOrder(groups);
+  }
+  // A read may see a new name and miss the one before it. The next read has both.
+  groups.clear();
+  return inOrder((await read(path, (name) => name >= first && name <= last)).groups);
+}
+
+async function read(
+  path: string,
+  isWanted: (name: string) => boolean,
+): Promise<{ groups: Map<string, string[]>; count: number; last: string }> {
   const groups = new Map<string, string[]>();
   let count = 0;
+  let last = "";
   // On Deno 2.9.6, node:fs takes four times the memory, and blocks for half a second.
   for await (const entry of (globalThis as DenoFiles).Deno?.readDir(path) ?? await readdir(path)) {
     if (++count % NAMES_PER_TURN === 0) await setImmediate();
     const name = typeof entry === "string" ? entry : entry.name;
-    if (name < first) continue;
+    if (!isWanted(name)) continue;
+    if (name > last) last = name;
     const prefix = name.slice(0, PREFIX_LENGTH);
     if (!groups.has(prefix)) groups.set(prefix, []);
     groups.get(prefix)!.push(name);
   }
-  return inOrder(groups);
+  return { groups, count, last };
 }
 
 function* inOrder(groups: Map<string, string[]>): Iterable<string> {
