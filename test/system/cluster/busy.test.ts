@@ -1,6 +1,7 @@
 // Real processes that are busy, or behind a thin link. The simulator's busy.test.ts has the bursts.
 import { afterEach, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
+import { HANDSHAKE_TIMEOUT_MS } from "../../../src/transport/peer_connection.ts";
 import { canRelayPackets, PacketNetwork, RELAY_NEEDS } from "../../soak/network/packet_network.ts";
 import { testWhere } from "../../machine.ts";
 import { cleanupAll, DEFAULT_RUNTIME, scratchDirectory, sleep, until } from "../harness.ts";
@@ -30,14 +31,20 @@ test.each([...new Set([DEFAULT_RUNTIME, "deno"] as const)])(
       return await cluster.leader() === node;
     }, "the first node to lead");
     await cluster.allServe();
+    // Until then, founders replace the connections that both have dialed, and open control ones.
+    await sleep(HANDSHAKE_TIMEOUT_MS);
     const client = await cluster.connect();
     await client.command("SET", "page", page());
+    const startMs = performance.now();
+    await node.command("EVAL_RO", LOOP, "0", "10000000");
+    const rounds = Math.min(1e8, Math.round(1e7 * 2000 / (performance.now() - startMs)));
     const { raft_term } = (await node.info())!;
-    // The transaction is one turn, in which each script stays within its limit.
-    const scripts = Array(4).fill(["EVAL_RO", LOOP, "0", "100000000"]);
+    // The transaction is one turn of several seconds, in which each script stays within its limit.
+    const scripts = Array(4).fill(["EVAL_RO", LOOP, "0", `${rounds}`]);
     const replies = await client.pipeline([["GET", "page"], ["MULTI"], ...scripts, ["EXEC"]]);
     expect(replies.at(-1)).toEqual([1, 1, 1, 1]);
-    expect(await node.info()).toMatchObject({ raft_role: "leader", raft_term });
+    const logs = cluster.nodes.map(({ output }) => output).join("\n");
+    expect(await node.info(), logs).toMatchObject({ raft_role: "leader", raft_term });
     const stats = await Promise.all(cluster.nodes.map((each) => each.info("commandstats")));
     expect(stats.filter((each) => each!.cmdstat_eval_ro !== undefined)).toHaveLength(1);
     await cluster.kill();
