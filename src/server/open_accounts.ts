@@ -30,6 +30,7 @@ export function openAccounts(
   unread.isProcessFull = () => budget.hasReached(LEVEL.alone);
   budget.commandBytes = () => group.commandLimit.bytes;
   budget.onEvicted = () => clientMemory.countEvicted();
+  budget.arriving.onStall = budget.running.onStall = () => clientMemory.reportStall();
   const reserve = pieceReserve(pieces, clock);
   budget.gauge.reservedBytes = () => Math.max(reserve(), 2 * group.writes.large.nextBytes);
   connections.monitors.onAllocate = (bytes) => budget.allocates(bytes);

@@ -20,6 +20,7 @@ import { runsScript, withoutUser, withUser } from "./entries/run_as.ts";
 import type { RaftGroup } from "./group.ts";
 import type { Metrics } from "./metrics/metrics.ts";
 import { asLogged, asReader, asReadOfScript } from "./reads/script_reads.ts";
+import { ESTIMATE_BYTES_MAX } from "./reads/short_reads.ts";
 import type { LogPosition } from "./state_machine/state_machine.ts";
 import { withNodeLimits } from "./writes/stream_limits.ts";
 import type { DefaultLevels } from "./clients/levels.ts";
@@ -259,8 +260,10 @@ export class Server {
     if (session.pendingReads > 0 && !reads.logWaiting(session)) return false;
     if (request.command.path === "write" && attempt?.holdsWrite()) return false;
     const replyBytes = this.#longReplyBytes(request);
-    // After the writes before it, it is an ordinary read.
-    if (replyBytes > 0 && command.path === "read" && !attempt?.logsReads) return false;
+    if (replyBytes > 0 && command.path === "read" && !attempt?.logsReads) {
+      // Without space it waits for the writes before it, and is then an ordinary read.
+      if (replyBytes === ESTIMATE_BYTES_MAX || !memory.hasSpaceForReply(replyBytes)) return false;
+    }
     if (memory.holdsBack(request, this.#group.writes.outbox.bytes, replyBytes)) return false;
     this.answers.begin(session, command, argv);
     this.toLog(this.#pending(request, command));

@@ -107,11 +107,7 @@ export class BodyReader {
       const dueMs = timeoutMs + bytes * 1000 / HTTP_BODY_BYTES_PER_S_MIN;
       if (performance.now() - startMs > dueMs) finish(TOO_SLOW);
     }, Math.min(1000, timeoutMs));
-    let checkedBytes = 0;
-    holder.stalled = () => {
-      if (bytes - checkedBytes < HTTP_BODY_BYTES_PER_S_MIN) finish(TOO_SLOW);
-      checkedBytes = bytes;
-    };
+    holder.movedBytes = () => isOver ? undefined : bytes;
     holder.proceed = (hasSpace) =>
       hasSpace ? body.pause && body.receive(receiver) : finish(NO_MEMORY);
     const receiver: BodyReceiver = {
@@ -122,15 +118,14 @@ export class BodyReader {
         if (whole === undefined) pieces.push(piece);
         else whole.set(piece, bytes - piece.length);
         if (bytes > bytesMax) return finish(tooLarge(bytesMax, `at least ${bytes}`));
-        if (bytes < QUEUED_INPUT_BYTES) return;
-        arriving.progressed();
-        if (bytes <= declared) return;
-        if (!budget.receives(2 * piece.length, LEVEL.last)) finish(NO_MEMORY);
-        else if (!arriving.hold(holder, bytes)) body.pause?.();
+        if (Math.max(bytes, declared) < QUEUED_INPUT_BYTES) return;
+        if (bytes > declared && !budget.receives(2 * piece.length, LEVEL.last)) finish(NO_MEMORY);
+        else if (!arriving.hold(holder, bytes, Math.max(bytes, declared))) body.pause?.();
       },
       end: (isComplete) =>
         finish(isComplete && !isOver ? whole ?? Buffer.concat(pieces, bytes) : INCOMPLETE),
     };
+    if (whole !== undefined) arriving.hold(holder, 0, declared);
     body.receive(receiver);
     return promise;
   }

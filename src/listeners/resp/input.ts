@@ -28,8 +28,6 @@ export class Input {
   readonly #limits: Limits;
   /** Its place in the queue, from when a request or transaction is large until it has begun. */
   #place: Holder | undefined;
-  /** The received bytes at the last `checkIdle`; -1 if the socket was paused then. */
-  #checkedBytes = -1;
 
   constructor(session: Session, server: Server, socket: StreamSocket, limits: Limits) {
     this.#session = session;
@@ -82,14 +80,6 @@ export class Input {
     else this.#socket.resume();
   }
 
-  /** Takes an idle transaction out of the queue, as it may stay open. Called every second. */
-  checkIdle(): void {
-    const { bytesIn } = this.#session.traffic;
-    const isEmpty = !this.isPaused && this.held === undefined && this.decoder.heldBytes === 0;
-    if (isEmpty && bytesIn === this.#checkedBytes) this.leaveQueue();
-    this.#checkedBytes = this.isPaused ? -1 : bytesIn;
-  }
-
   get #bytes(): number {
     const heldBytes = this.held?.reduce((sum, { length }) => sum + length, 0) ?? 0;
     return heldBytes + this.decoder.memoryBytes + (this.#socket.readableLength ?? 0) +
@@ -127,12 +117,18 @@ export class Input {
     if (this.isClosing) return true;
     this.#place ??= {
       proceed: (hasSpace) => hasSpace ? this.throttle() : this.#evict(),
-      // The connection stays open, as a proxy may hold the rest of a request.
-      stalled: () => this.held === undefined && this.leaveQueue(),
+      movedBytes: () => this.held === undefined ? this.#session.traffic.bytesIn : undefined,
     };
-    const aheadBytes = this.#socket.readableLength === 0 ? READ_AHEAD_BYTES : 0;
-    const windowBytes = this.#session.isProxied && this.held === undefined ? WINDOW_BYTES : 0;
-    return this.#server.budget.arriving.hold(this.#place, this.#bytes + aheadBytes, windowBytes);
+    const { arriving } = this.#server.budget;
+    const { readableLength } = this.#socket;
+    const bytes = this.#bytes + (readableLength === 0 ? READ_AHEAD_BYTES : 0);
+    if (this.held !== undefined) return arriving.hold(this.#place, bytes);
+    // The next requests may arrive with the end of this one.
+    const aheadBytes = this.#session.isProxied
+      ? WINDOW_BYTES
+      : Number(readableLength !== undefined) * READ_AHEAD_BYTES;
+    const neededBytes = this.#transactionBytes + this.decoder.expectedBytes + aheadBytes;
+    return arriving.hold(this.#place, bytes, neededBytes);
   }
 
   #evict(): void {

@@ -32,6 +32,7 @@ import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
 import type { MessageReader } from "../../server/memory/shared_messages.ts";
 import { INPUT_FACTOR } from "../../server/memory/budget.ts";
+import { STALL, StallTimer } from "../../server/memory/stall_timer.ts";
 import { type Message, messageBytes, messageParts } from "./message_parts.ts";
 import { LONG_OUTPUT_BYTES } from "../socket_writes.ts";
 import type { Logger } from "../../base/log.ts";
@@ -39,8 +40,6 @@ import type { Logger } from "../../base/log.ts";
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
 
-/** When memory is short, clients that read nothing of much output for this long are disconnected. */
-const STALLED_MS = 10_000;
 const PIPELINE_TOO_LONG = "too long pipeline for the memory of this node: " +
   "read replies while sending, or send fewer commands at a time";
 
@@ -75,9 +74,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   #isAborted = false;
   /** Since when the unread output has exceeded the soft limit; Infinity: it does not exceed it. */
   #overSoftSinceMs = Infinity;
-  /** The unread bytes at the last check, and since when they have not changed. */
-  #leftBytes = 0;
-  #stalledSinceMs = 0;
+  readonly #stall = new StallTimer();
   /** Undefined until the first pop whose elements are held. */
   #pops: UnconfirmedPops | undefined;
 
@@ -452,9 +449,8 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     return this.#outputLimit.hardBytes || Infinity;
   }
 
-  /** Frees what the client holds while it sends or reads nothing. Called every second. */
+  /** Frees what the client holds while it reads nothing. Called every second. */
   checkProgress(nowMs: number): void {
-    this.#input.checkIdle();
     this.#checkSoftLimit(nowMs);
     const { answers: { unread }, budget } = this.#server;
     if (this.#input.isPaused) {
@@ -464,12 +460,11 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     }
     const isStuck = this.#input.isPaused && this.outputBlocked;
     const hindersOthers = this.#queue.replyBytes > 0 && (unread.areMany || budget.isShort);
-    const left = isStuck || hindersOthers ? this.outputBufferBytes : 0;
-    if (left === 0 || left !== this.#leftBytes) {
-      this.#leftBytes = left;
-      this.#stalledSinceMs = nowMs;
-    } else if (nowMs - this.#stalledSinceMs < STALLED_MS) return;
-    else if (isStuck) this.#endPipeline();
+    const sentBytes = this.outputBytes - this.outputBufferBytes;
+    const stalledMs = this.#stall.read(isStuck || hindersOthers ? sentBytes : undefined, nowMs);
+    if (stalledMs < STALL.closeMs) return;
+    this.#stall.read(undefined, nowMs);
+    if (isStuck) this.#endPipeline();
     else this.#cutOff();
   }
 
@@ -479,7 +474,6 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#server.metrics.largeRequests++;
     this.#protocolError = PIPELINE_TOO_LONG;
     this.#discardedBytes = -this.#limits.queryBufferBytesMax;
-    this.#leftBytes = 0;
     this.#input.clear();
     this.#work();
   }

@@ -20,8 +20,6 @@ import { NO_MEMORY_IN_TIME } from "../errors.ts";
 export const QUEUED_BYTES_MIN = 4096;
 /** Commands with fewer arguments are covered by the measurements of their input. */
 const ARGUMENTS_MIN = 64;
-/** How long a client that reads nothing of its reply may delay the large requests of others. */
-const SENDING_MS_MAX = 1000;
 const LISTING = /^(watch|[ps]?subscribe)$/;
 
 const TOO_MANY = new ErrorReply(
@@ -34,10 +32,10 @@ export class RequestMemory {
   readonly #timeoutMs: number;
   /** A session holds the bytes of its requests until it has none in progress. */
   readonly #holders = new Map<Session, Holder>();
-  /** Those of them that expect a long reply from the log. */
-  readonly #readers = new Set<Session>();
+  /** The part of that for long replies from the log. */
+  readonly #readers = new Map<Session, number>();
   /** While memory is short, the bytes of a long reply stay held until it is sent. */
-  readonly #sending = new Map<Holder, { session: Session; leftBytes: number; untilMs: number }>();
+  readonly #sending = new Map<Holder, Session>();
   readonly #answers: Pick<Answers, "unread">;
   /** The session that is being resumed at its timeout. */
   #overdue: Session | undefined;
@@ -70,12 +68,21 @@ export class RequestMemory {
     let holder = this.#holders.get(session);
     const heldBytes = holder === undefined ? 0 : running.bytesOf(holder);
     // A pipeline must come to an end, and give its bytes back.
-    const mustEnd = heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX);
+    const readBytes = this.#readers.get(session) ?? 0;
+    const mustEnd = heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX + readBytes);
     if (mustEnd && !session.idle) return true;
     if (isSmall) return false;
     if (holder === undefined) this.#holders.set(session, holder = this.#holderFor(session));
-    if (replyBytes > 0) this.#readers.add(session);
-    return !running.hold(holder, heldBytes, bytes);
+    const isAdmitted = running.add(holder, bytes);
+    if (replyBytes > 0) this.#readers.set(session, readBytes + (isAdmitted ? replyBytes : 0));
+    return !isAdmitted;
+  }
+
+  /** Whether a reply of this size could be promised now, with no risk to others. */
+  hasSpaceForReply(bytes: number): boolean {
+    const { running, plan } = this.#budget;
+    const bytesMax = Math.min(plan.limits.writes, this.#answers.unread.freeBytes / 2);
+    return !this.#isTight && !running.hasWaiters && running.bytes + bytes <= bytesMax;
   }
 
   /** Releases the bytes of the requests that are answered, and resumes the waiting ones. */
@@ -88,7 +95,9 @@ export class RequestMemory {
       if (session.pendingLog + session.pendingReads > session.deferredReads.length) continue;
       if (running.isWaiting(holder) && running.bytesOf(holder) === 0 && !session.closed) continue;
       if (this.#readers.delete(session) && this.#isSending(session) && !running.isWaiting(holder)) {
-        this.#sending.set(holder, { session, leftBytes: Infinity, untilMs: 0 });
+        this.#sending.set(holder, session);
+        holder.movedBytes = () => session.outputBufferBytes;
+        running.hold(holder, running.bytesOf(holder));
       } else running.release(holder);
       this.#holders.delete(session);
     }
@@ -98,14 +107,8 @@ export class RequestMemory {
   /** As `update`, and releases the bytes of replies that are sent. Returns the next deadline. */
   tick(nowMs: number): number {
     this.update();
-    for (const [holder, reply] of this.#sending) {
-      const { session } = reply;
-      if (session.outputBufferBytes < reply.leftBytes) {
-        reply.leftBytes = session.outputBufferBytes;
-        reply.untilMs = nowMs + SENDING_MS_MAX;
-        this.#budget.running.progressed();
-      }
-      if (nowMs < reply.untilMs && this.#isSending(session)) continue;
+    for (const [holder, session] of this.#sending) {
+      if (this.#isSending(session) && !this.#budget.running.isStalled(holder)) continue;
       this.#sending.delete(holder);
       this.#budget.running.release(holder);
     }

@@ -39,6 +39,10 @@ export class ClientMemory {
     this.#lines.log("warn", "closed a client for memory: add memory, or send less at a time", {});
   }
 
+  reportStall(): void {
+    this.#lines.log("info", "a stalled client lost its turn: others were waiting for memory", {});
+  }
+
   /** 0: no limit. */
   get maxBytes(): number {
     return this.#maxBytes;

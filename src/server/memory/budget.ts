@@ -94,7 +94,17 @@ export class MemoryBudget {
       clock,
       () => limits.requests / (isBusy() ? 8 : 1),
     );
-    this.open("requests", { bytes: () => arriving.bytes, shrink: (to) => arriving.shrink(to) });
+    // What a stalled client has sent counts for that client.
+    const stalledBytes = (bytesMax = Infinity) =>
+      dropLargest(arriving.stalled, bytesMax, {
+        sizeOf: (holder) => arriving.bytesOf(holder),
+        drop: (holder) => holder.proceed?.(false),
+      });
+    this.open("clients", { bytes: stalledBytes, shrink: stalledBytes });
+    this.open("requests", {
+      bytes: () => arriving.bytes - stalledBytes(),
+      shrink: (to) => arriving.shrink(to + stalledBytes()),
+    });
     const { messages } = this;
     messages.onAllocate = (bytes) => this.allocates(bytes);
     messages.bytesMax = () => this.isShort ? limits.messages : plan.sharedBytes;

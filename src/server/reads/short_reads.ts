@@ -19,9 +19,10 @@ const OF_WHOLE_KEY: ReadonlySet<string> = new Set(
   ("get mget json.get hgetall hkeys hvals smembers lrange xrange xrevrange " +
     "zrange zrevrange zrangebyscore zrevrangebyscore").split(" "),
 );
-/** The memory of an element in a reply, and the largest estimate, as a range may be short. */
+/** The memory of an element in a reply. */
 const ELEMENT_BYTES = 64;
-const ESTIMATE_BYTES_MAX = 16 * 1024 * 1024;
+/** The largest estimate, as a range may be short. The reply may have any size then. */
+export const ESTIMATE_BYTES_MAX: number = 16 * 1024 * 1024;
 
 /**
  * Estimates the replies of reads from this node's current data. Only short ones should go to the

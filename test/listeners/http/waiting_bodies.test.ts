@@ -17,8 +17,9 @@ const LENGTH = 100_000;
 /** A connection that has received the first byte of a body, while the account is full. */
 function waitingUpload() {
   const budget = new MemoryBudget(planMemory(2 ** 28), SYSTEM_CLOCK);
-  const other = { proceed() {}, stalled() {} };
+  const other = {};
   budget.arriving.hold({}, 1);
+  budget.arriving.hold(other, 1);
   budget.arriving.hold(other, budget.plan.limits.requests);
   const bodies = new BodyReader({ bytesMax: LENGTH, timeoutMs: 60_000, budget }, new HttpCounts());
   const socket = Object.assign(new PassThrough(), { setKeepAlive() {}, write() {} });
