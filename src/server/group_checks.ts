@@ -61,7 +61,7 @@ export class GroupChecks {
     if (isIdle && appliedWaiters.isEmpty && !versions.isAwaited) return Infinity;
     const earlyMs = group.isIsolated ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS) : 0;
     const waitsOn = !group.isIsolated && writes.awaitsLink(nowMs, requestTimeoutMs);
-    if (!waitsOn) writes.abandonOverdue(overdueMs + earlyMs);
+    if (!waitsOn) writes.abandonOverdue(overdueMs + earlyMs, requestTimeoutMs);
     coldWrites.abandonOverdue(overdueMs);
     reads.abandonOverdue(overdueMs + earlyMs);
     // Without disk space, the entries that reads wait for would not come in time.

@@ -7,7 +7,7 @@ import type { ReadsOptions } from "./reads/reads.ts";
 import type { LocalReplies } from "./state_machine/local_replies.ts";
 import { LISTED_NAME_BYTES } from "../constants.ts";
 import { INPUT_FACTOR } from "./memory/budget.ts";
-import { NO_MEMORY_IN_TIME, NOT_DONE } from "./errors.ts";
+import { BEHIND, NO_MEMORY_IN_TIME, NOT_DONE, OVERLOADED } from "./errors.ts";
 import type { Reply } from "../resp/reply.ts";
 
 /** All that a Raft group knows of this node's clients. */
@@ -42,12 +42,14 @@ export interface GroupClients extends
 export function groupClientsOf(loop: Loop, runStep: RunStep): GroupClients {
   const { answers, blocking, pops, notifications, budget, sessions, channels } = loop.connections;
   const timedOut = (pending: Pending) => loop.server.admission.separationGate.timedOut(pending);
-  // A leader that is slow for lack of memory does not lack a leader. A proxy acts on NOT_DONE.
-  const withCause = ({ session }: Pending, reply: Reply) =>
-    reply === NOT_DONE && budget.isShort && loop.group.leadership.isLeader && session.connection &&
-      !session.isProxied
-      ? NO_MEMORY_IN_TIME
-      : reply;
+  // A node that leads alone, or is slow for lack of memory, lacks no leader.
+  const withCause = ({ session }: Pending, reply: Reply): Reply => {
+    if (reply !== NOT_DONE || !loop.group.leadership.isLeader || !session.connection) return reply;
+    const isAlone = !loop.group.raft.hasOtherVoters;
+    // A proxy acts on CLUSTERDOWN.
+    if (session.isProxied) return isAlone ? BEHIND : reply;
+    return budget.isShort ? NO_MEMORY_IN_TIME : isAlone ? OVERLOADED : reply;
+  };
   return {
     blocking,
     pops,

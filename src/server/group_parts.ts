@@ -200,6 +200,7 @@ export function buildMachine(group: RaftGroup, options: RaftGroupOptions): State
     countForTenant: clients.countForTenant,
     tenantWorked: clients.tenantWorked,
     tenantWrites: (tenant) => dataLimits.watch(tenant),
+    deferred: (isOwn) => writes.deferred(isOwn),
     settle: (sequence) => writes.settle(sequence),
     applied: (session) => {
       writes.large.otherApplied();

@@ -110,8 +110,8 @@ export class ScriptCalls implements ScriptHost {
    * space.
    */
   #hasWritten = false;
-  /** Whether the running call is a write. */
-  #isWrite = false;
+  /** Whether the running call is a write that may store its arguments. */
+  #mayStore = false;
   readonly #memory: MemoryMeter;
   /** The error texts that the observer has received; undefined when there are none. */
   observedErrors: Set<Bytes> | undefined;
@@ -150,8 +150,8 @@ export class ScriptCalls implements ScriptHost {
     if (work.isCalibrated) this.#addCredit(argv, work.changes - changes, listedKeys);
     memory.held = held;
     // A change keeps its arguments, which the log does not have.
-    if (this.#isWrite) memory.keep(Math.max(0, kept + lengthOf(argv) - memory.kept));
-    this.#isWrite = false;
+    if (this.#mayStore) memory.keep(Math.max(0, kept + lengthOf(argv) - memory.kept));
+    this.#mayStore = false;
     return reply;
   }
 
@@ -343,7 +343,10 @@ export class ScriptCalls implements ScriptHost {
       if (refusal !== undefined) return refusal;
     }
     if (command.path === "read") this.#context.onScriptRead?.(command, argv);
-    else this.#hasWritten = this.#isWrite = true;
+    else {
+      this.#hasWritten = true;
+      this.#mayStore = this.version < SINCE.uncountedValues || !onlyFrees(command);
+    }
     return runNoted(this.#context, command, argv);
   }
 }

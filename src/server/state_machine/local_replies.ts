@@ -23,6 +23,8 @@ export interface LocalReplies {
   /** The command of this number is being applied. Returns its pending request, if there is one. */
   settle(sequence: number): Pending | undefined;
   reply(pending: Pending, reply: Reply, durationMs: number): void;
+  /** An entry was full before the end of a segment. `isOwn`: this node must send the rest again. */
+  deferred?(isOwn: boolean): void;
   /** An expiry pass took this long. */
   expired(durationMs: number): void;
   /** A command has made its changes. `session`: its session, if that is on this node. */

@@ -255,7 +255,7 @@ export class StateMachine implements Applying {
     if (this.#context.version >= SINCE.repliesAsData) migrateReplies(this.#context);
   }
 
-  /** Applies the commands of a segment that were not applied before. */
+  /** Applies the commands of a segment that were not applied before, until the entry is full. */
   #applySegment(progress: Progress, segment: Segment): void {
     const { origins } = progress.state;
     const { node, incarnation, firstSequence, commands } = segment;
@@ -267,15 +267,16 @@ export class StateMachine implements Applying {
     const lastSequence = firstSequence + commands.length - 1;
     // There is a gap: the commands lost before are sent again, and these after them, in order.
     if (lastSequence <= seen || firstSequence > seen + 1) return;
-    const skip = Math.max(0, seen + 1 - firstSequence);
+    let at = Math.max(0, seen + 1 - firstSequence);
     const isOwn = node === this.#local.node && incarnation === this.#local.incarnation;
     if (isOwn) this.#timer.start();
-    for (let i = skip; i < commands.length; i++) {
-      prefetchKeys(this.#ops, commands, i);
-      this.#commands.apply(progress, segment, i, isOwn);
+    for (; at < commands.length && !this.#limit.isFull; at++) {
+      prefetchKeys(this.#ops, commands, at);
+      this.#commands.apply(progress, segment, at, isOwn);
     }
+    if (at < commands.length && !this.replay.isActive) this.#local.deferred?.(isOwn);
     const updated = origins.filter((origin) => origin !== known);
-    updated.push({ node, incarnation, sequence: lastSequence });
+    updated.push({ node, incarnation, sequence: firstSequence + at - 1 });
     progress.state.origins = updated;
   }
 

@@ -13,6 +13,9 @@ import {
 } from "../../storage/meters/memory_meter.ts";
 import { TooMuchWork, type WorkMeter } from "../../storage/meters/work_meter.ts";
 
+/** An entry takes no more commands once its changes have this share of the limit for memory. */
+const FULL_SHARE = 1 / 2;
+
 /**
  * Limits the work and the memory of each write in the log, and of all writes in an entry together.
  * Otherwise one command could keep all nodes busy for days or kill them, and again at each start.
@@ -34,6 +37,7 @@ export class WorkLimit {
   /** What the running write may take in any case, since the entry itself is as large. */
   #ownBytes = 0;
   #isCalibrated = false;
+  #defers = false;
 
   constructor(work: WorkMeter) {
     this.#work = work;
@@ -45,6 +49,7 @@ export class WorkLimit {
     this.#keptBytes = 0;
     this.#hasMaxWork = false;
     this.#isCalibrated = version >= SINCE.calibratedWork;
+    this.#defers = version >= SINCE.deferredCommands;
     this.tenants.beginBatch();
     this.#work.memory.end();
     this.#work.memory.beginEntry(version, version >= SINCE.nameLimits ? memoryBytes : Infinity);
@@ -58,6 +63,16 @@ export class WorkLimit {
     return this.#entryLeft <= 0;
   }
 
+  /** Whether the next command would not have the whole limit, and so belongs in a later entry. */
+  get isFull(): boolean {
+    return this.#defers && this.#takenBytes > 0;
+  }
+
+  /** What the entry's earlier writes take from the limit of the next. */
+  get #takenBytes(): number {
+    return Math.max(0, this.#keptBytes - (this.#defers ? this.#memoryBytes * FULL_SHARE : 0));
+  }
+
   /** A write begins. */
   begin(argv: readonly Bytes[] = [], tenant: Tenant = THE_DEFAULT_TENANT): void {
     const units = unitsOf(tenant);
@@ -69,7 +84,7 @@ export class WorkLimit {
     for (let at = 0; at < argv.length; at++) ownBytes += ITEM_BYTES + argv[at].length;
     this.#ownBytes = ownBytes;
     this.#work.pressure.relieve();
-    this.#work.memory.begin(ownBytes + this.#memoryBytes - this.#keptBytes, true);
+    this.#work.memory.begin(ownBytes + this.#memoryBytes - this.#takenBytes, true);
   }
 
   /** The reply to the running write if `error` says that it exceeds its memory or `max-work`. */
@@ -77,7 +92,7 @@ export class WorkLimit {
     if (error instanceof TooMuchWork && this.#hasMaxWork) return tooMuchWork(this.#tenant);
     if (!(error instanceof TooMuchMemory)) return undefined;
     if (error instanceof NameTooLong) return tooMuchMemory(this.#memoryBytes, error.message);
-    const hadNearlyAll = this.#keptBytes <= this.#memoryBytes / 8;
+    const hadNearlyAll = this.#takenBytes <= this.#memoryBytes / 8;
     return hadNearlyAll ? tooMuchMemory(this.#memoryBytes) : NO_MEMORY_NOW;
   }
 

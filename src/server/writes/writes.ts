@@ -9,6 +9,7 @@ import {
   BATCH_BYTES_MAX,
   COMMAND_BYTES_MAX,
   PIECE_BYTES,
+  REQUEST_TIMEOUT_MS,
   UNCOMMITTED_BYTES_MAX,
 } from "../../constants.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
@@ -123,6 +124,9 @@ export class Writes {
   #movedMs = 0;
   /** When the link to the leader, or on the leader to a voter, last carried many bytes. */
   #transferMs = -Infinity;
+  /** When a full entry last left out commands of this node, and whether those are yet to be resent. */
+  #deferredMs = -Infinity;
+  #mustResend = false;
   #withdrawnMs = -Infinity;
   /** The term in which the sent commands were sent. */
   #term = 0;
@@ -230,7 +234,18 @@ export class Writes {
   resend(): void {
     this.withdraw();
     this.outbox.resend();
+    this.#mustResend = false;
     this.#options.notices.wasDropped = false;
+  }
+
+  /** A full entry has left out commands, of this node or another one. */
+  deferred(isOwn: boolean): void {
+    // Otherwise a pipeline at the leader would come first in each entry.
+    this.#isForeignTurn = true;
+    if (!isOwn) return;
+    this.#deferredMs = this.#progressMs = this.#options.clock.monotonicMs();
+    this.#mustResend = true;
+    this.#options.schedule();
   }
 
   /** The link that commands depend on carries many bytes, behind which they may wait for long. */
@@ -258,6 +273,7 @@ export class Writes {
   send(): void {
     this.#socketRead = this.#socketRead === "due" ? "done" : "none";
     if (this.#socketRead === "done") return this.#options.schedule();
+    if (this.#mustResend) this.resend();
     if (!this.hasUnsent && this.#foreign.length === 0) return;
     if (this.outbox.length === 0 && !this.large.isEmpty) {
       this.#progressMs = this.#movedMs = this.#options.clock.monotonicMs();
@@ -449,10 +465,13 @@ export class Writes {
   }
 
   /** Answers overdue commands. The error says whether they may still be carried out. */
-  abandonOverdue(nowMs: number): void {
+  abandonOverdue(nowMs: number, requestTimeoutMs: number = REQUEST_TIMEOUT_MS): void {
+    // Commands that a full entry has left out wait only for those before them.
+    if (nowMs - this.#deferredMs < requestTimeoutMs) return this.#resendOverdue(nowMs);
     // A command is answered after all earlier ones of its connection.
     const waiting = new Set<Session>();
     this.#abandonHeld(nowMs, waiting);
+    this.#resendOverdue(nowMs);
     this.large.abandonOverdue(nowMs, waiting, this.#options.giveUp);
     // No entry ends the wait for a command that has stalled.
     if (!this.large.isEmpty && this.outbox.pieces === 0) this.#options.schedule();
@@ -477,6 +496,9 @@ export class Writes {
       // The command is not sent again: one that brings a cluster down would do so forever.
       this.outbox.blank(at);
     }
+  }
+
+  #resendOverdue(nowMs: number): void {
     const { isLeader } = this.#options.leadership();
     if (isLeader || this.outbox.length === 0 || nowMs - this.#progressMs < RESEND_AFTER_MS) return;
     this.#progressMs = nowMs;

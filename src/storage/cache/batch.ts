@@ -1,5 +1,5 @@
 import { writeBytes } from "../../base/bytes.ts";
-import { ATTACHED, CacheRecord, HEADER_BYTES, SPILLED, TREE } from "./record.ts";
+import { ATTACHED, CacheRecord, HEADER_BYTES, SPILLED } from "./record.ts";
 import { aligned, Segment } from "./segment.ts";
 import type { SpillFile } from "./spill_file.ts";
 
@@ -40,7 +40,7 @@ export class RecordBatches {
   }
 
   add(record: CacheRecord): void {
-    const text = record.has(ATTACHED) && !record.has(TREE) ? record.text : undefined;
+    const text = record.hasAttachedText ? record.text : undefined;
     const valueLength = text?.length ?? record.valueLength;
     const capacity = aligned(record.valueAt - record.at + valueLength);
     if (this.#open !== undefined && this.#open.used + capacity > this.#open.bytes.length) {

@@ -80,9 +80,9 @@ export class Cache {
   dirtyBytes = 0;
   dirtyCount = 0;
   frozenBytes = 0;
-  /** The part of pages in `dirtyBytes`, and in `frozenBytes`. */
-  dirtyPageBytes = 0;
-  #frozenPageBytes = 0;
+  /** The part of pages and attached strings in `dirtyBytes`, and in `frozenBytes`. */
+  #dirtySpillableBytes = 0;
+  #frozenSpillableBytes = 0;
   #attachedBytes = 0;
   /** The part of `heldBytes` that is derived from trees, such as parsed documents. */
   derivedBytes = 0;
@@ -93,7 +93,7 @@ export class Cache {
   /** Records of earlier generations are clean. */
   #cleanBelow = 2;
   #freeze: Freeze | undefined;
-  /** Whether pages were spilled since the last flush began. */
+  /** Whether values were spilled since the last flush began. */
   #hasSpilled = false;
   /** The number of segments that the hand must pass to remove the records of flushed databases. */
   #segmentsToPass = 0;
@@ -284,26 +284,36 @@ export class Cache {
     page.flags &= ~SPILLED;
   }
 
+  /** The same for the string of a key. It moves no record. */
+  unspillText(record: CacheRecord): void {
+    this.#options.onAllocate?.(2 * record.valueLength);
+    const value = this.#options.spill!.readText(record);
+    record.valueLength = 0;
+    record.flags &= ~SPILLED;
+    this.attach(record, { value, bytes: value.length });
+  }
+
   /** Adds (1) or subtracts (-1) a record in the sums. */
   #count(record: CacheRecord, sign: number): void {
     const { flags, generation } = record;
     let bytes = sign * record.capacity;
+    let spillableBytes = (flags & PAGE) === 0 ? 0 : bytes;
     this.heldBytes += bytes;
     if ((flags & ATTACHED) !== 0) {
       const attachedBytes = sign * record.attachment!.bytes;
       this.heldBytes += attachedBytes;
       this.#attachedBytes += attachedBytes;
       // The attachment of a tree is derived from its pages, and is never written.
-      if ((flags & TREE) === 0) bytes += attachedBytes;
+      if ((flags & TREE) === 0) bytes += spillableBytes = attachedBytes;
       else this.derivedBytes += attachedBytes;
     }
     if (generation === this.generation) {
       this.dirtyBytes += bytes;
       this.dirtyCount += sign;
-      if ((flags & PAGE) !== 0) this.dirtyPageBytes += bytes;
+      this.#dirtySpillableBytes += spillableBytes;
     } else if (generation >= this.#cleanBelow) {
       this.frozenBytes += bytes;
-      if ((flags & PAGE) !== 0) this.#frozenPageBytes += bytes;
+      this.#frozenSpillableBytes += spillableBytes;
     }
   }
 
@@ -334,7 +344,8 @@ export class Cache {
 
   get #mustSpill(): boolean {
     const { limitBytes, spill } = this.#options;
-    return this.dirtyPageBytes + this.#frozenPageBytes > limitBytes && spill?.isWritable === true;
+    return this.#dirtySpillableBytes + this.#frozenSpillableBytes > limitBytes &&
+      spill?.isWritable === true;
   }
 
   /**
@@ -392,7 +403,7 @@ export class Cache {
   }
 
   #evictOrMove(record: CacheRecord, evictsAll: boolean): void {
-    const { isLive, onEvict, spill } = this.#options;
+    const { isLive, onEvict } = this.#options;
     const isClean = this.isClean(record);
     if (!isLive(record)) {
       this.#copyIfFrozen(record);
@@ -409,8 +420,7 @@ export class Cache {
     }
     if (isUnused && record.has(TREE)) this.attach(record, undefined);
     if (isShort) record.usedAtS = -Math.abs(record.usedAtS);
-    const isSpillable = !isClean && (record.flags & (PAGE | ABSENT | SPILLED)) === PAGE;
-    if (isSpillable && this.#mustSpill && spill!.write(record)) {
+    if (!isClean && this.#mustSpill && this.#spill(record)) {
       record.flags |= SPILLED;
       this.#hasSpilled = true;
     }
@@ -420,6 +430,19 @@ export class Cache {
     if (this.#awaitsCopy(record) && segments![0] !== record.segment) {
       segments!.unshift(record.segment);
     }
+  }
+
+  /** Writes a value to the spill file. Returns false if it must stay in memory. */
+  #spill(record: CacheRecord): boolean {
+    const spill = this.#options.spill!;
+    if (record.has(PAGE)) return !record.has(ABSENT | SPILLED) && spill.write(record);
+    if (!record.hasAttachedText) return false;
+    const { text } = record;
+    const position = spill.writeText(text);
+    if (position === undefined) return false;
+    this.attach(record, { value: position, bytes: 0 });
+    record.valueLength = text.length;
+    return true;
   }
 
   #isKept(record: CacheRecord): boolean {
@@ -437,8 +460,8 @@ export class Cache {
     this.#freeze = { batches, isNeeded, segments: segments.reverse(), at: 0 };
     this.generation += 2;
     this.frozenBytes += this.dirtyBytes;
-    this.#frozenPageBytes += this.dirtyPageBytes;
-    this.dirtyBytes = this.dirtyCount = this.dirtyPageBytes = 0;
+    this.#frozenSpillableBytes += this.#dirtySpillableBytes;
+    this.dirtyBytes = this.dirtyCount = this.#dirtySpillableBytes = 0;
     this.#hasSpilled = false;
   }
 
@@ -471,7 +494,7 @@ export class Cache {
   committed(): void {
     this.#freeze = undefined;
     this.#cleanBelow = this.generation;
-    this.frozenBytes = this.#frozenPageBytes = 0;
+    this.frozenBytes = this.#frozenSpillableBytes = 0;
     if (!this.#hasSpilled) this.#options.spill?.clear();
     if (this.heldBytes > 1.25 * this.#options.limitBytes) this.sweep();
   }

@@ -24,7 +24,7 @@ export const STORED = 8;
 export const TREE = 16;
 /** The record has an attachment. Unless it is a TREE, that is the value of the key. */
 export const ATTACHED = 32;
-/** The value of the page is in the spill file. */
+/** The value is in the spill file. A key then has the position there as its attachment. */
 export const SPILLED = 64;
 
 const ENCODINGS: readonly (Bytes | undefined)[] = [
@@ -270,7 +270,11 @@ export class CacheRecord {
     return this.has(ATTACHED) ? this.segment.attachments?.get(this.at) : undefined;
   }
 
-  /** The value of a string that is not a tree. */
+  get hasAttachedText(): boolean {
+    return (this.flags & (ATTACHED | TREE | SPILLED)) === ATTACHED;
+  }
+
+  /** The value of a string that is neither a tree nor spilled. */
   get text(): Bytes {
     if (this.has(ATTACHED)) return this.attachment?.value as Bytes;
     const start = this.detailsAt;
@@ -285,7 +289,7 @@ export class CacheRecord {
   /** The size of the value, as maxmemory counts it. */
   get valueBytes(): number {
     if (this.has(TREE)) return this.elementBytes;
-    return this.has(ATTACHED) ? this.text.length : this.valueLength;
+    return this.hasAttachedText ? this.text.length : this.valueLength;
   }
 
   /** The size of the key with its value, as maxmemory counts it. */

@@ -1,14 +1,21 @@
 import { crc32 } from "node:zlib";
+import {
+  type Bytes,
+  freeMemory,
+  sliceBytes,
+  toBuffer,
+  uninitializedBuffer,
+} from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
 import type { Disk } from "../disk_interface.ts";
 import { DamagedStateError } from "../errors.ts";
 import { isDiskFull } from "../files.ts";
-import type { CacheRecord } from "./record.ts";
+import { type CacheRecord, PAGE } from "./record.ts";
 
 /**
- * Holds changed pages that do not fit in memory, until a flush has written them. Flushes begin only
- * between log entries, and a single entry may change any number of pages. The file is never synced:
- * after a crash the log is applied again.
+ * Holds changed pages and strings that do not fit in memory, until a flush has written them. Flushes
+ * begin only between log entries, and a single entry may change any number of them. The file is
+ * never synced: after a crash the log is applied again.
  */
 export class SpillFile {
   /** The size of the file. */
@@ -34,31 +41,53 @@ export class SpillFile {
 
   /** Writes the value of a page. Returns false if the disk is full. */
   write(page: CacheRecord): boolean {
-    const { valueAt, valueLength } = page;
+    const { segment, valueAt, valueLength, spillAt } = page;
     // A page that fits is written over its earlier copy.
-    const isNew = page.spillAt < 0 || valueLength > SLOT_BYTES;
-    const position = isNew ? this.bytes : page.spillAt;
+    const position = spillAt < 0 || valueLength > SLOT_BYTES ? this.bytes : spillAt;
+    if (!this.#write(segment.bytes.subarray(valueAt, valueAt + valueLength), position)) {
+      return false;
+    }
+    page.spillAt = position;
+    return true;
+  }
+
+  /** Writes the string of a key. Returns its position; undefined if the disk is full. */
+  writeText(text: Bytes): number | undefined {
+    const [bytes, position] = [toBuffer(text), this.bytes];
+    const isWritten = this.#write(bytes, position);
+    freeMemory(bytes);
+    return isWritten ? position : undefined;
+  }
+
+  #write(bytes: Uint8Array, position: number): boolean {
     try {
       const fd = this.#fd ??= this.#create();
-      for (let done = 0; done < valueLength;) {
-        const [from, left] = [valueAt + done, valueLength - done];
-        done += this.#disk.write(fd, page.segment.bytes, from, left, position + done);
+      for (let done = 0; done < bytes.length;) {
+        done += this.#disk.write(fd, bytes, done, bytes.length - done, position + done);
       }
     } catch (error) {
       if (!isDiskFull(error)) throw error;
       this.#hasFailed = true;
       return false;
     }
-    if (isNew) this.bytes += Math.max(SLOT_BYTES, valueLength);
-    page.spillAt = position;
-    this.#checksums[Math.floor(position / SLOT_BYTES)] = crc32(
-      page.segment.bytes.subarray(valueAt, valueAt + valueLength),
-    );
+    if (position === this.bytes) this.bytes += Math.max(SLOT_BYTES, bytes.length);
+    this.#checksums[Math.floor(position / SLOT_BYTES)] = crc32(bytes);
     return true;
   }
 
-  /** Reads the value of a page into `bytes`, from `at` on. Throws DamagedStateError. */
-  read({ spillAt, valueLength }: CacheRecord, bytes: Uint8Array, at: number): void {
+  /** Reads the string of a key. Throws DamagedStateError. */
+  readText(record: CacheRecord): Bytes {
+    const bytes = uninitializedBuffer(record.valueLength);
+    this.read(record, bytes, 0);
+    const text = sliceBytes(bytes, 0, bytes.length);
+    freeMemory(bytes);
+    return text;
+  }
+
+  /** Reads the value of a record into `bytes`, from `at` on. Throws DamagedStateError. */
+  read(record: CacheRecord, bytes: Uint8Array, at: number): void {
+    const { valueLength } = record;
+    const spillAt = record.has(PAGE) ? record.spillAt : record.attachment!.value as number;
     assert(this.#fd !== undefined, "a spilled page is read before its file is removed");
     for (let done = 0; done < valueLength;) {
       const count = this.#disk.read(

@@ -1,7 +1,7 @@
 import { type Bytes, writeBytes } from "../../base/bytes.ts";
 import { isSignalOnly, type TouchKind } from "../metadata/change_recorder.ts";
 import type { Cache } from "../cache/cache.ts";
-import { ABSENT, type CacheRecord, DETAILS_BYTES, STORED, TREE } from "../cache/record.ts";
+import { ABSENT, type CacheRecord, DETAILS_BYTES, SPILLED, STORED, TREE } from "../cache/record.ts";
 import { KEY_BYTES } from "../data_bytes.ts";
 import { assertStored } from "../errors.ts";
 import { NO_DETAILS, setDetails } from "../flush/details.ts";
@@ -11,7 +11,7 @@ import { SINCE } from "../../state_versions.ts";
 import { clearPage, hasChildren, isWholePage, PAGE_HEADER_BYTES } from "../pages/page.ts";
 import type { TreeChange, ValueContext, ValueHost } from "../pages/paged_value.ts";
 import { NO_EXPIRY, PREFETCH_MAX } from "../redis_operations.ts";
-import { bytesFromSql } from "../sqlite/bytes.ts";
+import { takeFromSql } from "../sqlite/bytes.ts";
 import { TIME_SERIES } from "../time_series/series.ts";
 import type { KeyType } from "../types.ts";
 import { type CachedKeys, CreatedKeys } from "./created_keys.ts";
@@ -143,7 +143,19 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   recordOf(key: Bytes): CacheRecord | undefined {
     const record = this.peek(key) ?? this.#load(key);
-    return record === undefined || record.has(ABSENT) ? undefined : record;
+    if (record === undefined || !record.has(ABSENT | SPILLED)) return record;
+    return record.has(ABSENT) ? undefined : this.#unspill(key, record);
+  }
+
+  #unspill(key: Bytes, record: CacheRecord): CacheRecord | undefined {
+    if (!this.#cache.isClean(record)) {
+      this.#cache.unspillText(record);
+      return record;
+    }
+    // The spill file ends with the flush.
+    this.evicted(record);
+    this.#cache.remove(record);
+    return this.recordOf(key);
   }
 
   /** Like `recordOf`, and counts as a use of the key. */
@@ -179,7 +191,10 @@ export class Keyspace implements ValueHost, CachedKeys {
     const { value, details } = row;
     const isTree = details !== undefined && details.owner !== 0;
     const isInline = isTree || value.length <= INLINE_BYTES_MAX;
-    if (!isInline) this.context.work.pressure.grows(2 * value.length);
+    if (!isInline) {
+      this.context.work.pressure.grows(2 * value.length);
+      this.context.work.step(value.length >> 10);
+    }
     const record = this.#add(key, (isTree ? DETAILS_BYTES : 0) + (isInline ? value.length : 0));
     record.flags = isTree ? STORED | TREE : STORED;
     record.id = row.id;
@@ -188,7 +203,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     record.expireAtMs = row.expireAtMs;
     record.encoding = details?.encoding;
     if (isTree) setDetails(record, details);
-    if (!isInline || typeof value === "string") this.#setText(record, bytesFromSql(value));
+    if (!isInline || typeof value === "string") this.#setText(record, takeFromSql(value));
     else {
       record.segment.bytes.set(value, record.valueAt);
       record.valueLength = value.length;

@@ -148,9 +148,15 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     const record = keyspace.use(key);
     if (record === undefined) return false;
     this.state.changed("set", keyspace, key);
-    this.work.memory.keepKey(db, key, record.has(TREE) ? 0 : record.valueBytes);
+    this.work.memory.keepKey(db, key, this.#unchangedBytes(record));
     keyspace.setExpiry(record, expireAtMs);
     return true;
+  }
+
+  /** What a value counts when only its key changes. The cache spills all but short strings. */
+  #unchangedBytes(record: CacheRecord): number {
+    const isSpillable = record.hasAttachedText && this.applied.version >= SINCE.uncountedValues;
+    return isSpillable || record.has(TREE) ? 0 : record.valueBytes;
   }
 
   rename(db: number, key: Bytes, toDb: number, toKey: Bytes): boolean {
@@ -193,14 +199,15 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     return true;
   }
 
-  /** `before` runs when the record has been read. */
+  /** `before` removes the record of a renamed key, when it has been read. */
   #copyString(record: CacheRecord, db: number, key: Bytes, before?: () => void): true {
     const { text, expireAtMs, encoding } = record;
+    const bytes = before === undefined ? text.length : this.#unchangedBytes(record);
     before?.();
     this.del(db, key);
     const keyspace = this.#keyspace(db);
     this.state.changed("set", keyspace, key);
-    this.work.memory.keepKey(db, key, text.length);
+    this.work.memory.keepKey(db, key, bytes);
     keyspace.putString(key, text, expireAtMs, encoding);
     return true;
   }

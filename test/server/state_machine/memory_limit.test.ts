@@ -243,3 +243,25 @@ test("longer names and scripts are accepted once all nodes are upgraded", () => 
   setVersion(SINCE.lowerEstimates);
   expect(commands.map((argv) => apply(argv))).toEqual([1, 1, 1, 1]);
 });
+
+test.each([SINCE.deferredCommands - 1, SINCE.deferredCommands])(
+  "a full entry refuses its last commands, or leaves them to a later one: version %d",
+  (version) => {
+    setVersion(version);
+    setLimit(LIMIT_BYTES);
+    const argvs = NAMES.slice(0, 6).map((key) => ["SETRANGE", key, "59999", "x"]);
+    const commands = argvs.map((argv) => ({ db: 0, argv }));
+    nodes[0].expect(1, argvs);
+    const answered = [0, 1, 2].map(() => {
+      for (const each of nodes) {
+        each.apply(1, { node: 1, incarnation: 1, firstSequence: 1, commands });
+      }
+      return nodes[0].replies.size;
+    });
+    const done = [...nodes[0].replies.values()].filter((reply) => reply === 60_000).length;
+    expect([answered, done]).toEqual(
+      version < SINCE.deferredCommands ? [[6, 6, 6], 3] : [[2, 4, 6], 6],
+    );
+    expect(nodes[1].state()).toEqual(nodes[0].state());
+  },
+);

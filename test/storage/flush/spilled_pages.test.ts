@@ -30,3 +30,18 @@ test("a flush is due whenever writers wait for one, also for spilled pages", asy
   expect(ops.flushWaitMs()).toBe(0);
   await node.storage.close();
 });
+
+test("changed strings beyond the cache are spilled, and read before and after their flush", async () => {
+  const node = new ApplyingNode(1, { cacheBytes: 200_000 });
+  const { ops } = node.storage;
+  ops.setApplied({ ...ops.applied, version: STATE_VERSION_NEWEST });
+  const keys = Array.from({ length: 100 }, (_, at) => `key:${at}`);
+  const commands = keys.map((key) => ({ db: 0, argv: ["SET", key, key.repeat(2000)] }));
+  node.apply(1, { node: 2, incarnation: 1, firstSequence: 1, commands });
+  expect((ops.cache as Cache).heldBytes).toBeLessThan(300_000);
+  for (const _ of ["dirty", "clean"]) {
+    expect(keys.filter((key) => ops.getBinary(0, key) !== key.repeat(2000))).toEqual([]);
+    ops.flushAll();
+  }
+  await node.storage.close();
+});

@@ -169,12 +169,11 @@ testInGroup("in 256 MB, each command runs or is refused, and the node starts aga
       expect([shown(argv), await answer(argv)]).toEqual([shown(argv), reply]);
     }
 
-    // Commands that fit one by one share the limit when they are in one entry. Those of a later
-    // entry wait for the flush, and are refused if that takes too long.
+    // Commands that fit one by one take several entries, which wait for the flush.
     const replies = await Promise.all(
       Array.from({ length: 300 }, (_, i) => run(client, "SETBIT", `bits${i}`, "7000000", "1")),
     );
-    expect(replies.filter((reply) => !/^(0|(TRYAGAIN|BUSY) .*)$/.test(reply))).toEqual([]);
+    expect(replies.filter((reply) => !/^(0|BUSY .*)$/.test(reply))).toEqual([]);
     const written = replies.filter((reply) => reply === "0").length;
     const keys = replies.map((_, i) => `bits${i}`);
     await server.kill9();
