@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 import { assert } from "../base/assert.ts";
-import { type Bytes, sliceBytes, toBuffer, writeBytes } from "../base/bytes.ts";
+import { type Bytes, freeMemory, sliceBytes, toBuffer, writeBytes } from "../base/bytes.ts";
 import { encodeReply, type Protocol, writeReply } from "../resp/encoder.ts";
 import type { Reply } from "../resp/reply.ts";
 import { RUNTIME_NAME } from "../runtime/runtime.ts";
@@ -68,7 +68,16 @@ function writeFilled(
     : Buffer.allocUnsafeSlow(bytes);
   memory = undefined;
   fill(out);
-  socket.write(out.subarray(0, bytes));
-  // While the socket has something left to send, it may still read this memory.
-  if (socket.writableLength === 0) memory = out;
+  let isLent = false;
+  socket.write(out.subarray(0, bytes), undefined, (error) => {
+    if (isLent && !error) reuse(out);
+  });
+  // While the socket has something left to send, as always with TLS, it may still read this memory.
+  isLent = socket.writableLength > 0;
+  if (!isLent) reuse(out);
+}
+
+function reuse(buffer: Buffer): void {
+  if (memory === undefined) memory = buffer;
+  else freeMemory(buffer);
 }

@@ -15,8 +15,8 @@ export interface StreamSocket {
   readonly writableLength: number;
   /** Whether to wait for `drain` before more is written. */
   readonly writableNeedDrain: boolean;
-  /** Writes bytes, or text with a byte a character. */
-  write(data: string | Uint8Array, encoding?: "latin1"): unknown;
+  /** Writes bytes, or text with a byte a character. Only some sockets call `done`. */
+  write(data: string | Uint8Array, encoding?: "latin1", done?: (error?: unknown) => void): unknown;
   /** Only on Bun: writes the bytes [start, end) of a buffer, which may change afterwards. */
   writeCopy?(buffer: Buffer, start: number, end: number): void;
   setKeepAlive(isOn: boolean, delayMs: number): unknown;

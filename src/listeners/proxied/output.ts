@@ -1,5 +1,6 @@
 import { Buffer } from "node:buffer";
 import { assert } from "../../base/assert.ts";
+import { freeMemory } from "../../base/bytes.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { writeCopy } from "../socket_writes.ts";
 import { encodeHeader, type Frame, NOTHING, viewOf } from "./frames.ts";
@@ -12,6 +13,11 @@ const SLICE_BYTES = 32 * 1024 - FRAME_BYTES;
 export const SHORT_BYTES = 2048;
 const UNSENT_BYTES_MAX = 2 * BATCH_BYTES;
 const NO_NUMBERS: readonly number[] = [];
+
+/** A frame that waits. Its payload is the unsent part of `copy`. */
+interface QueuedFrame extends Frame {
+  readonly copy: Buffer;
+}
 
 interface Batch {
   readonly buffer: Buffer;
@@ -136,7 +142,7 @@ export class StreamOutput {
   /** Called when the frames that have waited are written. */
   onDrain: (() => void) | undefined;
   readonly #connection: FrameOutput;
-  #queue: Frame[] | undefined;
+  #queue: QueuedFrame[] | undefined;
   /** The size of the written frames, and of those that the other side has taken. */
   #sent = 0;
   #taken = 0;
@@ -163,7 +169,8 @@ export class StreamOutput {
     ) {
       if ((frame = this.#writeSlice(frame)) === undefined) return;
     }
-    (this.#queue ??= []).push({ ...frame, payload: Buffer.from(frame.payload) });
+    const copy = Buffer.from(frame.payload);
+    (this.#queue ??= []).push({ ...frame, payload: copy, copy });
     this.queuedBytes += FRAME_BYTES + frame.payload.length;
     if (this.#mayWrite(this.#queue[0])) this.#connection.waiting.add(this);
   }
@@ -199,7 +206,7 @@ export class StreamOutput {
       // A failed write has closed the connection.
       if (this.#queue !== queue) return;
       this.queuedBytes -= queue[count].payload.length - (rest?.payload.length ?? -FRAME_BYTES);
-      if (rest === undefined) count++;
+      if (rest === undefined) freeMemory(queue[count++].copy);
       else queue[count] = rest;
     }
     queue.splice(0, count);
@@ -222,7 +229,7 @@ export class StreamOutput {
   }
 
   /** Returns the rest of the frame, if there is one. */
-  #writeSlice(frame: Frame): Frame | undefined {
+  #writeSlice<T extends Frame>(frame: T): T | undefined {
     const { payload, type } = frame;
     const bytes = Math.min(SLICE_BYTES, Math.ceil(this.#space));
     const isCut = payload.length > bytes && type === this.#connection.options.dataType;

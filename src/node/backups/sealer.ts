@@ -4,6 +4,7 @@ import { promisify } from "node:util";
 // A namespace import: zstd needs Node.js 22.15, and a missing named import would keep earlier
 // releases from starting.
 import * as zlib from "node:zlib";
+import { freeMemory } from "../../base/bytes.ts";
 import { BackupError } from "./copy_file.ts";
 
 /** How the content of an object is compressed. */
@@ -80,10 +81,11 @@ export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
       const packed = await pack(content, packing);
       const { text } = HEADS.find((h) => h.packing === packing && h.isEncrypted === isEncrypted)!;
       const head = Buffer.from(text);
-      if (!isEncrypted) return Buffer.concat([head, packed]);
+      if (!isEncrypted) return joinAndFree([head, packed]);
       const iv = crypto.getRandomValues(new Uint8Array(NONCE_BYTES));
       const secret = await crypto.subtle.encrypt({ name: "AES-GCM", iv }, await keys[0], packed);
-      return Buffer.concat([head, iv, new Uint8Array(secret)]);
+      freeMemory(packed);
+      return joinAndFree([head, iv, new Uint8Array(secret)]);
     },
     async isCurrent(bytes) {
       if (headOf(bytes)?.isEncrypted !== isEncrypted) return false;
@@ -112,6 +114,12 @@ export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
       }
     },
   };
+}
+
+function joinAndFree(parts: readonly Uint8Array[]): Uint8Array {
+  const joined = Buffer.concat(parts);
+  parts.forEach(freeMemory);
+  return joined;
 }
 
 async function pack(content: Uint8Array, packing: Packing): ReturnType<typeof compress.gzip> {

@@ -1,5 +1,5 @@
 import { Buffer } from "node:buffer";
-import { type Bytes, toBuffer } from "../../base/bytes.ts";
+import { type Bytes, writeBytes } from "../../base/bytes.ts";
 import { decodeMessage, encodeMessage } from "../../raft/message.ts";
 import type { Message, NodeId } from "../../raft/types.ts";
 import type { RaftGroup } from "../../server/group.ts";
@@ -35,9 +35,10 @@ export class ClusterLink implements PeerLink {
       group.peers.receive(message);
     });
     for (const type of [FRAME.forward, FRAME.forwardMemory]) {
-      router.onFrame(type, (from, payload) => {
-        // The frame reader reuses the payload's buffer, so the segment must be a copy.
-        const segment = Buffer.from(payload.subarray(NUMBER_BYTES));
+      router.onFrame(type, (from, payload, isOwn) => {
+        // The frame reader reuses the buffer of a short frame.
+        const body = payload.subarray(NUMBER_BYTES);
+        const segment = isOwn ? body : Buffer.from(body);
         group.peers.receiveForward(
           from,
           payload.readDoubleBE(0),
@@ -88,9 +89,11 @@ export class ClusterLink implements PeerLink {
 
   forward(leader: NodeId, term: number, segment: Bytes, inMemory: boolean): boolean {
     if (!this.#peers?.isConnected(leader)) return false;
-    const body = toBuffer(segment);
+    const payload = Buffer.allocUnsafe(NUMBER_BYTES + segment.length);
+    payload.writeDoubleBE(term);
+    writeBytes(payload, segment, NUMBER_BYTES);
     const type = inMemory ? FRAME.forwardMemory : FRAME.forward;
-    return this.#peers.send(leader, type, Buffer.concat([numbers(term), body]));
+    return this.#peers.send(leader, type, payload);
   }
 
   requestReadPoint(leader: NodeId, id: number, byLease = false): boolean {

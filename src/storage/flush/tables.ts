@@ -189,6 +189,7 @@ export class StateTables implements KeySource {
     const row = this.misses.read(
       nameSeek(slot, name),
       () => this.#find.get(slot, name) ?? this.#verifyAbsence(slot, name),
+      valueBytesOf,
     );
     if (row === undefined) return void freeSql(name);
     const head = keyHead(slot, row.id, name, row.type, row.expire_at_ms, row.due_at_ms);
@@ -436,4 +437,8 @@ function appliedOf([row]: readonly SqlRow[]): { applied: AppliedState; version: 
     wall: row.wall ? JSON.parse(String(row.wall)) as WallOffsets : NO_OFFSETS,
   };
   return { applied, version: Number(row.version) };
+}
+
+function valueBytesOf(row: SqlRow | undefined): number {
+  return row?.value instanceof Uint8Array ? row.value.length : 0;
 }

@@ -14,6 +14,8 @@ const SHARED_LOADS_MAX = 4096;
 
 /** The steps of work for a statement, which may wait a millisecond for the disk. */
 const STATEMENT_STEPS = 32;
+/** So many bytes of a value take as long to read as a row. */
+const ROW_BYTES = 2048;
 
 /** A read that has stopped this often blocks instead, as each run repeats the work of the last. */
 export const STOPS_MAX = 64;
@@ -50,15 +52,18 @@ export class CacheMisses {
     return this.#loading.size;
   }
 
-  /** Runs a statement that reads these entries. Within an attempt, it may throw NOT_LOADED. */
-  read<T>(seek: Seek, statement: () => T): T {
+  /**
+   * Runs a statement that reads these entries. Within an attempt, it may throw NOT_LOADED.
+   * `bytesOf` gives the size of a result that may be long, and so takes long on any disk.
+   */
+  read<T>(seek: Seek, statement: () => T, bytesOf?: (result: T) => number): T {
     if (this.current?.load(seek) === false) throw NOT_LOADED;
     this.#work?.step(STATEMENT_STEPS + Math.abs(seek.count));
     const loader = this.#loader;
     if (loader === undefined) return statement();
     const begun = loader.beginRead();
     const result = statement();
-    loader.endRead(begun, Math.abs(seek.count));
+    loader.endRead(begun, Math.abs(seek.count) + Math.floor((bytesOf?.(result) ?? 0) / ROW_BYTES));
     return result;
   }
 

@@ -58,8 +58,12 @@ export function walk(
 /** Calls `onPage` at once if the file cache has the page. */
 function read(load: Load, number: number, onPage: OnPage): void {
   const page = load.cachedLeft-- > 0 ? load.pages.cached(number) : undefined;
-  if (page === undefined) load.pages.read(number, load.isUrgent, onPage);
-  else onPage(page);
+  if (page !== undefined) return onPage(page);
+  load.pages.read(number, load.isUrgent, (page) => {
+    // This is a new turn, and the system has probably read the next pages of a long value too.
+    load.cachedLeft = CACHED_PAGES_MAX;
+    onPage(page);
+  });
 }
 
 /** It uses callbacks, as promises would double the garbage of a request. */

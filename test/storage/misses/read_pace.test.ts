@@ -1,4 +1,5 @@
 import { expect, test } from "bun:test";
+import { CacheMisses } from "../../../src/storage/misses/cache_misses.ts";
 import { ReadPace } from "../../../src/storage/misses/read_pace.ts";
 
 function slowPace() {
@@ -35,4 +36,15 @@ test("it is fast again after a minute without loads", () => {
     pace.tick(nowMs);
     expect(pace.isSlow).toBe(isSlow);
   }
+});
+
+test("a long value that takes 2 ms is no sign of a slow disk, and a short one is", () => {
+  const pace = new ReadPace(() => 0);
+  const endRead = (_: number, rows: number) => pace.blocked(2, rows);
+  const misses = new CacheMisses({ beginRead: () => 0, endRead } as never);
+  const isSlowAfter = (bytes: number) => {
+    for (let at = 0; at < 50; at++) misses.read({ count: 1 } as never, () => bytes, Number);
+    return pace.isSlow;
+  };
+  expect([isSlowAfter(500_000), isSlowAfter(500)]).toEqual([false, true]);
 });
