@@ -282,7 +282,7 @@ export const SINCE = {
   controlConnections: 12,
   /** cjson and cmsgpack stop at 1,000 levels, and not where the stack of the runtime ends. */
   luaNesting: 12,
-  /** A new TTL or name does not count a long string as memory, nor a script's removal its arguments. */
+  /** A new TTL or name does not count a long string as memory, and deletions count less. */
   uncountedValues: 12,
   /** When an entry has changed much, its remaining commands are left to a later one. */
   deferredCommands: 12,

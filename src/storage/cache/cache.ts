@@ -264,7 +264,7 @@ export class Cache {
     this.attach(record, undefined);
     record.flags = record.flags & ~TREE | ABSENT;
     record.valueLength = 0;
-    if (record.capacity > 4 * record.length) this.resize(record, record.length);
+    if (record.capacity > 2 * record.length) this.resize(record, record.length);
   }
 
   /** Removes a record from memory. */

@@ -139,7 +139,7 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
     const keyspace = this.#keyspace(db);
     if (!keyspace.remove(key)) return false;
     this.state.changed("del", keyspace, key);
-    this.work.memory.keepKey(db, key, 0);
+    this.work.memory.keepDeleted(db, key);
     return true;
   }
 

@@ -28,6 +28,8 @@ export class StoredNames {
   #isComplete: boolean;
   #afterId = 0;
   #lookups = 0;
+  /** Those of them that were no attempts, and so have blocked the loop. */
+  #blockingLookups = 0;
 
   constructor(
     tables: StateTables,
@@ -59,8 +61,13 @@ export class StoredNames {
 
   /** SQL did not have a key that it might have had. */
   missed(): void {
-    if (this.#isComplete || ++this.#lookups < LOOKUPS_PER_PAGE) return;
-    if (this.#reads.run(() => this.#readPage())) this.#lookups = 0;
+    if (this.#isComplete) return;
+    if (this.#tables.misses.current === undefined) this.#blockingLookups++;
+    if (++this.#lookups < LOOKUPS_PER_PAGE) return;
+    // No background read ends during one long command, such as a script.
+    if (this.#blockingLookups === 2 * LOOKUPS_PER_PAGE) this.#readPage();
+    else if (!this.#reads.run(() => this.#readPage())) return;
+    this.#lookups = this.#blockingLookups = 0;
   }
 
   #readPage(): void {

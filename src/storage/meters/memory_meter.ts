@@ -1,5 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ExpectedError } from "../../base/errors.ts";
+import { SINCE } from "../../state_versions.ts";
 import { estimate, type Estimated } from "./estimates.ts";
 import type { MemoryPressure } from "./memory_pressure.ts";
 
@@ -148,6 +149,14 @@ export class MemoryMeter {
     if (!this.isWriting) return;
     if (!this.#keys.has(db)) this.#keys.set(db, new Map());
     this.#keepOnce(this.#keys.get(db)!, key, total);
+  }
+
+  /** Counts a deleted key, unless this entry has counted it. Only its name stays in memory. */
+  keepDeleted(db: number, key: Bytes): void {
+    if (this.#version < SINCE.uncountedValues) return this.keepKey(db, key, 0);
+    // A command that has kept nothing is taken to have changed nothing.
+    const isCounted = this.kept > 0 && this.#keys.get(db)?.has(key);
+    if (!isCounted) this.keep(ITEM_BYTES / 2 + key.length);
   }
 
   /** Checks the name of a new key. SQLite copies each whole name that a lookup compares. */
