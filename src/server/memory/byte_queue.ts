@@ -34,7 +34,7 @@ interface Place {
 }
 
 /**
- * A queue for memory. A holder is admitted with all that it is known to need, so that it can finish,
+ * A queue for memory. A holder is admitted with all that it is known to need, so it can finish,
  * and only if as much stays free, so that small holders pass large ones. One holder at a time is
  * exempt from the limit: so any size gets a turn, and holders that grow cannot wait for each other.
  */

@@ -13,7 +13,7 @@ import { isDiskFull } from "../files.ts";
 import { type CacheRecord, PAGE } from "./record.ts";
 
 /**
- * Holds changed pages and strings that do not fit in memory, until a flush has written them. Flushes
+ * Holds changed pages and strings that exceed the cache, until a flush has written them. Flushes
  * begin only between log entries, and a single entry may change any number of them. The file is
  * never synced: after a crash the log is applied again.
  */

@@ -3,6 +3,7 @@
 import { afterEach, expect, test } from "bun:test";
 import { randomBytes } from "node:crypto";
 import { Queue } from "bullmq";
+import { slowDisk } from "../../bench/overview/deployments.ts";
 import { cleanupAll, startBalsa, until } from "../harness.ts";
 import { ManualCluster } from "../manual_cluster.ts";
 import { encodeCommand, RespClient } from "../resp_client.ts";
@@ -104,5 +105,17 @@ test("stalled uploads lose their turns together, and can still finish", async ()
     await client.whenClosed();
     expect(client.unread).toMatch(/^\+OK\r\n\+OK\r\n$|{"result":"OK"}$/);
   }));
+  await node.kill9();
+});
+
+test("a single node whose disk is overloaded does not say that it has no leader", async () => {
+  const node = await startBalsa({ env: await slowDisk(300), args: ["--request-timeout=200ms"] });
+  const clients = await Promise.all(times(80, () => RespClient.open(node.port)));
+  const replies = await Promise.all(clients.map(async (client) => {
+    await client.send(encodeCommand(["SET", "k", PAGE.repeat(2)]));
+    return await client.readRaw();
+  }));
+  expect(replies.join("")).toContain("-BUSY");
+  expect(replies.join("")).not.toContain("No leader");
   await node.kill9();
 });
