@@ -64,8 +64,8 @@ export class Answers {
   /** Learns how long commands take. */
   pacing: Pick<CommandObserver, "ran"> | undefined;
   readonly #options: AnswersOptions;
-  #clockCalls = 0;
-  #cachedClockMs = 0;
+  /** The last reading of the clock for `turnMs`. */
+  readonly #reading = { ms: 0, usesLeft: 0 };
   /** Sessions with new replies since the last flush. */
   #touched: Session[] = [];
 
@@ -278,15 +278,17 @@ export class Answers {
    * quick command.
    */
   turnMs(): number {
-    if (this.#clockCalls++ % CALLS_PER_CLOCK_READ === 0) {
-      this.#cachedClockMs = this.#options.clock.monotonicMs();
+    const reading = this.#reading;
+    if (reading.usesLeft-- === 0) {
+      reading.usesLeft = CALLS_PER_CLOCK_READ - 1;
+      reading.ms = this.#options.clock.monotonicMs();
     }
-    return this.#cachedClockMs;
+    return reading.ms;
   }
 
   /** A loop turn begins: `turnMs` reads the clock again. */
   resetTurnClock(): void {
-    this.#clockCalls = 0;
+    this.#reading.usesLeft = 0;
   }
 
   /** Flushes a session at the end of this turn. */
