@@ -63,11 +63,21 @@ const ON_DISK = [
  */
 const SPREAD = ["test/system/{access,clients,eviction,replication,search,shards,tenants}/**"];
 /**
- * These start many short-lived processes. Those that are not on Deno get the executable of `--aot`,
- * which needs no warm-up.
+ * These run on the executable of `--aot`. They cover each of its parts, and start many short-lived
+ * processes, which take less than half of the processor time there.
  */
 const AHEAD_OF_TIME = [
+  "test/cli/data/export_servers.test.ts",
+  "test/console/pages.test.ts",
   "test/released/released.test.ts",
+  "test/system/backups/s3_server.test.ts",
+  "test/system/cluster/{change_secret,members,new_certificates,tls_between_nodes}.test.ts",
+  "test/system/damage/single_node.test.ts",
+  "test/system/http/cluster.test.ts",
+  "test/system/proxy/{binary,command,sessions}.test.ts",
+  "test/system/search/{backups,upstash_cluster}.test.ts",
+  "test/system/shards/{moves,recoveries,remedies,restore_cuts,shard_command}.test.ts",
+  "test/system/tenants/{cluster,move,move_restore}.test.ts",
 ];
 /** It compares that executable with the other builds. */
 const BUILDS = "test/system/cluster/builds.test.ts";
