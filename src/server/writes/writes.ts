@@ -490,12 +490,18 @@ export class Writes {
         continue;
       }
       if (pending.isAbandoned || waiting.has(pending.session)) continue;
-      const maySucceed = sent || item.wasSent;
+      const maySucceed = sent || (item.wasSent && !this.#hasAppliedAll);
       this.#options.giveUp(pending, maySucceed ? OUTCOME_UNKNOWN : this.#notDone());
       pending.isAbandoned = true;
       // The command is not sent again: one that brings a cluster down would do so forever.
       this.outbox.blank(at);
     }
+  }
+
+  /** Whether this node leads, and has applied its whole log. No earlier copy of a command can run. */
+  get #hasAppliedAll(): boolean {
+    const [{ isLeader, term }, { applied }] = [this.#options.leadership(), this.#options.ops];
+    return isLeader && applied.term === term && applied.index >= this.#proposedIndex;
   }
 
   #resendOverdue(nowMs: number): void {

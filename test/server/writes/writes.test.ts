@@ -433,3 +433,27 @@ test("a follower forwards an eighth of the command limit at a time", () => {
   writes.send();
   expect(sent().at(-1)).toEndWith(": 6 f");
 });
+
+test("commands that a full entry has left out are sent again, with a new timeout", () => {
+  write("a", 2000);
+  write("b", 2000);
+  clock.nowMs = 1500;
+  writes.settle(1);
+  writes.deferred(true);
+  writes.send();
+  writes.abandonOverdue(3000, 2000);
+  expect([sent().at(-1), session.replies]).toEqual(["2/5: 2 b", []]);
+  writes.abandonOverdue(3500, 2000);
+  expect(session.replies).toEqual([OUTCOME_UNKNOWN]);
+});
+
+test.each([0, 1])("a leader knows that they have not run once it has applied all: %d", (index) => {
+  leadership = { isLeader: true, term: 5, leader: 1 };
+  write("a", 2000);
+  ops.setApplied({ ...ops.applied, index });
+  isHeldBack = true;
+  writes.deferred(true);
+  writes.send();
+  writes.abandonOverdue(clock.nowMs + 60_000);
+  expect(session.replies).toEqual([index === 1 ? OVERLOADED : OUTCOME_UNKNOWN]);
+});
