@@ -82,7 +82,10 @@ export abstract class NamedCollection extends PagedValue {
 
   /** Reports that an element was added (1), changed (0) or removed (-1). */
   protected elementChanged(added: number, stringBytes: number): void {
-    this.work.memory.keep(ITEM_BYTES);
+    // A removal from a large collection changes only pages, which the cache can spill.
+    const isFree = added < 0 && this.size > INSERTION_ORDER_MAX &&
+      this.context.stateVersion >= SINCE.uncountedValues;
+    this.work.memory.keep(isFree ? 1 : ITEM_BYTES);
     this.changed(added, stringBytes + added * ELEMENT_BYTES);
   }
 

@@ -265,3 +265,9 @@ test.each([SINCE.deferredCommands - 1, SINCE.deferredCommands])(
     expect(nodes[1].state()).toEqual(nodes[0].state());
   },
 );
+
+test("a script may remove all members of a sorted set that is above the limit", () => {
+  add("zset");
+  const script = `for i = 10000, ${9999 + SIZE} do redis.call('ZREM', 'zset', 'm' .. i) end`;
+  expect(apply(["EVAL", `${script} return redis.call('EXISTS', 'zset')`, "0"])).toBe(0);
+});
