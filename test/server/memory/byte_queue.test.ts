@@ -41,13 +41,13 @@ class Upload implements Holder {
   bytes = 0;
   isPaused = false;
   isDone = false;
+  readonly queue: ByteQueue;
+  readonly ends: number[];
+  readonly stepBytes: number;
+  readonly diesAt: number;
 
-  constructor(
-    readonly queue: ByteQueue,
-    readonly ends: number[],
-    readonly stepBytes: number,
-    readonly diesAt = Infinity,
-  ) {
+  constructor(queue: ByteQueue, ends: number[], stepBytes: number, diesAt = Infinity) {
+    [this.queue, this.ends, this.stepBytes, this.diesAt] = [queue, ends, stepBytes, diesAt];
     this.#receive(65_536);
   }
 
