@@ -41,6 +41,7 @@ export class BulkPool {
   readonly #heardMs = new WeakMap<BulkConnection, number>();
   /** The sum of the ticks. */
   #nowMs = 0;
+  #usedMs = -Infinity;
   #peakDemand = 0;
   /** Until this time, none is opened; Infinity if none is wanted. */
   #redialMs: number | undefined;
@@ -56,11 +57,17 @@ export class BulkPool {
         this.#grow();
       },
       used: (stream) => {
+        this.#usedMs = this.#nowMs;
         this.#peakDemand = Math.max(this.#peakDemand, this.#streams.add(stream).size);
         this.#grow();
       },
     });
     this.#offer(undefined);
+  }
+
+  /** Whether long frames were sent shortly before the node last answered, or since. */
+  get isBusy(): boolean {
+    return this.#redialMs !== Infinity && this.#nowMs - this.#usedMs < DEMAND_MS;
   }
 
   /** A node that was only busy may have seemed distant. */

@@ -89,6 +89,11 @@ export class NodeConnection {
     return this.#streams.size > 0;
   }
 
+  /** Whether long frames may have filled the link to a distant node. */
+  get mayBeCongested(): boolean {
+    return this.#bulk?.isBusy === true;
+  }
+
   get bulkConnections(): number {
     return this.#bulk?.connections.all.size ?? 0;
   }

@@ -14,6 +14,8 @@ const DIAL_MS = 5000;
 /** A lasting connection hides an expired certificate, so a new one is tried at this interval. */
 const VERIFY_MS = 60_000;
 export const PATIENCE_MS_MAX = 5000;
+/** A full link drops packets, and TCP may need two or three timeouts to resend one. */
+const CONGESTED_MS = 3000;
 /** The longest delay counts this many times, and fades over this time. */
 const DELAY_FACTOR = 3;
 const FADE_MS = 120_000;
@@ -95,7 +97,10 @@ export class Node implements ConnectionEvents {
   }
 
   get isSilent(): boolean {
-    return this.connection !== undefined && this.connection.silentMs >= this.patienceMs;
+    const { connection } = this;
+    if (connection === undefined) return false;
+    return connection.silentMs >=
+      Math.max(this.patienceMs, connection.mayBeCongested ? CONGESTED_MS : 0);
   }
 
   /** Whether its log time is recent. It is not after the proxy was suspended. */

@@ -159,3 +159,19 @@ test("they close when a node turns out to be near", () => {
   run(1000);
   expect([isEchoed(), open(), core.counts.moves]).toEqual([true, 1, 0]);
 });
+
+test("a retransmission beside bulk traffic moves no client, but a lasting silence does", () => {
+  const { core, network, run, send, isEchoed } = start(8);
+  const { peer } = network.sockets[0];
+  const { distanceMs } = peer;
+  send(3);
+  peer.distanceMs = 1500;
+  send(3, 2);
+  peer.distanceMs = distanceMs;
+  run(2000);
+  expect([isEchoed(), core.counts.moves]).toEqual([true, 0]);
+  peer.write = () => {};
+  send(3, 2);
+  run(5000);
+  expect([isEchoed(), core.counts.moves]).toEqual([true, 3]);
+});
