@@ -158,6 +158,8 @@ make_executable() {
   case "$with ${2:-$(uname)}" in
     bun\ *[Dd]arwin*) echo "compile.sh: to serve on macOS, it needs: brew install sqlite" >&2 ;;
   esac
+  [ -z "$aot" ] ||
+    echo "compile.sh: to start on a machine of 256 MB, it needs: sysctl vm.overcommit_memory=1" >&2
   mv -f "$work/$1" "${output:-dist/$1}"
   echo "${output:-dist/$1}"
 }
