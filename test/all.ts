@@ -79,6 +79,12 @@ const AHEAD_OF_TIME = [
   "test/system/shards/{moves,recoveries,remedies,restore_cuts,shard_command}.test.ts",
   "test/system/tenants/{cluster,move,move_restore}.test.ts",
 ];
+/**
+ * Chromium aborts its requests when a network interface changes, and other files add bridges. So
+ * these get a network namespace. Without the right to create one, no file can add a bridge either.
+ */
+const IN_BROWSER = ["test/console/**", "test/system/shards/console.test.ts"];
+const OWN_NETWORK = ["unshare", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"];
 /** It compares that executable with the other builds. */
 const BUILDS = "test/system/cluster/builds.test.ts";
 const TEST_TIMEOUT_MS = 120_000;
@@ -128,6 +134,7 @@ const environment = {
       : undefined),
 };
 const inMemory = { ...environment, TMPDIR: memoryDirectory() ?? process.env.TMPDIR };
+const canOwnNetwork = spawnSync(OWN_NETWORK[0], [...OWN_NETWORK.slice(1), "true"]).status === 0;
 let totalCpuMs = 0;
 const total: Counts = { pass: 0, skip: 0, fail: 0 };
 const durations = new Map<string, number>();
@@ -177,6 +184,7 @@ function fileJob(file: string): Job {
   const computes = isIn(COMPUTING, file);
   const testMs = computes ? LONG_TIMEOUT_MS : TEST_TIMEOUT_MS;
   const command = [process.execPath, "test", "--no-orphans", "--timeout", `${testMs}`, `./${file}`];
+  if (canOwnNetwork && isIn(IN_BROWSER, file)) command.unshift(...OWN_NETWORK);
   return {
     name: file,
     load: computes ? "computes" : isIn(WAITING, file) ? "waits" : "mixed",
