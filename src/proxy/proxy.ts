@@ -128,7 +128,10 @@ export class ProxyCore implements PageSources {
     const connections = this.counts.moves - this.#logged.moves;
     const subscribers = this.counts.movedSubscribers - this.#logged.movedSubscribers;
     this.#logged = { ...this.counts };
-    if (connections > 0) logger.info("connections have lost their node, and move", { connections });
+    if (connections > 0) {
+      const reasons = this.nodes.all.flatMap((node) => this.nodes.problemOf(node) ?? []).join("; ");
+      logger.info("connections have lost their node, and move", { connections, reasons });
+    }
     if (subscribers > 0) {
       logger.warn(`subscribers may miss messages${closesSubscribers ? ", and are closed" : ""}`, {
         subscribers,

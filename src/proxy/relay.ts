@@ -171,7 +171,8 @@ export class Relay implements LinkEvents, Holder {
     this.review();
     const link = this.#link;
     if (link === undefined) return;
-    link.failingMs = nodes.mustLeave(link.node, nowMs) ? link.failingMs + intervalMs : 0;
+    const mustLeave = nodes.mustLeave(link.node, nowMs) && !this.#outwaitsLag(link);
+    link.failingMs = mustLeave ? link.failingMs + intervalMs : 0;
     if (link.failingMs > (this.#flags & FLAG.pinned ? PATIENCE_MS_MAX : this.#patienceMs)) {
       this.#patienceMs = Math.min(3 * this.#patienceMs + PATIENCE_MS, PATIENCE_MS_MAX);
       return this.lost("failed");
@@ -507,6 +508,12 @@ export class Relay implements LinkEvents, Holder {
   #handsOver({ node }: Link): boolean {
     return (this.#flags & (FLAG.subscribed | FLAG.pinned)) === FLAG.subscribed &&
       node.report?.standing === "drains" && this.#options.nodes.best?.rank === RANK.serves;
+  }
+
+  /** Whether the client only listens, at a node that lags. A move would drop the messages on the way. */
+  #outwaitsLag({ node }: Link): boolean {
+    return (this.#flags & (FLAG.subscribed | FLAG.caches)) === FLAG.subscribed && this.isIdle &&
+      node.rank === RANK.waits && node.report?.lags === true;
   }
 
   #completeHandover(former: Link): boolean {

@@ -16,6 +16,8 @@ export class Run {
   readonly watcher: Watcher;
   /** The open connections of the loads. */
   readonly connections = new Set<{ close(): void }>();
+  /** Each says which clients of a load have not been served since a time. */
+  readonly unserved: ((sinceMs: number) => string | undefined)[] = [];
   /** While set, clients stay connected and send nothing. */
   isIdle = false;
   readonly #loops: Promise<void>[] = [];

@@ -2,7 +2,14 @@
 import { sleep } from "../system/harness.ts";
 import { Bystander } from "./checks/bystander.ts";
 import { HostMonitor } from "./checks/host.ts";
-import { awaitCalm, awaitHealth, awaitService, type Calm, measureCalm } from "./checks/recovery.ts";
+import {
+  awaitCalm,
+  awaitHealth,
+  awaitListeners,
+  awaitService,
+  type Calm,
+  measureCalm,
+} from "./checks/recovery.ts";
 import { expectLevel } from "./checks/resources.ts";
 import { Dice } from "./dice.ts";
 import { type Event, type EventName, EVENTS } from "./events.ts";
@@ -156,6 +163,7 @@ export class Schedule {
     if (event.victim !== undefined) victim.revive();
     await awaitHealth(this.#run);
     await awaitService(this.#run);
+    await awaitListeners(this.#run);
     endFailover();
     endEvent();
   }

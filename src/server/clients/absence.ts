@@ -36,14 +36,14 @@ export interface AbsenceOptions {
 export class Absence {
   /** Whether the last absence was so long that the end of a connection may come much later. */
   wasLong = false;
+  /** When the node was last in a long command. */
+  workedMs = -Infinity;
   readonly #options: AbsenceOptions;
   /** A `returning` node has a leader again, and reads its sockets to their ends. */
   #state: "present" | "away" | "returning" = "present";
   /** When the process last ran, and when the node last took part in its group. */
   #ranMs = Infinity;
   #presentMs: number | undefined;
-  /** When it was last in a long command. */
-  #workedMs = -Infinity;
   /** When the last absence began and ended, and from which length on one is long. */
   #leftMs = -Infinity;
   #returnedMs = -Infinity;
@@ -88,7 +88,7 @@ export class Absence {
   /** Call it regularly during a long command. All nodes run that, so it is no absence. */
   working(nowMs: number): void {
     this.running(nowMs);
-    this.#workedMs = nowMs;
+    this.workedMs = nowMs;
     if (this.#state !== "away") this.#presentMs = nowMs;
   }
 
@@ -147,7 +147,7 @@ export class Absence {
   withdraws({ session: { connection }, startMs, isAbandoned }: Pending): boolean {
     // It may also have waited for a disk, or for a leader that has dropped its batch.
     const isLate = startMs < this.#returnedMs ||
-      this.#ranMs - Math.max(startMs, this.#workedMs) >= AWAY_MS;
+      this.#ranMs - Math.max(startMs, this.workedMs) >= AWAY_MS;
     if (!isLate || connection === undefined || isAbandoned) return false;
     return connection.hasEnded || (this.wasLong && this.#returnedMs - startMs >= this.#longMs);
   }

@@ -46,7 +46,7 @@ export class CatchUpCheck {
     if (this.#dueMs <= nowMs && !this.#isReading) void this.#check(nowMs);
     return nowMs - this.#dueMs < GRACE_MS
       ? now
-      : { ...now, standing: "waits", reason: "it is catching up" };
+      : { ...now, standing: "waits", reason: "it is catching up", lags: true };
   }
 
   async #check(startMs: number): Promise<void> {

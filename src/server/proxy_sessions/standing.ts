@@ -25,6 +25,8 @@ export interface NodeStanding {
   readonly standing: Standing;
   /** Why it does not serve. */
   readonly reason: string;
+  /** Whether commands wait only as it lags. Its subscribers still get each message. Since 0.8.0. */
+  readonly lags?: boolean;
   readonly clusterId: string;
   readonly nodeId: number;
   readonly isLeader: boolean;
@@ -45,12 +47,13 @@ export function standingOf(
 ): NodeStanding {
   const status = group.raft.status();
   const { configuration } = group.raft;
-  const [standing, reason] = judge(group, status, separation);
+  const [standing, reason, lags] = judge(group, status, separation);
   const { clusterId, nodeId } = group.identity;
   const timeline = settings.timelines.skippedVersions;
   return {
     standing,
     reason,
+    lags,
     clusterId,
     nodeId,
     isLeader: group.leadership.isLeader,
@@ -74,8 +77,8 @@ function judge(
   group: RaftGroup,
   { role, term, leader, contactMs, confirmedMs, baseTimeoutMs }: RaftStatus,
   separation: Separation | undefined,
-): readonly [standing: Standing, reason: string] {
-  const { raft, ops: { applied, shards }, driver } = group;
+): readonly [standing: Standing, reason: string, lags?: boolean] {
+  const { raft, ops: { applied, shards }, driver, absence } = group;
   if (shards.isSharded) {
     return ["unsupported", "the cluster has several shards: use a cluster client"];
   }
@@ -88,10 +91,13 @@ function judge(
   }
   const limitMs = Math.max(PROXY_MOVE_MS, baseTimeoutMs);
   const heardMs = role !== "leader" ? contactMs : raft.hasOtherVoters ? confirmedMs : Infinity;
-  const hasLeader = leader !== 0 && applied.term === term &&
-    group.monotonicMs() - heardMs < limitMs;
-  if (!hasLeader || group.absence.isAway) return ["waits", "it has no leader"];
-  if (driver.diskFull || driver.unsyncedMs > limitMs) return ["waits", "it waits for its disk"];
+  // During a long command, it reads nothing from its peers or its disk.
+  const nowMs = group.monotonicMs();
+  const wasBusy = nowMs - absence.workedMs < limitMs;
+  const hasLeader = leader !== 0 && applied.term === term && (wasBusy || nowMs - heardMs < limitMs);
+  if (!hasLeader || absence.isAway) return ["waits", "it has no leader"];
+  if (driver.diskFull) return ["waits", "it waits for its disk"];
+  if (!wasBusy && driver.unsyncedMs > limitMs) return ["waits", "it waits for its disk", true];
   if (group.isReceivingSnapshot) return ["waits", "it is catching up"];
   return group.isDraining ? ["drains", "it stops"] : ["serves", ""];
 }

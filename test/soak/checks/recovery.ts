@@ -82,6 +82,16 @@ export async function awaitCalm(
   return await measureCalm(run, bystanders);
 }
 
+/** Waits until the clients that only listen are served again. They move later than new ones. */
+export async function awaitListeners({ journal, unserved }: Run): Promise<void> {
+  const startMs = performance.now();
+  for (const check of unserved) {
+    const problem = await lastingProblem(RETURN_MS_MAX, () => check(startMs));
+    if (problem === undefined) continue;
+    journal.failLasting("recovery", `after ${inSeconds(RETURN_MS_MAX)}, ${problem}`, startMs);
+  }
+}
+
 /** Waits until each of these nodes and proxies takes a write. Throws if one never does. */
 export async function awaitService(
   { cluster }: Run,

@@ -23,7 +23,8 @@ interface Message {
 export function startSubscribers(run: Run, dice: Dice): Load {
   const { cluster, journal } = run;
   const count = dice.pick([20, 100, 600]);
-  const connected = new Set<Client>();
+  /** For each, when the latest message that it has got was sent. */
+  const connected = new Map<Client, number>();
   const messages = new Map<string, Message>();
   let [published, checked] = [0, 0];
   journal.note(`  ${count} subscribers`);
@@ -31,7 +32,9 @@ export function startSubscribers(run: Run, dice: Dice): Load {
   for (let i = 0; i < count; i++) {
     const client: Client = new Client(run, cluster.proxies[i % 2], {
       onMessage: (reply) => {
-        if (messages.get((reply as string[])[2])?.lacking.delete(client)) checked++;
+        const [number, sentMs] = (reply as string[])[2].split(" ");
+        if (messages.get(number)?.lacking.delete(client)) checked++;
+        if (connected.has(client)) connected.set(client, Number(sentMs));
       },
       onClose: () => {
         connected.delete(client);
@@ -39,9 +42,14 @@ export function startSubscribers(run: Run, dice: Dice): Load {
       },
     });
     run.repeat(1000, async () => {
-      if (!connected.has(client) && await client.call("SUBSCRIBE", "news")) connected.add(client);
+      if (connected.has(client) || !await client.call("SUBSCRIBE", "news")) return;
+      connected.set(client, 0);
     });
   }
+  run.unserved.push((sinceMs) => {
+    const { length } = [...connected.values()].filter((sentMs) => sentMs < sinceMs);
+    return length === 0 ? undefined : `${length} open subscribers get no messages`;
+  });
 
   const judge = (): void => {
     for (const [text, { sentMs, confirmedMs, lacking }] of messages) {
@@ -64,9 +72,10 @@ export function startSubscribers(run: Run, dice: Dice): Load {
   const publishers = cluster.proxies.map((proxy) => new Client(run, proxy));
   run.repeat(Math.max(100, 1000 * count / DELIVERIES_PER_SECOND), async () => {
     const text = `${++published}`;
-    const message = { sentMs: performance.now(), confirmedMs: 0, lacking: new Set(connected) };
+    const sentMs = performance.now();
+    const message = { sentMs, confirmedMs: 0, lacking: new Set(connected.keys()) };
     messages.set(text, message);
-    if (await dice.pick(publishers).call("PUBLISH", "news", text) === undefined) {
+    if (await dice.pick(publishers).call("PUBLISH", "news", `${text} ${sentMs}`) === undefined) {
       messages.delete(text);
     }
     message.confirmedMs = performance.now();

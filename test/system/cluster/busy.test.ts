@@ -6,6 +6,8 @@ import { canRelayPackets, PacketNetwork, RELAY_NEEDS } from "../../soak/network/
 import { testWhere } from "../../machine.ts";
 import { cleanupAll, DEFAULT_RUNTIME, scratchDirectory, sleep, until } from "../harness.ts";
 import { ManualCluster } from "../manual_cluster.ts";
+import { metricOf, startProxy } from "../proxy/harness.ts";
+import { RespClient } from "../resp_client.ts";
 import { ClusterNode, TestCluster } from "./cluster.ts";
 
 const LOOP = "local x = 0 for i = 1, tonumber(ARGV[1]) do x = x + i end return 1";
@@ -19,7 +21,7 @@ afterEach(() => {
 });
 
 test.each([...new Set([DEFAULT_RUNTIME, "deno"] as const)])(
-  "with TLS on %s, a long read causes no election and runs once",
+  "with TLS on %s, long reads cause no election and run once",
   async (runtime) => {
     const cluster = await ManualCluster.start({
       runtimes: [runtime, DEFAULT_RUNTIME, DEFAULT_RUNTIME],
@@ -43,6 +45,12 @@ test.each([...new Set([DEFAULT_RUNTIME, "deno"] as const)])(
     const scripts = Array(4).fill(["EVAL_RO", LOOP, "0", `${rounds}`]);
     const replies = await client.pipeline([["GET", "page"], ["MULTI"], ...scripts, ["EXEC"]]);
     expect(replies.at(-1)).toEqual([1, 1, 1, 1]);
+    // Between long turns, the node has not yet read what its peers have sent.
+    const others = await Promise.all([1, 2, 3].map(() => cluster.connect()));
+    await Promise.all(others.map(async (each, at) => {
+      await sleep(1200 * at);
+      expect(await each.command(...scripts[0])).toBe(1);
+    }));
     const logs = cluster.nodes.map(({ output }) => output).join("\n");
     expect(await node.info(), logs).toMatchObject({ raft_role: "leader", raft_term });
     const stats = await Promise.all(cluster.nodes.map((each) => each.info("commandstats")));
@@ -89,13 +97,48 @@ onLinks("a distant replica needs one snapshot, though the log is purged meanwhil
   expect(snapshots()).toBe(1);
 });
 
-onLinks("a planned stop of any other voter waits for a lagging one, and says so", async () => {
+async function threeOnLinks(): Promise<TestCluster> {
   const { hosts } = network = await PacketNetwork.open(3);
   const founding = [
     "--bootstrap-expect=3",
     `--join=${hosts.map(({ address }) => `${address}:16379`)}`,
   ];
-  const cluster = new TestCluster([0, 1, 2].map((at) => nodeOn(at, founding)));
+  return new TestCluster([0, 1, 2].map((at) => nodeOn(at, founding)));
+}
+
+onLinks("a subscriber behind a proxy loses no message while its node lags", async () => {
+  const cluster = await threeOnLinks();
+  const { hosts } = network!;
+  for (const node of cluster.nodes) node.start();
+  await cluster.formed();
+  const proxy = await startProxy(hosts.map(({ address }) => `${address}:6379`));
+  const serving = () => metricOf(proxy, "serving_nodes");
+  await until(async () => await serving() === 3, "the proxy to reach all nodes");
+  const subscriber = await RespClient.open(proxy.port);
+  await subscriber.command("SUBSCRIBE", "news");
+  const [lagging, leader] = await cluster.leaderFirst();
+  await until(async () => {
+    await lagging.command("RAFT.TRANSFER_LEADER", (await leader.info())!.raft_node_id);
+    return await cluster.leader() === leader;
+  }, "a transfer of leadership");
+  const link = [leader, lagging].map((node) => hosts[cluster.nodes.indexOf(node)]);
+  network!.shape(link[0], link[1], { bytesPerSecond: 300_000 });
+  await (await leader.client()).pipeline(Array(40).fill(["SET", "page", page()]));
+  const sent: string[] = [];
+  for (let lagged = 0; lagged < 10; await sleep(200)) {
+    await leader.command("PUBLISH", "news", sent[sent.length] = `${sent.length}`);
+    if (lagged > 0 || await serving() < 3) lagged++;
+  }
+  network!.shape(link[0], link[1], {});
+  await leader.command("PUBLISH", "news", "end");
+  const seen = new Set();
+  while (!seen.has("end")) seen.add((await subscriber.read() as string[])[2]);
+  expect([...seen]).toEqual([...sent, "end"]);
+});
+
+onLinks("a planned stop of any other voter waits for a lagging one, and says so", async () => {
+  const cluster = await threeOnLinks();
+  const { hosts } = network!;
   for (const role of [0, 1]) {
     for (const node of cluster.nodes) if (!node.isRunning) node.start();
     await cluster.formed();
@@ -103,14 +146,14 @@ onLinks("a planned stop of any other voter waits for a lagging one, and says so"
     const nodes = await cluster.leaderFirst();
     const [leader, , lagging] = nodes;
     const link = [leader, lagging].map((node) => hosts[cluster.nodes.indexOf(node)]);
-    network.shape(link[0], link[1], { bytesPerSecond: 100_000 });
+    network!.shape(link[0], link[1], { bytesPerSecond: 100_000 });
     await (await leader.client()).pipeline(Array(40).fill(["SET", "page", page()]));
     const written = Number((await leader.info())!.raft_commit);
-    network.shape(link[0], link[1], { bytesPerSecond: 800_000 });
+    network!.shape(link[0], link[1], { bytesPerSecond: 800_000 });
     const before = nodes[role].output.length;
     expect(await nodes[role].stop()).toBe(0);
     expect(nodes[role].output.slice(before)).toContain("the stop waits for a lagging voter");
     expect(Number((await lagging.info())!.raft_commit)).toBeGreaterThanOrEqual(written);
-    network.shape(link[0], link[1], {});
+    network!.shape(link[0], link[1], {});
   }
 });
