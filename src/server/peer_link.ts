@@ -50,8 +50,11 @@ export type MessageHandler = (from: NodeId, words: readonly Bytes[]) => void;
 export interface PeerMessages {
   /** Sets the handler of a name. */
   on(name: string, handler: MessageHandler): void;
-  /** Returns false if the node is not connected. An urgent message may overtake others. */
-  send(to: NodeId, words: readonly Bytes[], priority?: "urgent"): boolean;
+  /**
+   * Returns false if the node is not connected. An urgent message overtakes a backlog, and an
+   * immediate one a lost packet too.
+   */
+  send(to: NodeId, words: readonly Bytes[], priority?: "urgent" | "immediate"): boolean;
   /** Sends a message to all connected members. */
   broadcast(words: readonly Bytes[], priority?: "urgent"): void;
   /** Adds a listener, and reports the existing connections to it. */

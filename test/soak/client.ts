@@ -13,6 +13,8 @@ export interface ClientOptions {
   /** Makes it a listener, which an event may close so that it misses nothing unknowingly. */
   readonly onMessage?: (reply: Reply) => void;
   readonly onClose?: () => void;
+  /** Whether the manual permits that it is closed now, without an event. */
+  readonly mayBeClosed?: () => boolean;
 }
 
 /** Twice the default request timeout. */
@@ -65,12 +67,11 @@ export class Client {
       await connection?.closed;
       if (this.#connection !== opening) return;
       this.close();
-      const { onMessage, onClose } = this.#options;
+      const { onMessage, onClose, mayBeClosed } = this.#options;
       onClose?.();
       const nowMs = performance.now();
-      if (!connection || (onMessage && this.#run.journal.permits("closed listeners", nowMs))) {
-        return;
-      }
+      if (!connection || mayBeClosed?.()) return;
+      if (onMessage && this.#run.journal.permits("closed listeners", nowMs)) return;
       reportTimeout(
         this.#run,
         this.machine,

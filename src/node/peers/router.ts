@@ -53,7 +53,7 @@ export class PeerRouter implements PeerMessages {
     for (const peer of this.#peers().connected()) listener.connected(peer);
   }
 
-  send(to: NodeId, words: readonly Bytes[], priority?: "urgent"): boolean {
+  send(to: NodeId, words: readonly Bytes[], priority?: "urgent" | "immediate"): boolean {
     return this.#peers().send(to, FRAME.named, toBuffer(encodeArguments(words)), priority);
   }
 

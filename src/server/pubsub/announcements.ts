@@ -6,12 +6,16 @@ import type { PubSub, Subscriber } from "./pubsub.ts";
 
 /** After this time a subscription is confirmed to its client, even if some node did not answer. */
 const WAIT_MS_MAX = 500;
+/** A request that is unanswered for this long may be behind a backlog. */
+const OVERTAKE_MS = 200;
 
 /** New subscriptions on this node. */
 export interface Announced {
   readonly hub: PubSub;
   readonly space: ChannelSpace;
   readonly names: readonly Bytes[];
+  /** Asks a node again, past a backlog. Absent if the answer must follow all earlier messages. */
+  readonly overtake?: (node: NodeId) => void;
 }
 
 interface Announcement extends Announced {
@@ -19,7 +23,7 @@ interface Announcement extends Announced {
   readonly unaware: Set<NodeId>;
   readonly waitsFor: Set<NodeId>;
   readonly settle: () => void;
-  readonly timer: Timer;
+  timer: Timer;
   /** When the clients got their confirmation, on the monotonic clock. */
   confirmedMs: number;
 }
@@ -45,7 +49,7 @@ export class Announcements {
         unaware: new Set(nodes),
         waitsFor: new Set(nodes),
         settle,
-        timer: this.#clock.after(WAIT_MS_MAX, () => this.#confirm(announcement)),
+        timer: this.#clock.after(OVERTAKE_MS, () => this.#askAgain(announcement)),
         confirmedMs: Infinity,
       };
       this.#open.set(id, announcement);
@@ -54,15 +58,16 @@ export class Announcements {
 
   /**
    * A node has answered all requests up to `id`. It last published a message without forwarding it
-   * `skippedAgoMs` ago. Returns the subscribers that may have missed that message.
+   * `skippedAgoMs` ago. Returns the subscribers that may have missed that message. `isInOrder`: the
+   * answer has followed all earlier messages.
    */
-  answered(node: NodeId, id: number, skippedAgoMs: number): Set<Subscriber> {
+  answered(node: NodeId, id: number, skippedAgoMs: number, isInOrder: boolean): Set<Subscriber> {
     const skippedMs = this.#clock.monotonicMs() - skippedAgoMs;
     const affected = new Set<Subscriber>();
     for (const [own, announcement] of this.#open) {
       if (own > id) break;
-      const { hub, space, names, unaware, confirmedMs } = announcement;
-      if (!unaware.delete(node)) continue;
+      const { hub, space, names, unaware, confirmedMs, overtake } = announcement;
+      if ((!isInOrder && overtake === undefined) || !unaware.delete(node)) continue;
       if (unaware.size === 0) this.#open.delete(own);
       this.#stopWaiting(announcement, node);
       if (skippedMs < confirmedMs) continue;
@@ -73,6 +78,12 @@ export class Announcements {
 
   disconnected(node: NodeId): void {
     for (const announcement of this.#open.values()) this.#stopWaiting(announcement, node);
+  }
+
+  #askAgain(announcement: Announcement): void {
+    const confirm = () => this.#confirm(announcement);
+    announcement.timer = this.#clock.after(WAIT_MS_MAX - OVERTAKE_MS, confirm);
+    for (const node of announcement.waitsFor) announcement.overtake?.(node);
   }
 
   #stopWaiting(announcement: Announcement, node: NodeId): void {

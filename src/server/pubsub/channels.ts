@@ -37,7 +37,8 @@ export interface ChannelsOptions {
  * only the subscriptions that follow count), `counts ID space name count …` (answered by
  * `known ID [ms since a message was not forwarded]`), `publish space channel payload`,
  * `missed word …` (see MissedMessages). A `counts` without names asks a node to confirm the messages
- * before it.
+ * before it. `expect ID` overtakes a late `counts`: until that arrives, the node forwards all
+ * messages. It answers with `expects`, which has the words of `known`.
  */
 export class Channels {
   /** The tenants that have used pub/sub on this node. */
@@ -55,6 +56,9 @@ export class Channels {
   readonly #remote = new Map<string, RemoteNames>();
   /** The nodes whose subscriptions may not have come yet, and the request whose answer follows them. */
   readonly #unknown = new Map<NodeId, { readonly id: string; readonly sinceMs: number }>();
+  /** For each node, the id of its last `counts`; and of a later one that it has said will come. */
+  readonly #countedIds = new Map<NodeId, number>();
+  readonly #expectedIds = new Map<NodeId, number>();
   /** When a working connection to each node last ended, or was replaced. */
   readonly #lostMs = new Map<NodeId, number>();
   readonly #announcements: Announcements;
@@ -83,9 +87,17 @@ export class Channels {
         this.#setCount(from, words[at], words[at + 1], Number(words[at + 2]));
       }
       if (words[1] === "") return;
-      const skippedMs = this.#sent.get(from)?.skippedMs;
-      const ago = skippedMs === undefined ? [] : [Math.floor(clock.monotonicMs() - skippedMs)];
-      peers.send(from, ["known", words[1]].concat(ago.map(String)));
+      this.#countedIds.set(from, Number(words[1]));
+      if (Number(words[1]) >= (this.#expectedIds.get(from) ?? 0)) this.#expectedIds.delete(from);
+      peers.send(from, ["known", words[1]].concat(this.#skippedAgo(from)));
+    });
+    peers.on("expect", (from, [, id]) => {
+      const lastId = this.#expectedIds.get(from) ?? this.#countedIds.get(from) ?? 0;
+      if (Number(id) > lastId) this.#expectedIds.set(from, Number(id));
+      peers.send(from, ["expects", id].concat(this.#skippedAgo(from)), "immediate");
+    });
+    peers.on("expects", (from, [, id, skippedAgoMs = Infinity]) => {
+      this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs), false));
     });
     peers.on("known", (from, [, id, skippedAgoMs = Infinity]) => {
       const unknown = this.#unknown.get(from);
@@ -94,7 +106,7 @@ export class Channels {
         // Until now, the connection could have ended before the node heard of them.
         this.#sent.get(from)?.missed.reported(unknown.sinceMs);
       }
-      this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs)));
+      this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs), true));
       this.#sent.get(from)?.confirmed(id);
     });
     peers.on("missed", (from, words) => this.#closeMissing(words.slice(1), this.#lostMs.get(from)));
@@ -145,6 +157,12 @@ export class Channels {
       for (const each of hub?.listenersAt(atMs, space, channel) ?? []) subscribers.add(each);
     }
     this.#close(subscribers);
+  }
+
+  /** The milliseconds since a message was not forwarded to a node, as a word; none if all were. */
+  #skippedAgo(node: NodeId): Bytes[] {
+    const skippedMs = this.#sent.get(node)?.skippedMs;
+    return skippedMs === undefined ? [] : [`${Math.floor(this.#clock.monotonicMs() - skippedMs)}`];
   }
 
   #close(subscribers: ReadonlySet<Subscriber>): void {
@@ -216,6 +234,7 @@ export class Channels {
   }
 
   #forget(node: NodeId): void {
+    this.#countedIds.delete(node);
     for (const [word, names] of this.#remote) {
       names.forget(node);
       if (names.size === 0) this.#remote.delete(word);
@@ -225,6 +244,7 @@ export class Channels {
   /** A connection to a node is up. Sends it all subscriptions, as it may know none. */
   connected({ nodeId: node }: PeerRun): void {
     this.#noteLoss(node);
+    this.#expectedIds.delete(node);
     this.#nodes.add(node);
     this.#peers.send(node, ["reset"]);
     this.#reportMissed(node);
@@ -284,7 +304,10 @@ export class Channels {
     const hub = this.of(tenant);
     // Other names are forwarded already, or belong to an earlier announcement.
     const first = names.filter((name) => hub.countHere(space, name) === 1);
-    return this.#announcements.add(id, { hub, space, names: first }, nodes);
+    const overtake = names.length === 0
+      ? undefined
+      : (node: NodeId) => void this.#peers.send(node, ["expect", String(id)], "immediate");
+    return this.#announcements.add(id, { hub, space, names: first, overtake }, nodes);
   }
 
   #publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): number {
@@ -298,7 +321,7 @@ export class Channels {
       const isConnected = this.#nodes.has(node);
       let there = channels?.countAt(node, channel) ?? 0;
       for (const pattern of matching) there += patterns!.countAt(node, pattern);
-      if (isConnected && there === 0 && !this.#unknown.has(node)) {
+      if (isConnected && there === 0 && !this.#unknown.has(node) && !this.#expectedIds.has(node)) {
         sent.skippedMs = this.#clock.monotonicMs();
         continue;
       }

@@ -49,6 +49,8 @@ function withPeer() {
   };
   return {
     hub: channels.of(0),
+    sent,
+    exchanged: () => channels.exchanged(),
     receive: (from: number, ...words: string[]) => handlers.get(words[0])!(from, words),
     connect: () => sends(() => channels.connected({ nodeId: 2, incarnation: 1, knows: 9 })),
     disconnect: () => channels.disconnected(2),
@@ -142,6 +144,35 @@ for (const space of ["channel", "pattern", "shard"] as const) {
     expect([known, early, late].map(({ isClosed }) => isClosed)).toEqual([false, false, true]);
   });
 }
+
+test("a peer that expects a subscription forwards all messages until it arrives", () => {
+  const { connect, confirm, publish, receive } = withPeer();
+  connect();
+  confirm();
+  receive(2, "expect", "5");
+  receive(2, "counts", "4");
+  expect(publish()).toEqual(["publish"]);
+  receive(2, "counts", "5");
+  expect(publish()).toEqual([]);
+  receive(2, "expect", "5");
+  expect(publish()).toEqual([]);
+});
+
+test("an answer that overtakes a backlog confirms a subscriber, but no earlier messages", async () => {
+  const { connect, confirm, subscribe, receive, exchanged, sent, clock } = withPeer();
+  connect();
+  confirm();
+  const haveArrived = exchanged().then(() => true);
+  const subscriber = subscribe("channel", "news");
+  clock.advance(300);
+  const requests = sent.filter(([name]) => name === "expect");
+  expect(requests).toHaveLength(1);
+  receive(2, "expects", requests[0][1], "50");
+  expect(await Promise.race([haveArrived, Bun.sleep(0)])).toBeUndefined();
+  clock.advance(5000);
+  confirm("50");
+  expect([await haveArrived, subscriber.isClosed]).toEqual([true, false]);
+});
 
 test("a peer that was cut off before it knew of a subscriber is asked when it is back", () => {
   const { connect, disconnect, confirm, subscribe, clock } = withPeer();

@@ -1,4 +1,5 @@
 // Client-side caches of one key, which changes twice a second.
+import { PATIENCE_MS_MAX } from "../../../src/proxy/node.ts";
 import { ErrorReply } from "../../../src/resp/reply.ts";
 import { sleep } from "../../system/harness.ts";
 import { Client } from "../client.ts";
@@ -26,6 +27,12 @@ export function startCaches(run: Run): Load {
   return { finish: () => Math.min(...caches.map(({ invalidations }) => invalidations)) };
 }
 
+/** Whether a proxy has chosen another node within the time that it gives its clients to leave. */
+function hasChangedRoute({ output }: Machine): boolean {
+  const last = [...output.matchAll(/^(\S+) info +new connections go to a node/gm)].at(-1);
+  return last !== undefined && Date.now() - Date.parse(last[1]) < PATIENCE_MS_MAX + 2000;
+}
+
 /** It keeps its entry until an invalidation, or the end of one of its connections. */
 class Cache {
   invalidations = 0;
@@ -46,9 +53,13 @@ class Cache {
       this.#entry = undefined;
     };
     const greeting = kind === "RESP3" ? [["HELLO", "3"], ["CLIENT", "TRACKING", "ON"]] : [];
-    this.#reader = new Client(run, proxy, { greeting, onMessage, onClose: () => this.#flush() });
+    // A client ID is valid on one node, and the nearest route leaves a node while it lags.
+    const mayBeClosed = () =>
+      kind === "REDIRECT" && run.setup.route === "nearest" && hasChangedRoute(proxy);
+    const options = { onMessage, mayBeClosed };
+    this.#reader = new Client(run, proxy, { ...options, greeting, onClose: () => this.#flush() });
     if (kind === "RESP3") return;
-    this.#listener = new Client(run, proxy, { onMessage, onClose: () => this.#restart() });
+    this.#listener = new Client(run, proxy, { ...options, onClose: () => this.#restart() });
   }
 
   /** Fills the cache, or compares it with the latest acknowledged value. */

@@ -106,7 +106,7 @@ async function threeOnLinks(): Promise<TestCluster> {
   return new TestCluster([0, 1, 2].map((at) => nodeOn(at, founding)));
 }
 
-onLinks("a subscriber behind a proxy loses no message while its node lags", async () => {
+onLinks("subscribers of a lagging node stay open, and lose no message", async () => {
   const cluster = await threeOnLinks();
   const { hosts } = network!;
   for (const node of cluster.nodes) node.start();
@@ -129,11 +129,18 @@ onLinks("a subscriber behind a proxy loses no message while its node lags", asyn
     await leader.command("PUBLISH", "news", sent[sent.length] = `${sent.length}`);
     if (lagged > 0 || await serving() < 3) lagged++;
   }
+  // The leader's answer to this subscription must overtake the backlog.
+  const late = await lagging.connect();
+  await leader.command("PUBLISH", "other", "not forwarded");
+  await late.command("SUBSCRIBE", "late");
+  await leader.command("PUBLISH", "late", "first");
   network!.shape(link[0], link[1], {});
   await leader.command("PUBLISH", "news", "end");
   const seen = new Set();
   while (!seen.has("end")) seen.add((await subscriber.read() as string[])[2]);
   expect([...seen]).toEqual([...sent, "end"]);
+  expect(await late.read()).toEqual(["message", "late", "first"]);
+  expect((await lagging.info("stats"))!.pubsub_missed_message_disconnections).toBe("0");
 });
 
 onLinks("a planned stop of any other voter waits for a lagging one, and says so", async () => {
