@@ -18,7 +18,8 @@ export const NEEDS_TLS: Failure = {
   isLasting: true,
 };
 export const NOT_ACCEPTED: Failure = {
-  reason: "it closes connections after the TLS handshake: it needs a valid certificate in --cert",
+  reason: "it closes connections after the TLS handshake: it needs a valid certificate in --cert " +
+    "(see its log)",
   isLasting: true,
 };
 export const FULL: Failure = { reason: "max number of clients reached", isLasting: true };
