@@ -474,10 +474,10 @@ export class Relay implements LinkEvents, Holder {
     link.holdsInput = this.#handover?.hasFailed === false;
     if (link.node === nodes.best || this.#phase !== "open") return;
     if (this.#handsOver(link)) return this.#handOver(link);
-    if (!nodes.shouldLeave(link.node)) return;
     const isEmpty = this.#input.length === 0;
-    // New connections could not name it in REDIRECT any more.
-    if (flags & FLAG.caches && flags & FLAG.pinned && isEmpty) return this.closed();
+    // New connections could not name it in REDIRECT, even if the route soon returns.
+    if (flags & FLAG.caches && flags & FLAG.pinned && isEmpty && nodes.best) return this.closed();
+    if (!nodes.shouldLeave(link.node)) return;
     if (flags & (FLAG.stays | FLAG.pinned | FLAG.watches | FLAG.blocked)) return;
     if (isEmpty && !(flags & FLAG.unsettled)) return this.#unlink();
     // An HTTP client has a pause after each response, and silent requests have no marks.

@@ -20,6 +20,8 @@ function start(ports = [1]) {
     probes: 0,
     leader: 1,
     dead: 0,
+    /** The port of a node that has no leader. */
+    waiting: 0,
     /** The port of each attempt. */
     attempts: [] as number[],
     sockets: [] as SimStream[],
@@ -33,7 +35,11 @@ function start(ports = [1]) {
     const input = new FrameInput("shared", Infinity);
     const output = new FrameOutput(near.peer, { format: "shared", dataType: TO_PROXY.data, defer });
     const payload = () =>
-      Buffer.from(JSON.stringify({ ...REPORT, isLeader: port === node.leader }));
+      Buffer.from(JSON.stringify({
+        ...REPORT,
+        isLeader: port === node.leader,
+        ...port === node.waiting && { standing: "waits" },
+      }));
     const report = () =>
       output.control({ type: TO_PROXY.report, flags: 1, numbers: [nowMs()], payload: payload() });
     let bytes = 0;
@@ -143,6 +149,23 @@ test("a late reply for an abandoned stream reaches no other client", () => {
   reply(1, "+a\r\n");
   reply(2, "+b\r\n");
   expect(text).toBe("+b\r\n");
+});
+
+test("a receiver of invalidations is closed as soon as new connections go to another node", () => {
+  const { node, client, open, run } = start([1, 2]);
+  client.write("SUB\r\n");
+  run(200);
+  const flags = FLAG.caches | FLAG.pinned | FLAG.stays | FLAG.subscribed;
+  node.outputs[0].control({ stream: 1, type: TO_PROXY.data, flags, numbers: [0, 5, 5] });
+  run(200);
+  expect(client.isClosed).toBe(false);
+  // While a request waits, the proxy probes at each tick.
+  open().write("GET k\r\n");
+  node.waiting = 1;
+  run(300);
+  node.waiting = 0;
+  run(10_000);
+  expect(client.isClosed).toBe(true);
 });
 
 /** Kills the leader of three nodes, at which 200 clients wait. */
