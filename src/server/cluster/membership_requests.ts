@@ -277,7 +277,9 @@ export class Cluster implements ClusterView {
       const peer = peers.find((each) => each.id === id);
       if (peer === undefined || !peer.active || peer.state !== "replicate") continue;
       if (lastIndex - peer.match > PROMOTE_LAG_MAX) continue;
-      if (!this.#isSafeToPromote(id)) return;
+      // Beside the lost voter, it would raise the majority without adding a spare voter.
+      const promoted = { ...configuration, voters: [...configuration.voters, id] };
+      if (this.#removeReplaced(promoted, peers, nowMs) || !this.#isSafeToPromote(id)) return;
       const { ok } = group.changeMembership({ kind: "promote", id });
       if (ok) logger.info("learner has caught up and becomes a voter", { node: id });
       break;

@@ -132,6 +132,20 @@ test("who replaced a member removes it, as the leader too", () => {
   expect(changes).toEqual([{ kind: "remove", id: 1 }]);
 });
 
+// With four voters of which one is lost, a stop of the new one would leave no majority.
+test("a replaced voter is removed when its successor has caught up, before that is promoted", () => {
+  const addresses = { ...MEMBERS.addresses, 1007: "b:1" };
+  const { group, status, changes } = leading({ ...MEMBERS, learners: [1007], addresses });
+  const cluster = clusterWith(group, { connected: [3, 1007] });
+  const peer = { id: 1007, state: "snapshot", match: 0, active: true, roundAcked: 2 };
+  Object.assign(status, { id: 1, round: 1, peers: [peer, { id: 3, roundAcked: 2 }] });
+  cluster.tick(1000);
+  expect(changes).toEqual([]);
+  Object.assign(peer, { state: "replicate", match: 10 });
+  cluster.tick(1100);
+  expect(changes).toEqual([{ kind: "remove", id: 2 }]);
+});
+
 // Node 2 was wiped and is 1007 now, but the connection to its old process has not ended yet.
 test("who has joined is not taken for gone while its predecessor only seems to be there", () => {
   const learners = [1007];
