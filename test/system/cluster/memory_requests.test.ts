@@ -117,33 +117,49 @@ test.each([
   await first.kill9();
 });
 
+/**
+ * Starts a node on a small disk, which acknowledges `count` writes amid an fsync that does not end.
+ * It does so for one second only. Returns undefined if this machine was too slow for that.
+ */
+async function startWithUnstoredWrites(library: string, count: number) {
+  const disk = smallDisk();
+  const data = join(disk, "data");
+  const first = await startBalsa({ data, args: MEMORY, env: { LD_PRELOAD: library } });
+  const reserveBytes = () => statSync(join(data, "reserve"), { throwIfNoEntry: false })?.size;
+  await until(() => (reserveBytes() ?? 0) >= 3.2 * 2 ** 20, "the whole reserve of this disk");
+  const client = await RespClient.open(first.port);
+  const sets = Array.from({ length: count }, (_, at) => ["SET", `k${at}`, "x".repeat(100_000)]);
+  // The log's thread has started once a write is answered amid an fsync. Until then writes are
+  // small, as the log would reuse the space of large ones.
+  await until(async () => {
+    rmSync(join(data, "stalled"), { force: true });
+    writeFileSync(join(data, "stall"), "");
+    await client.command("INCR", "n");
+    await until(() => existsSync(join(data, "stalled")), "the fsync");
+    const reply = client.command("INCR", "n");
+    if (await Promise.race([reply, sleep(500)]) !== undefined) return true;
+    rmSync(join(data, "stall"));
+    await reply;
+    await client.command("WAITAOF", "1", "0", "0");
+    return false;
+  }, "the log's thread");
+  const replies = await Promise.race([client.pipeline(sets).catch(() => undefined), sleep(3000)]);
+  if (replies === undefined) return void await first.kill9();
+  expect(replies).toEqual(sets.map(() => "OK"));
+  return { disk, data, first };
+}
+
 testWithMount("a stop on a full disk stores acknowledged writes, or fails", async () => {
   const library = join(scratchDirectory(), "stalled_log.so");
   const source = fileURLToPath(import.meta.resolve("./stalled_log.c"));
   await capture("cc", ["-shared", "-fPIC", "-o", library, source]);
   for (const [count, code] of [[12, 0], [60, 1]]) {
-    const disk = smallDisk();
-    const data = join(disk, "data");
-    const first = await startBalsa({ data, args: MEMORY, env: { LD_PRELOAD: library } });
-    const reserveBytes = () => statSync(join(data, "reserve"), { throwIfNoEntry: false })?.size;
-    await until(() => (reserveBytes() ?? 0) >= 3.2 * 2 ** 20, "the whole reserve of this disk");
-    const client = await RespClient.open(first.port);
-    const sets = Array.from({ length: count }, (_, at) => ["SET", `k${at}`, "x".repeat(100_000)]);
-    // The log's thread has started once a write is answered amid an fsync. Until then writes are
-    // small, as the log would reuse the space of large ones.
-    await until(async () => {
-      rmSync(join(data, "stalled"), { force: true });
-      writeFileSync(join(data, "stall"), "");
-      await client.command("INCR", "n");
-      await until(() => existsSync(join(data, "stalled")), "the fsync");
-      const reply = client.command("INCR", "n");
-      if (await Promise.race([reply, sleep(500)]) !== undefined) return true;
-      rmSync(join(data, "stall"));
-      await reply;
-      await client.command("WAITAOF", "1", "0", "0");
-      return false;
-    }, "writes that are acknowledged before their append");
-    await client.pipeline(sets);
+    let started: Awaited<ReturnType<typeof startWithUnstoredWrites>>;
+    await until(
+      async () => (started = await startWithUnstoredWrites(library, count)) !== undefined,
+      "writes that are acknowledged before their append",
+    );
+    const { disk, data, first } = started!;
     const filler = takeAll(disk);
     rmSync(join(data, "stall"));
     expect(await first.stop()).toMatchObject({ code });
