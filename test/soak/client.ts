@@ -40,6 +40,7 @@ export class Client {
   readonly #run: Run;
   readonly #options: ClientOptions;
   #connection: Promise<RespClient | undefined> | undefined;
+  #lastCommand = "";
 
   constructor(run: Run, machine: Machine, options: ClientOptions = {}) {
     this.machine = machine;
@@ -72,12 +73,10 @@ export class Client {
       const nowMs = performance.now();
       if (!connection || mayBeClosed?.()) return;
       if (onMessage && this.#run.journal.permits("closed listeners", nowMs)) return;
-      reportTimeout(
-        this.#run,
-        this.machine,
-        `closed a ${onMessage ? "listener" : "client"}`,
-        nowMs,
-      );
+      const what = connection.malformed === undefined
+        ? `closed a ${onMessage ? "listener" : "client"}`
+        : `sent a malformed reply (${connection.malformed})`;
+      reportTimeout(this.#run, this.machine, `${what} after ${this.#lastCommand}`, nowMs);
     });
     return opening;
   }
@@ -106,7 +105,7 @@ export class Client {
   }
 
   async #send(connection: RespClient, commands: readonly Command[]): Promise<Reply[] | undefined> {
-    const [[name]] = commands;
+    const name = this.#lastCommand = commands[0][0];
     const sentMs = performance.now();
     const timer = setTimeout(() => {
       this.#run.journal.fail("errors", `${this.machine.name} never answered ${name}`);
