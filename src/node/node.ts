@@ -1,6 +1,6 @@
 import { type Bytes, utf8Decode, utf8Encode } from "../base/bytes.ts";
 import { sleep } from "../base/clock.ts";
-import { randomHex } from "../base/entropy.ts";
+import { randomHex, randomUint32 } from "../base/entropy.ts";
 import { Histogram, TIME_BOUNDS_MS } from "../base/histogram.ts";
 import type { Logger } from "../base/log.ts";
 import { ConfigStore } from "../commands/config/store.ts";
@@ -111,7 +111,11 @@ export class Node implements RunningServer {
   /** For the server that is followed, if there are no certificates of the node. */
   #sourceTls: ReturnType<typeof readSourceTls> = {};
   readonly #proxies: Proxies;
-  #sessionIds = 0;
+  /**
+   * The last client ID. A client behind a proxy may use an ID at another node, where it must name
+   * nobody. The random start leaves IDs within 32 bits for a billion connections.
+   */
+  #sessionIds = randomUint32(SYSTEM.entropy) >>> 2;
   /** Clients with long replies take turns. */
   readonly #scheduler = new OutputScheduler();
   readonly #stalls: Stalls;

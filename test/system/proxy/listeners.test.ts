@@ -2,7 +2,7 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import { type ClusterNode, TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, type Server, until } from "../harness.ts";
-import { RespClient } from "../resp_client.ts";
+import { RespClient, RespError } from "../resp_client.ts";
 import { metricOf, Network, startProxy } from "./harness.ts";
 
 const INVALIDATIONS = "__redis__:invalidate";
@@ -97,4 +97,16 @@ test.each([
   expect(await reader.command("CLIENT", "GETREDIR")).toBe(id);
   await change();
   for (const client of [...listeners, reader]) await client.whenClosed();
+});
+
+test("a client ID of one node names no client of another", async () => {
+  const idsAt = ({ port }: ClusterNode) =>
+    Promise.all(Array.from({ length: 200 }, async () => {
+      return await (await RespClient.open(port)).command("CLIENT", "ID");
+    }));
+  const [here, there] = [await idsAt(cluster.nodes[0]), await idsAt(cluster.nodes[1])];
+  expect(here.filter((id) => there.includes(id))).toEqual([]);
+  const reader = await RespClient.open(cluster.nodes[1].port);
+  const reply = await reader.command("CLIENT", "TRACKING", "ON", "REDIRECT", `${here[100]}`);
+  expect(reply).toEqual(new RespError("ERR The client ID you want redirect to does not exist"));
 });
