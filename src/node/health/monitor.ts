@@ -35,6 +35,7 @@ const FREE_BYTES_MIN = 1024 ** 3;
 export interface HealthMonitorOptions {
   readonly group: Pick<
     RaftGroup,
+    | "absence"
     | "dataLimits"
     | "digestDiffers"
     | "disk"
@@ -270,17 +271,19 @@ export class HealthMonitor {
   #facts(status: ClusterStatus): HealthFacts {
     const { group, whyNotJoined } = this.#options;
     const { disk, source: { table: { isFollowing, state } } } = group;
-    const { peers } = group.raft.status();
+    const { peers, contactMs } = group.raft.status();
     const nowMs = group.monotonicMs();
     const factsOf = (id: NodeId): MemberFacts => {
       if (id === status.nodeId) return { own: this.#ownFacts() };
       const own = this.#recent(id)?.facts;
       // Only the leader has peers. They also inform it about nodes of earlier releases.
       const peer = peers.find((each) => each.id === id);
-      const heardMs = peer?.heardMs ?? this.#reports.get(id)?.receivedMs ?? nowMs;
+      // In a long command a node sends no reports, and only its leader or its followers hear it.
+      const heardMs = peer?.heardMs ??
+        Math.max(this.#reports.get(id)?.receivedMs ?? nowMs, contactMs);
       return {
         own,
-        isSilent: nowMs - heardMs > REPORT_AGE_MS_MAX,
+        isSilent: nowMs - Math.max(heardMs, group.absence.workedMs) > REPORT_AGE_MS_MAX,
         isLagging: (own?.applied ?? peer?.match ?? Infinity) < this.#commits.previous,
         divergedAt: this.#divergedAt.get(id),
       };

@@ -83,13 +83,17 @@ export class Watcher {
       callWithin(client, ["RAFT.CLUSTER", "STATUS"], REPLY_MS),
     ]);
     if (typeof info !== "string" || !Array.isArray(status)) return;
-    const problems = statusOf(status).problems!.map(({ code }) => code);
-    this.#check(node, { askedMs, info: fieldsOf(info), problems });
+    const all = statusOf(status).problems!;
+    this.#check(
+      node,
+      { askedMs, info: fieldsOf(info), problems: all.map(({ code }) => code) },
+      all,
+    );
   }
 
-  #check(node: Machine, view: View): void {
+  #check(node: Machine, view: View, all: readonly { code: string; message: string }[]): void {
     const journal = this.#journal;
-    const { askedMs, info, problems } = view;
+    const { askedMs, info } = view;
     const causeMs = Math.min(this.#askedMs, askedMs) - CAUSE_MS;
     this.#askedMs = askedMs;
     const term = Number(info.raft_term);
@@ -107,8 +111,8 @@ export class Watcher {
     const known = UNDER_LOAD.concat(this.views.get(node)?.problems ?? []);
     this.views.set(node, view);
     if (journal.permits("alarm", askedMs)) return;
-    for (const code of problems.filter((each) => !known.includes(each))) {
-      journal.failUnlessStalled("alarms", `${node.name} reports ${code}`, causeMs);
+    for (const { code, message } of all.filter(({ code }) => !known.includes(code))) {
+      journal.failUnlessStalled("alarms", `${node.name} reports ${code}: ${message}`, causeMs);
     }
   }
 }

@@ -1,5 +1,7 @@
 import { afterAll, expect, test } from "bun:test";
-import { cleanupAll, DEFAULT_RUNTIME } from "../harness.ts";
+import { statusOf } from "../../../cli/admin/cluster_client.ts";
+import { REPORT_AGE_MS_MAX } from "../../../src/node/health/report.ts";
+import { cleanupAll, DEFAULT_RUNTIME, sleep } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { TestCluster } from "./cluster.ts";
 
@@ -26,6 +28,34 @@ test("a command that takes many election timeouts unseats nobody", async () => {
   const after = await leader.info();
   console.log(`the command took ${tookMs.toFixed(0)} ms`);
   expect([after?.raft_role, after?.raft_term]).toEqual(["leader", before?.raft_term]);
+  await cluster.stop();
+}, LONG);
+
+const LOOP = "local n = 0 for i = 1, tonumber(ARGV[1]) do n = n + math.sin(i) end return 1";
+
+test("a long read at the leader makes no member seem down", async () => {
+  const cluster = await TestCluster.start();
+  const busy = await cluster.leader();
+  const codes = new Set<string>();
+  let isOver = false;
+  const watchers = cluster.nodes.map(async (node) => {
+    const client = await RespClient.open(node.port);
+    for (; !isOver; await sleep(20)) {
+      const status = statusOf(await client.command("RAFT.CLUSTER", "STATUS") as never);
+      for (const { code } of status.problems!) codes.add(code);
+    }
+  });
+  // Hosts differ in speed.
+  for (let rounds = 2e6, tookMs = 0; tookMs < REPORT_AGE_MS_MAX + 500;) {
+    const startMs = performance.now();
+    expect(await busy.command("EVAL_RO", LOOP, "0", `${rounds}`)).toBe(1);
+    tookMs = performance.now() - startMs;
+    rounds = Math.ceil(rounds * Math.min(20, 1.5 * REPORT_AGE_MS_MAX / tookMs));
+  }
+  await sleep(500);
+  isOver = true;
+  await Promise.all(watchers);
+  expect([...codes].filter((code) => !/^(health_unknown|member_lagging)$/.test(code))).toEqual([]);
   await cluster.stop();
 }, LONG);
 
