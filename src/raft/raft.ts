@@ -390,10 +390,10 @@ export class Raft implements RaftCore {
     return log.slice(from, Math.min(to, log.lastIndex + 1), bytesMax);
   }
 
-  get mayReadLocally(): boolean {
+  mayReadLocally(nowMs: number): boolean {
     const { log } = this.#state;
     // While this leader's disk is full, committed entries may not be applied yet.
-    return hasLease(this.#state) && log.applied === log.visible;
+    return hasLease(this.#state, nowMs) && log.applied === log.visible;
   }
 
   get countsUnsynced(): boolean {

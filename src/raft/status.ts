@@ -17,8 +17,8 @@ function peersOf(state: RaftState, leading: Leadership): PeerStatus[] {
   }));
 }
 
-/** Whether this node led at the last tick, with all earlier entries, and no other leader could exist. */
-export function hasLease({ log, leading, nowMs }: RaftState): boolean {
+/** Whether this node leads, with all earlier entries, and no other leader can exist at this time. */
+export function hasLease({ log, leading }: RaftState, nowMs: number): boolean {
   return leading !== undefined && log.commit >= leading.termStartIndex && leading.leaseValid(nowMs);
 }
 
@@ -41,7 +41,7 @@ export function statusOf(state: RaftState): RaftStatus {
     configuration: state.configuration,
     configurationIndex: state.configurationIndex,
     peers: leading === undefined ? [] : peersOf(state, leading),
-    leaseValid: hasLease(state),
+    leaseValid: hasLease(state, state.nowMs),
     baseTimeoutMs: state.baseTimeoutMs,
     isSticky: state.isSticky(),
     contactMs: state.contactMs,

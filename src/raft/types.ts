@@ -419,8 +419,11 @@ export interface RaftCore {
   readonly durableIndex: number;
   /** As `LogReader.entries`, with the entries that are not durable yet. */
   entries(from: number, to: number, bytesMax: number): readonly Entry[] | undefined;
-  /** Whether this node held the lease at the last tick, and has applied all committed entries. */
-  readonly mayReadLocally: boolean;
+  /**
+   * Whether this node holds the lease at this time, and has applied all committed entries. Unlike a
+   * tick it runs no timer, which in a long turn would miss the responses that are not read yet.
+   */
+  mayReadLocally(nowMs: number): boolean;
   changeMembership(change: MembershipChange): Proposed;
   /** Asks for a linearizable read point. The answer arrives in readStates or readsFailed. */
   readIndex(id: number): Refusal | undefined;

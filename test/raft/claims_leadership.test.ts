@@ -342,19 +342,29 @@ describe("lease (6.4.1)", () => {
     expect(node.status.leaseValid).toBe(true);
   });
 
+  test("ends without a tick, and asking for it deposes no leader", () => {
+    const node = leader({ checkQuorum: true });
+    node.waitHeard(200, 2);
+    const answers = Array.from(
+      { length: 50 },
+      (_, i) => node.raft.mayReadLocally(node.nowMs + 100 * i),
+    );
+    expect([answers[0], answers.at(-1), node.status.role]).toEqual([true, false, "leader"]);
+  });
+
   test("allows no local read until all committed entries are applied", () => {
     const node = leader({ checkQuorum: true });
     node.waitHeard(200, 2);
-    expect(node.raft.mayReadLocally).toBe(true);
+    expect(node.raft.mayReadLocally(node.nowMs)).toBe(true);
     node.raft.propose(DATA);
     const unwritten = node.raft.ready()!;
     // The followers commit the entry, and may reveal it, before this node's disk has it.
     for (const from of [2, 3]) node.matches(from, 2);
     expect(node.status).toMatchObject({ leaseValid: true, commit: 2, applied: 1 });
-    expect(node.raft.mayReadLocally).toBe(false);
+    expect(node.raft.mayReadLocally(node.nowMs)).toBe(false);
     node.persist(unwritten);
     node.drain();
-    expect(node.raft.mayReadLocally).toBe(true);
+    expect(node.raft.mayReadLocally(node.nowMs)).toBe(true);
   });
 
   test("ends when a transfer begins; for the whole term once the target was asked to campaign", () => {

@@ -385,9 +385,7 @@ export class Reads {
   hasLease(): boolean {
     const { raft, clock, leadership } = this.#options;
     if (!leadership().isLeader) return false;
-    // The lease is as of the last tick, which may be long ago after a stall.
-    raft.tick(clock.monotonicMs());
-    return raft.mayReadLocally;
+    return raft.mayReadLocally(clock.monotonicMs());
   }
 
   /** Runs one read at once, on this node's state as it is (consistency levels lease and stale). */
