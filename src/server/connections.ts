@@ -152,6 +152,7 @@ export class Connections {
     const answers = this.answers = new Answers({
       ...options,
       revoked,
+      working: () => options.ops.work.listener(),
       repliesBytes: accounts.replies,
     });
     this.waiting = new WaitQueue(options.deadlines, (session) => answers.touch(session));

@@ -138,6 +138,7 @@ export class Server {
    * the request by its name must not allow that.
    */
   execute(session: Session, sent: readonly Bytes[], takesNewNames = false): boolean {
+    this.answers.step();
     const { renamedCommands } = this.#options;
     const request = renamedCommands === undefined ? sent : withOriginalName(renamedCommands, sent);
     if (request === undefined || (!takesNewNames && this.access.disabled(sent))) {

@@ -16,6 +16,8 @@ import { POP_UNDONE, WITHDRAWN } from "../errors.ts";
 import type { AuditLog } from "./audit_log.ts";
 
 const CALLS_PER_CLOCK_READ = 16;
+/** With new clients, so many steps take some ten milliseconds. */
+const STEPS_PER_SIGN = 64;
 
 /** Observes what has run. Durations do not include the time that a command waited. */
 export interface CommandObserver {
@@ -37,6 +39,8 @@ export interface AnswersOptions {
   readonly schedule: () => void;
   /** Asks only for a call of `flush`. */
   readonly scheduleOutput: () => void;
+  /** Called regularly in a long turn, for signs of life. */
+  readonly working: () => void;
   readonly fatal: (error: unknown) => void;
   /** The view of this node for local commands. */
   readonly node: (session: Session) => NodeView;
@@ -66,6 +70,7 @@ export class Answers {
   readonly #options: AnswersOptions;
   /** The last reading of the clock for `turnMs`. */
   readonly #reading = { ms: 0, usesLeft: 0 };
+  #stepsInTurn = 0;
   /** Sessions with new replies since the last flush. */
   #touched: Session[] = [];
 
@@ -78,6 +83,11 @@ export class Answers {
   /** A recent reading of the monotonic clock: precise enough as a command's start time. */
   get nowMs(): number {
     return this.#options.deadlines.nowMs;
+  }
+
+  /** Counts a request or a client's output. Those of thousands take as long as a long command. */
+  step(): void {
+    if (++this.#stepsInTurn % STEPS_PER_SIGN === 0) this.#options.working();
   }
 
   /** Notes that a command of a session begins. */
@@ -288,12 +298,13 @@ export class Answers {
 
   /** A loop turn begins: `turnMs` reads the clock again. */
   resetTurnClock(): void {
-    this.#reading.usesLeft = 0;
+    this.#reading.usesLeft = this.#stepsInTurn = 0;
   }
 
   /** Flushes a session at the end of this turn. */
   touch(session: Session): void {
     if (session.touched) return;
+    this.step();
     session.touched = true;
     session.onActivity?.();
     this.#touched.push(session);
@@ -307,6 +318,7 @@ export class Answers {
     if (touched.length === 0) return;
     this.#touched = [];
     for (const session of touched) {
+      this.step();
       session.touched = false;
       session.flush();
     }

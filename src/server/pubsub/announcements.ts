@@ -19,13 +19,22 @@ export interface Announced {
 }
 
 interface Announcement extends Announced {
-  /** The nodes that have not answered, and those of them that are connected. */
-  readonly unaware: Set<NodeId>;
+  readonly id: number;
+  /** The connected nodes that have not answered. */
   readonly waitsFor: Set<NodeId>;
   readonly settle: () => void;
   timer: Timer;
   /** When the clients got their confirmation, on the monotonic clock. */
   confirmedMs: number;
+}
+
+/** What a node has not answered. */
+interface Unanswered {
+  /** By the id of the request, in ascending order. */
+  readonly open: Map<number, Announcement>;
+  /** The last one that may overtake, and the last id that has. Its answer covers all before it. */
+  newest?: Announcement;
+  overtakenId: number;
 }
 
 /**
@@ -34,8 +43,7 @@ interface Announcement extends Announced {
  */
 export class Announcements {
   readonly #clock: Clock;
-  /** By the id of the request, in ascending order. */
-  readonly #open = new Map<number, Announcement>();
+  readonly #nodes = new Map<NodeId, Unanswered>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -46,13 +54,17 @@ export class Announcements {
     return new Promise((settle) => {
       const announcement: Announcement = {
         ...announced,
-        unaware: new Set(nodes),
+        id,
         waitsFor: new Set(nodes),
         settle,
         timer: this.#clock.after(OVERTAKE_MS, () => this.#askAgain(announcement)),
         confirmedMs: Infinity,
       };
-      this.#open.set(id, announcement);
+      for (const node of nodes) {
+        const unanswered = this.#at(node);
+        unanswered.open.set(id, announcement);
+        if (announced.overtake !== undefined) unanswered.newest = announcement;
+      }
     });
   }
 
@@ -64,11 +76,12 @@ export class Announcements {
   answered(node: NodeId, id: number, skippedAgoMs: number, isInOrder: boolean): Set<Subscriber> {
     const skippedMs = this.#clock.monotonicMs() - skippedAgoMs;
     const affected = new Set<Subscriber>();
-    for (const [own, announcement] of this.#open) {
+    const { open } = this.#at(node);
+    for (const [own, announcement] of open) {
       if (own > id) break;
-      const { hub, space, names, unaware, confirmedMs, overtake } = announcement;
-      if ((!isInOrder && overtake === undefined) || !unaware.delete(node)) continue;
-      if (unaware.size === 0) this.#open.delete(own);
+      const { hub, space, names, confirmedMs, overtake } = announcement;
+      if (!isInOrder && overtake === undefined) continue;
+      open.delete(own);
       this.#stopWaiting(announcement, node);
       if (skippedMs < confirmedMs) continue;
       for (const each of hub.subscribersAt(skippedMs, space, names)) affected.add(each);
@@ -77,13 +90,24 @@ export class Announcements {
   }
 
   disconnected(node: NodeId): void {
-    for (const announcement of this.#open.values()) this.#stopWaiting(announcement, node);
+    for (const announcement of this.#at(node).open.values()) this.#stopWaiting(announcement, node);
+  }
+
+  #at(node: NodeId): Unanswered {
+    if (!this.#nodes.has(node)) this.#nodes.set(node, { open: new Map(), overtakenId: 0 });
+    return this.#nodes.get(node)!;
   }
 
   #askAgain(announcement: Announcement): void {
     const confirm = () => this.#confirm(announcement);
     announcement.timer = this.#clock.after(WAIT_MS_MAX - OVERTAKE_MS, confirm);
-    for (const node of announcement.waitsFor) announcement.overtake?.(node);
+    if (announcement.overtake === undefined) return;
+    for (const node of announcement.waitsFor) {
+      const unanswered = this.#at(node);
+      if (unanswered.overtakenId >= announcement.id) continue;
+      unanswered.overtakenId = unanswered.newest!.id;
+      unanswered.newest!.overtake!(node);
+    }
   }
 
   #stopWaiting(announcement: Announcement, node: NodeId): void {

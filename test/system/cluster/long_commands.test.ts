@@ -1,7 +1,8 @@
 import { afterAll, expect, test } from "bun:test";
 import { statusOf } from "../../../cli/admin/cluster_client.ts";
 import { REPORT_AGE_MS_MAX } from "../../../src/node/health/report.ts";
-import { cleanupAll, DEFAULT_RUNTIME, sleep } from "../harness.ts";
+import { cleanupAll, DEFAULT_RUNTIME, sleep, until } from "../harness.ts";
+import { startProxy } from "../proxy/harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { TestCluster } from "./cluster.ts";
 
@@ -9,6 +10,7 @@ const LONG = 120_000;
 const MEMBERS = 10_000;
 /** The number of times that the command reads the same set, which takes seconds on each node. */
 const TIMES = 600;
+const SUBSCRIBERS = 5000;
 
 afterAll(cleanupAll);
 
@@ -106,5 +108,22 @@ test("small writes beside what copies and stores large collections are all done"
   for (const client of [large, small]) client.close();
   // Rows of deleted collections leave the disks later, at other times on each node.
   expect(await cluster.converged(LONG)).not.toBe("");
+  await cluster.stop();
+}, LONG);
+
+test("thousands of subscribers that come through a proxy at once unseat nobody", async () => {
+  const cluster = await TestCluster.start();
+  const leader = await cluster.leader();
+  const proxy = await startProxy(cluster.nodes.map(({ port }) => port));
+  const clients: RespClient[] = [];
+  while (clients.length < SUBSCRIBERS) clients.push(await RespClient.open(proxy.port));
+  const before = await leader.info();
+  const replies = Promise.all(clients.map((client) => client.command("SUBSCRIBE", "news")));
+  expect(new Set((await replies).map(String))).toEqual(new Set(["subscribe,news,1"]));
+  expect(await leader.command("PUBLISH", "news", "hello")).toBe(SUBSCRIBERS);
+  for (const client of clients) client.close();
+  await until(async () => await leader.command("PUBLISH", "news", "") === 0, "their end");
+  const after = await leader.info();
+  expect([after?.raft_role, after?.raft_term]).toEqual(["leader", before?.raft_term]);
   await cluster.stop();
 }, LONG);
