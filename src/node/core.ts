@@ -170,6 +170,7 @@ export class NodeCore {
       fatal,
       onStep: () => this.group?.stateWritten(),
       onIdle: () => outside.rest?.(),
+      onStillIdle: () => outside.restAgain?.(),
     });
   }
 

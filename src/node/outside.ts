@@ -1,6 +1,6 @@
 import { type Clock, SYSTEM_CLOCK } from "../base/clock.ts";
 import { type Entropy, SYSTEM_ENTROPY } from "../base/entropy.ts";
-import { collectAll, giveBackMemory } from "../runtime/give_back.ts";
+import { collectAll, collectIdleGarbage, giveBackMemory } from "../runtime/give_back.ts";
 import { nextTurn } from "../runtime/next_turn.ts";
 import { type Uptime, uptime } from "../base/uptime.ts";
 import type { ServeConfig } from "../server/config.ts";
@@ -24,6 +24,8 @@ export interface Outside {
   schedule(turn: () => void, sliceMs?: number): void;
   /** Called when the node has been idle for 40 seconds. */
   rest?(): void;
+  /** Called every two minutes after that. */
+  restAgain?(): void;
   readonly memory?: ProcessMemory;
 }
 
@@ -35,6 +37,7 @@ export const SYSTEM: Outside = {
   uptime,
   schedule: nextTurn,
   rest: giveBackMemory,
+  restAgain: collectIdleGarbage,
   memory: { privateBytes, availableBytes, heapBytes, collect: collectAll },
 };
 

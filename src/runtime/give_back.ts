@@ -25,6 +25,14 @@ export function giveBackMemory(): void {
   for (const ms of TRIMS_MS) setTimeout(trimCHeap, ms).unref();
 }
 
+/**
+ * For a process that stays idle. Closed sockets, as of dials to a member that is down, keep native
+ * memory until a full collection, which V8 starts only by the growth of its own heap.
+ */
+export function collectIdleGarbage(): void {
+  if (RUNTIME_NAME !== "bun" && runtimeBytes() <= COLLECTED_BYTES_MAX) collectAll(Infinity);
+}
+
 /** Bun's allocator returns the free blocks of partly used pages only while their thread sleeps. */
 const PURGE_MS = 10;
 

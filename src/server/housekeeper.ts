@@ -27,6 +27,7 @@ const QUIET_MS = 5000;
  */
 const USES = 50;
 const RELEASE_AFTER_PERIODS = 8;
+const COLLECT_PERIODS = 24;
 
 export interface HousekeeperOptions {
   readonly storage: NodeStorage;
@@ -39,6 +40,8 @@ export interface HousekeeperOptions {
   readonly onStep: () => void;
   /** Called when keys have hardly been used for 40 seconds, or since the start. */
   readonly onIdle: () => void;
+  /** Called every two minutes after that, while it lasts. */
+  readonly onStillIdle: () => void;
 }
 
 /** Background work: writes changes to state.db, and purges the log that state.db covers. */
@@ -109,7 +112,9 @@ export class Housekeeper {
     const { ops } = this.#options.storage;
     this.#lastCheck = { ms, uses: this.#uses };
     this.#quietPeriods = this.#lastCheck.uses - last.uses < USES ? this.#quietPeriods + 1 : 0;
-    if (this.#quietPeriods !== RELEASE_AFTER_PERIODS) return;
+    const sinceRelease = this.#quietPeriods - RELEASE_AFTER_PERIODS;
+    if (sinceRelease > 0 && sinceRelease % COLLECT_PERIODS === 0) this.#options.onStillIdle();
+    if (sinceRelease !== 0) return;
     ops.shrinkMemory();
     this.#options.onIdle();
   }

@@ -24,6 +24,7 @@ test("memory is released once nobody has used keys for some time, and after a st
     return { cancel: () => {} };
   };
   const paces = new Map<number, boolean>();
+  const collected: number[] = [];
   const log = { endBytes: 0 };
   const housekeeper = new Housekeeper({
     storage: {
@@ -37,6 +38,7 @@ test("memory is released once nobody has used keys for some time, and after a st
     users: { diskState: () => "ample" },
     onStep: () => {},
     onIdle: () => givenBack.push(nowMs),
+    onStillIdle: () => collected.push(nowMs),
   } as unknown as HousekeeperOptions);
   const run = (toMs: number, use?: () => void) => {
     for (; nowMs < toMs; nowMs += 1000) {
@@ -59,6 +61,8 @@ test("memory is released once nobody has used keys for some time, and after a st
   // A few uses, as those of a program that watches the node, keep nothing awake.
   run(180_000, () => void ops.find(0, "k1"));
   expect(givenBack).toEqual([5000, 100_000, 160_000]);
+  run(420_000);
+  expect([givenBack.length, collected]).toEqual([3, [280_000, 400_000]]);
   housekeeper.stop();
   void ops.close();
 });
