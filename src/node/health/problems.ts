@@ -553,7 +553,7 @@ function* unknowns(facts: HealthFacts): Problems {
     yield problem(
       "health_unknown",
       `node ${nodeId} has no recent health report from a leader: there may be more problems`,
-      "Ask another node. If the leader runs an earlier release, upgrade it.",
+      "Ask again after a long command has ended. If the leader runs an earlier release, upgrade it.",
       nodeId,
     );
     return;
@@ -563,7 +563,8 @@ function* unknowns(facts: HealthFacts): Problems {
     yield problem(
       "health_unknown",
       `${nameOf(member)} sends no health report: it may have problems`,
-      "If it runs an earlier release, upgrade it. Otherwise read its log.",
+      "Ask again after a long command has ended. If it runs an earlier release, upgrade it. " +
+        "Otherwise read its log.",
       member.id,
     );
   }

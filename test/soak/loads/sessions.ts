@@ -18,7 +18,9 @@ export function startSessions(run: Run, dice: Dice): Load {
     if (await request(at, [["HSET", key, "user", user], ["EXPIRE", key, "864000"]]) === undefined) {
       return;
     }
-    const seen = await request(dice.pick(run.cluster.proxies), [["HGET", key, "user"], [
+    // A proxy stays frozen until the burst beside it has ended.
+    const proxies = run.cluster.proxies.filter(({ state }) => state !== "frozen");
+    const seen = await request(dice.pick(proxies), [["HGET", key, "user"], [
       "DEL",
       key,
     ]]);
