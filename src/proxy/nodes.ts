@@ -174,7 +174,12 @@ export class Nodes {
       this.#hasServed = true;
       const { isLeader, isReplica } = best.report!;
       const role = isLeader ? "leader" : isReplica ? "replica" : "follower";
-      logger.info("new connections go to a node", { node: best.name, role });
+      const reason = before && this.problemOf(before);
+      logger.info("new connections go to a node", {
+        node: best.name,
+        role,
+        ...reason && { reason },
+      });
     }
     if (resumes || hasChanged || best !== before || this.#hold !== hold) onChange();
   }
