@@ -6,6 +6,7 @@ import {
   awaitCalm,
   awaitHealth,
   awaitListeners,
+  awaitRoutes,
   awaitService,
   type Calm,
   measureCalm,
@@ -163,7 +164,7 @@ export class Schedule {
     if (event.victim !== undefined) victim.revive();
     await awaitHealth(this.#run);
     await awaitService(this.#run);
-    await awaitListeners(this.#run);
+    await Promise.all([awaitRoutes(this.#run, this.#bystanders), awaitListeners(this.#run)]);
     endFailover();
     endEvent();
   }

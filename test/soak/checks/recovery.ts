@@ -92,6 +92,19 @@ export async function awaitListeners({ journal, unserved }: Run): Promise<void> 
   }
 }
 
+/** Waits until each proxy has its route again. It first uses any node that it reaches. */
+export async function awaitRoutes(
+  { journal }: Run,
+  bystanders: readonly Bystander[],
+): Promise<void> {
+  const startMs = performance.now();
+  await Promise.all(bystanders.map(async (bystander) => {
+    const problem = await lastingProblem(RETURN_MS_MAX, () => bystander.routeProblem());
+    if (problem === undefined) return;
+    journal.failLasting("recovery", `after ${inSeconds(RETURN_MS_MAX)}, ${problem}`, startMs);
+  }));
+}
+
 /** Waits until each of these nodes and proxies takes a write. Throws if one never does. */
 export async function awaitService(
   { cluster }: Run,
