@@ -104,10 +104,15 @@ export class Leadership {
     return this.#quorum("match");
   }
 
+  /** When a quorum was last heard from. */
+  quorumHeardMs(nowMs: number): number {
+    this.self.heardMs = nowMs;
+    return this.#quorum("heardMs");
+  }
+
   /** Whether a quorum was heard from not too long ago. */
   quorumActive(nowMs: number): boolean {
-    this.self.heardMs = nowMs;
-    return this.#quorum("heardMs") >
+    return this.quorumHeardMs(nowMs) >
       nowMs - (this.#options.quorumTimeouts ?? 1) * this.baseTimeoutMs;
   }
 

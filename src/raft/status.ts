@@ -47,6 +47,7 @@ export function statusOf(state: RaftState): RaftStatus {
     contactMs: state.contactMs,
     round: leading?.rounds.last ?? 0,
     confirmedMs: leading?.rounds.sentMs(leading.roundConfirmed) ?? -Infinity,
+    quorumHeardMs: leading?.quorumHeardMs(state.nowMs) ?? -Infinity,
     transferTarget: leading === undefined ? 0 : leading.transferTarget,
     awaitsVoters: state.waitingSinceMs !== undefined,
   };

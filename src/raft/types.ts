@@ -380,6 +380,8 @@ export interface RaftStatus {
   readonly round: number;
   /** When the latest round that a majority answered was sent; -Infinity except on the leader. */
   readonly confirmedMs: number;
+  /** When a majority last sent anything, if only a sign of life; -Infinity except on the leader. */
+  readonly quorumHeardMs: number;
   /** Whether the leader held its lease at the last tick, so that no other leader could exist. */
   readonly leaseValid: boolean;
   /** The shortest election timeout of this node: that of its options, or longer for long delays. */

@@ -75,7 +75,7 @@ export function legacyStanding(now: NodeStanding): NodeStanding {
 
 function judge(
   group: RaftGroup,
-  { role, term, leader, contactMs, confirmedMs, baseTimeoutMs }: RaftStatus,
+  { role, term, leader, contactMs, quorumHeardMs, baseTimeoutMs }: RaftStatus,
   separation: Separation | undefined,
 ): readonly [standing: Standing, reason: string, lags?: boolean] {
   const { raft, ops: { applied, shards }, driver, absence } = group;
@@ -90,7 +90,7 @@ function judge(
     return [separation === "isolated" ? separation : "down", SEPARATION_TEXTS[separation]];
   }
   const limitMs = Math.max(PROXY_MOVE_MS, baseTimeoutMs);
-  const heardMs = role !== "leader" ? contactMs : raft.hasOtherVoters ? confirmedMs : Infinity;
+  const heardMs = role !== "leader" ? contactMs : raft.hasOtherVoters ? quorumHeardMs : Infinity;
   // During a long command, it reads nothing from its peers or its disk.
   const nowMs = group.monotonicMs();
   const wasBusy = nowMs - absence.workedMs < limitMs;

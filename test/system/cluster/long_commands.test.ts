@@ -2,7 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { statusOf } from "../../../cli/admin/cluster_client.ts";
 import { REPORT_AGE_MS_MAX } from "../../../src/node/health/report.ts";
 import { cleanupAll, DEFAULT_RUNTIME, sleep, until } from "../harness.ts";
-import { startProxy } from "../proxy/harness.ts";
+import { metricOf, startProxy } from "../proxy/harness.ts";
 import { RespClient } from "../resp_client.ts";
 import { TestCluster } from "./cluster.ts";
 
@@ -125,5 +125,41 @@ test("thousands of subscribers that come through a proxy at once unseat nobody",
   await until(async () => await leader.command("PUBLISH", "news", "") === 0, "their end");
   const after = await leader.info();
   expect([after?.raft_role, after?.raft_term]).toEqual(["leader", before?.raft_term]);
+  await cluster.stop();
+}, LONG);
+
+test("a leader goes on serving proxies while its followers take longer for a write", async () => {
+  const cluster = await TestCluster.start();
+  const [leader, followers] = [await cluster.leader(), await cluster.followers()];
+  const proxy = await startProxy(cluster.nodes.map(({ port }) => port));
+  await until(async () => await metricOf(proxy, "serving_nodes") === 3, "the proxy");
+  let rounds = 2e6;
+  for (let pass = 0; pass < 2; pass++) {
+    const startMs = performance.now();
+    await leader.command("EVAL_RO", LOOP, "0", `${rounds}`);
+    rounds = Math.ceil(rounds * 700 / (performance.now() - startMs));
+  }
+  let isOver = false;
+  // The followers run for a fifth of the time.
+  const throttled = followers.map(async ({ pid }) => {
+    for (; !isOver; await sleep(20)) {
+      process.kill(pid, "SIGSTOP");
+      await sleep(80);
+      process.kill(pid, "SIGCONT");
+    }
+  });
+  expect(await leader.command("EVAL", `redis.call('SET', 'k', 'v') ${LOOP}`, "0", `${rounds}`))
+    .toBe(1);
+  const reads = Promise.all(followers.map((follower) => follower.command("GET", "k")))
+    .finally(() => isOver = true);
+  const pages = new Set<string>();
+  for (; !isOver; await sleep(50)) {
+    pages.add(await (await fetch(`http://127.0.0.1:${proxy.httpPort}/health`)).text());
+  }
+  await Promise.all(throttled);
+  expect(await reads).toEqual(["v", "v"]);
+  expect([...pages].filter((page) => page.includes(`:${leader.port}: it has no leader`))).toEqual(
+    [],
+  );
   await cluster.stop();
 }, LONG);
