@@ -28,3 +28,20 @@ test("a scan yields to clients until their writes pile up", () => {
   void scans.check();
   expect(yieldsWith(true)).toEqual([false, true]);
 });
+
+test("a digest waits for the cache to give way to its thread, but not for long", async () => {
+  const digestAfter = (refusals: number) => {
+    const state = { index: 7 };
+    const scans = new StateScans({
+      admitsThread: () => refusals-- <= 0,
+      ops: { applied: state, durable: state, flusher: {}, flushAndHold: () => () => {} } as never,
+      log: { endBytes: 0 },
+      clock: { ...SYSTEM_CLOCK, after: (_, run) => SYSTEM_CLOCK.after(0, run) },
+      task: { statePath: "", driver: "bun:sqlite" },
+      run: () => Promise.resolve({ index: 7, digest: 42 } as never),
+    });
+    return scans.digest({ hasBegun: true, isStopped: false } as ScanControl, undefined);
+  };
+  expect(await digestAfter(2)).toBe(42);
+  await expect(digestAfter(Infinity)).rejects.toThrow("short of memory");
+});

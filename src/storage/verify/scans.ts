@@ -5,6 +5,9 @@ import { ScanControl, type ScanTask } from "./task.ts";
 import { damageOf, NO_MEMORY_FOR_THREAD } from "../errors.ts";
 
 const POLL_MS = 5;
+/** How often and at what interval a digest asks for memory. Flushes wait meanwhile. */
+const SPACE_ATTEMPTS = 10;
+const SPACE_POLL_MS = 200;
 /** A scan keeps the -wal file and often the log from being reused, so writes end its pauses. */
 export const YIELDING_LOG_BYTES: number = 32 * 1024 * 1024;
 
@@ -84,11 +87,15 @@ export class StateScans {
     bytesPerSecond: number | undefined,
     release: () => void,
   ): Promise<number> {
-    const { ops, clock, task, run } = this.#options;
+    const { ops, clock, task, run, admitsThread } = this.#options;
     const { index } = ops.applied;
     while (ops.flusher.isActive && !control.isStopped) await sleep(clock, POLL_MS);
+    // The cache gives way only after a refusal.
+    for (let attempt = 1; !control.isStopped && !admitsThread(); attempt++) {
+      if (attempt === SPACE_ATTEMPTS) throw new Error(NO_MEMORY_FOR_THREAD);
+      await sleep(clock, SPACE_POLL_MS);
+    }
     if (ops.durable.index === index && !control.isStopped) {
-      if (!this.#options.admitsThread()) throw new Error(NO_MEMORY_FOR_THREAD);
       const scan = run({ ...task, withDigest: true, bytesPerSecond, control: control.memory });
       while (!control.hasBegun) await Promise.race([scan, sleep(clock, POLL_MS)]);
       release();
