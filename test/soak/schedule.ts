@@ -164,7 +164,8 @@ export class Schedule {
     if (event.victim !== undefined) victim.revive();
     await awaitHealth(this.#run);
     await awaitService(this.#run);
-    await Promise.all([awaitRoutes(this.#run, this.#bystanders), awaitListeners(this.#run)]);
+    await awaitRoutes(this.#run, this.#bystanders);
+    await awaitListeners(this.#run);
     endFailover();
     endEvent();
   }

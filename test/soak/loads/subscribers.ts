@@ -23,8 +23,8 @@ interface Message {
 export function startSubscribers(run: Run, dice: Dice): Load {
   const { cluster, journal } = run;
   const count = dice.pick([20, 100, 600]);
-  /** For each, when the latest message that it has got was sent. */
-  const connected = new Map<Client, number>();
+  /** For each, when the latest message that it has got through each proxy was sent. */
+  const connected = new Map<Client, number[]>();
   const messages = new Map<string, Message>();
   let [published, checked] = [0, 0];
   journal.note(`  ${count} subscribers`);
@@ -32,9 +32,9 @@ export function startSubscribers(run: Run, dice: Dice): Load {
   for (let i = 0; i < count; i++) {
     const client: Client = new Client(run, cluster.proxies[i % 2], {
       onMessage: (reply) => {
-        const [number, sentMs] = (reply as string[])[2].split(" ");
+        const [number, sentMs, via] = (reply as string[])[2].split(" ");
         if (messages.get(number)?.lacking.delete(client)) checked++;
-        if (connected.has(client)) connected.set(client, Number(sentMs));
+        connected.get(client)?.splice(Number(via), 1, Number(sentMs));
       },
       onClose: () => {
         connected.delete(client);
@@ -43,12 +43,12 @@ export function startSubscribers(run: Run, dice: Dice): Load {
     });
     run.repeat(1000, async () => {
       if (connected.has(client) || !await client.call("SUBSCRIBE", "news")) return;
-      connected.set(client, 0);
+      connected.set(client, cluster.proxies.map(() => 0));
     });
   }
   run.unserved.push((sinceMs) => {
-    const { length } = [...connected.values()].filter((sentMs) => sentMs < sinceMs);
-    return length === 0 ? undefined : `${length} open subscribers get no messages`;
+    const { length } = [...connected.values()].filter((each) => Math.min(...each) < sinceMs);
+    return length === 0 ? undefined : `${length} open subscribers lack the messages of a proxy`;
   });
 
   const judge = (): void => {
@@ -75,7 +75,8 @@ export function startSubscribers(run: Run, dice: Dice): Load {
     const sentMs = performance.now();
     const message = { sentMs, confirmedMs: 0, lacking: new Set(connected.keys()) };
     messages.set(text, message);
-    if (await dice.pick(publishers).call("PUBLISH", "news", `${text} ${sentMs}`) === undefined) {
+    const via = published % publishers.length;
+    if (await publishers[via].call("PUBLISH", "news", `${text} ${sentMs} ${via}`) === undefined) {
       messages.delete(text);
     }
     message.confirmedMs = performance.now();
