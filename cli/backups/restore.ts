@@ -93,9 +93,7 @@ async function restoreAll(source: Source, settings: RestoreSettings): Promise<nu
       return 0;
     }
     console.log(`data of ${timeText(timeMs)}, index ${index}, are in ${settings.data}`);
-    console.log(
-      `new cluster ${clusterId}; start it:  balsa serve --data ${settings.data} (and its other flags)`,
-    );
+    console.log(`new cluster ${clusterId}; start it:  balsa serve --data ${settings.data}`);
     if (shard !== undefined) console.log(replacementLine(shard));
     return 0;
   } finally {
