@@ -7,7 +7,7 @@ import { runBalsa, startNode } from "./run_balsa.ts";
 
 describe("balsa", () => {
   const TEXTS: [string[], RegExp][] = [
-    [["version"], /^balsa \d+\.\d+\.\d+ \(commands of Redis [\d.]+; bun [\d.]+\)\n$/],
+    [["version"], /^balsa \d+\.\d+\.\d+ \(commands of Redis [\d.]+; bun [\d.]+(\+aot)?\)\n$/],
     [["--version"], /^balsa \d/],
     [["--help"], /balsa serve .*\n.*balsa dev .*\n(.*\n)*.*balsa version/],
     [["help"], /Usage: balsa/],
