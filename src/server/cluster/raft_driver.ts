@@ -299,7 +299,8 @@ export class RaftDriver {
       }
       this.#writingSinceMs = this.#clock.monotonicMs();
       if (!this.#append(gathered, isAwaited)) return;
-      this.#written(this.#clock.monotonicMs() - this.#writingSinceMs);
+      const nowMs = this.#clock.monotonicMs();
+      this.#written(nowMs - this.#writingSinceMs, nowMs);
     }
   }
 
@@ -359,8 +360,9 @@ export class RaftDriver {
   /** Called when the log's worker thread has finished a write. */
   readonly #ended = (outcome: AppendOutcome): void => {
     if (outcome === "full") return this.#markDiskFull();
+    const nowMs = this.#clock.monotonicMs();
     // Exclude pauses of the event loop, which are not the disk's fault.
-    this.#written(this.#loopTime.listenedMs(this.#writingSinceMs, this.#clock.monotonicMs()));
+    this.#written(this.#loopTime.listenedMs(this.#writingSinceMs, nowMs), nowMs);
     this.#write();
   };
 
@@ -371,8 +373,8 @@ export class RaftDriver {
   }
 
   /** Call when the current write is durable. Tells the core, and sends the waiting messages. */
-  #written(durationMs: number): void {
-    this.#loopTime.lag.wrote(durationMs);
+  #written(durationMs: number, nowMs: number): void {
+    this.#loopTime.lag.wrote(durationMs, this.#writingSinceMs, nowMs);
     const written = this.#unwritten.splice(0, this.#inProgress);
     this.#inProgress = 0;
     this.#isFull = false;

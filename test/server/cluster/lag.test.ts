@@ -28,8 +28,35 @@ test("one pause does not count, and two do until one of them is old", () => {
 test("pauses count up to a second, and writes up to ten", () => {
   for (const _ of [1, 2]) lag.paused(5000, nowMs += 5000);
   expect(lag.ms).toBe(1000);
-  for (const ms of [4000, 3000]) lag.wrote(ms);
+  for (const ms of [4000, 3000]) lag.wrote(ms, nowMs, nowMs += ms);
   expect(lag.ms).toBe(3000);
-  for (const _ of [1, 2]) lag.wrote(3_600_000);
+  for (const _ of [1, 2]) lag.wrote(3_600_000, nowMs, nowMs += 3_600_000);
   expect(lag.ms).toBe(10_000);
 });
+
+// In the later cases, a period ends during the hang.
+test.each([1000, 25_000])(
+  "a hang after %d ms that delays a write and the loop counts once",
+  (ms) => {
+    run(ms);
+    lag.wrote(8000, nowMs, nowMs += 8000);
+    lag.paused(8001, nowMs += 1);
+    expect(lag.ms).toBe(10);
+    run(1000);
+    lag.wrote(2000, nowMs, nowMs += 2000);
+    expect(lag.ms).toBe(2000);
+  },
+);
+
+test.each([1000, 21_990, 25_000])(
+  "so does a pause within a write of the worker, after %d ms",
+  (ms) => {
+    run(ms);
+    const startMs = nowMs;
+    run(3000);
+    lag.paused(5000, nowMs += 5000);
+    run(20);
+    lag.wrote(3270, startMs, nowMs);
+    expect(lag.ms).toBe(10);
+  },
+);
