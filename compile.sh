@@ -81,6 +81,7 @@ esac
 [ -z "$for_tests" ] || [ -z "$all$target" ] || fail "--for-tests is for this platform only" 2
 [ -z "$all" ] || [ -z "$output" ] || fail "--all and --output exclude each other" 2
 case "$output" in "" | /*) ;; *) output=$caller/$output ;; esac
+[ -z "$output" ] || mkdir -p "$(dirname "$output")"
 if [ -n "$target" ]; then
   printf '%s\n' "${targets[@]}" | grep -qxF -- "$target" ||
     fail "$with has no target $target; it has: ${targets[*]}" 2
