@@ -41,7 +41,7 @@ export async function soak(
     const verdict = interruption || conclusion.verdict;
     const report = ["", describeSetup(setup), ...conclusion.lines];
     console.log(report.join("\n"));
-    if (verdict !== "passed") {
+    if (verdict !== "passed" || process.env.BALSA_TEST_KEEP === "1") {
       console.log(`logs: ${keepLogs(cluster, journal.timeline.concat(report))}`);
     }
     return verdict;

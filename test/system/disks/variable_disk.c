@@ -29,6 +29,8 @@ static void delay(int fd, int kind) {
   char link[32], path[4096] = {0};
   snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
   if (readlink(link, path, sizeof path - 1) < 0 || strstr(path, disk_path) != path) return;
+  // With read-ahead, a few hundred slow reads would bring a whole file back into the cache.
+  if (kind == READ_DELAY) posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM);
   for (int waited_ms = 0, left_ms; (left_ms = delays_ms[kind] - waited_ms) > 0; waited_ms += POLL_MS) {
     usleep(1000 * (left_ms < POLL_MS ? left_ms : POLL_MS));
   }
