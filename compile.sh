@@ -103,7 +103,9 @@ if [ "$with" = deno ] && [ -x node_modules/deno/deno ]; then
 elif [ -x "node_modules/.bin/$with" ]; then
   compiler=$PWD/node_modules/.bin/$with
 else
-  compiler=$(command -v "$with") || fail "no $with in node_modules/.bin or PATH: run npm install"
+  remedy="run npm install"
+  [ "$with" = bun ] || remedy+=", or build without Deno: ./compile.sh --with bun"
+  compiler=$(command -v "$with") || fail "no $with in node_modules/.bin or PATH: $remedy"
 fi
 
 mkdir -p dist
