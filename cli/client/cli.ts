@@ -12,7 +12,7 @@ import { versionText } from "../version.ts";
 import { bigKeys } from "./big_keys.ts";
 import { latency, stat } from "./monitoring.ts";
 import { evalCommand, scanKeys } from "./bulk.ts";
-import { pipeRequests } from "./pipe.ts";
+import { PipeInputError, pipeRequests } from "./pipe.ts";
 import { rawArguments, rawValue } from "./raw_arguments.ts";
 import { ConnectionError } from "./resp_client.ts";
 import { runLine } from "./run_line.ts";
@@ -51,7 +51,7 @@ export async function cli(args: readonly string[], isRedisCli = false): Promise<
     const isGood = await runAsked(session, settings, positionals);
     return isGood || !settings["exit-code"] ? 0 : 1;
   } catch (error) {
-    if (!(error instanceof ConnectionError)) throw error;
+    if (!(error instanceof ConnectionError || error instanceof PipeInputError)) throw error;
     console.error(error.message);
     return 1;
   } finally {

@@ -7,6 +7,11 @@ import { ErrorReply } from "../../src/resp/reply.ts";
 import type { RespClient } from "./resp_client.ts";
 import type { CliSession } from "./session.ts";
 
+/** The input of `--pipe` is truncated or invalid. */
+export class PipeInputError extends Error {
+  override name = "PipeInputError";
+}
+
 /**
  * Sends the requests of `input`, without waiting for replies. Prints the errors and the number of
  * replies. If the input is truncated or invalid, throws after the requests before that point have
@@ -33,7 +38,7 @@ export async function pipeRequests(
   await client.send(toBuffer(encodeRequest(["ECHO", marker])));
   await Promise.race([finished.promise, client.closed.then(() => client.call("PING"))]);
   session.write(`errors: ${errors}, replies: ${replies}\n`);
-  if (problem !== undefined) throw new Error(`--pipe: ${problem}`);
+  if (problem !== undefined) throw new PipeInputError(`--pipe: ${problem}`);
   return errors === 0;
 }
 

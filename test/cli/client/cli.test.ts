@@ -129,6 +129,7 @@ describe("balsa cli, used as redis-cli is", () => {
   ])("--pipe fails if its input is cut in %s", async (name, rest, problem) => {
     const result = await runBalsa([...flags, "--pipe"], {}, `SET whole "${name}"\r\n${rest}`);
     expect(result).toMatchObject({ code: 1, stderr: expect.stringContaining(problem) });
+    expect(result.stderr).toMatch(/^--pipe: .*\n$/);
     expect(await out(["MGET", "whole", "cut"])).toBe(`${name}\n\n`);
   });
 
