@@ -8,7 +8,7 @@ import type { MemoryBudget } from "../memory/budget.ts";
 /** The lines of INFO memory, most of which MEMORY STATS has too. */
 export function memorySection(sources: InfoSources): InfoLines {
   const { group, metrics, config, cache, logCacheBytes, programBytes } = sources;
-  const { heldBytes, dirtyBytes, freedObjects } = cache();
+  const { heldBytes, dirtyBytes, freeBytes, freedObjects } = cache();
   const { scripting, dataLimits } = group;
   const scripts = scripting.table.usage(DEFAULT_TENANT);
   const libraries = scripting.librariesOf(DEFAULT_TENANT);
@@ -52,6 +52,7 @@ export function memorySection(sources: InfoSources): InfoLines {
     ["cache_bytes_max", config.cacheBytes],
     ["cache_bytes", heldBytes],
     ["cache_dirty_bytes", dirtyBytes],
+    ["cache_free_bytes", freeBytes],
     ["used_memory_scripts", scripts.bytes],
     ["used_memory_scripts_human", human(scripts.bytes)],
     ["used_memory_scripts_eval", scripts.bytes],

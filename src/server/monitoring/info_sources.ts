@@ -41,10 +41,11 @@ export interface InfoSources {
   readonly startedMs: number;
   readonly limits: Limits;
   readonly stateBytes: () => number;
-  /** The cache: its bytes, those not written yet, and the large collections that were freed. */
+  /** The cache: its bytes, those not written yet, its gaps, and the freed large collections. */
   readonly cache: () => {
     readonly heldBytes: number;
     readonly dirtyBytes: number;
+    readonly freeBytes: number;
     readonly freedObjects: number;
   };
   readonly dumps: Dumps;

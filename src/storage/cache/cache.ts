@@ -149,6 +149,11 @@ export class Cache {
     return this.#freeze?.batches.bytes ?? 0;
   }
 
+  /** The memory of freed records, which stays allocated until the clock hand has passed them. */
+  get freeBytes(): number {
+    return this.#slabs.usedBytes + this.#attachedBytes - this.heldBytes;
+  }
+
   get spilledBytes(): number {
     return this.#options.spill?.bytes ?? 0;
   }
@@ -361,7 +366,7 @@ export class Cache {
       const reclaimableBytes = usedBytes - this.dirtyBytes - this.frozenBytes - keptBytes;
       if (reclaimableBytes * 8 > usedBytes || this.#mustSpill) return true;
     }
-    const freeBytes = usedBytes - this.heldBytes;
+    const { freeBytes } = this;
     return this.#segmentsToPass > 0 ||
       (freeBytes > FREE_BYTES_MIN && freeBytes * 4 > this.heldBytes);
   }

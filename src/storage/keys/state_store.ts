@@ -313,13 +313,18 @@ export class StateStore {
   }
 
   /**
-   * The bytes of keys and pages in memory, and of those not yet durable. The number of lookups, and
-   * of those not answered from memory. The number of freed large collections.
+   * The bytes of keys and pages in memory, of those not yet durable, and of the gaps between them.
+   * The number of lookups, and of those not answered from memory. The number of freed large
+   * collections.
    */
-  get memory(): Record<"heldBytes" | "dirtyBytes" | "lookups" | "misses" | "freedObjects", number> {
+  get memory(): Record<
+    "heldBytes" | "dirtyBytes" | "freeBytes" | "lookups" | "misses" | "freedObjects",
+    number
+  > {
     const { cache, ledger: { lookups, misses, freedObjects } } = this.state;
     const dirtyBytes = cache.dirtyBytes + cache.frozenBytes + cache.spilledBytes;
-    return { heldBytes: cache.heldBytes, dirtyBytes, lookups, misses, freedObjects };
+    const { heldBytes, freeBytes } = cache;
+    return { heldBytes, dirtyBytes, freeBytes, lookups, misses, freedObjects };
   }
 
   /**
