@@ -4,6 +4,7 @@ import type { Machine } from "../machine.ts";
 import type { Run } from "../run.ts";
 import { Growth } from "./growth.ts";
 import { awaitHealth } from "./recovery.ts";
+import { fieldsOf } from "./watcher.ts";
 
 /** In each period, each voter and proxy gets this many connections, with about 100 requests each. */
 const CONNECTIONS = 100;
@@ -36,7 +37,7 @@ export async function expectNoLeak(run: Run): Promise<void> {
     // The probe stops each event loop for longer than the servers' own garbage collections do.
     const endProbes = journal.permit(["election", "alarm"]);
     await Promise.all(
-      rising.map(async (each) => each.growth.add(await each.machine.liveHeapBytes())),
+      rising.map(async ({ machine, growth }) => growth.add(await usedHeapBytes(run, machine))),
     );
     await awaitHealth(run);
     endProbes();
@@ -53,6 +54,21 @@ export async function expectNoLeak(run: Run): Promise<void> {
       `${machine.name} leaks under load: ${values.map(inKb).join(", ")} kB`,
     );
   }
+}
+
+/**
+ * Returns the live heap, without two bounded parts of a node that grow for many periods: the changes
+ * that await the next flush, and the gaps that deleted keys leave in the cache until it is compacted.
+ */
+async function usedHeapBytes(run: Run, machine: Machine): Promise<number> {
+  if (!run.cluster.nodes.includes(machine)) return await machine.liveHeapBytes();
+  const client = new Client(run, machine);
+  await client.call("RAFT.SNAPSHOT");
+  const heapBytes = await machine.liveHeapBytes();
+  const info = fieldsOf(await client.call("INFO", "memory"));
+  client.close();
+  // Releases before 0.9.0 lack the field.
+  return heapBytes - Number(info.cache_free_bytes ?? 0);
 }
 
 function inKb(bytes: number): number {
