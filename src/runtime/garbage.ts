@@ -53,9 +53,10 @@ const V8_GROWTH = "--heap-growing-percent=30";
 /**
  * Gives V8 the old generation limit that it has on a large machine. On a smaller machine its
  * default is half of the memory, which is less than the node's memory budget may use. The initial
- * size is set because the first GC would otherwise wait for a fraction of the limit.
+ * size is set because the first GC would otherwise wait for a fraction of the limit. It is small,
+ * because each worker thread may keep that much garbage, which the memory budget cannot collect.
  */
-const V8_OLD_SPACE = "--max-old-space-size=4096,--initial-old-space-size=32";
+const V8_OLD_SPACE = "--max-old-space-size=4096,--initial-old-space-size=8";
 
 /**
  * The V8 flags for Deno, as an environment variable, because Deno ignores flags that are set after

@@ -51,8 +51,11 @@ export function collectIdleGarbage(): void {
  */
 const PURGE_MS = 10;
 
-/** Compiled code is dropped at most this often. On Bun, it grows to 30 MB within minutes. */
-const SHRINK_PAUSE_MS = RUNTIME_NAME === "bun" ? 15_000 : 1000;
+/**
+ * The minimum interval of `shrinkHeap`. Bun's compiled code needs minutes to grow back to 30 MB.
+ * V8's heap can fragment by as much within a second, and a normal GC does not return that memory.
+ */
+const SHRINK_PAUSE_MS = RUNTIME_NAME === "bun" ? 15_000 : 0;
 
 type Collector = (options: Record<string, string>) => void;
 
@@ -61,7 +64,7 @@ let collector: Collector | undefined;
 
 /**
  * Collects all garbage and returns its memory to the system. The loop stops for 30 ms or more. A
- * process that still exceeds `bytesMax` also drops its compiled code.
+ * process that still exceeds `bytesMax` also compacts its heap and drops its compiled code.
  */
 export function collectAll(bytesMax: number): void {
   const { Bun } = globalThis as { Bun?: { sleepSync(ms: number): void } };

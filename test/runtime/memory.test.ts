@@ -64,3 +64,16 @@ for (const { script, isMissing, title } of SCRIPT_TURNS) {
     },
   );
 }
+
+for (const { runtime, script, isMissing, title } of SCRIPT_TURNS) {
+  if (runtime === "bun") continue;
+  test.skipIf(isMissing)(`each collection above the limit compacts the heap on ${title}`, () => {
+    const words = [...script.slice(1), join(ROOT, "test/runtime/compaction_run.ts")];
+    const env = { ...process.env, ...denoHeapOptions(true) };
+    const { stdout, stderr } = spawnSync(script[0], words, { encoding: "utf8", env });
+    expect(stderr).toBe("");
+    for (const { before, after } of JSON.parse(stdout).rounds) {
+      expect(after).toBeLessThan(before - 30);
+    }
+  });
+}
