@@ -20,7 +20,7 @@ import { time } from "./time.ts";
 import { wait, waitAof } from "./wait.ts";
 
 const IS_SAVING = err("Background save already in progress");
-const NO_FAILOVER = err("FAILOVER is not supported: use RAFT.TRANSFER_LEADER or balsa transfer");
+const NO_FAILOVER = err("FAILOVER requires connected replicas.");
 
 /** LOLWUT [VERSION version] [arguments]: all versions show the same text. */
 function lolwut(_context: LocalContext, argv: readonly Bytes[]): Reply {
