@@ -57,8 +57,9 @@ export async function expectNoLeak(run: Run): Promise<void> {
 }
 
 /**
- * Returns the live heap, without two bounded parts of a node that grow for many periods: the changes
- * that await the next flush, and the gaps that deleted keys leave in the cache until it is compacted.
+ * Returns the live heap, without two bounded parts of a node that grow for many periods: the
+ * changes that await the next flush, and the gaps that deleted keys leave in the cache until it is
+ * compacted.
  */
 async function usedHeapBytes(run: Run, machine: Machine): Promise<number> {
   if (!run.cluster.nodes.includes(machine)) return await machine.liveHeapBytes();
