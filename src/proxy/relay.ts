@@ -413,13 +413,14 @@ export class Relay implements LinkEvents, Holder {
   }
 
   /**
-   * Invalidates a client-side cache when its node is gone. The client reads its cache without
-   * sending requests, so it would not notice the failure itself.
+   * Invalidates a client-side cache when its node is gone or slow. The client reads its cache
+   * without sending requests, so it would not notice the failure itself.
    */
   #reviewCache(intervalMs: number): void {
     const link = this.#link;
     const wasDue = this.#untrackedMs >= UNTRACKED_MS;
-    const isTracked = link !== undefined && link.node.rank !== RANK.unused;
+    const isTracked = link !== undefined && link.node.rank !== RANK.unused &&
+      !this.#options.nodes.isSlow(link.node);
     this.#untrackedMs = isTracked ? 0 : this.#untrackedMs + intervalMs;
     if (wasDue || this.#untrackedMs < UNTRACKED_MS || this.#phase !== "open") return;
     if (this.#flags & FLAG.pinned || link?.isAmidReply) this.closed();

@@ -74,16 +74,23 @@ test.each([...new Set([DEFAULT_RUNTIME, "deno"] as const)])(
     expect(wasLong || (await node.info())!.raft_term === raft_term).toBe(true);
     await makeLeader(cluster, node);
 
+    const cache = await cluster.connect();
+    await cache.pipeline([["HELLO", "3"], ["CLIENT", "TRACKING", "ON"], ["GET", "n"]]);
+    expect((await node.info("clients"))!.tracking_clients).toBe("1");
+
     let isRead = false;
     const read = readFor(4 * SLOW_NODE_MS).finally(() => isRead = true);
     const codes = new Set<string>();
     await sleep(1000);
     const write = writer.command("INCR", "n").then((reply) => [reply, isRead]);
+    // The stalled node cannot invalidate the cache, so the proxy must.
+    const push = cache.read().then((reply) => [reply, isRead]);
     for (; !isRead; await sleep(100)) {
       for (const code of await codesAbout(raft_node_id, other)) codes.add(code);
     }
     await read;
     expect(await write).toEqual([1, false]);
+    expect(await push).toEqual([["invalidate", null], false]);
     expect(codes).toContain("member_slow");
     expect(codes).not.toContain("member_down");
     const stats = await Promise.all(cluster.nodes.map((each) => each.info("commandstats")));
