@@ -1,5 +1,5 @@
 // Slow nodes in simulated time: whose delay it is decides whether the leader is replaced.
-import { afterEach, beforeEach, expect, test } from "bun:test";
+import { afterEach, beforeEach, describe, expect, test } from "bun:test";
 import type { Buffer } from "node:buffer";
 import { encodeRequest } from "../../src/resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
@@ -75,6 +75,31 @@ test.each(["follower", "proxy"] as const)(
     expect(problemsAt(leader)).toEqual([]);
   },
 );
+
+/** The problems that the leader and the second follower report within `durationMs`. */
+async function codesWithin(durationMs: number): Promise<string[]> {
+  const [endMs, codes] = [cluster.scheduler.nowMs + durationMs, new Set<string>()];
+  for (; cluster.scheduler.nowMs < endMs; await cluster.pause(50)) {
+    for (const { code } of [leader, followers[1]].flatMap(problemsAt)) codes.add(code);
+  }
+  return [...codes];
+}
+
+// The delays vary the age of the follower's last health report.
+describe.each([2000, 2300, 2600, 2900])("health is never unknown if after %d ms", (delayMs) => {
+  beforeEach(() => cluster.pause(delayMs));
+
+  test("a follower runs a long read", async () => {
+    cluster.slowWork(followers[0], SLOW_WORK_MS);
+    send("follower", ["CLIENT", "CONSISTENCY", "stale"], longRead(4));
+    expect(await codesWithin(12_000)).toEqual(["member_slow"]);
+  });
+
+  test("a follower freezes", async () => {
+    followers[0].process!.block(cluster.scheduler.nowMs + 60_000);
+    expect(await codesWithin(7000)).toEqual(["member_down"]);
+  });
+});
 
 test("long reads that follow each other count together, and separate ones do not", async () => {
   cluster.slowWork(leader, SLOW_WORK_MS);

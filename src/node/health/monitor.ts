@@ -28,6 +28,8 @@ import type { AccessFacts } from "./access.ts";
 
 /** The name of the monitor in OptionalServices. */
 const SERVICE = "health reports";
+/** A member that is silent for longer counts as down. */
+const SILENT_MS_MAX = 3000;
 /** A member lags if it has not applied what was committed between one and two such periods ago. */
 const LAG_PERIOD_MS = 5000;
 /** Free space is low below this share of the volume or this size, whichever is less. */
@@ -323,7 +325,7 @@ export class HealthMonitor {
         Math.max(this.#reports.get(id)?.receivedMs ?? nowMs, contactMs);
       return {
         own,
-        isSilent: group.loopTime.listenedMs(heardMs, nowMs) > REPORT_AGE_MS_MAX &&
+        isSilent: group.loopTime.listenedMs(heardMs, nowMs) > SILENT_MS_MAX &&
           !group.slowPeers.isStalled(id),
         slowCause: group.slowPeers.causeOf(id),
         isLagging: (own?.applied ?? peer?.match ?? Infinity) < this.#commits.previous,

@@ -1,9 +1,13 @@
 import * as v from "valibot";
+import { SLOW_NODE_MS } from "../../constants.ts";
 
 /** A node repeats an unchanged report after this time. */
 export const REPORT_REPEAT_MS = 1000;
-/** An older report is not used, and a member that is silent for longer counts as down. */
-export const REPORT_AGE_MS_MAX = 3000;
+/**
+ * An older report is not used. A member that stops reporting counts as down or slow before its last
+ * report expires, so that health names the cause instead of `health_unknown`.
+ */
+export const REPORT_AGE_MS_MAX = REPORT_REPEAT_MS + SLOW_NODE_MS + 500;
 
 /** A repair counts towards repeated damage for this long. */
 export const REPAIRS_MS = 30 * 86_400_000;
