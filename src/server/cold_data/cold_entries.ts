@@ -6,8 +6,13 @@ import { type Batch, decodeBatch } from "../entries/batch.ts";
 import { loadCommands, loadKeys } from "./needed_data.ts";
 import { expiryLimit } from "../state_machine/expiry.ts";
 
-/** While an entry waits, the data of this many later commands are loaded too. */
-const COMMANDS_AHEAD_MAX = 1024;
+/**
+ * While an entry waits, the data of later entries are loaded too, up to this cost: about a thousand
+ * small commands. More would block the event loop, and leave the cache before it is used.
+ */
+const COST_AHEAD_MAX = 3072;
+/** An entry costs one for each argument, and one for this many of its bytes. */
+const BYTES_PER_COST = 1024;
 
 /** Makes committed entries wait for their data from a slow disk, which are then read in parallel. */
 export class ColdEntries {
@@ -44,7 +49,7 @@ export class ColdEntries {
       if (at === entries.length - 1 || !attempt.isReusable) this.#attempt = undefined;
       return false;
     }
-    for (let left = COMMANDS_AHEAD_MAX; left > 0 && ++at < entries.length && !attempt.isFull;) {
+    for (let left = COST_AHEAD_MAX; left > 0 && ++at < entries.length && !attempt.isFull;) {
       left -= 1 + this.#load(attempt, entries[at]);
     }
     // Load the expired keys for one entry only. Until they are applied, all entries would find the
@@ -61,20 +66,20 @@ export class ColdEntries {
     return true;
   }
 
-  /** Starts loading the data of an entry's commands. Returns the number of those commands. */
+  /** Starts loading the data of an entry's commands. Returns the entry's cost. */
   #load(attempt: Attempt, entry: Entry): number {
     if (entry.kind !== "normal") return 0;
     const ops = this.#ops;
     const batch = this.#batchOf(entry);
-    let count = 0;
+    let cost = entry.data.length / BYTES_PER_COST;
     const needed = batch.segments.flatMap(({ node, commands }) => {
-      count += commands.length;
+      for (const { argv } of commands) cost += argv.length;
       if (node === this.#node) return commands;
       // A node skips the reads of other nodes' clients, so their data are not needed.
       return commands.filter(({ argv }) => findCommand(argv[0] ?? "")?.path !== "read");
     });
     loadCommands(attempt, ops, batch, needed);
-    return count;
+    return cost;
   }
 
   #loadExpired(attempt: Attempt, entry: Entry): void {
