@@ -1,7 +1,6 @@
 import { totalmem } from "node:os";
 import process from "node:process";
 import { setFlagsFromString } from "node:v8";
-import { callC } from "./c_library.ts";
 import { unmapCode } from "./give_back.ts";
 import { RUNTIME_NAME } from "./runtime.ts";
 
@@ -67,17 +66,10 @@ export function denoHeapOptions(isSmall = isSmallMachine()): Readonly<Record<str
   return { DENO_V8_FLAGS: `${V8_GROWTH},${youngSpace},${V8_OLD_SPACE},--expose-gc` };
 }
 
-/**
- * glibc's parameter for the maximum number of arenas. By default each thread has its own arena,
- * which retains freed memory.
- */
-const M_ARENA_MAX = -8;
-
 /** Keeps a server's garbage in proportion to its live data. Call it after startup. */
 export function limitGarbage(): void {
   // Startup needs much code that is not used later.
   unmapCode();
-  if (RUNTIME_NAME === "deno") callC("mallopt", ["i32", "i32"], [[M_ARENA_MAX, 1]]);
   if (RUNTIME_NAME !== "node") return;
   setFlagsFromString(V8_GROWTH);
   // The young generation would grow to 40 MB or more under load, without making anything faster.

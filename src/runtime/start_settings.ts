@@ -16,11 +16,14 @@ const BUN_SERVER: Variables = {
   // The default is one file I/O thread per processor. The threads start on demand.
   UV_THREADPOOL_SIZE: String(FILE_READS_MAX + 2),
 };
-/**
- * Makes Deno poll its sockets in every event loop iteration. By default a busy loop polls only in
- * every 61st iteration, which triples the p99 latency.
- */
-export const DENO_SERVER: Variables = { DENO_TOKIO_EVENT_INTERVAL: "1" };
+export const DENO_SERVER: Variables = {
+  // By default a busy event loop polls its sockets only in every 61st iteration, which triples the
+  // p99 latency.
+  DENO_TOKIO_EVENT_INTERVAL: "1",
+  // glibc gives each thread an arena, and `malloc_trim` does not return its free end: about 10 MB
+  // for each arena that a worker has used. `mallopt` would come after the first threads start.
+  MALLOC_ARENA_MAX: "1",
+};
 /** Makes Deno size its heap for its cgroup. Otherwise it would be killed in a small container. */
 const DENO_LIMITED: Variables = { DENO_USE_CGROUPS: "1" };
 /**

@@ -45,6 +45,25 @@ onLinux("a server starts on a Bun that refuses one of the variables", async () =
   expect(running.output()).toContain("does not start with BUN_JSC_gcMaxHeapSize");
 });
 
+/** glibc reserves an aligned range of this size for each arena but the first. */
+const ARENA_BYTES = 2 ** 26;
+
+testWhere(process.platform === "linux" && balsaCommand("deno") !== undefined, "Linux and Deno")(
+  "the threads of a server on Deno share one heap of the C library",
+  async () => {
+    const flags = ["--data", join(scratchDirectory(), "data"), "--port", "0", "--peer-port", "0"];
+    const words = [...balsaCommand("deno")!, "serve", ...flags, "--http-port", "0"];
+    const running = launch(["env", "-u", "MALLOC_ARENA_MAX", ...words], "", {});
+    await running.waitFor(/ready to accept connections/);
+    const maps = readFileSync(`/proc/${running.server.pid}/maps`, "latin1");
+    // The used part of an arena is followed by its inaccessible rest.
+    const arenas = [...maps.matchAll(/^(\w+)-(\w+) rw-p .*\n(?=\2-(\w+) ---p )/gm)]
+      .map(([, start, , end]) => [parseInt(start, 16), parseInt(end, 16)])
+      .filter(([start, end]) => start % ARENA_BYTES === 0 && end - start === ARENA_BYTES);
+    expect(arenas).toEqual([]);
+  },
+);
+
 test("a method stays optimized if the objects of its first calls have been collected", () => {
   const script = `
     import { noInline, numberOfDFGCompiles } from "bun:jsc";
