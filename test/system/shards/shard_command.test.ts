@@ -45,11 +45,14 @@ describe("a cluster grows and shrinks", () => {
   });
 
   test("a shard that was removed serves as soon as add returns", async () => {
-    const subscribe = async () => String(await call(c, "SUBSCRIBE", "news"));
+    const subscribe = () => call(c, "SUBSCRIBE", "news");
+    const subscriber = await c.connect();
+    await subscriber.command("SUBSCRIBE", "news");
     await succeeds(a, `shard remove ${c.address}`);
-    await until(async () => await subscribe() !== "subscribe,news,1", "the refusal");
+    await subscriber.whenClosed();
+    expect(await subscribe()).toMatchObject({ text: expect.stringContaining("was removed") });
     await succeeds(a, `shard add ${c.address}`);
-    expect(await subscribe()).toBe("subscribe,news,1");
+    expect(await subscribe()).toEqual(["subscribe", "news", 1]);
   });
 
   test("rebalance reports why a move has failed", async () => {
