@@ -54,8 +54,9 @@ const V8_GROWTH = "--heap-growing-percent=30";
  * default is half of the memory, which is less than the node's memory budget may use. The initial
  * size is set because the first GC would otherwise wait for a fraction of the limit. It is small,
  * because each worker thread may keep that much garbage, which the memory budget cannot collect.
+ * With 8 MB, Deno 2.7 crashes at its start.
  */
-const V8_OLD_SPACE = "--max-old-space-size=4096,--initial-old-space-size=8";
+const V8_OLD_SPACE = "--max-old-space-size=4096,--initial-old-space-size=16";
 
 /**
  * The V8 flags for Deno, as an environment variable, because Deno ignores flags that are set after
