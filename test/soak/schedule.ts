@@ -190,14 +190,17 @@ export class Schedule {
   async #awaitAlarm(alarm: RegExp, victim: Machine | undefined): Promise<void> {
     const { journal, watcher } = this.#run;
     const id = victim && Number(watcher.views.get(victim)!.info.raft_node_id);
+    const seen = new Set<string>();
     const problem = await lastingProblem(PATIENCE_MS, () => {
       if (watcher.leader === victim) return "no other node leads";
       const { problems } = watcher.views.get(watcher.leader!)!;
       const isReported = problems.some(({ code, node }) =>
         alarm.test(code) && (!victim || node === id)
       );
+      for (const { code } of problems) seen.add(code);
       return isReported ? undefined : `health lacks ${alarm.source}`;
     });
-    if (problem !== undefined) journal.fail("alarms", problem);
+    if (problem === undefined) return;
+    journal.fail("alarms", `${problem}; the leader reported ${[...seen].join(", ") || "nothing"}`);
   }
 }

@@ -36,7 +36,7 @@ export async function slowReads(run: Run, node: Machine, dice: Dice): Promise<Un
     ]);
   }
   node.disk!.set({ readMs: READ_MS });
-  const script = sumRecords(run, dice.pick(cluster.proxies), dice);
+  const script = sumRecords(run, dice.pick(cluster.proxies));
   return async () => {
     node.disk!.set();
     await script;

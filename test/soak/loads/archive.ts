@@ -24,10 +24,13 @@ return 1`;
 /** It writes its result, so every node runs it. The stride is a prime, and spreads the reads. */
 const SUM = `local bytes = 0
 for i = 1, ${RECORDS_PER_SUM} do
-  bytes = bytes + redis.call('STRLEN', '${PREFIX}' .. (ARGV[1] + i * 7919) % ${RECORDS})
+  bytes = bytes + redis.call('STRLEN', '${PREFIX}' .. (ARGV[1] + i) * 7919 % ${RECORDS})
 end
 redis.call('SET', 'archived bytes', bytes)
 return bytes`;
+
+/** Each script continues where the last one ended, because the caches still hold what it read. */
+let summedRecords = 0;
 
 /** Reads random records through each proxy. A record is its number and dots, so it can be checked. */
 export function startArchive(run: Run, dice: Dice): Load {
@@ -66,7 +69,7 @@ export function startArchive(run: Run, dice: Dice): Load {
         name: `a script reads ${RECORDS_PER_SUM} old records`,
         blocksOthers: true,
         needsCalm: true,
-        run: (at) => sumRecords(run, at, dice),
+        run: (at) => sumRecords(run, at),
       },
     ],
     finish: () => checked,
@@ -74,9 +77,11 @@ export function startArchive(run: Run, dice: Dice): Load {
 }
 
 /** Runs a script that reads thousands of records, of which few are in the cache. */
-export async function sumRecords(run: Run, at: Machine, dice: Dice): Promise<void> {
+export async function sumRecords(run: Run, at: Machine): Promise<void> {
   const client = new Client(run, at);
-  const bytes = await client.call("EVAL", SUM, "0", `${dice.below(RECORDS)}`);
+  const start = summedRecords;
+  summedRecords += RECORDS_PER_SUM;
+  const bytes = await client.call("EVAL", SUM, "0", `${start}`);
   client.close();
   if (bytes === undefined || bytes === RECORDS_PER_SUM * RECORD_BYTES) return;
   run.journal.fail("data", `${RECORDS_PER_SUM} records have ${bytes} bytes`);
