@@ -88,6 +88,8 @@ describe("balsa backup and restore", () => {
     const info = String(await call(port, "INFO", "raft"));
     expect(info).toContain(`raft_cluster_id:${clusterId}`);
 
+    // A restored node records its address in the log shortly after its start.
+    await started.at(-1)!.log("change=set_address");
     const status = await runBalsa(["status", "-p", `${port}`]);
     const address = /^\s*1\s+(127\.0\.0\.1:\d+)/m.exec(status.stdout)![1];
     const other = await serve(join(directory, "joined"), "--join", address);

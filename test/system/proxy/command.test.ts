@@ -123,9 +123,10 @@ test("startCluster offers one, which looks like a single primary", async () => {
 for (const { runtime, title, isMissing } of spreadTurns(import.meta.file)) {
   test.skipIf(isMissing)(`a node in a long read still counts as serving: ${title}`, async () => {
     const proxy = await startProxy([(await startBalsa({ runtime })).port]);
-    const script = "local x = 0 for i = 1, ARGV[1] do x = x + i % 7 end return 1";
+    // Powers are slow, so that a fast machine does not reach the script's work limit first.
+    const script = "local x = 0 for i = 1, ARGV[1] do x = x + i ^ 0.7 ^ (1 / i) end return 1";
     // The read grows until it outlasts the look at the proxy.
-    for (let count = 1000;; count = Math.max(1.4 * count, 2e7)) {
+    for (let count = 1000;; count = Math.max(1.4 * count, 5e6)) {
       let isDone = false;
       const reply = replyAt(proxy.port, "EVAL_RO", script, "0", `${count}`).finally(() =>
         isDone = true

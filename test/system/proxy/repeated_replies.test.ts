@@ -108,6 +108,8 @@ beforeAll(async () => {
     networks.unshift(await Network.to(node.port));
     await node.command("CONFIG", "SET", "replica-announce-port", `${networks[0].port}`);
   }
+  // Otherwise the proxy could learn a node's own port, and bypass its network.
+  await until(isAnnounced, "the announced ports");
   proxy = await startProxy(networks.map(({ port }) => port), ["--request-timeout=60s"]);
   await until(async () => await metricOf(proxy, "serving_nodes") === 3, "three nodes");
   direct = await RespClient.open(cluster.nodes[0].port);
@@ -115,6 +117,15 @@ beforeAll(async () => {
   moveToNextNode();
 });
 afterAll(cleanupAll);
+
+/** Whether each node knows the announced ports of all nodes. */
+async function isAnnounced(): Promise<boolean> {
+  const views = await Promise.all(cluster.nodes.map(async (node) => [
+    await node.command("SENTINEL", "MASTERS"),
+    await node.command("SENTINEL", "REPLICAS", "mymaster"),
+  ]));
+  return views.every((view) => networks.every(({ port }) => view.flat(3).includes(`${port}`)));
+}
 
 function moveToNextNode(): void {
   networks.push(networks.shift()!);
