@@ -299,4 +299,6 @@ export const SINCE = {
   unknownKeyUse: 13,
   /** ACL user names and patterns may contain the byte 0xA0. */
   aclUtf8: 13,
+  /** A key or field lives through the millisecond of its expiry time. */
+  lastMillisecond: 13,
 } as const;

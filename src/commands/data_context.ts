@@ -5,6 +5,7 @@ import { ErrorReply, type Reply, WRONG_TYPE } from "../resp/reply.ts";
 import { SINCE, STATE_VERSION_NEWEST } from "../state_versions.ts";
 import type { Collections, CollectionType } from "../storage/collections/types.ts";
 import { type TenantId, tenantOf } from "../storage/databases.ts";
+import { expiredThroughMs, isExpiredAt } from "../storage/expiry_rule.ts";
 import { siblingOf, traitsIn } from "../storage/tenant_traits.ts";
 import { type Tenant, TenantsTable } from "../storage/metadata/tenants.ts";
 import { TENANT_UNITS } from "../storage/meters/work_meter.ts";
@@ -380,7 +381,7 @@ export class DataContext {
   typeToOverwrite(key: Bytes, db = this.db): KeyType | undefined {
     if (this.notifier?.wantsOverwritten !== true) return undefined;
     const record = this.ops.findWithoutUse(db, key);
-    return record === undefined || this.isPast(record.expireAtMs) ? undefined : record.type;
+    return record === undefined || this.hasExpired(record.expireAtMs) ? undefined : record.type;
   }
 
   /** Sends the keyspace events of a key whose whole value was replaced, if it had one. */
@@ -508,7 +509,12 @@ export class DataContext {
     return dueMs(this.wall, expireAtMs) + this.wall.offsetMs;
   }
 
-  /** Whether the expiry time has passed. */
+  /** Whether a stored key or field with this expiry has expired. */
+  hasExpired(expireAtMs: number): boolean {
+    return !this.isFromSource && isExpiredAt(this, expireAtMs, this.nowMs);
+  }
+
+  /** Whether a new expiry deletes its key at once. As in Redis, the current millisecond does. */
   isPast(expireAtMs: number): boolean {
     return !this.isFromSource && dueMs(this.wall, expireAtMs) <= this.nowMs;
   }
@@ -520,8 +526,9 @@ export class DataContext {
    */
   asOfNow(expireAtMs: number): number {
     if (Math.floor(expireAtMs) === expireAtMs) return expireAtMs;
-    if (this.isPast(expireAtMs)) return Math.min(this.nowMs, expireAtMs);
-    return expiryAt(this.wall, this.wallTimeOf(expireAtMs));
+    return this.hasExpired(expireAtMs)
+      ? Math.min(expiredThroughMs(this.version, this.nowMs), expireAtMs)
+      : expiryAt(this.wall, this.wallTimeOf(expireAtMs));
   }
 
   /** Returns the record of an unexpired key of the connection's database. */
@@ -577,10 +584,9 @@ export class DataContext {
    */
   isLiving({ expireAtMs }: { readonly expireAtMs: number }): boolean {
     this.seenExpireAtMs = expireAtMs;
-    const atMs = dueMs(this.wall, expireAtMs);
-    if (atMs > this.nowMs || this.isFromSource) return true;
+    if (!this.hasExpired(expireAtMs)) return true;
     this.hasSeenExpired = true;
-    if (atMs <= this.logTimeMs) return false;
+    if (isExpiredAt(this, expireAtMs, this.logTimeMs)) return false;
     this.dueSeen = true;
     return true;
   }

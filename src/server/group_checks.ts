@@ -1,5 +1,6 @@
 import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../constants.ts";
 import { DEFAULT_TENANT } from "../storage/databases.ts";
+import { expiryLagMs } from "../storage/expiry_rule.ts";
 import { DigestHistory } from "./cluster/digest_check.ts";
 import type { RaftGroup, RaftGroupOptions } from "./group.ts";
 import { LeaderWork } from "./leader_work.ts";
@@ -83,7 +84,7 @@ export class GroupChecks {
     leaderWork.checkDataLimits();
     const expiryMs = isLeader && group.expiresActively && !metadata.source.isFollowing
       ? Math.min(
-        ops.nextExpiryMs(),
+        ops.nextExpiryMs() + expiryLagMs(ops.applied.version),
         nextForgettingMs(metadata),
         nextMigrationMs(metadata, ops.applied),
       )

@@ -71,8 +71,10 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
   const isMet = meets(record, options);
   if (isMet instanceof ErrorReply) return isMet;
   if (!isMet) return options.get ? before : null;
-  if (options.keepTtl && record !== undefined) expireAtMs = record.expireAtMs;
-  store(context, argv[1], argv[2], expireAtMs);
+  if (options.keepTtl && record !== undefined) {
+    overwrite(context, argv[1], argv[2], record.expireAtMs);
+  } else setUntil(context, argv[1], argv[2], expireAtMs);
+  context.notify("string", "set", argv[1]);
   if (options.unit !== undefined) notifyExpiry(context, argv[1], expireAtMs);
   return before;
 }
@@ -127,7 +129,12 @@ export function setUntil(
 }
 
 /** Sets a value, and sends the events of an overwritten key. */
-function overwrite(context: DataContext, key: Bytes, value: Bytes, expireAtMs: number): void {
+export function overwrite(
+  context: DataContext,
+  key: Bytes,
+  value: Bytes,
+  expireAtMs: number,
+): void {
   const before = context.typeToOverwrite(key);
   context.ops.set(context.db, key, value, expireAtMs);
   context.notifyOverwritten(key, before);

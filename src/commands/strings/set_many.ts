@@ -7,7 +7,7 @@ import type { DataContext } from "../data_context.ts";
 import { writeCommand } from "../define.ts";
 import { parseExpiry } from "../keys/expiry_time.ts";
 import { optionName, parseInt32 } from "../parse.ts";
-import { parseOptions, setUntil } from "./get_set.ts";
+import { overwrite, parseOptions, setUntil } from "./get_set.ts";
 
 const WRONG_COUNT = err("invalid numkeys value");
 const TOO_FEW_PAIRS = err("wrong number of key-value pairs");
@@ -32,7 +32,8 @@ function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   for (let i = 2; i < end; i += 2) {
     const kept = keepTtl ? context.find(argv[i])?.expireAtMs : undefined;
-    setUntil(context, argv[i], argv[i + 1], kept ?? expireAtMs);
+    if (kept === undefined) setUntil(context, argv[i], argv[i + 1], expireAtMs);
+    else overwrite(context, argv[i], argv[i + 1], kept);
     if (unit !== undefined) context.notify("generic", "expire", argv[i]);
     context.notify("string", "set", argv[i]);
     if (context.isPast(expireAtMs)) context.notify("expired", "expired", argv[i]);

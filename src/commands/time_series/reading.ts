@@ -3,9 +3,9 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { err, type Reply, WRONG_TYPE } from "../../resp/reply.ts";
+import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { KeyRecord, RedisOperations } from "../../storage/redis_operations.ts";
 import { type PagedSeries, TIME_SERIES } from "../../storage/time_series/series.ts";
-import { dueMs } from "../../storage/wall_offsets.ts";
 import { type DataCommand, inOneShape, type LocalCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import type { DataTraits } from "../define.ts";
@@ -112,7 +112,7 @@ export function queryCommand(
 function inSlices(context: TaskContext, protocol: Reading["protocol"]): Reading {
   const { ops, db } = context;
   const living = (record: KeyRecord | undefined) =>
-    record && dueMs(ops.applied.wall, record.expireAtMs) > ops.applied.logTimeMs
+    record && !isExpiredAt(ops.applied, record.expireAtMs, ops.applied.logTimeMs)
       ? record
       : undefined;
   return {

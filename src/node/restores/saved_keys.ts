@@ -69,7 +69,7 @@ export class SavedKeys {
           gapsMax: Infinity,
         });
         yield found.filter(({ key, expireAtMs }) =>
-          globMatches(pattern, key) && !this.#context.isPast(expireAtMs)
+          globMatches(pattern, key) && !this.#context.hasExpired(expireAtMs)
         ).map(({ key, type, expireAtMs }) => ({
           db,
           key,

@@ -1,5 +1,6 @@
 import { findCommand } from "../../commands/table.ts";
 import type { Entry, NodeId } from "../../raft/types.ts";
+import { expiredThroughMs } from "../../storage/expiry_rule.ts";
 import { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { type Batch, decodeBatch } from "../entries/batch.ts";
@@ -88,9 +89,11 @@ export class ColdEntries {
     const batch = this.#batchOf(entry);
     attempt.run(() => {
       const logTimeMs = Math.floor(batch.timeMs);
-      if (ops.nextExpiryMs() > logTimeMs) return;
-      const limit = expiryLimit({ ops, logTimeMs, version: ops.applied.version }, batch);
-      if (limit > 0) loadKeys(attempt, ops, ops.expired(logTimeMs, limit));
+      const { version } = ops.applied;
+      const throughMs = expiredThroughMs(version, logTimeMs);
+      if (ops.nextExpiryMs() > throughMs) return;
+      const limit = expiryLimit({ ops, logTimeMs, version }, batch);
+      if (limit > 0) loadKeys(attempt, ops, ops.expired(throughMs, limit));
     });
   }
 

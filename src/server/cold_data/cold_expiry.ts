@@ -1,4 +1,5 @@
 import { SINCE } from "../../state_versions.ts";
+import { expiredThroughMs } from "../../storage/expiry_rule.ts";
 import { BackgroundReads } from "../../storage/misses/background_reads.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Segment } from "../entries/batch.ts";
@@ -45,7 +46,7 @@ export class ColdExpiry {
     const { version } = ops.applied;
     if (!ops.misses.isSlow || version < SINCE.pacedExpiry) return false;
     const logTimeMs = Math.floor(timeMs);
-    if (ops.nextExpiryMs() > logTimeMs) return false;
+    if (ops.nextExpiryMs() > expiredThroughMs(version, logTimeMs)) return false;
     const keys = expiryLimit({ ops, logTimeMs, version }, { segments });
     if (keys > this.#loadedKeys) this.#load(logTimeMs);
     if (keys > this.#loadedKeys) return true;

@@ -27,6 +27,7 @@ import { REDIS_VERSION } from "../../constants.ts";
 import type { Collections, CollectionType } from "../../storage/collections/types.ts";
 import { databaseNumber } from "../../storage/databases.ts";
 import { assertStored, DamagedStateError } from "../../storage/errors.ts";
+import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { StateView } from "../../storage/snapshots/state_view.ts";
 import { ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
@@ -126,7 +127,7 @@ class StateWriter {
 
   #key(viewed: ViewedKey): void {
     const { type, expireAtMs, size, dataBytes = 0 } = viewed.record;
-    if (expireAtMs !== NO_EXPIRY && this.#isPast(expireAtMs)) return;
+    if (expireAtMs !== NO_EXPIRY && this.#hasExpired(expireAtMs)) return;
     const expires = type === "hash" && this.#read(viewed, "hash").nextExpiryMs !== NO_EXPIRY;
     if (type === "string") this.#string(viewed);
     else if (type === "stream") this.#stream(viewed);
@@ -190,7 +191,7 @@ class StateWriter {
   *#fields(viewed: ViewedKey): Generator<DumpedField> {
     for (const [name, { value, expireAtMs }] of this.#read(viewed, "hash").entries()) {
       if (expireAtMs === NO_EXPIRY) yield { name, value, expireAtMs };
-      else if (!this.#isPast(expireAtMs)) {
+      else if (!this.#hasExpired(expireAtMs)) {
         yield { name, value, expireAtMs: this.#wallTimeOf(expireAtMs) };
       }
     }
@@ -281,8 +282,8 @@ class StateWriter {
     for (const part of streamParts(stream)) this.#output.raw(part);
   }
 
-  #isPast(expireAtMs: number): boolean {
-    return dueMs(this.#view.applied.wall, expireAtMs) <= this.#logTimeMs;
+  #hasExpired(expireAtMs: number): boolean {
+    return isExpiredAt(this.#view.applied, expireAtMs, this.#logTimeMs);
   }
 
   #wallTimeOf(expireAtMs: number): number {

@@ -4,10 +4,10 @@ import { type DataCommand, inOneShape } from "../../commands/command.ts";
 import { DataContext } from "../../commands/data_context.ts";
 import { err, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
+import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
 import { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import { dueMs } from "../../storage/wall_offsets.ts";
 import type { Look } from "../clients/session.ts";
 import { isStale } from "../../commands/levels.ts";
 import type { ClientRequest } from "../clients/request.ts";
@@ -76,8 +76,8 @@ export class Noops {
   }
 
   /** Whether the result of a first check still holds at the time of the given context. */
-  isCurrent({ index, expireAtMs }: Look, { wall, nowMs }: DataContext): boolean {
-    return index === this.#ops.applied.index && dueMs(wall, expireAtMs) > nowMs &&
+  isCurrent({ index, expireAtMs }: Look, context: DataContext): boolean {
+    return index === this.#ops.applied.index && !isExpiredAt(context, expireAtMs, context.nowMs) &&
       !this.#source.isFollowing;
   }
 

@@ -18,8 +18,8 @@ import type { Budget, SearchView } from "../../commands/search/view.ts";
 import { Moved } from "../../commands/sharding/rules.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { measured } from "../../resp/reply_slices.ts";
+import { expiredThroughMs, isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import { dueMs } from "../../storage/wall_offsets.ts";
 import { InnerSession, type Submit } from "../clients/inner_session.ts";
 import type { Session } from "../clients/session.ts";
 import { ColdTask } from "../cold_data/cold_task.ts";
@@ -264,7 +264,8 @@ export class LongReads implements SearchView {
     const bytesMax = memoryBytes();
     const { db, restriction: user } = running.session;
     // Expired keys may still exist, because each entry deletes only a limited number of them.
-    const hasExpired = ops.nextExpiryMs() <= (nowMs ?? ops.applied.logTimeMs);
+    const hasExpired =
+      ops.nextExpiryMs() <= expiredThroughMs(ops.applied.version, nowMs ?? ops.applied.logTimeMs);
     return {
       ops,
       db,
@@ -272,9 +273,9 @@ export class LongReads implements SearchView {
       seesAll: !hasExpired && (user === undefined || mayReadAllKeys(user, db)),
       isVisible(key: Bytes): boolean {
         if (user !== undefined && !mayReadKey(user, db, key)) return false;
-        const { wall, logTimeMs } = ops.applied;
-        return !hasExpired ||
-          dueMs(wall, ops.findWithoutUse(db, key)?.expireAtMs ?? 0) > (nowMs ?? logTimeMs);
+        if (!hasExpired) return true;
+        const expireAtMs = ops.findWithoutUse(db, key)?.expireAtMs ?? 0;
+        return !isExpiredAt(ops.applied, expireAtMs, nowMs ?? ops.applied.logTimeMs);
       },
       isOver: (steps = 1) => {
         if ((this.#steps += steps) < STEPS_PER_CHECK) return false;
@@ -318,9 +319,10 @@ function timedOut(timeoutMs: number, remedy = SEARCH_REMEDY): ErrorReply {
  */
 function readPoint(read: LongRead): DataCommand {
   const run = (context: DataContext) => {
-    const { ops, nowMs } = context;
-    if (ops.nextExpiryMs() > nowMs) return OK;
-    const due = ops.expired(nowMs, DUE_KEYS_MAX);
+    const { ops } = context;
+    const throughMs = expiredThroughMs(context.version, context.nowMs);
+    if (ops.nextExpiryMs() > throughMs) return OK;
+    const due = ops.expired(throughMs, DUE_KEYS_MAX);
     context.dueSeen = isFull(due, DUE_KEYS_MAX) ||
       due.some(({ db, key }) => db === context.db && read.covers(key));
     return OK;

@@ -3,13 +3,13 @@ import { keySlot, slotMask, type SlotRange } from "../../base/slots.ts";
 import { commandMemoryBytes } from "../../commands/memory_limit.ts";
 import { PIECE_BYTES } from "../../constants.ts";
 import { holdsReplies, isInternal, tenantOf } from "../../storage/databases.ts";
+import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { RawKey, RawObserver } from "../../storage/keys/raw_keys.ts";
 import type { TimeShift } from "../../storage/keys/time_shift.ts";
 import type { KeyCounts } from "../../storage/metadata/shard_state.ts";
 import { addCount } from "../../storage/metadata/shards.ts";
 import type { Position } from "../../storage/pages/tree.ts";
 import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
-import { dueMs } from "../../storage/wall_offsets.ts";
 import { ChunkWriter } from "./chunks.ts";
 import type { ShardOptions } from "./options.ts";
 import { ReplyCopy } from "./reply_copy.ts";
@@ -224,12 +224,13 @@ export class SlotCopy implements RawObserver {
   /** Returns false if the rest of the key does not fit into the chunk. */
   #write(chunk: ChunkWriter, stale: StaleKey): boolean {
     const { db, key } = stale;
-    const { raw, applied: { wall, logTimeMs } } = this.#ops;
+    const { raw, applied } = this.#ops;
     const found = raw.find(db, key);
     if (found !== undefined && this.#isUnscanned(db, found)) return true;
     this.#sentDatabases.add(db);
     chunk.select(db);
-    if (found === undefined || dueMs(wall, found.expireAtMs) <= logTimeMs) chunk.delete(key);
+    const isGone = found === undefined || isExpiredAt(applied, found.expireAtMs, applied.logTimeMs);
+    if (isGone) chunk.delete(key);
     else if (typeof found.value === "string") chunk.string(key, found.value, found);
     else if (this.#writeEntries(chunk, stale, found)) chunk.close(found.value, found);
     else return false;

@@ -4,6 +4,7 @@ import { overlap } from "../../base/slots.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { err, type ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
+import { expiredThroughMs } from "../../storage/expiry_rule.ts";
 import { DATABASES_IN_EFFECT } from "../../storage/metadata/settings.ts";
 import {
   hasEnded,
@@ -79,8 +80,9 @@ function removeHidden({ ops: { raw, shards } }: DataContext, db: number, key: By
 export function expireHidden(context: DataContext, db: number, key: Bytes): void {
   const { ops, logTimeMs } = context;
   const { expireAtMs } = ops.raw.find(db, key)!;
-  if (expireAtMs > logTimeMs) ops.raw.setNextExpiry(db, key, logTimeMs + FIELD_CHECK_MS);
-  else if (context.isPast(expireAtMs)) removeHidden(context, db, key);
+  const isKeyDue = expireAtMs <= expiredThroughMs(context.version, logTimeMs);
+  if (!isKeyDue) ops.raw.setNextExpiry(db, key, logTimeMs + FIELD_CHECK_MS);
+  else if (context.hasExpired(expireAtMs)) removeHidden(context, db, key);
   else ops.setExpiry(db, key, context.asOfNow(expireAtMs));
 }
 

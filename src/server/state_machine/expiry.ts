@@ -1,6 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { SINCE } from "../../state_versions.ts";
+import { expiredThroughMs } from "../../storage/expiry_rule.ts";
 import type { ChangeRecorder } from "../../storage/metadata/change_recorder.ts";
 import type { Batch } from "../entries/batch.ts";
 import { expireHidden } from "../shards/target_steps.ts";
@@ -50,13 +51,14 @@ export function deleteExpired(
   recorder: ChangeRecorder,
   limit: number,
 ): { readonly keys: number; readonly fields: number } {
-  const { ops, logTimeMs } = context;
+  const { ops } = context;
+  const throughMs = expiredThroughMs(context.version, context.logTimeMs);
   // A replica does not expire keys, because its source sends the deletions.
   if (context.isReplica || limit === 0) return { keys: 0, fields: 0 };
   let [keys, fields] = [0, 0];
   let left = limit;
   let fieldBytesLeft = limitAt(context.version, GROUP_BYTES);
-  for (const { db, key } of ops.expired(logTimeMs, limit)) {
+  for (const { db, key } of ops.expired(throughMs, limit)) {
     const record = ops.find(db, key);
     if (holdsReplies(db)) {
       ops.replies.delete(tenantOf(db), key);
@@ -65,13 +67,13 @@ export function deleteExpired(
       // The key is stored but hidden, so it belongs to a slot that this shard does not own.
       expireHidden(context, db, key);
       left--;
-    } else if (record.expireAtMs > logTimeMs) {
+    } else if (record.expireAtMs > throughMs) {
       // The key itself is not due, so it is a hash with fields that are due.
       const { seen, deleted, bytes } = deleteExpiredFields(context, db, key, left);
       fields += deleted;
       left -= seen;
       fieldBytesLeft -= bytes;
-    } else if (!context.isPast(record.expireAtMs)) {
+    } else if (!context.hasExpired(record.expireAtMs)) {
       // The wall clock was set back, so the key's absolute expiry time has not come yet.
       ops.setExpiry(db, key, context.asOfNow(record.expireAtMs));
       context.effects?.replace(db, key, []);
@@ -102,11 +104,11 @@ function deleteExpiredFields(
   limit: number,
 ): { readonly seen: number; readonly deleted: number; readonly bytes: number } {
   const hash = context.ops.edit(db, key, "hash");
-  const due = hash.expired(context.logTimeMs, limit);
+  const due = hash.expired(expiredThroughMs(context.version, context.logTimeMs), limit);
   const names: Bytes[] = [];
   for (const name of due) {
     const { value, expireAtMs } = hash.get(name)!;
-    if (!context.isPast(expireAtMs)) {
+    if (!context.hasExpired(expireAtMs)) {
       hash.set(name, value, context.asOfNow(expireAtMs));
       continue;
     }

@@ -8,6 +8,7 @@ import { SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Entry } from "../../raft/types.ts";
 import { SINCE } from "../../state_versions.ts";
+import { expiredThroughMs } from "../../storage/expiry_rule.ts";
 import {
   type AppliedState,
   NOTHING_APPLIED,
@@ -251,9 +252,10 @@ export class StateMachine implements Applying {
   #expire(progress: EntryProgress, batch: Batch): void {
     const { logTimeMs } = progress.state;
     const { recorder } = this.#metadata.changes;
+    const throughMs = expiredThroughMs(this.#context.version, logTimeMs);
     // Suspend expiry while a slot move pauses writes. It would keep changing the keys that the move
     // is about to release.
-    const isExpiryDue = this.#ops.nextExpiryMs() <= logTimeMs &&
+    const isExpiryDue = this.#ops.nextExpiryMs() <= throughMs &&
       this.#ops.shards.paused === undefined;
     if (isExpiryDue && this.#steps.next(progress) === undefined) {
       this.#steps.begin(progress);

@@ -1,4 +1,5 @@
 import type { NodeStorage } from "../../server/node_storage.ts";
+import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { KeyRecord, RedisOperations } from "../../storage/redis_operations.ts";
 import { endOf, type Reference, type Version, versionAt } from "./reference.ts";
 import { collectionText, sizeOf } from "./reference_collections.ts";
@@ -17,7 +18,7 @@ export function wrongKey(reference: Reference, { ops }: NodeStorage): string | u
       if (key === CHANCE_KEY) continue;
       const record = ops.find(db, key);
       const version = expected.get(`${db}/${key}`);
-      if (!isAs(record, version, ops.applied.logTimeMs)) return `${db}/${key}`;
+      if (!isAs(record, version, ops.applied)) return `${db}/${key}`;
       if (record === undefined || version === undefined) continue;
       if (record.type !== "string" && storedText(ops, db, key, record) !== version.value) {
         return `${db}/${key}`;
@@ -33,12 +34,12 @@ export function wrongKey(reference: Reference, { ops }: NodeStorage): string | u
  * expiry. So each change is checked before the next one overwrites it.
  */
 export function wrongChange(reference: Reference, { ops }: NodeStorage): string | undefined {
-  const { index, logTimeMs } = ops.applied;
+  const { index } = ops.applied;
   for (const name of reference.takeChanged(index)) {
     const [db, key] = [Number(name[0]), name.slice(2)];
     if (key === CHANCE_KEY) continue;
     const version = versionAt(reference.versions(db, key), endOf(index));
-    if (!isAs(ops.findWithoutUse(db, key), version, logTimeMs)) return name;
+    if (!isAs(ops.findWithoutUse(db, key), version, ops.applied)) return name;
   }
   return undefined;
 }
@@ -47,10 +48,12 @@ export function wrongChange(reference: Reference, { ops }: NodeStorage): string 
 function isAs(
   record: KeyRecord | undefined,
   version: Version | undefined,
-  logTimeMs: number,
+  applied: RedisOperations["applied"],
 ): boolean {
   // An expired key may still be stored.
-  if (version?.value === undefined) return record === undefined || record.expireAtMs <= logTimeMs;
+  if (version?.value === undefined) {
+    return record === undefined || isExpiredAt(applied, record.expireAtMs, applied.logTimeMs);
+  }
   if (record === undefined || record.expireAtMs !== version.expireAtMs) return false;
   return record.type === "string"
     ? record.value === version.value

@@ -491,7 +491,9 @@ export class Reference {
   }
 
   #expire(key: string): void {
-    if ((this.#expiring.get(key) ?? NO_EXPIRY) <= this.#logTimeMs) this.#put(key, undefined);
+    const atMs = this.#expiring.get(key) ?? NO_EXPIRY;
+    const livesLastMs = this.pops.version >= SINCE.lastMillisecond;
+    if (livesLastMs ? atMs < this.#logTimeMs : atMs <= this.#logTimeMs) this.#put(key, undefined);
   }
 
   /** In an entry that defers expiry, a command deletes the expired keys that it accesses. */

@@ -3,6 +3,7 @@ import type { Pending } from "../../server/clients/session.ts";
 import { decodeArguments } from "../../server/entries/batch.ts";
 import { splitUser } from "../../server/entries/run_as.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
+import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { Change } from "../../storage/metadata/changes.ts";
 import { compareIds, type StreamId } from "../../storage/streams/id.ts";
 import type { OpenSession } from "../world.ts";
@@ -48,7 +49,8 @@ export function unserved({ ops, metadata }: NodeStorage): string | undefined {
     for (const key of keys) {
       const record = ops.findWithoutUse(db, key);
       // An expired key does not count, even if it is not deleted yet.
-      const isThere = record !== undefined && record.expireAtMs > logTimeMs;
+      const isThere = record !== undefined &&
+        !isExpiredAt(ops.applied, record.expireAtMs, logTimeMs);
       const isServed = type === undefined
         ? isWoken(changes, db, key) && hasNews(ops, db, key, argv, isThere)
         : isThere && record.type === type;
@@ -112,7 +114,7 @@ export function unread(
     if (!isLive || blocked === undefined || words[0] !== "XREAD") continue;
     const key = words[words.length - 2] as Bytes;
     const record = ops.findWithoutUse(db, key);
-    const isThere = record !== undefined && record.expireAtMs > logTimeMs;
+    const isThere = record !== undefined && !isExpiredAt(ops.applied, record.expireAtMs, logTimeMs);
     const last = isThere ? ops.collection(db, key, "stream")?.last : undefined;
     const before = seen.get(blocked);
     if (before !== undefined && last !== undefined && compareIds(last, before) > 0) {

@@ -1,6 +1,7 @@
 import { expect, test } from "bun:test";
 import type { Entry } from "../../../src/raft/types.ts";
 import { ColdEntries } from "../../../src/server/cold_data/cold_entries.ts";
+import { STATE_VERSION_NEWEST } from "../../../src/state_versions.ts";
 import { CacheMisses } from "../../../src/storage/misses/cache_misses.ts";
 import type { PageLoader } from "../../../src/storage/misses/types.ts";
 import type { RedisOperations } from "../../../src/storage/redis_operations.ts";
@@ -18,6 +19,7 @@ function keysReadAhead(commandOf: (name: string) => string[]): number {
   const misses = new CacheMisses(loader as PageLoader);
   const ops = {
     misses,
+    applied: { version: STATE_VERSION_NEWEST },
     nextExpiryMs: () => Infinity,
     load: (_: number, key: string) =>
       misses.read({ tree: "keys", from: [key], count: 1 }, () => false),

@@ -60,9 +60,9 @@ test("a no-op write is answered as a read, from the data at the read index", () 
 test("a write that finds an expired key goes to the log", () => {
   ops.set(0, "lock", "mine", NOW_MS + 5);
   const read = tried("SETNX", "lock", "v")!;
-  expect(read(NOW_MS + 4)).toBe(0);
-  expect(read(NOW_MS + 5)).toBe(CHANGES);
-  ops.setApplied({ ...ops.applied, logTimeMs: NOW_MS + 5 });
+  expect(read(NOW_MS + 5)).toBe(0);
+  expect(read(NOW_MS + 6)).toBe(CHANGES);
+  ops.setApplied({ ...ops.applied, logTimeMs: NOW_MS + 6 });
   expect(tried("SETNX", "lock", "v")).toBeUndefined();
   expect(tried("DEL", "lock")).toBeUndefined();
 });

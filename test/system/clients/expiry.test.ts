@@ -73,17 +73,18 @@ test("hash fields expire actively, also after a restart; the last one deletes th
   await again.stop();
 });
 
-test("a key never expires early", async () => {
+test.each([
+  ["a key", "SET key 1 PX 10", "EXISTS key", 1],
+  ["a lock", "SET key 1 PX 10", "SETNX key 2", 0],
+  ["a field", "HSETEX key PX 10 FIELDS 1 f 1", "HEXISTS key f", 1],
+])("%s never expires early", async (_, set, poll, whileLiving) => {
   const server = await startBalsa({ http: false });
   const client = await RespClient.open(server.port);
-  for (let i = 0; i < 20; i++) {
-    const sent = Date.now();
-    await client.command("SET", "key", "1", "PX", "50");
-    for (;;) {
-      const value = await client.command("GET", "key");
-      if (value === null) break;
-    }
-    expect(Date.now() - sent).toBeGreaterThanOrEqual(50);
+  for (let i = 0; i < 100; i++) {
+    const sent = performance.now();
+    await client.command(...set.split(" "));
+    while (await client.command(...poll.split(" ")) === whileLiving);
+    expect(performance.now() - sent).toBeGreaterThanOrEqual(10);
   }
   client.close();
   await server.stop();
