@@ -18,7 +18,8 @@ const SHARE = 0.3;
 const ANSWER_MS_MAX = 300;
 const LATE_MS_MAX = 4000;
 /** A failed attempt may have delayed the next one by half a minute. */
-const VERIFY_MS = 90_000;
+const RETRY_MS_MAX = 30_000;
+const VERIFY_MS = RETRY_MS_MAX + 60_000;
 const CHECK_MS = 700;
 /** A leader lists the location after 15 intervals. Clocks drift, and requests take time. */
 const AUDIT_INTERVALS = 25;
@@ -153,13 +154,18 @@ export class SimBackups {
     });
   }
 
+  /** Ends the faults of the location. Returns how long a node may still wait to try again. */
+  heal(): number {
+    this.#failShare = this.#faultShare = this.#outageEndMs = 0;
+    return RETRY_MS_MAX;
+  }
+
   /** After healing, the backup must catch up, and restore the data of any index. */
   async verify(
     driver: SqliteDriver,
     runUntil: (isReached: () => boolean, ms: number) => Promise<boolean>,
   ): Promise<void> {
     const { oracle } = this.#world;
-    this.#failShare = this.#faultShare = this.#outageEndMs = 0;
     const auditMs = AUDIT_INTERVALS * this.config.logEveryMs + AUDIT_REQUESTS_MS;
     if (this.#disturbedTerm > 0) await runUntil(() => false, LATE_MS_MAX + auditMs);
     let applied = 0;

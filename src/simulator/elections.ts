@@ -56,7 +56,8 @@ export class Elections {
     world.note(`all disks take up to ${slowMsMax.toFixed(0)} ms`);
     world.count("election on slow disks");
     const before = this.#term;
-    for (const { machine } of this.#voters) machine.rules.slowMsMax = slowMsMax;
+    // Not the leader's disk: its restart has so many writes that it would outlast the run.
+    for (const node of this.#voters) if (node !== leader) node.machine.rules.slowMsMax = slowMsMax;
     leader.crash(true, "to be replaced on slow disks");
     const hasLeader = () => this.#leader?.group?.ops.applied.term === this.#term;
     const isElected = await within(ELECTION_MS, hasLeader);

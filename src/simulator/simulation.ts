@@ -418,7 +418,9 @@ class Simulation {
   async #rest(): Promise<void> {
     const members = () => this.#world.nodes.filter((node) => this.#isMember(node));
     const isIdle = () => members().every((node) => unfinished(node) === undefined);
-    const isReached = await this.#runUntil(isIdle, this.#scheduler.nowMs + SETTLE_MS);
+    // The log is not purged while the backup lacks its entries.
+    const settleMs = SETTLE_MS + (this.#world.backups?.heal() ?? 0);
+    const isReached = await this.#runUntil(isIdle, this.#scheduler.nowMs + settleMs);
     this.#purge(members());
     this.#world.isStateChecked = () => true;
     for (const node of members()) {

@@ -27,6 +27,7 @@ import type { SimNode } from "../nodes/node.ts";
 import type { World } from "../world.ts";
 import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
 import { isFree } from "../oracle/free_databases.ts";
+import { isRepeatedElement } from "../workload/keys.ts";
 import { runOf } from "../oracle/reference_pops.ts";
 
 export interface ClientRules {
@@ -498,7 +499,9 @@ class SimSession extends Session implements ClientConnection {
       if (isExec && text.startsWith("[") && !isBlind) {
         this.#workload.mustBeUnchanged(operation, held);
       }
-      if (element !== undefined) pops.checkReceived(element, this.#run);
+      if (element !== undefined && !isRepeatedElement(element)) {
+        pops.checkReceived(element, this.#run);
+      }
       if (operation.argv[0] === "WAIT") this.#workload.holds(this.node.id, operation.takenAt, text);
       if (operation.argv[0] === "WAITAOF") {
         this.#workload.holdsOnDisks(this.#nodeId, operation.takenAt, text);

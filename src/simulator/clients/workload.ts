@@ -79,7 +79,7 @@ export type TargetedKind = "read" | "write" | "replicas" | "fill" | "empty";
 /** A node's clock may run slow, so a true age may exceed the measured one by this factor. */
 const SLOWEST = 1 / (1 - DRIFT_MAX);
 const NOT_DONE =
-  /^-(MISCONF|BUSY|TRYAGAIN This node|CLUSTERDOWN|STALE|SHUTDOWN|LOADING|EXECABORT|ERR The command failed )/;
+  /^-(MISCONF|BUSY|TRYAGAIN (This node|The disk)|CLUSTERDOWN|STALE|SHUTDOWN|LOADING|EXECABORT|ERR The command failed )/;
 const READS = /^(GET|MGET|LRANGE|HGETALL|SMEMBERS|ZRANGE|SRANDMEMBER)$/;
 const STOPPED = "-stopped";
 const UNKNOWN = /^-UNKNOWN/;

@@ -73,11 +73,9 @@ export class MetadataOracle {
     );
     const may = this.#reference.changedBy(index);
     for (const key of may) {
-      if (
-        reported.has(key) || reported.has(Number(key[0])) || !this.#reference.differs(key, index)
-      ) {
-        continue;
-      }
+      if (reported.has(key) || reported.has(Number(key[0]))) continue;
+      if (!this.#reference.differs(key, index)) continue;
+      if (this.#reference.mayDeleteExpired(key, index)) continue;
       this.#violate(
         "the change feed lists exactly the changed keys",
         `node ${id} at ${index}: not ${key}`,
@@ -86,6 +84,7 @@ export class MetadataOracle {
     for (const { kind, db, key } of changes) {
       const isFollowed = db < 2 && key !== CHANCE_KEY && kind !== "flush";
       if (!isFollowed || may.has(`${db}/${key}`)) continue;
+      if (this.#reference.mayDeleteExpired(`${db}/${key}`, index)) continue;
       this.#violate(
         "the change feed lists exactly the changed keys",
         `node ${id} at ${index}: ${db}/${key} has not`,

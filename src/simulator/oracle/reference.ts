@@ -87,6 +87,10 @@ export class Reference {
   readonly #watchings = new Map<number, Parameters<Reference["watches"]>[]>();
   /** Idempotency key -> the reply, and until when it is remembered. */
   readonly #remembered = new Map<Bytes, Remembered>();
+  /** The keys that have expired since the last entry that did not defer expiry. */
+  readonly #undeleted = new Set<string>();
+  /** By index: `#undeleted` at the start of that entry's commands, unless it was empty. */
+  readonly #deferred = new Map<number, ReadonlySet<string>>();
   /** The elements that blocking commands have popped. */
   readonly #blockedPops = new Set<Bytes>();
   /** Tokens of commands that were answered as not done. */
@@ -143,7 +147,7 @@ export class Reference {
     }
     // The entry that raises the version is the first of its format.
     this.#isSecond ||= wallAheadMs !== undefined;
-    if (!defersExpiry) { for (const key of this.#expiring.keys()) this.#expire(key); }
+    this.#expire(defersExpiry === true);
     for (const { node, incarnation, firstSequence, commands } of segments) {
       let seen = this.#seen.get(node);
       if (seen !== undefined && incarnation < seen.incarnation) continue;
@@ -217,6 +221,15 @@ export class Reference {
   /** The keys, "db/key", that an entry may have changed. */
   changedBy(index: number): ReadonlySet<string> {
     return this.#changed.get(index) ?? NO_KEYS;
+  }
+
+  /**
+   * Whether an entry may or may not delete an expired key. A deferred deletion happens when a
+   * command writes to the key, or else in the next entry that does not defer expiry.
+   */
+  mayDeleteExpired(key: string, index: number): boolean {
+    return this.#deferred.get(index)?.has(key) === true &&
+      versionAt(this.#versions.get(key)!, endOf(index))?.value === undefined;
   }
 
   /** Whether an entry has changed a key. */
@@ -490,15 +503,20 @@ export class Reference {
     return old === undefined ? "nil" : `$${old}`;
   }
 
-  #expire(key: string): void {
-    const atMs = this.#expiring.get(key) ?? NO_EXPIRY;
+  /** Keys expire on time, also if the entry defers their deletion. */
+  #expire(isDeferred: boolean): void {
     const livesLastMs = this.pops.version >= SINCE.lastMillisecond;
-    if (livesLastMs ? atMs < this.#logTimeMs : atMs <= this.#logTimeMs) this.#put(key, undefined);
+    const undeleted = this.#undeleted;
+    for (const [key, atMs] of this.#expiring) {
+      if (livesLastMs ? atMs >= this.#logTimeMs : atMs > this.#logTimeMs) continue;
+      this.#put(key, undefined);
+      if (isDeferred) undeleted.add(key);
+    }
+    if (undeleted.size > 0) this.#deferred.set(this.#at, new Set(undeleted));
+    if (!isDeferred) undeleted.clear();
   }
 
-  /** In an entry that defers expiry, a command deletes the expired keys that it accesses. */
   #get(key: string): Bytes | undefined {
-    this.#expire(key);
     const versions = this.#versions.get(key);
     return versions?.[versions.length - 1].value;
   }

@@ -59,6 +59,11 @@ function score(random: Prng): Bytes {
   return String(random.below(9));
 }
 
+/** Whether lists get this element repeatedly. Each other element is pushed by one command. */
+export function isRepeatedElement(element: Bytes): boolean {
+  return /^[ef]\d+$/.test(element);
+}
+
 function listWords(random: Prng, token: string, key: string): Bytes[] {
   const element = `e${random.below(6)}`;
   switch (random.below(9)) {
