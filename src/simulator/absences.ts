@@ -33,10 +33,13 @@ export function beginAbsence(
   }
   if (kind === "hung disk" && hasLogThread(node)) {
     node.machine.rules.stallMs = Infinity;
-    return () => node.machine.rules.stallMs = 0;
+    return () => {
+      node.machine.rules.stallMs = 0;
+      if (process.isBlocked) process.unblock();
+    };
   }
   // Without a log thread, a hung fsync freezes the event loop.
-  process.block(world.scheduler.nowMs + LIMIT_MS);
+  process.freeze();
   return () => process.unblock();
 }
 
@@ -68,8 +71,11 @@ export async function leaveNode(
   if (kind === "hung disk" && hasLogThread(node)) {
     const { diskStall } = node.group!;
     const givesWay = () => diskStall.isStalled && !node.group?.leadership.isLeader;
-    if (await within(LIMIT_MS, givesWay)) world.count("stalled disks noticed");
-    else stuck("a node with a hung disk gives way", node.name);
+    // A synchronous write, such as that of the clock record, freezes the node instead.
+    const isFrozen = () => node.process?.isBlocked === true;
+    if (!await within(LIMIT_MS, () => givesWay() || isFrozen())) {
+      stuck("a node with a hung disk gives way", node.name);
+    } else if (givesWay()) world.count("stalled disks noticed");
   }
   end();
   await within(RETURN_MS, () => false);

@@ -10,6 +10,7 @@ export class ProcessDied extends Error {
 
 /** The largest error in the rate of a monotonic clock, in runs that do not rely on leases. */
 export const DRIFT_MAX = 0.3;
+const FROZEN_MS_MAX = 60_000;
 
 /** How a machine's clocks run. */
 export interface ClockRules {
@@ -109,6 +110,11 @@ export class Process {
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, untilMs);
     this.longestStopMs = Math.max(this.longestStopMs, this.#blockedUntilMs - this.#blockedSinceMs);
     this.#options.scheduler.at(this.#blockedUntilMs, () => this.#proceed());
+  }
+
+  /** Blocks the process until `unblock`, for FROZEN_MS_MAX at most. */
+  freeze(): void {
+    this.block(this.#options.scheduler.nowMs + FROZEN_MS_MAX);
   }
 
   /** The machine sleeps: the process and the system's monotonic clock stand still. */

@@ -81,8 +81,10 @@ export class ProposalInvariants {
     for (const entry of dropped) this.#open.delete(keyOf(entry));
     if (this.#open.size === 0 || end === undefined) return;
     for (const entry of committed) if (entry.local !== undefined) this.#open.delete(keyOf(entry));
+    // A commit in memory can be lost, so it does not rule out another entry at its index.
+    const settled = Math.min(end, this.#options.group.raft.status().durableCommit);
     for (const key of this.#open) {
-      if (key >= (end + 1) * TERMS) continue;
+      if (key >= (settled + 1) * TERMS) continue;
       this.#open.delete(key);
       const what = `node ${this.#options.id} does not learn the outcome of its entry ${
         Math.floor(key / TERMS)

@@ -59,6 +59,8 @@ export class SimLogWriter implements LogWriter {
 
   wait(): void {
     if (this.#job === undefined) return;
+    // On a hung disk, the process stays frozen until the fault ends.
+    if (this.#stallMs() === Infinity) this.#process.freeze();
     this.#run(this.#job);
     // The real thread still reports the completion after a blocking wait.
     this.#process.clock.after(0, () => this.onDone());
