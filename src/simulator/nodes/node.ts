@@ -227,6 +227,8 @@ export class SimNode {
     process.clock.after(this.#random.next() * STOP_MS_MAX, () => {
       this.#isClosing = true;
       group.syncLog();
+      // The sync may commit entries, and the node is not checked again once it has stopped.
+      this.#options.world.oracle.check(group.raft.status());
       core.stop();
       storage.close()
         .then(() => this.process === process && this.crash(false, STOPPED))
