@@ -71,10 +71,9 @@ const LEADER_TIMEOUTS = 20;
 const CONVERGE_MS = 60_000;
 /**
  * The extra time that requests may take when their process was paused for up to 3 s, because they
- * get as much time again. Longer commands than UNSPLIT_BYTES_MAX are not checked.
+ * get as much time again.
  */
 const STALLED_MS = 6500;
-const UNSPLIT_BYTES_MAX = 300;
 /** The TTL of a key that must expire, and the time for a node's background work. */
 const LIFE_MS = 50;
 const SETTLE_MS = 20_000;
@@ -159,9 +158,11 @@ class Simulation {
     const { ticks } = this.#options;
     this.#drain = await loadDrain();
     this.#found();
+    await this.#runUntil(() => false, ticks - this.#answerMs);
+    const earlierCommit = this.#oracle.commit;
     await this.#runUntil(() => this.#scheduler.nowMs >= ticks, ticks);
     if (this.#options.selection !== undefined) await this.#completeSelection();
-    this.#findOverdue();
+    this.#findOverdue(earlierCommit);
     if (this.#isStrict) await this.#recover();
     if (this.#oracle.violation === undefined && this.#oracle.hasLost) await this.#recoverFromLoss();
     else if (this.#isStrict) await this.#endWithLoss();
@@ -352,16 +353,25 @@ class Simulation {
     return false;
   }
 
-  /** Even during faults, each request must be answered when its time is up, if only by an error. */
-  #findOverdue(): void {
-    const limitMs = this.#scheduler.nowMs - 2 * this.#rules.requestTimeoutMs - STALLED_MS;
+  /** The longest time that a request may wait for its reply. */
+  get #answerMs(): number {
+    return 2 * this.#rules.requestTimeoutMs + STALLED_MS;
+  }
+
+  /**
+   * Even during faults, each request must be answered when its time is up, if only by an error.
+   * `earlierCommit` is the commit index of `#answerMs` ago.
+   */
+  #findOverdue(earlierCommit: number): void {
+    const limitMs = this.#scheduler.nowMs - this.#answerMs;
     for (const { isLive, oldest, node } of this.#world.unanswered) {
       if (!isLive || oldest === undefined || oldest.sinceMs > limitMs) continue;
       const { argv, sinceMs } = oldest;
       const text = argv.join(" ");
-      // Skip commands that block until they are served, and large ones, which get time for each
-      // chunk.
-      if (/^BLPOP .* 9\d+$/.test(text) || text.length > UNSPLIT_BYTES_MAX) continue;
+      // This command blocks until it is served.
+      if (/^BLPOP .* 9\d+$/.test(text)) continue;
+      // Each applied chunk restarts the timeout of the large commands that its node has queued.
+      if ((this.#oracle.reference.lastChunkIndex.get(node.id) ?? 0) > earlierCommit) continue;
       const { isBlocked = false, longestStopMs = 0 } = node.process ?? {};
       if (isBlocked || sinceMs > limitMs - Math.max(0, longestStopMs - STALLED_MS / 2)) continue;
       this.#stuck("every request is answered in its time", `${text}, sent at ${sinceMs}`);
@@ -493,7 +503,7 @@ class Simulation {
     }
     const isOpen = () => this.#openCount > 0;
     // A blocked command may be the last of many on its connection.
-    const answeredByMs = this.#scheduler.nowMs + 2 * requestTimeoutMs + STALLED_MS;
+    const answeredByMs = this.#scheduler.nowMs + this.#answerMs;
     if (isOpen() && !await this.#runUntil(() => !isOpen(), answeredByMs)) {
       return this.#stuck("every request is answered", `${this.#openCount} connections wait`);
     }

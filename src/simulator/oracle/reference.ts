@@ -87,6 +87,8 @@ export class Reference {
   readonly #watchings = new Map<number, Parameters<Reference["watches"]>[]>();
   /** Idempotency key -> the reply, and until when it is remembered. */
   readonly #remembered = new Map<Bytes, Remembered>();
+  /** By node: the index of the latest entry with a chunk of one of its large commands. */
+  readonly lastChunkIndex: Map<number, number> = new Map();
   /** The keys that have expired since the last entry that did not defer expiry. */
   readonly #undeleted = new Set<string>();
   /** By index: `#undeleted` at the start of that entry's commands, unless it was empty. */
@@ -164,7 +166,9 @@ export class Reference {
         if (firstSequence + i <= seen.sequence) continue;
         seen.sequence = firstSequence + i;
         this.#at += 1 / COMMANDS_MAX;
-        const whole = argv[0] === PIECE_NAME ? this.#assembled(seen, argv) : argv;
+        const isChunk = argv[0] === PIECE_NAME;
+        if (isChunk) this.lastChunkIndex.set(node, entry.index);
+        const whole = isChunk ? this.#assembled(seen, argv) : argv;
         if (whole.length === 0) continue;
         this.#run({ node, incarnation, sequence: firstSequence + i }, db, whole);
       }
