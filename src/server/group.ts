@@ -196,7 +196,7 @@ export class RaftGroup {
     // Each part is built from the parts before it.
     this.lostWrites = new LostWritesRecords(metadata.settings, this.runStep);
     this.disk = buildDisk(this, options);
-    this.levels = new DefaultLevels(config, metadata.tenants);
+    this.levels = new DefaultLevels(config, metadata);
     this.memoryDurability = buildMemoryDurability(this, options);
     this.absence = buildAbsence(this, options);
     loopTime.onPause = (fromMs, nowMs) => this.absence.paused(fromMs, nowMs);

@@ -205,6 +205,14 @@ export class ConfigStore {
     return this.#valueOf(parameter);
   }
 
+  /** The value of a parameter at the start. Does not accept aliases. */
+  atStart(name: string): Bytes {
+    const parameter = this.#byName.get(name);
+    const value = parameter && this.#atStart.get(parameter);
+    assert(value !== undefined, `no parameter ${name}`);
+    return value;
+  }
+
   /** The value of a numeric parameter, rounded beyond 2^53. */
   number(name: string): number {
     return Number(this.text(name));

@@ -140,6 +140,20 @@ test("the level of a connection overrides that of its tenant, and that one the c
   expect(checked).toMatchObject({ code: 0 });
 });
 
+test("CONFIG SET weakens the default levels only once it is committed", async () => {
+  const { leader, followers } = await start([]);
+  const [admin, client] = [await RespClient.open(leader.port), await RespClient.open(leader.port)];
+  const levels = () => client.pipeline([["CLIENT", "DURABILITY"], ["CLIENT", "CONSISTENCY"]]);
+  const shown = async () => `${await client.command("CONFIG", "GET", "durability")}`;
+  for (const node of followers) node.signal("SIGSTOP");
+  const changed = admin.command("CONFIG", "SET", "durability", "memory", "consistency", "lease");
+  await until(async () => await shown() === "durability,memory", "the start of CONFIG SET");
+  expect(await levels()).toEqual(["disk", "linearizable"]);
+  for (const node of followers) node.signal("SIGCONT");
+  expect(await changed).toBe("OK");
+  expect(await levels()).toEqual(["memory", "lease"]);
+});
+
 test("a single node takes the level of a request, and feeds only synced changes", async () => {
   const server = await startBalsa({ env: await slow() });
   const post = (path: string, level: string) =>
