@@ -47,10 +47,15 @@ export class Forks {
   attach(group: Pick<RaftGroup, "raft" | "durableIndex">, peers: PeerMessages): void {
     this.#group = group;
     this.#peers = peers;
-    peers.on(MESSAGE, (from, [, json]) => this.refusal(from, parseHistory(json)));
+    const send = (to: NodeId) => peers.send(to, [MESSAGE, JSON.stringify(this.history)]);
+    peers.on(MESSAGE, (from, [, json]) => {
+      const wasKnown = this.#forks.has(from);
+      // Answer a new conflict, because the sender's entries may be newer than its last comparison.
+      if (this.refusal(from, parseHistory(json)) !== undefined && !wasKnown) send(from);
+    });
     // The history in the handshake may be older than the connection.
     peers.watch({
-      connected: ({ nodeId }) => peers.send(nodeId, [MESSAGE, JSON.stringify(this.history)]),
+      connected: ({ nodeId }) => send(nodeId),
       disconnected: () => {},
     });
   }
