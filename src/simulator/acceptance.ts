@@ -30,6 +30,8 @@ const ELECTIONS = [
   "keepLeaderWhileBusy",
 ] as const;
 const LIMIT_MS = 60_000;
+/** The entries that the target of a transfer may lack. Each may take a round trip. */
+const TRANSFER_LAG_MAX = 20;
 /** A change is retried, because it may conflict with another change or a recent election. */
 const ATTEMPTS_MAX = 4;
 const READS = 8;
@@ -279,10 +281,12 @@ export class Acceptance {
     const outgoing = () => this.#leader?.group?.raft.status().configuration.votersOutgoing ?? [];
     if (!await within(LIMIT_MS, () => outgoing().length > 0)) return true;
     const leader = this.#leader!;
-    // Choose a connected voter, because a message to a node that is reconnecting is delayed.
-    const { peers } = leader.group!.raft.status();
+    // Choose a voter that can catch up in time: it is connected, and not far behind.
+    const { peers, lastIndex } = leader.group!.raft.status();
     const others = outgoing().filter((id) =>
-      peers.some((peer) => peer.id === id && peer.state === "replicate")
+      peers.some((peer) =>
+        peer.id === id && peer.state === "replicate" && lastIndex - peer.match <= TRANSFER_LAG_MAX
+      )
     );
     world.network.rules.loseShare = 0;
     if (others.length === 0) return true;

@@ -497,14 +497,14 @@ class Simulation {
         Math.ceil(client.waitingBytes / this.#rules.pieceBytes) * PIECE_MS;
       // Its node may be removed in the meantime.
       const isOver = () => client.waiting === 0 || this.#isOutOfReach(client);
-      if (!await this.#runUntil(isOver, limitMs)) {
+      if (!await this.#runUntilAnswered(isOver, limitMs)) {
         return this.#stuck("every request is answered", client.standing);
       }
     }
     const isOpen = () => this.#openCount > 0;
     // A blocked command may be the last of many on its connection.
     const answeredByMs = this.#scheduler.nowMs + this.#answerMs;
-    if (isOpen() && !await this.#runUntil(() => !isOpen(), answeredByMs)) {
+    if (isOpen() && !await this.#runUntilAnswered(() => !isOpen(), answeredByMs)) {
       return this.#stuck("every request is answered", `${this.#openCount} connections wait`);
     }
     const limitMs = this.#scheduler.nowMs + CONVERGE_MS;
@@ -524,6 +524,22 @@ class Simulation {
     }
     if (await this.#runUntil(() => this.#isConverged(), limitMs)) return;
     this.#stuck("all nodes converge", this.#standing());
+  }
+
+  /**
+   * Like `#runUntil`, but continues after `limitMs` while chunks are being committed, because each
+   * one restarts the timeout of the large commands that are queued behind it.
+   */
+  async #runUntilAnswered(isAnswered: () => boolean, limitMs: number): Promise<boolean> {
+    if (await this.#runUntil(isAnswered, limitMs)) return true;
+    while (this.#scheduler.nowMs < limitMs + CONVERGE_MS) {
+      const { commit } = this.#oracle;
+      const untilMs = this.#scheduler.nowMs + this.#rules.requestTimeoutMs;
+      const isOver = await this.#runUntil(isAnswered, untilMs);
+      if (Math.max(...this.#oracle.reference.lastChunkIndex.values()) <= commit) return false;
+      if (isOver) return true;
+    }
+    return false;
   }
 
   /** No client that is gone may stay blocked, and all others must be served; else false. */
