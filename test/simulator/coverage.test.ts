@@ -19,6 +19,7 @@ const WITH_MEMORY: readonly Run[] = [
   [52, 2, 3],
   [127, 3, 3],
   [197, 0, 3],
+  [47, 0, 3],
 ];
 const ON_DISKS: readonly Run[] = [
   [30, 0, 5],
