@@ -14,6 +14,9 @@ const WRITTEN_KEYS = 4;
 export const PERIODS_MAX = 14;
 /** This is 10 bytes for each request of a machine, or 1 kB for each connection. */
 const STEP_BYTES_MAX = 100_000;
+/** Twice what a name filter needs: it gains four names for each lookup of a missing key. */
+const LOOKUPS_PER_KEY = 1 / 2;
+const LOOKUPS_PER_PIPELINE = 500;
 const SCRIPT = "return redis.call('INCR', KEYS[1])";
 
 /** Returns an empty series of the live heap of one process, in bytes. */
@@ -32,6 +35,9 @@ export async function expectNoLeak(run: Run): Promise<void> {
     .map((machine) => ({ machine, growth: heapGrowth() }));
   // The other loads store data, and do not repeat exactly.
   run.isIdle = true;
+  await Promise.all(
+    cluster.nodes.filter((node) => node.hasHeapProbe).map((node) => fillNameFilter(run, node)),
+  );
   for (let period = 0; period < PERIODS_MAX && rising.length > 0; period++) {
     await runPeriod(run, period);
     // The probe stops each event loop for longer than the servers' own garbage collections do.
@@ -54,6 +60,22 @@ export async function expectNoLeak(run: Run): Promise<void> {
       `${machine.name} leaks under load: ${values.map(inKb).join(", ")} kB`,
     );
   }
+}
+
+/**
+ * Makes the node build its Bloom filter of key names, which it lacks after a restart or many
+ * evictions. Without the filter, each lookup of a missing key adds a record to the cache. With many
+ * keys, that growth would outlast the periods.
+ */
+async function fillNameFilter(run: Run, node: Machine): Promise<void> {
+  const client = new Client(run, node);
+  const lookups = Number(await client.call("DBSIZE")) * LOOKUPS_PER_KEY;
+  for (let done = 0; done < lookups; done += LOOKUPS_PER_PIPELINE) {
+    await client.pipeline(
+      Array.from({ length: LOOKUPS_PER_PIPELINE }, (_, i) => ["GET", `missing:${done + i}`]),
+    );
+  }
+  client.close();
 }
 
 /**
