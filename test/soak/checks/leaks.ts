@@ -71,9 +71,10 @@ async function fillNameFilter(run: Run, node: Machine): Promise<void> {
   const client = new Client(run, node);
   const lookups = Number(await client.call("DBSIZE")) * LOOKUPS_PER_KEY;
   for (let done = 0; done < lookups; done += LOOKUPS_PER_PIPELINE) {
-    await client.pipeline(
+    const replies = await client.pipeline(
       Array.from({ length: LOOKUPS_PER_PIPELINE }, (_, i) => ["GET", `missing:${done + i}`]),
     );
+    if (replies === undefined) break;
   }
   client.close();
 }
