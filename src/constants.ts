@@ -7,7 +7,7 @@ import { assert } from "./base/assert.ts";
 export const REDIS_VERSION = "8.8.0";
 /** The version that scripts read before version 6 of the state machine. */
 export const REDIS_VERSION_BEFORE = "7.2.0";
-export const BALSA_VERSION = "0.9.0";
+export const BALSA_VERSION = "0.10.0";
 
 /** The ACL user of a connection that has not named one. */
 export const DEFAULT_USER_NAME = "default";

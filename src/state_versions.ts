@@ -20,7 +20,7 @@
 /** The version of a log that has never raised it. Release 0.1.0 knows versions 1 to 4. */
 export const STATE_VERSION_FIRST: number = 1;
 /** The newest version that this release knows. Since 0.3.0, each release adds one version. */
-export const STATE_VERSION_NEWEST: number = 13;
+export const STATE_VERSION_NEWEST: number = 14;
 
 /** Each change of behaviour, with the version that introduced it. */
 export const SINCE = {
@@ -301,4 +301,5 @@ export const SINCE = {
   aclUtf8: 13,
   /** A key or field lives through the millisecond of its expiry time. */
   lastMillisecond: 13,
+  // Version 14, in release 0.10.0.
 } as const;

@@ -19,6 +19,7 @@ export const RELEASES: readonly Release[] = [
   { name: "0.6.0", commit: "8cdd85e", stateVersion: 10 },
   { name: "0.7.0", commit: "61022b9", stateVersion: 11 },
   { name: "0.8.0", commit: "737ea42", stateVersion: 12 },
+  { name: "0.9.0", commit: "2e06bad", stateVersion: 13 },
 ];
 
 /** The only release that stored elements in rows. */
