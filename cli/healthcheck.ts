@@ -4,10 +4,11 @@ import process from "node:process";
 import { setTimeout as delay } from "node:timers/promises";
 import { ErrorReply } from "../src/resp/reply.ts";
 import { readPemBlocks } from "../src/runtime/text_file.ts";
+import { connectTls, type TlsDial } from "../src/sockets/tls.ts";
 import { RespClient } from "./client/resp_client.ts";
 import { flagHelp, parseCommandLine } from "./flags.ts";
 import { clientHost } from "./peer_address.ts";
-import { SERVE_FLAGS } from "./serve/flags.ts";
+import { HTTP_PORT_DEFAULT, SERVE_FLAGS } from "./serve/flags.ts";
 import { recordedVolume } from "./serve/image_volume.ts";
 import { type Listeners, recordedListeners } from "./serve/listeners_file.ts";
 import { isLoading, isRunning } from "./serve/loading.ts";
@@ -117,12 +118,13 @@ function findNode(args: readonly string[]): { data: string; listeners: Listeners
     environment: process.env,
     readFile: (path) => readFileSync(path),
   });
-  const httpPort = settings["http-port"];
+  const httpPort = settings["http-port"] ?? HTTP_PORT_DEFAULT;
   const listeners = recordedListeners(dataDirectoryIn(settings.data)) ?? {
     host: settings.host,
     port: settings.port || undefined,
     httpPort: httpPort === "auto" ? undefined : httpPort || undefined,
     tlsPort: settings["tls-port"] || undefined,
+    httpsPort: settings["https-port"] || undefined,
     certFile: settings["tls-cert-file"],
     keyFile: settings["tls-key-file"],
   };
@@ -131,16 +133,19 @@ function findNode(args: readonly string[]): { data: string; listeners: Listeners
 
 /** Tries TLS last, because the node's certificate may not be valid for a client. */
 async function probe(listeners: Listeners): Promise<void> {
-  const { port, socket, httpPort, tlsPort, certFile, keyFile } = listeners;
+  const { port, socket, httpPort, tlsPort, httpsPort, certFile, keyFile } = listeners;
   const host = clientHost(listeners.host);
   if (port !== undefined) return await ping(await RespClient.connect(host, port));
   if (socket !== undefined) return await ping(await RespClient.connectToSocket(socket));
   if (httpPort !== undefined) return await getHealth(host, httpPort);
-  if (tlsPort === undefined) throw new Error("the node's ports are unknown: set --data");
   const cert = certFile ? readPemBlocks(certFile, "CERTIFICATE") : undefined;
   const key = keyFile ? readPemBlocks(keyFile, "PRIVATE KEY") : undefined;
   // No secret is sent, so the server's identity does not matter.
-  await ping(await RespClient.connect(host, tlsPort, { cert, key, verifies: "nothing" }));
+  if (tlsPort !== undefined) {
+    return await ping(await RespClient.connect(host, tlsPort, { cert, key, verifies: "nothing" }));
+  }
+  if (httpsPort === undefined) throw new Error("the node's ports are unknown: set --data");
+  await getHealthByTls({ host, port: httpsPort, cert, key, verifies: "nothing" });
 }
 
 async function ping(client: RespClient): Promise<void> {
@@ -159,5 +164,18 @@ function getHealth(host: string, port: number): Promise<void> {
       if (statusCode === 200) resolve();
       else reject(new Error(`GET /health returned ${statusCode}`));
     }).on("error", reject);
+  });
+}
+
+function getHealthByTls(dial: TlsDial): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const socket = connectTls(dial, TIMEOUT_MS);
+    socket.on("error", reject);
+    socket.on("data", (chunk) => {
+      const [status] = String(chunk).split("\r\n");
+      if (status.startsWith("HTTP/1.1 200")) resolve();
+      else reject(new Error(`GET /health returned ${status}`));
+    });
+    socket.write("GET /health HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n");
   });
 }

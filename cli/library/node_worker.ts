@@ -63,7 +63,10 @@ async function run(task: NodeTask): Promise<void> {
     environment,
     readFile: (path) => readFileSync(path),
   });
-  const { config, volume, warnings } = await configureNode(settings, { environment });
+  const { config, volume, warnings } = await configureNode(settings, {
+    environment,
+    isLibrary: true,
+  });
   if (volume.toImport !== undefined) {
     throw new Error(`${volume.path} has the data of a redis-server: load them with balsa import`);
   }

@@ -24,10 +24,14 @@ export function listenerLines(
   >,
 ): string[] {
   const resp = server.respAddress;
-  const http = server.httpAddress;
+  const { httpAddress } = server;
+  const http = config.isHttpForProbes ? undefined : httpAddress;
   const isClear = config.port !== "off";
   const lines = isClear ? [`RESP on ${hostPort(resp.host, resp.port)}`] : [];
-  if (http !== undefined) lines.push(`HTTP on http://${hostPort(http.host, http.port)}`);
+  if (httpAddress !== undefined) {
+    const what = config.isHttpForProbes ? "only /health and /ready" : "HTTP";
+    lines.push(`${what} on http://${hostPort(httpAddress.host, httpAddress.port)}`);
+  }
   const { tlsAddress: tls, httpsAddress: https } = server;
   if (tls !== undefined) lines.push(`RESP with TLS on ${hostPort(tls.host, tls.port)}`);
   if (https !== undefined) lines.push(`HTTPS on https://${hostPort(https.host, https.port)}`);
@@ -47,7 +51,8 @@ export function listenerLines(
     ? `-h ${clientHost(resp.host)} -p ${resp.port}${tlsFlags}`
     : `-s ${utf8Decode(socket ?? "")}`;
   const client = `redis-cli ${target}${auth}`;
-  lines.push("", `  ${client} SET hello world`);
+  lines.push("");
+  if (isClear || tls !== undefined || socket) lines.push(`  ${client} SET hello world`);
   if (http !== undefined) {
     const bearer = config.token === "" ? "" : "-H 'Authorization: Bearer TOKEN' ";
     lines.push(`  curl ${bearer}http://${hostPort(clientHost(http.host), http.port)}/get/hello`);

@@ -4,7 +4,7 @@ import type { ServeConfig, SourceTls, TlsConfig } from "../../src/server/config.
 import { isWildcard } from "../../src/base/wildcard.ts";
 import { memoryBytes, valueBytesMax } from "../../src/runtime/memory.ts";
 import type { Settings } from "../flags.ts";
-import { SERVE_FLAGS } from "./flags.ts";
+import { HTTP_PORT_DEFAULT, SERVE_FLAGS } from "./flags.ts";
 import { givenParameters } from "./parameter_flags.ts";
 import { hostOf, isLoopback, parseAddress } from "../peer_address.ts";
 import { UsageError } from "../usage_error.ts";
@@ -18,10 +18,14 @@ const PORT_MAX = 65_535;
 const PEER_PORT_OFFSET = 10_000;
 const MIB = 1024 * 1024;
 
-/** Converts the settings to the server's configuration. Throws UsageError if they conflict. */
+/**
+ * Converts the settings to the server's configuration. Throws UsageError if they conflict.
+ * `isLibrary`: the ports 0 and auto ask for free ports, and were not chosen by the user.
+ */
 export function serveConfig(
   given: Settings<typeof SERVE_FLAGS>,
   warn: (warning: string) => void = () => {},
+  isLibrary = false,
 ): ServeConfig {
   const settings = { ...given, host: boundAddresses(given.host).main };
   const { password } = settings;
@@ -30,7 +34,10 @@ export function serveConfig(
   const policy = tls || followsByTls(settings)
     ? tlsPolicy(givenParameters(settings), warn)
     : undefined;
-  const port = clearPort(settings.port, tls);
+  const port = isPlainRespOff(settings, isLibrary) ? "off" : settings.port;
+  const isHttpOpened = settings["http-port"] !== undefined &&
+    !(isLibrary && settings["http-port"] === "auto");
+  const plainHttp = settings["plain-http"] ?? (port !== "off" || isHttpOpened ? "all" : "probes");
   const totalBytes = Math.min(memoryBytes(), (settings["memory-mb"] ?? Infinity) * MIB);
   const memory = planMemory(totalBytes, valueBytesMax(), {
     cacheMb: settings["cache-mb"],
@@ -40,8 +47,9 @@ export function serveConfig(
     dataDirectory: resolve(settings.data),
     host: settings.host,
     port,
-    httpPort: httpPort(settings["http-port"]),
-    peerPort: settings["peer-port"] ?? defaultPeerPort(port === "off" ? tls!.port : port),
+    httpPort: httpPort(settings["http-port"] ?? HTTP_PORT_DEFAULT),
+    isHttpForProbes: plainHttp === "probes",
+    peerPort: settings["peer-port"] ?? defaultPeerPort(port === "off" ? tls?.port ?? 0 : port),
     tls: tls && { ...tls, policy },
     sourceTls: tls === undefined && followsByTls(settings)
       ? { ...sourceTls(settings), policy }
@@ -97,9 +105,14 @@ function httpPort(port: number | "auto"): number | "off" {
   return port === 0 ? "off" : port;
 }
 
-/** The plaintext RESP port. As in Redis, 0 turns it off if there is a TLS port. */
-function clearPort(port: number, tls: TlsConfig | undefined): number | "off" {
-  return port === 0 && tls !== undefined && tls.port !== "off" ? "off" : port;
+/** Whether the plaintext RESP port is off. As in Redis, 0 means that if clients have another way in. */
+function isPlainRespOff(
+  settings: Settings<typeof SERVE_FLAGS>,
+  isLibrary: boolean,
+): boolean {
+  if (settings.port !== 0) return false;
+  if (settings["tls-port"]) return true;
+  return !isLibrary && Boolean(settings["https-port"] || givenParameters(settings).unixsocket);
 }
 
 const TLS_FILES = ["tls-cert-file", "tls-key-file", "tls-ca-cert-file"] as const;

@@ -21,6 +21,8 @@ import { allowsEmptyPassword, bitnamiWarnings, disabledCommands } from "../redis
 export interface Caller {
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly isRedisServer?: boolean;
+  /** Whether `startBalsa` runs the node in a thread of another program. */
+  readonly isLibrary?: boolean;
   /** Whether the data directory may have unrelated files. */
   readonly isVolume?: boolean;
   /** The configuration file of the first argument; "-" is standard input. */
@@ -38,7 +40,7 @@ export interface ConfiguredNode {
 /** Completes a node's configuration with its parameters, users and files. Throws UsageError. */
 export async function configureNode(
   settings: Settings<typeof SERVE_FLAGS>,
-  { environment, isRedisServer = false, isVolume = false, redisFile }: Caller,
+  { environment, isRedisServer = false, isLibrary = false, isVolume = false, redisFile }: Caller,
 ): Promise<ConfiguredNode> {
   const file = redisFile === "-" ? undefined : settings.config;
   const parameters = givenParameters(settings);
@@ -49,7 +51,7 @@ export async function configureNode(
   const volume = examineVolume(settings.data, settings, isVolume || redisFile !== undefined);
   const isSocketOnly = isRedisServer && settings.port === 0 && !settings["tls-port"] &&
     Boolean(parameters.unixsocket);
-  const hasPorts = !isSocketOnly || settings["http-port"];
+  const hasPorts = !isSocketOnly || settings["http-port"] || settings["https-port"];
   const { main, others, isIpv6Only } = boundAddresses(
     hasPorts ? settings.host : SERVE_FLAGS.host.default,
   );
@@ -82,15 +84,18 @@ export async function configureNode(
     ...disabledCommands(environment),
   ];
   const config: ServeConfig = {
-    ...serveConfig({
-      ...settings,
-      ...(isRedisServer || redisFile !== undefined) && unusedTlsFiles(settings, warnings),
-      host,
-      insecure,
-      password: declared.password,
-      data: volume.dataDirectory,
-    }, (warning) => warnings.push(warning)),
-    ...(isSocketOnly && { port: "off" }),
+    ...serveConfig(
+      {
+        ...settings,
+        ...(isRedisServer || redisFile !== undefined) && unusedTlsFiles(settings, warnings),
+        host,
+        insecure,
+        password: declared.password,
+        data: volume.dataDirectory,
+      },
+      (warning) => warnings.push(warning),
+      isLibrary,
+    ),
     passwordAlias: given.alias,
     otherHosts,
     isIpv6Only,

@@ -5,6 +5,8 @@ import * as kinds from "../value_kinds.ts";
 
 /** More voters make a cluster slower, not safer. */
 export const VOTERS_MAX = 9;
+/** Not a default of the table, because a port that is given also opens plain HTTP. */
+export const HTTP_PORT_DEFAULT = 8080;
 
 /**
  * The flags of `balsa serve`. The parser, help, environment variables and file keys all use this
@@ -31,12 +33,17 @@ export const SERVE_FLAGS = {
   port: {
     kind: kinds.port(),
     default: 6379,
-    help: "RESP port; 0 = any free port, or off with --tls-port",
+    help: "RESP port; 0 = off beside TLS or a Unix socket, else any",
   },
   "http-port": {
     kind: kinds.portOrAuto(),
-    default: 8080,
     help: "HTTP port; 0 = off, auto = any free port",
+    defaultText: `${HTTP_PORT_DEFAULT}`,
+  },
+  "plain-http": {
+    kind: kinds.choice("all", "probes"),
+    help: "what the HTTP port serves",
+    defaultText: "all, or probes if --port is off",
   },
   "peer-port": {
     kind: kinds.port(),
@@ -315,6 +322,7 @@ export const SERVE_FLAG_GROUPS: Readonly<Record<string, readonly (keyof typeof S
   ],
   "HTTP and the console": [
     "http-port",
+    "plain-http",
     "cors-origin",
     "http-host-names",
     "trusted-proxies",

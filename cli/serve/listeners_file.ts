@@ -11,6 +11,7 @@ const LISTENERS = v.object({
   socket: v.optional(v.string()),
   httpPort: v.optional(v.number()),
   tlsPort: v.optional(v.number()),
+  httpsPort: v.optional(v.number()),
   /** The node's certificate, if its clients need one. */
   certFile: v.optional(v.string()),
   keyFile: v.optional(v.string()),
@@ -31,6 +32,7 @@ export function recordListeners(config: ServeConfig, server: RunningServer): () 
     socket: config.parameters?.unixsocket || undefined,
     httpPort: server.httpAddress?.port,
     tlsPort: server.tlsAddress?.port,
+    httpsPort: server.httpsAddress?.port,
     ...(tls?.authClients === "yes" && { certFile: tls.certFile, keyFile: tls.keyFile }),
   };
   const path = join(config.dataDirectory, NAME);

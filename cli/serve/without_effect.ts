@@ -35,6 +35,11 @@ const DEPENDENT: readonly {
     reason: "HTTP is off",
   },
   {
+    names: /^plain-http$/,
+    isMet: (settings) => settings["http-port"] !== 0,
+    reason: "the HTTP port is off",
+  },
+  {
     names: /^tls-auth-clients$/,
     isMet: (settings) =>
       Boolean(settings["tls-port"] || settings["https-port"]) ||

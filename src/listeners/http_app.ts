@@ -32,10 +32,14 @@ import type { HttpRequest } from "./http/protocol/request_body.ts";
 import type { HttpResponse } from "./http/protocol/response.ts";
 import { tenantRouteOf, tenantRoutes } from "./http/tenant_routes.ts";
 import { type HttpExecutor, HttpProblem, INTERNAL_ERROR } from "./http/types.ts";
-import { guardOf } from "./http/route_access.ts";
+import { guardOf, ROUTE_ACCESS } from "./http/route_access.ts";
 import { type HttpOptions, type HttpParts, httpParts } from "./http_parts.ts";
 
 const ROUTE_METHODS: readonly string[] = [...PATH_METHODS, "PATCH", "DELETE"];
+const ONLY_PROBES = new HttpProblem(
+  403,
+  "ERR this port serves only /health and /ready: use --https-port, or start with --plain-http all",
+);
 
 /**
  * The HTTP interface of a node: a Hono application, served by the socket reader. It is compatible
@@ -111,6 +115,12 @@ export class HttpApp {
       () => this.#finish(this.#internalError(request)),
     );
   };
+
+  /** As `answer`, for a port that serves only the routes that need no token. */
+  readonly answerProbe = (request: HttpRequest): HttpResponse | Promise<HttpResponse> =>
+    ROUTE_ACCESS[routePathOf(request.target)]?.command === "public"
+      ? this.answer(request)
+      : this.#counted(this.#parts.responses.refusal(ONLY_PROBES));
 
   /** Ends all event streams. Resolves when all earlier requests are answered. */
   stop(): Promise<void> {

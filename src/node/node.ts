@@ -205,10 +205,7 @@ export class Node implements RunningServer {
     const outside = systemFor(config, () => this.#certificates!.material, unknownPeersMax);
     const backups = config.backup && openBackups(config.backup, storage.directory.path);
     const certificate = () => this.#certificates?.facts;
-    const consolePorts = () =>
-      config.hasConsole
-        ? { httpPort: this.httpAddress?.port, httpsPort: this.httpsAddress?.port }
-        : undefined;
+    const consolePorts = () => config.hasConsole ? this.#httpPorts : undefined;
     const { ops, directory } = storage;
     const heavy = this.#heavy = new HeavyEntry(directory.path, ops, logger);
     const onWork = (lastedMs: number) => heavy.working(lastedMs);
@@ -284,6 +281,12 @@ export class Node implements RunningServer {
   get httpsAddress(): ListenAddress | undefined {
     const isOn = (this.#config.tls?.httpPort ?? "off") !== "off";
     return isOn ? this.#addressOf(this.#http?.ports.at(-1)) : undefined;
+  }
+
+  /** The ports that serve commands and the console. */
+  get #httpPorts(): { readonly httpPort?: number; readonly httpsPort?: number } {
+    const httpPort = this.#config.isHttpForProbes ? undefined : this.httpAddress?.port;
+    return { httpPort, httpsPort: this.httpsAddress?.port };
   }
 
   get tlsAddress(): ListenAddress | undefined {
@@ -731,7 +734,7 @@ export class Node implements RunningServer {
       log: this.#storage.log,
       sqlite: this.#files.driver,
       respPort: this.respAddress.port,
-      httpPorts: () => ({ httpPort: this.httpAddress?.port, httpsPort: this.httpsAddress?.port }),
+      httpPorts: () => this.#httpPorts,
       tenantCount: () => this.#storage.metadata.tenants.size,
       startedMs: this.#bornMs,
       limits: this.#limits,

@@ -84,10 +84,12 @@ export interface ServeConfig {
   /** Whether "::" among those addresses takes no IPv4 clients. */
   readonly isIpv6Only?: boolean;
   readonly renamedCommands?: RenamedCommands;
-  /** Port for RESP; 0 picks a free one. May be "off" if there is a TLS port. */
+  /** Port for RESP; 0 picks a free one. May be "off" if clients have another way in. */
   readonly port: number | "off";
   /** Port for HTTP, or "off"; 0 picks a free one. */
   readonly httpPort: number | "off";
+  /** Whether that port serves only /health and /ready. */
+  readonly isHttpForProbes?: boolean;
   /** Port for other nodes; 0 picks a free one. */
   readonly peerPort: number;
   /** Absent without TLS. */

@@ -88,7 +88,7 @@ describe("parseCommandLine", () => {
       "what Kubernetes sets for a service balsa-http",
       { environment: { BALSA_HTTP_PORT: "tcp://10.0.0.1:80" } },
       "http-port",
-      8080,
+      undefined,
     ],
   ];
   for (const [name, given, flag, value] of ACCEPTED) {

@@ -197,9 +197,11 @@ export async function startBalsa(options: BalsaOptions = {}): Promise<Server> {
     const peerPort = await freePort();
     const words = [...(options.wrapper ?? []), ...command, "serve", "--data", data];
     if (!options.args?.includes("--port")) {
-      // Beside a port for TLS, 0 turns the other one off.
-      const isSecure = options.args?.includes("--tls-port");
-      words.push("--port", isSecure ? String(await freePort()) : await anyPort());
+      // Beside a port for TLS or a Unix socket, 0 turns this port off.
+      const mayBeOff = options.args?.some((arg) =>
+        /^--(tls-port|https-port|unixsocket|config|include)/.test(arg)
+      );
+      words.push("--port", mayBeOff ? String(await freePort()) : await anyPort());
     }
     if (!options.args?.includes("--http-port")) words.push("--http-port", String(httpPort));
     if (!options.args?.includes("--peer-port")) words.push("--peer-port", String(peerPort));

@@ -133,8 +133,9 @@ export class HttpGateway {
 
   /** Rejects with a ListenError. */
   async listen({ port, tls }: HttpPort): Promise<void> {
-    const { config: { host }, core, otherHosts, scheduler, connections } = this.#options;
-    const { answer } = this.#app;
+    const { config: { host, isHttpForProbes }, core, otherHosts, scheduler, connections } =
+      this.#options;
+    const answer = isHttpForProbes && tls === undefined ? this.#app.answerProbe : this.#app.answer;
     const dismisses: HttpApp["dismisses"] = (request) =>
       core.group?.isDraining || this.#app.dismisses(request);
     this.#servers.push(

@@ -55,8 +55,24 @@ describe("serveConfig", () => {
     const only = configOf("--port", "0", "--tls-port", "7000", ...pair);
     expect(only).toMatchObject({ port: "off", peerPort: 17000, tls: { port: 7000 } });
     expect(configOf("--tls-port", "0").tls).toBeUndefined();
-    expect(configOf("--port", "0", "--https-port", "8443", ...pair)).toMatchObject({ port: 0 });
+    expect(configOf("--port", "0", "--https-port", "8443", ...pair)).toMatchObject({ port: "off" });
   });
+
+  const PLAIN_HTTP: [string, boolean][] = [
+    ["--tls-port 7000", false],
+    ["--tls-port 7000 --plain-http probes", true],
+    ["--port 0 --tls-port 7000", true],
+    ["--port 0 --https-port 7000", true],
+    ["--port 0 --tls-port 7000 --http-port 8080", false],
+    ["--port 0 --tls-port 7000 --plain-http all", false],
+    ["--port 0 --tls-port 7000 --http-port 8080 --plain-http probes", true],
+  ];
+  for (const [line, isHttpForProbes] of PLAIN_HTTP) {
+    test(`with ${line}, plain HTTP serves ${isHttpForProbes ? "the probes" : "all"}`, () => {
+      const args = `${line} --tls-cert-file a.pem --tls-key-file a.key`.split(" ");
+      expect(configOf(...args)).toMatchObject({ httpPort: 8080, isHttpForProbes });
+    });
+  }
 
   test("a DNS server is given by its address", () => {
     expect(configOf("--dns-server", "::1").dnsServers).toEqual(["[::1]:53"]);
