@@ -268,3 +268,6 @@ assert(PIECE_BYTES * 2 <= BATCH_BYTES_MAX, "a piece leaves space in its entry");
 assert(BATCH_BYTES_MAX * 2 < UNCOMMITTED_BYTES_MAX, "entries fit in the uncommitted window");
 assert(COMMAND_BYTES_MAX < REQUEST_BYTES_MAX, "what may be written may be received");
 assert(REQUEST_BYTES_MAX <= BULK_BYTES_MAX, "a held request is no larger than a bulk may be");
+
+/** The file that a data directory has while its node knows that it was removed. */
+export const REMOVED_MARKER = "removed";

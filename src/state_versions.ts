@@ -302,4 +302,6 @@ export const SINCE = {
   /** A key or field lives through the millisecond of its expiry time. */
   lastMillisecond: 13,
   // Version 14, in release 0.10.0.
+  /** Members without a cluster secret share a key. */
+  memberKeys: 14,
 } as const;

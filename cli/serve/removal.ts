@@ -1,16 +1,16 @@
 // A marker file tells `balsa healthcheck` that the node was removed, because the health check has
-// no password with which to ask the node.
+// no password with which to ask the node. The node itself reads the file when it starts, so that it
+// serves no data even if it cannot reach its former cluster.
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-
-const NAME = "removed";
+import { REMOVED_MARKER } from "../../src/constants.ts";
 
 /** Records whether the node in this data directory is a member of its cluster. */
 export function recordMembership(dataDirectory: string, isMember: boolean): void {
   if (wasRemoved(dataDirectory) !== isMember) return;
   try {
-    if (isMember) rmSync(join(dataDirectory, NAME));
-    else writeFileSync(join(dataDirectory, NAME), "", { mode: 0o600 });
+    if (isMember) rmSync(join(dataDirectory, REMOVED_MARKER));
+    else writeFileSync(join(dataDirectory, REMOVED_MARKER), "", { mode: 0o600 });
   } catch {
     // Ignore the error, because a node must run on a full disk. Its log and GET /ready still report
     // the removal.
@@ -19,5 +19,5 @@ export function recordMembership(dataDirectory: string, isMember: boolean): void
 
 /** Whether the node in this data directory knows that it was removed. */
 export function wasRemoved(dataDirectory: string): boolean {
-  return existsSync(join(dataDirectory, NAME));
+  return existsSync(join(dataDirectory, REMOVED_MARKER));
 }

@@ -179,6 +179,10 @@ export class NodeCore {
       fatal,
       snapshotIdleMs: options.snapshotIdleMs,
       stateVersion: options.stateVersion,
+      users: () => {
+        const access = this.connections?.access;
+        return access?.names.map((name) => access.user(name)!);
+      },
       withHealth,
       verify: () => this.#verifier!.start(),
       backupHold,

@@ -38,8 +38,8 @@ export interface ConnectionOptions {
   readonly clock: Clock;
   readonly entropy: Entropy;
   readonly local: () => PeerIdentity;
-  /** Secrets of which a peer must prove one. When this node dials, it proves the first. */
-  readonly secrets: readonly string[];
+  /** The secrets of which a peer that dials must prove one. */
+  readonly accepts: (remote: PeerIdentity, purpose: Purpose) => readonly string[];
   readonly payloadBytesMax: number;
   /** Whether peers without TLS are refused. */
   readonly isTlsRequired: boolean;
@@ -121,6 +121,8 @@ export class PeerConnection {
   /** The node that the dialer wants to reach; 0: any node. */
   #toNodeId = 0;
   #challenge: Challenge | undefined;
+  /** The secret that the dialer proves. */
+  #secret = "";
 
   private constructor(socket: PeerSocket, dialed: boolean, options: ConnectionOptions) {
     this.dialed = dialed;
@@ -145,9 +147,10 @@ export class PeerConnection {
   static dial(
     socket: PeerSocket,
     to: { readonly nodeId: number; readonly purpose: Purpose; readonly address?: string },
-    options: ConnectionOptions,
+    options: ConnectionOptions & { readonly secret: string },
   ): PeerConnection {
     const connection = new PeerConnection(socket, true, options);
+    connection.#secret = options.secret;
     connection.purpose = to.purpose;
     connection.dialedAddress = to.address;
     connection.#hello = encodeIntroduction({
@@ -269,7 +272,7 @@ export class PeerConnection {
 
   #takeChallenge(payload: Buffer): void {
     this.#challenge = parseChallenge(payload);
-    const proof = dialerProof(this.#options.secrets[0], this.#transcript);
+    const proof = dialerProof(this.#secret, this.#transcript);
     this.#state = "welcome";
     this.#write(FRAME.proof, encodeJson({ proof }));
   }
@@ -277,7 +280,7 @@ export class PeerConnection {
   #takeProof(payload: Buffer): void {
     const toNodeId = this.#toNodeId;
     const given = parseProof(payload).proof;
-    const secret = this.#options.secrets.find((each) =>
+    const secret = this.#options.accepts(this.remote, this.purpose).find((each) =>
       sameProof(given, dialerProof(each, this.#transcript))
     );
     if (secret === undefined) throw new HandshakeError(WRONG_SECRET);
@@ -293,7 +296,7 @@ export class PeerConnection {
   }
 
   #takeWelcome(payload: Buffer): void {
-    const remote = provenIdentity(this.#options.secrets[0], this.#transcript, payload);
+    const remote = provenIdentity(this.#secret, this.#transcript, payload);
     if (remote === undefined) throw new HandshakeError(WRONG_SECRET);
     this.remote = remote;
     const reason = this.#options.refuse(remote, this.purpose);
@@ -328,7 +331,8 @@ export class PeerConnection {
 function explainRefusal(reason: string): string {
   if (reason === NOT_A_MEMBER) return REMOVED;
   if (reason === WRONG_SECRET) {
-    return `the peer refused this node: ${reason} (set the same --cluster-secret on all nodes)`;
+    return `the peer refused this node: ${reason} (set the same --cluster-secret on all nodes. ` +
+      "Local nodes without one need the same --password)";
   }
   return `the peer refused this node: ${reason}`;
 }

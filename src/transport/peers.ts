@@ -1,13 +1,13 @@
 import type { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../base/clock.ts";
-import { type Entropy, randomFraction } from "../base/entropy.ts";
+import { type Entropy, randomFraction, randomHex } from "../base/entropy.ts";
 import { messageOf } from "../base/errors.ts";
 import type { LogFields, Logger } from "../base/log.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
 import { SINCE } from "../state_versions.ts";
 import { MemberLink, type Priority, type Transfer } from "./member_link.ts";
 import { FRAME, type Frame } from "./frame.ts";
-import type { PeerIdentity, Purpose } from "./handshake.ts";
+import { NONCE_BYTES, type PeerIdentity, type Purpose } from "./handshake.ts";
 import { splitAddress } from "./address.ts";
 import { type Net, type PeerListener, type PeerSocket, UNKNOWN_PEERS_MAX } from "./net.ts";
 import {
@@ -27,8 +27,11 @@ export interface PeersOptions {
   readonly host: string;
   /** 0 picks a free port. */
   readonly port: number;
-  /** The cluster's secret; while it is being changed, the former secret follows. */
-  readonly secrets: readonly string[];
+  readonly secrets: {
+    /** The secrets that this node tries, in order, when it dials. */
+    offered(): readonly string[];
+    readonly accepted: ConnectionOptions["accepts"];
+  };
   readonly payloadBytesMax: number;
   readonly logger: Logger;
   readonly local: () => PeerIdentity;
@@ -311,7 +314,7 @@ export class Peers {
   }
 
   /**
-   * Opens a connection. Retries with the former secret if the peer refuses the current one, and in
+   * Opens a connection. Retries with the next of `secrets` if the peer refuses the first, and in
    * plaintext (`isClear`) if TLS fails and is optional.
    */
   #dial(
@@ -319,10 +322,12 @@ export class Peers {
     to: { readonly nodeId: number; readonly purpose: Purpose },
     options: ConnectionOptions,
     isClear = false,
+    secrets = this.#options.secrets.offered(),
   ): void {
     const { net } = this.#options;
     const socket = net.connect(splitAddress(address), isClear);
-    const others = options.secrets.slice(1);
+    // A node without any secret still dials, so that the refusal tells it what is missing.
+    const [secret = randomHex(this.#options.entropy, NONCE_BYTES), ...others] = secrets;
     const closed = (connection: PeerConnection, reason: string) => {
       const isTls = connection.mayHaveFailedByTls(reason);
       const why = isTls && reason === "" ? TLS_ENDED : reason;
@@ -333,10 +338,11 @@ export class Peers {
       if (isClearNext) {
         this.#warn("TLS with a node failed: continuing in plaintext", { address, reason: why });
       }
-      const secrets = isNextTried ? others : options.secrets;
-      this.#dial(address, to, { ...options, secrets }, isClear || isClearNext);
+      this.#dial(address, to, options, isClear || isClearNext, isNextTried ? others : secrets);
     };
-    this.#connections.add(PeerConnection.dial(socket, { ...to, address }, { ...options, closed }));
+    this.#connections.add(
+      PeerConnection.dial(socket, { ...to, address }, { ...options, secret, closed }),
+    );
   }
 
   #accept(socket: PeerSocket): void {
@@ -360,7 +366,7 @@ export class Peers {
       clock,
       entropy,
       local,
-      secrets,
+      accepts: (remote, purpose) => secrets.accepted(remote, purpose),
       payloadBytesMax,
       isTlsRequired: net.tls === "required",
       refuse: (remote, purpose) => this.#refuse(remote, purpose),

@@ -21,7 +21,7 @@ test("a peer is heard as soon as something of a frame has come, however long the
     local: () => {
       throw new Error("nobody asks");
     },
-    secrets: ["secret"],
+    accepts: () => ["secret"],
     payloadBytesMax: 1024,
     isTlsRequired: false,
     refuse: () => undefined,

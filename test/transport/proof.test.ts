@@ -37,7 +37,8 @@ function handshake(change: Change): { connections: PeerConnection[]; reasons: st
   const optionsOf = (id: number) => ({
     ...SYSTEM,
     local: () => identityOf(id),
-    secrets: ["secret"],
+    secret: "secret",
+    accepts: () => ["secret"],
     payloadBytesMax: 4096,
     isTlsRequired: false,
     refuse: () => undefined,

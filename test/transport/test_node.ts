@@ -29,7 +29,7 @@ export class TestNode {
       ...outside,
       host: "127.0.0.1",
       port,
-      secrets: secret.split(","),
+      secrets: { offered: () => secret.split(","), accepted: () => secret.split(",") },
       payloadBytesMax: 1024 * 1024,
       logger,
       local: () => this.identity,

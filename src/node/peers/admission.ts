@@ -81,6 +81,18 @@ export class PeerAdmission {
     return reason;
   }
 
+  /**
+   * Whether a peer may be a member or a shard of 0.9.0, which proves nothing without a cluster
+   * secret. A node that wants to join never is. Without arguments: whether any peer may be.
+   */
+  mayBeOld(remote?: PeerIdentity, purpose?: Purpose): boolean {
+    const { ops, log } = this.#options.storage;
+    if (ops.applied.version >= SINCE.memberKeys) return false;
+    if (remote === undefined) return true;
+    if (purpose === "shard") return ops.shards.isSharded;
+    return remote.clusterId === log.identity?.clusterId;
+  }
+
   /** Returns the reason for a refusal if the node's release is too old to apply the log. */
   #isTooOld({ knows }: PeerIdentity): string | undefined {
     const { version } = this.#options.storage.ops.applied;

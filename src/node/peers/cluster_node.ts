@@ -12,6 +12,7 @@ import type { ServeConfig } from "../../server/config.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
+import type { User } from "../../storage/metadata/users.ts";
 import { reachableAt } from "../../transport/address.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
@@ -39,6 +40,7 @@ import { PeerTimes } from "./peer_times.ts";
 import { answerRequests, PeerRequests } from "./requests.ts";
 import { PeerRouter } from "./router.ts";
 import { MemberSearch } from "./search.ts";
+import { PeerSecrets } from "./secrets.ts";
 import { PeerShardLinks } from "./shard_links.ts";
 import { INPUT_FACTOR, type MemoryBudget, OUTPUT_FACTOR } from "../../server/memory/budget.ts";
 
@@ -66,6 +68,8 @@ export interface ClusterNodeOptions {
   readonly snapshotIdleMs?: number;
   /** The newest state machine version that this node supports. Default: that of its release. */
   readonly stateVersion?: number;
+  /** The cluster's users, once the Raft group runs. */
+  readonly users?: () => readonly User[] | undefined;
   /** Adds the backup and the problems to a status. */
   readonly withHealth: (status: ClusterStatus) => ClusterStatus;
   /** Begins a verification on this leader, and returns its index. */
@@ -102,6 +106,7 @@ export class ClusterNode {
   readonly #memory: PeerMemory;
   readonly #forks: Forks;
   readonly #admission: PeerAdmission;
+  readonly #secrets: PeerSecrets;
   readonly #members: Members;
   readonly #answers: RequestAnswers;
   readonly #search: MemberSearch;
@@ -196,6 +201,14 @@ export class ClusterNode {
       group,
       guard,
     });
+    this.#secrets = new PeerSecrets({
+      config,
+      disk: storage.disk,
+      directory: storage.directory.path,
+      // The rest of the log may set a password.
+      users: () => this.#group?.isReplaying ? [] : options.users?.(),
+      mayBeOld: (remote, purpose) => this.#admission.mayBeOld(remote, purpose),
+    });
     this.#members = new Members({
       config,
       storage,
@@ -215,6 +228,8 @@ export class ClusterNode {
     });
     this.#peers = this.#makePeers(config.peerPort);
     this.#addRoutes();
+    const nodeId = () => this.#admission.identity().nodeId;
+    this.#secrets.share(this.router, { entropy: outside.entropy, nodeId, guard });
   }
 
   /** Registers the messages that this node exchanges even before its Raft group runs. */
@@ -472,7 +487,7 @@ export class ClusterNode {
       ...this.#outside,
       host: this.#config.peerHost,
       port,
-      secrets: this.#config.clusterSecrets,
+      secrets: this.#secrets,
       payloadBytesMax: FRAME_PAYLOAD_BYTES_MAX,
       logger: this.#logger,
       local: () => this.#admission.identity(),

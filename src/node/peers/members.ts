@@ -1,5 +1,7 @@
+import { join } from "node:path";
 import type { Clock, Timer } from "../../base/clock.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
+import { REMOVED_MARKER } from "../../constants.ts";
 import { isReplica } from "../../raft/membership.ts";
 import type { Configuration, NodeId } from "../../raft/types.ts";
 import { Cluster, JOINED_ID_BASE } from "../../server/cluster/membership_requests.ts";
@@ -39,8 +41,11 @@ export class Members {
   #configuration: Configuration | undefined;
   /** The leader, if it is not in that configuration; otherwise 0. */
   #leavingLeader: NodeId = 0;
-  /** True if a member has refused this node as removed, and no member has accepted it since. */
-  #isRefusedAsRemoved = false;
+  /**
+   * True if a member has refused this node as removed, and no member has accepted it since. That
+   * may have been in an earlier run.
+   */
+  #isRefusedAsRemoved: boolean;
   /** Whether the configuration in this node's own log shows that the node was removed. */
   #isOutside = false;
   /** True while a request to record this node's new address is in progress. */
@@ -49,6 +54,9 @@ export class Members {
 
   constructor(options: MembersOptions) {
     this.#options = options;
+    const { log, disk, directory } = options.storage;
+    this.#isRefusedAsRemoved = log.identity !== undefined &&
+      disk.size(join(directory.path, REMOVED_MARKER)) !== undefined;
   }
 
   /** A member has accepted a connection with this node, whose id is `self`. */
@@ -121,7 +129,9 @@ export class Members {
       });
     }
     const isRemoved = this.#isOutside = addresses[self] === undefined && !isAwaited(self);
-    config.onMembership?.(!isRemoved);
+    // A recovered node has no members that could accept it again.
+    if (members.size === 0) this.#isRefusedAsRemoved = false;
+    config.onMembership?.(!isRemoved && !this.#isRefusedAsRemoved);
     if (isRemoved) {
       const what = "this node was removed from its cluster: stop it, or to rejoin, " +
         "start it with an empty data directory";

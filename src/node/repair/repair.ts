@@ -27,6 +27,7 @@ import { Peers } from "../../transport/peers.ts";
 import type { Outside } from "../outside.ts";
 import { JoinTargets } from "../peers/join_targets.ts";
 import { AnswerSchema } from "../peers/questions.ts";
+import { hasKeys, PeerSecrets } from "../peers/secrets.ts";
 import { answerRequests, OTHER_CLUSTER, PeerRequests } from "../peers/requests.ts";
 import { SnapshotIntake } from "../snapshot_transfer/intake.ts";
 import { metaOf } from "../snapshot_transfer/snapshots.ts";
@@ -364,7 +365,13 @@ class Repair {
       ...outside,
       host: config.peerHost,
       port,
-      secrets: config.clusterSecrets,
+      secrets: new PeerSecrets({
+        config,
+        disk: outside.disk,
+        directory: config.dataDirectory,
+        // The version of the damaged data is unknown. A node of 0.9.0 has no key.
+        mayBeOld: () => !hasKeys(outside.disk, config.dataDirectory),
+      }),
       payloadBytesMax: FRAME_PAYLOAD_BYTES_MAX,
       logger,
       local: () => this.#identity(),

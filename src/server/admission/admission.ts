@@ -81,7 +81,7 @@ export class Admission {
       group.coldWrites.pause(this.pause.isActive);
       gatesChanged();
     });
-    this.separationGate = new SeparationGate(scripting);
+    this.separationGate = new SeparationGate();
     const hasOtherNodes = () => group.hasOtherNodes;
     this.absenceGate = new AbsenceGate({
       absence: group.absence,

@@ -4,8 +4,6 @@ import { withoutUser } from "../entries/run_as.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import type { Session } from "../clients/session.ts";
 import type { Gate } from "./gates.ts";
-import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
-import { mayWrite } from "./replica_limit.ts";
 
 /** Why a node is cut off from its cluster. An isolated node has not heard from a leader. */
 export type Separation =
@@ -31,18 +29,17 @@ export const SEPARATION_TEXTS: Readonly<Record<Separation, string>> = {
 /** The commands after which a client only listens: subscriptions and replication. */
 const LISTENING = /^([ps]?subscribe|p?sync)$/;
 
+/** The local commands that read or change the data. RAFT.BACKUP stays available, to save it. */
+const LOCAL_DATA =
+  /^(ft\.|search\.|tenant\|(?!use|help)|cluster\|(\w+keysinslot|slot-stats)$|(vsim|vlinks|migrate|debug|watch)$)/;
+
 /**
  * On a node that is cut off from its cluster, refuses the commands that would wait forever, and
- * messages that would reach nobody. A node that has not joined also refuses writes, because it
- * would act as a second master.
+ * messages that would reach nobody. A removed node and a second cluster refuse all commands on
+ * data, because their data are outdated for good.
  */
 export class SeparationGate implements Gate {
   separation: Separation | undefined;
-  readonly #scripting: ScriptSurroundings;
-
-  constructor(scripting: ScriptSurroundings) {
-    this.#scripting = scripting;
-  }
 
   get isActive(): boolean {
     return this.separation !== undefined;
@@ -57,8 +54,8 @@ export class SeparationGate implements Gate {
       ? LISTENING.test(name) || (name === "monitor" && !isTemporary(separation)) ||
         (name.endsWith("publish") && separation !== "shard_removed")
       : command.waiting?.mayWait(withoutUser(argv));
-    const isRefused = needsOthers ||
-      (separation === "not_joined" && mayWrite(this.#scripting, request));
+    const isOutdated = separation === "node_removed" || separation === "not_joined";
+    const isRefused = needsOthers || (isOutdated && usesData(request));
     return isRefused ? new ErrorReply(`CLUSTERDOWN ${SEPARATION_TEXTS[separation]}`) : undefined;
   }
 
@@ -88,4 +85,8 @@ export class SeparationGate implements Gate {
     if (isTemporary(this.separation)) return waits && !session.hasChosenStale;
     return this.isActive && (waits || session.monitor !== undefined);
   }
+}
+
+function usesData({ command }: ClientRequest): boolean {
+  return command.path !== "local" || command.name === "exec" || LOCAL_DATA.test(command.name);
 }

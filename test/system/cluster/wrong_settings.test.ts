@@ -46,7 +46,7 @@ test("a lone node that finds another cluster is no master, until a node joins it
   expect(await a.command("EVAL", "return redis.call('INCR', 'n')", "0")).toMatchObject(REFUSED);
   expect(await a.command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")).toBeNull();
   expect((await a.info("replication"))?.role).toBe("slave");
-  expect(await a.command("GET", "n")).toBe("1");
+  expect(await a.command("GET", "n")).toMatchObject(REFUSED);
 
   await b.wipe();
   await restart(b, ...flags);
