@@ -35,6 +35,7 @@ export async function parseClientCommandLine<const T extends FlagTable>(
     host: node.host,
     port: node.port || undefined,
     password: node.password,
+    "backup-key-file": node["backup-key-file"],
     // In `balsa restore`, --key is a pattern.
     ...usesTlsPort(node, given) && tlsDefaults(node, "cert-key" in table ? "cert-key" : "key"),
   };

@@ -8,15 +8,22 @@ import { SERVE_FLAGS } from "./serve/flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";
 import { keepOwner } from "./keep_owner.ts";
 import { UsageError } from "./usage_error.ts";
+import * as kinds from "./value_kinds.ts";
 import { withSqlite } from "./with_sqlite.ts";
 
 const SALVAGE_FLAGS = {
   data: { ...SERVE_FLAGS.data, help: "the damaged data directory" },
   to: { kind: SERVE_FLAGS.data.kind, help: "a new data directory", notInEnvironment: true },
+  "allow-loss": {
+    kind: kinds.toggle(),
+    default: false,
+    help: "exit with 0 although data are lost",
+    notInEnvironment: true,
+  },
   "sqlite-driver": SERVE_FLAGS["sqlite-driver"],
 } as const satisfies FlagTable;
 
-/** `balsa salvage`. Returns the exit code: 1 if no new directory was made. */
+/** `balsa salvage`. Returns the exit code: 1 if data are lost, or no new directory was made. */
 export async function salvage(args: readonly string[]): Promise<number> {
   const { settings, positionals, help } = parseCommandLine(SALVAGE_FLAGS, {
     args,
@@ -53,7 +60,10 @@ export async function salvage(args: readonly string[]): Promise<number> {
     console.log(`salvaged ${keyCount(keys)} into a new cluster of one node`);
     console.log(`start it:  balsa serve --data ${to} (and its other flags)`);
     if (shard !== undefined) console.log(replacementLine(shard));
-    return 0;
+    const isWhole = lostKeys.length + doubtedKeys.length + otherLosses.length === 0;
+    if (isWhole || settings["allow-loss"]) return 0;
+    console.error(`balsa: ${to} does not have all data. --allow-loss accepts that`);
+    return 1;
   }, `cannot salvage ${data}`);
 }
 

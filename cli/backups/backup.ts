@@ -1,16 +1,18 @@
 import { type Bytes, toBuffer } from "../../src/base/bytes.ts";
+import { EncryptedOutput } from "../../src/node/backups/backup_file.ts";
 import { SHARDS_MAGIC } from "../../src/node/backups/copy_file.ts";
 import type { RespClient } from "../client/resp_client.ts";
 import { serverAddress } from "../client/server_address.ts";
 import type { Progress } from "../data/progress.ts";
 import { type SaveSettings, saveToFile } from "../data/save_to_file.ts";
-import type { GrowingFile } from "../data/write_whole.ts";
-import { flagHelp } from "../flags.ts";
+import type { Output } from "../data/write_whole.ts";
+import { flagHelp, type Settings } from "../flags.ts";
+import { readKeys } from "../serve/backup_config.ts";
 import { readEachShard } from "../client/shards/each_shard.ts";
 import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
 import { BACKUP_FLAGS } from "./flags.ts";
 import { sizeText } from "./format.ts";
-import { awaitWrites, copyPieces, copyRefusal } from "../data/read_copy.ts";
+import { acceptShards, awaitWrites, copyPieces, copyRefusal } from "../data/read_copy.ts";
 
 /** `balsa backup FILE`. Returns the exit code. */
 export function backup(args: readonly string[]): Promise<number> {
@@ -18,8 +20,9 @@ export function backup(args: readonly string[]): Promise<number> {
     name: "backup",
     operand: "FILE",
     help: backupHelp,
+    flags: BACKUP_FLAGS,
     allDatabases: "a backup has all databases",
-    write: copyAll,
+    write: writeBackup,
     report: ({ what, bytes }, path, seconds) =>
       console.log(`data ${what} saved to ${path} (${sizeText(bytes)}, ${seconds} s)`),
   }, args);
@@ -32,7 +35,8 @@ function backupHelp(): string {
     "",
     "Writes a consistent copy of a running node's data to a file, including all earlier writes.",
     "The node keeps serving. balsa restore FILE creates a new cluster from the file.",
-    "The shards of a cluster are copied one after the other.",
+    "The shards of a cluster are copied one after the other, which needs --allow-non-atomic.",
+    "The file is encrypted with --backup-key-file, or with the key that --config names.",
     "",
     flagHelp(BACKUP_FLAGS),
   ].join("\n");
@@ -43,32 +47,45 @@ interface Saved {
   readonly bytes: number;
 }
 
+async function writeBackup(
+  client: RespClient,
+  file: Output,
+  progress: Progress,
+  settings: Settings<typeof BACKUP_FLAGS>,
+): Promise<Saved> {
+  const keyFile = settings["backup-key-file"];
+  if (keyFile === undefined) return await copyAll(client, file, progress, settings);
+  const encrypted = new EncryptedOutput(file, readKeys(keyFile));
+  const { what, bytes } = await copyAll(client, encrypted, progress, settings);
+  await encrypted.end();
+  return { what: `${what}, encrypted,`, bytes };
+}
+
 async function copyAll(
   client: RespClient,
-  file: GrowingFile,
+  file: Output,
   progress: Progress,
   settings: SaveSettings,
 ): Promise<Saved> {
   const clients = await ShardClients.of(client, dialAs(serverAddress(settings)));
-  if (clients === undefined) return await copy(client, file, progress);
+  if (clients === undefined) return await copy(client, file, progress, settings);
+  acceptShards(clients, settings);
   await file.write(toBuffer(SHARDS_MAGIC));
   let bytes = SHARDS_MAGIC.length;
   await readEachShard(clients, async (shard) => {
     progress.beginPhase();
-    bytes += (await copy(shard, file, progress)).bytes;
+    bytes += (await copy(shard, file, progress, settings)).bytes;
   });
   return { what: "of all shards", bytes };
 }
 
 async function copy(
   client: RespClient,
-  file: GrowingFile,
+  file: Output,
   progress: Progress,
+  settings: SaveSettings,
 ): Promise<Saved> {
-  const why = await awaitWrites(client);
-  if (why !== undefined) {
-    console.error(`The latest writes may be missing: the node cannot reach a leader (${why})`);
-  }
+  await awaitWrites(client, settings);
   const opened = await client.call("RAFT.BACKUP");
   if (!Array.isArray(opened)) throw copyRefusal(opened);
   const [id, bytes, index] = opened as [Bytes, number, number];

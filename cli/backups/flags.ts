@@ -1,12 +1,15 @@
 import { DATABASES_MAX } from "../../src/constants.ts";
-import { SERVER_FLAGS, TENANT_FLAG } from "../data/flags.ts";
+import { SAVE_FLAGS, SERVER_FLAGS, TENANT_FLAG } from "../data/flags.ts";
 import type { FlagTable } from "../flag.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
 import * as kinds from "../value_kinds.ts";
 import { moment } from "./moment.ts";
 
 /** The flags of `balsa backup`. */
-export const BACKUP_FLAGS = SERVER_FLAGS;
+export const BACKUP_FLAGS = {
+  ...SAVE_FLAGS,
+  "backup-key-file": SERVE_FLAGS["backup-key-file"],
+} as const satisfies FlagTable;
 
 /** The flags for reading a backup location. */
 export const LOCATION_FLAGS = {
@@ -51,9 +54,15 @@ const AT = {
   notInEnvironment: true,
 } as const;
 
+const ALLOW_STALE = {
+  ...SAVE_FLAGS["allow-stale"],
+  help: "accept a shard whose backup ends before --at",
+} as const;
+
 /** The flags of `balsa backup-check`. */
 export const CHECK_FLAGS = {
   at: AT,
+  "allow-stale": ALLOW_STALE,
   cluster: CLUSTER,
   shard: SHARD,
   chain: CHAIN,
@@ -65,6 +74,7 @@ export const CHECK_FLAGS = {
 export const RESTORE_FLAGS = {
   data: { ...SERVE_FLAGS.data, help: "new data directory" },
   at: AT,
+  "allow-stale": ALLOW_STALE,
   cluster: CLUSTER,
   shard: SHARD,
   chain: CHAIN,
@@ -79,12 +89,12 @@ export const RESTORE_FLAGS = {
   yes: {
     kind: kinds.toggle(),
     default: false,
-    help: "with --tenant: skip the confirmation (implied without a terminal)",
+    help: "with --tenant or --key: replace existing data without asking",
     notInEnvironment: true,
   },
   key: {
     kind: kinds.name("PATTERN"),
-    help: "restore matching keys into a running cluster, overwriting existing ones",
+    help: "restore matching keys into a running cluster",
     notInEnvironment: true,
   },
   db: {

@@ -68,10 +68,11 @@ function restoreHelp(): string {
     "or empty. A sharded cluster gets one directory for each shard below it.",
     "",
     "With --key, only matching keys are restored, into the running cluster at --host and --port.",
-    "--key '*' also creates the search indexes that the cluster lacks.",
+    "Existing keys stay, unless you pass --yes. --key '*' also creates missing search indexes.",
     "",
     "With --tenant, that tenant of the running cluster is replaced atomically: its keys, indexes and",
     "functions. A tenant that was removed is created again. With --key too, only those keys change.",
+    "Without a terminal, replacing a tenant needs --yes.",
     "",
     flagHelp(RESTORE_FLAGS),
   ].join("\n");
@@ -106,7 +107,7 @@ async function restoreTenant(source: Source, settings: RestoreSettings): Promise
   await new TenantRestore({
     name: settings.tenant!,
     address: serverAddress({ ...settings, key: settings["cert-key"] }),
-    asks: !settings.yes && process.stdin.isTTY,
+    isConfirmed: settings.yes,
   }).run(source, settings);
   return 0;
 }

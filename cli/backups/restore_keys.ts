@@ -40,7 +40,7 @@ export async function restoreKeys(
   const tally = new Tally((line) => {
     progress.clear();
     console.error(line);
-  });
+  }, "--yes");
   const address = serverAddress({ ...settings, key: settings["cert-key"] });
   const client = await connectTo(address);
   const directory = mkdtempSync(join(tmpdir(), "balsa-restore-"));
@@ -50,7 +50,7 @@ export async function restoreKeys(
     const target = (await readInfo(client, "raft")).raft_cluster_id;
     const tenant = await enterTenant(client, address.password, settings.tenant);
     pipeline = await routed(client, address, settings.tenant);
-    const restorer = await Restorer.open(pipeline, tally, true);
+    const restorer = await Restorer.open(pipeline, tally, settings.yes);
     const sender = new KeySender({ pattern, db: settings.db, tenant }, restorer, tally);
 
     const { timeMs, from } = await restoreSource(
@@ -73,7 +73,7 @@ export async function restoreKeys(
     if (tally.keys === 0 && tally.isComplete && from === target && settings.cluster === undefined) {
       console.error("This is the backup of the target cluster: --cluster ID selects another one.");
     }
-    return tally.keys === 0 || tally.omitted("refused") > 0 || indexes.isRefused ? 1 : 0;
+    return tally.keys === 0 || !tally.isComplete || indexes.isRefused ? 1 : 0;
   } finally {
     progress.clear();
     pipeline?.close();

@@ -31,8 +31,8 @@ import { type Choice, restoreSource, type sourceOf } from "./source.ts";
 export interface TenantRestoreOptions {
   readonly name: string;
   readonly address: ServerAddress;
-  /** Whether to ask before an existing tenant is replaced. */
-  readonly asks: boolean;
+  /** Whether an existing tenant may be replaced without a question. */
+  readonly isConfirmed: boolean;
 }
 
 /**
@@ -108,11 +108,13 @@ export class TenantRestore {
 
   /** Returns the id of the cluster, if the user may and wants to replace the tenant. */
   async #checkTarget(client: RespClient): Promise<string | undefined> {
-    const { name, asks } = this.#options;
+    const { name, isConfirmed } = this.#options;
     const present = (await listTenants(client)).find((each) => each.name === name);
     const info = await readInfo(client, "raft");
-    if (present !== undefined && asks) {
-      console.error(`This replaces tenant ${name} with its ${keyCount(Number(present.keys))}.`);
+    if (present !== undefined && !isConfirmed) {
+      const effect = `replaces tenant ${name} with its ${keyCount(Number(present.keys))}`;
+      if (!process.stdin.isTTY) throw new Error(`this ${effect}: add --yes to confirm`);
+      console.error(`This ${effect}.`);
       if (!await confirmed(process.stderr)) throw new Error("nothing was changed");
     }
     return info.raft_cluster_id;

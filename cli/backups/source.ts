@@ -2,6 +2,7 @@ import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { LogFields, Logger } from "../../src/base/log.ts";
+import type { BackupFile } from "../../src/node/backups/backup_file.ts";
 import type { GivenMoment } from "../../src/node/restores/given_moment.ts";
 import type { RestoredMoment, RestoreOptions } from "../../src/node/restores/restore.ts";
 import type { ShardDirectory } from "../../src/node/restores/shards/restore_shards.ts";
@@ -22,6 +23,7 @@ export interface Choice {
   readonly chain: RestoreOptions["chain"];
   /** The id of the cluster into which keys are restored. */
   readonly target?: string;
+  readonly "allow-stale"?: boolean;
   readonly "sqlite-driver": RestoreOptions["driver"];
 }
 
@@ -34,14 +36,14 @@ type LocationSettings = Parameters<typeof backupLocation>[1];
 export function sourceOf(
   from: string,
   settings: LocationSettings,
-): BackupLocation | { file: string } {
+): BackupLocation | BackupFile {
   if (/^s3:|^file:/.test(from)) {
     checkedValue({ kind: backupUrl(), help: "" }, from, "FROM");
     return backupLocation(from, settings);
   }
   if (!existsSync(from)) throw new UsageError(`there is no ${from}`);
-  if (!statSync(from).isDirectory()) return { file: from };
-  return backupLocation(pathToFileURL(resolve(from)).href, settings);
+  const location = backupLocation(pathToFileURL(resolve(from)).href, settings);
+  return statSync(from).isDirectory() ? location : { file: from, keys: location.keys };
 }
 
 /** What was restored, from either kind of source. With several shards, the most recent shard. */
@@ -52,7 +54,7 @@ export interface Result extends RestoredMoment {
 
 /** Restores a source into a new directory. `look` is called for each shard. */
 export async function restoreSource(
-  source: BackupLocation | { file: string },
+  source: BackupLocation | BackupFile,
   path: string,
   choice: Choice,
   progress: Progress,
@@ -68,7 +70,8 @@ export async function restoreSource(
   );
   // Use a small cache when the data is only read, because this may run on a node's machine.
   const cacheBytes = look && KEYS_CACHE_BYTES;
-  const common = { path, driver, cluster, target, look, cacheBytes, logger: LOGGER };
+  const isExact = !choice["allow-stale"];
+  const common = { path, driver, cluster, target, look, cacheBytes, isExact, logger: LOGGER };
   const copied = (bytes: number, total: number) => progress.update(bytes / total, sizeText(bytes));
   if ("file" in source) {
     if (at !== undefined) throw new UsageError("--at: a backup file has only one restore point");
@@ -76,7 +79,7 @@ export async function restoreSource(
     const { listParts } = await import("../../src/node/backups/shards_file.ts");
     const { restoreFile } = await import("../../src/node/restores/restore_file.ts");
     const options = { ...common, ...source, progress: copied };
-    const parts = shard === undefined && await listParts(source.file);
+    const parts = shard === undefined && await listParts(source);
     if (parts) return await restoreEach(shardsInFile(parts, options), common);
     const { info, ...made } = await restoreFile(options);
     return warnOfPart({ ...made, index: info.index, timeMs: info.timeMs, from: info.cluster });

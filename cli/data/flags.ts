@@ -18,6 +18,23 @@ export const SERVER_FLAGS = {
   ...TLS_FLAGS,
 } as const satisfies FlagTable;
 
+/** The flags of the commands that save a server's data to a file. */
+export const SAVE_FLAGS = {
+  ...SERVER_FLAGS,
+  "allow-stale": {
+    kind: kinds.toggle(),
+    default: false,
+    help: "accept a copy that may lack writes, from a node that is cut off or removed",
+    notInEnvironment: true,
+  },
+  "allow-non-atomic": {
+    kind: kinds.toggle(),
+    default: false,
+    help: "accept a copy whose keys are from different moments, as with several shards",
+    notInEnvironment: true,
+  },
+} as const satisfies FlagTable;
+
 /** `--tenant` of the commands that move data. */
 export const TENANT_FLAG = {
   kind: kinds.name("NAME"),
@@ -75,7 +92,7 @@ export const IMPORT_FLAGS = {
 
 /** The flags of `balsa export`. */
 export const EXPORT_FLAGS = {
-  ...SERVER_FLAGS,
+  ...SAVE_FLAGS,
   tenant: TENANT_FLAG,
   for: {
     kind: kinds.choice(...RDB_TARGETS),

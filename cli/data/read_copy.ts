@@ -2,6 +2,7 @@ import type { Bytes } from "../../src/base/bytes.ts";
 import { utf8Decode } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import type { RespClient } from "../client/resp_client.ts";
+import type { ShardClients } from "../client/shards/shard_clients.ts";
 import { redirectOf } from "../client/shards/topology.ts";
 
 /** The attempts of the read in `awaitWrites`. Each waits a second for a leader. */
@@ -17,19 +18,45 @@ export class CopyError extends Error {
   override name = "CopyError";
 }
 
+/** Accepts a copy that is less than was asked for, with a warning. Without `flag`, throws CopyError. */
+export function accept<Flag extends string>(
+  settings: Readonly<Record<NoInfer<Flag>, boolean>>,
+  flag: Flag,
+  defect: string,
+): void {
+  if (!settings[flag]) throw new CopyError(`${defect}. --${flag} accepts that`);
+  console.error(`balsa: warning: ${defect}`);
+}
+
+/** Throws CopyError if several shards have slots, unless the settings accept that. */
+export function acceptShards(
+  { shards }: Pick<ShardClients, "shards">,
+  settings: { readonly "allow-non-atomic": boolean },
+): void {
+  if (shards.filter(({ slots }) => slots.length > 0).length < 2) return;
+  accept(settings, "allow-non-atomic", "the shards are copied at different moments");
+}
+
 /**
- * Waits until the node has applied all earlier writes. Returns the server's error if no leader
- * responds, in which case the latest writes may be missing.
+ * Waits until the node has applied all earlier writes. Throws CopyError if no leader confirms that,
+ * unless the settings accept a stale copy.
  */
-export async function awaitWrites(client: RespClient): Promise<string | undefined> {
+export async function awaitWrites(
+  client: RespClient,
+  settings: { readonly "allow-stale": boolean },
+): Promise<void> {
   // A node without a majority would close the connection after a linearizable read.
   await client.call("CLIENT", "CONSISTENCY", "stale", "1ms");
   for (let left = STALE_ATTEMPTS;; left--) {
     let read = await client.call("EXISTS", "");
     // Each shard answers a read without a key.
     if (redirectOf(read) !== undefined) read = await client.call("DBSIZE");
-    if (!(read instanceof ErrorReply)) return undefined;
-    if (left === 1 || !read.text.startsWith("STALE ")) return utf8Decode(read.text);
+    if (!(read instanceof ErrorReply)) return;
+    if (left > 1 && read.text.startsWith("STALE ")) continue;
+    const reason = utf8Decode(read.text);
+    const defect =
+      `the latest writes may be missing, as no leader confirms this node's data (${reason})`;
+    return accept(settings, "allow-stale", defect);
   }
 }
 

@@ -3,39 +3,42 @@ import { lowerPriority } from "../../src/runtime/priority.ts";
 import { CopyError } from "./read_copy.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { connectTo, serverAddress } from "../client/server_address.ts";
+import type { FlagTable } from "../flag.ts";
 import { type Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { RefusedError } from "./dumper.ts";
-import { type EXPORT_FLAGS, SERVER_FLAGS } from "./flags.ts";
+import type { SAVE_FLAGS } from "./flags.ts";
 import { Progress } from "./progress.ts";
 import { type GrowingFile, writeWhole } from "./write_whole.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 
-export type SaveSettings = Settings<typeof SERVER_FLAGS> & Partial<Settings<typeof EXPORT_FLAGS>>;
+export type SaveSettings = Settings<typeof SAVE_FLAGS>;
+
+type SaveFlags = typeof SAVE_FLAGS & FlagTable;
 
 /** A command that saves the data of a running server to one file. */
-export interface SaveCommand<Summary> {
+export interface SaveCommand<Flags extends SaveFlags, Summary> {
   readonly name: string;
   /** The file in the usage line. */
   readonly operand: string;
   readonly help: () => string;
-  /** SERVER_FLAGS by default. */
-  readonly flags?: typeof SERVER_FLAGS;
+  readonly flags: Flags;
   /** Why an address may not name a database. */
   readonly allDatabases: string;
   readonly write: (
     client: RespClient,
     file: GrowingFile,
     progress: Progress,
-    settings: SaveSettings,
+    settings: Settings<Flags>,
   ) => Promise<Summary>;
   /** Reports what was saved. */
   readonly report: (summary: Summary, path: string, seconds: string) => void;
 }
 
 /** Runs such a command. Returns the exit code. The file is created atomically. */
-export async function saveToFile<Summary>(
-  { name, operand, help: helpText, flags = SERVER_FLAGS, allDatabases, write, report }: SaveCommand<
+export async function saveToFile<Flags extends SaveFlags, Summary>(
+  { name, operand, help: helpText, flags, allDatabases, write, report }: SaveCommand<
+    Flags,
     Summary
   >,
   args: readonly string[],
@@ -53,7 +56,7 @@ export async function saveToFile<Summary>(
   if (positionals.length !== 1 || path === "-") {
     throw new UsageError(`${name} takes the name of one file: balsa ${name} ${operand}`);
   }
-  const address = serverAddress(settings);
+  const address = serverAddress(settings as SaveSettings);
   if (address.db !== undefined) throw new UsageError(`--uri: ${allDatabases}`);
   lowerPriority();
   const progress = new Progress({ isLogged: true });

@@ -9,7 +9,7 @@ const REPORTED_MAX = 10;
 export type Omission = "exists" | "refused" | "module";
 
 const OMISSIONS: Readonly<Record<Omission, string>> = {
-  exists: "exist already (--replace overwrites them)",
+  exists: "exist already",
   refused: "refused",
   module: "of types that Balsa does not have",
 };
@@ -19,13 +19,15 @@ export class Tally {
   readonly #imported = new Map<string, number>();
   readonly #omitted = new Map<Omission, number>();
   readonly #report: (line: string) => void;
+  readonly #replaceFlag: string;
   /** Keys whose time to live had ended. */
   expired = 0;
   keys = 0;
 
-  /** `report` receives a line for each of the first omissions. */
-  constructor(report: (line: string) => void) {
+  /** `report` receives a line for each of the first omissions. `replaceFlag` overwrites keys. */
+  constructor(report: (line: string) => void, replaceFlag = "--replace") {
     this.#report = report;
+    this.#replaceFlag = replaceFlag;
   }
 
   /** Resets the counts for another attempt. */
@@ -63,7 +65,8 @@ export class Tally {
     const rows = imported.map(([type, count]) => [String(count), type]);
     if (this.expired > 0) rows.push([String(this.expired), "left out: expired meanwhile"]);
     for (const [why, count] of this.#omitted) {
-      rows.push([String(count), `left out: ${OMISSIONS[why]}`]);
+      const remedy = why === "exists" ? ` (${this.#replaceFlag} overwrites them)` : "";
+      rows.push([String(count), `left out: ${OMISSIONS[why]}${remedy}`]);
     }
     const width = maxOf(rows.map(([count]) => count.length), 0);
     return rows.map(([count, what]) => `  ${count.padStart(width)}  ${what}`);

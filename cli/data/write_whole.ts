@@ -43,7 +43,7 @@ export class GrowingFile {
   }
 }
 
-/** Writes a temporary file, and renames it when it is complete and synced. */
+/** Writes a temporary file that only its owner can read, and renames it when it is complete and synced. */
 export async function writeWhole<T>(
   path: string,
   write: (file: GrowingFile) => Promise<T>,
@@ -51,7 +51,7 @@ export async function writeWhole<T>(
   const isDirectory = statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
   if (isDirectory) throw Object.assign(new Error("it is a directory"), { code: "EISDIR" });
   const temporary = `${path}.${process.pid}.tmp`;
-  const file = await open(temporary, "wx");
+  const file = await open(temporary, "wx", 0o600);
   const stop = () => {
     rmSync(temporary, { force: true });
     process.exit(INTERRUPTED);

@@ -15,15 +15,22 @@ import {
 } from "../../src/commands/rdb/value.ts";
 import { isTenantPassword } from "../../src/commands/tenants/passwords.ts";
 import { REDIS_VERSION } from "../../src/constants.ts";
-import { awaitWrites, CopyError, copyPieces, copyRefusal } from "../data/read_copy.ts";
+import {
+  accept,
+  acceptShards,
+  awaitWrites,
+  CopyError,
+  copyPieces,
+  copyRefusal,
+} from "../data/read_copy.ts";
 import type { RespClient } from "../client/resp_client.ts";
 import { connectTo, type ServerAddress, serverAddress } from "../client/server_address.ts";
-import { flagHelp } from "../flags.ts";
+import { flagHelp, type Settings } from "../flags.ts";
 import { databases, dumpDatabase, dumpFunctions } from "../data/dumper.ts";
 import { EXPORT_FLAGS } from "../data/flags.ts";
 import { limitsOf, loadedBy } from "./loaded_by.ts";
 import type { Progress } from "../data/progress.ts";
-import { type SaveSettings, saveToFile } from "../data/save_to_file.ts";
+import { saveToFile } from "../data/save_to_file.ts";
 import { keyCount, tenantCount } from "../data/tally.ts";
 import type { Output } from "../data/write_whole.ts";
 import { readInfo } from "../client/retry.ts";
@@ -32,7 +39,10 @@ import { readEachShard } from "../client/shards/each_shard.ts";
 import { JoinedRdb } from "../shards/joined_rdb.ts";
 import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
 
+type ExportSettings = Settings<typeof EXPORT_FLAGS>;
+
 const PREPARING = "the node writes the file";
+const ONE_BY_ONE = "keys can only be read one by one, at different moments";
 const POLL_MS = 250;
 
 /** `balsa export FILE`. Returns the exit code. */
@@ -49,16 +59,13 @@ export function exportData(args: readonly string[]): Promise<number> {
 }
 
 function report(
-  { counts, target, why, isOfEarlierRelease, tenantsLeftOut, notes = [] }: Summary,
+  { counts, target, isOfEarlierRelease, tenantsLeftOut }: Summary,
   path: string,
   seconds: string,
 ): void {
-  if (why !== undefined) {
-    console.error(`The file may be inconsistent if clients wrote during the export: ${why}`);
-  }
   console.log(`${keyCount(counts.keys)} exported to ${path} (${seconds} s)`);
   console.log(loadedBy(counts, target));
-  for (const line of [...limitsOf(counts, target), ...notes]) console.error(line);
+  for (const line of limitsOf(counts, target)) console.error(line);
   if (tenantsLeftOut) {
     console.error(
       `The file leaves out ${
@@ -78,9 +85,8 @@ function exportHelp(): string {
     "",
     "Writes the keys of all databases and the functions of a running node or cluster to an RDB file:",
     "a consistent copy with all earlier writes. Prints which Redis and Valkey versions can load it.",
-    "A file has one tenant. With only that tenant's password, the keys are read one by one, so the",
-    "copy is consistent only if no client writes meanwhile.",
-    "All shards go into the one file, one after the other. It fails if slots move meanwhile.",
+    "A file has one tenant. Two cases need --allow-non-atomic: with only a tenant's password, the keys",
+    "are read one by one, and shards go into the file one after the other.",
     "",
     flagHelp(EXPORT_FLAGS),
   ].join("\n");
@@ -89,11 +95,8 @@ function exportHelp(): string {
 interface Summary {
   readonly counts: WrittenCounts;
   readonly target: RdbTarget;
-  /** Why the file may not be a consistent snapshot. */
-  readonly why?: string;
   readonly isOfEarlierRelease?: boolean;
   readonly tenantsLeftOut?: number;
-  readonly notes?: readonly string[];
 }
 
 /** Writes the data of the cluster, or those of each of its shards. */
@@ -101,10 +104,11 @@ async function writeCluster(
   client: RespClient,
   file: Output,
   progress: Progress,
-  settings: SaveSettings,
+  settings: ExportSettings,
 ): Promise<Summary> {
   const clients = await ShardClients.of(client, dialAs(serverAddress(settings)));
   if (clients === undefined) return await writeData(client, file, progress, settings);
+  acceptShards(clients, settings);
   const joined = new JoinedRdb(file);
   const parts: Summary[] = [];
   await readEachShard(clients, async (shard, check) => {
@@ -114,16 +118,13 @@ async function writeCluster(
     joined.endPart();
   });
   await joined.end();
-  const notes = [
-    "The file has all shards. They were copied one after the other, not at one moment",
-  ];
   if (joined.lacksLibraries) {
-    notes.push(
-      "The shards have different functions, and the file has only those of one: see balsa shard sync",
-    );
+    const defect = "the shards have different functions (see balsa shard sync), and the file has " +
+      "only those of one";
+    accept(settings, "allow-non-atomic", defect);
   }
   const counts = parts.map(({ counts }) => counts).reduce(addCounts, noCounts());
-  return { ...parts[0], counts, why: parts.find(({ why }) => why)?.why, notes };
+  return { ...parts[0], counts };
 }
 
 function addCounts(sum: WrittenCounts, { modules, ...numbers }: WrittenCounts): WrittenCounts {
@@ -139,7 +140,7 @@ async function writeData(
   client: RespClient,
   file: Output,
   progress: Progress,
-  settings: SaveSettings,
+  settings: ExportSettings,
 ): Promise<Summary> {
   const target = settings.for ?? DEFAULT_TARGET;
   const { tenant } = settings;
@@ -148,11 +149,11 @@ async function writeData(
     const name = await enterTenant(client, address.password, tenant);
     const needs = `needs --tenant ${name} with an administrator's password`;
     if (target !== DEFAULT_TARGET) throw new CopyError(`--for ${needs}`);
-    const counts = await writeValues(client, file, progress);
-    return { counts, target, why: `a consistent copy ${needs}` };
+    accept(settings, "allow-non-atomic", `${ONE_BY_ONE}: a consistent copy ${needs}`);
+    return { counts: await writeValues(client, file, progress), target };
   }
   progress.update(undefined, PREPARING);
-  const why = await awaitWrites(client);
+  await awaitWrites(client, settings);
   const tenantsLeftOut = tenant === undefined
     ? Number((await readInfo(client, "server")).tenants ?? 0)
     : 0;
@@ -168,8 +169,9 @@ async function writeData(
     // The fallback cannot serve another target, because DUMP encodes for the default target.
     if (target !== DEFAULT_TARGET) throw refusal;
     await enterTenant(client, address.password, tenant);
+    accept(settings, "allow-non-atomic", `${ONE_BY_ONE}: ${refusal.message}`);
     const counts = await writeValues(client, file, progress);
-    return { counts, target, why: refusal.message, tenantsLeftOut };
+    return { counts, target, tenantsLeftOut };
   }
   const { id, bytes, counts, hasStreamCounts } = decodeRdbCopy(made);
   let written = 0;
@@ -179,13 +181,7 @@ async function writeData(
     const keys = Math.round(counts.keys * written / bytes);
     progress.update(written / bytes, `${keyCount(keys)} received`);
   }
-  return {
-    counts,
-    target,
-    why: why && `the node cannot reach a leader (${why})`,
-    isOfEarlierRelease: !hasStreamCounts,
-    tenantsLeftOut,
-  };
+  return { counts, target, isOfEarlierRelease: !hasStreamCounts, tenantsLeftOut };
 }
 
 /** Shows the node's progress until `making` settles, by polling INFO on a second connection. */

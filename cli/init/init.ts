@@ -1,3 +1,4 @@
+import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { join } from "node:path";
@@ -7,6 +8,7 @@ import { CertificateFolder, DAYS_DEFAULT } from "../certs/folder.ts";
 import { editDirectives } from "../directives.ts";
 import type { FlagTable } from "../flag.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
+import { readKeys } from "../serve/backup_config.ts";
 import { SERVE_FLAGS, VOTERS_MAX } from "../serve/flags.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
@@ -47,9 +49,11 @@ const INIT_FLAGS = {
   "https-port": { kind: PORT, help: "HTTPS port", defaultText: "8443, moved with the RESP port" },
   "peer-port": { kind: PORT, help: "port for other nodes", defaultText: "RESP port + 10000" },
   "backup-to": SERVE_FLAGS["backup-to"],
+  "backup-key-file": { ...SERVE_FLAGS["backup-key-file"], defaultText: "a new key" },
 } as const satisfies FlagTable;
 
 const SECRET_BYTES = 24;
+const BACKUP_KEY_BYTES = 32;
 const ENVIRONMENT_FILE = "balsa.env";
 /** The default port of a proxy on a machine where a node already uses 6379. */
 const PROXY_PORT_BESIDE_NODE = 7379;
@@ -72,11 +76,15 @@ export async function init(args: readonly string[]): Promise<number> {
     );
   }
   const ports = { resp: settings.port, https: settings["https-port"], peer: settings["peer-port"] };
+  const keyFile = settings["backup-key-file"];
   if (nodes !== undefined) {
-    await create(out, planNodes({ list: nodes, flag: "--nodes" }, ports), backupTo);
+    const keys = keyFile === undefined ? [randomBytes(BACKUP_KEY_BYTES)] : readKeys(keyFile);
+    const backupKey = keys.map((key) => `${Buffer.from(key).toString("hex")}\n`).join("");
+    await create(out, planNodes({ list: nodes, flag: "--nodes" }, ports), { backupTo, backupKey });
     return 0;
   }
   if (backupTo !== undefined) throw new UsageError("--backup-to: only with --nodes");
+  if (keyFile !== undefined) throw new UsageError("--backup-key-file: only with --nodes");
   const cluster = ClusterFolder.find(out);
   if (cluster === undefined || cluster.nodes.length === 0) {
     throw new UsageError(`${out} lacks the folders that balsa init --nodes writes`);
@@ -104,7 +112,7 @@ function initHelp(): string {
 async function create(
   out: string,
   nodes: readonly PlannedNode[],
-  backupTo?: string,
+  { backupTo, backupKey }: { readonly backupTo?: string; readonly backupKey: string },
 ): Promise<void> {
   if (nodes.length === 0 || nodes.length > VOTERS_MAX) {
     throw new UsageError(`--nodes takes 1 to ${VOTERS_MAX} machines, usually 3`);
@@ -122,7 +130,7 @@ async function create(
     await new CertificateFolder(join(out, CERTIFICATES), Date.now()).makeAuthority();
     for (const node of nodes) {
       const config = texts.configText(node, plan);
-      await writeNode(out, node, { config, environment: texts.ENVIRONMENT_TEXT });
+      await writeNode(out, node, { config, environment: texts.ENVIRONMENT_TEXT, backupKey });
     }
   } catch (error) {
     for (const name of [CERTIFICATES, ...nodes.map((node) => node.name)]) {
@@ -145,9 +153,11 @@ async function addNodes(
   if (added.length === 0) throw new UsageError("--add-node needs the address of a machine");
   const [model, environment] = [NODE_FILE, ENVIRONMENT_FILE]
     .map((file) => readTextFile(join(cluster.nodes[0], file)));
+  const keyFile = join(cluster.nodes[0], texts.BACKUP_KEY_FILE);
+  const backupKey = fs.existsSync(keyFile) ? fs.readFileSync(keyFile) : undefined;
   for (const node of added) {
     const config = texts.addedConfigText(node, members, model);
-    const folder = await writeNode(cluster.path, node, { config, environment });
+    const folder = await writeNode(cluster.path, node, { config, environment, backupKey });
     console.log(`${folder}  for ${node.host}: start it like the others, and it joins them`);
   }
   // Give a node that bootstraps alone the others' addresses. Otherwise it would not find them after
@@ -202,11 +212,18 @@ function addProxy(cluster: ClusterFolder, text: string, ports: Partial<Ports>): 
   ].join("\n"));
 }
 
+/** The contents of a node's files. The folders of earlier releases have no key for backups. */
+interface NodeFiles {
+  readonly config: string;
+  readonly environment: string;
+  readonly backupKey: string | Uint8Array | undefined;
+}
+
 /** Issues a node's certificate, and writes its folder. Returns the folder's path. */
 async function writeNode(
   out: string,
   node: PlannedNode,
-  { config, environment }: { readonly config: string; readonly environment: string },
+  { config, environment, backupKey }: NodeFiles,
 ): Promise<string> {
   const folder = unusedPath(out, node.name);
   const certificates = new CertificateFolder(join(out, CERTIFICATES), Date.now());
@@ -217,6 +234,9 @@ async function writeNode(
   }
   fs.writeFileSync(join(folder, NODE_FILE), config, { mode: 0o600 });
   fs.writeFileSync(join(folder, ENVIRONMENT_FILE), environment, { mode: 0o600 });
+  if (backupKey !== undefined) {
+    fs.writeFileSync(join(folder, texts.BACKUP_KEY_FILE), backupKey, { mode: 0o600 });
+  }
   return folder;
 }
 

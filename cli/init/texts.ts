@@ -14,6 +14,9 @@ export interface ClusterPlan {
   readonly backupTo: string | undefined;
 }
 
+/** The file with the key of the backups, in the folder of each node. */
+export const BACKUP_KEY_FILE = "backup.key";
+
 /** The content of balsa.env. */
 export const ENVIRONMENT_TEXT = `# The environment of the systemd unit. Credentials for S3 go here.
 BALSA_CONFIG=/etc/balsa/balsa.conf
@@ -47,8 +50,9 @@ cluster-secret ${secret}
 tls-peers required
 tls-ca-cert-file ca.pem
 
-# Backups, to the same location on every node
+# Backups, to the same location on every node. They cannot be read without the key.
 ${backupTo === undefined ? "# backup-to s3://BUCKET/PREFIX" : `backup-to ${written(backupTo)}`}
+${backupTo === undefined ? "# " : ""}backup-key-file ${BACKUP_KEY_FILE}
 `;
 }
 
@@ -114,6 +118,9 @@ export function nextSteps(out: string, { nodes, backupTo }: ClusterPlan): string
     `4. Connect clients to any node, such as rediss://default:PASSWORD@${first}.`,
     "   They need ca.pem, and the password in balsa.conf. For an application's proxy:",
     `     balsa init --out ${out} --add-proxy HOST`,
-    ...backupTo === undefined ? ["", "Backups are off: set backup-to in each balsa.conf."] : [],
+    "",
+    backupTo === undefined
+      ? "Backups are off: enable backup-to and backup-key-file in each balsa.conf."
+      : `Backups are encrypted. Keep a copy of ${BACKUP_KEY_FILE}, which is in each node's folder.`,
   ].join("\n");
 }

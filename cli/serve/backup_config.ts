@@ -51,8 +51,8 @@ export function backupLocation(
   };
 }
 
-/** The keys in a file: 32 raw bytes, or one key on each line, in hex or in base64. */
-function readKeys(path: string): Uint8Array[] {
+/** The keys in a file: 32 raw bytes, or one key on each line, in hex or in base64. Throws UsageError. */
+export function readKeys(path: string): Uint8Array[] {
   let text: string;
   try {
     const bytes = readFileSync(path);

@@ -339,7 +339,7 @@ export class NodeCore {
         return this.group!.raft.status().confirmedMs;
       },
       snapshot: async () => {
-        const reader = await this.cluster.snapshots.fresh();
+        const reader = await this.cluster.snapshots.fresh("backup");
         return { reader, copy: describe(storage, reader, clock.wallMs()) };
       },
     };

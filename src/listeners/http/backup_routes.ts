@@ -1,6 +1,7 @@
 import { Hono } from "hono";
 import type { Bytes } from "../../base/bytes.ts";
 import type { CopyFormat } from "../../commands/server/cluster_view.ts";
+import { ErrorReply } from "../../resp/reply.ts";
 import { queryArguments } from "./arguments.ts";
 import { type HttpEnv, orRefuse, Refused, send, sendJson } from "./context.ts";
 import type { HttpCounts } from "../../server/metrics/http_counts.ts";
@@ -29,9 +30,12 @@ export function backupRoutes(options: BackupRoutesOptions): Hono<HttpEnv> {
       const format = orRefuse(formatOf(c.get("target").query));
       if (executor.state().isSharded) throw new Refused(ONE_SHARD);
       if (c.req.method === "HEAD") return c.body(null, 200, { "Content-Type": BINARY_TYPE });
-      // This read waits for earlier writes. Its error is ignored, so that a node without a leader
-      // can still send its data.
-      await executor.execute([["EXISTS", ""]]);
+      // This read waits for earlier writes. Only the request's own header accepts a stale copy.
+      const asked = c.req.header("balsa-consistency") && c.get("sender").requestOptions.consistency;
+      const { replies: [read] } = await executor.execute([["EXISTS", ""]], {
+        consistency: asked || "linearizable",
+      });
+      if (read instanceof ErrorReply && asked !== "stale") throw new Refused(maybeStale(read));
       const sender = orRefuse(senders.renew(c.get("sender")));
       orRefuse(senders.check(sender, BACKUP_COMMAND));
       const copies = orRefuse(executor.copies ?? NOT_STARTED);
@@ -61,6 +65,14 @@ function formatOf(query: Bytes): CopyFormat | HttpProblem {
   const at = words instanceof HttpProblem ? -1 : words.indexOf("format");
   const format = words instanceof HttpProblem || at < 0 ? "backup" : words[at + 1];
   return format === "backup" || format === "rdb" ? format : UNKNOWN_FORMAT;
+}
+
+function maybeStale({ text }: ErrorReply): HttpProblem {
+  return new HttpProblem(
+    503,
+    `ERR no backup: the latest writes may be missing (${text}). ` +
+      "The header Balsa-Consistency: stale accepts that",
+  );
 }
 
 const ONE_SHARD = notWithShards(

@@ -20,6 +20,8 @@ export interface RestoreOptions extends Selection {
   readonly path: string;
   readonly driver: SqliteDriverName | "auto";
   readonly logger: Logger;
+  /** Whether to refuse a shard whose backup ends before the restore point. */
+  readonly isExact?: boolean;
   /** Memory for values; has a default. */
   readonly cacheBytes?: number;
   /** Called with the size of the data before they are copied. It may throw. */

@@ -1,15 +1,11 @@
 import { Buffer } from "node:buffer";
-import { createReadStream } from "node:fs";
 import type { SqliteDriverName } from "../../storage/sqlite/types.ts";
+import { type BackupFile, readBackupFile } from "../backups/backup_file.ts";
 import { BackupError, type CopyInfo, decodeCopyHeader } from "../backups/copy_file.ts";
 import { listParts } from "../backups/shards_file.ts";
 import { installCopy, NewDirectory } from "./new_directory.ts";
 
-const CHUNK_BYTES = 1024 * 1024;
-
-export interface RestoreFileOptions {
-  /** The backup, from `balsa backup` or GET /backup. */
-  readonly file: string;
+export interface RestoreFileOptions extends BackupFile {
   /** The data directory to make. */
   readonly path: string;
   readonly driver: SqliteDriverName | "auto";
@@ -34,13 +30,8 @@ export interface Restored {
  * error of the system.
  */
 export async function restoreFile(options: RestoreFileOptions): Promise<Restored> {
-  const { file, path, driver, progress, look } = options;
-  const part = await partOf(options);
-  const source: AsyncIterator<Uint8Array> = createReadStream(file, {
-    ...part,
-    highWaterMark: CHUNK_BYTES,
-  })
-    [Symbol.asyncIterator]();
+  const { path, driver, progress, look } = options;
+  const source = readBackupFile(options, await partOf(options));
   let start = new Uint8Array();
   let header: ReturnType<typeof decodeCopyHeader>;
   while (header === undefined) {
@@ -75,15 +66,15 @@ export async function restoreFile(options: RestoreFileOptions): Promise<Restored
     });
     return { info, clusterId, shard };
   } finally {
-    await source.return?.();
+    await source.return(undefined);
   }
 }
 
 /** In a file of several shards: the bytes of the selected one. */
 async function partOf(
-  { file, cluster = "" }: RestoreFileOptions,
+  { cluster = "", ...source }: RestoreFileOptions,
 ): Promise<{ readonly start: number; readonly end: number } | undefined> {
-  const parts = await listParts(file);
+  const parts = await listParts(source);
   if (parts === undefined) return undefined;
   const named = parts.filter(({ id }) => id.startsWith(cluster));
   if (named.length === 1) return { start: named[0].start, end: named[0].end };

@@ -16,8 +16,9 @@ import { SINCE } from "../../state_versions.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
 import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
+import type { SnapshotUse } from "../../storage/snapshots/state_file.ts";
 import { isDiskFull } from "../../storage/files.ts";
-import { SqliteError } from "../../storage/sqlite/types.ts";
+import { awaitFlush } from "../../storage/keys/await_flush.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import type { FrameHandler } from "../../transport/peers.ts";
 import { CatchUps } from "./catch_ups.ts";
@@ -27,6 +28,8 @@ import { SnapshotSource } from "./source.ts";
 
 /** How long a backup waits for the fsyncs of entries that were committed in memory. */
 const SYNC_WAIT_MS = 3000;
+/** A backup stops waiting for the deletion of expired keys if no entry is applied for this long. */
+const EXPIRY_WAIT_MS = 1000;
 
 type Group = Pick<
   RaftGroup,
@@ -39,6 +42,7 @@ type Group = Pick<
   | "raft"
   | "snapshotInstalled"
   | "snapshotSent"
+  | "time"
   | "versions"
 >;
 
@@ -97,8 +101,6 @@ const WRITE_WAIT_MS = 5;
  * request.
  */
 const FED_HOLD_MS = 10_000;
-/** How long RAFT.SNAPSHOT waits until state.db has all applied entries. */
-const FLUSH_WAIT_MS = 30_000;
 /** How long RAFT.SNAPSHOT then waits until followers and the backup have those entries too. */
 const RELEASE_WAIT_MS = 3000;
 
@@ -235,15 +237,17 @@ export class Snapshots implements SnapshotService {
   }
 
   /** Opens a snapshot with all that this node has applied by now. The log stays as it is. */
-  async fresh(): Promise<SnapshotReader> {
-    const index = await this.#flush();
-    return await this.#source.open((info) => info.index >= index);
+  async fresh(use: SnapshotUse = "peer"): Promise<SnapshotReader> {
+    if (use === "backup") await this.#awaitExpiry();
+    return await this.#open(await this.#flush(), use);
   }
 
   /**
-   * As `fresh`, but omits entries that were committed in memory if no majority syncs them in time.
+   * As `fresh` for a backup, but omits entries that were committed in memory if no majority syncs
+   * them in time.
    */
   async synced(): Promise<SnapshotReader> {
+    await this.#awaitExpiry();
     const { storage: { ops }, clock, logger } = this.#options;
     const group = this.#group!;
     const { index } = ops.applied;
@@ -258,22 +262,42 @@ export class Snapshots implements SnapshotService {
       });
       group.flushDurable();
     }
-    await this.#flush(last);
-    return await this.#source.open((info) => info.index >= last);
+    return await this.#open(await this.#flush(last), "backup");
+  }
+
+  /** Opens a snapshot with the entry at `index`, which state.db has. */
+  async #open(index: number, use: SnapshotUse): Promise<SnapshotReader> {
+    const { storage: { ops }, clock } = this.#options;
+    // The rows of flushed databases and deleted collections are removed in the background.
+    const isPurging = () => ops.flusher.hasGarbage && !ops.retry.isStuck && !ops.retry.isLocked;
+    while (use === "backup" && isPurging()) {
+      await sleep(clock, 10);
+      this.#checkAvailable();
+    }
+    return await this.#source.open((info) => info.index >= index, use);
+  }
+
+  /** Waits while the leader deletes the keys and fields that have expired by now. */
+  async #awaitExpiry(): Promise<void> {
+    const { storage: { ops, metadata }, clock } = this.#options;
+    this.#checkAvailable();
+    // While the cluster follows a Redis server, that server decides when keys are deleted.
+    if (metadata.source.isFollowing) return;
+    const timeMs = this.#group!.time.nowMs();
+    let [index, deadlineMs] = [-1, Infinity];
+    while (ops.nextExpiryMs() < timeMs && clock.monotonicMs() < deadlineMs) {
+      if (ops.applied.index > index) {
+        [index, deadlineMs] = [ops.applied.index, clock.monotonicMs() + EXPIRY_WAIT_MS];
+      }
+      await sleep(clock, 10);
+      this.#checkAvailable();
+    }
   }
 
   /** Waits until state.db has an entry, by default the last applied one. Returns its index. */
   async #flush(index: number = this.#options.storage.ops.applied.index): Promise<number> {
     const { storage: { ops }, clock } = this.#options;
-    const deadlineMs = clock.monotonicMs() + FLUSH_WAIT_MS;
-    for (this.#checkAvailable(); ops.durable.index < index; this.#checkAvailable()) {
-      if (clock.monotonicMs() >= deadlineMs) {
-        if (!ops.diskFull) throw new Error("state.db is not written in time");
-        throw new SqliteError("state.db cannot be written: the disk is full", "SQLITE_FULL");
-      }
-      ops.schedule.isUrgent = true;
-      await sleep(clock, 10);
-    }
+    await awaitFlush(ops, index, { clock, check: () => this.#checkAvailable() });
     return index;
   }
 

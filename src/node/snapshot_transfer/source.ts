@@ -6,6 +6,7 @@ import type { NodeStorage } from "../../server/node_storage.ts";
 import { diskMarginBytes, WRITES_OF_A_FLUSH } from "../../server/disk/disk_guard.ts";
 import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
 import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
+import type { SnapshotUse } from "../../storage/snapshots/state_file.ts";
 
 /** Snapshots leave this multiple of the disk's reserve free, so that writes are not refused. */
 const RESERVES_KEPT = 2;
@@ -52,18 +53,21 @@ export class SnapshotSource {
   }
 
   /** Shares an open snapshot if one is suitable, or else makes a new one. The caller closes it. */
-  async open(isSuitable: (info: SnapshotInfo) => boolean): Promise<SnapshotReader> {
+  async open(
+    isSuitable: (info: SnapshotInfo) => boolean,
+    use: SnapshotUse = "peer",
+  ): Promise<SnapshotReader> {
     const { storage, clock, isUnavailable } = this.#options;
     for (;;) {
       if (isUnavailable()) throw new Error("the node is busy: try again");
-      const shared = storage.maker.share(isSuitable);
+      const shared = storage.maker.share(isSuitable, use);
       if (shared !== undefined) return shared;
       const waitMs = this.#recoveredMs - clock.monotonicMs();
       if (this.#making !== undefined) await this.#making;
       else if (waitMs > 0) await sleep(clock, waitMs);
       else break;
     }
-    const made = this.#make().finally(() => {
+    const made = this.#make(use).finally(() => {
       this.#making = undefined;
       this.hold = Infinity;
     });
@@ -110,13 +114,13 @@ export class SnapshotSource {
     return storage.stateBytes() + storage.ops.growthBytes;
   }
 
-  async #make(): Promise<SnapshotReader> {
+  async #make(use: SnapshotUse): Promise<SnapshotReader> {
     const { storage: { log, ops, maker }, clock, logger, onMade } = this.#options;
     if (!maker.isActive) this.#bytesBefore = this.#stateBytes();
     this.hold = ops.durable.index;
     const startMs = clock.monotonicMs();
     const configuration = Buffer.from(encodeConfiguration(log.snapshot.configuration));
-    const reader = await maker.make(configuration.toString("hex"));
+    const reader = await maker.make(configuration.toString("hex"), use);
     this.makingMs = Math.round(clock.monotonicMs() - startMs);
     onMade();
     const { index, bytes } = reader.info;

@@ -2,14 +2,10 @@ import { join } from "node:path";
 import { randomBytes } from "node:crypto";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
-import type { SqlRedisOperations } from "../../storage/keys/sql_operations.ts";
-import { SqliteError } from "../../storage/sqlite/types.ts";
+import { awaitFlush, type FlushedState } from "../../storage/keys/await_flush.ts";
 import type { RdbFile, RdbTask } from "./task.ts";
 import { NO_MEMORY_FOR_THREAD } from "../../storage/errors.ts";
 
-/** How long a file may wait until state.db has all entries applied so far. */
-const FLUSH_WAIT_MS = 30_000;
-const FLUSH_POLL_MS = 2;
 /** How many times, and at what interval, a request tries to get the memory for its thread. */
 const SPACE_ATTEMPTS = 15;
 const SPACE_POLL_MS = 2000;
@@ -17,7 +13,7 @@ const SPACE_POLL_MS = 2000;
 const REQUESTS_MAX = 128;
 
 export interface RdbFilesOptions {
-  readonly ops: Pick<SqlRedisOperations, "applied" | "durable" | "schedule" | "diskFull">;
+  readonly ops: FlushedState;
   readonly clock: Clock;
   readonly disk: Disk;
   /** The directory for the files. Leftover files there are deleted when the node starts. */
@@ -123,18 +119,9 @@ export class RdbFiles {
   }
 
   /** Waits until state.db has all that is applied now. */
-  async #flushed(stop: Stop): Promise<void> {
+  #flushed(stop: Stop): Promise<void> {
     const { ops, clock } = this.#options;
-    const { index } = ops.applied;
-    const deadlineMs = clock.monotonicMs() + FLUSH_WAIT_MS;
-    while (ops.durable.index < index) {
-      ops.schedule.isUrgent = true;
-      await sleep(clock, FLUSH_POLL_MS);
-      throwIfStopped(stop);
-      if (clock.monotonicMs() < deadlineMs) continue;
-      const code = ops.diskFull ? "SQLITE_FULL" : "SQLITE_BUSY";
-      throw new SqliteError("the latest writes cannot be written to state.db", code);
-    }
+    return awaitFlush(ops, ops.applied.index, { clock, check: () => throwIfStopped(stop) });
   }
 }
 

@@ -2,7 +2,7 @@ import { toBuffer } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
 import { OpenSnapshot, SnapshotGivenUp, type SnapshotReader } from "./reader.ts";
 import type { SnapshotInfo } from "./snapshot.ts";
-import type { StateFile } from "./state_file.ts";
+import type { SnapshotUse, StateFile } from "./state_file.ts";
 
 export interface SnapshotMakerOptions {
   readonly file: StateFile;
@@ -16,7 +16,7 @@ export interface SnapshotMakerOptions {
 /** Makes snapshots of this node's state.db, and tracks those that are being read. */
 export class SnapshotMaker {
   readonly #options: SnapshotMakerOptions;
-  readonly #open = new Set<OpenSnapshot>();
+  readonly #open = new Map<OpenSnapshot, SnapshotUse>();
   #isStopped = false;
 
   constructor(options: SnapshotMakerOptions) {
@@ -33,11 +33,11 @@ export class SnapshotMaker {
    * is used if the state has applied no membership change. Rejects with SnapshotGivenUp or a disk
    * error. Once the promise settles, no other thread is reading state.db for this call.
    */
-  async make(configuration: string): Promise<SnapshotReader> {
+  async make(configuration: string, use: SnapshotUse = "peer"): Promise<SnapshotReader> {
     const { file, clock, sync, check } = this.#options;
-    const image = await file.openImage();
+    const image = await file.openImage(use);
     const snapshot = new OpenSnapshot(image, () => this.#open.delete(snapshot));
-    this.#open.add(snapshot);
+    this.#open.set(snapshot, use);
     let checked: Promise<void> | undefined;
     try {
       if (this.#isStopped) throw new SnapshotGivenUp("the node stops");
@@ -59,13 +59,18 @@ export class SnapshotMaker {
   }
 
   /** Adds a reader to the newest open snapshot that is suitable. Undefined if there is none. */
-  share(isSuitable: (info: SnapshotInfo) => boolean): SnapshotReader | undefined {
-    return [...this.#open].findLast(({ info }) => info !== undefined && isSuitable(info))?.read();
+  share(
+    isSuitable: (info: SnapshotInfo) => boolean,
+    use: SnapshotUse = "peer",
+  ): SnapshotReader | undefined {
+    return [...this.#open]
+      .findLast(([{ info }, own]) => own === use && info !== undefined && isSuitable(info))?.[0]
+      .read();
   }
 
   /** Releases all snapshots. Their readers throw SnapshotGivenUp with this reason. */
   giveUp(reason: string): void {
-    for (const snapshot of this.#open) snapshot.giveUp(reason);
+    for (const snapshot of this.#open.keys()) snapshot.giveUp(reason);
   }
 
   /** Call it before state.db is closed permanently. */

@@ -6,12 +6,21 @@ import { readAppliedState } from "../flush/tables.ts";
 import type { AppliedState } from "../redis_operations.ts";
 import { readPragma } from "../sqlite/open.ts";
 import type { SqlDatabase, SqliteDriver } from "../sqlite/types.ts";
+import { Scrubber } from "./scrubber.ts";
 
 /** The layout of a -wal file: https://www.sqlite.org/fileformat.html#the_write_ahead_log */
 const WAL_HEADER_BYTES = 32;
 const FRAME_HEADER_BYTES = 24;
 /** The number of frame headers read in one iteration of the event loop. */
 const FRAMES_PER_STEP = 1024;
+/** The number of pages that the preparation of a Scrubber reads in one iteration. */
+const PAGES_PER_STEP = 32;
+
+/**
+ * Who reads a snapshot. A peer gets the bytes of state.db. A backup gets them without the remains
+ * of deleted rows, and without the change feed, which names deleted keys and is never restored.
+ */
+export type SnapshotUse = "peer" | "backup";
 
 /** The bytes of state.db as of one commit. They do not change until `close`. */
 export interface StateImage {
@@ -27,7 +36,7 @@ export interface StateImage {
 /** Reads state.db as bytes while it is in use. The simulator has its own implementation. */
 export interface StateFile {
   /** Opens the image of the last commit. */
-  openImage(): Promise<StateImage>;
+  openImage(use: SnapshotUse): Promise<StateImage>;
   /** Call it only when all images and all connections to the database are closed. */
   close(): void;
 }
@@ -52,11 +61,11 @@ export class SqliteStateFile implements StateFile {
     this.#options = options;
   }
 
-  openImage(): Promise<StateImage> {
+  openImage(use: SnapshotUse): Promise<StateImage> {
     return new Promise((resolve) => {
       const { disk, path } = this.#options;
       this.#fd ??= disk.open(path, "r");
-      resolve(new WalImage(this.#options, this.#fd));
+      resolve(new WalImage(this.#options, this.#fd, use));
     });
   }
 
@@ -85,9 +94,10 @@ class WalImage implements StateImage {
   readonly #walFd: number;
   /** For each page that is read from the -wal file, its offset there, by 0-based page number. */
   readonly #inWal = new Map<number, number>();
+  readonly #scrubber: Scrubber | undefined;
   #isClosed = false;
 
-  constructor(options: StateFileOptions, stateFd: number) {
+  constructor(options: StateFileOptions, stateFd: number, use: SnapshotUse) {
     this.#options = options;
     this.#stateFd = stateFd;
     this.#sql = connect(options);
@@ -96,6 +106,7 @@ class WalImage implements StateImage {
       this.applied = readAppliedState(this.#sql);
       this.#pageBytes = Number(readPragma(this.#sql, "page_size"));
       this.bytes = Number(readPragma(this.#sql, "page_count")) * this.#pageBytes;
+      if (use === "backup") this.#scrubber = this.#makeScrubber();
       // This descriptor is safe to close, because SQLite has no locks on the -wal file.
       this.#walFd = options.disk.open(`${options.path}-wal`, "r");
     } catch (error) {
@@ -113,9 +124,29 @@ class WalImage implements StateImage {
       this.#inWal.set(number.readUInt32BE() - 1, position + FRAME_HEADER_BYTES);
       if ((frame + 1) % FRAMES_PER_STEP === 0) await sleep(this.#options.clock, 0);
     }
+    const steps = this.#scrubber?.prepare();
+    for (let step = 1; !this.#isClosed && steps?.next().done === false; step++) {
+      if (step % PAGES_PER_STEP === 0) await sleep(this.#options.clock, 0);
+    }
   }
 
   fill(chunk: Uint8Array, offset: number): void {
+    if (this.#scrubber === undefined) this.#fillAsStored(chunk, offset);
+    else this.#scrubber.fill(chunk, offset);
+  }
+
+  #makeScrubber(): Scrubber | undefined {
+    // Only files from before the first release have no pointer map.
+    if (Number(readPragma(this.#sql, "auto_vacuum")) === 0) return undefined;
+    const feed = this.#sql.prepare("SELECT rootpage FROM sqlite_schema WHERE name = 'changes'");
+    return new Scrubber((chunk, offset) => this.#fillAsStored(chunk, offset), {
+      pageBytes: this.#pageBytes,
+      pageCount: this.bytes / this.#pageBytes,
+      emptiedRoot: Number(feed.get()?.rootpage ?? 0),
+    });
+  }
+
+  #fillAsStored(chunk: Uint8Array, offset: number): void {
     const end = offset + chunk.length;
     assert(!this.#isClosed && end <= this.bytes, "an open image is read within its size");
     // state.db may be shorter: its last pages may be in the -wal file, or free and never written.

@@ -122,7 +122,7 @@ describe("balsa backup and restore", () => {
       ["long", Buffer.concat([whole, Buffer.from("x")]), "it is too long"],
       ["other", Buffer.from("REDIS0011 and so on"), rdbHint],
       ["empty", Buffer.alloc(0), "it is not complete"],
-      ["newer", Buffer.from("balsa backup 2\n{}\n"), "it was made by a newer release"],
+      ["newer", Buffer.from("balsa backup 3\n{}\n"), "it was made by a newer release"],
     ];
     for (const [name, bytes, reason] of cases) {
       const path = join(directory, name);
@@ -158,6 +158,35 @@ describe("balsa backup and restore", () => {
     expect(nobody).toMatchObject({ code: 1, stdout: "" });
     expect(readdirSync(directory).filter((name) => name.startsWith("none"))).toEqual([]);
   });
+});
+
+test("a file with a key is encrypted, and only that key restores it", async () => {
+  const [file, key, other, config] = ["secret.backup", "key", "other", "balsa.conf"]
+    .map((name) => join(directory, name));
+  writeFileSync(key, "ab".repeat(32));
+  writeFileSync(other, "cd".repeat(32));
+  writeFileSync(config, `port ${node.respPort}\nbackup-key-file key\n`);
+  await call(node.respPort, "SET", "long", "plain text".repeat(300_000));
+  expect(await runBalsa(["backup", file, "--config", config])).toMatchObject({ code: 0 });
+  await call(node.respPort, "DEL", "long");
+  const content = readFileSync(file);
+  expect(content.includes("plain text")).toBe(false);
+  const check = async (...flags: string[]) => {
+    const { code, stdout, stderr } = await runBalsa(["backup-check", file, ...flags]);
+    return `${code} ${stdout}${stderr}`;
+  };
+  expect(await check()).toMatch(/^1 .*name its key with --backup-key-file/);
+  expect(await check("--backup-key-file", other)).toMatch(/^1 .*is not the one of this backup/);
+  expect(await check("--backup-key-file", key)).toMatch(/^0 .*can be restored/);
+  const data = join(directory, "decrypted");
+  expect(await runBalsa(["restore", file, "--data", data, "--config", config]))
+    .toMatchObject({ code: 0 });
+  expect(await call(await serve(data), "STRLEN", "long")).toBe(3_000_000);
+  writeFileSync(file, content.subarray(0, -1));
+  expect(await check("--backup-key-file", key)).toMatch(/^1 .*not complete/);
+  content[content.length - 1] ^= 1;
+  writeFileSync(file, content);
+  expect(await check("--backup-key-file", key)).toMatch(/^1 .*damaged/);
 });
 
 describe("GET /backup", () => {

@@ -92,7 +92,7 @@ test("a cluster is backed up all the time, and restored to any moment", async ()
   expect(await late.call("GET", "n")).toBe("200");
 
   // One key goes back into the running cluster.
-  const one = ["restore", place, "--at", good, "--key", "user:*", "-p", port, ...secret];
+  const one = ["restore", place, "--at", good, "--key", "user:*", "--yes", "-p", port, ...secret];
   expect((await runBalsa(one)).stdout).toStartWith("1 key of 20");
   expect(await call("GET", "user:1")).toBe("precious");
   expect(Number(await call("TTL", "user:1"))).toBeGreaterThan(99_000);

@@ -161,11 +161,11 @@ describe("balsa import", () => {
     expect(readdirSync(directory).sort()).toEqual(["copy.rdb", "dump.rdb"]);
     await cli("ACL", "SETUSER", "reader", "on", ">pw", "~*", "+@all", "-raft.backup");
     const reader = ["--user", "reader", "-a", "pw"];
-    const byKey = await runBalsa(["export", join(directory, "by-key.rdb"), ...port, ...reader]);
-    expect(byKey).toMatchObject({
-      code: 0,
-      stderr: expect.stringContaining("may be inconsistent"),
-    });
+    const line = ["export", join(directory, "by-key.rdb"), ...port, ...reader];
+    expect(await runBalsa(line))
+      .toMatchObject({ code: 1, stderr: expect.stringContaining("--allow-non-atomic") });
+    const byKey = await runBalsa([...line, "--allow-non-atomic"]);
+    expect(byKey).toMatchObject({ code: 0, stderr: expect.stringContaining("different moments") });
     expect(byKey.stdout).toStartWith("3 keys exported");
     rmSync(join(directory, "by-key.rdb"));
     await cli("FLUSHALL");
@@ -182,17 +182,17 @@ describe("balsa import", () => {
     const copy = join(directory, "documents.rdb");
     for (const user of [password, ["--user", "reader", "-a", "pw"]]) {
       await cli("BF.ADD", "filter", "a");
-      const withFilter = await runBalsa(["export", copy, ...port, ...user]);
+      const withFilter = await runBalsa(["export", copy, "--allow-non-atomic", ...port, ...user]);
       expect(withFilter.stderr).toInclude("Bloom filters: 1. Only Balsa, Redis 8");
       expect(withFilter.stdout).toInclude("(with the JSON module and the Bloom module)\n");
       await cli("VADD", "vectors", "VALUES", "1", "1", "a");
-      const withVectors = await runBalsa(["export", copy, ...port, ...user]);
+      const withVectors = await runBalsa(["export", copy, "--allow-non-atomic", ...port, ...user]);
       expect(withVectors.stderr).toInclude("Vector sets: 1. Only Balsa loads");
       expect(withVectors.stdout).toInclude("loaded by: Balsa\n");
       await cli("DEL", "filter", "vectors");
     }
     for (const user of [password, ["--user", "reader", "-a", "pw"]]) {
-      const exported = await runBalsa(["export", copy, ...port, ...user]);
+      const exported = await runBalsa(["export", copy, "--allow-non-atomic", ...port, ...user]);
       expect(exported).toMatchObject({ code: 0 });
       expect(exported.stderr).toInclude("Hashes whose fields expire: 1. Only Balsa and Redis 7.4");
       expect(exported.stderr).toInclude("JSON documents: 2. Only Balsa, Redis 8");

@@ -8,12 +8,14 @@ import {
   readFileSync,
   renameSync,
   statSync,
+  writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
 import { STATUS_FLAGS } from "../../../cli/admin/flags.ts";
 import { parseClientCommandLine } from "../../../cli/client_command_line.ts";
 import { parseCommandLine } from "../../../cli/flags.ts";
 import { init } from "../../../cli/init/init.ts";
+import { backupConfig } from "../../../cli/serve/backup_config.ts";
 import { configureNode } from "../../../cli/serve/configure_node.ts";
 import { SERVE_FLAGS } from "../../../cli/serve/flags.ts";
 import { IS_POSIX } from "../../machine.ts";
@@ -31,8 +33,8 @@ test("each folder has all that its node needs, wherever it is copied", async () 
   await expect(init(args)).rejects.toThrow("init overwrites nothing");
   renameSync(join(out, "fd00--3"), folder);
   expect(readdirSync(folder).sort())
-    .toEqual(["balsa.conf", "balsa.env", "ca.pem", "fd00--3.key", "fd00--3.pem"]);
-  for (const name of ["balsa.conf", "fd00--3.key"]) {
+    .toEqual(["backup.key", "balsa.conf", "balsa.env", "ca.pem", "fd00--3.key", "fd00--3.pem"]);
+  for (const name of ["backup.key", "balsa.conf", "fd00--3.key"]) {
     if (IS_POSIX) expect(statSync(join(folder, name)).mode & 0o077).toBe(0);
   }
   const file = ["--config", join(folder, "balsa.conf")];
@@ -52,6 +54,28 @@ test("each folder has all that its node needs, wherever it is copied", async () 
   expect(stdout).not.toContain(config.password);
   expect((await parseClientCommandLine(STATUS_FLAGS, { args: file })).settings)
     .toMatchObject({ tls: true, password: config.password, cacert: join(folder, "ca.pem") });
+});
+
+test("all nodes encrypt their backups with one key, a new one or the given one", async () => {
+  const given = join(scratchDirectory(), "key");
+  writeFileSync(given, "ab".repeat(32));
+  for (const flags of [[], ["--backup-key-file", given]]) {
+    const out = scratchDirectory();
+    const args = ["--nodes", "a.test", "--backup-to", "file:///mnt/backups", ...flags];
+    expect((await runBalsa(["init", "--out", out, ...args])).stdout).toContain(
+      "copy of backup.key",
+    );
+    expect(await runBalsa(["init", "--out", out, "--add-node", "b.test"])).toMatchObject({
+      code: 0,
+    });
+    const [first, added] = ["a.test", "b.test"].map((name) => {
+      const args = ["--config", join(out, name, "balsa.conf")];
+      const readFile = (path: string) => readFileSync(path);
+      return backupConfig(parseCommandLine(SERVE_FLAGS, { args, readFile }).settings)!.keys!;
+    });
+    expect(added).toEqual(first);
+    expect(first.map((key) => key.every((byte) => byte === 0xab))).toEqual([flags.length > 0]);
+  }
 });
 
 /** Makes a cluster's directory. Its `run` must succeed. */

@@ -50,7 +50,8 @@ export async function checkCopies(run: Run): Promise<void> {
 
 async function restoredDigest({ cluster }: Run): Promise<string> {
   const data = join(scratchDirectory(), "data");
-  await cluster.balsa("restore", cluster.share.url, "--data", data);
+  const key = join(cluster.folder, cluster.voters[0].host.address, "backup.key");
+  await cluster.balsa("restore", cluster.share.url, "--data", data, "--backup-key-file", key);
   const words = [...cluster.tool.command, "serve", "--data", data, "--password", cluster.password];
   const node = launch(words, data, cluster.tool.env);
   await node.waitFor(/ready to accept connections/);

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
+import { Buffer } from "node:buffer";
 import { createHash } from "node:crypto";
 import { closeSync, openSync, readdirSync, statSync, writeFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
@@ -102,14 +103,38 @@ test(`overlapping snapshots survive commits, checkpoints and shrinking (seed ${s
     else if (step === 4) {
       state.exec(`DELETE FROM kv WHERE k > ${random.below(20)}; PRAGMA incremental_vacuum`);
     } else if (step < 7) checkpoint(random.below(3) === 0 ? "TRUNCATE" : "PASSIVE");
-    else if (step === 7) open.push([await maker.make(""), contentOf(state)]);
-    else if (open.length > 0 && random.below(4) > 0) {
+    else if (step === 7) {
+      open.push([await maker.make("", index % 2 ? "peer" : "backup"), contentOf(state)]);
+    } else if (open.length > 0 && random.below(4) > 0) {
       const [[reader, content]] = open.splice(random.below(open.length), 1);
       expect(restore(reader)).toBe(content);
       reader.close();
     }
   }
   for (const [reader, content] of open) expect(restore(reader)).toBe(content);
+});
+
+test(`a backup has all rows, and no remains of deleted rows or the feed (seed ${seed})`, async () => {
+  const random = new Prng(seed);
+  state.exec("CREATE INDEX kv_by_v ON kv(v); CREATE TABLE changes(k INTEGER PRIMARY KEY, v)");
+  const put = (table: string, key: number, word: string) =>
+    state.prepare(`REPLACE INTO ${table} VALUES (?, ?)`)
+      .run(key, word.repeat(1 + random.below(random.below(2) === 0 ? 30 : 3000)));
+  state.exec("BEGIN");
+  for (let key = 0; key < 2000; key++) put("kv", key, "erased");
+  for (let key = 0; key < 300; key++) put("changes", key, "erased");
+  for (let left = 500; left > 0; left--) put("kv", random.below(2000), "stays");
+  state.exec("DELETE FROM kv WHERE v LIKE 'erased%'; COMMIT");
+  // The scan would reject this test's rows in `changes`.
+  const done = () => Promise.resolve();
+  maker = new SnapshotMaker({ file, clock: SYSTEM_CLOCK, check: done, sync: done });
+  const textOf = (reader: SnapshotReader) => Buffer.from(reader.readChunk(0, Infinity)).toString();
+
+  expect(textOf(await maker.make("", "peer")).includes("erased")).toBe(true);
+  expect(maker.share(() => true, "backup")).toBeUndefined();
+  const reader = await maker.make("", "backup");
+  expect(textOf(reader).includes("erased")).toBe(false);
+  expect(restore(reader)).toBe(contentOf(state));
 });
 
 test("readers share a snapshot, and the last one releases the -wal file", async () => {

@@ -43,6 +43,7 @@ test("clusters in one location never affect each other", async () => {
     at,
     "--key",
     "v",
+    "--yes",
     "-p",
     `${production.port}`,
   ]);

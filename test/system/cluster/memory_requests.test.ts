@@ -196,7 +196,10 @@ test("a node that is cut off makes a backup of what is synced, and reports the d
     return false;
   }, "an entry that no majority has synced");
   const [file, data] = ["backup", "data"].map((name) => join(scratchDirectory(), name));
-  expect(await balsa("backup", file, "-p", survivor.port)).toMatchObject({ code: 0 });
+  expect(await balsa("backup", file, "-p", survivor.port))
+    .toMatchObject({ code: 1, output: expect.stringContaining("--allow-stale") });
+  const saved = await balsa("backup", file, "--allow-stale", "-p", survivor.port);
+  expect(saved).toMatchObject({ code: 0 });
   expect(survivor.output).toContain("a backup leaves out entries");
   expect(await path()).toBe("disk");
   expect(await balsa("restore", file, "--data", data)).toMatchObject({ code: 0 });

@@ -109,7 +109,7 @@ test("restores of a tenant and of keys have them", async () => {
   const node = await startBalsa({ args: LIMIT });
   await succeeds(node, `restore ${backup} --tenant shop --yes`);
   await expectAll(node, "shop");
-  await succeeds(node, `restore ${backup} --key *`);
+  await succeeds(node, `restore ${backup} --key * --yes`);
   await expectAll(node);
   await node.kill9();
 }, TIMEOUT_MS);
@@ -119,7 +119,7 @@ test("a replica gets a value that is restored in parts", async () => {
   await call(replica, "REPLICAOF", "127.0.0.1", `${node.port}`);
   await caughtUp(node.port, replica.port);
   const key = "{CMSk-TYPE}large";
-  await succeeds(node, `restore ${backup} --key ${key}`);
+  await succeeds(node, `restore ${backup} --key ${key} --yes`);
   await until(async () => await call(replica, "EXISTS", key) === 1, "the replica's key");
   expect(await call(replica, "CMS.QUERY", key, "399")).toEqual([400]);
   await Promise.all([node.kill9(), replica.kill9()]);

@@ -32,7 +32,9 @@ async function start() {
 async function salvage(data: string) {
   const to = join(scratchDirectory(), "new");
   const { code, output } = await balsa("salvage", "--data", data, "--to", to);
-  expect([code, output]).toEqual([0, expect.stringContaining("salvaged")]);
+  const isWhole = !/^(lost|check):/m.test(output);
+  expect([code, output]).toEqual([isWhole ? 0 : 1, expect.stringContaining("salvaged")]);
+  expect(output.includes("--allow-loss")).toBe(!isWhole);
   expect(await balsa("verify", "--data", to)).toMatchObject({ code: 0 });
   const { port } = await startBalsa({ data: to, http: false });
   return { output, client: await RespClient.open(port) };

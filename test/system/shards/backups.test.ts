@@ -62,6 +62,14 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(cleanupAll);
 
+test("a shard whose backup ends before the restore point needs a flag", async () => {
+  await all.node(0).command("SET", all.keyOn(0, "late"), "1");
+  const at = await now();
+  await all.node(0).command("DEL", all.keyOn(0, "late"));
+  await backedUp(all.node(0));
+  await expect(restored(location, "--at", at)).rejects.toThrow("--allow-stale");
+}, 120_000);
+
 test("a location has all shards, and one without a backup is noticed", async () => {
   const listed = JSON.parse(await balsa("backups", location, "--json"));
   expect(listed).toMatchObject(ids.map(() => ({ shardOf: ids[0] })));
@@ -103,7 +111,7 @@ test("a time before the first add gives a cluster without shards", async () => {
 }, 120_000);
 
 test("a restored cluster runs beside the original, and shares its location", async () => {
-  const { data, output } = await restored(location, "--at", beforeMistake);
+  const { data, output } = await restored(location, "--at", beforeMistake, "--allow-stale");
   expect(output).toContain(`balsa serve --data ${join(data, "shard-3")}`);
   const copies = await startCopies(data, backupFlags(location));
   expect((await statusOf(copies.node(0))).problems[0].remedy).toContain("balsa shard add");
@@ -132,7 +140,7 @@ test("keys and a tenant return to the shards that own them now", async () => {
   await inShop(2, "SET", all.keyOn(2, "later"), "1");
   await inShop(1, "DEL", all.keyOn(1));
   await all.move(1, 0, 5461, 10_921);
-  const args = ["restore", location, "--at", beforeMistake, "-p", port];
+  const args = ["restore", location, "--at", beforeMistake, "--allow-stale", "--yes", "-p", port];
   expect(await balsa(...args, "--key", "*")).toContain("60 keys");
   await expectWhole(all);
   await expect(balsa(...args, "--tenant", "shop", "--shard", ids[0])).rejects.toThrow("would lose");
@@ -171,13 +179,18 @@ test("the console restores keys of all shards, and lists their earlier values", 
 test("balsa backup writes all shards to one file, or none", async () => {
   const file = join(scratchDirectory(), "all.backup");
   await fill(all);
-  await balsa("backup", file, "-p", port);
-  const copies = await startCopies((await restored(file)).data);
+  await expect(balsa("backup", file, "-p", port)).rejects.toThrow("--allow-non-atomic");
+  const key = join(scratchDirectory(), "key");
+  writeFileSync(key, "ab".repeat(32));
+  const backup = ["backup", file, "--allow-non-atomic", "-p", port];
+  await balsa(...backup, "--backup-key-file", key);
+  const copies = await startCopies((await restored(file, "--backup-key-file", key)).data);
   await copies.join();
   await expectWhole(copies);
+  await balsa(...backup);
   expect((await restored(file, "--shard", ids[2])).output).toContain(`--replace ${ids[2]}`);
-  truncateSync(file, (await listParts(file))![1].start);
+  truncateSync(file, (await listParts({ file }))![1].start);
   await expect(restored(file)).rejects.toThrow("not in the file");
   await all.shards[2].kill();
-  await expect(balsa("backup", file, "-p", port)).rejects.toThrow("was not written");
+  await expect(balsa(...backup)).rejects.toThrow("was not written");
 }, 120_000);

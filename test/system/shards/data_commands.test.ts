@@ -54,9 +54,10 @@ test("import routes several dumps, and export and scans cover all shards", async
   expect(await fails(a, `import ${dumps[2]}`)).toContain("200  left out: exist already");
   for (const node of [a, b]) expect(await node.command("FCALL", "one", "0")).toBe(1);
   const path = join(scratchDirectory(), "all.rdb");
-  const { stdout, stderr } = await balsa(b, `export ${path}`);
+  expect(await fails(b, `export ${path}`)).toContain("--allow-non-atomic");
+  const { stdout, stderr } = await balsa(b, `export ${path} --allow-non-atomic`);
   expect(stdout).toContain("1600 keys exported");
-  expect(stderr).not.toContain("inconsistent");
+  expect(stderr).not.toContain("one by one");
   expect(keysIn([path])).toEqual(keysIn(dumps));
   expect((await succeeds(a, "cli -3 -n 3 --scan")).trim().split("\n").length).toBe(800);
   expect(await succeeds(a, "cli --bigkeys")).toContain("Sampled 800 keys");
@@ -73,7 +74,7 @@ test("a tenant's large collections are imported in parts, counted and exported",
   expect(await succeeds(a, "tenant list")).toMatch(/shop +16 /);
   for (const flags of ["--tenant shop", `-a ${password}`]) {
     const path = join(scratchDirectory(), "shop.rdb");
-    await succeeds(a, `export ${path} ${flags}`);
+    await succeeds(a, `export ${path} --allow-non-atomic ${flags}`);
     expect(keysIn([path])).toEqual(keysIn(dumps));
   }
 });

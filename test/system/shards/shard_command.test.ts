@@ -108,7 +108,7 @@ describe("a cluster grows and shrinks", () => {
     expect(await fails(a, "verify")).toContain("2 of 3 shards");
     expect(await fails(a, "cli ACL DELUSER ann")).toContain("UNKNOWN Not all shards");
     expect(await succeeds(a, "tenant list")).toMatch(/shop .*sum of 2 shards.*that are down/s);
-    for (const line of ["cli --scan", `export ${scratchDirectory()}/dump.rdb`]) {
+    for (const line of ["cli --scan", `export ${scratchDirectory()}/dump.rdb --allow-non-atomic`]) {
       expect(await fails(a, line)).toContain("Cannot reach shard");
     }
     c.start();

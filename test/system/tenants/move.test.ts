@@ -77,7 +77,11 @@ test("exports and imports with a tenant's password, within its limits", async ()
   await send(node, shop, mset(150));
   await send(node, ADMIN, "TENANT SET shop max-rate 100");
   const reader = await issue(node, "rotate shop --readonly");
-  const { stderr } = await succeeds(balsa(node, `export ${folder}/f.rdb`, reader));
+  await fails(balsa(node, `export ${folder}/f.rdb`, reader), "--allow-non-atomic");
+  expect(existsSync(`${folder}/f.rdb`)).toBe(false);
+  const { stderr } = await succeeds(
+    balsa(node, `export ${folder}/f.rdb --allow-non-atomic`, reader),
+  );
   expect(stderr).toContain("a consistent copy needs --tenant shop");
   const copy = await issue(node, "add copy --max-rate 100");
   expect((await succeeds(balsa(node, `import ${folder}/f.rdb`, copy))).stdout).toMatch(/^152 keys/);
@@ -124,7 +128,9 @@ test.each([
   edit(node.data, "state.db", damage);
   expect(await runBalsa(["verify", "--data", node.data])).toMatchObject({ code: 1 });
   edit(node.data, "log.db", "DELETE FROM log WHERE first = 1");
-  const { stdout } = await succeeds(runBalsa(["salvage", "--data", node.data, "--to", folder]));
+  const { stdout } = await succeeds(
+    runBalsa(["salvage", "--data", node.data, "--to", folder, "--allow-loss"]),
+  );
   expect(stdout).toContain(loss);
   const next = await startBalsa({ data: folder, args: PROTECTED });
   expect(await send(next, await issue(next, "add blog"), "DBSIZE")).toEqual([0]);

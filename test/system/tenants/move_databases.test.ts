@@ -62,7 +62,7 @@ test("restore and cli select a database above 15", async () => {
     runBalsa(`cli -p ${port} -a ${ADMIN} -n 300 GETDEL a`.split(" "));
   expect((await cli(node)).stdout).toContain("1");
   expect((await cli(few)).stdout).toContain("--databases 301");
-  await succeeds(balsa(node, `restore ${file} --key * --db 300`));
+  await succeeds(balsa(node, `restore ${file} --key * --db 300 --yes`));
   await expectAll(node);
   await fails(balsa(few, `restore ${file} --key *`), "--databases 301");
 });

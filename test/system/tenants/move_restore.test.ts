@@ -65,21 +65,25 @@ test("replaces a tenant as of a restore point, while another one writes", async 
     }
   })();
 
-  await fails(run(`restore ${folder} --tenant shop --at ${before}`), "no tenant 'shop'");
+  await fails(run(`restore ${folder} --tenant shop --at ${before} --yes`), "no tenant 'shop'");
   await fails(run(`restore ${folder} --tenant shop --data ${folder}/d`), "--tenant", 2);
   await fails(run(`restore ${folder} --tenant shop`, shop), "administrator's password");
+  await fails(run(`restore ${folder} --tenant shop --at ${first}`), "add --yes");
   for (let round = 0; round < 2; round++) {
     await send(node, shop, "FLUSHALL", "FUNCTION FLUSH", "SET later 1");
-    const { stdout } = await succeeds(run(`restore ${folder} --tenant shop --at ${first}`));
+    const { stdout } = await succeeds(run(`restore ${folder} --tenant shop --at ${first} --yes`));
     expect(stdout).toMatch(/^tenant shop restored: 2 keys/);
     await expectFirst(shop);
   }
   // The tenant has another id by now.
   const second = await restorePoint();
   await send(node, shop, "SET a 2", "SELECT 2", "FT.DROPINDEX idx DD");
-  await succeeds(run(`restore ${folder} --tenant shop --at ${second} --key * --db 2`));
+  await succeeds(run(`restore ${folder} --tenant shop --at ${second} --key * --db 2 --yes`));
   expect(await send(node, shop, "GET a")).toEqual(["2"]);
-  await succeeds(run(`restore ${folder} --at ${first} --key a`, shop));
+  expect(await run(`restore ${folder} --at ${first} --key a`, shop))
+    .toMatchObject({ code: 1, stdout: expect.stringContaining("--yes overwrites them") });
+  expect(await send(node, shop, "GET a")).toEqual(["2"]);
+  await succeeds(run(`restore ${folder} --at ${first} --key a --yes`, shop));
   await expectFirst(shop);
 
   await succeeds(run("tenant remove shop --yes"));
@@ -103,7 +107,7 @@ test("an interrupted restore changes nothing, and can be repeated", async () => 
   for (let n = 0; n < 10; n++) await send(node, shop, mset(5000, `${n}:`));
   await succeeds(balsa(node, `backup ${file}`));
   await send(node, shop, "FLUSHALL", "SET later 1");
-  const line = `restore ${file} --tenant shop`;
+  const line = `restore ${file} --tenant shop --yes`;
   for (const [signal, left] of [["SIGINT", 0], ["SIGKILL", 1]] as const) {
     const TMPDIR = scratchDirectory();
     const running = startCommand(`${line} -p ${node.port} -a ${ADMIN}`.split(" "), { TMPDIR });
@@ -135,9 +139,9 @@ test("loads a large collection in parts, and changes nothing if a key is refused
   await send(node, shop, "FLUSHALL");
   expect(await send(node, ADMIN, "CONFIG SET command-memory-limit 16mb")).toEqual(["OK"]);
   await succeeds(balsa(node, `import ${folder}/list.rdb`, shop));
-  await succeeds(balsa(node, `restore ${folder}/list --tenant shop`));
+  await succeeds(balsa(node, `restore ${folder}/list --tenant shop --yes`));
   await fails(
-    balsa(node, `restore ${folder}/element --tenant shop`),
+    balsa(node, `restore ${folder}/element --tenant shop --yes`),
     "tenant shop was not changed",
   );
   expect(await send(node, shop, "LLEN list")).toEqual([20_000]);

@@ -17,6 +17,7 @@ import {
 import type { ShardTable } from "../../../storage/metadata/shards.ts";
 import { BackupError } from "../../backups/copy_file.ts";
 import type { NewDirectory } from "../new_directory.ts";
+import type { RestoreOptions } from "../restore.ts";
 import { ofShard, type RestoredShard, type ShardSource } from "./sources.ts";
 
 /** The directory of one shard, restored up to some entry of its log. */
@@ -50,14 +51,19 @@ export class Cuts {
   readonly #source: ShardSource;
   readonly #path: string;
   readonly #logger: Logger;
+  readonly #isExact: boolean;
   readonly #cuts = new Map<ShardId, Cut>();
   /** The shards that could not be restored, each with the reason. */
   readonly #missing = new Map<ShardId, BackupError>();
 
-  constructor(source: ShardSource, path: string, logger: Logger) {
+  constructor(
+    source: ShardSource,
+    { path, logger, isExact = false }: Pick<RestoreOptions, "path" | "logger" | "isExact">,
+  ) {
     this.#source = source;
     this.#path = path;
     this.#logger = logger;
+    this.#isExact = isExact;
   }
 
   /**
@@ -156,7 +162,14 @@ export class Cuts {
     const cuts = [...ids].flatMap((id) => members.find(({ from }) => from === id) ?? []);
     for (const cut of all) {
       if (!cuts.includes(cut)) rmSync(cut.path, { recursive: true });
-      else if (cut.shortfall) this.#warn(cut.from, "it was idle then, or its backup lacks writes");
+      else if (cut.shortfall && this.#isExact) {
+        throw ofShard(
+          cut.from,
+          new BackupError(`${cut.shortfall.message}. --allow-stale accepts that`),
+        );
+      } else if (cut.shortfall) {
+        this.#warn(cut.from, "it was idle then, or its backup lacks writes");
+      }
     }
     for (const [id, { message }] of this.#missing) {
       if (!ids.has(id)) continue;

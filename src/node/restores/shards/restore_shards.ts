@@ -28,15 +28,15 @@ export interface ShardDirectory extends RestoredMoment {
  */
 export function restoreShards(
   source: ShardSource,
-  options: Pick<RestoreOptions, "path" | "driver" | "logger" | "cacheBytes">,
+  options: Pick<RestoreOptions, "path" | "driver" | "logger" | "cacheBytes" | "isExact">,
 ): Promise<ShardDirectory[]> {
-  const { path, logger } = options;
+  const { path } = options;
   const create = () => {
     mkdirSync(path, { recursive: true, mode: 0o700 });
     return Promise.resolve({ close() {} });
   };
   return makeDirectory(path, create, async () => {
-    const cover = await new Cuts(source, path, logger).cover();
+    const cover = await new Cuts(source, options).cover();
     const { cuts, runs } = cover;
     const cluster = renamed(cover);
     for (const cut of cuts) {

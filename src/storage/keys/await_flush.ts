@@ -1,0 +1,46 @@
+import { type Clock, sleep } from "../../base/clock.ts";
+import { SqliteError } from "../sqlite/types.ts";
+import type { StateStore } from "./state_store.ts";
+
+/** How long a wait lasts while something prevents flushes. */
+const BLOCKED_MS_MAX = 30_000;
+const POLL_MS = 5;
+
+/** What a wait for a flush uses of the state. */
+export type FlushedState = Pick<
+  StateStore,
+  "applied" | "durable" | "schedule" | "flusher" | "retry" | "indexMax"
+>;
+
+/**
+ * Waits until state.db has the entry at `index`, however long its flush takes. Rejects with
+ * SqliteError if flushes are prevented for 30 s: by a full disk, by another program's lock, or by
+ * entries that no majority has synced. `check` throws to end the wait.
+ */
+export async function awaitFlush(
+  ops: FlushedState,
+  index: number,
+  { clock, check }: { readonly clock: Clock; readonly check: () => void },
+): Promise<void> {
+  let blockedMs = 0;
+  for (check(); ops.durable.index < index; check()) {
+    const { isDiskFull, isLocked } = ops.retry;
+    const isUnsynced = !ops.flusher.isRemote && ops.applied.index > ops.indexMax();
+    const isBlocked = isDiskFull || isLocked || isUnsynced;
+    if (isBlocked && blockedMs >= BLOCKED_MS_MAX) {
+      const reason = isDiskFull
+        ? "the disk is full"
+        : isLocked
+        ? "another program has locked it"
+        : "no majority has synced them";
+      throw new SqliteError(
+        `the latest writes cannot be written to state.db: ${reason}`,
+        isDiskFull ? "SQLITE_FULL" : "SQLITE_BUSY",
+      );
+    }
+    ops.schedule.isUrgent = true;
+    const startMs = clock.monotonicMs();
+    await sleep(clock, POLL_MS);
+    if (isBlocked) blockedMs += clock.monotonicMs() - startMs;
+  }
+}

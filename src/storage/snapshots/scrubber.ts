@@ -1,0 +1,212 @@
+// The layout of pages: https://www.sqlite.org/fileformat.html
+import { Buffer } from "node:buffer";
+import { asBuffer } from "../../base/bytes.ts";
+import { assertStored } from "../errors.ts";
+
+/** Offsets in the database header, which is the start of page 1. */
+const HEADER = { firstTrunk: 32, freePages: 36, bytes: 100 } as const;
+/** What the pointer map says of a page. */
+const USE = { root: 1, free: 2, firstOverflow: 3, laterOverflow: 4, branch: 5 } as const;
+/** The first byte of a b-tree page. */
+const KIND = { innerIndex: 2, innerTable: 5, leafIndex: 10, leafTable: 13 } as const;
+const MAP_ENTRY_BYTES = 5;
+const POINTER_BYTES = 4;
+
+/** The part of a cell's payload that does not fit into its page. */
+interface Overflow {
+  readonly firstPage: number;
+  readonly bytes: number;
+}
+
+/** Reads bytes of the database file. */
+type Fill = (chunk: Uint8Array, offset: number) => void;
+
+/**
+ * Presents an SQLite file without the remains of deleted rows. Free pages, the free space in b-tree
+ * pages and the ends of overflow chains read as zeros, and one table reads as empty. Each page
+ * keeps its place, and the pointer map tells its use, so the file is neither copied nor walked.
+ */
+export class Scrubber {
+  readonly #fill: Fill;
+  readonly #pageBytes: number;
+  readonly #pageCount: number;
+  /** The root page of the table that reads as empty. */
+  readonly #emptiedRoot: number;
+  /** The trunk pages of the file's list of free pages. */
+  readonly #trunks = new Set<number>();
+  /** The other pages of the emptied table. Each becomes a trunk, and is mapped to the next one. */
+  readonly #freed = new Map<number, number>();
+  #firstTrunk = 0;
+  /** The page of the pointer map that was read last. */
+  #map: { readonly number: number; readonly page: Buffer } | undefined;
+
+  /** The file must have a pointer map, which `auto_vacuum` creates. */
+  constructor(fill: Fill, file: Record<"pageBytes" | "pageCount" | "emptiedRoot", number>) {
+    this.#fill = fill;
+    this.#pageBytes = file.pageBytes;
+    this.#pageCount = file.pageCount;
+    this.#emptiedRoot = file.emptiedRoot;
+  }
+
+  /** Reads the list of free pages and the emptied table, a page at each step. It precedes `fill`. */
+  *prepare(): Generator<void> {
+    this.#firstTrunk = this.#read(1).readUInt32BE(HEADER.firstTrunk);
+    for (let trunk = this.#firstTrunk; trunk !== 0; trunk = this.#read(trunk).readUInt32BE()) {
+      assertStored(!this.#trunks.has(trunk), "the list of free pages ends");
+      this.#trunks.add(trunk);
+      yield;
+    }
+    const pending = this.#emptiedRoot === 0 ? [] : [this.#emptiedRoot];
+    for (const number of pending) {
+      const page = this.#read(number);
+      for (const child of childrenOf(page)) pending.push(this.#free(child));
+      for (const { firstPage } of overflowsOf(page)) {
+        for (let next = firstPage; next !== 0; next = this.#read(this.#free(next)).readUInt32BE()) {
+          yield;
+        }
+      }
+      yield;
+    }
+  }
+
+  /** Fills `chunk` from `offset` on. */
+  fill(chunk: Uint8Array, offset: number): void {
+    const size = this.#pageBytes;
+    const start = offset - offset % size;
+    const length = Math.ceil((offset + chunk.length) / size) * size - start;
+    const pages = length === chunk.length ? asBuffer(chunk) : Buffer.alloc(length);
+    this.#fill(pages, start);
+    for (let at = 0; at < length; at += size) {
+      this.#scrub(pages.subarray(at, at + size), (start + at) / size + 1);
+    }
+    if (length !== chunk.length) pages.copy(chunk, 0, offset - start);
+  }
+
+  #scrub(page: Buffer, number: number): void {
+    if (number === 1) {
+      page.writeUInt32BE(this.#firstTrunk, HEADER.firstTrunk);
+      page.writeUInt32BE(page.readUInt32BE(HEADER.freePages) + this.#freed.size, HEADER.freePages);
+      return clearFreeSpace(page, HEADER.bytes);
+    }
+    if (number === this.#mapPageOf(number)) return this.#markFreed(page, number);
+    if (number === this.#emptiedRoot) {
+      page.fill(0)[0] = KIND.leafTable;
+      return void page.writeUInt16BE(page.length, 5);
+    }
+    const nextTrunk = this.#freed.get(number);
+    if (nextTrunk !== undefined) return void page.fill(0).writeUInt32BE(nextTrunk);
+    switch (this.#entryOf(number).use) {
+      case USE.root:
+      case USE.branch:
+        return clearFreeSpace(page, 0);
+      case USE.free: {
+        const pointers = this.#trunks.has(number) ? 2 + page.readUInt32BE(POINTER_BYTES) : 0;
+        return void page.fill(0, pointers * POINTER_BYTES);
+      }
+      case USE.firstOverflow:
+      case USE.laterOverflow:
+        if (page.readUInt32BE() === 0) page.fill(0, POINTER_BYTES + this.#lastPayloadBytes(number));
+    }
+  }
+
+  /** Adds a page to the list of free pages, and returns it. */
+  #free(number: number): number {
+    assertStored(!this.#freed.has(number), "a page is used once");
+    this.#freed.set(number, this.#firstTrunk);
+    return this.#firstTrunk = number;
+  }
+
+  #markFreed(map: Buffer, mapNumber: number): void {
+    for (let at = 0; at + MAP_ENTRY_BYTES <= map.length; at += MAP_ENTRY_BYTES) {
+      if (!this.#freed.has(mapNumber + 1 + at / MAP_ENTRY_BYTES)) continue;
+      map.fill(0, at, at + MAP_ENTRY_BYTES)[at] = USE.free;
+    }
+  }
+
+  /** The bytes of payload in the last page of an overflow chain, which only its cell knows. */
+  #lastPayloadBytes(last: number): number {
+    let first = last;
+    let entry = this.#entryOf(first);
+    for (let left = this.#pageCount; entry.use === USE.laterOverflow && left > 0; left--) {
+      entry = this.#entryOf(first = entry.parent);
+    }
+    const cell = overflowsOf(this.#read(entry.parent)).find(({ firstPage }) => firstPage === first);
+    assertStored(cell !== undefined, "an overflow page belongs to a cell");
+    return (cell.bytes - 1) % (this.#pageBytes - POINTER_BYTES) + 1;
+  }
+
+  #mapPageOf(number: number): number {
+    return number - (number - 2) % (Math.floor(this.#pageBytes / MAP_ENTRY_BYTES) + 1);
+  }
+
+  #entryOf(page: number): { readonly use: number; readonly parent: number } {
+    const number = this.#mapPageOf(page);
+    if (this.#map?.number !== number) this.#map = { number, page: this.#read(number) };
+    const at = (page - number - 1) * MAP_ENTRY_BYTES;
+    return { use: this.#map.page[at], parent: this.#map.page.readUInt32BE(at + 1) };
+  }
+
+  #read(number: number): Buffer {
+    assertStored(number >= 1 && number <= this.#pageCount, "a page is within the file");
+    const page = Buffer.allocUnsafe(this.#pageBytes);
+    this.#fill(page, (number - 1) * this.#pageBytes);
+    return page;
+  }
+}
+
+/** Zeroes the gap and the free blocks of a b-tree page whose header begins at `start`. */
+function clearFreeSpace(page: Buffer, start: number): void {
+  const gap = cellPointersAt(page, start) + 2 * page.readUInt16BE(start + 3);
+  page.fill(0, gap, page.readUInt16BE(start + 5));
+  let end = gap;
+  for (let block = page.readUInt16BE(start + 1); block !== 0; block = page.readUInt16BE(block)) {
+    const bytes = page.readUInt16BE(block + 2);
+    assertStored(block >= end && bytes >= 4, "the free blocks of a page are in order");
+    page.fill(0, block + 4, end = block + bytes);
+  }
+}
+
+function cellPointersAt(page: Buffer, start: number): number {
+  return start + (page[start] < KIND.leafIndex ? 12 : 8);
+}
+
+/** The offsets of the cells of a b-tree page whose header begins at `start`. */
+function cellsOf(page: Buffer, start: number): number[] {
+  const at = cellPointersAt(page, start);
+  const length = page.readUInt16BE(start + 3);
+  return Array.from({ length }, (_, i) => page.readUInt16BE(at + 2 * i));
+}
+
+/** The pages directly below a page of a table. */
+function childrenOf(page: Buffer): number[] {
+  if (page[0] !== KIND.innerTable) return [];
+  return [8, ...cellsOf(page, 0)].map((at) => page.readUInt32BE(at));
+}
+
+/** The overflow chains that begin in a b-tree page. */
+function overflowsOf(page: Buffer): Overflow[] {
+  // Page 1 has the schema. Its header precedes that of its b-tree page, and begins with a letter.
+  const start = page[0] > KIND.leafTable ? HEADER.bytes : 0;
+  const kind = page[start];
+  if (kind === KIND.innerTable) return [];
+  const share = (of255: number): number => Math.floor((page.length - 12) * of255 / 255) - 23;
+  const localMin = share(32);
+  const localMax = kind === KIND.leafTable ? page.length - 35 : share(64);
+  return cellsOf(page, start).flatMap((cell) => {
+    const size = varintAt(page, kind === KIND.innerIndex ? cell + POINTER_BYTES : cell);
+    if (size.value <= localMax) return [];
+    const payloadAt = kind === KIND.leafTable ? varintAt(page, size.end).end : size.end;
+    const fitting = localMin + (size.value - localMin) % (page.length - POINTER_BYTES);
+    const local = fitting <= localMax ? fitting : localMin;
+    return [{ firstPage: page.readUInt32BE(payloadAt + local), bytes: size.value - local }];
+  });
+}
+
+/** A variable-length integer, which is exact below 2^53, and the offset after it. */
+function varintAt(page: Buffer, start: number): { readonly value: number; readonly end: number } {
+  let value = 0;
+  for (let at = start;; at++) {
+    value = value * 128 + (page[at] & 0x7f);
+    if (page[at] < 0x80 || at === start + 8) return { value, end: at + 1 };
+  }
+}
