@@ -1,4 +1,5 @@
 import { maxOf } from "../src/base/arrays.ts";
+import type { GivenSettings } from "../src/server/config.ts";
 import { checkedValue } from "./checked_value.ts";
 import { locate, readConfigFile } from "./config_file.ts";
 import type { Flag, FlagTable } from "./flag.ts";
@@ -39,6 +40,7 @@ export interface ParsedCommandLine<T extends FlagTable> {
   readonly help: boolean;
   /** A warning for each setting in the file that has no effect. */
   readonly differences: readonly string[];
+  readonly given: GivenSettings;
 }
 
 /** The environment variable of a flag, as BALSA_HTTP_PORT. */
@@ -65,27 +67,29 @@ export function parseCommandLine<const T extends FlagTable>(
   const settings: Record<string, unknown> = {};
   // --help must work even if the environment has invalid settings.
   const differences: string[] = [];
-  if (help) return { settings: settings as Settings<T>, positionals, help, differences };
+  const given = new Map<string, "before file" | "file or lower">();
+  const parsed = { settings: settings as Settings<T>, positionals, help, differences, given };
+  if (help) return parsed;
   const { environment = {}, warn = warnOnce } = sources;
   for (const name of replaced) {
     warn(`--${name} is given more than once: only the last value counts`);
   }
   for (const [name, flag] of Object.entries(table)) {
     const names = namesOf(name, flag);
-    const [given, ...otherFlags] = names.filter((each) => values.has(each));
+    const [first, ...otherFlags] = names.filter((each) => values.has(each));
     const [variable, ...otherVariables] = names
       .map((each) => environmentName((sources.variablePrefix ?? "") + each))
       .filter((each) => isSetting(each, environment[each]));
-    for (const other of otherFlags.filter((each) => values.get(each) !== values.get(given))) {
-      warn(`--${other} is ignored: --${given} is the same setting`);
+    for (const other of otherFlags.filter((each) => values.get(each) !== values.get(first))) {
+      warn(`--${other} is ignored: --${first} is the same setting`);
     }
     for (
       const other of otherVariables.filter((each) => environment[each] !== environment[variable])
     ) {
       warn(`${other} is ignored: ${variable} is the same setting`);
     }
-    if (given !== undefined) {
-      settings[name] = checkedValue(flag, values.get(given) ?? "true", `--${given}`);
+    if (first !== undefined) {
+      settings[name] = checkedValue(flag, values.get(first) ?? "true", `--${first}`);
     } else if (variable !== undefined && !flag.notInEnvironment) {
       settings[name] = checkedValue(flag, environment[variable], variable);
     } else {
@@ -93,6 +97,13 @@ export function parseCommandLine<const T extends FlagTable>(
       if (named) settings[name] = checkedValue(flag, readSecret(named, environment[named]!), named);
     }
   }
+  const beforeFile = new Set(
+    Object.keys(table).filter((name) =>
+      sources.prefersFile
+        ? namesOf(name, table[name]).some((each) => values.has(each))
+        : settings[name] !== undefined
+    ),
+  );
   if (typeof settings.config === "string" && sources.readFile !== undefined) {
     const warnings = new Map<string, string>();
     const file = readConfigFile(named, settings.config, sources.readFile, (name, difference) => {
@@ -101,9 +112,7 @@ export function parseCommandLine<const T extends FlagTable>(
     });
     for (const [name, flag] of Object.entries(table)) {
       const each = namesOf(name, flag).find((each) => file[each] !== undefined);
-      const isOverridden = sources.prefersFile
-        ? namesOf(name, flag).some((each) => values.has(each))
-        : settings[name] !== undefined;
+      const isOverridden = beforeFile.has(name);
       if (each === undefined) continue;
       if (isOverridden && flag.isCumulative) settings[name] = `${file[each]}\n${settings[name]}`;
       if (isOverridden) continue;
@@ -113,8 +122,12 @@ export function parseCommandLine<const T extends FlagTable>(
       if (warnings.has(each)) differences.push(warnings.get(each)!);
     }
   }
-  for (const [name, flag] of Object.entries(table)) settings[name] ??= flag.default;
-  return { settings: settings as Settings<T>, positionals, help, differences };
+  for (const [name, flag] of Object.entries(table)) {
+    const rank = beforeFile.has(name) ? "before file" : "file or lower";
+    if (settings[name] === undefined) settings[name] = flag.default;
+    else for (const each of namesOf(name, flag)) given.set(each, rank);
+  }
+  return parsed;
 }
 
 const warned = new Set<string>();

@@ -58,11 +58,14 @@ run(workerData).then(
 async function run(task: NodeTask): Promise<void> {
   // Environment variables of the host process are not settings of the node.
   const { args, environment } = task;
-  const { settings, differences } = parseCommandLine({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, {
-    args,
-    environment,
-    readFile: (path) => readFileSync(path),
-  });
+  const { settings, differences, given } = parseCommandLine(
+    { ...SERVE_FLAGS, ...PARAMETER_FLAGS },
+    {
+      args,
+      environment,
+      readFile: (path) => readFileSync(path),
+    },
+  );
   const { config, volume, warnings } = await configureNode(settings, {
     environment,
     isLibrary: true,
@@ -77,7 +80,7 @@ async function run(task: NodeTask): Promise<void> {
   });
   for (const line of [...differences, ...warnings]) logger.warn(line);
   const server = await startServer(
-    { ...config, isEmbedded: true, unenforced: unenforcedAmong(warnings, config) },
+    { ...config, given, isEmbedded: true, unenforced: unenforcedAmong(warnings, config) },
     logger,
   );
   try {

@@ -64,7 +64,7 @@ async function serveWith(
   const visibleSecrets = hideSecrets({ ...SERVE_FLAGS, ...PARAMETER_FLAGS }, args);
   const line = redisArguments(args, isRedisServer);
   const ignored: string[] = [];
-  const { settings, positionals, help, differences } = parseCommandLine(
+  const { settings, positionals, help, differences, given } = parseCommandLine(
     { ...SERVE_FLAGS, ...PARAMETER_FLAGS },
     {
       args: line.args,
@@ -96,7 +96,7 @@ async function serveWith(
     isVolume,
     redisFile: line.file,
   });
-  const config = { ...common, program: selfCommand() };
+  const config = { ...common, given, program: selfCommand() };
   return await run(config, {
     command: [isRedisServer ? "redis-server" : "serve", ...args],
     ...start,

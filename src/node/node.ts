@@ -47,7 +47,7 @@ import { ShardRouter } from "./gateway/shards/router.ts";
 import type { TlsMaterial } from "../sockets/types.ts";
 import type { TlsConfig } from "../server/config.ts";
 import { NodeCore } from "./core.ts";
-import { DeclaredUsers } from "./declared_users.ts";
+import { Declarations } from "./declarations.ts";
 import { SYSTEM, systemFor } from "./outside.ts";
 import { watchSeparation } from "./separation.ts";
 import { watchRole } from "./role_changes.ts";
@@ -102,6 +102,8 @@ export class Node implements RunningServer {
   readonly #logger: Logger;
   readonly #files: OpenFiles;
   readonly #storage: NodeStorage;
+  /** Whether the data directory belonged to no cluster before this start. */
+  readonly #isNew: boolean;
   readonly #core: NodeCore;
   readonly #parameters: ConfigStore;
   readonly #settings: Settings;
@@ -157,6 +159,7 @@ export class Node implements RunningServer {
     this.#audit = new AuditLog(logger, clock);
     this.#files = files;
     this.#storage = storage;
+    this.#isNew = storage.log.identity === undefined;
     this.#parameters = new ConfigStore(
       {
         maxclients: String(config.clientsMax),
@@ -178,6 +181,7 @@ export class Node implements RunningServer {
       logger,
       rewriteFile: config.rewriteFile,
       withoutEffect: config.withoutEffect,
+      given: config.given,
       declaresDefaultUser: config.declaredUsers?.users.has("default"),
       replicaOf: config.replicaOf,
     });
@@ -694,7 +698,7 @@ export class Node implements RunningServer {
       shards: loop.shards,
       config: this.#parameters,
       settings: this.#settings,
-      aclFile: this.#declareUsers(loop)?.file,
+      aclFile: this.#declare(loop)?.file,
       limits: this.#limits,
       diagnostics: this.#diagnostics,
       cluster,
@@ -706,11 +710,13 @@ export class Node implements RunningServer {
     });
   }
 
-  #declareUsers({ group, connections }: Loop): DeclaredUsers | undefined {
+  #declare({ group, connections }: Loop): Declarations | undefined {
     const config = this.#config.declaredUsers;
     if (config === undefined) return undefined;
-    const users = new DeclaredUsers({
+    const declarations = new Declarations({
       config,
+      settings: this.#settings,
+      isNew: this.#isNew,
       group,
       connections,
       storage: this.#storage,
@@ -718,8 +724,8 @@ export class Node implements RunningServer {
       logger: this.#logger,
       isStopping: () => this.#stopping !== undefined,
     });
-    users.start().catch((error) => this.fail(error));
-    return users;
+    declarations.start().catch((error) => this.fail(error));
+    return declarations;
   }
 
   #infoSources({ group, connections, server: { admission, metrics } }: Loop): InfoSources {

@@ -71,6 +71,12 @@ export interface DumpPlace {
   written(path: string): void;
 }
 
+/**
+ * The names and aliases of the settings that do not come from a default. "before file": a flag or
+ * variable that takes precedence over the configuration file.
+ */
+export type GivenSettings = ReadonlyMap<string, "before file" | "file or lower">;
+
 /** All settings of a node at its start, from flags, environment and configuration file. */
 export interface ServeConfig {
   /** The data directory; created if missing. */
@@ -137,6 +143,7 @@ export interface ServeConfig {
   readonly changesBytes: number;
   /** The startup values of other CONFIG parameters, by name. */
   readonly parameters?: Readonly<Record<string, Bytes>>;
+  readonly given?: GivenSettings;
   /** The path of the configuration file, if there is one. */
   readonly configFile?: string;
   /**

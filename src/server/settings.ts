@@ -18,6 +18,7 @@ import {
 import { SINCE } from "../state_versions.ts";
 import { hashPassword } from "../storage/metadata/users.ts";
 import { SETTINGS, settingVersion, USERS, userVersion } from "./clients/versions.ts";
+import type { GivenSettings } from "./config.ts";
 import type { RaftGroup } from "./group.ts";
 import type { NodeStorage } from "./node_storage.ts";
 import { OwnSettings } from "./own_settings.ts";
@@ -43,6 +44,7 @@ export interface SettingsOptions {
   readonly withoutEffect?: readonly IneffectiveSetting[];
   /** Whether the configuration has rules for the default user, which replace the password. */
   readonly declaresDefaultUser?: boolean;
+  readonly given?: GivenSettings;
   /** The server of --replicaof. */
   readonly replicaOf?: readonly [host: Bytes, port: number];
   /** Writes values, by name, to the configuration file; absent without one. */
@@ -51,13 +53,20 @@ export interface SettingsOptions {
 
 /**
  * Persists the values of CONFIG SET: cluster-wide values in the replicated state, through the log,
- * and per-node values in a file. Both override the startup values.
+ * and per-node values in a file. Both override the startup values, until those change
+ * (node/declarations.ts).
  */
 export class Settings {
+  /** Called after CONFIG REWRITE with the startup values that it has changed. */
+  onRewrite: (values: ReadonlyMap<string, Bytes>) => void = () => {};
   readonly #options: SettingsOptions;
   readonly #own: OwnSettings;
   /** The parameters whose values come from the replicated state. */
   readonly #adopted = new Set<string>();
+  /** The parameters whose startup values apply, but have not replaced the replicated ones yet. */
+  readonly #preferred = new Set<string>();
+  /** The values that the configuration names, including those that CONFIG REWRITE has written. */
+  readonly #given: Map<string, Bytes>;
   /** The startup values or, after CONFIG REWRITE, those written to the configuration file. */
   #written: ReadonlyMap<string, Bytes>;
   /** The latest password that this node has got from CONFIG SET. */
@@ -69,6 +78,11 @@ export class Settings {
     this.#options = options;
     const { config, storage: { metadata, directory, disk }, logger } = options;
     this.#written = config.changeable;
+    this.#given = new Map(
+      [...this.#written].filter(([name, value]) =>
+        name === PASSWORD ? value !== "" && !options.declaresDefaultUser : options.given?.has(name)
+      ),
+    );
     // Warn on every node, and also for the stored values that are adopted below.
     config.onChange((name) => {
       const setting = config.withoutEffect().find((each) => each.name === name);
@@ -81,9 +95,74 @@ export class Settings {
       // Ignore per-node parameters. Earlier releases replicated the announced addresses.
       if (config.isOfNode(name)) return;
       this.#adopted.add(name);
-      config.adopt(name, metadata.settings.find(name));
+      config.adopt(name, this.#stored(name));
     };
     this.#adoptAll();
+  }
+
+  /** The values that the configuration gives to parameters which CONFIG SET can change. */
+  get givenAtStart(): ReadonlyMap<string, Bytes> {
+    return this.#given;
+  }
+
+  /**
+   * Makes the startup values of these parameters apply on this node, whatever CONFIG SET has
+   * stored. Returns whether some are cluster-wide, and so need `storePreferred`.
+   */
+  preferStartValues(names: readonly string[]): boolean {
+    const { config, logger } = this.#options;
+    const known = names.filter((name) => config.isChangeable(name));
+    const own = known.filter((name) => this.#own.values.has(name));
+    const error = this.#persistOwn(own.map((name) => [name, undefined]));
+    if (error !== undefined) logger.warn(error.text);
+    for (const name of known) {
+      if (!config.isOfNode(name)) this.#preferred.add(name);
+      config.adopt(name, undefined);
+    }
+    return this.#preferred.size > 0;
+  }
+
+  /**
+   * Replaces the replicated values by the preferred startup values. The state must be current. It
+   * does not delete them, because the other nodes would then return to their older startup values.
+   */
+  async storePreferred(
+    group: Group,
+    onStored: (name: string) => void,
+  ): Promise<ErrorReply | undefined> {
+    const { config } = this.#options;
+    for (const name of this.#preferred) {
+      if (this.#overridesStart(name)) {
+        const start = config.atStart(name);
+        const value = name === PASSWORD ? `#${hashPassword(start)}` : start;
+        const reply = await this.setIfUnchanged(group, name, value, this.versionOf(name));
+        if (reply instanceof ErrorReply) return reply;
+        if (reply !== null) onStored(name);
+      }
+      this.#release(name);
+    }
+    return undefined;
+  }
+
+  /** Whether the replicated state has another value than the startup value. */
+  #overridesStart(name: string): boolean {
+    const { config, storage: { metadata: { users, settings } } } = this.#options;
+    const start = config.atStart(name);
+    if (name !== PASSWORD) return (settings.find(name) ?? start) !== start;
+    const user = users.find(DEFAULT_USER_NAME);
+    if (user === undefined || user.hasNodePassword) return false;
+    return user.noPass || user.passwords.join() !== hashPassword(start);
+  }
+
+  /** Lets the replicated value of a preferred parameter apply again. */
+  #release(name: string): void {
+    if (this.#preferred.delete(name)) this.#options.config.adopt(name, this.#stored(name));
+  }
+
+  /** The replicated value that applies on this node. */
+  #stored(name: string): Bytes | undefined {
+    if (this.#preferred.has(name)) return undefined;
+    return this.#options.storage.metadata.settings.find(name);
   }
 
   /** The current settings that have no effect, for INFO. */
@@ -131,6 +210,7 @@ export class Settings {
     const atStart = config.text(PASSWORD);
     const user = storage.metadata.users.find(DEFAULT_USER_NAME);
     if (atStart === "" || user === undefined || this.#options.declaresDefaultUser) return;
+    if (this.#preferred.has(PASSWORD)) return;
     if (user.hasNodePassword || user.passwords.includes(hashPassword(atStart))) return;
     logger.warn(
       user.noPass
@@ -205,7 +285,7 @@ export class Settings {
     changes: readonly ConfigChange[],
     shared: readonly ConfigChange[],
   ): Promise<ErrorReply | undefined> {
-    const { config, storage } = this.#options;
+    const { config } = this.#options;
     const words = [SETTINGS_NAME, ...shared.flatMap(loggedWords)];
     if (group.versions.refusal(CHANGE_SETTINGS, words) !== undefined) {
       const refusal = await group.versions.refusalInTime(CHANGE_SETTINGS, words);
@@ -223,12 +303,13 @@ export class Settings {
     if (!(reply instanceof ErrorReply)) {
       const password = shared.find(({ parameter }) => parameter.name === PASSWORD);
       this.#password = password?.value ?? this.#password;
+      for (const { parameter } of shared) this.#release(parameter.name);
       return undefined;
     }
     // Restores the values from before, except those that another CONFIG SET has changed since.
     config.apply(visible.flatMap(({ parameter, value }, i) => {
       if (config.text(parameter.name) !== value) return [];
-      return [{ parameter, value: storage.metadata.settings.find(parameter.name) ?? former[i] }];
+      return [{ parameter, value: this.#stored(parameter.name) ?? former[i] }];
     }));
     const isOurs = (name: Bytes, i: number) => this.#own.values.get(name) === own[i][1];
     const kept = this.#persistOwn(formerOwn.filter(([name], i) => isOurs(name, i)));
@@ -237,7 +318,7 @@ export class Settings {
 
   /** CONFIG REWRITE: writes what CONFIG SET has changed to the configuration file. */
   rewrite(): ErrorReply | undefined {
-    const { config, rewriteFile } = this.#options;
+    const { config, rewriteFile, given } = this.#options;
     if (rewriteFile === undefined) return NO_FILE;
     const values = new Map(config.changeable);
     const password = this.#passwordOf(config.text(PASSWORD));
@@ -250,6 +331,9 @@ export class Settings {
       return errQuoting(`Rewriting config file: ${utf8Encode(messageOf(error))}`);
     }
     this.#written = values;
+    const effective = changed.filter(([name]) => given?.get(name) !== "before file");
+    for (const [name, value] of effective) this.#given.set(name, value);
+    this.onRewrite(new Map(effective));
     return undefined;
   }
 
@@ -274,7 +358,7 @@ export class Settings {
   #adoptAll(): void {
     const { config, storage: { metadata: { settings } } } = this.#options;
     for (const name of settings.names) if (!config.isOfNode(name)) this.#adopted.add(name);
-    for (const name of this.#adopted) config.adopt(name, settings.find(name));
+    for (const name of this.#adopted) config.adopt(name, this.#stored(name));
   }
 
   /**

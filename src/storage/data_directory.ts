@@ -71,7 +71,7 @@ const NODE_FILES = [
 /** All of Balsa's own files. Other files in the directory are left alone. */
 const BALSA_FILES = [
   /^(state|log(-\d+)?|lock)\.db/,
-  /^(founding|settings|members|verify|damage|keys|clusters)\.json/,
+  /^(founding|settings|declared_users|members|verify|damage|keys|clusters)\.json/,
   /^(snapshots|backups|damaged|reserve|format|witness)$/,
 ];
 

@@ -11,6 +11,7 @@ import { publish, type SnapshotInfo } from "../../storage/snapshots/snapshot.ts"
 import { SnapshotReceiver } from "../../storage/snapshots/receiver.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import type { SqliteDriver, SqliteDriverName } from "../../storage/sqlite/types.ts";
+import { recordNoDeclarations } from "../declaration_record.ts";
 import { foundCluster, makeDirectory } from "../new_cluster.ts";
 import { BackupError } from "../backups/copy_file.ts";
 import { metaOf } from "../snapshot_transfer/snapshots.ts";
@@ -127,6 +128,7 @@ export class NewDirectory {
     this.#leaveFormerCluster();
     await this.#skipIndexes();
     const clusterId = foundCluster(log, ops.applied, this.origin);
+    recordNoDeclarations(this.storage, clusterId);
     if (ops.shards.isSharded) this.edit((context) => COPY_STEPS.detach(context, clusterId));
     return clusterId;
   }

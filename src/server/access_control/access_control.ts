@@ -11,7 +11,7 @@ import {
 } from "../../commands/acl/check.ts";
 import { type Denial, denialReply } from "../../commands/acl/denial.ts";
 import type { UserChanges } from "../../commands/acl/replace.ts";
-import { defaultUser, defaultUserAt, NEW_USER } from "../../commands/acl/user.ts";
+import { defaultUser, defaultUserAt, NEW_USER, withOnlyPassword } from "../../commands/acl/user.ts";
 import type { AclLogEntry } from "../../commands/acl/log_view.ts";
 import { clientInfoLine } from "../../commands/connection/client_info.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
@@ -97,6 +97,7 @@ export class AccessControl {
   readonly refused = { auth: 0, command: 0, key: 0, channel: 0, database: 0 };
   #entries = 0;
   #anticipated: UserChanges = new Map();
+  #prefersNodePassword = false;
   #openUsers: readonly Bytes[] | undefined;
   readonly #options: AccessControlOptions;
   #default: { readonly password: Bytes; readonly stored?: User; readonly user: User } | undefined;
@@ -129,6 +130,13 @@ export class AccessControl {
     this.#changed(undefined);
   }
 
+  /** Whether the node's password replaces the default user's replicated passwords on this node. */
+  preferNodePassword(isPreferred: boolean): void {
+    this.#prefersNodePassword = isPreferred;
+    this.#default = undefined;
+    this.#changed(DEFAULT_USER_NAME);
+  }
+
   /** The users' names, in byte order. */
   get names(): readonly Bytes[] {
     const names = new Set([
@@ -154,7 +162,10 @@ export class AccessControl {
   #defaultUser(stored: User | undefined): User {
     const password = this.nodePassword;
     if (this.#default?.password !== password || this.#default.stored !== stored) {
-      const user = defaultUserAt(stored, password && hashPassword(password));
+      const hash = password && hashPassword(password);
+      const user = this.#prefersNodePassword && stored !== undefined
+        ? withOnlyPassword(stored, hash)
+        : defaultUserAt(stored, hash);
       this.#default = { password, stored, user };
     }
     return this.#default.user;

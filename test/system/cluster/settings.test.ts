@@ -22,7 +22,7 @@ function errorText(reply: Decoded): string {
 
 describe("a value of CONFIG SET", () => {
   test("survives a kill and overrides flags, which the log reports", async () => {
-    let server: Server = await startBalsa({ http: false });
+    let server: Server = await startBalsa({ http: false, args: ["--maxclients", "500"] });
     const { data } = server;
     const set = "CONFIG SET notify-keyspace-events Egx maxclients 77 hash-max-ziplist-entries 3";
     expect(await run(server.port, set)).toBe("OK");
