@@ -107,7 +107,8 @@ export interface DirectiveSetting {
 
 /** Whether `settingsOf` treats a directive specially, because it is not a Balsa setting. */
 export function isSpecialDirective(name: string): boolean {
-  return name === "loadmodule" || name === "rename-command" || whyIgnored(name) !== undefined;
+  return ["loadmodule", "rename-command", "unixsocketgroup"].includes(name) ||
+    whyIgnored(name) !== undefined;
 }
 
 /** The settings of a redis.conf, by name. `warn` gets each directive that is ignored. */
@@ -138,6 +139,12 @@ export function settingsOf(
     if (name === "loadmodule") {
       checkModule(words[0] ?? "", where, warn);
       continue;
+    }
+    if (name === "unixsocketgroup") {
+      if (!words[0]) continue;
+      throw new DirectiveError(
+        `${where}: ${name} cannot be enforced: run the node in that group, and remove the setting`,
+      );
     }
     const reason = name === "dbfilename" && words[0] === "" ? "it is empty" : whyIgnored(name);
     if (reason !== undefined) {

@@ -36,7 +36,6 @@ const IGNORED: readonly (readonly [reason: string, names: RegExp])[] = [
     "set cluster-announce-ip and cluster-announce-port",
     oneOf(["cluster-announce-client-(ipv4|ipv6|port|tls-port)"]),
   ],
-  ["the socket has the group of the process", oneOf(["unixsocketgroup"])],
   [
     "give each series its settings with TS.CREATE, TS.ALTER and TS.CREATERULE",
     oneOf(["ts-[\\w-]+"]),

@@ -9,7 +9,6 @@ import { configureNode } from "../serve/configure_node.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
 import { PARAMETER_FLAGS } from "../serve/parameter_flags.ts";
 import type { Invocation } from "./settings.ts";
-import { unenforcedAmong } from "../serve/restrictions.ts";
 
 /** The settings of the node. */
 export interface NodeTask extends Invocation {
@@ -68,6 +67,7 @@ async function run(task: NodeTask): Promise<void> {
   );
   const { config, volume, warnings } = await configureNode(settings, {
     environment,
+    given,
     isLibrary: true,
   });
   if (volume.toImport !== undefined) {
@@ -79,10 +79,7 @@ async function run(task: NodeTask): Promise<void> {
     write: (line) => report({ kind: "log", line }),
   });
   for (const line of [...differences, ...warnings]) logger.warn(line);
-  const server = await startServer(
-    { ...config, given, isEmbedded: true, unenforced: unenforcedAmong(warnings, config) },
-    logger,
-  );
+  const server = await startServer({ ...config, isEmbedded: true }, logger);
   try {
     await server.ready;
     report({

@@ -10,7 +10,7 @@ import { hostOf, isLoopback, parseAddress } from "../peer_address.ts";
 import { UsageError } from "../usage_error.ts";
 import { backupConfig } from "./backup_config.ts";
 import { boundAddresses } from "./bind.ts";
-import { tlsPolicy } from "./restrictions.ts";
+import { refuseRedisTls, tlsPolicy } from "./restrictions.ts";
 import { parseNetwork } from "../../src/runtime/addresses.ts";
 import { planMemory } from "../../src/server/memory/plan.ts";
 
@@ -24,16 +24,13 @@ const MIB = 1024 * 1024;
  */
 export function serveConfig(
   given: Settings<typeof SERVE_FLAGS>,
-  warn: (warning: string) => void = () => {},
   isLibrary = false,
 ): ServeConfig {
   const settings = { ...given, host: boundAddresses(given.host).main };
   const { password } = settings;
   refuseOpenDoor(settings);
   const tls = tlsConfig(settings);
-  const policy = tls || followsByTls(settings)
-    ? tlsPolicy(givenParameters(settings), warn)
-    : undefined;
+  const policy = tls || followsByTls(settings) ? tlsPolicy(givenParameters(settings)) : undefined;
   const port = isPlainRespOff(settings, isLibrary) ? "off" : settings.port;
   const isHttpOpened = settings["http-port"] !== undefined &&
     !(isLibrary && settings["http-port"] === "auto");
@@ -96,6 +93,7 @@ export function serveConfig(
   refuseReadonlyToken(config);
   refuseMetricsToken(config);
   refuseSamePort(config);
+  refuseRedisTls(settings, config);
   refuseWrongCluster(config);
   return config;
 }

@@ -1,5 +1,5 @@
 import { resolve } from "node:path";
-import type { OtherHost, ServeConfig } from "../../src/server/config.ts";
+import type { GivenSettings, OtherHost, ServeConfig } from "../../src/server/config.ts";
 import type { Settings } from "../flags.ts";
 import { allAddresses } from "./all_addresses.ts";
 import { boundAddresses } from "./bind.ts";
@@ -13,13 +13,15 @@ import { settingsWithoutEffect } from "./without_effect.ts";
 import { noEffectWarning } from "../../src/commands/config/types.ts";
 import { recordMembership } from "./removal.ts";
 import { hostOf, isLoopback } from "../peer_address.ts";
+import { whyNoSourceTls } from "./restrictions.ts";
 import { dumpPlace } from "./redis_files.ts";
 import { examineVolume, type Volume } from "./volume.ts";
-import { allowsEmptyPassword, bitnamiWarnings, disabledCommands } from "../redis_environment.ts";
+import { allowsEmptyPassword, disabledCommands, unreadVariables } from "../redis_environment.ts";
 
 /** How a node was started. */
 export interface Caller {
   readonly environment: Readonly<Record<string, string | undefined>>;
+  readonly given?: GivenSettings;
   readonly isRedisServer?: boolean;
   /** Whether `startBalsa` runs the node in a thread of another program. */
   readonly isLibrary?: boolean;
@@ -40,14 +42,21 @@ export interface ConfiguredNode {
 /** Completes a node's configuration with its parameters, users and files. Throws UsageError. */
 export async function configureNode(
   settings: Settings<typeof SERVE_FLAGS>,
-  { environment, isRedisServer = false, isLibrary = false, isVolume = false, redisFile }: Caller,
+  {
+    environment,
+    given = new Map(),
+    isRedisServer = false,
+    isLibrary = false,
+    isVolume = false,
+    redisFile,
+  }: Caller,
 ): Promise<ConfiguredNode> {
   const file = redisFile === "-" ? undefined : settings.config;
   const parameters = givenParameters(settings);
   // In Redis, `protected-mode no` admits remote clients without a password.
   const insecure = settings.insecure || parameters["protected-mode"] === "no" ||
     allowsEmptyPassword(environment);
-  const { password, ...given } = givenPassword(settings, environment, insecure);
+  const { password, ...origin } = givenPassword(settings, environment, insecure);
   const volume = examineVolume(settings.data, settings, isVolume || redisFile !== undefined);
   const isSocketOnly = isRedisServer && settings.port === 0 && !settings["tls-port"] &&
     Boolean(parameters.unixsocket);
@@ -68,7 +77,7 @@ export async function configureNode(
     })
     : { users: new Map(), password, warnings: [] };
   const withoutEffect = settingsWithoutEffect(settings);
-  const warnings = bitnamiWarnings(environment);
+  const warnings: string[] = [];
   // As Redis's protected mode, which accepts only local clients without a password.
   const isProtected = insecure ||
     (declared.password && (settings.token !== "" || settings["http-port"] === 0));
@@ -93,10 +102,9 @@ export async function configureNode(
         password: declared.password,
         data: volume.dataDirectory,
       },
-      (warning) => warnings.push(warning),
       isLibrary,
     ),
-    passwordAlias: given.alias,
+    passwordAlias: origin.alias,
     otherHosts,
     isIpv6Only,
     ...isPeerElsewhere && { peerHost: await allAddresses() },
@@ -105,6 +113,8 @@ export async function configureNode(
     declaredUsers: declared,
     onMembership: (isMember) => recordMembership(volume.dataDirectory, isMember),
     parameters,
+    given,
+    whyNoSourceTls: whyNoSourceTls(settings),
     withoutEffect,
     ...(file === undefined ? {} : { configFile: resolve(file) }),
     rewriteFile: file === undefined ? undefined : rewriteConfigFile.bind(undefined, file),
@@ -112,9 +122,10 @@ export async function configureNode(
   return {
     config,
     volume,
-    passwordVariable: given.variable,
+    passwordVariable: origin.variable,
     warnings: [
-      ...given.warnings,
+      ...origin.warnings,
+      ...unreadVariables(environment, config),
       ...warnings,
       ...hostWarnings(config),
       ...declared.warnings,

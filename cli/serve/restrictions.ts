@@ -1,44 +1,66 @@
-// Settings that restrict access. Each either takes effect, or is reported as a health problem.
+// Settings that restrict access. Each either takes effect, or stops the start.
 import type { Bytes } from "../../src/base/bytes.ts";
 import { RUNTIME_NAME } from "../../src/runtime/runtime.ts";
 import type { ServeConfig } from "../../src/server/config.ts";
 import { checkContext, defaultCiphers } from "../../src/sockets/tls.ts";
+import { UsageError } from "../usage_error.ts";
 import type { TlsPolicy } from "../../src/base/tls_policy.ts";
 
 const VERSIONS = ["TLSv1.2", "TLSv1.3"] as const;
 /** What each runtime offers for TLS 1.3. */
 const SUITES = ["TLS_AES_256_GCM_SHA384", "TLS_CHACHA20_POLY1305_SHA256", "TLS_AES_128_GCM_SHA256"];
-const RESTRICTING =
-  /^(tls-(protocols|ciphers|ciphersuites)|unixsocketgroup|(REDIS|VALKEY)_(ACLFILE|TLS_ENABLED|ALLOW_REMOTE_CONNECTIONS)) /;
+/** The settings that restrict a TLS connection to a replication source. */
+const FOR_SOURCES = ["tls-protocols", "tls-ciphers", "tls-ciphersuites", "tls-ca-cert-file"];
 
-/** The startup warnings that say that an access restriction has no effect. */
-export function unenforcedAmong(warnings: readonly string[], config: ServeConfig): string[] {
-  const hasPlaintextPeers = config.clusterSecrets[0] !== "" && config.tls?.peers !== "required";
-  return warnings.filter((line) =>
-    RESTRICTING.test(line) || (hasPlaintextPeers && line.startsWith("tls-cluster "))
-  );
+type AnySettings = Readonly<Record<string, unknown>>;
+
+/** The error for a restriction that cannot take effect. */
+function notEnforceable(setting: string, remedy: string): UsageError {
+  return new UsageError(`${setting} cannot be enforced: ${remedy}`);
+}
+
+/** Throws UsageError for the TLS restrictions of Redis that have another form in Balsa. */
+export function refuseRedisTls(settings: AnySettings, { tls }: ServeConfig): void {
+  if (
+    settings["tls-cluster"] === "yes" && settings["cluster-secret"] && tls?.peers !== "required"
+  ) {
+    throw notEnforceable("tls-cluster yes", "set tls-peers required, or remove the setting");
+  }
+  if ((settings["tls-auth-clients-user"] ?? "off") !== "off" && tls !== undefined) {
+    throw notEnforceable(
+      "tls-auth-clients-user",
+      "give each user a password for AUTH, and remove the setting",
+    );
+  }
 }
 
 /**
- * The parts of `tls-protocols`, `tls-ciphers` and `tls-ciphersuites` that this runtime supports.
+ * For a node that starts without TLS, and so checks no TLS settings: why it must not replicate over
+ * TLS after a CONFIG SET. Undefined if no setting restricts that connection.
  */
-export function tlsPolicy(
-  parameters: Readonly<Record<string, Bytes>>,
-  warn: (warning: string) => void,
-): TlsPolicy {
+export function whyNoSourceTls(settings: AnySettings): string | undefined {
+  const name = FOR_SOURCES.find((each) => settings[each]);
+  return name && `${name} was not loaded, because the node started without TLS: ` +
+      "restart it with --tls-replication yes";
+}
+
+/**
+ * The policy of `tls-protocols`, `tls-ciphers` and `tls-ciphersuites`. Throws UsageError if this
+ * runtime cannot enforce it.
+ */
+export function tlsPolicy(parameters: Readonly<Record<string, Bytes>>): TlsPolicy {
   const protocols = parameters["tls-protocols"] ?? "";
   const named = VERSIONS.filter((each) =>
     protocols.toLowerCase().split(/[\s,"']+/).includes(each.toLowerCase())
   );
   if (protocols !== "" && named.length === 0) {
-    warn("tls-protocols has no effect: name TLSv1.2, TLSv1.3 or both");
+    throw notEnforceable("tls-protocols", "name TLSv1.2, TLSv1.3 or both");
   }
   const versions = named.length > 0 ? named : VERSIONS;
   const usable = (name: string, why: (list: string) => string | undefined) => {
     const reason = parameters[name] ? why(parameters[name]) : undefined;
     if (reason === undefined) return parameters[name];
-    warn(`${name} has no effect: ${reason}`);
-    return "";
+    throw notEnforceable(name, reason);
   };
   const ciphers = versions.includes("TLSv1.2") ? usable("tls-ciphers", whyNoCiphers) : "";
   const hasAllSuites = SUITES.every((suite) =>
@@ -54,11 +76,14 @@ export function tlsPolicy(
 
 function whyNoCiphers(list: string): string | undefined {
   if (RUNTIME_NAME !== "deno") return whyInvalid(list);
-  return "Deno cannot choose ciphers, so use Bun, Node.js or tls-protocols TLSv1.3";
+  return "Deno cannot choose ciphers, so use Bun, Node.js or tls-protocols TLSv1.3, or remove the setting";
 }
 
 function whyNoSuites(list: string): string | undefined {
-  if (RUNTIME_NAME !== "node") return "only Node.js can choose the ciphers of TLS 1.3";
+  if (RUNTIME_NAME !== "node") {
+    return "only Node.js can choose the ciphers of TLS 1.3, so use it or tls-protocols TLSv1.2, " +
+      "or remove the setting";
+  }
   return /^(TLS_\w+(:|$))+$/.test(list) ? whyInvalid(list) : `name suites such as ${SUITES[0]}`;
 }
 

@@ -18,7 +18,6 @@ import { versionText } from "../version.ts";
 import { keepOwner } from "../keep_owner.ts";
 import { UsageError } from "../usage_error.ts";
 import { messageOf } from "../../src/base/errors.ts";
-import { unenforcedAmong } from "./restrictions.ts";
 import { hideSecrets } from "../process_list.ts";
 
 const HELP_WIDTH = 92;
@@ -92,11 +91,12 @@ async function serveWith(
   }
   const { config: common, ...start } = await configureNode(settings, {
     environment: process.env,
+    given,
     isRedisServer,
     isVolume,
     redisFile: line.file,
   });
-  const config = { ...common, given, program: selfCommand() };
+  const config = { ...common, program: selfCommand() };
   return await run(config, {
     command: [isRedisServer ? "redis-server" : "serve", ...args],
     ...start,
@@ -178,10 +178,7 @@ async function run(config: ServeConfig, start: Start): Promise<number> {
   const logger = createLogger({ level: config.logLevel, format: config.logFormat });
   for (const line of warnings) logger.warn(line);
   if (passwordVariable) logger.info(`using the password from ${passwordVariable}`);
-  const supervisor = new Supervisor(
-    { ...config, unenforced: unenforcedAmong(warnings, config) },
-    logger,
-  );
+  const supervisor = new Supervisor(config, logger);
   const crash = (error: unknown) => {
     if (supervisor.takes(error)) return;
     logger.error("stopped by an uncaught error", { error: stackOf(error) });

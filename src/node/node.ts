@@ -469,8 +469,10 @@ export class Node implements RunningServer {
     if (this.#stopping !== undefined) return;
     this.#programBytes = runtimeBytes();
     const tls = () => {
+      const { tls, sourceTls, whyNoSourceTls } = this.#config;
       const { ca, cert, key } = this.#certificates?.material ?? this.#sourceTls;
-      return { ca, cert, key, policy: (this.#config.tls ?? this.#config.sourceTls)?.policy };
+      const policy = (tls ?? sourceTls)?.policy;
+      return (policy === undefined && whyNoSourceTls) || { ca, cert, key, policy };
     };
     this.#core.run({
       config: this.#parameters,

@@ -102,6 +102,8 @@ export interface ServeConfig {
   readonly tls?: TlsConfig;
   /** The TLS files for a source, on a node that has no other TLS. */
   readonly sourceTls?: SourceTls;
+  /** Why a node with neither `tls` nor `sourceTls` must not follow a source over TLS. */
+  readonly whyNoSourceTls?: string;
   /** Password for RESP clients; "" asks for none. UTF-8 text, not Bytes. */
   readonly password: string;
   /** Another spelling of `password` that clients may send. */
@@ -116,8 +118,6 @@ export interface ServeConfig {
   readonly isInsecure?: boolean;
   /** The addresses and networks of proxies whose X-Forwarded-For counts. */
   readonly trustedProxies?: readonly string[];
-  /** Why settings that restrict access are not in force, for the health model. */
-  readonly unenforced?: readonly string[];
   /** Origins whose pages may use HTTP: "*", or origins separated by commas; "": none. */
   readonly corsOrigin: string;
   /** Whether HTTP has the console at /console. */

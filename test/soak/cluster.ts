@@ -130,6 +130,7 @@ export class SoakCluster {
   #startNode(name: string, host: Host, flags: readonly string[]): Machine {
     const args = ["serve", "--config", this.#configOf(host), "--data", this.dataOf(host), ...flags];
     const { loads, events, memoryMb } = this.#setup;
+    args.push("--enable-debug-command", "yes");
     if (loads.includes("archive")) args.push("--cache-mb", `${ARCHIVE_CACHE_MB}`);
     const slowsDisks = events.some((event) => "slowsDisk" in EVENTS[event]);
     const disk = slowsDisks ? new VariableDisk(this.dataOf(host)) : undefined;

@@ -243,10 +243,10 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
   { name: "tls-protocols", value: "", type: text(), immutable: "after start" },
   { name: "tls-ciphers", value: "", type: text(), immutable: "after start" },
   { name: "tls-ciphersuites", value: "", type: text(), immutable: "after start" },
-  // Not Redis's default.
+  // Not Redis's default, so that tests and tools on the node's machine can use DEBUG.
   {
     name: "enable-debug-command",
-    value: "yes",
+    value: "local",
     type: choice("no", "yes", "local"),
     immutable: "after start",
   },

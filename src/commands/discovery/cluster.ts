@@ -236,7 +236,7 @@ function keysInSlot(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** Defines a subcommand of CLUSTER that reads data. */
 function onKeys(name: string, arity: number, run: DataRun): LocalCommand {
-  const read = readCommand(name, arity, run);
+  const read = readCommand(name, arity, run, { readOnlyToken: false });
   return localCommand(name, arity, () => OK, { onData: () => read });
 }
 

@@ -54,6 +54,11 @@ export function indexRead(name: string, arity: number, run: LocalRun): LocalComm
   return localCommand(name, arity, answer, { inMulti: "one step", readOnlyToken: true });
 }
 
+/** As `indexRead`, for a command whose reply may name keys. A read-only token may not list keys. */
+function keysRead(name: string, arity: number, run: LocalRun): LocalCommand {
+  return { ...indexRead(name, arity, run), readOnlyToken: false };
+}
+
 /**
  * Defines a command with a schema. The newer vector options need a later state machine version, so
  * `needsVersion` looks for them in the arguments.
@@ -103,16 +108,16 @@ const ENTRIES: readonly (readonly [DataCommand | LocalCommand, string])[] = [
   [indexWrite("ft.aliasupdate", 3, ftAliasupdate), "Adds an alias, or moves it to another index."],
   [indexWrite("ft.aliasdel", 2, ftAliasdel), "Deletes an alias."],
   [indexRead("ft._list", 1, ftList), "Returns the names of all indexes."],
-  [indexRead("ft.info", 2, ftInfo), "Returns the definition and the progress of an index."],
-  [indexRead("ft.search", -3, ftSearch), "Returns the keys that match a query."],
+  [keysRead("ft.info", 2, ftInfo), "Returns the definition and the progress of an index."],
+  [keysRead("ft.search", -3, ftSearch), "Returns the keys that match a query."],
   [
-    indexRead("ft.aggregate", -3, ftAggregate),
+    keysRead("ft.aggregate", -3, ftAggregate),
     "Groups, computes and sorts the matches of a query.",
   ],
-  [indexRead("ft.hybrid", -7, ftHybrid), "Combines the results of a text and a vector search."],
+  [keysRead("ft.hybrid", -7, ftHybrid), "Combines the results of a text and a vector search."],
   // Rejected in MULTI, because a read-only transaction may run twice and would then skip rows.
   [
-    { ...indexRead("ft.cursor", -4, ftCursor), inMulti: "refused" },
+    { ...keysRead("ft.cursor", -4, ftCursor), inMulti: "refused" },
     "Reads or closes a cursor of FT.AGGREGATE.",
   ],
   [indexRead("ft.tagvals", 3, ftTagvals), "Returns the different tags of a field."],
@@ -125,7 +130,7 @@ const ENTRIES: readonly (readonly [DataCommand | LocalCommand, string])[] = [
   [indexRead("search.listindexes", -1, manage.listIndexes), "Returns all indexes."],
   [indexRead("search.describe", 2, manage.describe), "Returns the definition of an index."],
   [indexRead("search.waitindexing", 2, manage.waitIndexing), "Waits until an index is complete."],
-  [indexRead("search.query", -3, searchQuery), "Returns the keys that match a JSON filter."],
+  [keysRead("search.query", -3, searchQuery), "Returns the keys that match a JSON filter."],
   [indexRead("search.count", 3, searchCount), "Counts the keys that match a JSON filter."],
   [indexRead("search.aggregate", 4, searchAggregate), "Aggregates the matches of a JSON filter."],
   ...[

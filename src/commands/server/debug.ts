@@ -132,6 +132,6 @@ export function protocolSample(type: string, protocol: 2 | 3): Reply {
 
 /** The command DEBUG. */
 export const debugCommand: LocalCommand = {
-  ...localCommand("debug", -2, debug),
+  ...localCommand("debug", -2, debug, { readOnlyToken: false }),
   onData: debugOnData,
 };

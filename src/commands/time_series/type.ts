@@ -39,6 +39,7 @@ function byLabel(name: string, arity: number, query: Query): DataCommand {
   return queryCommand(name, arity, query, () => true, {
     keys: undefined,
     needsAllKeys: () => true,
+    readOnlyToken: false,
   });
 }
 

@@ -24,13 +24,13 @@ const LINES = new WeakMap<PushReply, Line | null>();
 
 /**
  * Streams the messages of channels or patterns, each in one line as `@upstash/redis` expects it:
- * `data: message,CHANNEL,PAYLOAD`.
+ * `data: message,CHANNEL,PAYLOAD`. Omits the channels that `hides` selects.
  */
 export function channelStream(
   pubsub: PubSub,
   space: "channel" | "pattern",
   names: readonly Bytes[],
-  options: LineStreamOptions,
+  options: LineStreamOptions & { readonly hides?: (channel: Bytes) => boolean },
 ): LineStream {
   // `@upstash/redis` ignores event types and the end of a stream. It dispatches on the first word
   // of the data, so the error is sent as data too.
@@ -39,6 +39,7 @@ export function channelStream(
   return new LineStream(options, (stream) => {
     const subscription = pubsub.open({
       receive(message) {
+        if (options.hides?.(message.items.at(-2) as Bytes)) return;
         const made = messageLine(message, options.messages);
         if (made !== null) stream.sendLine(...made);
         else if (!stream.isOver) stream.drop(TOO_LARGE);

@@ -1,7 +1,9 @@
 import { Hono } from "hono";
+import { ErrorReply } from "../../resp/reply.ts";
+import { isKeyspaceChannel } from "../../server/pubsub/keyspace_events.ts";
 import { databaseNumber, isInternal, tenantOf } from "../../server/tenants/ids.ts";
 import { pathArguments } from "../http/arguments.ts";
-import { type Access, senderTenant } from "../http/auth.ts";
+import { type Access, isReader, senderTenant } from "../http/auth.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
 import { EVENT_STREAM_TYPE } from "../http/fetch_adapter.ts";
 import { noPermission } from "../http/permissions.ts";
@@ -33,6 +35,9 @@ export interface EventRoutesOptions {
 
 const SUBSCRIPTION = "/subscribe/:channels";
 const MONITOR = "/monitor";
+const NO_KEYSPACE_EVENTS = new ErrorReply(
+  "NOPERM A read-only token cannot receive keyspace events",
+);
 
 /**
  * Returns the route for the path of a streaming command; undefined for other paths. Hono's patterns
@@ -58,7 +63,7 @@ function changes(c: HttpContext, options: EventRoutesOptions): Response {
   const { incoming: { headers }, target: { query }, sender } = c.var;
   const { id: tenant, replacedAt } = senderTenant(sender.access);
   const readableBy = (access: Access): "all" | ReadonlySet<number> => {
-    if (access === "none") return new Set();
+    if (access === "none" || isReader(access)) return new Set();
     return typeof access === "string" ? "all" : executor.users.readableDatabases(access);
   };
   const readable = readableBy(sender.access);
@@ -94,8 +99,11 @@ function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
     return stream(c, options, make, isAllowed);
   }
   const space = name === "subscribe" ? "channel" : "pattern";
+  // Keyspace events name keys. A pattern may match them among other channels, so they are filtered.
+  const hides = isReader(access) ? isKeyspaceChannel : undefined;
+  if (hides !== undefined && argv.slice(1).some(hides)) throw new Refused(NO_KEYSPACE_EVENTS);
   const make: SourceMaker = (wake, queue) =>
-    channelStream(pubsub, space, argv.slice(1), { wake, queue, waitingCharsMax, messages });
+    channelStream(pubsub, space, argv.slice(1), { wake, queue, waitingCharsMax, messages, hides });
   return stream(c, options, make, isAllowed);
 }
 

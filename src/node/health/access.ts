@@ -7,20 +7,14 @@ import type { NodeFacts } from "./report.ts";
 /** The limit on the number of users that a report names. */
 const USERS_SHOWN = 5;
 
-export type AccessFacts = Pick<NodeFacts, "localOnlyUsers" | "unenforced">;
+export type AccessFacts = Pick<NodeFacts, "localOnlyUsers">;
 
-/**
- * Returns the ways in which access to this node differs from its configuration: users that work
- * only from loopback because they have no password, and settings that are not enforced.
- */
+/** Returns the users that work only from loopback, because they have no password. */
 export function accessFacts(
-  { host, otherHosts = [], unenforced = [] }: ServeConfig,
+  { host, otherHosts = [] }: ServeConfig,
   access: AccessControl | undefined,
 ): AccessFacts {
   const isLocal = isLoopback(host) && otherHosts.every((other) => isLoopback(other.host));
   const users = isLocal ? [] : access?.localOnlyUsers ?? [];
-  return {
-    ...users.length > 0 && { localOnlyUsers: users.slice(0, USERS_SHOWN).map(utf8Decode) },
-    ...unenforced.length > 0 && { unenforced: [...unenforced] },
-  };
+  return users.length > 0 ? { localOnlyUsers: users.slice(0, USERS_SHOWN).map(utf8Decode) } : {};
 }

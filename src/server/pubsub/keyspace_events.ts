@@ -142,3 +142,8 @@ export class KeyspaceEvents implements TouchListener {
 function withLength(name: Bytes): Bytes {
   return `${name.length}:${name}`;
 }
+
+/** Whether a channel is one of those for keyspace events. */
+export function isKeyspaceChannel(channel: Bytes): boolean {
+  return /^__(sub)?key(space|event)\w*@/.test(channel);
+}

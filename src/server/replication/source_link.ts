@@ -32,8 +32,8 @@ const MASTER_DOWN = new ErrorReply(
 export interface SourceSetup {
   /** --replicaof, for a cluster that has never received a REPLICAOF. */
   readonly initial?: readonly [host: Bytes, port: number];
-  /** The certificates for tls-replication. */
-  readonly tls: () => TlsClientOptions;
+  /** The certificates for tls-replication, or why this node must not use it. */
+  readonly tls: () => TlsClientOptions | string;
   /** This node's port for clients. */
   readonly port: () => number;
 }
@@ -207,10 +207,12 @@ export class SourceLink {
     const { state } = this.table;
     if (state.run !== run || state.link !== "connect" || !this.#isLeader) return;
     const [user, password] = [config.text("masteruser"), config.text("masterauth")];
+    const tls = config.flag("tls-replication") ? sourceSetup?.tls() ?? {} : undefined;
+    if (typeof tls === "string") return this.#stopFor(new CannotFollow(tls));
     const session = new SourceSession({
       state,
       credentials: password === "" ? [] : user === "" ? [password] : [user, password],
-      tls: config.flag("tls-replication") ? sourceSetup?.tls() ?? {} : undefined,
+      tls,
       port: config.number("replica-announce-port") || (sourceSetup?.port() ?? 0),
       ip: config.text("replica-announce-ip"),
       timeoutMs: () => 1000 * (config.number("repl-timeout") || 60),

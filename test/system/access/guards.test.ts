@@ -140,7 +140,7 @@ test.each(Object.entries(ROUTE_ACCESS))(
     const nobody = await run(plainAdmin, "ACL RESTTOKEN nobody pw") as string;
     expect(await request(plain.httpPort, route, nobody)).toContain("NOPERM");
     expect(await request(plain.httpPort, route, "reader")).toMatch(
-      forReaders || route === "/changes" ? /^200/ : /NOPERM/,
+      forReaders ? /^200/ : /NOPERM/,
     );
     expect(await request(plain.httpPort, route, "scraper")).toStartWith(
       route === "/metrics" ? "200" : "403",
@@ -174,6 +174,46 @@ test("the scripts of the read-only token list no keys", async () => {
       ]);
     }
   }
+});
+
+test("the read-only token finds no keys by an index, a label or a keyspace event", async () => {
+  for (
+    const line of [
+      "FT.SEARCH pay *",
+      "FT.AGGREGATE pay * LOAD 1 @__key",
+      "FT.HYBRID pay SEARCH * VSIM @v $v",
+      "FT.CURSOR READ pay 1",
+      "FT.INFO pay",
+      "SEARCH.QUERY pay {}",
+      "TS.QUERYINDEX a=b",
+      "TS.MGET FILTER a=b",
+      "TS.MRANGE - + FILTER a=b",
+      "TS.MREVRANGE - + FILTER a=b",
+      "CLUSTER GETKEYSINSLOT 0 1",
+      "DEBUG DIGEST",
+    ]
+  ) {
+    const argv = line.split(" ");
+    expect(await command(plain.httpPort, argv, bearer("reader")), line).toContain("NOPERM");
+    const script = ["EVAL_RO", "return redis.call(unpack(ARGV))", "0", ...argv];
+    expect(await command(plain.httpPort, script, bearer("reader")), line)
+      .toMatch(/NOPERM|not allowed/);
+  }
+  expect(await request(plain.httpPort, "/subscribe/__keyevent@0__:set", "reader"))
+    .toContain("NOPERM");
+  await run(plainAdmin, "CONFIG SET notify-keyspace-events KEASTIV");
+  const stream = await fetch(`http://127.0.0.1:${plain.httpPort}/psubscribe/*`, {
+    headers: bearer("reader"),
+  });
+  let text = "";
+  for await (const chunk of stream.body!.pipeThrough(new TextDecoderStream())) {
+    if (text === "") {
+      await plainAdmin.pipeline([["HSET", "secret", "a", "b"], ["PUBLISH", "news", "1"]]);
+    }
+    if ((text += chunk).includes("news")) break;
+  }
+  expect(text).not.toContain("secret");
+  await plainAdmin.command("CONFIG", "SET", "notify-keyspace-events", "");
 });
 
 test("the manual's token for a public page reads only its keys", async () => {

@@ -30,8 +30,6 @@ testWhere(OUTER !== undefined, "an address beyond loopback")(
       `127.0.0.1,${OUTER}`,
       "--password",
       "pw",
-      "--enable-debug-command",
-      "local",
     ];
     let node = await startBalsa({ args });
     const [, , , , token] = await talk(node.port, [

@@ -33,9 +33,20 @@ for (const turn of TURNS) {
       !turn.isMissing && process.platform === "linux",
       `${runtime} and Linux`,
     )(
-      `${runtime} enforces restrictions or reports them, and hides secrets`,
+      `${runtime} enforces restrictions or does not start, and hides secrets`,
       async () => {
         const { args, ports } = await Listeners.make();
+        const refused = {
+          "--tls-protocols=TLSv1.1": true,
+          "--tls-ciphers=ECDHE+AESGCM": runtime === "deno",
+          "--tls-ciphersuites=TLS_AES_256_GCM_SHA384": runtime !== "node",
+        };
+        for (const [flag] of Object.entries(refused).filter(([, isRefused]) => isRefused)) {
+          await expect(startBalsa({ runtime, args: [...args, flag] })).rejects
+            .toThrow("cannot be enforced");
+        }
+        // The executable may have been built with Deno.
+        const choosesCiphers = runtime === "bun" || runtime === "node";
         const node = await startBalsa({
           runtime,
           args: [
@@ -45,8 +56,7 @@ for (const turn of TURNS) {
             "-::*",
             "--tls-protocols",
             "TLSv1.2",
-            "--tls-ciphers",
-            "ECDHE+AESGCM",
+            ...choosesCiphers ? ["--tls-ciphers", "ECDHE+AESGCM"] : [],
             "--token=hidden-é",
             "--masterauth hidden-2",
             "--user",
@@ -68,10 +78,6 @@ for (const turn of TURNS) {
             "OK",
           ],
         );
-        const isReported = `${await client.command("RAFT.CLUSTER", "STATUS")}`.includes(
-          "setting_not_enforced",
-        );
-        if (runtime !== "binary") expect(isReported).toBe(runtime === "deno");
         for (const port of Object.values(ports)) {
           await expect(RespClient.open(port, "127.0.0.2")).rejects.toThrow();
         }
@@ -86,7 +92,7 @@ for (const turn of TURNS) {
             await connects("-tls1_3"),
             await connects("-cipher", "CHACHA20"),
           ])
-            .toEqual([true, false, isReported]);
+            .toEqual([true, false, !choosesCiphers]);
         }
         await node.kill9();
       },
