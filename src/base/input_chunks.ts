@@ -12,6 +12,11 @@ export class InputChunks {
   bytes = 0;
   #chunks: Buffer[] = [];
 
+  /** The queued chunks, oldest first. */
+  get chunks(): readonly Buffer[] {
+    return this.#chunks;
+  }
+
   /**
    * Queues a chunk. Returns false instead if the parser has few `unparsedBytes` and should take the
    * chunk now.

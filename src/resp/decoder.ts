@@ -122,6 +122,23 @@ export class RequestDecoder {
     }
   }
 
+  /**
+   * Returns the complete requests in about the next `bytes` of buffered input, up to an invalid one.
+   * Consumes nothing. Call it only after `next` has returned a request.
+   */
+  peek(bytes: number): Bytes[][] {
+    const copy = new RequestDecoder();
+    if (this.#buffer !== undefined) copy.push(this.#buffer.subarray(this.#at));
+    for (const chunk of this.#ahead.chunks) if (copy.heldBytes < bytes) copy.push(chunk);
+    const requests: Bytes[][] = [];
+    try {
+      for (let argv; (argv = copy.next()) !== undefined;) requests.push(argv);
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error;
+    }
+    return requests;
+  }
+
   #nextInBuffer(): Bytes[] | undefined {
     while (this.#buffer !== undefined) {
       if (this.#at >= this.#buffer.length) {

@@ -40,6 +40,10 @@ export const WITHDRAWN = new ErrorReply(
   "CLUSTERDOWN This node was unreachable, and the client may have given up: " +
     "the command was not carried out",
 );
+/** A write has waited for the request timeout after its client ended the connection. */
+export const CLIENT_LEFT = new ErrorReply(
+  "TRYAGAIN The connection has ended, and the command could not begin: it was not carried out",
+);
 export const POP_UNDONE = err(
   "The client has ended its side of the connection, so the elements stay in their key: " +
     "keep it open until the reply",

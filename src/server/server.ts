@@ -195,9 +195,13 @@ export class Server {
       // The command may move the session to another tenant.
       const { tenant } = session;
       const request = this.admission.admit(requestOf(session, command, argv));
-      if (typeof request === "boolean") return request;
-      const isTaken = this.#dispatch(this.admission.gates.restricted(request));
-      if (isTaken) tenant.admitted(request);
+      let isTaken = request === true;
+      if (typeof request !== "boolean") {
+        isTaken = this.#dispatch(this.admission.gates.restricted(request));
+        if (isTaken) tenant.admitted(request);
+      }
+      if (!isTaken) this.admission.reservations.waits(session);
+      else if (session.waitingSinceMs !== undefined) this.admission.reservations.proceeded(session);
       return isTaken;
     } catch (error) {
       // Damage must stop the node. Stale reads run synchronously, and a listener that caught the
@@ -322,8 +326,12 @@ export class Server {
   /** Queues a command for the next entry. On a slow disk, it first waits for its data. */
   #toWrites(pending: Pending): void {
     const { writes, coldWrites } = this.#group;
+    const { command, bytes } = pending;
     if (coldWrites.isActive) coldWrites.take(pending);
     else writes.take(pending);
+    if (writes.large.isLarge(bytes) && command.path === "write" && !command.isStep) {
+      this.admission.reservations.largeBegins(pending);
+    }
     this.#options.scheduler.schedule();
   }
 

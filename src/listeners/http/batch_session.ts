@@ -102,6 +102,10 @@ export class BatchSession extends Session {
       this.#resolve = resolve;
       this.#server.access.listeners.add(this.#onUsersChanged);
       this.#submitCommands();
+      const { connection } = this;
+      if (connection === undefined || this.#resolve === undefined) return;
+      connection.onEnd = () => this.#server.admission.reservations.clientLeft(this);
+      if (connection.hasEnded) connection.onEnd();
     });
   }
 
@@ -150,6 +154,10 @@ export class BatchSession extends Session {
     return this.#redirection ??= this.#takesRedirects ? moved : SHARD_ADDED;
   }
 
+  override waitingRequests(): readonly (readonly Bytes[])[] {
+    return this.#commands.slice(this.#next);
+  }
+
   override resume(): void {
     this.#submitCommands();
   }
@@ -195,6 +203,7 @@ export class BatchSession extends Session {
 
   #end(): void {
     this.watches?.clear();
+    if (this.connection) this.connection.onEnd = undefined;
     this.#server.access.listeners.delete(this.#onUsersChanged);
     // Release the replies now. The response that contains them charges their memory again before
     // anything else runs.

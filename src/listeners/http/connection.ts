@@ -58,6 +58,7 @@ export class HttpConnection implements ClientConnection {
   looks = 0;
   readonly attempt: ClientConnection["attempt"];
   readonly adopt: ClientConnection["adopt"];
+  onEnd: ClientConnection["onEnd"];
   readonly #proxied: ProxiedRequests | undefined;
   readonly #socket: StreamSocket;
   readonly #origin: HttpOrigin;
@@ -141,6 +142,7 @@ export class HttpConnection implements ClientConnection {
   /** The client has closed its side. Its requests are still answered, but streams end. */
   endReceived(): void {
     this.#inputEnded = true;
+    this.onEnd?.();
     this.#reader.end();
     if (this.#output.isEndless) this.#socket.destroy();
     else this.#work();
@@ -161,6 +163,7 @@ export class HttpConnection implements ClientConnection {
   /** The socket is closed. */
   gone(): void {
     this.#isClosing = this.#inputEnded = true;
+    this.onEnd?.();
     this.#pops?.closed(this.#responses + (this.#output.awaitsOnlySocket ? 1 : 0));
     this.#reader.clear();
     this.#output.cancel();

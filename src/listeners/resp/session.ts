@@ -1,6 +1,7 @@
 import type { Buffer } from "node:buffer";
 import { type Bytes, freeMemory } from "../../base/bytes.ts";
 import {
+  INPUT_HIGH_WATER_BYTES,
   OUTPUT_CHUNK_BYTES,
   OUTPUT_HIGH_WATER_BYTES,
   OUTPUT_LIMIT_BYTES,
@@ -39,6 +40,9 @@ import type { Logger } from "../../base/log.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
+
+/** Only a client that does not read its replies can have more input buffered than this. */
+const PEEKED_BYTES = 4 * INPUT_HIGH_WATER_BYTES;
 
 const PIPELINE_TOO_LONG = "too long pipeline for the memory of this node: " +
   "read replies while sending, or send fewer commands at a time";
@@ -213,6 +217,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.release();
     this.#input.clear();
     this.dropDeferred();
+    this.#server.admission.reservations.clientLeft(this);
   }
 
   #dropOutput(): void {
@@ -324,6 +329,11 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.#server.access.connected(this);
   }
 
+  override waitingRequests(): readonly (readonly Bytes[])[] {
+    const { held, decoder } = this.#input;
+    return held === undefined ? [] : [held, ...decoder.peek(PEEKED_BYTES)];
+  }
+
   override resume(): void {
     this.#work();
   }
@@ -380,6 +390,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
       this.close();
     }
     input.throttle();
+    if (this.inputEnded) this.#server.admission.reservations.clientLeft(this);
     if (this.inputEnded || this.isFinishing) this.#endIfDone();
   }
 

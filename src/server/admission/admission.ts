@@ -19,6 +19,7 @@ import type { ClientRequest } from "../clients/request.ts";
 import { type Gate, Gates } from "./gates.ts";
 import { versionGate } from "./version_gate.ts";
 import { AbsenceGate } from "./absence_gate.ts";
+import { KeyReservations } from "./key_reservations.ts";
 import { RequestMemory } from "./request_memory.ts";
 import { debuggingRefusal, noteDebugMode } from "./script_debugging.ts";
 
@@ -49,7 +50,7 @@ export interface AdmissionOptions {
   readonly clock: Clock;
   readonly deadlines: Deadlines;
   readonly limits: Pick<Limits, "replicasMin">;
-  readonly peers: Pick<PeerMessages, "watch">;
+  readonly peers: PeerMessages;
   readonly unwritten: () => UnwrittenData;
   readonly requestTimeoutMs: number;
   /** Calls `Gates.review`. */
@@ -64,6 +65,7 @@ export class Admission {
   readonly separationGate: SeparationGate;
   readonly absenceGate: AbsenceGate;
   readonly replicaLimit: ReplicaLimit;
+  readonly reservations: KeyReservations;
   readonly share: FairShare;
   readonly pacing: Pacing;
   readonly throttle: WriteThrottle;
@@ -91,6 +93,16 @@ export class Admission {
       hasOtherNodes,
     });
     this.replicaLimit = new ReplicaLimit(scripting, options.limits);
+    this.reservations = new KeyReservations({
+      ...common,
+      loopTime: group.loopTime,
+      large: writes.large,
+      coldWrites: group.coldWrites,
+      onChange: () => {
+        deadlines.noteActivity();
+        gatesChanged();
+      },
+    });
     this.share = new FairShare(common);
     this.pacing = answers.pacing = new Pacing(common);
     this.throttle = new WriteThrottle({ ...common, takesData: () => disk.takesData });
@@ -110,6 +122,7 @@ export class Admission {
       this.replicaLimit, // min-replicas-to-write
       group.source, // the cluster is a replica
       this.pause, // CLIENT PAUSE
+      this.reservations, // an earlier write of the same key is delayed
       this.share, // the client's last write delayed others
       this.#memoryLimit, // maxmemory
       connections.channels.flow, // other nodes lag behind published messages
@@ -175,13 +188,18 @@ export class Admission {
   entriesApplied(bytes: number): void {
     this.share.applied(bytes);
     this.#options.connections.budget.running.progressed();
+    this.reservations.review();
     this.gates.review();
     this.#options.connections.waiting.retry(this.#memoryLimit);
   }
 
   /** Ends the pauses that are over. Returns the next deadline. */
   #tick(nowMs: number): number {
-    const dueMs = Math.min(this.pause.tick(nowMs), this.throttle.tick(nowMs));
+    const dueMs = Math.min(
+      this.pause.tick(nowMs),
+      this.throttle.tick(nowMs),
+      this.reservations.review(),
+    );
     this.gates.review();
     return Math.min(dueMs, this.requestMemory.tick(nowMs));
   }

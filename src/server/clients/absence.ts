@@ -170,11 +170,12 @@ export class Absence {
   }
 
   /** Whether a command must be withdrawn, because it is so late that its client may have left. */
-  withdraws({ session: { connection }, startMs, isAbandoned }: Pending): boolean {
+  withdraws({ session: { connection, hasLeftEarly }, startMs, isAbandoned }: Pending): boolean {
     const { ranMs, workedMs } = this.#options.loopTime;
     // A command can also be late without an absence: it may have waited for a disk, or a leader may
     // have dropped its batch.
-    const isLate = startMs < this.#returnedMs || ranMs - Math.max(startMs, workedMs) >= AWAY_MS;
+    const isLate = startMs < this.#returnedMs ||
+      (!hasLeftEarly && ranMs - Math.max(startMs, workedMs) >= AWAY_MS);
     if (!isLate || connection === undefined || isAbandoned) return false;
     return connection.hasEnded || (this.wasLong && this.#returnedMs - startMs >= this.#longMs);
   }

@@ -94,6 +94,8 @@ export interface ClientConnection {
   readonly createdAtMs: number;
   /** Whether it is closed, or the client has ended its side. */
   readonly hasEnded: boolean;
+  /** Only for HTTP: the connection calls it when `hasEnded` becomes true. */
+  onEnd?: () => void;
   /** The size of the input that waits. */
   readonly queryBufferBytes?: number;
   /** Tracks the delivery of replies with held elements; undefined if pops are final. */
@@ -204,6 +206,13 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   // --- admission (../admission) ------------------------------------------------------------------
   /** Whether the client has sent SCRIPT DEBUG YES or SYNC: see ../admission/script_debugging.ts. */
   wantsDebugger = false;
+  /** Since when the next request has waited, on the monotonic clock; undefined if none waits. */
+  waitingSinceMs: number | undefined;
+  /**
+   * Whether the client ended its connection right after sending writes that are delayed. They have
+   * reserved their keys, so they may run late: see ../admission/key_reservations.ts.
+   */
+  hasLeftEarly = false;
   /** The session's writes wait until this time, because its last one delayed other clients. */
   pausedUntilMs = 0;
   /** The client's writes that state.db does not have yet. */
@@ -267,6 +276,10 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   }
   /** Sends raw bytes to a replica. Only RESP connections support this. */
   sendBytes(_bytes: Bytes): void {}
+  /** The requests that have arrived whole and have not begun. May decode buffered input. */
+  waitingRequests(): readonly (readonly Bytes[])[] {
+    return [];
+  }
   /** Submits the session's waiting request again. Called when its wait may be over. */
   abstract resume(): void;
   /** Sends the delivered replies at the end of a turn. For RESP: `RespSession.flush`. */

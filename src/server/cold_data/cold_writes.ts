@@ -65,6 +65,11 @@ export class ColdWrites {
       (this.#waiting.get(session)?.bytes ?? 0) >= SESSION_LOG_BYTES_MAX;
   }
 
+  /** The commands of a session that wait for the disk. */
+  waitingOf(session: Session): readonly Pending[] {
+    return this.#waiting.get(session)?.commands ?? [];
+  }
+
   /** Sends a command, once its data are loaded and the earlier ones of its session are sent. */
   take(pending: Pending): void {
     this.#take(pending, undefined);

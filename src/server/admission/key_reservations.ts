@@ -1,0 +1,306 @@
+import type { Bytes } from "../../base/bytes.ts";
+import type { Clock } from "../../base/clock.ts";
+import { AWAY_MS } from "../../constants.ts";
+import type { NodeId } from "../../raft/types.ts";
+import type { TenantId } from "../../storage/databases.ts";
+import type { ClientRequest } from "../clients/request.ts";
+import type { Pending, Session } from "../clients/session.ts";
+import type { WaitQueue } from "../clients/wait_queue.ts";
+import type { LoopTime } from "../cluster/loop_time.ts";
+import { CLIENT_LEFT } from "../errors.ts";
+import type { PeerListener, PeerMessages, PeerRun } from "../peer_link.ts";
+import type { LargeCommands } from "../writes/large_commands.ts";
+import type { Gate, GateVerdict } from "./gates.ts";
+import { KeySet } from "./key_set.ts";
+
+/** `RESERVE, id, age in ms, tenant, hasLeft, KeySet…`: a reservation of the sender. */
+const RESERVE = "reserve-keys";
+/** `RESERVED, last id, id…`: of the sender's reservations up to the last id, only these remain. */
+const RESERVED = "reserved-keys";
+/** A node with reservations lists them this often. */
+const RENEW_MS = 250;
+/**
+ * A reservation lapses if its node has not listed it for this long. That node was then away, so it
+ * withdraws the writes of clients that have left (protocol.md, A3).
+ */
+const LAPSE_MS = AWAY_MS + 2 * RENEW_MS;
+/** A longer message waits for the link's backlog, so that it delays no heartbeat. */
+const URGENT_BYTES_MAX = 16 * 1024;
+/** The least difference between two arrival times. */
+const ARRIVAL_STEP_MS = 0.001;
+
+/** The keys of delayed writes of one client. */
+interface Reservation {
+  /** Unique within the run of its node. */
+  readonly id: number;
+  readonly tenant: TenantId;
+  readonly keys: KeySet;
+  /** When the first of the writes arrived, on this node's monotonic clock. */
+  readonly arrivedMs: number;
+  /** Whether the client has ended its connection. */
+  readonly hasLeft: boolean;
+  /** When its node last listed it. On that node: when one of its writes last made progress. */
+  seenMs: number;
+}
+
+interface OwnReservation extends Reservation {
+  /** The large command in progress. */
+  readonly large: Pending | undefined;
+}
+
+export interface KeyReservationsOptions {
+  readonly clock: Pick<Clock, "monotonicMs">;
+  readonly loopTime: Pick<LoopTime, "listenedMs">;
+  readonly peers: PeerMessages;
+  readonly waiting: WaitQueue;
+  readonly large: Pick<LargeCommands, "isLarge">;
+  /** Has the writes that wait for their data from a slow disk. */
+  readonly coldWrites: { waitingOf(session: Session): readonly Pending[] };
+  readonly requestTimeoutMs: number;
+  /** Called when `isActive` may have changed. `review` must then be called soon. */
+  readonly onChange: () => void;
+}
+
+/**
+ * Keeps a delayed write ahead of the later writes of its keys (protocol.md, K1 to K4). Otherwise a
+ * client could give up, write a newer value on another connection, and lose that value to its first
+ * attempt. A large command reserves its keys while its chunks are sent. Any other write reserves
+ * them if it still waits when its connection ends.
+ *
+ * Invariants:
+ * - A write waits only for reservations that arrived before it. A reservation from another node is
+ *   dated by its receipt less its age, which is never too early. So the waits form no cycle, and
+ *   later writes cannot extend a wait.
+ * - Reservations only delay writes before the log. They are not part of the replicated state.
+ */
+export class KeyReservations implements Gate, PeerListener {
+  readonly #options: KeyReservationsOptions;
+  readonly #own = new Map<Session, OwnReservation>();
+  readonly #others = new Map<NodeId, Reservation[]>();
+  /** The sessions whose requests `clientLeft` has searched. */
+  readonly #left = new WeakSet<Session>();
+  #lastId = 0;
+  #lastArrivalMs = -Infinity;
+  /** When this node last listed its reservations. */
+  #listedMs = -Infinity;
+
+  constructor(options: KeyReservationsOptions) {
+    this.#options = options;
+    options.peers.on(RESERVE, (from, words) => this.#receive(from, words));
+    options.peers.on(RESERVED, (from, [, lastId, ...ids]) => {
+      const nowMs = options.clock.monotonicMs();
+      for (const each of this.#others.get(from) ?? []) each.seenMs = nowMs;
+      this.#keep(from, ({ id }) => id > Number(lastId) || ids.includes(`${id}`));
+    });
+    options.peers.watch(this);
+  }
+
+  get isActive(): boolean {
+    return this.#own.size > 0 || this.#others.size > 0;
+  }
+
+  /** Call when a request of the session must wait, for any reason. */
+  waits(session: Session): void {
+    session.waitingSinceMs ??= this.#arrivalNow();
+  }
+
+  /** Call when a large write begins. */
+  largeBegins(large: Pending): void {
+    const { session } = large;
+    if (this.#own.get(session)?.hasLeft) return;
+    const arrivedMs = session.waitingSinceMs ?? this.#arrivalNow();
+    this.#reserve(session, KeySet.of([large.argv]), { arrivedMs, hasLeft: false, large });
+  }
+
+  /**
+   * Reserves the keys of all delayed writes of a session whose connection has ended. Call it at
+   * that end, and whenever the session has submitted requests afterwards.
+   */
+  clientLeft(session: Session): void {
+    const earlier = this.#own.get(session);
+    const cold = this.#options.coldWrites.waitingOf(session);
+    const large = earlier?.large;
+    if (large === undefined && cold.length === 0 && session.waitingSinceMs === undefined) return;
+    // No more input follows, so one search of its requests is enough.
+    if (this.#left.has(session)) return;
+    this.#left.add(session);
+    const begun = large === undefined ? cold : [large, ...cold];
+    const queued = session.transaction?.commands ?? [];
+    const requests = [...begun, ...queued].map(({ argv }) => argv);
+    const keys = KeySet.of(requests.concat(session.waitingRequests()));
+    if (keys.isEmpty) return;
+    const nowMs = this.#arrivalNow();
+    const arrivedMs = Math.min(
+      earlier?.arrivedMs ?? nowMs,
+      cold.at(0)?.startMs ?? nowMs,
+      session.waitingSinceMs ?? nowMs,
+    );
+    session.hasLeftEarly = nowMs - arrivedMs < AWAY_MS;
+    this.#reserve(session, keys, { arrivedMs, hasLeft: true, large });
+  }
+
+  /** Refuses the writes of a client that has left, if they have made no progress in time. */
+  refusal({ session, command }: ClientRequest): GateVerdict {
+    const own = this.#own.get(session);
+    if (own === undefined || (command.path !== "write" && command.name !== "exec")) {
+      return undefined;
+    }
+    return this.#isOverdue(own, this.#options.clock.monotonicMs()) ? CLIENT_LEFT : undefined;
+  }
+
+  /** Whether a write must wait for an earlier one that has reserved one of its keys. */
+  holdsBack(request: ClientRequest): boolean {
+    const { session, command, argv, bytes } = request;
+    const { transaction } = session;
+    if (transaction === undefined ? command.path !== "write" : command.name !== "exec") {
+      return false;
+    }
+    const own = this.#own.get(session);
+    const arrivedMs = own?.hasLeft ? own.arrivedMs : session.waitingSinceMs ?? Infinity;
+    // The large commands of one node keep their order without a wait, because they share a queue.
+    const isLarge = this.#options.large.isLarge(bytes);
+    const earlier = [...this.#own.values(), ...[...this.#others.values()].flat()].filter((each) =>
+      each !== own && each.tenant === session.tenantId && each.arrivedMs < arrivedMs &&
+      !(isLarge && "large" in each && !each.hasLeft)
+    );
+    if (earlier.length === 0) return false;
+    const keys = KeySet.of(transaction?.commands.map((each) => each.argv) ?? [argv]);
+    if (!earlier.some((reservation) => conflicts(keys, reservation))) return false;
+    this.#options.waiting.add(this, session);
+    return true;
+  }
+
+  /** Call when a request of the session has begun. */
+  proceeded(session: Session): void {
+    session.waitingSinceMs = undefined;
+    const own = this.#own.get(session);
+    if (own !== undefined) own.seenMs = this.#options.clock.monotonicMs();
+  }
+
+  /** Ends the reservations that are over, and renews the rest. Returns the next deadline. */
+  review(): number {
+    if (!this.isActive) return Infinity;
+    const { clock, loopTime } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const count = this.#own.size;
+    for (const [session, own] of this.#own) {
+      if (!this.#isNeeded(session, own)) this.#own.delete(session);
+      else if (session.pendingLog > 0) own.seenMs = nowMs;
+      else if (this.#isOverdue(own, nowMs)) session.resume();
+    }
+    if (this.#own.size < count) this.#released();
+    if (this.#own.size < count || (count > 0 && nowMs - this.#listedMs >= RENEW_MS)) this.#list();
+    for (const node of this.#others.keys()) {
+      this.#keep(node, ({ seenMs }) => loopTime.listenedMs(seenMs, nowMs) < LAPSE_MS);
+    }
+    return Math.min(nowMs, this.#own.size > 0 ? this.#listedMs : nowMs) + RENEW_MS;
+  }
+
+  connected({ nodeId }: PeerRun): void {
+    this.disconnected(nodeId);
+    this.interrupted(nodeId);
+  }
+
+  /** A node that has died sends no further chunk, so its keys are free immediately. */
+  disconnected(node: NodeId): void {
+    this.#keep(node, () => false);
+  }
+
+  interrupted(node: NodeId): void {
+    for (const own of this.#own.values()) this.#options.peers.send(node, ...this.#message(own));
+  }
+
+  /** Returns the time of an arrival. Each is later than the last, so that any two are ordered. */
+  #arrivalNow(): number {
+    const nowMs = this.#options.clock.monotonicMs();
+    return this.#lastArrivalMs = Math.max(nowMs, this.#lastArrivalMs + ARRIVAL_STEP_MS);
+  }
+
+  /** Replaces the reservation of a session. */
+  #reserve(
+    session: Session,
+    keys: KeySet,
+    cause: Pick<OwnReservation, "arrivedMs" | "hasLeft" | "large">,
+  ): void {
+    const { clock, peers, onChange } = this.#options;
+    const replaces = this.#own.has(session);
+    const seenMs = clock.monotonicMs();
+    if (this.#own.size === 0) this.#listedMs = seenMs;
+    const own = { ...cause, id: ++this.#lastId, tenant: session.tenantId, keys, seenMs };
+    this.#own.set(session, own);
+    peers.broadcast(...this.#message(own));
+    // The keys of a finished large command are free now. A client that has left keeps its keys, so
+    // the next regular list is early enough, and cannot overtake the message above.
+    if (replaces && !own.hasLeft) {
+      this.#list();
+      this.#released();
+    }
+    onChange();
+  }
+
+  /** The arguments for sending a reservation. */
+  #message(own: OwnReservation): readonly [words: readonly Bytes[], priority?: "urgent"] {
+    const ageMs = Math.max(0, this.#options.clock.monotonicMs() - own.arrivedMs);
+    const numbers = [own.id, ageMs, own.tenant, Number(own.hasLeft)];
+    const keys = own.keys.encode();
+    const words = [RESERVE, ...numbers.map(String), ...keys];
+    return keys[0].length > URGENT_BYTES_MAX ? [words] : [words, "urgent"];
+  }
+
+  #list(): void {
+    const { clock, peers } = this.#options;
+    const ids = Array.from(this.#own.values(), ({ id }) => `${id}`);
+    peers.broadcast([RESERVED, `${this.#lastId}`, ...ids], "urgent");
+    this.#listedMs = clock.monotonicMs();
+  }
+
+  #receive(from: NodeId, words: readonly Bytes[]): void {
+    if (words.length < 7) return;
+    const [id, ageMs, tenant, hasLeft] = words.slice(1, 5).map(Number);
+    const known = this.#others.get(from) ?? [];
+    if (known.some((each) => each.id === id)) return;
+    const seenMs = this.#arrivalNow();
+    const keys = KeySet.decode(words.slice(5));
+    known.push({ id, tenant, keys, arrivedMs: seenMs - ageMs, hasLeft: hasLeft === 1, seenMs });
+    this.#others.set(from, known);
+    this.#options.onChange();
+  }
+
+  /** Drops the reservations of another node, except those that `remains` selects. */
+  #keep(node: NodeId, remains: (reservation: Reservation) => boolean): void {
+    const known = this.#others.get(node) ?? [];
+    const kept = known.filter(remains);
+    if (kept.length === known.length) return;
+    if (kept.length > 0) this.#others.set(node, kept);
+    else this.#others.delete(node);
+    this.#released();
+  }
+
+  #released(): void {
+    this.#options.waiting.release(this);
+    this.#options.onChange();
+  }
+
+  /** Whether a write of the reservation is still to be applied. */
+  #isNeeded(session: Session, { hasLeft }: OwnReservation): boolean {
+    if (!hasLeft) {
+      return session.largeInProgress || this.#options.coldWrites.waitingOf(session).length > 0;
+    }
+    // Requests that wait until their own client reads its replies must not delay other clients.
+    const waits = session.waitingSinceMs !== undefined && !session.closed && !session.outputBlocked;
+    return waits || session.pendingLog > 0;
+  }
+
+  #isOverdue({ hasLeft, seenMs }: OwnReservation, nowMs: number): boolean {
+    return hasLeft && nowMs - seenMs >= this.#options.requestTimeoutMs;
+  }
+}
+
+/**
+ * Whether a write of these keys must follow a reservation. Once a client has left, a script on
+ * either side counts as a write of all keys, because it may use keys that it does not name.
+ */
+function conflicts(keys: KeySet, { keys: reserved, hasLeft }: Reservation): boolean {
+  return keys.overlaps(reserved) ||
+    (hasLeft && !keys.isEmpty && (keys.hasScript || reserved.hasScript));
+}

@@ -1,0 +1,177 @@
+// A client gives up on a delayed write, and writes the same key again on another connection. The
+// first write must run, and must not overwrite the second (protocol.md, K1 to K4).
+
+import { afterAll, beforeAll, expect, test } from "bun:test";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { describeWhere } from "../../machine.ts";
+import { cleanupAll, hasProgram, sleep, until } from "../harness.ts";
+import { type Decoded, encodeCommand, RespError } from "../resp_client.ts";
+import { Listeners, WAYS_IN } from "../ways_in.ts";
+import { type ClusterNode, TestCluster } from "./cluster.ts";
+import { release, stallable } from "./stalled_log.ts";
+
+afterAll(cleanupAll);
+
+const LARGE = "x".repeat(2 << 20);
+const STREAM_WAYS = WAYS_IN.filter(({ proxy }) => proxy === undefined || proxy === "balsa");
+
+describeWhere(hasProgram("cc"), "cc")("a write whose client has left", () => {
+  let cluster: TestCluster;
+  let leader: ClusterNode;
+  let follower: ClusterNode;
+  let listeners: Listeners;
+
+  beforeAll(async () => {
+    const env = await stallable();
+    cluster = await TestCluster.start({
+      env,
+      runtimes: ["bun", "deno"],
+      args: ["--log-writer=worker"],
+    });
+    [leader, follower] = cluster.nodes;
+    listeners = await Listeners.make(leader.port);
+    leader.args = [...leader.args, ...listeners.args];
+    await leader.stop();
+    leader.start();
+    await leader.ready();
+    await cluster.lead(leader);
+  });
+
+  /** The bytes that a node's clients have sent so far. */
+  async function receivedBytes(node: ClusterNode): Promise<number> {
+    if (node !== leader) return Number((await node.info("stats"))!.total_net_input_bytes);
+    const metrics = await (await fetch(`http://127.0.0.1:${listeners.ports.http}/metrics`)).text();
+    const counts = metrics.match(/(?<=^balsa_(http_)?received_bytes_total )\d+/gm)!;
+    return counts.reduce((sum, count) => sum + Number(count), 0);
+  }
+
+  /**
+   * While no entry can commit, runs `abandon`, which sends `bytes` to `node`, and then sends `later`
+   * to `other`. Returns its reply, once all earlier large commands have ended.
+   */
+  async function overtake(
+    { node, bytes, other }: { node: ClusterNode; bytes: number; other: ClusterNode },
+    abandon: () => Promise<unknown>,
+    ...later: string[]
+  ): Promise<Decoded> {
+    const [client, before] = [await other.connect(), await receivedBytes(node)];
+    for (const { data } of cluster.nodes) writeFileSync(join(data, "stall"), "");
+    await abandon();
+    await until(async () => await receivedBytes(node) >= before + bytes, "the first write");
+    await sleep(50);
+    const reply = client.command(...later);
+    await sleep(50);
+    release(cluster.nodes);
+    await reply;
+    expect(await node.command("SET", "marker", LARGE.slice(0, 600_000))).toBe("OK");
+    client.close();
+    return reply;
+  }
+
+  function sendAndClose(node: ClusterNode, ...commands: string[][]): () => Promise<void> {
+    return async () => {
+      const client = await node.connect();
+      await client.send(commands.map(encodeCommand).join(""));
+      client.half();
+    };
+  }
+
+  for (const way of STREAM_WAYS) {
+    test(`runs before a later write at another node: ${way.name}`, async () => {
+      const client = await listeners.connect(way);
+      expect(await client.command("DEL", "page", "none")).toBeNumber();
+      const abandon = async () => {
+        await client.send("RPUSH", "page", LARGE);
+        void client.end("half-close");
+      };
+      const places = { node: leader, bytes: LARGE.length, other: follower };
+      expect(await overtake(places, abandon, "RPUSH", "page", "newer")).toBe(2);
+    });
+  }
+
+  const CASES: [name: string, first: string[][], later: string[], value: string | null][] = [
+    ["a short value", [["SET", "k", LARGE]], ["SET", "k", "newer"], "newer"],
+    ["a deletion that finds nothing yet", [["SET", "k", LARGE]], ["DEL", "k"], null],
+    ["a flush", [["SET", "k", LARGE]], ["FLUSHDB"], null],
+    ["a script", [["SET", "k", LARGE]], ["EVAL", "redis.call('SET', 'k', 1)", "1", "j"], "1"],
+    ["a write of the second key", [["MSET", "j", LARGE, "k", "old"]], ["SET", "k", "1"], "1"],
+    [
+      "a write that follows a transaction",
+      [["MULTI"], ["SET", "j", LARGE], ["SET", "k", "old"], ["EXEC"]],
+      ["SET", "k", "1"],
+      "1",
+    ],
+    [
+      "a write that follows a pipeline",
+      [["SET", "j", LARGE], ["EXPIRE", "j", "99"], ["SET", "k", "old"]],
+      ["SET", "k", "1"],
+      "1",
+    ],
+  ];
+  for (const [name, first, later, value] of CASES) {
+    test(`does not overwrite ${name}`, async () => {
+      for (const [node, other] of [[leader, leader], [follower, leader]]) {
+        await leader.command("DEL", "k");
+        const places = { node, bytes: LARGE.length, other };
+        const reply = await overtake(places, sendAndClose(node, ...first), ...later);
+        expect(reply).not.toBeInstanceOf(RespError);
+        expect(await leader.command("GETRANGE", "k", "0", "9")).toBe(value ?? "");
+      }
+    });
+  }
+
+  test("does not overwrite a later write after it has waited for a pause", async () => {
+    await follower.command("CLIENT", "PAUSE", "60000", "WRITE");
+    await sendAndClose(follower, ["RPUSH", "paused", "first"])();
+    await until(async () => (await follower.info("clients"))!.blocked_clients === "1", "the wait");
+    await sleep(50);
+    const later = (await leader.connect()).command("RPUSH", "paused", "second");
+    expect(await leader.command("SET", "other", "1")).toBe("OK");
+    await follower.command("CLIENT", "UNPAUSE");
+    expect(await later).toBe(2);
+  });
+
+  test("delays neither reads nor writes of other keys", async () => {
+    const [writer, other] = [await follower.connect(), await leader.connect()];
+    await other.command("DEL", "long");
+    const reply = writer.command("SET", "long", LARGE.repeat(4));
+    let [isDone, rounds] = [false, 0];
+    void reply.then(() => isDone = true);
+    for (; !isDone; rounds++) {
+      await other.command("INCR", "visits");
+      await other.command("STRLEN", "long");
+    }
+    // Each of the 32 chunks lets about one other write pass.
+    expect(rounds).toBeGreaterThan(5);
+  });
+
+  test("runs although it takes seconds", async () => {
+    const before = await receivedBytes(follower);
+    await follower.command("DEL", "slow");
+    await sendAndClose(follower, ["SET", "slow", LARGE.repeat(4)])();
+    await until(async () => await receivedBytes(follower) > before + 4 * LARGE.length, "its end");
+    for (let round = 0; round < 5; round++) {
+      for (const { data } of cluster.nodes) writeFileSync(join(data, "stall"), "");
+      await sleep(400);
+      release(cluster.nodes);
+      await sleep(10);
+    }
+    expect(await leader.command("APPEND", "slow", "!")).toBe(4 * LARGE.length + 1);
+  });
+
+  test("frees its keys when its node freezes, and is then withdrawn", async () => {
+    const client = await leader.connect();
+    const places = { node: follower, bytes: LARGE.length, other: leader };
+    const before = await receivedBytes(follower);
+    for (const { data } of cluster.nodes) writeFileSync(join(data, "stall"), "");
+    await sendAndClose(follower, ["SET", "frozen", LARGE])();
+    await until(async () => await receivedBytes(follower) >= before + places.bytes, "the write");
+    follower.signal("SIGSTOP");
+    release(cluster.nodes);
+    expect(await client.command("SET", "frozen", "newer")).toBe("OK");
+    follower.signal("SIGCONT");
+    await until(async () => await follower.command("SET", "marker", LARGE) === "OK", "its return");
+    expect(await client.command("GETRANGE", "frozen", "0", "9")).toBe("newer");
+  });
+});
