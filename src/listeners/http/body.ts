@@ -1,4 +1,5 @@
 import { Buffer } from "node:buffer";
+import { growBuffer } from "../../base/bytes.ts";
 import { encodingOf } from "../../base/decode_text.ts";
 import { HTTP_BODY_BYTES_PER_S_MIN, QUEUED_INPUT_BYTES } from "../../constants.ts";
 import type { BodyReceiver, RequestBody } from "./protocol/request_body.ts";
@@ -103,16 +104,16 @@ export class BodyReader {
     const { arriving } = budget;
     const { promise, resolve } = Promise.withResolvers<Body>();
     let startMs = performance.now();
-    const chunks: Buffer[] = [];
-    // Preallocate a large body, because joining its chunks would need twice the memory.
-    const whole = declared >= QUEUED_INPUT_BYTES ? Buffer.allocUnsafeSlow(declared) : undefined;
+    // Preallocate a large body, because growing its buffer would need twice the memory.
+    const isLarge = declared >= QUEUED_INPUT_BYTES;
+    let buffer: Buffer | undefined = isLarge ? Buffer.allocUnsafeSlow(declared) : undefined;
     let bytes = 0;
     let isOver = false;
     const finish = (outcome: Body) => {
       if (isOver) return;
       isOver = true;
       clearInterval(timer);
-      chunks.length = 0;
+      buffer = undefined;
       resolve(outcome);
     };
     const timer = setInterval(() => {
@@ -126,19 +127,22 @@ export class BodyReader {
     const receiver: BodyReceiver = {
       take: (chunk) => {
         if (isOver) return;
+        const used = bytes;
         bytes += chunk.length;
         this.#counts.bytesIn += chunk.length;
-        if (whole === undefined) chunks.push(chunk);
-        else whole.set(chunk, bytes - chunk.length);
         if (bytes > bytesMax) return finish(tooLarge(bytesMax, `at least ${bytes}`));
+        // Copy each chunk, because a kept chunk costs an object and the socket's whole buffer,
+        // however short it is.
+        buffer = growBuffer(buffer, used, bytes, declared || bytesMax);
+        buffer.set(chunk, used);
         if (Math.max(bytes, declared) < QUEUED_INPUT_BYTES) return;
         if (bytes > declared && !budget.receives(2 * chunk.length, LEVEL.last)) finish(NO_MEMORY);
         else if (!arriving.hold(holder, bytes, Math.max(bytes, declared))) body.pause?.();
       },
       end: (isComplete) =>
-        finish(isComplete && !isOver ? whole ?? Buffer.concat(chunks, bytes) : INCOMPLETE),
+        finish(isComplete ? buffer?.subarray(0, bytes) ?? Buffer.alloc(0) : INCOMPLETE),
     };
-    if (whole !== undefined) arriving.hold(holder, 0, declared);
+    if (isLarge) arriving.hold(holder, 0, declared);
     body.receive(receiver);
     return promise;
   }

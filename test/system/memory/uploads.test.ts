@@ -57,3 +57,16 @@ testIn256Mb(
     await Promise.all([proxy.kill9(), server.kill9()]);
   },
 );
+
+testIn256Mb("a body in chunks of one byte takes no more memory than its bytes", async (options) => {
+  const server = await startBalsa(options);
+  const head = HEAD.replace(/Content-Length.*/, "Transfer-Encoding: chunked");
+  const visitor = new Visitor(server);
+  const socket = visitor.send(head, true, "httpPort");
+  const response = new Promise((done) => socket.on("data", done).on("close", done));
+  socket.write("1\r\nx\r\n".repeat(4 * MIB) + "0\r\n\r\n");
+  expect(`${await response}`).toStartWith("HTTP/1.1 200");
+  expect(await (await RespClient.open(server.port)).command("STRLEN", "upload")).toBe(4 * MIB);
+  visitor.leave();
+  await server.kill9();
+});
