@@ -58,14 +58,16 @@ function turnOf(runtime: Runtime): Turn {
   };
 }
 
-/** Servers that Debian does not package, by the variable that has the path of the executable. */
+/** Servers and their tools, by the variable that has the path of the executable. */
 const SERVERS = {
   REDIS8: "Redis 8.8",
   VALKEY: "Valkey",
   WEED: "SeaweedFS",
   HELM: "Helm",
   KUBE_APISERVER: "kube-apiserver",
+  KUBECTL: "kubectl",
   ETCD: "etcd",
+  PROMTOOL: "promtool",
   ACTIONLINT: "actionlint",
 } as const;
 

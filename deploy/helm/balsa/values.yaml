@@ -63,6 +63,7 @@ backup:
   encryptionSecret: ""
 
 persistence:
+  # To change the size or the class later, see docs/deploy.md.
   size: 10Gi
   storageClass: ""
   # What happens to the claims of voters when their number is reduced. With Delete,
@@ -83,6 +84,10 @@ rollout:
 resources:
   requests: { cpu: 100m, memory: 256Mi }
   limits: { memory: 512Mi }
+# For the Jobs that remove members and add shards. They run beside the nodes.
+jobResources:
+  requests: { cpu: 10m, memory: 64Mi }
+  limits: { memory: 256Mi }
 
 service:
   type: ClusterIP
@@ -96,9 +101,14 @@ podDisruptionBudget:
   enabled: true
   maxUnavailable: 1
 
+# No machine gets a second voter while another machine has none. Zones are preferred where machines
+# have them.
 spread:
-  topologyKeys: [kubernetes.io/hostname, topology.kubernetes.io/zone]
-  # DoNotSchedule makes the spread a requirement.
+  # Lets voters share a machine if the others have no space. Its loss can then cost the majority.
+  shareMachines: false
+  # Further labels to spread over. Each machine must have all of them.
+  topologyKeys: []
+  # DoNotSchedule makes the spread over these labels a requirement.
   whenUnsatisfiable: ScheduleAnyway
 
 podAnnotations: {}

@@ -52,6 +52,8 @@ export interface MetricFamily {
   readonly help: string;
   readonly type: "counter" | "gauge" | "histogram";
   readonly read: (sources: MetricSources) => readonly Sample[];
+  /** The samples while this node is in no cluster; by default none. */
+  readonly withoutCluster?: readonly Sample[];
 }
 
 function family(
@@ -393,20 +395,38 @@ const OF_STORAGE: readonly MetricFamily[] = [
   ),
 ];
 
+/** A problem, as far as the metrics show it. */
+type CountedProblem = Pick<
+  NonNullable<ClusterStatus["problems"]>[number],
+  "code" | "severity" | "node"
+>;
+
+/** The problem of a node that waits for its cluster, and so refuses every command. */
+const NO_CLUSTER: CountedProblem = { code: "no_leader", severity: "critical" };
+
+function healthGauge(
+  name: string,
+  help: string,
+  read: (problems: readonly CountedProblem[]) => readonly Sample[],
+): MetricFamily {
+  const withoutCluster = read([NO_CLUSTER]);
+  return { ...gauge(name, help, ({ cluster }) => read(cluster.problems ?? [])), withoutCluster };
+}
+
 const OF_HEALTH: readonly MetricFamily[] = [
-  gauge(
+  healthGauge(
     "health_problems",
     "Number of problems of the cluster, by severity.",
-    ({ cluster: { problems = [] } }) =>
+    (problems) =>
       ["warning", "critical"].map((severity) => ({
         labels: { severity },
         value: problems.filter((problem) => problem.severity === severity).length,
       })),
   ),
-  gauge(
+  healthGauge(
     "health_problem",
     "Current problems, by code and by the node that has them; node 0: the cluster.",
-    ({ cluster: { problems = [] } }) =>
+    (problems) =>
       [...Map.groupBy(problems, ({ code, node }) => `${code} ${node}`).values()].map((same) => {
         const [{ code, severity, node = 0 }] = same;
         return { labels: { code, severity, node }, value: same.length };

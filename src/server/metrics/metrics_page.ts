@@ -10,7 +10,7 @@ const LINES_PER_TURN = 32;
 export class MetricsPage {
   readonly #sources: () => MetricSources | undefined;
 
-  /** `sources` returns undefined while this node is in no cluster; the page is then empty. */
+  /** `sources` returns undefined while this node is in no cluster. */
   constructor(sources: () => MetricSources | undefined) {
     this.#sources = sources;
   }
@@ -19,8 +19,8 @@ export class MetricsPage {
   async render(): Promise<{ readonly text: string; readonly contentType: string }> {
     const registry = new (await import("prom-client")).default.Registry();
     const sources = this.#sources();
-    const families = FAMILIES.map(({ name, help, type, read }) => {
-      const samples = sources === undefined ? [] : read(sources);
+    const families = FAMILIES.map(({ name, help, type, read, withoutCluster = [] }) => {
+      const samples = sources === undefined ? withoutCluster : read(sources);
       return { name, help, type, values: samples.flatMap(valuesOf(name)) };
     });
     const texts: string[] = [];

@@ -1,7 +1,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { spawnSync } from "node:child_process";
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { FAMILIES } from "../../../src/server/metrics/metric_families.ts";
 import { serverPath, testWhere, testWithServer } from "../../machine.ts";
 import { ClusterNode } from "../cluster/cluster.ts";
@@ -17,7 +17,14 @@ import {
   sleep,
   until,
 } from "../harness.ts";
-import { defineMonitoringKind, setReady, startApiServer, startControllers } from "./kubernetes.ts";
+import {
+  addMachine,
+  defineMonitoringKind,
+  setReady,
+  startApiServer,
+  startControllers,
+  startScheduler,
+} from "./kubernetes.ts";
 
 afterAll(cleanupAll);
 
@@ -135,6 +142,10 @@ testWithServer("HELM")("a node starts with the chart's arguments", async () => {
   }
   const node = launch([...BALSA, ...local, `--data=${folder}/data`, "--peer-port=0"], folder, {});
   await node.waitFor(/ready to accept/);
+  // The plain port is only for the kubelet, which has no client certificate.
+  const plain = `http://127.0.0.1:${/--http-port=(\d+)/.exec(local.join(" "))![1]}`;
+  expect((await fetch(`${plain}/health`)).status).toBe(200);
+  expect((await fetch(`${plain}/set/key/value`)).ok).toBe(false);
   expect(node.output()).not.toContain("has no effect");
   await node.server.stop();
 });
@@ -263,6 +274,122 @@ testWithServer("HELM", "KUBE_APISERVER", "ETCD")(
     run("install", "balsa", CHART);
     await expectVerdict(2, 422);
     await expectVerdict(3, 200);
+  },
+);
+
+testWithServer("HELM", "KUBE_APISERVER", "ETCD")(
+  "voters get a machine each, the hook fits beside them, and the printed commands enlarge volumes",
+  async () => {
+    const api = await startApiServer();
+    const list = async (kind: string) =>
+      (await (await api.request(`/api/v1/namespaces/default/${kind}`)).json()).items;
+    const machines = async (): Promise<string[]> =>
+      (await list("pods")).flatMap(({ spec }: { spec: { nodeName?: string } }) =>
+        spec.nodeName ?? []
+      );
+    const upgrade = (values: string) =>
+      helm(
+        ["upgrade", "-i", "balsa", CHART, "--no-hooks", "--reuse-values", "--set", values],
+        api.kubeconfig,
+      );
+    for (const [name, memory] of [["a", "500Gi"], ["b", "16Gi"], ["c", "16Gi"]]) {
+      await addMachine(api, name, memory);
+    }
+    const large = "resources.requests.memory=12Gi,resources.limits.memory=12Gi";
+    expect(upgrade(`${large},persistence.size=1.5Gi`)).toMatchObject({ status: 0 });
+    startControllers(api);
+    startScheduler(api);
+    await until(async () => (await machines()).length === 3, "the placement of the pods");
+    expect((await machines()).sort()).toEqual(["a", "b", "c"]);
+    const jobs = manifestsOf(helm(["template", CHART, "--set", `${large},shards=2`]).output)
+      .filter(({ kind }) => kind === "Job");
+    expect(jobs.map((job) => JSON.stringify(job).match(/"requests":{.*?}/)![0]))
+      .toEqual(Array(3).fill('"requests":{"cpu":"10m","memory":"64Mi"}'));
+
+    // Kubernetes stores the size as 1536Mi.
+    expect(upgrade("drainSeconds=5")).toMatchObject({ status: 0 });
+    expect(upgrade("persistence.size=1Gi").output).toContain("needs new volumes");
+    expect(upgrade("persistence.storageClass=fast").output).toContain("needs new volumes");
+    // Only a bound claim of a class that allows it can grow.
+    const pods = (await list("pods")).map(({ metadata }: { metadata: { uid: string } }) =>
+      metadata.uid
+    );
+    const storageClass = {
+      metadata: { name: "any" },
+      provisioner: "none",
+      allowVolumeExpansion: true,
+    };
+    await api.request("/apis/storage.k8s.io/v1/storageclasses", "POST", storageClass);
+    for (const at of [0, 1, 2]) {
+      const claim = `/api/v1/namespaces/default/persistentvolumeclaims/data-balsa-${at}`;
+      await api.request(claim, "PATCH", { spec: { storageClassName: "any" } });
+      await api.request(`${claim}/status`, "PATCH", { status: { phase: "Bound" } });
+    }
+    const commands = upgrade("persistence.size=20Gi").output.match(/(?<=^ {2})kubectl .*/gm)!;
+    const env = {
+      PATH: `${dirname(serverPath("KUBECTL"))}:${process.env.PATH}`,
+      HOME: scratchDirectory(),
+    };
+    const ran = spawnSync("sh", ["-ec", commands.join("\n")], {
+      env: { ...env, KUBECONFIG: api.kubeconfig },
+      encoding: "utf8",
+    });
+    expect([commands.length, ran.status, ran.stderr]).toEqual([2, 0, ""]);
+    expect(upgrade("persistence.size=20Gi")).toMatchObject({ status: 0 });
+    expect(await list("persistentvolumeclaims"))
+      .toMatchObject(Array(3).fill({ spec: { resources: { requests: { storage: "20Gi" } } } }));
+    expect(await list("pods")).toMatchObject(pods.map((uid: string) => ({ metadata: { uid } })));
+  },
+);
+
+testWithServer("HELM", "PROMTOOL")(
+  "an alert fires without a cluster, and without pods",
+  async () => {
+    const rule = helm(["template", "balsa", CHART, "--set", "metrics.prometheusRule.enabled=true"]);
+    const folder = scratchDirectory();
+    const { spec } = manifestsOf(rule.output).find(({ kind }) => kind === "PrometheusRule")!;
+    writeFileSync(join(folder, "rules"), JSON.stringify(spec));
+    const firing = (page: string, values: string) => {
+      const own = 'namespace="default",job="balsa-nodes"';
+      const samples = [...`up 1\n${page}`.matchAll(/^(\w+)(?:\{(.*)\})? (\S+)$/gm)];
+      const input_series = samples.map(([, name, labels = "", value]) => ({
+        series: `${name}{${own},${labels}}`,
+        values: value + values,
+      }));
+      const promql_expr_test = [{ expr: 'ALERTS{alertstate="firing"}', eval_time: "10m" }];
+      const tests = [{ interval: "1m", input_series, promql_expr_test }];
+      writeFileSync(join(folder, "test"), JSON.stringify({ rule_files: ["rules"], tests }));
+      const { stdout, stderr } = spawnSync(serverPath("PROMTOOL"), [
+        "test",
+        "rules",
+        `${folder}/test`,
+      ]);
+      return `${stdout}${stderr}`.match(/(?<=alertname=")\w+/g) ?? [];
+    };
+    const pageOf = async (...flags: string[]) => {
+      const port = await freePort();
+      const own = [
+        `--data=${scratchDirectory()}`,
+        `--http-port=${port}`,
+        `--port=${await freePort()}`,
+      ];
+      const node = launch(
+        [...BALSA, "serve", ...own, `--peer-port=${await freePort()}`, ...flags],
+        "",
+        {},
+      );
+      const get = (path: string) => fetch(`http://127.0.0.1:${port}${path}`);
+      const probe = flags.length === 0 ? "/ready" : "/health";
+      await until(() => get(probe).then(({ ok }) => ok, () => false), "the node");
+      const page = await (await get("/metrics")).text();
+      await node.server.kill9();
+      return page;
+    };
+    const healthy = await pageOf();
+    expect(firing(healthy, "x10")).toEqual([]);
+    expect(firing(healthy, "x2 stale")).toEqual(["BalsaNoNodes"]);
+    const waiting = await pageOf(`--join=127.0.0.1:${await freePort()}`);
+    expect(firing(waiting, "x10")).toEqual(["BalsaCriticalProblem"]);
   },
 );
 

@@ -77,6 +77,30 @@ export function startControllers({ kubeconfig }: ApiServer): Launched {
   return launch([program, `--kubeconfig=${kubeconfig}`, "--secure-port=0", ...flags], "", {});
 }
 
+/** Starts the scheduler. No volumes are provisioned, so it leaves them out of the placement. */
+export function startScheduler({ kubeconfig }: ApiServer): Launched {
+  const file = join(scratchDirectory(), "scheduler.json");
+  const disabled = ["VolumeBinding", "VolumeZone"].map((name) => ({ name }));
+  const configuration = {
+    apiVersion: "kubescheduler.config.k8s.io/v1",
+    kind: "KubeSchedulerConfiguration",
+    leaderElection: { leaderElect: false },
+    clientConnection: { kubeconfig },
+    profiles: [{ plugins: { multiPoint: { disabled } } }],
+  };
+  writeFileSync(file, JSON.stringify(configuration));
+  const program = join(dirname(serverPath("KUBE_APISERVER")), "kube-scheduler");
+  return launch([program, `--config=${file}`, "--secure-port=0"], "", {});
+}
+
+/** Adds a machine that is ready and has no zone. */
+export async function addMachine(api: ApiServer, name: string, memory: string): Promise<void> {
+  const allocatable = { cpu: "4", memory, pods: "110" };
+  const metadata = { name, labels: { "kubernetes.io/hostname": name } };
+  await api.request("/api/v1/nodes", "POST", { metadata, status: { allocatable } });
+  await api.request(`/api/v1/nodes/${name}`, "PATCH", { spec: { taints: null } });
+}
+
 /** Reports a pod as running and ready, as its kubelet would. */
 export async function setReady(api: ApiServer, pod: string): Promise<void> {
   const conditions = [{ type: "Ready", status: "True" }];

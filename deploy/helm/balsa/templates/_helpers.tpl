@@ -62,11 +62,23 @@ sentinel: 26379
 {{- define "balsa.container" -}}
 image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
 imagePullPolicy: {{ .Values.image.pullPolicy }}
-resources: {{ toJson .Values.resources }}
 securityContext:
   allowPrivilegeEscalation: false
   readOnlyRootFilesystem: true
   capabilities: { drop: [ALL] }
+{{- end -}}
+
+{{/* The container of a Job. With --reuse-values, an earlier release's values lack jobResources. */}}
+{{- define "balsa.jobContainer" -}}
+{{ include "balsa.container" . }}
+resources: {{ .Values.jobResources | default (dict "requests" (dict "cpu" "10m" "memory" "64Mi") "limits" (dict "memory" "256Mi")) | toJson }}
+{{- end -}}
+
+{{/* A quantity such as 1.5Gi or 10G in bytes, because Kubernetes rewrites the forms that it stores. */}}
+{{- define "balsa.bytes" -}}
+{{- $factors := dict "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) }}
+{{- mulf (trimSuffix $unit (toString .)) (get $factors $unit | default 1) | int64 }}
 {{- end -}}
 
 {{/* What the nodes' pods and that of the hook share. */}}

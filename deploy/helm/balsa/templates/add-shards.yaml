@@ -9,7 +9,7 @@ spec: {{- include "balsa.pod" . | nindent 2 }}
   restartPolicy: OnFailure
   containers:
     - name: add-shards
-      {{- include "balsa.container" . | nindent 6 }}
+      {{- include "balsa.jobContainer" . | nindent 6 }}
       command:
         - sh
         - -ec

@@ -18,6 +18,12 @@ spec:
           labels: { severity: critical }
           annotations:
             summary: A node does not answer. Restart or replace it.
+        - alert: BalsaNoNodes
+          expr: absent(up{{ $nodes }})
+          for: 1m
+          labels: { severity: critical }
+          annotations:
+            summary: No node is running. Check the pods and their volumes.
         - alert: BalsaCriticalProblem
           expr: max by (namespace, job) (balsa_health_problems{severity="critical",{{ $labels }}}) > 0
           for: 1m

@@ -22,7 +22,7 @@ spec:
       restartPolicy: Never
       containers:
         - name: remove-members
-          {{- include "balsa.container" . | nindent 10 }}
+          {{- include "balsa.jobContainer" . | nindent 10 }}
           command:
             - sh
             - -c

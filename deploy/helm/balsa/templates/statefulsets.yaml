@@ -8,11 +8,36 @@
 {{- $isVoter := eq $component "voter" }}
 {{- /* With no replicas it stays, so that scaling to 0 deletes the claims of removed members. */}}
 {{- with $ }}
+{{- $set := print $shard.name (ternary "" "-read" $isVoter) }}
+{{- /* Kubernetes refuses any change of volumeClaimTemplates. */}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $set }}
+{{- $claim := (first .spec.volumeClaimTemplates).spec }}
+{{- $old := include "balsa.bytes" $claim.resources.requests.storage | int64 }}
+{{- $new := include "balsa.bytes" $.Values.persistence.size | int64 }}
+{{- $kubectl := printf "kubectl -n %s" $.Release.Namespace }}
+{{- $selector := printf "-l app.kubernetes.io/name=balsa,app.kubernetes.io/instance=%s" $.Release.Name }}
+{{- $renew := printf "%s delete statefulset %s --cascade=orphan" $kubectl $selector }}
+{{- if gt $new $old }}
+{{- fail (printf "Helm cannot enlarge volumes from %v to persistence.size=%v. Run these commands, which stop no pod, and then repeat the upgrade:\n  %s get pvc %s -o name | xargs %s patch -p '{\"spec\":{\"resources\":{\"requests\":{\"storage\":\"%v\"}}}}'\n  %s" $claim.resources.requests.storage $.Values.persistence.size $kubectl $selector $kubectl $.Values.persistence.size $renew) }}
+{{- else if or (lt $new $old) (ne ($claim.storageClassName | default "") ($.Values.persistence.storageClass | default "")) }}
+{{- fail (printf "A smaller persistence.size or another persistence.storageClass needs new volumes. Run this command, which stops no pod, repeat the upgrade, and then replace the volumes one at a time (docs/deploy.md):\n  %s" $renew) }}
+{{- end }}
+{{- end }}
+{{- /*
+  On a machine that lacks the label of one preference, Kubernetes ignores all preferences. So the
+  spread over machines is a requirement, or else the only default preference.
+*/}}
+{{- $spread := dict }}
+{{- $isShared := or .Values.spread.shareMachines (not $isVoter) }}
+{{- if not $isShared }}{{ $_ := set $spread "topology.kubernetes.io/zone" "ScheduleAnyway" }}{{ end }}
+{{- range .Values.spread.topologyKeys }}{{ $_ := set $spread . $.Values.spread.whenUnsatisfiable }}{{ end }}
+{{- if not $isShared }}{{ $_ := set $spread "kubernetes.io/hostname" "DoNotSchedule" }}{{ end }}
+{{- $spread = merge $spread (dict "kubernetes.io/hostname" "ScheduleAnyway") }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ $shard.name }}{{ if not $isVoter }}-read{{ end }}
+  name: {{ $set }}
   labels: {{- include "balsa.labels" . | nindent 4 }}
   {{- include "balsa.keepShard" $shard }}
 spec:
@@ -39,10 +64,10 @@ spec:
       terminationGracePeriodSeconds: {{ add 30 .Values.drainSeconds }}
       affinity: {{ toJson .Values.affinity }}
       topologySpreadConstraints:
-        {{- range .Values.spread.topologyKeys }}
-        - topologyKey: {{ . }}
+        {{- range $key, $rule := $spread }}
+        - topologyKey: {{ $key }}
           maxSkew: 1
-          whenUnsatisfiable: {{ $.Values.spread.whenUnsatisfiable }}
+          whenUnsatisfiable: {{ $rule }}
           labelSelector:
             matchLabels: {{- include "balsa.selector" $ | nindent 14 }}
               app.kubernetes.io/component: {{ $component }}{{ $shard.suffix }}
@@ -50,6 +75,7 @@ spec:
       containers:
         - name: balsa
           {{- include "balsa.container" . | nindent 10 }}
+          resources: {{ toJson .Values.resources }}
           # With a single voter, a pod that `kubectl scale` adds would otherwise bootstrap a second
           # cluster while that voter is down.
           command:
@@ -73,6 +99,9 @@ spec:
             - --tls-port=6379
             - --https-port=8443
             - --http-port={{ ternary 8080 0 $tls.authClients }}
+            {{- if $tls.authClients }}
+            - --plain-http=probes
+            {{- end }}
             - --tls-cert-file=/tls/tls.crt
             - --tls-key-file=/tls/tls.key
             - --tls-ca-cert-file=/tls/ca.crt
