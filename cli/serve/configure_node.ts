@@ -15,7 +15,7 @@ import { recordMembership } from "./removal.ts";
 import { hostOf, isLoopback } from "../peer_address.ts";
 import { whyNoSourceTls } from "./restrictions.ts";
 import { dumpPlace } from "./redis_files.ts";
-import { examineVolume, type Volume } from "./volume.ts";
+import { examineVolume, requireRailwayVolume, type Volume } from "./volume.ts";
 import { allowsEmptyPassword, disabledCommands, unreadVariables } from "../redis_environment.ts";
 
 /** How a node was started. */
@@ -58,6 +58,7 @@ export async function configureNode(
     allowsEmptyPassword(environment);
   const { password, ...origin } = givenPassword(settings, environment, insecure);
   const volume = examineVolume(settings.data, settings, isVolume || redisFile !== undefined);
+  if (!isLibrary && !settings.replica) requireRailwayVolume(volume, environment);
   const isSocketOnly = isRedisServer && settings.port === 0 && !settings["tls-port"] &&
     Boolean(parameters.unixsocket);
   const hasPorts = !isSocketOnly || settings["http-port"] || settings["https-port"];

@@ -78,6 +78,22 @@ export function examineVolume(
   return { path, dataDirectory: join(path, INNER), files, toImport };
 }
 
+/**
+ * Throws UsageError on Railway unless the directory is on a volume, because each deployment there
+ * starts with a new file system.
+ */
+export function requireRailwayVolume(
+  { path }: Volume,
+  environment: Readonly<Record<string, string | undefined>>,
+): void {
+  const { RAILWAY_DEPLOYMENT_ID: deployment, RAILWAY_VOLUME_MOUNT_PATH: mount } = environment;
+  if (!deployment || (mount && `${path}/`.startsWith(join(mount, "/")))) return;
+  throw new UsageError(
+    `Railway would delete the data in ${path} at each deployment: attach a volume to the service, ` +
+      `with the mount path ${path}`,
+  );
+}
+
 /** Throws a UsageError that names the owner of a path that exists and denies this access. */
 function requireAccess(path: string, mode: number): void {
   try {

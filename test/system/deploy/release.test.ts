@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { BALSA_VERSION } from "../../../src/constants.ts";
 import { serverPath, testWithServer } from "../../machine.ts";
-import { ROOT } from "../harness.ts";
+import { ROOT, scratchDirectory, startBalsa } from "../harness.ts";
 
 const read = (path: string) => readFileSync(join(ROOT, path), "utf8");
 
@@ -25,6 +25,16 @@ test("Railway's Dockerfile is Docker's without its volume", () => {
     .map((folder) => read(`deploy/${folder}/Dockerfile`).replace(/^(#.*\n)+/, ""));
   expect(docker).toContain("\nVOLUME /data\n");
   expect(railway).toBe(docker.replace("VOLUME /data\n", ""));
+});
+
+test("on Railway, a node starts only with its data on a volume", async () => {
+  const data = join(scratchDirectory(), "data");
+  const start = (RAILWAY_VOLUME_MOUNT_PATH: string) =>
+    startBalsa({ data, env: { RAILWAY_DEPLOYMENT_ID: "1", RAILWAY_VOLUME_MOUNT_PATH } });
+  for (const mount of ["", "/elsewhere", data.slice(0, -1)]) {
+    await expect(start(mount)).rejects.toThrow("attach a volume");
+  }
+  await (await start(data)).stop();
 });
 
 test("the release workflow checks each executable that is built", () => {
