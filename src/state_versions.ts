@@ -302,6 +302,8 @@ export const SINCE = {
   /** A key or field lives through the millisecond of its expiry time. */
   lastMillisecond: 13,
   // Version 14, in release 0.10.0.
+  /** No command sees expired hash fields, and a write first deletes the expired data of its keys. */
+  expiredAsDeleted: 14,
   /** Members without a cluster secret share a key. */
   memberKeys: 14,
 } as const;

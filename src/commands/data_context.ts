@@ -3,9 +3,10 @@ import { Prng } from "../base/prng.ts";
 import { DATABASE_COUNT, REPLY_STRING_BYTES } from "../constants.ts";
 import { ErrorReply, type Reply, WRONG_TYPE } from "../resp/reply.ts";
 import { SINCE, STATE_VERSION_NEWEST } from "../state_versions.ts";
-import type { Collections, CollectionType } from "../storage/collections/types.ts";
+import type { Collections, CollectionType, HashOperations } from "../storage/collections/types.ts";
 import { type TenantId, tenantOf } from "../storage/databases.ts";
 import { expiredThroughMs, isExpiredAt } from "../storage/expiry_rule.ts";
+import { countExpiredFields, haveAllFieldsExpired } from "../storage/field_expiry.ts";
 import { siblingOf, traitsIn } from "../storage/tenant_traits.ts";
 import { type Tenant, TenantsTable } from "../storage/metadata/tenants.ts";
 import { TENANT_UNITS } from "../storage/meters/work_meter.ts";
@@ -34,6 +35,7 @@ import {
   type KeyRecord,
   NO_EXPIRY,
   type RedisOperations,
+  type ScannedKey,
 } from "../storage/redis_operations.ts";
 import type { KeyType, ModuleTypeName } from "../storage/types.ts";
 import { TENANT_REMOVED } from "./tenants/limits.ts";
@@ -154,6 +156,11 @@ export class DataContext {
   isReplica = false;
   /** Receives the effects of commands while Redis-protocol replicas are attached. */
   effects: EffectsView | undefined;
+  /**
+   * Set while expired data await their deletion. Deletes those among the keys of a write, with
+   * their events, so that the write does not replace them silently.
+   */
+  expireKeysOf: ((command: DataCommand, argv: readonly Bytes[]) => void) | undefined;
   /** The limit for the memory of a command, in bytes. */
   memoryBytes = Infinity;
 
@@ -381,7 +388,8 @@ export class DataContext {
   typeToOverwrite(key: Bytes, db = this.db): KeyType | undefined {
     if (this.notifier?.wantsOverwritten !== true) return undefined;
     const record = this.ops.findWithoutUse(db, key);
-    return record === undefined || this.hasExpired(record.expireAtMs) ? undefined : record.type;
+    if (record === undefined || this.hasExpired(record.expireAtMs)) return undefined;
+    return this.isEmptied(db, key, record, this.nowMs) ? undefined : record.type;
   }
 
   /** Sends the keyspace events of a key whose whole value was replaced, if it had one. */
@@ -559,7 +567,7 @@ export class DataContext {
    */
   #counted(db: number, key: Bytes, record: KeyRecord | undefined): KeyRecord | undefined {
     this.ops.work.spendOfTenant(db, TENANT_UNITS.lookup);
-    const found = this.#living(record);
+    const found = this.#living(db, key, record);
     if (!this.isLocal && !this.isOwnScriptRead) return found;
     const event = found === undefined ? "misses" : "hits";
     this.lookups[event]++;
@@ -571,11 +579,45 @@ export class DataContext {
   /** `findWithoutUse` that is not counted as a read and sends no event for a missing key. */
   findSilently(key: Bytes): KeyRecord | undefined {
     this.ops.work.spendOfTenant(this.db, TENANT_UNITS.lookup);
-    return this.#living(this.ops.findWithoutUse(this.db, key));
+    return this.#living(this.db, key, this.ops.findWithoutUse(this.db, key));
   }
 
-  #living(record: KeyRecord | undefined): KeyRecord | undefined {
-    return record === undefined || this.isLiving(record) ? record : undefined;
+  #living(db: number, key: Bytes, record: KeyRecord | undefined): KeyRecord | undefined {
+    if (record === undefined || !this.isLiving(record)) return undefined;
+    if (record.type !== "hash" || !this.isEmptied(db, key, record, this.nowMs)) return record;
+    this.hasSeenExpired = true;
+    if (this.isEmptied(db, key, record, this.logTimeMs)) return undefined;
+    this.dueSeen = true;
+    return record;
+  }
+
+  /** Whether a key is a hash whose fields have all expired at `timeMs`, and are still stored. */
+  isEmptied(db: number, key: Bytes, record: KeyRecord, timeMs: number): boolean {
+    return this.#hidesFields(record) &&
+      haveAllFieldsExpired(this, this.ops.collection(db, key, "hash")!, timeMs);
+  }
+
+  /** The number of unexpired fields of a hash. Sets `dueSeen` as `isLiving` does. */
+  livingSize(hash: HashOperations): number {
+    if (!this.#hidesFields(hash)) return hash.size;
+    const expired = countExpiredFields(this, hash, this.logTimeMs);
+    this.dueSeen ||= countExpiredFields(this, hash, this.nowMs) > expired;
+    return hash.size - expired;
+  }
+
+  /** Whether a hash has expired fields, which must not count. */
+  #hidesFields({ nextExpiryMs = NO_EXPIRY }: { readonly nextExpiryMs?: number }): boolean {
+    return nextExpiryMs !== NO_EXPIRY && this.version >= SINCE.expiredAsDeleted &&
+      this.hasExpired(nextExpiryMs);
+  }
+
+  /** `isLiving` for a key of a listing. A hash is looked up only if its fields may have expired. */
+  isListed(db: number, listed: ScannedKey): boolean {
+    const { ops } = this;
+    if (!this.isLiving(listed)) return false;
+    if (listed.type !== "hash" || ops.sizeWithFieldExpiry(db) === 0) return true;
+    return ops.nextExpiryMs() > this.nowMs ||
+      this.#living(db, listed.key, ops.findWithoutUse(db, listed.key)) !== undefined;
   }
 
   /**

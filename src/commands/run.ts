@@ -25,6 +25,9 @@ export function runCommand(
   command: DataCommand,
   argv: readonly Bytes[],
 ): Reply {
+  if (context.expireKeysOf !== undefined && command.path === "write" && !context.isLocal) {
+    context.expireKeysOf(command, argv);
+  }
   if (context.effects === undefined) return runHandler(context, command, argv);
   return withEffects(context, command, argv, () => runHandler(context, command, argv));
 }

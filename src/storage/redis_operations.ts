@@ -37,6 +37,8 @@ export interface KeyRecord {
   readonly long?: LongString;
   /** A point in log time (see wall_offsets.ts), or NO_EXPIRY. Storage compares it with no clock. */
   readonly expireAtMs: number;
+  /** For a hash: the earliest expiry of a field, or NO_EXPIRY. */
+  readonly nextExpiryMs?: number;
   /** Increases with each change of the key and is never reused. WATCH compares it. */
   readonly version: number;
   /**

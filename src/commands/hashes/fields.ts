@@ -129,9 +129,11 @@ function hexists(context: DataContext, argv: readonly Bytes[]): Reply {
   return findField(context, hash, argv[2]) === undefined ? 0 : 1;
 }
 
-/** HLEN key. Expired fields count until they are deleted, as in Redis. */
+/** HLEN key */
 function hlen(context: DataContext, argv: readonly Bytes[]): Reply {
-  return context.count(argv[1], "hash");
+  const hash = context.read(argv[1], "hash");
+  if (hash instanceof ErrorReply) return hash;
+  return hash === undefined ? 0 : context.livingSize(hash);
 }
 
 /** HSTRLEN key field */

@@ -34,13 +34,16 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   }
   const hash = context.read(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;
-  if (count === undefined) return hash === undefined ? null : randomField(context, hash);
-  if (hash === undefined) return [];
+  if (hash === undefined) return count === undefined ? null : [];
   const all = () => [...bulkStrings(livingFields(context, hash, "names"))];
-  const draw = (length: number) =>
-    Array.from({ length }, () => context.takeLong(randomField(context, hash)));
-  context.willSample(count, hash.size);
-  const names = takeSample(count, hash.size, all, draw);
+  const size = context.livingSize(hash);
+  // If most fields have expired, draw from a list of the others.
+  const listed = size * 2 < hash.size ? all() : undefined;
+  const drawOne = () => listed?.[context.prng.below(listed.length)] ?? randomField(context, hash);
+  if (count === undefined) return drawOne();
+  const draw = (length: number) => Array.from({ length }, () => context.takeLong(drawOne()));
+  context.willSample(count, size);
+  const names = takeSample(count, size, all, draw);
   if (!withValues) return names;
   return new PairsReply(names.map((name) => {
     const field = hash.get(name);
@@ -48,7 +51,7 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
   }));
 }
 
-/** A random unexpired field. If most fields have expired, it may return an expired one. */
+/** A random unexpired field, provided that at most half of the fields have expired. */
 function randomField(context: DataContext, hash: HashOperations): Bytes {
   const random = () => context.prng.next();
   let name = hash.random(random);

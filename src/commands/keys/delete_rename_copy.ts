@@ -151,7 +151,7 @@ function randomkey(context: DataContext, _argv: readonly Bytes[]): Reply {
   if (context.version < SINCE.randomKeyByPosition) return legacyFirstLivingKey(context);
   for (let before = Infinity; before !== 0;) {
     const { next, found } = ops.page(db, { before, count: 1000, gapsMax: Infinity });
-    const live = found.find((record) => context.isLiving(record));
+    const live = found.find((record) => context.isListed(db, record));
     if (live !== undefined) return live.key;
     before = next;
   }

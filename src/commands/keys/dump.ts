@@ -3,6 +3,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, OK, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
+import type { HashOperations } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { dataType, shiftTimes } from "../data_types.ts";
@@ -78,9 +79,20 @@ export function valueOf(context: DataContext, key: Bytes, record: KeyRecord): Du
   needWhole(context, key, record);
   const { type } = record;
   if (type === "string") return { type, value: record.value };
+  if (type === "hash" && context.version >= SINCE.expiredAsDeleted) {
+    return { type, fields: [...dumpedFields(context, ops.collection(db, key, type)!)] };
+  }
   const collection = ops.collection(db, key, type);
   assert(collection !== undefined, "a key that exists has a value");
   return dataType(type).dump(collection, wall);
+}
+
+/** The unexpired fields of a hash, with their expiries as Unix times. */
+export function* dumpedFields(context: DataContext, hash: HashOperations): Generator<DumpedField> {
+  for (const [name, field] of hash.entries()) {
+    if (!context.isLiving(field)) continue;
+    yield { name, value: field.value, expireAtMs: context.wallTimeOf(field.expireAtMs) };
+  }
 }
 
 /** RESTORE key ttl serialized-value [REPLACE] [ABSTTL] [IDLETIME seconds] [FREQ frequency] */

@@ -28,7 +28,7 @@ import type { DumpedField, DumpedValue } from "../rdb/value.ts";
 import { needsNewerVersion, versionOf, writeValue } from "../rdb/write.ts";
 import { notReplicated } from "../rewrite.ts";
 import { since } from "../since.ts";
-import { BAD_DATA, restored } from "./dump.ts";
+import { BAD_DATA, dumpedFields, restored } from "./dump.ts";
 
 /** A DumpedValue whose elements are read as they are needed. */
 export type LazyValue =
@@ -55,17 +55,8 @@ export function lazyValueOf(context: DataContext, key: Bytes, record: KeyRecord)
       return { type, items: ops.collection(db, key, type)!.members() };
     case "zset":
       return { type, members: ops.collection(db, key, type)!.range(0, Infinity) };
-    case "hash": {
-      const fields = mapped(
-        ops.collection(db, key, type)!.entries(),
-        ([name, { value, expireAtMs }]) => ({
-          name,
-          value,
-          expireAtMs: context.wallTimeOf(expireAtMs),
-        }),
-      );
-      return { type, fields };
-    }
+    case "hash":
+      return { type, fields: dumpedFields(context, ops.collection(db, key, type)!) };
     case "stream": {
       const stream = ops.collection(db, key, type)!;
       const outline = shiftTimes(stream.outline(), wall.offsetMs);

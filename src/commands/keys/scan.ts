@@ -57,7 +57,7 @@ function keysByName(context: DataContext, pattern: Bytes, prefix: Bytes, part: B
     let count = 0;
     for (const key of group) {
       if (++count > NAMES_PER_PAGE) ops.work.list(db, 1, size);
-      if (!globMatches(pattern, key.key, ops.work) || !context.isLiving(key)) continue;
+      if (!globMatches(pattern, key.key, ops.work) || !context.isListed(db, key)) continue;
       context.take(key.key.length);
       matching.push(key.key);
     }
@@ -75,7 +75,7 @@ function keysById(context: DataContext, pattern: Bytes | undefined): Reply {
     if (!ops.work.isCalibrated) ops.work.spend(found.length * PASSED_UNITS);
     for (const key of found) {
       if (pattern !== undefined && !globMatches(pattern, key.key, ops.work)) continue;
-      if (!context.isLiving(key)) continue;
+      if (!context.isListed(db, key)) continue;
       context.take(key.key.length);
       matching.push(key.key);
     }
@@ -106,7 +106,7 @@ function scan(context: DataContext, argv: readonly Bytes[]): Reply {
   const found: Bytes[] = [];
   for (const key of page.found ?? []) {
     if (pattern !== undefined && !globMatches(pattern, key.key, context.ops.work)) continue;
-    if ((type !== undefined && key.type !== type) || !context.isLiving(key)) continue;
+    if ((type !== undefined && key.type !== type) || !context.isListed(db, key)) continue;
     found.push(key.key);
     if (withTypes) found.push(key.type);
   }

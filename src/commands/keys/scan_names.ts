@@ -60,7 +60,7 @@ function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   const all = options.pattern === undefined;
   const names = found.filter((key) =>
     (all || globMatches(pattern, key.key)) && (type === undefined || key.type === type) &&
-    context.isLiving(key)
+    context.isListed(db, key)
   );
   return [cursorOf(next), names.map(({ key }) => key)];
 }

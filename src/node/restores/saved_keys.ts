@@ -68,8 +68,8 @@ export class SavedKeys {
           count: PAGE_KEYS,
           gapsMax: Infinity,
         });
-        yield found.filter(({ key, expireAtMs }) =>
-          globMatches(pattern, key) && !this.#context.hasExpired(expireAtMs)
+        yield found.filter((each) =>
+          globMatches(pattern, each.key) && this.#context.isListed(db, each)
         ).map(({ key, type, expireAtMs }) => ({
           db,
           key,

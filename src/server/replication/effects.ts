@@ -302,6 +302,7 @@ function contentOf(context: DataContext, key: Bytes, isExpiryOnly: boolean): Com
     return [["SET", key, record.value, ...expires ? ["PXAT", atMs] : []]];
   }
   const value = valueOf(context, key, record);
+  if (value.type === "hash" && value.fields.length === 0) return [["DEL", key]];
   if (value.type === "hash" && needsNewerVersion(value)) {
     const commands = hashContentOf(key, value.fields);
     return expires ? [...commands, ["PEXPIREAT", key, atMs]] : commands;

@@ -19,7 +19,8 @@ import { Moved } from "../../commands/sharding/rules.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { measured } from "../../resp/reply_slices.ts";
 import { expiredThroughMs, isExpiredAt } from "../../storage/expiry_rule.ts";
-import type { RedisOperations } from "../../storage/redis_operations.ts";
+import { haveAllFieldsExpired } from "../../storage/field_expiry.ts";
+import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
 import { InnerSession, type Submit } from "../clients/inner_session.ts";
 import type { Session } from "../clients/session.ts";
 import { ColdTask } from "../cold_data/cold_task.ts";
@@ -274,8 +275,11 @@ export class LongReads implements SearchView {
       isVisible(key: Bytes): boolean {
         if (user !== undefined && !mayReadKey(user, db, key)) return false;
         if (!hasExpired) return true;
-        const expireAtMs = ops.findWithoutUse(db, key)?.expireAtMs ?? 0;
-        return !isExpiredAt(ops.applied, expireAtMs, nowMs ?? ops.applied.logTimeMs);
+        const [{ applied }, record] = [ops, ops.findWithoutUse(db, key)];
+        const timeMs = nowMs ?? applied.logTimeMs;
+        if (record === undefined || isExpiredAt(applied, record.expireAtMs, timeMs)) return false;
+        return !isExpiredAt(applied, record.nextExpiryMs ?? NO_EXPIRY, timeMs) ||
+          !haveAllFieldsExpired(applied, ops.collection(db, key, "hash")!, timeMs);
       },
       isOver: (steps = 1) => {
         if ((this.#steps += steps) < STEPS_PER_CHECK) return false;

@@ -3,6 +3,7 @@ import type { DataContext } from "../../commands/data_context.ts";
 import { SINCE } from "../../state_versions.ts";
 import { expiredThroughMs } from "../../storage/expiry_rule.ts";
 import type { ChangeRecorder } from "../../storage/metadata/change_recorder.ts";
+import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Batch } from "../entries/batch.ts";
 import { expireHidden } from "../shards/target_steps.ts";
 import { holdsReplies, tenantOf } from "../../storage/databases.ts";
@@ -21,6 +22,12 @@ const KEYS_PER_COMMAND = 2;
 const IDLE_KEYS_PER_MS = 16;
 /** If a key is overdue by this much, keys are expiring faster than the quotas delete them. */
 const BACKLOG_MS = 5 * 60_000;
+
+/** The numbers of keys and of hash fields that were deleted. */
+export interface Expired {
+  readonly keys: number;
+  readonly fields: number;
+}
 
 /**
  * Returns how many expired keys an entry may delete. The quota is proportional to the time since
@@ -50,7 +57,7 @@ export function deleteExpired(
   context: DataContext,
   recorder: ChangeRecorder,
   limit: number,
-): { readonly keys: number; readonly fields: number } {
+): Expired {
   const { ops } = context;
   const throughMs = expiredThroughMs(context.version, context.logTimeMs);
   // A replica does not expire keys, because its source sends the deletions.
@@ -79,10 +86,7 @@ export function deleteExpired(
       context.effects?.replace(db, key, []);
       left--;
     } else {
-      ops.del(db, key);
-      context.notify("expired", "expired", key, db);
-      recorder.touch("expired", db, key);
-      context.countEvent(db, "expired");
+      deleteExpiredKey(context, recorder, db, key);
       keys++;
       left--;
     }
@@ -90,6 +94,46 @@ export function deleteExpired(
   }
   recorder.endCommand("");
   return { keys, fields };
+}
+
+/**
+ * Deletes the expired data among the keys of a write that is about to run, ahead of their turn. As
+ * in Redis, subscribers then get the event of the expiry before those of the write.
+ */
+export function deleteExpiredBeforeWrite(
+  context: DataContext,
+  recorder: ChangeRecorder,
+  names: readonly Bytes[],
+): Expired {
+  const { ops, db, logTimeMs } = context;
+  let [keys, fields, fieldsLeft] = [0, 0, KEYS_MAX];
+  for (const key of names) {
+    const record = ops.findWithoutUse(db, key);
+    if (record === undefined) continue;
+    if (context.hasExpired(record.expireAtMs)) {
+      deleteExpiredKey(context, recorder, db, key);
+      context.effects?.replace(db, key, [["DEL", key]]);
+      keys++;
+    } else if (fieldsLeft > 0 && (record.nextExpiryMs ?? NO_EXPIRY) < logTimeMs) {
+      // Commands ignore the expired fields that remain.
+      const { seen, deleted } = deleteExpiredFields(context, db, key, fieldsLeft);
+      fields += deleted;
+      fieldsLeft -= seen;
+    }
+  }
+  return { keys, fields };
+}
+
+function deleteExpiredKey(
+  context: DataContext,
+  recorder: ChangeRecorder,
+  db: number,
+  key: Bytes,
+): void {
+  context.ops.del(db, key);
+  context.notify("expired", "expired", key, db);
+  recorder.touch("expired", db, key);
+  context.countEvent(db, "expired");
 }
 
 /**

@@ -1,9 +1,11 @@
 import { crc32 } from "node:zlib";
 import { assert } from "../../base/assert.ts";
-import { fromUint8Array } from "../../base/bytes.ts";
+import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
 import { Prng } from "../../base/prng.ts";
+import type { DataCommand } from "../../commands/command.ts";
 import { DataContext, type Notifier } from "../../commands/data_context.ts";
 import { commandMemoryBytes } from "../../commands/memory_limit.ts";
+import { keysOf } from "../../commands/table.ts";
 import { SCRIPT_TEXTS_BYTES_MAX } from "../../constants.ts";
 import { decodeConfiguration, memberIds } from "../../raft/membership.ts";
 import type { Entry } from "../../raft/types.ts";
@@ -20,13 +22,14 @@ import { WaitingCommands } from "../blocked_clients/waiting_commands.ts";
 import { applyNoop } from "../cluster/lost_writes.ts";
 import { type Batch, decodeBatch, type Segment } from "../entries/batch.ts";
 import { prefetchKeys } from "../entries/key_prefetch.ts";
+import { withoutUser } from "../entries/run_as.ts";
 import type { Metadata } from "../metadata.ts";
 import { CallTimer } from "../metrics/call_timer.ts";
 import { PopCommands, type PopCounts } from "../pops/pop_commands.ts";
 import { Pieces } from "../writes/pieces.ts";
 import { type Applying, Undo, type UndoOptions } from "../writes/undo.ts";
 import { CommandRunner } from "./command_runner.ts";
-import { deleteExpired, expiryLimit } from "./expiry.ts";
+import { deleteExpired, deleteExpiredBeforeWrite, type Expired, expiryLimit } from "./expiry.ts";
 import { drainLegacyReplies } from "./legacy.ts";
 import type { LocalReplies } from "./local_replies.ts";
 import { Refusals } from "./refusals.ts";
@@ -261,19 +264,32 @@ export class StateMachine implements Applying {
       this.#steps.begin(progress);
       const startMs = this.#local.monotonicMs();
       const limit = expiryLimit(this.#context, batch);
-      const { keys, fields } = deleteExpired(this.#context, recorder, limit);
-      if (!this.replay.isActive) {
-        this.expiredKeys += keys;
-        this.expiredFields += fields;
-      }
+      this.#countExpired(deleteExpired(this.#context, recorder, limit));
       this.#local.expired(this.#local.monotonicMs() - startMs);
       this.#steps.end(progress);
     }
+    const isBehind = isExpiryDue && this.#ops.nextExpiryMs() <= throughMs &&
+      this.#context.version >= SINCE.expiredAsDeleted;
+    this.#context.expireKeysOf = isBehind ? this.#expireKeysOf : undefined;
     if (this.#metadata.proxySessions.size > 0) {
       this.#proxySessions.expire(this.#ops.applied.logTimeMs);
     }
     if (recorder.listener !== undefined) this.#wakeups.serve(progress);
     if (this.#metadata.idempotency.size > 0) drainLegacyReplies(this.#context, logTimeMs);
+  }
+
+  readonly #expireKeysOf = (command: DataCommand, argv: readonly Bytes[]): void => {
+    // A replica does not expire keys, because its source sends the deletions.
+    if (this.#context.isReplica) return;
+    const { recorder } = this.#metadata.changes;
+    const keys = keysOf(command, withoutUser(argv));
+    this.#countExpired(deleteExpiredBeforeWrite(this.#context, recorder, keys));
+  };
+
+  #countExpired({ keys, fields }: Expired): void {
+    if (this.replay.isActive) return;
+    this.expiredKeys += keys;
+    this.expiredFields += fields;
   }
 
   /**

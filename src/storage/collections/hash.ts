@@ -116,6 +116,15 @@ export class PagedHash extends NamedCollection implements HashOperations {
     return names;
   }
 
+  countExpiringBefore(timeMs: number): number {
+    return this.rankOf(BY_EXPIRY, timeMs) - this.rankOf(BY_EXPIRY);
+  }
+
+  expiryBefore(timeMs: number): number {
+    const walk = this.walkBefore(BY_EXPIRY, timeMs);
+    return walk.next() ? walk.key : -Infinity;
+  }
+
   protected addCopy({ name, value }: NamedElement, source: this): void {
     this.set(name, value, source.expiryOf(name));
   }

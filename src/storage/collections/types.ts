@@ -124,6 +124,10 @@ export interface HashOperations extends PagedOperations {
   random(random: () => number): Bytes;
   /** Up to `limit` fields with expireAtMs <= `timeMs`, earliest first. */
   expired(timeMs: number, limit: number): readonly Bytes[];
+  /** The number of fields with expireAtMs < `timeMs`, in logarithmic time. */
+  countExpiringBefore(timeMs: number): number;
+  /** The latest expiry of a field that is less than `timeMs`; -Infinity if there is none. */
+  expiryBefore(timeMs: number): number;
 }
 
 export interface SetOperations extends PagedOperations, CombinedInput {

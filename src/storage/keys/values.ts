@@ -9,7 +9,7 @@ import { PagedSet } from "../collections/set.ts";
 import { PagedSortedSet } from "../collections/sorted_set.ts";
 import { PagedJson } from "../json/document.ts";
 import type { PagedValue, ValueHost } from "../pages/paged_value.ts";
-import type { KeyRecord } from "../redis_operations.ts";
+import { type KeyRecord, NO_EXPIRY } from "../redis_operations.ts";
 import { PagedCountMin, PagedCuckoo, PagedTDigest } from "../sketches/sketch.ts";
 import { PagedTopK } from "../sketches/top_k.ts";
 import { PagedStream } from "../streams/stream.ts";
@@ -45,6 +45,7 @@ export function valueOf(host: ValueHost, key: Bytes, type: KeyType): PagedValue 
 export class FoundKey implements KeyRecord {
   declare readonly type: KeyType;
   declare readonly expireAtMs: number;
+  declare readonly nextExpiryMs: number;
   declare readonly version: number;
   declare readonly encoding: Bytes | undefined;
   declare readonly size: number;
@@ -56,6 +57,7 @@ export class FoundKey implements KeyRecord {
     const isTree = record.has(TREE);
     this.type = record.type;
     this.expireAtMs = record.expireAtMs;
+    this.nextExpiryMs = isTree ? record.nextExpiryMs : NO_EXPIRY;
     this.version = record.version;
     this.encoding = record.encoding;
     this.size = isTree && this.type !== "string" ? record.size : 0;

@@ -74,6 +74,14 @@ export class ModelHash extends ModelNamedCollection implements HashOperations {
     return order.slice(0, limit).map(({ name }) => name);
   }
 
+  countExpiringBefore(timeMs: number): number {
+    return this.#rows.filter(({ expireAtMs }) => expireAtMs < timeMs).length;
+  }
+
+  expiryBefore(timeMs: number): number {
+    return Math.max(...this.#rows.map(({ expireAtMs }) => expireAtMs).filter((ms) => ms < timeMs));
+  }
+
   clone(): ModelHash {
     const clone = new ModelHash();
     clone.#rows = [...this.#rows];

@@ -219,7 +219,7 @@ export class ModelRedisOperations implements StateStorage {
   ): void {
     const database = this.#databases[db];
     const id = database.keys.get(key)?.id ?? database.left.get(key) ?? ++database.lastId;
-    const record = { ...change, version: ++this.#version };
+    const record = { ...change, version: ++this.#version, nextExpiryMs: collection?.nextExpiryMs };
     database.keys.set(key, { id, record, collection });
   }
 

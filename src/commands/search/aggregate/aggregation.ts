@@ -135,6 +135,7 @@ export class Aggregation implements StepContext {
       if (!candidate.exists) continue;
       const { key } = candidate.document;
       if (!this.#context.seesAll && !this.#context.isVisible(key)) continue;
+      if (!this.#context.seesAll) candidate.dropExpiredFields();
       const row = rowOf(candidate);
       const source = loadsAll || loaded.size > 0 ? index.source(key)! : undefined;
       const add = (name: Bytes, property: Bytes, text: Bytes | undefined) => {

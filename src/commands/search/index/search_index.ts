@@ -33,7 +33,7 @@ import {
   VECTORS,
 } from "./layout.ts";
 import type { Definition, Field, VectorField } from "./schema.ts";
-import { type Source, sourceOf } from "./source.ts";
+import { partlyExpiredSource, type Source, sourceOf } from "./source.ts";
 import { STOP_WORDS } from "./text.ts";
 
 /** The storage of a node that has indexes. */
@@ -169,7 +169,14 @@ export class SearchIndex {
 
   /** The current value of a key; undefined unless the key has the type of the index. */
   source(key: Bytes): Source | undefined {
-    return sourceOf(this.ops, this.definition, key);
+    const { ops, definition } = this;
+    return partlyExpiredSource(ops, definition, key) ?? sourceOf(ops, definition, key);
+  }
+
+  /** The document of a hash without its expired fields; undefined if the stored one is current. */
+  documentWithoutExpired(key: Bytes): Document | undefined {
+    const source = partlyExpiredSource(this.ops, this.definition, key);
+    return source && extract(this.definition, this.stopWords, key, source).document;
   }
 
   /** The number of entries in a range, in logarithmic time. */
@@ -209,7 +216,7 @@ export class SearchIndex {
   measure(key: Bytes): { bytes: number; values: number; terms: number } {
     const size = { bytes: 0, values: 0, terms: 0 };
     try {
-      const source = this.source(key);
+      const source = sourceOf(this.ops, this.definition, key);
       if (source === undefined) return size;
       const { document, vectors } = extract(this.definition, this.stopWords, key, source);
       for (const ofField of document.values) {
@@ -227,7 +234,7 @@ export class SearchIndex {
 
   #extract(key: Bytes): Extracted | undefined {
     try {
-      const source = this.source(key);
+      const source = sourceOf(this.ops, this.definition, key);
       return source && extract(this.definition, this.stopWords, key, source);
     } catch (error) {
       if (!(error instanceof IndexingError || error instanceof PathError)) throw error;

@@ -1,4 +1,5 @@
 import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
+import { isExpiredAt } from "../../../storage/expiry_rule.ts";
 import { JsonSyntaxError, parseJson } from "../../../storage/json/parse.ts";
 import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
 import type { RedisOperations } from "../../../storage/redis_operations.ts";
@@ -48,6 +49,33 @@ export function sourceOf(
       return field === undefined ? [] : [field.value];
     },
     entries: () => hash.pairs(),
+  };
+}
+
+/**
+ * The unexpired fields of a hash that also has expired ones; undefined for any other key. An index
+ * keeps the expired fields until they are deleted.
+ */
+export function partlyExpiredSource(
+  ops: RedisOperations,
+  { db, on }: Definition,
+  key: Bytes,
+): Source | undefined {
+  const { applied } = ops;
+  const hasExpired = (expireAtMs: number) => isExpiredAt(applied, expireAtMs, applied.logTimeMs);
+  if (on !== "HASH" || ops.sizeWithFieldExpiry(db) === 0) return undefined;
+  const hash = ops.collection(db, key, "hash");
+  if (hash === undefined || !hasExpired(hash.nextExpiryMs)) return undefined;
+  return {
+    valuesAt(name) {
+      const field = hash.get(name);
+      return field === undefined || hasExpired(field.expireAtMs) ? [] : [field.value];
+    },
+    *entries() {
+      for (const [name, { value, expireAtMs }] of hash.entries()) {
+        if (!hasExpired(expireAtMs)) yield [name, value];
+      }
+    },
   };
 }
 

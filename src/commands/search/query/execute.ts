@@ -186,7 +186,8 @@ class SearchRun<Row> implements Scanner {
     if (!this.#isExact && !candidate.exists) return;
     // Check visibility first, because an error from matching would reveal the key.
     if (!context.seesAll && !context.isVisible(candidate.key)) return;
-    if (!this.#isExact && !candidate.matches(query)) return;
+    const isOutdated = !context.seesAll && candidate.dropExpiredFields();
+    if ((isOutdated || !this.#isExact) && !candidate.matches(query)) return;
     const distance = nearest === undefined ? 0 : candidate.distance(nearest);
     if (distance === Infinity) return;
     this.#matched.add(id);

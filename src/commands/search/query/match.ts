@@ -48,12 +48,20 @@ export class Candidate {
     return this.#key ??= this.#document?.key ?? this.index.keyOf(this.id);
   }
 
+  /** Removes the hash fields that have expired from the document. Returns whether there are any. */
+  dropExpiredFields(): boolean {
+    const document = this.index.documentWithoutExpired(this.key);
+    this.#document = document ?? this.#document;
+    return document !== undefined;
+  }
+
   /**
    * The distance from the query vector to the document's nearest vector; Infinity if it has none.
    */
   distance({ field, probe }: VectorTerm): number {
     const { tree, progress } = this.index;
     let least = Infinity;
+    if (this.#document !== undefined && !this.#document.values[field.number]?.length) return least;
     for (let at = 0; tree.seek(VECTORS, field.number, vectorName(this.id, at)); at++) {
       least = Math.min(least, probe.distance(tree.cursor.leaf, tree.cursor.index));
       if (!progress.multiValued.includes(field.number)) break;
