@@ -80,7 +80,7 @@ export function recoverHelp(): string {
     "Use this when the majority of a cluster is permanently lost. It makes one remaining node the",
     "only member of a new cluster, with the data that it has. Stop the node first. If several",
     "nodes remain, use the one with the highest last index, shown before the confirmation.",
-    "Never use it while the majority could come back: both clusters would accept writes.",
+    "If the old majority comes back, it stops serving when it reaches the new cluster.",
     "",
     flagHelp(RECOVER_FLAGS),
   ].join("\n");
@@ -101,8 +101,8 @@ function consequences(facts: RecoveryFacts): string[] {
       ? "- Kept: all data on this node."
       : `- Kept: all data on this node. Its last ${unconfirmed} entries are applied, although ` +
         "they\n  may not have been acknowledged.",
-    "- The other members belong to the old cluster and are refused from now on: wipe their data",
-    "  directories, then let them join with --join.",
+    "- The other members belong to the old cluster, and stop serving when they reach this node:",
+    "  wipe their data directories, then let them join with --join.",
     "",
   ];
 }

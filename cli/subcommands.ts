@@ -117,6 +117,10 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
     summary: "clear the health problems that report lost writes",
     run: async (args) => (await import("./admin/admin.ts")).admin("clear", args),
   },
+  resume: {
+    summary: "let a cluster that has stopped as a second cluster serve again",
+    run: async (args) => (await import("./admin/admin.ts")).admin("resume", args),
+  },
   certs: {
     summary: "create a TLS certificate authority and node certificates",
     run: async (args) => (await import("./certs/certs.ts")).certs(args),

@@ -306,4 +306,6 @@ export const SINCE = {
   expiredAsDeleted: 14,
   /** Members without a cluster secret share a key. */
   memberKeys: 14,
+  /** RAFT.CLUSTER RESUME, which overrules the stop of a second cluster. */
+  secondClusters: 14,
 } as const;

@@ -36,7 +36,7 @@ interface Task {
   ) => Promise<Outcome>;
 }
 
-export type TaskName = "add" | "remove" | "transfer" | "snapshot" | "clear";
+export type TaskName = "add" | "remove" | "transfer" | "snapshot" | "clear" | "resume";
 
 const TASKS: Readonly<Record<TaskName, Task>> = {
   add: {
@@ -87,9 +87,19 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
     ],
     run: clear,
   },
+  resume: {
+    operands: "",
+    operandsMin: 0,
+    operandsMax: 0,
+    help: [
+      "Lets a cluster that has stopped as a second cluster serve again. It never stops for the same",
+      "cluster again, and does not stop that one: shut the other down unless both are to serve.",
+    ],
+    run: resume,
+  },
 };
 
-/** `balsa add`, `remove`, `transfer`, `snapshot` and `clear`. Returns the exit code. */
+/** Runs one of the tasks, as `balsa NAME`. Returns the exit code. */
 export async function admin(name: TaskName, args: readonly string[]): Promise<number> {
   const task = TASKS[name];
   const { settings, positionals, help } = await parseClientCommandLine(task.flags ?? ADMIN_FLAGS, {
@@ -206,6 +216,18 @@ async function clear(client: ClusterClient): Promise<Outcome> {
     ({ problems = [] }) => !problems.some(({ code }) => /^writes_(possibly_)?lost$/.test(code)),
   );
   return { fields: { cleared }, lines: [`reports of lost writes cleared: ${cleared}`] };
+}
+
+async function resume(client: ClusterClient): Promise<Outcome> {
+  const other = String(await client.call("RAFT.CLUSTER", "RESUME"));
+  await statusWhere(
+    client,
+    ({ problems = [] }) => !problems.some(({ code }) => code === "cluster_stopped"),
+  );
+  return {
+    fields: { other },
+    lines: [`this cluster serves again, regardless of cluster ${other}`],
+  };
 }
 
 /** Polls the status until it shows a change, because a follower applies it after the leader. */

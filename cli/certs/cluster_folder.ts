@@ -79,7 +79,7 @@ export class ClusterFolder {
 }
 
 /** Returns the last value of each setting in a node's folder. Throws UsageError. */
-export function settingsIn(folder: string): Map<string, string> {
+function settingsIn(folder: string): Map<string, string> {
   const path = join(folder, NODE_FILE);
   // An included file may exist only on the node's machine.
   const readIncluded = (file: string) => existsSync(file) ? readTextFile(file) : "";

@@ -5,20 +5,13 @@ import { join } from "node:path";
 import { hostPort } from "../../src/runtime/listen_error.ts";
 import { readTextFile } from "../../src/runtime/text_file.ts";
 import { CertificateFolder, DAYS_DEFAULT } from "../certs/folder.ts";
-import { editDirectives } from "../directives.ts";
 import type { FlagTable } from "../flag.ts";
 import { flagHelp, parseCommandLine } from "../flags.ts";
 import { readKeys } from "../serve/backup_config.ts";
 import { SERVE_FLAGS, VOTERS_MAX } from "../serve/flags.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
-import {
-  CERTIFICATES,
-  ClusterFolder,
-  NODE_FILE,
-  PROXY_FILE,
-  settingsIn,
-} from "../certs/cluster_folder.ts";
+import { CERTIFICATES, ClusterFolder, NODE_FILE, PROXY_FILE } from "../certs/cluster_folder.ts";
 import {
   addressesOf,
   addressList,
@@ -159,20 +152,6 @@ async function addNodes(
     const config = texts.addedConfigText(node, members, model);
     const folder = await writeNode(cluster.path, node, { config, environment, backupKey });
     console.log(`${folder}  for ${node.host}: start it like the others, and it joins them`);
-  }
-  // Give a node that bootstraps alone the others' addresses. Otherwise it would not find them after
-  // losing its disk.
-  for (const folder of cluster.nodes) {
-    const settings = settingsIn(folder);
-    if (settings.get("bootstrap-expect") !== "1" || settings.get("join")?.includes("dns:")) {
-      continue;
-    }
-    const file = join(folder, NODE_FILE);
-    const peers = new Map([["join", addressList([...members, ...added], "peer")]]);
-    fs.writeFileSync(file, editDirectives(readTextFile(file), peers));
-    console.log(
-      `${file}  is updated: install it. Once the others have joined, delete its bootstrap-expect`,
-    );
   }
   // A running proxy discovers the members, but a starting proxy must reach one of these nodes.
   const nodes = `--nodes ${addressList([...members, ...added], "resp")}`;

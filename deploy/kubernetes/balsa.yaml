@@ -40,7 +40,7 @@ metadata:
   name: balsa
 spec:
   serviceName: balsa-nodes
-  # Change BALSA_JOIN and BALSA_BOOTSTRAP_EXPECT with it.
+  # The first three pods bootstrap the cluster, and further ones join it.
   replicas: 3
   # They found the cluster together, so none may wait for another one to be ready.
   podManagementPolicy: Parallel

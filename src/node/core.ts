@@ -401,6 +401,11 @@ export class NodeCore {
       access: () => accessFacts(this.#options.config, this.connections?.access),
       shardProblems: () => shards.problems(),
       whyNotJoined: () => this.cluster.whyNotJoined,
+      secondCluster: () => {
+        const { whyStopped, watch } = this.cluster;
+        const secondClusters = watch?.secondClusters ?? [];
+        return { whyStopped, ...secondClusters.length > 0 && { secondClusters } };
+      },
       isRemoved: () => this.cluster.isRemoved,
     });
   }

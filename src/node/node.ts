@@ -148,6 +148,7 @@ export class Node implements RunningServer {
   #stopping: Promise<void> | undefined;
   /** Set while the listeners are being opened. */
   #opening: Promise<void> | undefined;
+  #isListening = false;
   #hasFailed = false;
   #sentinel: SentinelNames | undefined;
   #settleReady!: { resolve: () => void; reject: (error: unknown) => void };
@@ -314,18 +315,19 @@ export class Node implements RunningServer {
     if (tls !== undefined) this.#certificates = this.#certificateFiles(tls);
     if (sourceTls !== undefined) this.#sourceTls = readSourceTls(sourceTls);
     this.#core.cluster.checkAddresses();
-    await this.#core.cluster.listen();
-    if (this.#storage.log.identity === undefined) {
-      if (this.#config.join.length === 0) {
-        await this.#core.cluster.findIdentity();
-      } else {
-        await this.#listen();
-        this.#core.cluster.findIdentity().then(() => this.#run()).catch((e) => this.fail(e));
-        return;
-      }
+    const { cluster, backups } = this.#core;
+    const oneCluster = cluster.keepOneCluster(backups, () => this.#isListening);
+    const run = () => {
+      this.#run();
+      return this.#core.group && oneCluster.start(this.#core.group);
+    };
+    await cluster.listen();
+    if (this.#storage.log.identity === undefined && !await cluster.foundAlone()) {
+      await this.#listen();
+      cluster.findIdentity().then(run).catch((error) => this.fail(error));
+      return;
     }
-    this.#run();
-    await this.#core.cluster.lookForOtherCluster();
+    await run();
     if (this.#stopping !== undefined) return await this.stopped;
     // Replay the log before listening, because clients may already have seen these entries, such as
     // the deletion of a user.
@@ -375,6 +377,7 @@ export class Node implements RunningServer {
     this.#parameters.onChange((name) => ANNOUNCE_PARAMETER.test(name) && this.#announce());
     await this.#listenLocally(this.#parameters.text("unixsocket"));
     for (const each of httpPorts) await this.#gateway().listen(each);
+    this.#isListening = true;
   }
 
   /**
@@ -682,7 +685,7 @@ export class Node implements RunningServer {
       loop,
       deadlines: this.#core.deadlines,
       isNodeRemoved: () => this.#core.cluster.isRemoved,
-      hasFoundOtherCluster: () => this.#core.cluster.hasFoundOtherCluster,
+      isSecondCluster: () => this.#core.cluster.watch?.stop !== undefined,
       logger: this.#logger,
       onChange: (separation) => this.#http?.separated(separation),
     });

@@ -14,6 +14,7 @@ import { StorageFormatError } from "../storage/errors.ts";
 import { lastConfiguration } from "../storage/log/configuration.ts";
 import { SYSTEM_ENTROPY } from "../base/entropy.ts";
 import { recordRecovery } from "./peers/founding.ts";
+import { CLUSTER_RECORD } from "./second_cluster/record.ts";
 
 const CACHE_BYTES = 16 * 1024 * 1024;
 
@@ -90,6 +91,12 @@ export class Recovery {
     // cluster may elect a leader too.
     log.setIdentity({ ...log.identity, clusterId });
     recordRecovery(this.#storage, SYSTEM_ENTROPY);
+    CLUSTER_RECORD.write(disk, directory.path, {
+      clusterId,
+      origin: "recovery",
+      former: Object.values(this.#configuration.addresses),
+      shared: { foundedMs: SYSTEM_CLOCK.wallMs(), unrelated: [] },
+    });
     MEMBERSHIP.remove(disk, directory.path);
     directory.sync();
     const index = log.lastIndex + 1;

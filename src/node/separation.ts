@@ -9,14 +9,14 @@ export interface SeparationOptions {
   readonly deadlines: Deadlines;
   readonly logger: Logger;
   readonly isNodeRemoved: () => boolean;
-  readonly hasFoundOtherCluster: () => boolean;
+  readonly isSecondCluster: () => boolean;
   /** Called when the reason for the separation changes, with undefined when the separation ends. */
   readonly onChange: (separation: Separation | undefined) => void;
 }
 
 /**
- * Watches whether this node is separated from its cluster: it was removed, has found another
- * cluster at --join, belongs to a removed shard, has a stalled disk, or hears from no leader. While
+ * Watches whether this node is separated from its cluster: it was removed, is part of a
+ * second cluster, belongs to a removed shard, has a stalled disk, or hears from no leader. While
  * it is separated, clients that would wait in vain are disconnected, so that they try another node.
  */
 export function watchSeparation(options: SeparationOptions): void {
@@ -35,7 +35,7 @@ export function watchSeparation(options: SeparationOptions): void {
   };
   const separationOf = (isIsolated: boolean): Separation | undefined => {
     if (options.isNodeRemoved()) return "node_removed";
-    if (options.hasFoundOtherCluster()) return "not_joined";
+    if (options.isSecondCluster()) return "second_cluster";
     if (table.isOutside) return "shard_removed";
     if (group.diskStall.isStalled) return "disk_stalled";
     return isIsolated ? "isolated" : undefined;
@@ -49,7 +49,7 @@ export function watchSeparation(options: SeparationOptions): void {
         logger.info("the majority is reachable again");
       }
       gate.separation = separation;
-      group.isIsolated = isTemporary(separation) || separation === "not_joined";
+      group.isIsolated = isTemporary(separation) || separation === "second_cluster";
       gates.review();
       options.onChange(separation);
     }

@@ -48,6 +48,8 @@ export interface PeersOptions {
   readonly interrupted?: (nodeId: number) => void;
   /** A member has refused this node, because it was removed. */
   readonly removed?: () => void;
+  /** A node of another cluster, or of none, has refused this node at a member's address. */
+  readonly stranger?: (address: string) => void;
   /** Returns the payload for the next ping, which may be empty. */
   readonly word: () => Uint8Array;
   /** A ping with a payload has arrived. */
@@ -75,6 +77,8 @@ const DIAL_DELAY_MS = 300;
 const PING_INTERVAL_MS = 2000;
 /** Why a node refuses peers until it has founded or joined a cluster. */
 export const IN_NO_CLUSTER = "this node is in no cluster yet";
+/** Why a member refuses a node of another cluster. */
+export const OTHER_CLUSTER = "it belongs to another cluster";
 const NO_LINK = "its message connection has ended";
 /**
  * The other side gives its reason for ending TLS in an alert, but not every runtime passes it on.
@@ -308,6 +312,9 @@ export class Peers {
     // The member has dialed this node in the meantime.
     if (member.link !== undefined) return;
     if (reason === REMOVED) this.#options.removed?.();
+    if (reason.endsWith(OTHER_CLUSTER) || reason.endsWith(IN_NO_CLUSTER)) {
+      this.#options.stranger?.(address);
+    }
     if (reason !== "") this.#warn("no connection", { node: member.id, address, reason });
     member.retryMs = Math.min(member.retryMs * 2, DIAL_RETRY_MS_MAX);
     this.#planDial(member, member.retryMs * (0.5 + randomFraction(this.#options.entropy) / 2));

@@ -154,6 +154,8 @@ export class FakeCluster implements ClusterView {
   join(addresses: readonly string[]): ReturnType<ClusterView["join"]> {
     return Promise.resolve({ ok: false, error: `cannot join ${addresses.join()}` });
   }
+  resume(): undefined {}
+
   clearLostWrites(): Promise<number> {
     return Promise.resolve(0);
   }

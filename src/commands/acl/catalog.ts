@@ -58,6 +58,7 @@ const SUBCOMMANDS_SINCE: ReadonlyMap<Bytes, number> = new Map([
   ["raft.cluster|verify", SINCE.rowChecksums],
   ["client|durability", SINCE.memoryDurability],
   ["raft.cluster|clear", SINCE.lostWrites],
+  ["raft.cluster|resume", SINCE.secondClusters],
   ["cluster|migrateslots", SINCE.shards],
   ["cluster|getslotmigrations", SINCE.shards],
   ["cluster|cancelslotmigrations", SINCE.shards],

@@ -147,6 +147,7 @@ export const ownCommands: Descriptions = {
   }),
   "raft.cluster|verify": own({ summary: "Begin to compare the data of all members" }),
   "raft.cluster|clear": own({ summary: "Clear the reports of lost writes" }),
+  "raft.cluster|resume": own({ summary: "Serve again after a stop as a second cluster" }),
   "raft.cluster|help": own(HELP),
   "raft.node": own({
     ...CONTAINER,

@@ -226,6 +226,11 @@ export interface ClusterView {
    * Asks the leader how many other nodes have the log up to an index that this node has applied.
    */
   holders(index: number): Promise<number>;
+  /**
+   * Lets a cluster that has stopped as a second cluster serve again. Returns the ID of the cluster
+   * that it had stopped for; undefined if it has not stopped.
+   */
+  resume(): string | undefined;
   /** Clears the reports of lost writes. Resolves to their number, or to an error. */
   clearLostWrites(): Promise<Reply>;
   /** Takes a snapshot on this node and returns its log index. */

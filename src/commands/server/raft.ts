@@ -68,6 +68,11 @@ function clusterClear({ node }: LocalContext): Promise<Reply> {
   return node.cluster.clearLostWrites();
 }
 
+/** RAFT.CLUSTER RESUME: overrules the stop of a second cluster. Returns the other cluster's ID. */
+function clusterResume({ node }: LocalContext): Reply {
+  return node.cluster.resume() ?? err("this cluster has not stopped as a second cluster");
+}
+
 function statusReply(status: ClusterStatus): Reply {
   return new MapReply([
     ["cluster_id", status.clusterId],
@@ -248,6 +253,8 @@ const CLUSTER_HELP = [
   "    Return the id of the cluster that this node has founded.",
   "JOIN <host:port> [<host:port> ...]",
   "    Join their cluster with this node, which is alone and was never written to.",
+  "RESUME",
+  "    Serve again after a stop as a second cluster, beside the other cluster.",
   "STATUS",
   "    Return what this node knows of the cluster.",
   "VERIFY",
@@ -271,6 +278,7 @@ export const raftCommands: readonly Command[] = [
     ["clear", 2, clusterClear],
     ["init", -2, clusterInit],
     ["join", -3, clusterJoin],
+    ["resume", 2, clusterResume],
     ["status", 2, clusterStatus],
     ["verify", 2, clusterVerify],
     ["help", 2, () => helpReply("RAFT.CLUSTER", CLUSTER_HELP)],

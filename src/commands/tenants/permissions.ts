@@ -54,7 +54,7 @@ const PERMISSIONS: Readonly<Record<TenantPermission, readonly string[]>> = {
     "commandlog| get len reset",
     "hotkeys| start stop get reset",
     "latency| doctor graph histogram history latest reset",
-    "raft.cluster| clear init join status verify",
+    "raft.cluster| clear init join resume status verify",
     "raft.node| add list promote remove",
     "raft.shard| add fix remove sizes status sync",
     "cluster| migrateslots getslotmigrations cancelslotmigrations",

@@ -125,6 +125,8 @@ function refused(commands: readonly unknown[], error: ErrorReply): Promise<Outco
 export async function readiness(core: NodeCore): Promise<Readiness> {
   const { group, cluster } = core;
   if (group === undefined) return { ready: false, reason: "joining a cluster" };
+  const { whyStopped } = cluster;
+  if (whyStopped !== undefined) return { ready: false, reason: `stopped, because ${whyStopped}` };
   const known = group.readiness();
   if (!known.ready) return known;
   const { whyNotJoined } = cluster;

@@ -88,6 +88,7 @@ export interface HealthMonitorOptions {
   readonly consolePorts?: () => ConsolePorts | undefined;
   readonly shardProblems?: () => HealthFacts["shardProblems"];
   readonly whyNotJoined: () => string | undefined;
+  readonly secondCluster?: () => Pick<NodeFacts, "whyStopped" | "secondClusters">;
   readonly isRemoved: () => boolean;
 }
 
@@ -297,6 +298,7 @@ export class HealthMonitor {
       unmetReplicasMin: replicaLimit.isUnmet ? replicaLimit.min : undefined,
       ...certificate(),
       ...this.#options.access?.(),
+      ...this.#options.secondCluster?.(),
       ...this.#about(),
       backupPlace: backup()?.place,
       commandMemoryBytes: group.commandLimit.ownBytes,

@@ -14,6 +14,8 @@ export const SEVERITIES = {
   no_majority: "critical",
   not_a_member: "critical",
   not_joined: "critical",
+  cluster_stopped: "critical",
+  second_cluster: "critical",
   digest_mismatch: "critical",
   data_damaged: "critical",
   writes_lost: "critical",
@@ -125,6 +127,7 @@ export interface HealthFacts {
 /** Computes the problems of a cluster, the critical ones first. An empty list means healthy. */
 export function problemsOf(facts: HealthFacts): readonly Problem[] {
   const checks = [
+    secondClusters,
     quorum,
     members,
     addresses,
@@ -164,6 +167,27 @@ function isRemoved({ status, isRemoved = false }: HealthFacts): boolean {
 function hasMajority(facts: HealthFacts): boolean {
   const voters = facts.status.members.filter(({ role }) => role === "voter");
   return voters.filter((voter) => !isDown(voter, facts)).length * 2 > voters.length;
+}
+
+function* secondClusters(facts: HealthFacts): Problems {
+  const all = reports(facts).map(([, own]) => own);
+  const why = all.find(({ whyStopped }) => whyStopped !== undefined)?.whyStopped;
+  if (why !== undefined) {
+    yield problem(
+      "cluster_stopped",
+      `this cluster has stopped serving, because ${why}`,
+      "Save its data with balsa export or balsa backup. Then start its nodes with an empty " +
+        "--data, to join the other cluster. To keep this cluster instead, run balsa resume.",
+    );
+  }
+  const others = all.flatMap(({ secondClusters = [] }) => secondClusters);
+  for (const [id, address] of new Map(others.map((each) => [each.clusterId, each.address]))) {
+    yield problem(
+      "second_cluster",
+      `a second cluster, ${id} at ${address}, has stopped serving, and may have writes of its own`,
+      "Run balsa status on that cluster, which has the remedy.",
+    );
+  }
 }
 
 function* quorum(facts: HealthFacts): Problems {

@@ -45,6 +45,10 @@ const NodeFactsSchema = v.object({
   slowPeers: v.optional(v.array(number)),
   /** The connected members that this node does not reach at their address. */
   wrongAddresses: v.optional(v.array(WrongAddressSchema)),
+  /** Why the cluster has stopped serving as a second cluster. */
+  whyStopped: v.optional(v.string()),
+  /** The other clusters that have stopped for this one, and still run. */
+  secondClusters: v.optional(v.array(v.object({ clusterId: v.string(), address: v.string() }))),
   /** The limits that refuse writes: that of a database, or without `db` that of `maxmemory`. */
   exceededLimits: v.array(v.object({ db: optionalNumber, maxBytes: number })),
   /** `min-replicas-to-write`; absent unless it refuses writes. */

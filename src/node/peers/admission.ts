@@ -3,10 +3,9 @@ import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { PeerIdentity, Purpose } from "../../transport/handshake.ts";
-import { IN_NO_CLUSTER } from "../../transport/peers.ts";
+import { IN_NO_CLUSTER, OTHER_CLUSTER } from "../../transport/peers.ts";
 import { Forks } from "./forks.ts";
 import { PeerMemory } from "./memory.ts";
-import { OTHER_CLUSTER } from "./requests.ts";
 import { PeerShardLinks } from "./shard_links.ts";
 
 export interface PeerAdmissionOptions {

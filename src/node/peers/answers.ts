@@ -3,16 +3,20 @@ import type { ClusterAnswer, ClusterRequest } from "../../commands/server/cluste
 import { Cluster, UNCONFIRMED } from "../../server/cluster/membership_requests.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import { IN_NO_CLUSTER, Peers } from "../../transport/peers.ts";
+import type { SecondClusterWatch } from "../second_cluster/watch.ts";
 import { Donor } from "./donor.ts";
 import { Founding } from "./founding.ts";
 import { AnswerSchema, RequestSchema } from "./questions.ts";
 import { PeerRequests } from "./requests.ts";
 import type { Whereabouts } from "./search.ts";
 
+const STOPPED = "this cluster has stopped as a second cluster, and admits nodes after balsa resume";
+
 export interface RequestAnswersOptions {
   readonly requests: PeerRequests;
   readonly peers: () => Peers;
-  readonly founding: () => Pick<Founding, "standing">;
+  readonly founding: () => Pick<Founding, "standing" | "heard">;
+  readonly watch: () => Pick<SecondClusterWatch, "answer" | "stop"> | undefined;
 }
 
 /** The parts of the node that exist only while its Raft group runs. */
@@ -42,6 +46,13 @@ export class RequestAnswers {
     const request = parsed.output;
     if (request.kind === "standing") return this.#options.founding().standing();
     if (request.kind === "whereabouts") return this.#whereabouts();
+    const watch = this.#options.watch();
+    if (request.kind === "compare") {
+      this.#options.founding().heard(request.profile);
+      return watch?.answer(request.profile) ?? {};
+    }
+    // An empty node must join the cluster that serves, although --join may name both.
+    if (request.kind === "join" && watch?.stop !== undefined) return { ok: false, error: STOPPED };
     if (this.#running === undefined) return { ok: false, error: IN_NO_CLUSTER };
     const { group, cluster, donor } = this.#running;
     if (request.kind === "majority") {

@@ -21,6 +21,9 @@ import { Copies } from "../backups/copies.ts";
 import type { WrongAddress } from "../health/report.ts";
 import type { Outside } from "../outside.ts";
 import type { SnapshotCounts } from "../../server/metrics/metrics.ts";
+import type { BackupObjects } from "../backups/objects.ts";
+import { describeStop } from "../second_cluster/record.ts";
+import type { SecondClusterWatch } from "../second_cluster/watch.ts";
 import { Snapshots } from "../snapshot_transfer/snapshots.ts";
 import { AddressCheck } from "./address_check.ts";
 import { PeerAdmission } from "./admission.ts";
@@ -34,7 +37,7 @@ import { JoinTargets } from "./join_targets.ts";
 import { ClusterLink } from "./link.ts";
 import { Members } from "./members.ts";
 import { PeerMemory } from "./memory.ts";
-import { OtherCluster } from "./other_cluster.ts";
+import { OneCluster } from "./one_cluster.ts";
 import { OtherVoters } from "./other_voters.ts";
 import { PeerTimes } from "./peer_times.ts";
 import { answerRequests, PeerRequests } from "./requests.ts";
@@ -127,7 +130,7 @@ export class ClusterNode {
   readonly clientPorts: ClientPorts;
   #cluster: Cluster | undefined;
   #addressCheck: AddressCheck | undefined;
-  #otherCluster: OtherCluster | undefined;
+  #oneCluster: OneCluster | undefined;
   #otherVoters: OtherVoters | undefined;
 
   constructor(options: ClusterNodeOptions) {
@@ -225,6 +228,7 @@ export class ClusterNode {
       requests: this.#requests,
       peers: () => this.#peers,
       founding: () => this.#makeFounding(),
+      watch: () => this.watch,
     });
     this.#peers = this.#makePeers(config.peerPort);
     this.#addRoutes();
@@ -313,41 +317,40 @@ export class ClusterNode {
   }
 
   /**
-   * Begins to look for another cluster at --join, if this running node has founded its own cluster
-   * alone. Resolves when clients may be served. A recovered node is exempt, because it is alone by
-   * the operator's decision.
+   * Enables the defences against a second cluster. Call it before `listen`, and `start` of the
+   * result once the Raft group runs.
    */
-  async lookForOtherCluster(): Promise<void> {
-    if (this.#group === undefined || !this.#expectsOthers) return;
-    const { hasFoundedAlone, isRestored } = this.#makeFounding();
-    if (!hasFoundedAlone && !isRestored) return;
-    this.#otherCluster = new OtherCluster({
-      clusterId: this.#group.identity.clusterId,
-      ownAddress: this.address,
-      targets: this.#targets,
+  keepOneCluster(
+    backups: BackupObjects | undefined,
+    isListening: () => boolean,
+  ): Pick<OneCluster, "start"> {
+    return this.#oneCluster = new OneCluster({
+      config: this.#config,
+      storage: this.#storage,
+      backups,
       requests: this.#requests,
+      targets: this.#targets,
+      router: this.router,
       clock: this.#outside.clock,
-      isAlone: () => !this.hasOthers,
-      onFound: () => {
-        this.#notJoinedLoggedMs = -Infinity;
-        this.#deadlines.review();
-      },
+      logger: this.#logger,
+      address: () => this.address,
+      founding: () => this.#makeFounding(),
+      isConnected: (node) => this.#peers.isConnected(node),
+      guard: (write) => this.#writeOrFail(write),
+      onChange: () => this.#deadlines.review(),
+      // A node cannot restart while it starts. The watch calls again at its next comparison.
+      join: (addresses) => isListening() && this.#restartToJoin(addresses),
     });
-    await this.#otherCluster.start();
-    // Wait until the periodic check in ../separation.ts has blocked writes, before clients are
-    // served.
-    if (this.hasFoundOtherCluster) await sleep(this.#outside.clock, PROMPT_CHECK_MS);
   }
 
-  /** Whether this node is alone, and has found another cluster at the addresses of --join. */
-  get hasFoundOtherCluster(): boolean {
-    return this.#otherCluster?.address !== undefined;
+  /** Undefined until the Raft group runs. */
+  get watch(): SecondClusterWatch | undefined {
+    return this.#oneCluster?.watch;
   }
 
-  /** Whether this node is alone, although --join names others. */
-  get #expectsOthers(): boolean {
-    const { join, bootstrapExpect } = this.#config;
-    return bootstrapExpect !== 1 && !this.hasOthers && join.some((each) => each !== this.address);
+  /** See `Founding.foundAlone`. */
+  foundAlone(): Promise<boolean> {
+    return this.#makeFounding().foundAlone();
   }
 
   /** Connects a Raft group that has started to run. */
@@ -385,15 +388,15 @@ export class ClusterNode {
    * alone in a cluster of its own.
    */
   get whyNotJoined(): string | undefined {
-    if (!this.#expectsOthers) return undefined;
+    if (!this.#oneCluster?.isNotJoined || this.watch?.stop !== undefined) return undefined;
     const others = this.#config.join.filter((address) => address !== this.address);
-    const alone = `alone in a cluster of its own, it has NOT joined ${others.join()}`;
-    const found = this.#otherCluster?.address;
-    if (found !== undefined) {
-      return `${alone}, and refuses writes, as ${found} is in another cluster`;
-    }
-    if (this.#otherCluster?.wasListedAlone) return undefined;
-    return this.#makeFounding().hasFoundedAlone ? alone : undefined;
+    return `alone in a cluster of its own, it has NOT joined ${others.join()}`;
+  }
+
+  /** Why this cluster has stopped serving as a second cluster; undefined if it has not. */
+  get whyStopped(): string | undefined {
+    const stop = this.watch?.stop;
+    return stop && describeStop(stop);
   }
 
   #reportJoin(nowMs: number): void {
@@ -460,7 +463,7 @@ export class ClusterNode {
   stop(): void {
     this.#founding?.stop();
     this.#addressCheck?.stop();
-    this.#otherCluster?.stop();
+    this.watch?.close();
     this.#copies.stop();
     this.#donor?.stop();
     this.#members.stop();
@@ -502,6 +505,7 @@ export class ClusterNode {
       transferring: (nodeId, transfer) => this.router.transferring(nodeId, transfer),
       interrupted: (nodeId) => this.router.interrupted(nodeId),
       removed: () => this.#members.refused(),
+      stranger: (address) => this.watch?.metStranger(address),
       word: () => this.#times.word(),
       heard: (from, word) => this.#times.heard(from, word),
       sending: (bytes) => this.#budget.allocates(OUTPUT_FACTOR * bytes),
@@ -526,6 +530,8 @@ export class ClusterNode {
       targets: this.#targets,
       bootstrapExpect,
       replica,
+      isFutureShard: this.#config.futureShard,
+      refusal: this.#oneCluster && (() => this.#oneCluster!.foundingRefusal()),
     });
     return this.#founding;
   }
@@ -550,6 +556,7 @@ export class ClusterNode {
       isUnused: () => isUnused(this.#storage),
       isPreferred: this.#config.preferLeader === true,
       join: (addresses) => this.#join(addresses),
+      resume: () => this.watch?.resume()?.clusterId,
     });
   }
 

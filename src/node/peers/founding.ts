@@ -9,6 +9,7 @@ import { RepeatedLines } from "../../base/repeated_lines.ts";
 import type { Configuration } from "../../raft/types.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { writeFileDurably } from "../../storage/files.ts";
+import { isAwaited, type Profile } from "../second_cluster/rules.ts";
 import { type Candidate, type Founder, FoundingPact } from "./founding_pact.ts";
 import { type JoinTargets, nodesBehind } from "./join_targets.ts";
 import type { PeerRequests } from "./requests.ts";
@@ -107,6 +108,10 @@ export interface FoundingOptions {
   readonly bootstrapExpect: number;
   /** Whether to join as a replica, which never votes. */
   readonly replica: boolean;
+  /** Whether the cluster is to become a shard, and so replaces no member of another cluster. */
+  readonly isFutureShard?: boolean;
+  /** Resolves when this node may found a cluster, or to the reason why it may not. */
+  readonly refusal?: () => Promise<string | undefined>;
 }
 
 /**
@@ -117,6 +122,7 @@ export interface FoundingOptions {
  * These rules keep one command line from founding two clusters:
  * - A node stores its random boot id before it sends the id to another node.
  * - A node founds no cluster while a member of a cluster answers at an address of --join.
+ * - A node joins a cluster that misses a member at this node's address, and has called it there.
  * - The cluster id and the node ids are derived from the founders' boot ids, so founders that agree
  *   on those ids found the same cluster independently.
  */
@@ -134,6 +140,8 @@ export class Founding {
   /** For each address of --join: why this node cannot join there. Used for log lines only. */
   readonly #obstacles = new Map<string, string>();
   readonly #pact: FoundingPact;
+  /** The addresses of the members that have looked for another member at this node's address. */
+  readonly #callers = new Set<string>();
   #stopped = false;
 
   constructor(options: FoundingOptions) {
@@ -174,6 +182,35 @@ export class Founding {
     return this.#options.storage.log.identity !== undefined && this.#record.roster?.length === 1;
   }
 
+  /** Whether this node has founded its cluster at its current address. */
+  get isFounderHere(): boolean {
+    const { bootId, roster } = this.#record;
+    return roster?.find((each) => each.bootId === bootId)?.address === this.#options.address;
+  }
+
+  /** Takes note of a member of a cluster that has contacted this node. */
+  heard(caller: Profile): void {
+    const { address, join, isFutureShard, storage } = this.#options;
+    if (storage.log.identity !== undefined || isFutureShard || caller.stop !== undefined) return;
+    if (isAwaited({ members: [address], join: [...join] }, caller)) {
+      this.#callers.add(caller.address);
+    }
+  }
+
+  /**
+   * Founds a cluster of one, unless this node has --join or was called by a cluster. Returns
+   * whether the node has an identity. Throws if it may not found a cluster.
+   */
+  async foundAlone(): Promise<boolean> {
+    const { join, refusal } = this.#options;
+    if (join.length > 0) return false;
+    const why = refusal && await refusal();
+    if (this.#callers.size > 0) return false;
+    if (why !== undefined) throw new Error(why);
+    this.#found([...this.#seen.values()]);
+    return true;
+  }
+
   /** Whether this node is the first of a cluster that a restore or an import has made. */
   get isRestored(): boolean {
     return this.#options.storage.log.identity?.nodeId === 1 && this.#record.roster === null;
@@ -204,8 +241,8 @@ export class Founding {
   async run(): Promise<void> {
     const { storage, join, targets, logger, clock } = this.#options;
     if (storage.log.identity !== undefined) return;
-    if (join.length === 0) return this.#found([...this.#seen.values()]);
-    logger.info("looking for the cluster", { join: join.join(",") });
+    if (join.length === 0 && await this.foundAlone()) return;
+    logger.info("looking for the cluster", { join: [...join, ...this.#callers].join(",") });
     let noticeAtMs = clock.monotonicMs() + FIRST_NOTICE_MS;
     while (!this.#stopped) {
       if (await this.#round()) return;
@@ -225,7 +262,7 @@ export class Founding {
     const { targets } = this.#options;
     if (targets.isByName) await targets.refresh();
     const promised = (this.#record.promised ?? []).map(({ address }) => address);
-    const locations = [...new Set([...targets.known, ...promised])];
+    const locations = [...new Set([...targets.known, ...promised, ...this.#callers])];
     const answers = await Promise.all(locations.map((location) => this.#ask(location)));
     // Whether an existing member answers at this node's own address.
     const isTaken = answers[locations.indexOf(this.#options.address)]?.state === "member";
@@ -242,11 +279,19 @@ export class Founding {
     // Stop reporting other new nodes as seen. They may not reach the existing cluster, and must not
     // count on this node as a founder.
     if (hasCluster) this.#seeOnlySelf();
+    const callerCount = this.#callers.size;
+    const mayFound = !hasCluster && this.#options.bootstrapExpect > 0 && promised.length === 0;
+    const refusal = mayFound && this.#options.refusal ? await this.#options.refusal() : undefined;
+    if (this.#stopped || this.#callers.size > callerCount) return false;
+    if (refusal !== undefined) {
+      this.#seeOnlySelf();
+      this.#repeated.log("warn", refusal, {});
+    }
     const obstacle = isTaken
       ? `a member has this node's address: ${ADVERTISE_HINT}`
       : hasCluster
       ? this.#whyNotAdmitted()
-      : this.#wrongSetting(answers);
+      : refusal ?? this.#wrongSetting(answers);
     if (obstacle !== undefined) {
       this.#obstacles.set(FOUNDING, obstacle);
       return false;

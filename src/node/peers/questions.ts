@@ -1,4 +1,5 @@
 import * as v from "valibot";
+import { ProfileSchema } from "../second_cluster/rules.ts";
 
 const id = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const address = v.pipe(v.string(), v.maxLength(300));
@@ -10,6 +11,8 @@ export const RequestSchema = v.variant("kind", [
   v.strictObject({ kind: v.literal("standing") }),
   // The addresses of the members that the receiver is connected to (search.ts).
   v.strictObject({ kind: v.literal("whereabouts") }),
+  // Whether the sender's and the receiver's clusters were meant to be one (../second_cluster/).
+  v.strictObject({ kind: v.literal("compare"), profile: ProfileSchema }),
   v.strictObject({
     kind: v.literal("join"),
     address,

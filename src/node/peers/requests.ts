@@ -4,15 +4,12 @@ import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
-import type { FrameHandler, Peers } from "../../transport/peers.ts";
+import { type FrameHandler, OTHER_CLUSTER, type Peers } from "../../transport/peers.ts";
 
 /**
  * The timeout of a request. It is long because a membership change waits for a leader and a commit.
  */
 const ANSWER_TIMEOUT_MS = 15_000;
-
-/** Why a member refuses a node of another cluster. */
-export const OTHER_CLUSTER = "it belongs to another cluster";
 
 /** The options of a request. */
 export interface AskOptions {

@@ -10,7 +10,7 @@ export type Separation =
   | "node_removed"
   | "shard_removed"
   | "isolated"
-  | "not_joined"
+  | "second_cluster"
   | "disk_stalled";
 
 /** Whether the node may recover at any moment, and still has data for stale reads. */
@@ -22,7 +22,7 @@ export const SEPARATION_TEXTS: Readonly<Record<Separation, string>> = {
   node_removed: "This node was removed from its cluster: connect to another node",
   shard_removed: "This shard was removed from its cluster: connect to another node",
   isolated: "This node cannot reach a majority: connect to another node",
-  not_joined: "This node has not joined the cluster of its --join: balsa status has the remedy",
+  second_cluster: "This node has stopped, as part of a second cluster: balsa status has the remedy",
   disk_stalled: "The disk of this node does not respond: connect to another node",
 };
 
@@ -54,7 +54,7 @@ export class SeparationGate implements Gate {
       ? LISTENING.test(name) || (name === "monitor" && !isTemporary(separation)) ||
         (name.endsWith("publish") && separation !== "shard_removed")
       : command.waiting?.mayWait(withoutUser(argv));
-    const isOutdated = separation === "node_removed" || separation === "not_joined";
+    const isOutdated = separation === "node_removed" || separation === "second_cluster";
     const isRefused = needsOthers || (isOutdated && usesData(request));
     return isRefused ? new ErrorReply(`CLUSTERDOWN ${SEPARATION_TEXTS[separation]}`) : undefined;
   }

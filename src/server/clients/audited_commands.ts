@@ -24,7 +24,11 @@ const ROWS: readonly (readonly [event: string, names: string, AuditedCommand["ta
   ["tenant changed", "tenant|remove tenant|replace", words(2, 4)],
   ["tenant entered", "tenant|use", words(2, 3)],
   ["settings changed", "config|set", parameters],
-  ["settings changed", "config|rewrite raft.cluster|clear raft.shard|sync", none],
+  [
+    "settings changed",
+    "config|rewrite raft.cluster|clear raft.cluster|resume raft.shard|sync",
+    none,
+  ],
   ["settings changed", "replicaof slaveof", words(1, 3)],
   ["members changed", "raft.node|add raft.node|promote raft.node|remove", words(2, 4)],
   ["members changed", "raft.cluster|join raft.shard|add raft.shard|remove", words(2, 3)],

@@ -71,6 +71,7 @@ export interface ClusterOptions {
   readonly isPreferred?: boolean;
   /** Restarts this node, to join another cluster. */
   readonly join: ClusterView["join"];
+  readonly resume?: ClusterView["resume"];
 }
 
 /** How long a request waits for a leader, and then for its commit. */
@@ -196,6 +197,10 @@ export class Cluster implements ClusterView {
     const error = `Already cluster member of ${identity.clusterId}: to join another cluster, ` +
       "start a node with an empty data directory and --join HOST:PEERPORT";
     return { ok: false, error };
+  }
+
+  resume(): string | undefined {
+    return this.#options.resume?.();
   }
 
   async clearLostWrites(): Promise<Reply> {

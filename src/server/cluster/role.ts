@@ -32,8 +32,8 @@ export function roleOf(
   >,
 ): RoleView {
   const { configuration, peers, applied } = group.raft.status();
-  // A lone leader that has found a different cluster in place of its own is not shown as master.
-  const isCutOff = group.isIsolated && group.leadership.isLeader && peers.length === 0;
+  // The leader of a second cluster, or one whose disk has stalled, is not shown as master.
+  const isCutOff = group.isIsolated && group.leadership.isLeader;
   const { isLeader, leader } = isCutOff ? { isLeader: false, leader: 0 } : group.leadership;
   const { table: source } = group.source;
   if (source.isFollowing) {

@@ -127,6 +127,9 @@ test(
         nodes[2] = start(2, "one");
         await nodes[2].output("ready to accept connections");
         expect(await call(base + 2, "SET", "own", "v")).toMatchObject({ text: "OK" });
+        // The first cluster cannot be reached.
+        nodes[0].kill("SIGKILL");
+        await nodes[0].ended;
         await (await again(2, "--join", peer(0))).output("NOT joined");
         expect(await remedyOf({ port: base + 2 }, "not_joined")).toContain("remove --join");
         await (await again(2)).output("ready to accept connections");

@@ -159,8 +159,10 @@ test("a renewal adds the addresses to which nodes have moved", async () => {
   expect(second.checkIP("fd00::9")).toBeUndefined();
 });
 
-test("a single node learns of added ones, which it must join if it loses its disk", async () => {
+test("the file of a single node stays as it is when nodes are added", async () => {
   const { run, read } = await initialized("a");
+  const before = read("a/balsa.conf");
   await run("init --add-node b,c");
-  expect(read("a/balsa.conf")).toContain("join a:16379,b:16379,c:16379\nbootstrap-expect 1\n");
+  expect(read("a/balsa.conf")).toBe(before);
+  expect(read("b/balsa.conf")).toContain("join a:16379\n");
 });

@@ -8,7 +8,7 @@ import { ClusterNode } from "./cluster.ts";
 
 afterEach(cleanupAll);
 
-const REFUSED = { text: expect.stringContaining("CLUSTERDOWN This node has not joined") };
+const REFUSED = { text: expect.stringContaining("CLUSTERDOWN This node has stopped") };
 
 async function newNode(): Promise<ClusterNode> {
   const [port, peerPort] = [await freePort(), await freePort()];
@@ -29,29 +29,25 @@ function logs(node: ClusterNode, text: string): Promise<void> {
   return until(() => node.output.includes(text), text);
 }
 
-test("a lone node that finds another cluster is no master, until a node joins it", async () => {
+test("of two lone nodes with --join, one stops when it finds the other", async () => {
   const [a, b] = [await newNode(), await newNode()];
   const flags = ["--bootstrap-expect", "2", "--join", `${a.address},${b.address}`];
-  await Promise.all([restart(a), restart(b, "--cluster-secret", "of a stranger")]);
+  await restart(a);
+  await restart(b, "--cluster-secret", "of a stranger");
   for (const node of [a, b]) expect(await node.command("SET", "own", node.address)).toBe("OK");
   await restart(a, ...flags, "--always-master");
   expect(await a.command("INCR", "n")).toBe(1);
 
-  await restart(b, ...flags);
+  await restart(b, ...flags, "--always-master");
   expect(await b.command("SET", "lock", "b", "NX")).toMatchObject(REFUSED);
-  await logs(a, "refuses writes");
-  // The other node may only be cut off.
-  await b.kill9();
-  expect(await remedyOf(a, "not_joined", "another cluster")).toContain("empty --data");
-  expect(await a.command("EVAL", "return redis.call('INCR', 'n')", "0")).toMatchObject(REFUSED);
-  expect(await a.command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")).toBeNull();
-  expect((await a.info("replication"))?.role).toBe("slave");
-  expect(await a.command("GET", "n")).toMatchObject(REFUSED);
+  expect(await remedyOf(b, "cluster_stopped", "NOT joined")).toContain("empty --data");
+  expect(await b.command("EVAL", "return redis.call('INCR', 'n')", "0")).toMatchObject(REFUSED);
+  expect(await b.command("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster")).toBeNull();
+  expect((await b.info("replication"))?.role).toBe("slave");
 
   await b.wipe();
   await restart(b, ...flags);
   await Promise.all([a.ready(), b.ready()]);
-  await until(async () => (await a.info("replication"))?.role === "master", "the master");
   expect(await a.command("INCR", "n")).toBe(2);
   expect(await b.command("GET", "own")).toBe(a.address);
 
@@ -63,7 +59,7 @@ test("a lone node that finds another cluster is no master, until a node joins it
   await restart(a, ...flags);
   expect(await a.command("INCR", "n")).toBe(3);
 
-  // A restored one does not.
+  // A restored one does not, while its --join names a cluster that serves.
   await b.wipe();
   expect((await runBalsa(["restore", backup, "--data", b.data])).code).toBe(0);
   await restart(b, ...flags);

@@ -165,7 +165,7 @@ describe("balsa", () => {
         "--tls-key-file",
         `${certs}/127.0.0.1.key`,
       ];
-      node.start(node === c ? {} : { BALSA_PASSWORD: "secret" });
+      node.start({ BALSA_CLUSTER_SECRET: "shared", ...node !== c && { BALSA_PASSWORD: "secret" } });
       await node.ready();
     }
     const flags = ` -p ${ports[0]} --tls --cacert ${certs}/ca.pem -a secret`;

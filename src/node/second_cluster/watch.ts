@@ -1,0 +1,304 @@
+import * as v from "valibot";
+import { utf8Decode, utf8Encode } from "../../base/bytes.ts";
+import { type Clock, sleep, type Timer } from "../../base/clock.ts";
+import { isRelated } from "../../base/cluster_id.ts";
+import type { Logger } from "../../base/log.ts";
+import type { NodeStorage } from "../../server/node_storage.ts";
+import type { PeerMessages } from "../../server/peer_link.ts";
+import {
+  CLUSTER_RECORD,
+  type ClusterRecord,
+  describeStop,
+  merge,
+  type Reason,
+  type Shared,
+  SharedSchema,
+  type Stop,
+} from "./record.ts";
+import { judge, type Profile, ProfileSchema } from "./rules.ts";
+
+/** The pause between two rounds of requests. It doubles from the start of the node. */
+const PAUSE_MS_MIN = 250;
+const PAUSE_MS_MAX = 5000;
+/** What another cluster has answered counts for this long. */
+const ANSWER_MS = 3 * PAUSE_MS_MAX;
+/** How long a start waits for addresses that do not answer. */
+const START_WAIT_MS = 2000;
+/** The message in which members exchange `Shared`. */
+const MESSAGE = "clusters";
+
+/** The part of a profile that the node supplies. */
+export type Observed = Omit<Profile, keyof Shared | "origin" | "found" | "stopped">;
+
+export interface WatchOptions {
+  readonly storage: Pick<NodeStorage, "disk" | "directory">;
+  /** The record to begin with, if the data directory has none for this cluster. */
+  readonly initial: ClusterRecord;
+  readonly observe: () => Observed;
+  /** Resolves --join to addresses. */
+  readonly locate: () => Promise<readonly string[]>;
+  /** Sends a profile to an address. Resolves to the answer; undefined if there is none. */
+  readonly ask: (address: string, profile: Profile) => Promise<unknown>;
+  /** Looks for a lost cluster in the backup location. Rejects if that cannot be read. */
+  readonly findLost: () => Promise<Stop | undefined>;
+  readonly peers: Pick<PeerMessages, "on" | "watch" | "send" | "broadcast">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** Runs a write whose errors are fatal for the node. */
+  readonly guard: (write: () => void) => void;
+  /** Called when this cluster stops or resumes. */
+  readonly onChange: () => void;
+  /** Restarts this node, which is alone and unused, to join the cluster at these addresses. */
+  readonly join: (addresses: readonly string[]) => void;
+}
+
+/**
+ * Compares this cluster with the others that this node meets, and stops it if it is a second
+ * cluster. See README.md.
+ */
+export class SecondClusterWatch {
+  readonly #options: WatchOptions;
+  #record: ClusterRecord;
+  #isRecordStored = true;
+  /** By cluster ID: when --join has last led to that cluster. */
+  readonly #found = new Map<string, number>();
+  /** By cluster ID: the clusters that have stopped for this one. */
+  readonly #stopped = new Map<string, { address: string; reason: Reason; seenMs: number }>();
+  /** The addresses of --join at which this cluster has answered since a member was last missing. */
+  readonly #own = new Set<string>();
+  /** The addresses with a request in progress. */
+  readonly #asked = new Set<string>();
+  #isReadingBackups = false;
+  #pauseMs = PAUSE_MS_MIN;
+  #timer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(options: WatchOptions) {
+    this.#options = options;
+    const { storage: { disk, directory }, initial, peers } = options;
+    const stored = CLUSTER_RECORD.read(disk, directory.path);
+    this.#record = stored?.clusterId === initial.clusterId ? stored : initial;
+    this.#store();
+    peers.on(MESSAGE, (_from, [, json]) => {
+      const schema = v.pipe(v.string(), v.parseJson(), SharedSchema);
+      const parsed = v.safeParse(schema, utf8Decode(json ?? ""));
+      if (parsed.success) this.#learn(parsed.output);
+    });
+    peers.watch({
+      connected: ({ nodeId }) => void peers.send(nodeId, this.#message),
+      disconnected: () => this.#own.clear(),
+    });
+  }
+
+  /** Why this cluster does not serve; undefined if it does. */
+  get stop(): Stop | undefined {
+    return this.#record.shared.stop;
+  }
+
+  /** The clusters that have stopped for this one, and still run. */
+  get secondClusters(): { clusterId: string; address: string }[] {
+    return this.#recentlyStopped().map(([clusterId, { address }]) => ({ clusterId, address }));
+  }
+
+  /** Resolves when clients may be served. Only a node that is alone waits for answers. */
+  async start(): Promise<void> {
+    if (this.stop !== undefined) this.#logStop(this.stop);
+    if (this.#record.former !== undefined) await this.#lookForPredecessor(this.#record.former);
+    const round = this.#round();
+    if (this.#options.observe().isUnjoined) await this.#briefly(round);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+  }
+
+  /** Overrules the stop for good. Returns it, or undefined if this cluster serves. */
+  resume(): Stop | undefined {
+    const { stop } = this;
+    if (stop !== undefined) this.#learn({ unrelated: [stop.clusterId] });
+    return stop;
+  }
+
+  /** A node that is no member has answered at a member's address. */
+  metStranger(address: string): void {
+    void this.#ask(address);
+  }
+
+  /** Handles the profile that another node has sent, and returns this node's. */
+  answer(other: Profile): Profile {
+    const own = this.#profile();
+    this.#compare(own, other);
+    return own;
+  }
+
+  #profile(): Profile {
+    const { origin, shared } = this.#record;
+    const nowMs = this.#options.clock.monotonicMs();
+    for (const [id, foundMs] of this.#found) {
+      if (nowMs - foundMs > ANSWER_MS) this.#found.delete(id);
+    }
+    const stopped = this.#recentlyStopped().map(([clusterId, { reason }]) => ({
+      clusterId,
+      reason,
+    }));
+    return {
+      ...this.#options.observe(),
+      ...shared,
+      origin,
+      found: [...this.#found.keys()],
+      stopped,
+    };
+  }
+
+  #recentlyStopped() {
+    const nowMs = this.#options.clock.monotonicMs();
+    for (const [id, { address, seenMs }] of this.#stopped) {
+      const { members, missing } = this.#options.observe();
+      const hasJoined = members.includes(address) && !missing.includes(address);
+      if (hasJoined || nowMs - seenMs > ANSWER_MS) this.#stopped.delete(id);
+    }
+    return [...this.#stopped];
+  }
+
+  /** At the first start after a recovery or a restore: decides whether this is a replacement. */
+  async #lookForPredecessor(former: readonly string[]): Promise<void> {
+    const { address, clusterId, join } = this.#options.observe();
+    const hasTakenAddress = former.includes(address);
+    let isServing = false;
+    const ask = async (location: string) => {
+      const answer = await this.#ask(location);
+      // An answer that is no profile comes from a cluster of 0.9.0, or from a node without one.
+      isServing ||= v.is(ProfileSchema, answer)
+        ? answer.clusterId !== clusterId && isRelated(answer.clusterId, clusterId) &&
+          answer.hasLeader && answer.stop === undefined
+        : v.is(v.object({ ok: v.literal(false) }), answer);
+    };
+    const askAll = async () => {
+      const locations = [...hasTakenAddress ? former : [], ...await this.#options.locate()];
+      await Promise.all([...new Set(locations)].filter((each) => each !== address).map(ask));
+    };
+    await this.#briefly(askAll());
+    this.#record = { ...this.#record, former: undefined };
+    const replaces = hasTakenAddress ? "address" : join.length > 0 ? "join" : undefined;
+    if (!isServing) this.#learn({ replaces, unrelated: [] });
+    this.#store();
+  }
+
+  #briefly(work: Promise<void>): Promise<void> {
+    return Promise.race([work, sleep(this.#options.clock, START_WAIT_MS)]);
+  }
+
+  /** Asks the addresses at which another cluster may appear. Repeats while there can be any. */
+  async #round(): Promise<void> {
+    const { clock, observe, locate } = this.#options;
+    this.#timer?.cancel();
+    if (this.#isClosed) return;
+    const { join, isUnjoined, address, missing } = observe();
+    const followsJoin = isUnjoined || join.some((target) => target.startsWith("dns:"));
+    // A stopped cluster keeps asking, so that the other one keeps reporting it.
+    const other = this.stop?.reason === "backup" ? undefined : this.stop?.address;
+    const { isBackupUnchecked } = this.#record;
+    if (!followsJoin && !other && !isBackupUnchecked && this.#isRecordStored) return;
+    this.#timer = clock.after(this.#pauseMs, () => void this.#round());
+    this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
+    if (!this.#isRecordStored) this.#store();
+    if (isBackupUnchecked) void this.#checkBackups();
+    if (other) void this.#ask(other);
+    if (!followsJoin) return;
+    if (missing.length > 0) this.#own.clear();
+    const locations = (await locate()).filter((each) => each !== address && !this.#own.has(each));
+    await Promise.all(locations.map((location) => this.#askListed(location)));
+  }
+
+  async #askListed(location: string): Promise<void> {
+    const answer = await this.#ask(location);
+    if (!v.is(ProfileSchema, answer)) return;
+    if (answer.clusterId === this.#record.clusterId) return void this.#own.add(location);
+    const isNews = !this.#found.has(answer.clusterId);
+    this.#found.set(answer.clusterId, this.#options.clock.monotonicMs());
+    if (isNews) await this.#ask(location);
+  }
+
+  async #ask(address: string): Promise<unknown> {
+    if (this.#isClosed || this.#asked.has(address)) return undefined;
+    this.#asked.add(address);
+    const own = this.#profile();
+    const answer = await this.#options.ask(address, own);
+    this.#asked.delete(address);
+    if (v.is(ProfileSchema, answer)) this.#compare(own, answer);
+    return answer;
+  }
+
+  #compare(own: Profile, other: Profile): void {
+    const { clusterId, address } = other;
+    if (this.#isClosed || clusterId === own.clusterId) return;
+    const { clock, logger, observe, join } = this.#options;
+    const verdict = judge(own, other);
+    if (verdict?.clusterId === clusterId) {
+      if (!this.#stopped.has(clusterId)) {
+        logger.warn("a second cluster has stopped serving", { cluster: clusterId, address });
+      }
+      this.#stopped.set(clusterId, {
+        address,
+        reason: verdict.reason,
+        seenMs: clock.monotonicMs(),
+      });
+      return;
+    }
+    this.#stopped.delete(clusterId);
+    if (verdict === undefined) return;
+    const { reason } = verdict;
+    this.#learn({ stop: { clusterId, address, reason }, unrelated: [] });
+    const mayJoin = this.stop?.clusterId === clusterId && own.origin === "empty";
+    if (mayJoin && observe().isUnused) {
+      join([...new Set([address, ...other.members])].filter((each) => each !== own.address));
+    }
+  }
+
+  async #checkBackups(): Promise<void> {
+    if (this.#isReadingBackups) return;
+    this.#isReadingBackups = true;
+    try {
+      const stop = await this.#options.findLost();
+      if (this.#isClosed) return;
+      this.#record = { ...this.#record, isBackupUnchecked: undefined };
+      this.#learn({ stop, unrelated: [] });
+      this.#store();
+    } catch {
+      // The backup reports why its location cannot be read.
+    } finally {
+      this.#isReadingBackups = false;
+    }
+  }
+
+  #learn(news: Shared): void {
+    const before = this.#record.shared;
+    const shared = merge(before, news);
+    if (this.#isClosed || JSON.stringify(shared) === JSON.stringify(merge(before, before))) return;
+    this.#record = { ...this.#record, shared };
+    this.#store();
+    this.#options.peers.broadcast(this.#message, "urgent");
+    if (shared.stop === before.stop) return;
+    if (shared.stop !== undefined) this.#logStop(shared.stop);
+    else this.#options.logger.warn("this cluster serves again: its stop was overruled");
+    this.#options.onChange();
+    void this.#round();
+  }
+
+  #logStop(stop: Stop): void {
+    const text = `this cluster has stopped serving, because ${describeStop(stop)}`;
+    this.#options.logger.error(`${text}. It keeps its data: balsa status has the remedy`);
+  }
+
+  get #message(): string[] {
+    return [MESSAGE, utf8Encode(JSON.stringify(this.#record.shared))];
+  }
+
+  /** Writes the record. On a full disk, the next round tries again. */
+  #store(): void {
+    const { storage: { disk, directory }, guard } = this.#options;
+    if (this.#isClosed) return;
+    guard(() => this.#isRecordStored = CLUSTER_RECORD.write(disk, directory.path, this.#record));
+  }
+}
