@@ -13,7 +13,11 @@ case "${1:-}" in
 esac
 
 case "${1##*/} ${2:-}" in
-  "balsa image-command" | "redis-server "* | "valkey-server "*) set -- "$@" ${VALKEY_EXTRA_FLAGS:-} ;;
+  "balsa image-command" | "redis-server "* | "valkey-server "*)
+    set -- "$@" ${VALKEY_EXTRA_FLAGS:-}
+    # The node would take the variable for one that nothing has applied.
+    unset VALKEY_EXTRA_FLAGS
+    ;;
   "balsa "*) ;;
   *) exec "$@" ;;
 esac
