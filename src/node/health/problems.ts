@@ -63,7 +63,6 @@ export const SEVERITIES = {
   certificate_expiring: "warning",
   certificate_rejected: "warning",
   password_missing: "warning",
-  setting_not_enforced: "warning",
   service_stopped: "warning",
   health_unknown: "warning",
 } as const satisfies Readonly<Record<string, Problem["severity"]>>;
@@ -599,7 +598,7 @@ function* nodes(facts: HealthFacts): Problems {
 }
 
 function* access(facts: HealthFacts): Problems {
-  for (const [member, { localOnlyUsers, unenforced }] of reports(facts)) {
+  for (const [member, { localOnlyUsers }] of reports(facts)) {
     if (localOnlyUsers !== undefined) {
       yield problem(
         "password_missing",
@@ -607,14 +606,6 @@ function* access(facts: HealthFacts): Problems {
           `but these users have none: ${localOnlyUsers.join(", ")}`,
         "Run ACL SETUSER NAME >PASSWORD, or turn the user off. To allow anyone in, start the " +
           "node with --insecure, and undo any CONFIG SET protected-mode yes.",
-        member.id,
-      );
-    }
-    if (unenforced !== undefined) {
-      yield problem(
-        "setting_not_enforced",
-        `${nameOf(member)} is less restricted than configured: ${unenforced.join("; ")}`,
-        "Restart the node with the alternative that is named, or without the setting.",
         member.id,
       );
     }

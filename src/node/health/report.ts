@@ -66,7 +66,6 @@ const NodeFactsSchema = v.object({
   /** Some of the users without a password, whom the node refuses from non-loopback addresses. */
   localOnlyUsers: v.optional(v.array(v.string())),
   /** Why settings that restrict access are not in force. */
-  unenforced: v.optional(v.array(v.string())),
   /** The location of `--backup-to`; absent without the flag. */
   backupPlace: v.optional(v.string()),
   /** The memory that the node can give a command, in bytes. */

@@ -196,7 +196,6 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["a certificate with 20 days", expires(20), "certificate_expiring@3"],
   ["an invalid certificate", third({ own: { certificateDefect: "a" } }), "certificate_invalid@3"],
   ["a user without a password", third({ own: { localOnlyUsers: ["a"] } }), "password_missing@3"],
-  ["a restriction without effect", third({ own: { unenforced: ["a"] } }), "setting_not_enforced@3"],
   ["a rejected renewal", third({ own: { certificateRejection: "a" } }), "certificate_rejected@3"],
   ["an expired certificate", expires(-1), "certificate_expired@3"],
   [
