@@ -37,6 +37,12 @@ const CHANGE_BYTES = 256;
  */
 const LOADED_SHARE = 1 / 2;
 
+/** Whether a change may remove data other than the former value of a counter. */
+function mayErase(change: JsonChange): boolean {
+  if (change.kind === "set") return typeof change.value !== "number";
+  return change.kind === "remove" || (change.kind === "splice" && change.count > 0);
+}
+
 /** A parsed document. The cache keeps it as the attachment of its key. */
 interface Parsed {
   readonly root: JsonValue;
@@ -51,7 +57,8 @@ interface Parsed {
 
 /**
  * A JSON document. A change is stored as an entry of its own. When the changes have become as long
- * as the text, the text is written again.
+ * as the text, the text is written again. A text of one part is also written again if a change may
+ * remove data, so that no backup has the removed data.
  */
 export class PagedJson extends PagedValue implements JsonOperations {
   get type(): "ReJSON-RL" {
@@ -88,7 +95,8 @@ export class PagedJson extends PagedValue implements JsonOperations {
     this.work.spend(CHANGE_UNITS);
     this.work.pressure.grows(CHANGE_BYTES + text.length);
     parsed.changeBytes += SLOT_BYTES + text.length;
-    if (parsed.changeBytes > parsed.textBytes) {
+    const isErased = parsed.textBytes <= JSON_PART_BYTES && mayErase(change);
+    if (isErased || parsed.changeBytes > parsed.textBytes) {
       return this.#store(this.#rewrite(parsed.root, parsed.heldBytes));
     }
     this.put(JSON_CHANGES, parsed.changes++, "", 0, text);

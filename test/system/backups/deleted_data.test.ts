@@ -24,6 +24,10 @@ const TYPES: Readonly<Record<string, (text: string, i: string) => readonly strin
   sorted: (text) => [["ZADD", "sorted", "0", text], ["ZREM", "sorted", text]],
   list: (text) => [["RPUSH", "list", text], ["LREM", "list", "1", text]],
   stream: (text, i) => [["XADD", "stream", `1-${i}`, "f", text], ["XDEL", "stream", `1-${i}`]],
+  json: (text, i) => [
+    ["JSON.SET", `j${i}`, "$", JSON.stringify({ a: text.slice(0, 99), b: "x".repeat(999) })],
+    ["JSON.DEL", `j${i}`, "$.a"],
+  ],
   array: (text, i) => [["ARSET", "array", i, text], ["ARDEL", "array", i]],
   vector: (text, i) => [["VADD", "vector", "VALUES", "2", i, "1", text], ["VREM", "vector", text]],
   indexed: (text, i) => [["HSET", `doc:${i}`, "t", text, "g", text], ["DEL", `doc:${i}`]],
