@@ -53,7 +53,7 @@ export function exportData(args: readonly string[]): Promise<number> {
     help: exportHelp,
     flags: EXPORT_FLAGS,
     allDatabases: "export takes all databases",
-    write: writeCluster,
+    write: writeForTarget,
     report,
   }, args);
 }
@@ -97,6 +97,23 @@ interface Summary {
   readonly target: RdbTarget;
   readonly isOfEarlierRelease?: boolean;
   readonly tenantsLeftOut?: number;
+}
+
+/** As `writeCluster`, but throws CopyError if the server that --for names cannot load the data. */
+async function writeForTarget(
+  client: RespClient,
+  file: Output,
+  progress: Progress,
+  settings: ExportSettings,
+): Promise<Summary> {
+  const summary = await writeCluster(client, file, progress, settings);
+  const { counts, target } = summary;
+  const server = target.startsWith("valkey") ? "Valkey" : "Redis";
+  if (settings.for === undefined || loadedBy(counts, target).includes(server)) return summary;
+  const reasons = limitsOf(counts, target).join("; ");
+  throw new CopyError(
+    `${server} cannot load these data (${reasons}). Leave out --for to accept that`,
+  );
 }
 
 /** Writes the data of the cluster, or those of each of its shards. */

@@ -189,6 +189,8 @@ describe("balsa import", () => {
       const withVectors = await runBalsa(["export", copy, "--allow-non-atomic", ...port, ...user]);
       expect(withVectors.stderr).toInclude("Vector sets: 1. Only Balsa loads");
       expect(withVectors.stdout).toInclude("loaded by: Balsa\n");
+      expect(await runBalsa(["export", copy, "--for", "valkey-9.1", ...port, ...password]))
+        .toMatchObject({ code: 1, stderr: expect.stringContaining("Valkey cannot load") });
       await cli("DEL", "filter", "vectors");
     }
     for (const user of [password, ["--user", "reader", "-a", "pw"]]) {
