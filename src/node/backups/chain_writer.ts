@@ -28,6 +28,8 @@ const IDLE_AUDIT_MS_PER_OBJECT = 60;
 const PROBE_MS = 60_000;
 /** How often an uploaded snapshot checks whether the uploaded log has reached its index. */
 const LOG_WAIT_MS = 20;
+/** The largest segment that serves as a sample, which each follower reads repeatedly. */
+const SAMPLE_BYTES_MAX = 64 * 1024;
 
 export interface ChainOptions
   extends Pick<BackupConfig, "keep" | "snapshotEveryMs" | "logEveryMs"> {
@@ -96,6 +98,8 @@ export class ChainWriter {
   #auditedSegments = 0;
   /** The first snapshot of a new chain, until its upload begins. */
   #opened: SourceSnapshot | undefined;
+  /** Whether this writer has completed a snapshot. */
+  #hasPublished = false;
   #isClosed = false;
 
   constructor(options: ChainOptions, owner: ChainOwner, shipper: Shipper, start: ChainStart) {
@@ -112,6 +116,18 @@ export class ChainWriter {
     const waitMs = start.snapshot.logTimeMs! + snapshotEveryMs - source.logTimeMs();
     this.#dueMs.snapshot = clock.monotonicMs() + Math.min(snapshotEveryMs, waitMs);
     this.#planAudit(start.objectCount);
+  }
+
+  /**
+   * The name of a small object of the chain, by which followers recognize the location. If possible
+   * it is one that this leader has written, because an outdated copy of the location lacks those.
+   */
+  get sample(): string | undefined {
+    const first = this.shipper.firstSegment;
+    if (this.snapshot === undefined || (first === undefined && !this.#hasPublished)) {
+      return undefined;
+    }
+    return this.#hasPublished || first!.bytes > SAMPLE_BYTES_MAX ? this.#descriptor : first!.name;
   }
 
   /** Starts a snapshot, if one is due. The result never rejects. */
@@ -221,6 +237,7 @@ export class ChainWriter {
       await sleep(clock, LOG_WAIT_MS);
     }
     this.#descriptor = await publish({ ...stored, roster: source.roster?.() }, options);
+    this.#hasPublished = true;
     this.#owner.snapshotFinished(directory);
     if (this.snapshot === undefined) this.#planAudit(0);
     this.snapshot = { index, timeMs };

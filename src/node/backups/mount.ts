@@ -1,12 +1,14 @@
 import type { Stats } from "node:fs";
-import { mkdir, readFile, stat, writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { mkdir, readFile, realpath, stat, writeFile } from "node:fs/promises";
+import { dirname, join } from "node:path";
 
 /**
  * The file that marks a directory of backups. It disappears when the disk or share is not mounted.
  */
 const MARKER = "balsa-backups";
 const TEXT = "Backups of Balsa. Without this file, nodes take the directory as not mounted.\n";
+/** Linux's tables of the file systems that should be mounted, and of those that are. */
+const TABLES = { planned: "/etc/fstab", mounted: "/proc/self/mounts" };
 
 /**
  * Detects that the disk of a backup directory is not mounted. Otherwise the backups would go to the
@@ -23,7 +25,10 @@ export class Mount {
   /** The content of that file. */
   #remembered: string | undefined;
 
-  constructor(path: string, memory: string) {
+  readonly #tables: typeof TABLES;
+
+  constructor(path: string, memory: string, tables = TABLES) {
+    this.#tables = tables;
     this.#path = path;
     this.#memory = memory;
   }
@@ -50,6 +55,7 @@ export class Mount {
     // as before.
     const isNew = remembered !== this.#path && !remembered.startsWith(`${this.#path}\n`);
     if (isNew || remembered === await this.#describe()) return false;
+    if (await this.#isMountedOver(remembered)) return false;
     throw new Error(
       `${this.#path} has lost its file ${MARKER}: mount the disk, or create the file if this is ` +
         "the right directory",
@@ -59,9 +65,42 @@ export class Mount {
   /** Marks a directory before something is written there. Rejects as `check` does. */
   async mark(): Promise<void> {
     if (await this.check()) return;
+    const point = await this.#missingMount();
+    if (point !== undefined) {
+      throw new Error(
+        `${point} is in ${this.#tables.planned}, but is not mounted: mount it, or create the file ` +
+          `${join(this.#path, MARKER)} if this is the right directory`,
+      );
+    }
     await mkdir(this.#path, { recursive: true, mode: 0o700 });
     await writeFile(join(this.#path, MARKER), TEXT, { mode: 0o600 });
     await this.look();
+  }
+
+  /** The mount point above the directory at which a planned file system is missing, if any. */
+  async #missingMount(): Promise<string | undefined> {
+    const mounted = await mountPoints(this.#tables.mounted);
+    if (mounted.length === 0) return undefined;
+    for (const point of await mountPoints(this.#tables.planned)) {
+      if (!`${this.#path}/`.startsWith(`${point}/`)) continue;
+      if (!mounted.includes(await realpath(point).catch(() => point))) return point;
+    }
+    return undefined;
+  }
+
+  /**
+   * Whether a file system was mounted over the directory with this description. The node has then
+   * written below the mount point by mistake, and the new directory is the right one.
+   */
+  async #isMountedOver(description: string): Promise<boolean> {
+    const device = Number.parseInt(description.slice(this.#path.length + 1));
+    let isCovered = false;
+    for (let at = this.#path;; at = dirname(at)) {
+      const stats = await statOf(at);
+      if (stats?.dev === device) return isCovered;
+      isCovered ||= stats !== undefined;
+      if (at === dirname(at)) return false;
+    }
   }
 
   async #recall(): Promise<string> {
@@ -72,6 +111,15 @@ export class Mount {
     const stats = await statOf(this.#path);
     return `${this.#path}\n${stats?.dev} ${stats?.ino} ${stats?.birthtimeMs}`;
   }
+}
+
+/** The mount points in a table with the format of fstab; none if it cannot be read. */
+async function mountPoints(table: string): Promise<string[]> {
+  const text = await readFile(table, "utf8").catch(() => "");
+  return Array.from(
+    text.matchAll(/^[ \t]*[^#\s]\S*[ \t]+(\/\S*)/gm),
+    ([, point]) => point.replaceAll("\\040", " ").replace(/(?<=.)\/+$/, ""),
+  );
 }
 
 async function statOf(path: string): Promise<Stats | undefined> {

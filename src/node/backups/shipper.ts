@@ -2,6 +2,7 @@ import type { Entry } from "../../raft/types.ts";
 import { type Author, type Chain, segmentName, wholeMs } from "./layout.ts";
 import { type BackupObjects, type SealedObject, SegmentEncoder } from "./objects.ts";
 import { type BackupSource, entryTimeMs } from "./source.ts";
+import type { StoredObject } from "./store.ts";
 
 /** The entries of one segment have about this many bytes at most. */
 const SEGMENT_BYTES = 8 * 1024 * 1024;
@@ -19,6 +20,8 @@ export interface LogEnd {
  */
 export class Shipper {
   readonly chain: Chain;
+  /** The first segment that this shipper has written. */
+  firstSegment: StoredObject | undefined;
   /** The number of segments with entries that it has prepared. */
   segmentCount = 0;
   readonly #objects: BackupObjects;
@@ -58,6 +61,7 @@ export class Shipper {
     if (this.#pending === undefined) return false;
     const { sealed, end } = this.#pending;
     await this.#objects.store.put(sealed.name, sealed.bytes);
+    this.firstSegment ??= { name: sealed.name, bytes: sealed.bytes.length };
     this.#pending = undefined;
     this.#end = end;
     return true;

@@ -4,6 +4,7 @@ import type { AppliedState } from "../../storage/redis_operations.ts";
 import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
 import type { CopyInfo } from "./copy_file.ts";
 import { wholeMs } from "./layout.ts";
+import type { Finding } from "./location_check.ts";
 import type { StoredRoster } from "./objects.ts";
 
 /** What a backup reads of its node. */
@@ -11,6 +12,8 @@ export interface BackupSource {
   cluster(): string;
   /** Undefined unless the cluster is a shard. */
   roster?(): StoredRoster | undefined;
+  /** What the other voters with the same `--backup-to` have recently reported. */
+  findings?(): readonly Finding[];
   readonly log: LogReader;
   applied(): Pick<AppliedState, "index" | "term" | "version" | "digest" | "logTimeMs" | "wall">;
   /** Log time now, in milliseconds. */

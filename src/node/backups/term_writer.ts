@@ -12,6 +12,7 @@ import {
 } from "./chain_writer.ts";
 import { type Author, wholeMs } from "./layout.ts";
 import { Pruner, type PruneScope } from "./pruner.ts";
+import type { SameLocation } from "./same_location.ts";
 import { Shipper } from "./shipper.ts";
 import { lowSpaceOf, SpaceWatch } from "./space_watch.ts";
 
@@ -21,7 +22,11 @@ const RETRY_MS_MAX = 30_000;
  * The interval between idle markers, which record that nothing has been written until their time.
  */
 const IDLE_MARK_MS = 60_000;
+/** The pause between listings of a location that lacks the backup which other voters find. */
+const RELIST_MS = 5000;
 const COMPACTED = "entries were compacted before they were backed up";
+const ELSEWHERE = "other voters find the backup there, but the leader does not: mount the share " +
+  "on the leader, or transfer leadership";
 
 /**
  * The state of a term's backup:
@@ -69,7 +74,10 @@ export class TermWriter implements ChainOwner {
   /** The event since which the backup has been behind the log; undefined once it has caught up. */
   #behindSince: "election" | "failure" | undefined = "election";
 
-  constructor(options: ChainOptions, term: number) {
+  readonly #location: SameLocation;
+
+  constructor(options: ChainOptions, term: number, location: SameLocation) {
+    this.#location = location;
     this.#options = options;
     this.author = { term, id: randomHex(options.entropy, 4) };
     this.#pruner = new Pruner(options, term);
@@ -94,6 +102,10 @@ export class TermWriter implements ChainOwner {
     return this.#chain?.snapshot;
   }
 
+  get sample(): string | undefined {
+    return this.#chain?.sample;
+  }
+
   get lowSpace(): BackupStatus["lowSpace"] {
     const { space } = this.#spaceWatch;
     return space && lowSpaceOf(space, this.#pruner.snapshotBytes);
@@ -104,7 +116,7 @@ export class TermWriter implements ChainOwner {
     const state = this.#state;
     const error = this.#round.error ?? this.#chain?.error;
     if (error !== undefined) return error;
-    if (state.kind === "unusable") return state.reason;
+    if (state.kind === "unusable") return this.#isElsewhere ? ELSEWHERE : state.reason;
     if (state.kind !== "writing") return "the backup location has not been checked yet";
     if (state.snapshot === undefined) return "the first snapshot is being written";
     return this.#behindSince === undefined ? undefined : "the backup is catching up with the log";
@@ -125,7 +137,7 @@ export class TermWriter implements ChainOwner {
   get isStuck(): boolean {
     const { clock, source } = this.#options;
     const mustWait = clock.monotonicMs() < this.#begun.nextMs || source.confirmedMs() === -Infinity;
-    return this.failures > 0 || (this.#state.kind === "unusable" && mustWait);
+    return this.failures > 0 || this.#isElsewhere || (this.#state.kind === "unusable" && mustWait);
   }
 
   /** When the next work begins; 0 while work is in progress, whose end may make more work due. */
@@ -199,6 +211,13 @@ export class TermWriter implements ChainOwner {
     return this.#state.kind === "writing" ? this.#state : undefined;
   }
 
+  /** Whether the location has no backup of this cluster, although that of other voters has. */
+  get #isElsewhere(): boolean {
+    const state = this.#state;
+    return state.kind === "unusable" && state.number === undefined &&
+      this.#location.count("found") > this.#location.count("missing");
+  }
+
   get #isEnded(): boolean {
     return this.#state.kind === "ended";
   }
@@ -223,7 +242,10 @@ export class TermWriter implements ChainOwner {
       case "unknown":
         return this.#open();
       case "unusable":
-        return this.#mayBegin(nowMs) ? this.#begin(state) : undefined;
+        if (!this.#mayBegin(nowMs)) return undefined;
+        if (!this.#isElsewhere) return this.#begin(state);
+        // List the location again, because the share may be mounted meanwhile.
+        return nowMs < this.#enteredMs + RELIST_MS ? undefined : this.#open();
       case "writing":
         return this.#append(state, nowMs);
       case "ended":

@@ -4,6 +4,8 @@ import type { BackupStatus } from "../../commands/server/cluster_view.ts";
 import type { Leadership } from "../../server/cluster/leadership.ts";
 import { batchTime } from "../../server/entries/batch.ts";
 import type { ChainOptions } from "./chain_writer.ts";
+import type { Finding } from "./location_check.ts";
+import { SameLocation } from "./same_location.ts";
 import { TermWriter } from "./term_writer.ts";
 
 /** A backup is unhealthy if a write is missing from it for this much longer than its interval. */
@@ -15,6 +17,9 @@ const FINISH_MS = 20_000;
 const FINISH_STEP_MS = 10;
 /** How much of the log is read at a time to find the oldest write that is not backed up. */
 const SEARCH_BYTES = 4096;
+const NOT_SHARED = "other voters do not find there what the leader has written: mount the same " +
+  "share on all nodes";
+const UNCONFIRMED = "the other voters have not confirmed the location yet";
 
 export type BackupWriterOptions = Omit<ChainOptions, "warn">;
 
@@ -26,6 +31,7 @@ export type BackupWriterOptions = Omit<ChainOptions, "warn">;
 export class BackupWriter {
   readonly #options: ChainOptions;
   readonly #repeated: RepeatedLines;
+  readonly #location: SameLocation;
   /** The writer of the current term; undefined while this node does not write the backup. */
   #term: TermWriter | undefined;
   #termStartMs = 0;
@@ -44,6 +50,22 @@ export class BackupWriter {
     const warn = (message: string, reason: string) =>
       this.#repeated.log("warn", message, { place, reason });
     this.#options = { ...options, warn };
+    this.#location = new SameLocation(options.objects.store, options.source, options.clock);
+  }
+
+  /** The object that the followers of this leader must find in their location. */
+  get sample(): string | undefined {
+    return this.#term?.sample;
+  }
+
+  /** Whether this node has found the leader's sample. */
+  get finding(): Finding {
+    return this.#location.finding;
+  }
+
+  /** The other shards whose backups this leader does not find in its location. */
+  get missingShards(): readonly string[] {
+    return this.#term === undefined ? [] : this.#location.missingShards;
   }
 
   /**
@@ -56,8 +78,15 @@ export class BackupWriter {
     if (term === undefined) return { place, intervalMs };
     this.#follow(term);
     const isNew = clock.monotonicMs() < this.#termStartMs + TAKEOVER_MS;
-    if (isNew && term.isTakingOver) return { place, intervalMs, ageMs: this.#ageMs };
-    const error = term.problem ?? (this.#isLate ? "the backup lacks recent writes" : "");
+    // The leader sees its own location, so it wins a tie among the other voters.
+    const lead = this.#location.count("found") - this.#location.count("missing");
+    const problem = term.problem ?? (lead < 0 ? NOT_SHARED : undefined);
+    const isUnconfirmed = problem === undefined && lead < this.#location.count("unchecked");
+    if (isNew && (term.isTakingOver || isUnconfirmed)) {
+      return { place, intervalMs, ageMs: this.#ageMs };
+    }
+    const error = problem ??
+      (isUnconfirmed ? UNCONFIRMED : this.#isLate ? "the backup lacks recent writes" : "");
     const { lowSpace } = term;
     return {
       place,
@@ -70,7 +99,7 @@ export class BackupWriter {
       },
       failures: error === "" ? 0 : Math.max(1, term.failures),
       error,
-      ...error !== "" && term.isWorking && { isSlow: true },
+      ...error !== "" && error !== NOT_SHARED && term.isWorking && { isSlow: true },
       ...lowSpace && { lowSpace },
     };
   }
@@ -81,6 +110,11 @@ export class BackupWriter {
    */
   hold(): number {
     return Math.max(0, (this.#term?.position ?? this.#index ?? 0) - 1);
+  }
+
+  /** Looks for the sample that the leader of `term`, another node, has reported. */
+  leaderSampled(term: number, sample: string | undefined): void {
+    this.#location.follow(term, sample);
   }
 
   /** Records the index up to which the leader, another node, has backed up the log. */
@@ -103,13 +137,14 @@ export class BackupWriter {
     const mayWrite = isLeader && source.applied().term === term && this.#phase !== "stopped";
     if (mayWrite && this.#term?.author.term !== term) {
       this.#term?.end();
-      this.#term = new TermWriter(this.#options, term);
+      this.#term = new TermWriter(this.#options, term, this.#location);
       this.#termStartMs = nowMs;
     }
     // A leader that hands over during a stop still backs up the writes that it has acknowledged.
     if (!mayWrite && this.#phase !== "stopping") this.#end();
     this.#term?.tick(nowMs);
     if (this.#term !== undefined) this.#follow(this.#term);
+    this.#location.lead(term, this.sample);
     if (this.#term?.snapshot !== undefined) this.#watchVersioning();
     this.#findOldestMissing();
     const isOpening = this.#term?.index === undefined && this.#term?.failures === 0;

@@ -4,6 +4,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  realpathSync,
   renameSync,
   rmSync,
   writeFileSync,
@@ -12,6 +13,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { FolderStore } from "../../../src/node/backups/folder_store.ts";
 import { Mount } from "../../../src/node/backups/mount.ts";
+import { testOnPosix } from "../../machine.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-mount-"));
 afterAll(() => rmSync(directory, { recursive: true }));
@@ -51,6 +53,23 @@ test("nothing is written to the disk below a share that is not mounted", async (
   for (const name of readdirSync(share)) rmSync(join(share, name), { recursive: true });
   await storeOf("a").put("log/3", BYTES);
   expect(readdirSync(share).sort()).toEqual(["balsa-backups", "log"]);
+});
+
+testOnPosix("nothing is written below a mount point of fstab until it is mounted", async () => {
+  const [planned, mounted, point] = ["fstab", "mounts", "a share"].map((name) =>
+    join(directory, name)
+  );
+  const row = `server:/backups ${point.replaceAll(" ", "\\040")} nfs defaults 0 0\n`;
+  writeFileSync(planned, `# comment /\n/dev/sda1 / ext4 defaults 0 1\n${row}`);
+  writeFileSync(mounted, "/dev/sda1 / ext4 rw 0 0\n");
+  mkdirSync(point);
+  const path = join(point, "balsa");
+  const mount = new Mount(path, join(directory, "memory"), { planned, mounted });
+  await expect(mount.mark()).rejects.toThrow("is not mounted");
+  expect(readdirSync(point)).toEqual([]);
+  writeFileSync(mounted, row.replace(/ \S+/, ` ${realpathSync(point).replaceAll(" ", "\\040")}`));
+  await mount.mark();
+  expect(readdirSync(path)).toEqual(["balsa-backups"]);
 });
 
 test("a listing is in the order of the names, and leaves out empty directories", async () => {
