@@ -4,6 +4,7 @@ import * as fs from "node:fs";
 import { copyFile, open } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import * as v from "valibot";
+import { messageOf } from "../../src/base/errors.ts";
 import type { Logger } from "../../src/base/log.ts";
 import type { DumpPlace } from "../../src/server/config.ts";
 import type { RedisFiles, Volume } from "./volume.ts";
@@ -20,13 +21,19 @@ const KNOWN = v.object({
   log: v.optional(STAMP),
   dump: v.optional(STAMP),
   isDumpOwn: v.optional(v.boolean()),
+  /** The log index whose data these files have; "first" before the node's first start. */
+  index: v.optional(v.union([v.number(), v.literal("first")])),
 });
 type Stamp = v.InferOutput<typeof STAMP>;
 type Known = v.InferOutput<typeof KNOWN>;
 
 /** Records in a new data directory that these files were present at its import. */
 export function recordImport(dataDirectory: string, files: RedisFiles): void {
-  writeRecord(dataDirectory, { log: stampOf(files.log), dump: stampOf(files.dump) });
+  writeRecord(dataDirectory, {
+    log: stampOf(files.log),
+    dump: stampOf(files.dump),
+    index: "first",
+  });
 }
 
 /** Logs each of Redis's files that a redis-server would load at this start, and the node does not. */
@@ -35,41 +42,62 @@ export function reportUnloaded({ dataDirectory, files }: Volume, logger: Logger)
   for (const kind of ["log", "dump"] as const) {
     const path = files[kind];
     if (path === undefined) continue;
-    const remedy = `To replace the data with it, send FLUSHALL, then run: balsa import ${path}`;
+    const remedy =
+      "To replace the data with it, move it away, send FLUSHALL, and run balsa import on it";
     const [now, then] = [stampOf(path), known[kind]];
     if (then === undefined || now?.content !== then.content || now.modifiedS !== then.modifiedS) {
       logger.warn(
         `${path} is NOT loaded: it is not the file that this node last wrote or imported, and ` +
-          `the node keeps its own data. ${remedy}. To end this warning, move it away`,
-      );
-    } else if (kind === "log") {
-      logger.warn(
-        `${path} has the data from before the import, and is never updated: back up the dump ` +
-          "of SAVE instead. To end this warning, move the append-only files away",
+          `the node keeps its own data. ${remedy}`,
       );
     } else logger.info(`${path} is not loaded, as the node has its own data. ${remedy}`);
   }
 }
 
-/**
- * Makes SAVE write where a redis-server would, and preserve a dump that this node did not write.
- */
-export function dumpPlace({ path: directory, dataDirectory }: Volume): DumpPlace {
+/** Makes SAVE write where a redis-server would, and preserve the files that this node did not write. */
+export function dumpPlace({ path: directory, dataDirectory, files }: Volume): DumpPlace {
+  const isOthers = (path: string): boolean => {
+    const { dump, isDumpOwn } = readRecord(dataDirectory);
+    return fs.existsSync(path) && !(isDumpOwn && dump?.content === stampOf(path)?.content);
+  };
   return {
     directory,
+    savedIndex(path, current) {
+      const known = readRecord(dataDirectory);
+      if (known.index === "first") {
+        writeRecord(dataDirectory, { ...known, index: current });
+        return current;
+      }
+      const dump = stampOf(path);
+      if (dump === undefined) return known.isDumpOwn ? undefined : known.index;
+      // A dump that somebody has put here keeps its name until the data change.
+      return dump.content === known.dump?.content ? known.index : current;
+    },
+    others(path) {
+      const log = files.log?.endsWith(".manifest") ? dirname(files.log) : files.log;
+      const hasLog = log !== undefined && log !== directory && fs.existsSync(log);
+      return [...hasLog ? [log] : [], ...isOthers(path) ? [path] : []];
+    },
+    setAside(paths, logger) {
+      for (const path of paths) renameOutdated(path, unusedName(path), logger);
+    },
+    withdraw(path, logger) {
+      if (!fs.existsSync(path)) return;
+      renameOutdated(path, isOthers(path) ? unusedName(path) : `${path}.outdated`, logger);
+    },
     async prepare(file, path, logger) {
       const near = await onFileSystemOf(file, directory);
-      const { dump, isDumpOwn } = readRecord(dataDirectory);
-      if (fs.existsSync(path) && !(isDumpOwn && dump?.content === stampOf(path)?.content)) {
-        const kept = `${path}.replaced`;
+      if (isOthers(path)) {
+        const kept = unusedName(path);
         fs.renameSync(path, kept);
         logger.warn("keeping a dump that this node did not write", { path, as: kept });
       }
       return near;
     },
-    written(path) {
+    written(path, index) {
       const known = readRecord(dataDirectory);
-      writeRecord(dataDirectory, { ...known, dump: stampOf(path), isDumpOwn: true });
+      writeRecord(dataDirectory, { ...known, dump: stampOf(path), isDumpOwn: true, index });
+      fs.rmSync(`${path}.outdated`, { force: true });
       // Release 0.2.0 wrote the dump to this path. Leave a symlink for backup jobs that copy it.
       const former = join(dataDirectory, basename(path));
       if (former === path || !fs.lstatSync(former, { throwIfNoEntry: false })?.isFile()) return;
@@ -77,6 +105,26 @@ export function dumpPlace({ path: directory, dataDirectory }: Volume): DumpPlace
       fs.symlinkSync(join("..", basename(path)), former);
     },
   };
+}
+
+/** The name under which a file of a redis-server is kept. It replaces no other file. */
+function unusedName(path: string): string {
+  for (let number = 1;; number++) {
+    const name = `${path}.replaced${number === 1 ? "" : `-${number}`}`;
+    if (!fs.existsSync(name)) return name;
+  }
+}
+
+function renameOutdated(path: string, as: string, logger: Logger): void {
+  try {
+    fs.renameSync(path, as);
+    logger.warn("renamed an outdated file, so that no backup script copies it", { path, as });
+  } catch (error) {
+    logger.error("cannot rename an outdated file: move it away", {
+      path,
+      reason: messageOf(error),
+    });
+  }
 }
 
 /**

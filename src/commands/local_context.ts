@@ -116,8 +116,11 @@ export interface NodeView {
   readonly hotKeys: HotKeysView;
   readonly slowLog: CommandLogView;
   readonly largeCommands: { readonly requests: CommandLogView; readonly replies: CommandLogView };
-  /** Shuts the node down cleanly. The promise settles only if the shutdown fails. */
-  shutdown(): Promise<ErrorReply>;
+  /**
+   * Shuts the node down cleanly, with a dump if `saves`, or by default if there are save points.
+   * The promise settles only if the shutdown fails.
+   */
+  shutdown(saves?: boolean): Promise<ErrorReply>;
   /** Enables or disables the background deletion of expired keys while this node is the leader. */
   setActiveExpire(on: boolean): void;
   /** Makes all data durable and clears the caches, for DEBUG RELOAD. */

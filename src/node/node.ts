@@ -150,6 +150,8 @@ export class Node implements RunningServer {
   #opening: Promise<void> | undefined;
   #isListening = false;
   #hasFailed = false;
+  /** SHUTDOWN's choice whether to write a dump. Undefined after a signal. */
+  #shutdown: { readonly saves: boolean | undefined } | undefined;
   #sentinel: SentinelNames | undefined;
   #settleReady!: { resolve: () => void; reject: (error: unknown) => void };
   #settleStopped!: { resolve: () => void; reject: (error: unknown) => void };
@@ -198,6 +200,7 @@ export class Node implements RunningServer {
     followLogLevel(this.#parameters, config.logLevel, logger);
     this.ready = new Promise((resolve, reject) => this.#settleReady = { resolve, reject });
     this.stopped = new Promise((resolve, reject) => this.#settleStopped = { resolve, reject });
+    this.ready.then(() => this.#dumps.watch(this.#parameters, this.#core.deadlines), () => {});
     this.ready.then(() => this.#settings.reportOverridden(), () => {});
     this.stopped.catch(() => {});
     const fatal = (error: unknown) => this.fail(error);
@@ -565,15 +568,27 @@ export class Node implements RunningServer {
     this.#audit.stop();
     if (!this.#hasFailed) this.#checkFiles();
     await this.#core.backup?.finish();
+    const dumpFailure = await this.#finishDumps();
     const unsynced = this.#hasFailed || group === undefined ? 0 : this.#syncLog(group);
     this.#core.stop();
     this.isUnused = this.joins.length > 0 && isUnused(this.#storage);
     await this.#storage.close();
-    if (unsynced === 0) return;
+    if (unsynced === 0 && dumpFailure === undefined) return;
+    if (unsynced === 0) throw new Error(`The data are safe, but no dump was saved: ${dumpFailure}`);
     throw new Error(
       `The disk is full: the acknowledged writes of ${unsynced} log entries are not stored on this ` +
         "node, and are lost unless another voter has them. Free some space before the next start",
     );
+  }
+
+  /** Writes the dump of a stop, as Redis does. Resolves to the reason if that failed. */
+  #finishDumps(): Promise<string | undefined> {
+    if (this.#hasFailed || this.#core.group === undefined || this.joins.length > 0) {
+      return Promise.resolve(undefined);
+    }
+    const words = this.#parameters.text("shutdown-on-sigterm").toLowerCase().split(" ");
+    const atSignal = words.includes("save") || (words.includes("nosave") ? false : undefined);
+    return this.#dumps.finish(this.#shutdown === undefined ? atSignal : this.#shutdown.saves);
   }
 
   /** Throws if files of the data directory were deleted or replaced. */
@@ -711,7 +726,7 @@ export class Node implements RunningServer {
       dumps: this.#dumps,
       clock,
       infoSources: () => this.#infoSources(loop),
-      shutdown: () => this.#shutdownByCommand(),
+      shutdown: (saves) => this.#shutdownByCommand(saves),
     });
   }
 
@@ -761,7 +776,8 @@ export class Node implements RunningServer {
     };
   }
 
-  #shutdownByCommand(): Promise<ErrorReply> {
+  #shutdownByCommand(saves: boolean | undefined): Promise<ErrorReply> {
+    this.#shutdown ??= { saves };
     return this.stop().then(() => err("Errors trying to SHUTDOWN. Check logs."));
   }
 }

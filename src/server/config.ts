@@ -68,7 +68,16 @@ export interface DumpPlace {
   readonly directory: string;
   /** Called before a complete `file` replaces `path`. Returns the file to rename. */
   prepare(file: string, path: string, logger: Logger): Promise<string>;
-  written(path: string): void;
+  /** Records that `path` has the data as of this log index. */
+  written(path: string, index: number): void;
+  /** The log index of the dump, for a node that starts at `current`. Undefined if unknown. */
+  savedIndex(path: string, current: number): number | undefined;
+  /** The data files in the directory that a redis-server would load, and this node did not write. */
+  others(path: string): string[];
+  /** Gives such files other names. */
+  setAside(paths: readonly string[], logger: Logger): void;
+  /** Gives a dump that could not be updated another name. */
+  withdraw(path: string, logger: Logger): void;
 }
 
 /**

@@ -55,7 +55,7 @@ export interface NodeViewOptions {
   readonly clock: Clock;
   readonly infoSources: () => InfoSources;
   /** Stops the node. The promise settles only if that failed. */
-  readonly shutdown: () => Promise<ErrorReply>;
+  readonly shutdown: (saves?: boolean) => Promise<ErrorReply>;
 }
 
 /** The interface through which local commands inspect and control this node. */
@@ -207,8 +207,8 @@ export class ServerNodeView implements NodeView {
     );
   }
 
-  shutdown(): Promise<ErrorReply> {
-    return this.#options.shutdown();
+  shutdown(saves?: boolean): Promise<ErrorReply> {
+    return this.#options.shutdown(saves);
   }
 
   setActiveExpire(on: boolean): void {

@@ -51,8 +51,7 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
       ["no-appendfsync-on-rewrite", "no", yesNo()],
     ],
   ),
-  ...because("writes are durable without snapshots; BGSAVE writes an RDB file on request", [
-    ["save", "", savePoints()],
+  ...because("writes are durable without the dump, which is renamed if it cannot be updated", [
     ["stop-writes-on-bgsave-error", "yes", yesNo(), { alsoHonored: "no" }],
   ]),
   ...because("there is no append-only file; the Raft log is compacted automatically", [
@@ -229,10 +228,9 @@ export const ACCEPTED_PARAMETERS: readonly ConfigParameter[] = [
     ["set-proc-title", "yes", yesNo(), { alsoHonored: "no", ...FIXED }],
   ]),
   ...because(
-    "a node that stops waits up to 5 s for commands in progress, and has nothing to save",
+    "a node that stops waits up to 5 s for commands in progress, and treats SIGINT as SIGTERM",
     [
-      ["shutdown-on-sigint", "default", text(), { alsoHonored: "nosave" }],
-      ["shutdown-on-sigterm", "default", text(), { alsoHonored: "nosave" }],
+      ["shutdown-on-sigint", "default", text()],
       ["shutdown-timeout", "10", integer(0n, INT_MAX)],
     ],
   ),
@@ -249,7 +247,7 @@ function because(reason: string, table: readonly Row[]): ConfigParameter[] {
 }
 
 /** Pairs of seconds and changes, as "3600 1 300 100". */
-function savePoints(): ConfigType {
+export function savePoints(): ConfigType {
   return {
     parse: (text) => {
       const words = text.split(" ").filter((word) => word !== "");

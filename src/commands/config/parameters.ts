@@ -5,7 +5,7 @@ import {
   MAXCLIENTS_DEFAULT,
 } from "../../constants.ts";
 import { PRODUCED_LIMITS } from "../../storage/streams/produced.ts";
-import { ACCEPTED_PARAMETERS } from "./accepted.ts";
+import { ACCEPTED_PARAMETERS, savePoints } from "./accepted.ts";
 import { databaseLimits } from "./database_limits.ts";
 import {
   choice,
@@ -229,6 +229,8 @@ export const CONFIG_PARAMETERS: readonly ConfigParameter[] = [
   { name: "masteruser", alias: "primaryuser", value: "", type: text() },
   { name: "replicaof", alias: "slaveof", value: "", type: text(), immutable: true },
   { name: "dir", value: "", type: text(), immutable: true },
+  { name: "save", value: "", type: savePoints() },
+  { name: "shutdown-on-sigterm", value: "default", type: text() },
   { name: "dbfilename", value: "dump.rdb", type: dumpName(), immutable: "after start" },
   { name: "tls-port", value: "0", type: integer(0n, 65535n), immutable: "another value" },
   { name: "tls-cert-file", value: "", type: text(), immutable: "another value" },

@@ -32,12 +32,13 @@ function lolwut(_context: LocalContext, argv: readonly Bytes[]): Reply {
 
 const SHUTDOWN_FLAGS = ["nosave", "save", "now", "force", "abort"];
 
-/** SHUTDOWN [NOSAVE | SAVE] [NOW] [FORCE] [ABORT]: the data is durable with or without SAVE. */
+/** SHUTDOWN [NOSAVE | SAVE] [NOW] [FORCE] [ABORT]: SAVE and NOSAVE concern only the dump. */
 function shutdown({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const flags = new Set(argv.slice(1).map(optionName));
   for (const flag of flags) if (!SHUTDOWN_FLAGS.includes(flag)) return SYNTAX_ERROR;
   if (flags.has("nosave") && flags.has("save")) return SYNTAX_ERROR;
-  if (!flags.has("abort")) return node.shutdown();
+  const saves = flags.has("save") || (flags.has("nosave") ? false : undefined);
+  if (!flags.has("abort")) return node.shutdown(saves);
   return flags.size > 1 ? SYNTAX_ERROR : err("No shutdown in progress.");
 }
 

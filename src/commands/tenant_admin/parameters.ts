@@ -46,9 +46,10 @@ const BY_NAME: ReadonlyMap<string | undefined, ConfigParameter> = new Map(
   CONFIG_PARAMETERS.flatMap((each) => [[each.name, each], [each.alias, each]]),
 );
 
-/** Whether each tenant has its own value. This includes parameters without effect, as `save`. */
+/** Whether each tenant has its own value. This includes those without effect for a tenant. */
 function isOfTenant(parameter: ConfigParameter): boolean {
   return SETTINGS.some((name) => name === parameter.name) || LEVELS.includes(parameter.name) ||
+    ["save", "shutdown-on-sigterm"].includes(parameter.name) ||
     (ACCEPTED_PARAMETERS.includes(parameter) && !parameter.immutable);
 }
 

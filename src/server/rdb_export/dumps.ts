@@ -1,11 +1,23 @@
 import { dirname, join } from "node:path";
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, sleep } from "../../base/clock.ts";
+import type { Deadlines, Task } from "../../base/deadlines.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
+import type { ConfigStore } from "../../commands/config/store.ts";
 import type { DumpsView } from "../../commands/server/dumps_view.ts";
+import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../../constants.ts";
 import { replaceInBackground } from "../../storage/remove_aside.ts";
 import type { DumpPlace } from "../config.ts";
 import type { NodeStorage } from "../node_storage.ts";
+
+/** As in Redis, a save point is tried again after this time if a save has failed. */
+const RETRY_MS = 5000;
+
+/** A save is due after this time, if there are this many changes. */
+interface SavePoint {
+  readonly afterMs: number;
+  readonly changes: number;
+}
 
 export interface DumpsOptions {
   readonly storage: Pick<NodeStorage, "directory" | "disk" | "ops" | "rdb" | "metadata">;
@@ -16,7 +28,10 @@ export interface DumpsOptions {
   readonly logger: Logger;
 }
 
-/** Writes the dump of SAVE and BGSAVE. The file gets its name only when it is complete. */
+/**
+ * Writes the dump of SAVE, BGSAVE and the save points. The file gets its name only when it is
+ * complete. An outdated file that nothing would replace loses its name, so that copying it fails.
+ */
 export class Dumps implements DumpsView {
   savedAtMs: number;
   /** Files written since the start. */
@@ -29,15 +44,93 @@ export class Dumps implements DumpsView {
   readonly #path: string;
   /** The change count when the last successful save began. */
   #savedChanges: number;
+  /** The log index of the last dump, or of the start. */
+  #savedIndex: number;
   /** When the save in progress began, on the monotonic clock. */
   #beganMs: number | undefined;
+  /** When the last save ended, on the monotonic clock. */
+  #endedMs: number;
+  /** Whether no dump is known to have the data, so that a save point does not wait for its time. */
+  #isOverdue: boolean;
+  /** Whether the directory has files of a redis-server, which the first change outdates. */
+  #hasOthers: boolean;
+  #points: readonly SavePoint[] = [];
+  /** Undefined until there is something to watch. */
+  #task: Task | undefined;
+  #isFinished = false;
 
   constructor(options: DumpsOptions) {
     const { storage: { directory, disk }, name, place, clock } = options;
     this.#options = options;
     this.#path = join(place?.directory ?? directory.path, name);
     this.savedAtMs = disk.modifiedMs(this.#path) ?? clock.wallMs();
+    this.#endedMs = clock.monotonicMs() - Math.max(0, clock.wallMs() - this.savedAtMs);
+    const { ops, metadata } = options.storage;
+    const savedIndex = place?.savedIndex(this.#path, ops.applied.index) ?? 0;
+    this.#isOverdue = metadata.changes.lastIndex > savedIndex;
+    this.#savedIndex = ops.applied.index;
     this.#savedChanges = this.#changeCount;
+    this.#hasOthers = (place?.others(this.#path).length ?? 0) > 0;
+  }
+
+  /** Follows the parameter `save`. Call it once, when the node has its data. */
+  watch(parameters: ConfigStore, deadlines: Deadlines): void {
+    parameters.follow("save", (value) => {
+      const words = value.split(" ").map(Number);
+      this.#points = Array.from({ length: words.length >> 1 }, (_, at) => {
+        return { afterMs: 1000 * words[2 * at], changes: words[2 * at + 1] };
+      });
+      if (this.#points.length === 0 && !this.#hasOthers) return;
+      this.#task ??= deadlines.add((nowMs) => this.#tick(nowMs), BACKGROUND_CHECK_MS);
+    });
+  }
+
+  /**
+   * Writes the last dump of a stopping node if `saves`, which by default is whether there are save
+   * points. Resolves to the reason if that failed.
+   */
+  async finish(saves: boolean = this.#points.length > 0): Promise<string | undefined> {
+    this.#isFinished = true;
+    while (saves && this.isSaving) await sleep(this.#options.clock, PROMPT_CHECK_MS);
+    const failure = saves ? await this.#saveUnasked() : undefined;
+    this.#setOthersAside();
+    return failure;
+  }
+
+  #tick(nowMs: number): number {
+    if (this.isSaving || this.#isFinished) return Infinity;
+    if (this.#points.length === 0) {
+      this.#setOthersAside();
+      return Infinity;
+    }
+    const { changes } = this;
+    const isUrgent = this.#isOverdue || (this.#hasOthers && changes > 0);
+    let waitMs = isUrgent ? 0 : Infinity;
+    for (const point of this.#points) {
+      if (changes >= point.changes) waitMs = Math.min(waitMs, point.afterMs);
+    }
+    if (waitMs === Infinity) return Infinity;
+    const dueMs = this.#endedMs + (this.failures > 0 ? RETRY_MS : waitMs);
+    if (nowMs < dueMs) return dueMs;
+    void this.#saveUnasked().then(() => this.#setOthersAside());
+    return Infinity;
+  }
+
+  /** Saves for no client. No reply can report a failure, so the outdated dump is renamed. */
+  async #saveUnasked(): Promise<string | undefined> {
+    const failure = await this.save();
+    if (failure !== undefined && (this.changes > 0 || this.#isOverdue)) {
+      this.#options.place?.withdraw(this.#path, this.#options.logger);
+    }
+    return failure;
+  }
+
+  /** Renames the files of a redis-server once they are outdated. */
+  #setOthersAside(): void {
+    const { place, logger } = this.#options;
+    if (!this.#hasOthers || !(this.changes > 0 || this.#isOverdue || this.saves > 0)) return;
+    this.#hasOthers = false;
+    place!.setAside(place!.others(this.#path), logger);
   }
 
   /** The progress of the RDB files that this node is writing, also for exports and replicas. */
@@ -57,12 +150,15 @@ export class Dumps implements DumpsView {
 
   /** The number of changes since the last file. */
   get changes(): number {
-    return Math.max(0, this.#changeCount - this.#savedChanges);
+    // FLUSHDB and SWAPDB change no key, so only the change feed shows them.
+    const least = this.#options.storage.metadata.changes.lastIndex > this.#savedIndex ? 1 : 0;
+    return Math.max(least, this.#changeCount - this.#savedChanges);
   }
 
   get #changeCount(): number {
     const { ops, metadata } = this.#options.storage;
-    return ops.changeCount - metadata.settings.timelines.skippedVersions;
+    return ops.changeCount - metadata.settings.timelines.skippedVersions +
+      metadata.libraries.changeCount;
   }
 
   async save(): Promise<string | undefined> {
@@ -79,9 +175,11 @@ export class Dumps implements DumpsView {
         throw error;
       }
       disk.syncDirectory(dirname(this.#path));
-      place?.written(this.#path);
+      place?.written(this.#path, file.index);
       this.savedAtMs = clock.wallMs();
       this.#savedChanges = changes;
+      this.#savedIndex = file.index;
+      this.#isOverdue = false;
       this.saves++;
       const ms = Math.round(this.takesMs ?? 0);
       const { index, keys, bytes } = file;
@@ -97,6 +195,7 @@ export class Dumps implements DumpsView {
     } finally {
       this.tookMs = this.takesMs;
       this.#beganMs = undefined;
+      this.#endedMs = clock.monotonicMs();
     }
   }
 }

@@ -79,6 +79,7 @@ export class ChangesTable implements SideTable {
   #written = 0;
   /** Entries up to this index are durable in SQL. */
   #storedIndex = 0;
+  #lastIndex = 0;
   /** The `endBytes` of the newest row. */
   #endBytes = 0;
   /** Changes of entries up to this index are deleted. */
@@ -105,6 +106,11 @@ export class ChangesTable implements SideTable {
     return this.#trimmedIndex;
   }
 
+  /** No entry after this index has changed a key or a database. */
+  get lastIndex(): number {
+    return this.#lastIndex;
+  }
+
   get dirtyBytes(): number {
     return this.#dirty.length === 0 ? 0 : this.#endBytes - this.#dirty[0].endBytes;
   }
@@ -113,6 +119,7 @@ export class ChangesTable implements SideTable {
   endEntry(index: number, timeMs: number): void {
     const data = this.recorder.take();
     if (data.length === 0) return;
+    this.#lastIndex = index;
     this.#endBytes += data.length + ROW_BYTES;
     const last = this.#dirty.at(-1);
     const fits = last !== undefined && last.to + data.length <= last.chunk.length;
@@ -199,6 +206,7 @@ export class ChangesTable implements SideTable {
     this.#deletedIndex = 0;
     const [last] = this.#sql.rows.select("ORDER BY log_index DESC LIMIT 1");
     this.#storedIndex = appliedIndex;
+    this.#lastIndex = Number(last?.log_index ?? this.#trimmedIndex);
     this.#endBytes = Number(last?.end_bytes ?? 0);
     this.#dirty = [];
     this.#frozen = [];

@@ -21,6 +21,8 @@ export function openRows(sql: SqlDatabase, name: SideTableName): CheckedTable {
 export class RowsTable implements SideTable {
   /** Called when another state.db was loaded. */
   loaded: () => void = () => {};
+  /** How often a row was set or deleted since the start. */
+  changeCount = 0;
   /** No row has a higher position. */
   #last = 0;
   #bytes = 0;
@@ -63,6 +65,7 @@ export class RowsTable implements SideTable {
     this.#bytes -= this.#rows.get(position)?.[1].length ?? 0;
     this.#rows.delete(position);
     this.#changed.add(position);
+    this.changeCount++;
   }
 
   #hold(row: Row): void {

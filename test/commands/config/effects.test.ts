@@ -70,7 +70,7 @@ test("no default causes a warning", () => {
 
 test.each([
   ["save", "", false],
-  ["save", "900 1", true],
+  ["save", "900 1", false],
   ["appendonly", "YES", false],
   ["appendfsync", "everysec", true],
   ["auto-aof-rewrite-min-size", "67108864", false],

@@ -200,11 +200,13 @@ describeWith("redis-server")("a volume of Redis", () => {
     const { start, cli } = await container(volume, withPassword);
     const first = await start(line.split(" "));
     expect(cli("getset", "a", "new")).toBe(`${value}\n`);
+    await until(() => first.output().includes("renamed an outdated file"), "the renaming");
     await first.kill9();
     const second = await start(line.split(" "));
     expect(cli("get", "a")).toBe("new\n");
     await second.stop();
-    expect(contentsOf(volume)).toEqual(before);
+    // The write has outdated Redis's files, so they have other names.
+    expect(contentsOf(volume)).toEqual(before.map((file) => file.replace(/[/ ]/, ".replaced$&")));
     expect(second.output()).not.toContain("NOT loaded");
   });
 
