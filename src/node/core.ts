@@ -330,6 +330,7 @@ export class NodeCore {
         if (self !== source.cluster()) return undefined;
         return { id, version, shards: shards.map(({ id }) => id) };
       },
+      findings: () => this.#health?.backupFindings() ?? [],
       log: storage.log,
       applied: () => this.group?.memoryDurability.durableState ?? storage.ops.applied,
       logTimeMs: () => this.group!.time.nowMs(),
@@ -373,8 +374,7 @@ export class NodeCore {
       deadlines: this.deadlines,
       status: () => this.cluster.view(group).status(),
       isConnected: (id) => this.cluster.isConnected(id),
-      backup: () => this.backup?.status,
-      onBackupIndex: (index) => this.backup?.leaderReported(index),
+      backup: this.backup,
       disk: () => ({
         freeBytes: this.freeBytes,
         totalBytes: storage.disk.totalBytes(storage.directory.path),

@@ -53,6 +53,10 @@ export class BackupWriter {
     this.#location = new SameLocation(options.objects.store, options.source, options.clock);
   }
 
+  get place(): string {
+    return this.#options.objects.store.place;
+  }
+
   /** The object that the followers of this leader must find in their location. */
   get sample(): string | undefined {
     return this.#term?.sample;

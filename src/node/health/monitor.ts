@@ -1,7 +1,7 @@
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import type { Deadlines, Task } from "../../base/deadlines.ts";
 import type { OptionalServices } from "../../base/optional_services.ts";
-import type { BackupStatus, ClusterStatus } from "../../commands/server/cluster_view.ts";
+import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
 import { BACKGROUND_CHECK_MS, BALSA_VERSION } from "../../constants.ts";
 import { memberIds } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
@@ -13,6 +13,8 @@ import type { BackupHealth } from "../../server/monitoring/info_sources.ts";
 import type { PeerMessages } from "../../server/peer_link.ts";
 import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import type { DamageHistory } from "../../storage/repair_records.ts";
+import type { Finding } from "../backups/location_check.ts";
+import type { BackupWriter } from "../backups/writer.ts";
 import { type HealthFacts, type MemberFacts, problemsOf } from "./problems.ts";
 import {
   type CertificateFacts,
@@ -68,10 +70,8 @@ export interface HealthMonitorOptions {
   /** The status of the cluster, including what `complete` adds. */
   readonly status: () => ClusterStatus;
   readonly isConnected: (id: NodeId) => boolean;
-  /** The state of this node's backup writer; undefined without --backup-to. */
-  readonly backup: () => BackupStatus | undefined;
-  /** Called with the last index that the leader has backed up. */
-  readonly onBackupIndex: (index: number) => void;
+  /** Undefined without --backup-to. */
+  readonly backup: BackupWriter | undefined;
   /** `snapshotBytes` is the free space needed to receive a snapshot of the current data. */
   readonly disk: () => Readonly<Record<"freeBytes" | "totalBytes" | "snapshotBytes", number>>;
   readonly blockedSnapshot: () => NodeFacts["blockedSnapshot"];
@@ -159,7 +159,7 @@ export class HealthMonitor {
     });
     const status = { ...bare, members };
     const verdict = this.#verdict(status);
-    const backup = this.#options.backup();
+    const backup = this.#options.backup?.status;
     if (verdict !== undefined) {
       return { ...status, backup: verdict.backup ?? backup, problems: verdict.problems };
     }
@@ -171,10 +171,22 @@ export class HealthMonitor {
   backupHealth(): BackupHealth {
     const { group, backup, shardProblems } = this.#options;
     const verdict = this.#verdict(group.raft.status());
-    const status = verdict?.backup ?? backup();
+    const status = verdict?.backup ?? backup?.status;
     if (status === undefined) return { status, lacksShard: false };
     const problems = verdict?.problems ?? shardProblems?.() ?? [];
-    return { status, lacksShard: problems.some(({ code }) => code === "shard_backup_missing") };
+    const codes = ["shard_backup_missing", "backup_lacks_shard"];
+    const lacksShard = problems.some(({ code }) => codes.includes(code)) ||
+      Boolean(backup?.missingShards.length);
+    return { status, lacksShard };
+  }
+
+  /** What the other voters with this node's `--backup-to` have found in their location. */
+  backupFindings(): Finding[] {
+    const { group, backup } = this.#options;
+    return group.raft.configuration.voters.flatMap((id) => {
+      const { backupPlace, backupFinding } = this.#recent(id)?.facts ?? {};
+      return backupPlace === backup?.place ? backupFinding ?? [] : [];
+    });
   }
 
   /** The recent verdict of a connected leader in its term. Undefined on the leader itself. */
@@ -207,13 +219,18 @@ export class HealthMonitor {
     for (const id of this.#reports.keys()) if (!connected.includes(id)) this.#reports.delete(id);
     const facts = this.#ownFacts();
     const verdict = leader === nodeId
-      ? { term, problems: [...problems], backup: backup && { ...backup } }
+      ? {
+        term,
+        problems: [...problems],
+        backup: backup && { ...backup },
+        backupSample: this.#options.backup?.sample,
+      }
       : undefined;
     const summary = JSON.stringify([
       summaryOf(facts),
       connected,
       this.#isLoading,
-      verdict && [term, problems.map(({ code, node }) => [code, node])],
+      verdict && [term, verdict.backupSample, problems.map(({ code, node }) => [code, node])],
     ]);
     if (!isDue && summary === this.#sent.summary) return;
     this.#sent = { summary, atMs: nowMs };
@@ -252,7 +269,10 @@ export class HealthMonitor {
     // Ignore a backup status whose index and age are both 0, because a new leader reports that
     // before it has read the backup location.
     const isKnown = index !== undefined && index + ageMs > 0;
-    if (isKnown && from === group.leadership.leader) this.#options.onBackupIndex(index);
+    if (report.verdict !== undefined && from === group.leadership.leader) {
+      if (isKnown) this.#options.backup?.leaderReported(index);
+      this.#options.backup?.leaderSampled(report.verdict.term, report.verdict.backupSample);
+    }
     const { applied, digest, commandMemoryBytes, isDiskStalled } = report.facts;
     group.diskStall.reported(from, applied);
     group.slowDisk.reported(from, applied, group.monotonicMs());
@@ -300,7 +320,9 @@ export class HealthMonitor {
       ...this.#options.access?.(),
       ...this.#options.secondCluster?.(),
       ...this.#about(),
-      backupPlace: backup()?.place,
+      backupPlace: backup?.place,
+      backupFinding: backup?.finding,
+      shardsNotBackedUp: backup?.missingShards.slice(),
       commandMemoryBytes: group.commandLimit.ownBytes,
       isMemoryPath: group.leadership.isLeader && group.isMemoryPath,
       stoppedServices: [

@@ -1,6 +1,7 @@
 // Derives the health problems of a cluster from what one node has observed. The functions here are
 // pure. Each generator checks one area, and `problemsOf` joins their results.
 
+import { shortShardId } from "../../commands/shards_view.ts";
 import { CERTIFICATE_NOTICE_MS } from "../../sockets/certificates.ts";
 import { maxOf } from "../../base/arrays.ts";
 import type { ClusterStatus, MemberView, Problem } from "../../commands/server/cluster_view.ts";
@@ -27,6 +28,7 @@ export const SEVERITIES = {
   backup_no_snapshot: "critical",
   backup_failing: "critical",
   backup_old: "critical",
+  backup_lacks_shard: "critical",
   replicaof_stopped: "critical",
   replicaof_disconnected: "critical",
   certificate_expired: "critical",
@@ -59,6 +61,7 @@ export const SEVERITIES = {
   backup_slow: "warning",
   backup_space_low: "warning",
   backup_flags_differ: "warning",
+  backup_not_shared: "warning",
   replicaof_syncing: "warning",
   certificate_expiring: "warning",
   certificate_rejected: "warning",
@@ -137,6 +140,7 @@ export function problemsOf(facts: HealthFacts): readonly Problem[] {
     disks,
     checkpoints,
     backups,
+    backupLocations,
     source,
     nodes,
     access,
@@ -469,6 +473,37 @@ function snapshotRemedy(facts: HealthFacts, blocked: MemberView): string {
       ? "If its old data take the space: stop the node, empty its data directory, and start it " +
         "at the same address with --join. It then replaces itself as a new member."
       : "Keep its data directory: the other voters do not form a majority without it.");
+}
+
+/** The voters and shards that have the leader's `--backup-to`, but not its location. */
+function* backupLocations(facts: HealthFacts): Problems {
+  const { leader, backup } = facts.status;
+  if (backup?.failures !== 0) return;
+  for (const [member, { backupPlace, backupFinding = "found" }] of reports(facts)) {
+    const { id, role } = member;
+    if (id === leader || role === "replica" || backupPlace !== backup.place) continue;
+    if (backupFinding === "unchecked") {
+      const message = `${nameOf(member)} has not checked the backup location yet`;
+      yield problem("health_unknown", message, "Ask again in a few seconds.", id);
+    } else if (backupFinding !== "found") {
+      yield problem(
+        "backup_not_shared",
+        `${nameOf(member)} ${backupFinding === "missing" ? "does not find" : "cannot read"} the ` +
+          `backup at ${backupPlace}: backups stop when it becomes the leader`,
+        "Mount the share on that node, or give it the endpoint and the credentials of the others.",
+        id,
+      );
+    }
+  }
+  // Different flags of shards are reported already.
+  if (facts.shardProblems?.some(({ code }) => code === "shard_backup_missing")) return;
+  for (const id of facts.members.get(leader)?.own?.shardsNotBackedUp ?? []) {
+    yield problem(
+      "backup_lacks_shard",
+      `${backup.place} has no backup of shard ${shortShardId(id)}, and cannot restore the cluster`,
+      "Mount the same share on the nodes of all shards, or give them the same endpoint.",
+    );
+  }
 }
 
 function* backups(facts: HealthFacts): Problems {

@@ -68,6 +68,10 @@ const NodeFactsSchema = v.object({
   /** Why settings that restrict access are not in force. */
   /** The location of `--backup-to`; absent without the flag. */
   backupPlace: v.optional(v.string()),
+  /** Whether it has found the leader's sample there. Absent before 0.10.0. */
+  backupFinding: v.optional(v.picklist(["unchecked", "found", "missing", "unreadable"])),
+  /** On the leader: the other shards whose backups it does not find there. */
+  shardsNotBackedUp: v.optional(v.array(v.string())),
   /** The memory that the node can give a command, in bytes. */
   commandMemoryBytes: v.optional(v.pipe(number, v.minValue(1))),
   /** On the leader: whether it would commit a `memory` write without waiting for an fsync. */
@@ -91,6 +95,8 @@ const VerdictSchema = v.object({
     message: v.string(),
     remedy: v.string(),
   })),
+  /** The name of an object that the followers must find in their backup location. */
+  backupSample: v.optional(v.string()),
   backup: v.optional(v.looseObject({
     place: v.string(),
     index: optionalNumber,

@@ -31,7 +31,7 @@ const LISTENING = /^([ps]?subscribe|p?sync)$/;
 
 /** The local commands that read or change the data. RAFT.BACKUP stays available, to save it. */
 const LOCAL_DATA =
-  /^(ft\.|search\.|tenant\|(?!use|help)|cluster\|(\w+keysinslot|slot-stats)$|(vsim|vlinks|migrate|debug|watch)$)/;
+  /^(ft\.|search\.|tenant\|(?!use|help)|cluster\|(\w+keysinslot|slot-stats)$|(vsim|vlinks|migrate|debug|watch|(bg)?save)$)/;
 
 /**
  * On a node that is cut off from its cluster, refuses the commands that would wait forever, and

@@ -185,6 +185,23 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
     backup({}, [{}, { own: { backupPlace: "s3://c" } }]),
     "backup_flags_differ@2 backup_flags_differ@3",
   ],
+  [
+    "followers that have not found the backup",
+    backup(
+      {},
+      (["missing", "unchecked"] as const).map((backupFinding) => (
+        { own: { ...BACKS_UP.own, backupFinding } }
+      )),
+    ),
+    "backup_not_shared@2 health_unknown@3",
+  ],
+  [
+    "a location without another shard",
+    factsOf([{ own: { ...BACKS_UP.own, shardsNotBackedUp: ["ab"] } }, BACKS_UP, BACKS_UP], {
+      status: backup({}).status,
+    }),
+    "backup_lacks_shard",
+  ],
   ["a leader without backup flags", factsOf([{}, BACKS_UP, BACKS_UP]), "backup_not_running@1"],
   ["a connected source", source("connected"), ""],
   ["a stopped source", source("stopped"), "replicaof_stopped"],
