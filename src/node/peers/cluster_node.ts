@@ -401,11 +401,10 @@ export class ClusterNode {
 
   #reportJoin(nowMs: number): void {
     if (nowMs < this.#notJoinedLoggedMs + NOT_JOINED_NOTICE_MS) return;
-    this.#notJoinedLoggedMs = nowMs;
     const { whyNotJoined } = this;
-    if (whyNotJoined !== undefined) {
-      this.#repeated.log("warn", `${whyNotJoined}: ${NOT_JOINED_HINT}`, {});
-    }
+    if (whyNotJoined === undefined) return;
+    this.#notJoinedLoggedMs = nowMs;
+    this.#repeated.log("warn", `${whyNotJoined}: ${NOT_JOINED_HINT}`, {});
   }
 
   view(group: RaftGroup): ClusterView {

@@ -54,7 +54,8 @@ export class SeparationGate implements Gate {
       ? LISTENING.test(name) || (name === "monitor" && !isTemporary(separation)) ||
         (name.endsWith("publish") && separation !== "shard_removed")
       : command.waiting?.mayWait(withoutUser(argv));
-    const isOutdated = separation === "node_removed" || separation === "second_cluster";
+    const isOutdated = separation === "node_removed" ||
+      (separation === "second_cluster" && !precedesCopy(request));
     const isRefused = needsOthers || (isOutdated && usesData(request));
     return isRefused ? new ErrorReply(`CLUSTERDOWN ${SEPARATION_TEXTS[separation]}`) : undefined;
   }
@@ -85,6 +86,12 @@ export class SeparationGate implements Gate {
     if (isTemporary(this.separation)) return waits && !session.hasChosenStale;
     return this.isActive && (waits || session.monitor !== undefined);
   }
+}
+
+/** Whether this is a read by which a backup or an export waits for earlier writes. */
+function precedesCopy({ command: { name }, argv }: ClientRequest): boolean {
+  const words = withoutUser(argv);
+  return name === "dbsize" || (name === "exists" && words.length === 2 && words[1] === "");
 }
 
 function usesData({ command }: ClientRequest): boolean {

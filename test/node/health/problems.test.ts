@@ -127,6 +127,16 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
     "address_unreachable@2",
   ],
   ["not joined", factsOf([{}], { whyNotJoined: "alone" }), "not_joined@1"],
+  [
+    "a stop as a second cluster",
+    third({ own: { whyStopped: "it is younger" } }),
+    "cluster_stopped",
+  ],
+  [
+    "another cluster has stopped",
+    third({ own: { secondClusters: [{ clusterId: "c", address: "a:1" }] } }),
+    "second_cluster",
+  ],
   ["wrong data", third({ ...DOWN, divergedAt: 7 }), "digest_mismatch@3 member_down@3"],
   ["damage without a good copy", third({ own: { damage: "a", repairs: 1 } }), "data_damaged@3"],
   ["a second repair", third({ own: { repairs: 2 } }), "repeated_damage@3"],
