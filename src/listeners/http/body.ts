@@ -36,6 +36,9 @@ const COPIES = { value: 2, commands: 2, json: 4, utf16: 7 } as const;
 /** What a body is: a plain value, commands in JSON, or any other JSON. */
 export type BodyKind = "value" | "commands" | "json";
 
+/** Called with all bytes so far, and the number of those that it has been shown before. */
+export type BodyProgress = (received: Buffer, beforeBytes: number) => void;
+
 type Body = Buffer | HttpProblem;
 
 /** Reads request bodies. Large bodies wait for space in the memory account for requests. */
@@ -74,6 +77,7 @@ export class BodyReader {
     body: RequestBody,
     kind: BodyKind,
     run: (body: Body) => T | Promise<T>,
+    onProgress?: BodyProgress,
   ): Promise<T> {
     const declared = body.length === "chunked" ? 0 : body.length;
     const { budget, timeoutMs } = this.#limits;
@@ -86,7 +90,7 @@ export class BodyReader {
     body.abandoned?.then(() => holder.proceed?.(false));
     try {
       if (declared >= QUEUED_INPUT_BYTES && !await add(declared)) return await run(NO_MEMORY);
-      const whole = await this.#receive(body, declared, holder);
+      const whole = await this.#receive(body, declared, holder, onProgress);
       const isLarge = !(whole instanceof HttpProblem) && whole.length >= QUEUED_INPUT_BYTES;
       const fits = !isLarge || await add(parsedBytes(whole, kind));
       return await run(fits ? whole : NO_MEMORY);
@@ -99,7 +103,12 @@ export class BodyReader {
    * Collects a body within the limits of size, time and memory. `declared` is 0 when the request
    * does not declare its length.
    */
-  #receive(body: RequestBody, declared: number, holder: Holder): Promise<Body> {
+  #receive(
+    body: RequestBody,
+    declared: number,
+    holder: Holder,
+    onProgress?: BodyProgress,
+  ): Promise<Body> {
     const { bytesMax, timeoutMs, budget } = this.#limits;
     const { arriving } = budget;
     const { promise, resolve } = Promise.withResolvers<Body>();
@@ -135,6 +144,7 @@ export class BodyReader {
         // however short it is.
         buffer = growBuffer(buffer, used, bytes, declared || bytesMax);
         buffer.set(chunk, used);
+        onProgress?.(buffer.subarray(0, bytes), used);
         if (Math.max(bytes, declared) < QUEUED_INPUT_BYTES) return;
         if (bytes > declared && !budget.receives(2 * chunk.length, LEVEL.last)) finish(NO_MEMORY);
         else if (!arriving.hold(holder, bytes, Math.max(bytes, declared))) body.pause?.();

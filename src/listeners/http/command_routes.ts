@@ -1,19 +1,20 @@
 import type { Buffer } from "node:buffer";
 import { Hono } from "hono";
 import { pushAll } from "../../base/arrays.ts";
-import { freeMemory, fromUint8Array } from "../../base/bytes.ts";
+import { type Bytes, freeMemory, fromUint8Array } from "../../base/bytes.ts";
 import { pathArguments, queryArguments, type RequestTarget } from "./arguments.ts";
-import type { BodyKind, BodyReader } from "./body.ts";
+import { senderTenant } from "./auth.ts";
+import type { BodyProgress, BodyReader } from "./body.ts";
 import type { HttpCommands } from "./commands.ts";
 import { type HttpEnv, isRefusal, Refused, send } from "./context.ts";
 import { emptyBodyProblem, trailingSlashesProblem } from "./empty_arguments.ts";
 import { withPathExamples } from "./examples.ts";
-import { parseCommand, parsePipeline } from "./json.ts";
+import { parseCommand, parseFirstStrings, parsePipeline } from "./json.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
 import type { HttpResponse } from "./protocol/response.ts";
 import type { HttpResponses } from "./response.ts";
 import type { Sender, Senders } from "./senders.ts";
-import { HttpProblem } from "./types.ts";
+import { type HttpExecutor, HttpProblem } from "./types.ts";
 
 /** The paths that take commands as JSON, with POST. */
 export const JSON_PATHS: readonly string[] = ["/", "/pipeline", "/multi-exec"];
@@ -23,6 +24,7 @@ export const PATH_METHODS: readonly string[] = ["GET", "POST", "PUT"];
 type Answer = HttpResponse | Promise<HttpResponse>;
 
 export interface CommandRequestsOptions {
+  readonly executor: Pick<HttpExecutor, "reservations">;
   readonly commands: HttpCommands;
   readonly bodies: BodyReader;
   readonly senders: Senders;
@@ -73,7 +75,7 @@ export class CommandRequests {
       pushAll(argv, options);
       return commands.one(argv, sender, withPathExamples);
     }
-    return this.#withBody(request, sender, "value", (body, current) => {
+    return this.#withBody(request, sender, argv, (body, current) => {
       const problem = body.length === 0 ? emptyBodyProblem(request, argv, options) : undefined;
       if (problem !== undefined) return responses.refusal(problem);
       if (body.length > 0) argv.push(fromUint8Array(body));
@@ -86,7 +88,7 @@ export class CommandRequests {
   /** Answers a request for one of JSON_PATHS. */
   inJson(request: HttpRequest, path: string, sender: Sender): Answer {
     const { commands, responses } = this.#options;
-    return this.#withBody(request, sender, "commands", (body, current) => {
+    return this.#withBody(request, sender, undefined, (body, current) => {
       if (path === "/") {
         const argv = parseCommand(body);
         return argv instanceof HttpProblem ? responses.refusal(argv) : commands.one(argv, current);
@@ -101,23 +103,37 @@ export class CommandRequests {
 
   /**
    * Reads the body, and calls `run` with it. After a wait, the sender's permissions are looked up
-   * again, because they may change while a body arrives.
+   * again, because they may change while a body arrives. `inPath` is the command whose next argument
+   * the body is; without it, the body has commands in JSON.
    */
   #withBody(
     request: HttpRequest,
     sender: Sender,
-    kind: BodyKind,
+    inPath: readonly Bytes[] | undefined,
     run: (body: Buffer, sender: Sender) => Answer,
   ): Answer {
-    const { bodies, senders, responses } = this.#options;
+    const { executor, bodies, senders, responses } = this.#options;
     const body = bodies.readIfArrived(request.body);
     if (body instanceof HttpProblem) return responses.refusal(body);
     if (body !== undefined) return run(body, sender);
-    return bodies.use(request.body, kind, (whole) => {
+    const { connection, access, client } = sender;
+    const declared = request.body.length === "chunked" ? 0 : request.body.length;
+    const onProgress: BodyProgress = (received, beforeBytes) => {
+      if (connection === undefined || client.hasReadOnlyToken) return;
+      executor.reservations?.arrives({
+        connection,
+        tenant: senderTenant(access).id,
+        bytes: Math.max(declared, received.length),
+        beforeBytes,
+        afterBytes: received.length,
+        commands: () => [inPath ?? parseFirstStrings(received)],
+      });
+    };
+    return bodies.use(request.body, inPath === undefined ? "commands" : "value", (whole) => {
       const current = senders.renew(sender);
       if (isRefusal(current)) return responses.refusal(current);
       return whole instanceof HttpProblem ? responses.refusal(whole) : run(whole, current);
-    });
+    }, onProgress);
   }
 }
 

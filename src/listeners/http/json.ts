@@ -1,7 +1,7 @@
 import { headOf } from "../../base/joined_bytes.ts";
 import type { Buffer } from "node:buffer";
 import * as v from "valibot";
-import { type Bytes, freeMemory, utf8Decode } from "../../base/bytes.ts";
+import { type Bytes, freeMemory, toBuffer, utf8Decode } from "../../base/bytes.ts";
 import { decodeText } from "../../base/decode_text.ts";
 import { closingQuote, jsonProblem } from "../../base/json_text.ts";
 import { HttpProblem } from "./types.ts";
@@ -9,9 +9,20 @@ import { messageOf } from "../../base/errors.ts";
 import { JSON_EXAMPLES } from "./examples.ts";
 import { jsonBytes } from "./json_bytes.ts";
 
+/** The opening brackets of a body, and the complete strings after them. */
+const FIRST_STRINGS = /^[\s[]+((?:"(?:[^"\\]|\\.)*"\s*,\s*)+)/;
+const FIRST_STRINGS_BYTES = 4096;
+
 /** Parses a command from a body such as `["SET","key",1]`. */
 export function parseCommand(body: Buffer): Bytes[] | HttpProblem {
   return parseBody(body, "command", commandOfStrings, commandOfAny);
+}
+
+/** Returns the strings with which the first command begins in an incomplete body. */
+export function parseFirstStrings(received: Buffer): Bytes[] {
+  const strings = FIRST_STRINGS.exec(received.toString("latin1", 0, FIRST_STRINGS_BYTES))?.[1];
+  const argv = parseCommand(toBuffer(`[${strings?.replace(/,\s*$/, "")}]`));
+  return argv instanceof HttpProblem ? [] : argv;
 }
 
 /** Parses the commands from a body such as `[["GET","a"],["INCR","b"]]`. */

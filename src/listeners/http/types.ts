@@ -6,6 +6,7 @@ import type { Consistency, Durability } from "../../commands/client_view.ts";
 import type { ErrorReply, Reply } from "../../resp/reply.ts";
 import type { Monitors } from "../../server/monitoring/monitors.ts";
 import type { PubSub } from "../../server/pubsub/pubsub.ts";
+import type { KeyReservations } from "../../server/admission/key_reservations.ts";
 import type { UnreadReplies } from "../../server/clients/unread_replies.ts";
 import type { WatchedKey } from "../../server/clients/watches.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
@@ -111,6 +112,8 @@ export interface HttpExecutor {
   databaseCount(): number;
   /** The replies that clients have not read yet; undefined while this node is in no cluster. */
   readonly unread: UnreadReplies | undefined;
+  /** Keeps the place of large writes; undefined while this node is in no cluster. */
+  readonly reservations?: Pick<KeyReservations, "arrives">;
   /** A tenant's Pub/Sub channels; undefined while this node is in no cluster. */
   pubsub(tenant: TenantId): PubSub | undefined;
   /** The MONITOR feed of this node; undefined while it is in no cluster. */

@@ -172,6 +172,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     this.traffic.bytesIn += chunk.length;
     this.traffic.reads++;
     const wasBlocked = this.deferredReads.length > 0 && this.outputBlocked;
+    const beforeBytes = input.decoder.heldBytes + (this.transaction?.memoryBytes ?? 0);
     input.decoder.push(chunk);
     this.#server.metrics.recentInputBytes.add(input.decoder.heldBytes);
     this.#server.clientMemory.grew(chunk.length);
@@ -180,8 +181,23 @@ export class RespSession extends Session implements ClientConnection, MessageRea
     if (wasBlocked && !this.outputBlocked) this.#server.resumeReads(this);
     this.#work();
     if (input.isExhausted) freeMemory(chunk);
+    if (input.isExhausted && !input.decoder.isBetweenRequests) this.#arrives(beforeBytes);
     // A client that is still sending its request is not idle.
     this.lastActiveMs = this.#server.answers.nowMs;
+  }
+
+  /** Reports the progress of an incomplete request, which counts with its transaction. */
+  #arrives(beforeBytes: number): void {
+    const { decoder: { incomplete, heldBytes } } = this.#input;
+    const { commands = [], memoryBytes = 0 } = this.transaction ?? {};
+    this.#server.admission.reservations.arrives({
+      connection: this,
+      tenant: this.tenantId,
+      bytes: memoryBytes + incomplete.bytes,
+      beforeBytes,
+      afterBytes: memoryBytes + heldBytes,
+      commands: () => [...commands.map(({ argv }) => argv), incomplete.argv],
+    });
   }
 
   /** The client has closed its side. Requests that it sent before are still answered. */

@@ -65,6 +65,9 @@ export function makeHttpExecutor(
     get unread() {
       return core.server?.answers.unread;
     },
+    get reservations() {
+      return core.server?.admission.reservations;
+    },
     get monitors() {
       return core.connections?.monitors;
     },

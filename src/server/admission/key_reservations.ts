@@ -4,7 +4,7 @@ import { AWAY_MS } from "../../constants.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import type { ClientRequest } from "../clients/request.ts";
-import type { Pending, Session } from "../clients/session.ts";
+import type { ClientConnection, Pending, Session } from "../clients/session.ts";
 import type { WaitQueue } from "../clients/wait_queue.ts";
 import type { LoopTime } from "../cluster/loop_time.ts";
 import { CLIENT_LEFT } from "../errors.ts";
@@ -26,6 +26,14 @@ const RENEW_MS = 250;
 const LAPSE_MS = AWAY_MS + 2 * RENEW_MS;
 /** A longer message waits for the link's backlog, so that it delays no heartbeat. */
 const URGENT_BYTES_MAX = 16 * 1024;
+/**
+ * An incomplete request keeps its keys while this much of it arrives within `ARRIVING_CHECKS`. It is
+ * what a proxy sends at a time. A slower upload delays nobody for longer than those checks.
+ */
+const ARRIVING_STEP_BYTES = 256 * 1024;
+const ARRIVING_CHECKS = 4;
+/** The checks are counted, and not their time, because a busy node reads no input between them. */
+const ARRIVING_CHECK_MS = 50;
 /** The least difference between two arrival times. */
 const ARRIVAL_STEP_MS = 0.001;
 
@@ -48,6 +56,25 @@ interface OwnReservation extends Reservation {
   readonly large: Pending | undefined;
 }
 
+/** The reservation of a large request that is still being received. */
+interface ArrivingReservation extends Reservation {
+  /** The number of checks since its last step. `seenMs` is the time of the last step or check. */
+  checks: number;
+}
+
+/** The progress of a request that is still being received. */
+export interface Arrival {
+  readonly connection: ClientConnection;
+  readonly tenant: TenantId;
+  /** Its size, as far as it is announced. */
+  readonly bytes: number;
+  /** How much had arrived before the latest input, and how much has now. */
+  readonly beforeBytes: number;
+  readonly afterBytes: number;
+  /** Returns the commands so far. The last one may lack arguments. */
+  commands(): readonly (readonly Bytes[])[];
+}
+
 export interface KeyReservationsOptions {
   readonly clock: Pick<Clock, "monotonicMs">;
   readonly loopTime: Pick<LoopTime, "listenedMs">;
@@ -64,8 +91,8 @@ export interface KeyReservationsOptions {
 /**
  * Keeps a delayed write ahead of the later writes of its keys (protocol.md, K1 to K4). Otherwise a
  * client could give up, write a newer value on another connection, and lose that value to its first
- * attempt. A large command reserves its keys while its chunks are sent. Any other write reserves
- * them if it still waits when its connection ends.
+ * attempt. A large command reserves its keys while it is received, and while its chunks are sent.
+ * Any other write reserves them if it still waits when its connection ends.
  *
  * Invariants:
  * - A write waits only for reservations that arrived before it. A reservation from another node is
@@ -76,6 +103,7 @@ export interface KeyReservationsOptions {
 export class KeyReservations implements Gate, PeerListener {
   readonly #options: KeyReservationsOptions;
   readonly #own = new Map<Session, OwnReservation>();
+  readonly #arriving = new Map<ClientConnection | undefined, ArrivingReservation>();
   readonly #others = new Map<NodeId, Reservation[]>();
   /** The sessions whose requests `clientLeft` has searched. */
   readonly #left = new WeakSet<Session>();
@@ -96,19 +124,35 @@ export class KeyReservations implements Gate, PeerListener {
   }
 
   get isActive(): boolean {
-    return this.#own.size > 0 || this.#others.size > 0;
+    return this.#ownCount > 0 || this.#others.size > 0;
+  }
+
+  /**
+   * Call when more of an incomplete request has been read. Its client may have sent all of it long
+   * ago, since a node reads only a part in each iteration.
+   */
+  arrives({ connection, tenant, bytes, beforeBytes, afterBytes, commands }: Arrival): void {
+    const steps = (count: number) => Math.ceil(count / ARRIVING_STEP_BYTES);
+    if (steps(beforeBytes) === steps(afterBytes) || !this.#options.large.isLarge(bytes)) return;
+    const known = this.#arriving.get(connection);
+    if (known !== undefined) return void (known.checks = 0);
+    const keys = KeySet.ofIncomplete(commands());
+    if (keys.isEmpty) return;
+    const cause = { arrivedMs: this.#arrivalNow(), hasLeft: false, checks: 0 };
+    this.#arriving.set(connection, this.#announce(tenant, keys, cause));
+    this.#options.onChange();
   }
 
   /** Call when a request of the session must wait, for any reason. */
   waits(session: Session): void {
-    session.waitingSinceMs ??= this.#arrivalNow();
+    session.waitingSinceMs = this.#arrivedMs(session) ?? this.#arrivalNow();
   }
 
   /** Call when a large write begins. */
   largeBegins(large: Pending): void {
     const { session } = large;
     if (this.#own.get(session)?.hasLeft) return;
-    const arrivedMs = session.waitingSinceMs ?? this.#arrivalNow();
+    const arrivedMs = this.#arrivedMs(session) ?? this.#arrivalNow();
     this.#reserve(session, KeySet.of([large.argv]), { arrivedMs, hasLeft: false, large });
   }
 
@@ -156,11 +200,13 @@ export class KeyReservations implements Gate, PeerListener {
       return false;
     }
     const own = this.#own.get(session);
-    const arrivedMs = own?.hasLeft ? own.arrivedMs : session.waitingSinceMs ?? Infinity;
+    const arrivedMs = own?.hasLeft ? own.arrivedMs : this.#arrivedMs(session) ?? Infinity;
+    const arriving = this.#arriving.get(session.connection);
     // The large commands of one node keep their order without a wait, because they share a queue.
     const isLarge = this.#options.large.isLarge(bytes);
-    const earlier = [...this.#own.values(), ...[...this.#others.values()].flat()].filter((each) =>
-      each !== own && each.tenant === session.tenantId && each.arrivedMs < arrivedMs &&
+    const earlier = [...this.#allOwn, ...[...this.#others.values()].flat()].filter((each) =>
+      each !== own && each !== arriving && each.tenant === session.tenantId &&
+      each.arrivedMs < arrivedMs &&
       !(isLarge && "large" in each && !each.hasLeft)
     );
     if (earlier.length === 0) return false;
@@ -182,18 +228,27 @@ export class KeyReservations implements Gate, PeerListener {
     if (!this.isActive) return Infinity;
     const { clock, loopTime } = this.#options;
     const nowMs = clock.monotonicMs();
-    const count = this.#own.size;
+    const count = this.#ownCount;
+    let dueMs = Infinity;
+    for (const [connection, arriving] of this.#arriving) {
+      if (nowMs - arriving.seenMs >= ARRIVING_CHECK_MS) {
+        arriving.seenMs = nowMs;
+        if (++arriving.checks > ARRIVING_CHECKS) this.#arriving.delete(connection);
+      }
+      dueMs = Math.min(dueMs, arriving.seenMs + ARRIVING_CHECK_MS);
+    }
     for (const [session, own] of this.#own) {
       if (!this.#isNeeded(session, own)) this.#own.delete(session);
       else if (session.pendingLog > 0) own.seenMs = nowMs;
       else if (this.#isOverdue(own, nowMs)) session.resume();
     }
-    if (this.#own.size < count) this.#released();
-    if (this.#own.size < count || (count > 0 && nowMs - this.#listedMs >= RENEW_MS)) this.#list();
+    const left = this.#ownCount;
+    if (left < count) this.#released();
+    if (left < count || (count > 0 && nowMs - this.#listedMs >= RENEW_MS)) this.#list();
     for (const node of this.#others.keys()) {
       this.#keep(node, ({ seenMs }) => loopTime.listenedMs(seenMs, nowMs) < LAPSE_MS);
     }
-    return Math.min(nowMs, this.#own.size > 0 ? this.#listedMs : nowMs) + RENEW_MS;
+    return Math.min(dueMs, (left > 0 ? this.#listedMs : nowMs) + RENEW_MS);
   }
 
   connected({ nodeId }: PeerRun): void {
@@ -207,7 +262,20 @@ export class KeyReservations implements Gate, PeerListener {
   }
 
   interrupted(node: NodeId): void {
-    for (const own of this.#own.values()) this.#options.peers.send(node, ...this.#message(own));
+    for (const own of this.#allOwn) this.#options.peers.send(node, ...this.#message(own));
+  }
+
+  get #ownCount(): number {
+    return this.#own.size + this.#arriving.size;
+  }
+
+  get #allOwn(): Reservation[] {
+    return [...this.#own.values(), ...this.#arriving.values()];
+  }
+
+  /** When the session's next request began to arrive, if it has waited or was received in parts. */
+  #arrivedMs({ waitingSinceMs, connection }: Session): number | undefined {
+    return waitingSinceMs ?? this.#arriving.get(connection)?.arrivedMs;
   }
 
   /** Returns the time of an arrival. Each is later than the last, so that any two are ordered. */
@@ -222,24 +290,31 @@ export class KeyReservations implements Gate, PeerListener {
     keys: KeySet,
     cause: Pick<OwnReservation, "arrivedMs" | "hasLeft" | "large">,
   ): void {
-    const { clock, peers, onChange } = this.#options;
     const replaces = this.#own.has(session);
+    this.#own.set(session, this.#announce(session.tenantId, keys, cause));
+    this.#arriving.delete(session.connection);
+    // The keys of a finished large command are free now. Otherwise the session keeps its keys, so
+    // the next regular list is early enough, and cannot overtake the announcement.
+    if (replaces && !cause.hasLeft) this.#list();
+    this.#released();
+  }
+
+  /** Creates a reservation of this node, and sends it to the others. */
+  #announce<Cause extends Pick<Reservation, "arrivedMs" | "hasLeft">>(
+    tenant: TenantId,
+    keys: KeySet,
+    cause: Cause,
+  ): Reservation & Cause {
+    const { clock, peers } = this.#options;
     const seenMs = clock.monotonicMs();
-    if (this.#own.size === 0) this.#listedMs = seenMs;
-    const own = { ...cause, id: ++this.#lastId, tenant: session.tenantId, keys, seenMs };
-    this.#own.set(session, own);
+    if (this.#ownCount === 0) this.#listedMs = seenMs;
+    const own = { ...cause, id: ++this.#lastId, tenant, keys, seenMs };
     peers.broadcast(...this.#message(own));
-    // The keys of a finished large command are free now. A client that has left keeps its keys, so
-    // the next regular list is early enough, and cannot overtake the message above.
-    if (replaces && !own.hasLeft) {
-      this.#list();
-      this.#released();
-    }
-    onChange();
+    return own;
   }
 
   /** The arguments for sending a reservation. */
-  #message(own: OwnReservation): readonly [words: readonly Bytes[], priority?: "urgent"] {
+  #message(own: Reservation): readonly [words: readonly Bytes[], priority?: "urgent"] {
     const ageMs = Math.max(0, this.#options.clock.monotonicMs() - own.arrivedMs);
     const numbers = [own.id, ageMs, own.tenant, Number(own.hasLeft)];
     const keys = own.keys.encode();
@@ -249,7 +324,7 @@ export class KeyReservations implements Gate, PeerListener {
 
   #list(): void {
     const { clock, peers } = this.#options;
-    const ids = Array.from(this.#own.values(), ({ id }) => `${id}`);
+    const ids = this.#allOwn.map(({ id }) => `${id}`);
     peers.broadcast([RESERVED, `${this.#lastId}`, ...ids], "urgent");
     this.#listedMs = clock.monotonicMs();
   }

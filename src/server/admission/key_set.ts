@@ -2,13 +2,15 @@ import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { hashOf } from "../../base/name_hash.ts";
 import { catalogNow } from "../../commands/acl/catalog.ts";
 import { findKeys } from "../../commands/command_keys.ts";
-import { resolve } from "../../commands/table.ts";
+import { findCommand, resolve } from "../../commands/table.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import { decodeTransaction, EXEC_NAME } from "../writes/transaction_entry.ts";
 
 /** A set of more keys stands for all keys, which bounds its memory and its message. */
 const KEYS_MAX = 256 * 1024;
+/** Of an incomplete request, only this many arguments are searched for keys. */
+const INCOMPLETE_ARGUMENTS_MAX = 1024;
 /** The encoding of all keys. The length of every other encoding is a multiple of four. */
 const ALL_KEYS = "*";
 
@@ -53,6 +55,16 @@ export class KeySet {
       hasScript ||= command.runsScript === true;
     }
     return new KeySet(Int32Array.from(hashes).sort(), hasScript);
+  }
+
+  /** The keys that are known so far, where the last request may lack arguments. */
+  static ofIncomplete(requests: readonly (readonly Bytes[])[]): KeySet {
+    const last = requests.at(-1)?.slice(0, INCOMPLETE_ARGUMENTS_MAX) ?? [];
+    const arity = Math.abs(findCommand(last[0] ?? "")?.arity ?? 0);
+    // At least one argument is missing.
+    do last.push(""); while (last.length < arity);
+    const keys = KeySet.of([...requests.slice(0, -1), last]);
+    return keys.#hashes === undefined ? KeySet.of([]) : keys;
   }
 
   /** The inverse of `encode`. */

@@ -47,6 +47,20 @@ describeWhere(hasProgram("cc"), "cc")("a write whose client has left", () => {
   }
 
   /**
+   * Lets no entry commit until the result is called. The stall also ends by itself, because a node
+   * that purges its log meanwhile does not respond.
+   */
+  function stallLogs(): () => void {
+    for (const { data } of cluster.nodes) writeFileSync(join(data, "stall"), "");
+    const resume = () => {
+      clearTimeout(timer);
+      release(cluster.nodes);
+    };
+    const timer = setTimeout(resume, 600);
+    return resume;
+  }
+
+  /**
    * While no entry can commit, runs `abandon`, which sends `bytes` to `node`, and then sends `later`
    * to `other`. Returns its reply, once all earlier large commands have ended.
    */
@@ -56,13 +70,13 @@ describeWhere(hasProgram("cc"), "cc")("a write whose client has left", () => {
     ...later: string[]
   ): Promise<Decoded> {
     const [client, before] = [await other.connect(), await receivedBytes(node)];
-    for (const { data } of cluster.nodes) writeFileSync(join(data, "stall"), "");
+    const resume = stallLogs();
     await abandon();
     await until(async () => await receivedBytes(node) >= before + bytes, "the first write");
     await sleep(50);
     const reply = client.command(...later);
     await sleep(50);
-    release(cluster.nodes);
+    resume();
     await reply;
     expect(await node.command("SET", "marker", LARGE.slice(0, 600_000))).toBe("OK");
     client.close();
@@ -89,6 +103,31 @@ describeWhere(hasProgram("cc"), "cc")("a write whose client has left", () => {
       expect(await overtake(places, abandon, "RPUSH", "page", "newer")).toBe(2);
     });
   }
+
+  for (const way of WAYS_IN.filter(({ name }) => name === "TCP" || name === "HTTP")) {
+    test(`runs first although its node has read only its beginning: ${way.name}`, async () => {
+      const [first, later] = [await listeners.connect(way), await listeners.connect(way)];
+      for (const each of [first, later]) expect(await each.command("DEL", "part")).toBeNumber();
+      leader.signal("SIGSTOP");
+      void first.send("RPUSH", "part", LARGE).then(() => first.end("half-close"));
+      await sleep(100);
+      const reply = later.command("RPUSH", "part", "newer");
+      await sleep(10);
+      leader.signal("SIGCONT");
+      expect(await reply).toBe(2);
+    });
+  }
+
+  test("delays no write of its key for long if its client stops sending", async () => {
+    const [client, before] = [await follower.connect(), await receivedBytes(follower)];
+    const request = encodeCommand(["RPUSH", "upload", LARGE]);
+    await client.send(request.slice(0, 300_000));
+    await until(async () => await receivedBytes(follower) >= before + 300_000, "its beginning");
+    expect(await leader.command("RPUSH", "upload", "short")).toBe(1);
+    expect(await follower.command("RPUSH", "upload", "short")).toBe(2);
+    await client.send(request.slice(300_000));
+    expect(await client.command("LLEN", "upload")).toBe(3);
+  });
 
   const CASES: [name: string, first: string[][], later: string[], value: string | null][] = [
     ["a short value", [["SET", "k", LARGE]], ["SET", "k", "newer"], "newer"],
@@ -152,9 +191,9 @@ describeWhere(hasProgram("cc"), "cc")("a write whose client has left", () => {
     await sendAndClose(follower, ["SET", "slow", LARGE.repeat(4)])();
     await until(async () => await receivedBytes(follower) > before + 4 * LARGE.length, "its end");
     for (let round = 0; round < 5; round++) {
-      for (const { data } of cluster.nodes) writeFileSync(join(data, "stall"), "");
+      const resume = stallLogs();
       await sleep(400);
-      release(cluster.nodes);
+      resume();
       await sleep(10);
     }
     expect(await leader.command("APPEND", "slow", "!")).toBe(4 * LARGE.length + 1);
@@ -164,11 +203,11 @@ describeWhere(hasProgram("cc"), "cc")("a write whose client has left", () => {
     const client = await leader.connect();
     const places = { node: follower, bytes: LARGE.length, other: leader };
     const before = await receivedBytes(follower);
-    for (const { data } of cluster.nodes) writeFileSync(join(data, "stall"), "");
+    const resume = stallLogs();
     await sendAndClose(follower, ["SET", "frozen", LARGE])();
     await until(async () => await receivedBytes(follower) >= before + places.bytes, "the write");
     follower.signal("SIGSTOP");
-    release(cluster.nodes);
+    resume();
     expect(await client.command("SET", "frozen", "newer")).toBe("OK");
     follower.signal("SIGCONT");
     await until(async () => await follower.command("SET", "marker", LARGE) === "OK", "its return");
