@@ -54,6 +54,8 @@ interface Reservation {
 interface OwnReservation extends Reservation {
   /** The large command in progress. */
   readonly large: Pending | undefined;
+  /** Whether its writes have made no progress in time. They are refused, and it delays nobody. */
+  isOverdue: boolean;
 }
 
 /** The reservation of a large request that is still being received. */
@@ -124,7 +126,7 @@ export class KeyReservations implements Gate, PeerListener {
   }
 
   get isActive(): boolean {
-    return this.#ownCount > 0 || this.#others.size > 0;
+    return this.#own.size + this.#arriving.size > 0 || this.#others.size > 0;
   }
 
   /**
@@ -169,9 +171,11 @@ export class KeyReservations implements Gate, PeerListener {
     if (this.#left.has(session)) return;
     this.#left.add(session);
     const begun = large === undefined ? cold : [large, ...cold];
-    const queued = session.transaction?.commands ?? [];
-    const requests = [...begun, ...queued].map(({ argv }) => argv);
-    const keys = KeySet.of(requests.concat(session.waitingRequests()));
+    const waiting = session.attempt?.isOver ? [] : [
+      ...session.transaction?.commands.map(({ argv }) => argv) ?? [],
+      ...session.waitingRequests(),
+    ];
+    const keys = KeySet.of([...begun.map(({ argv }) => argv), ...waiting]);
     if (keys.isEmpty) return;
     const nowMs = this.#arrivalNow();
     const arrivedMs = Math.min(
@@ -185,11 +189,8 @@ export class KeyReservations implements Gate, PeerListener {
 
   /** Refuses the writes of a client that has left, if they have made no progress in time. */
   refusal({ session, command }: ClientRequest): GateVerdict {
-    const own = this.#own.get(session);
-    if (own === undefined || (command.path !== "write" && command.name !== "exec")) {
-      return undefined;
-    }
-    return this.#isOverdue(own, this.#options.clock.monotonicMs()) ? CLIENT_LEFT : undefined;
+    const isWrite = command.path === "write" || command.name === "exec";
+    return isWrite && this.#own.get(session)?.isOverdue ? CLIENT_LEFT : undefined;
   }
 
   /** Whether a write must wait for an earlier one that has reserved one of its keys. */
@@ -220,15 +221,15 @@ export class KeyReservations implements Gate, PeerListener {
   proceeded(session: Session): void {
     session.waitingSinceMs = undefined;
     const own = this.#own.get(session);
-    if (own !== undefined) own.seenMs = this.#options.clock.monotonicMs();
+    if (own?.isOverdue === false) own.seenMs = this.#options.clock.monotonicMs();
   }
 
   /** Ends the reservations that are over, and renews the rest. Returns the next deadline. */
   review(): number {
     if (!this.isActive) return Infinity;
-    const { clock, loopTime } = this.#options;
+    const { clock, loopTime, requestTimeoutMs } = this.#options;
     const nowMs = clock.monotonicMs();
-    const count = this.#ownCount;
+    const count = this.#allOwn.length;
     let dueMs = Infinity;
     for (const [connection, arriving] of this.#arriving) {
       if (nowMs - arriving.seenMs >= ARRIVING_CHECK_MS) {
@@ -240,10 +241,13 @@ export class KeyReservations implements Gate, PeerListener {
     for (const [session, own] of this.#own) {
       if (!this.#isNeeded(session, own)) this.#own.delete(session);
       else if (session.pendingLog > 0) own.seenMs = nowMs;
-      else if (this.#isOverdue(own, nowMs)) session.resume();
+      else if (own.hasLeft && !own.isOverdue && nowMs - own.seenMs >= requestTimeoutMs) {
+        own.isOverdue = true;
+        session.resume();
+      }
     }
-    const left = this.#ownCount;
-    if (left < count) this.#released();
+    const left = this.#allOwn.length;
+    if (left < count || !this.isActive) this.#released();
     if (left < count || (count > 0 && nowMs - this.#listedMs >= RENEW_MS)) this.#list();
     for (const node of this.#others.keys()) {
       this.#keep(node, ({ seenMs }) => loopTime.listenedMs(seenMs, nowMs) < LAPSE_MS);
@@ -265,12 +269,10 @@ export class KeyReservations implements Gate, PeerListener {
     for (const own of this.#allOwn) this.#options.peers.send(node, ...this.#message(own));
   }
 
-  get #ownCount(): number {
-    return this.#own.size + this.#arriving.size;
-  }
-
+  /** The reservations of this node that delay other writes. */
   get #allOwn(): Reservation[] {
-    return [...this.#own.values(), ...this.#arriving.values()];
+    const own = [...this.#own.values()].filter(({ isOverdue }) => !isOverdue);
+    return [...own, ...this.#arriving.values()];
   }
 
   /** When the session's next request began to arrive, if it has waited or was received in parts. */
@@ -291,7 +293,7 @@ export class KeyReservations implements Gate, PeerListener {
     cause: Pick<OwnReservation, "arrivedMs" | "hasLeft" | "large">,
   ): void {
     const replaces = this.#own.has(session);
-    this.#own.set(session, this.#announce(session.tenantId, keys, cause));
+    this.#own.set(session, this.#announce(session.tenantId, keys, { ...cause, isOverdue: false }));
     this.#arriving.delete(session.connection);
     // The keys of a finished large command are free now. Otherwise the session keeps its keys, so
     // the next regular list is early enough, and cannot overtake the announcement.
@@ -307,7 +309,7 @@ export class KeyReservations implements Gate, PeerListener {
   ): Reservation & Cause {
     const { clock, peers } = this.#options;
     const seenMs = clock.monotonicMs();
-    if (this.#ownCount === 0) this.#listedMs = seenMs;
+    if (this.#allOwn.length === 0) this.#listedMs = seenMs;
     const own = { ...cause, id: ++this.#lastId, tenant, keys, seenMs };
     peers.broadcast(...this.#message(own));
     return own;
@@ -362,12 +364,9 @@ export class KeyReservations implements Gate, PeerListener {
       return session.largeInProgress || this.#options.coldWrites.waitingOf(session).length > 0;
     }
     // Requests that wait until their own client reads its replies must not delay other clients.
-    const waits = session.waitingSinceMs !== undefined && !session.closed && !session.outputBlocked;
+    const waits = session.waitingSinceMs !== undefined && !session.closed &&
+      !session.outputBlocked && !session.attempt?.isOver;
     return waits || session.pendingLog > 0;
-  }
-
-  #isOverdue({ hasLeft, seenMs }: OwnReservation, nowMs: number): boolean {
-    return hasLeft && nowMs - seenMs >= this.#options.requestTimeoutMs;
   }
 }
 

@@ -60,6 +60,8 @@ export interface SessionSubscription extends SubscriptionView {
  * ../proxy_sessions/attempt.ts.
  */
 export interface AttemptView {
+  /** Whether the attempt has ended. Its requests that have not begun never run on this node. */
+  readonly isOver: boolean;
   /** Whether reads must go through the log. */
   readonly logsReads: boolean;
   /** Whether a write that seems to change nothing may be tried as a read (../reads/noops.ts). */

@@ -99,6 +99,7 @@ interface Earlier {
 export class ProxySessionAttempt implements AttemptView {
   /** The proxy session's ID in the log; "" until the first request. */
   id: Bytes = "";
+  isOver = false;
   logsReads = false;
   /** Whether further requests have already arrived after the current one. */
   isFollowed = false;
@@ -123,7 +124,6 @@ export class ProxySessionAttempt implements AttemptView {
   #hasRepeatedLogin = false;
   /** Whether a stale read has started without a fence, although a later request may have run. */
   #readsUnfenced = false;
-  #isOver = false;
   /** The number of the current request. */
   #number = 0;
   #others = NO_WORDS;
@@ -219,7 +219,7 @@ export class ProxySessionAttempt implements AttemptView {
     takesNewNames: boolean,
   ): boolean {
     const { server } = this.#parts;
-    if (this.#isOver) return server.answers.reject(session, undefined, NOT_DONE);
+    if (this.isOver) return server.answers.reject(session, undefined, NOT_DONE);
     this.#identify(session, number);
     if (number > this.#start.answered) this.#oldest ??= number;
     if (this.#hasPosition !== true && isStale(session.consistency)) {
@@ -385,7 +385,7 @@ export class ProxySessionAttempt implements AttemptView {
 
   /** Called when the connection to the proxy has ended. The client may still be connected. */
   end(): void {
-    this.#isOver = true;
+    this.isOver = true;
     if (this.#session !== undefined) this.#parts.server.answers.touch(this.#session);
   }
 

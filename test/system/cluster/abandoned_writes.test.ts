@@ -5,8 +5,8 @@ import { afterAll, beforeAll, expect, test } from "bun:test";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describeWhere } from "../../machine.ts";
-import { cleanupAll, hasProgram, sleep, until } from "../harness.ts";
-import { type Decoded, encodeCommand, RespError } from "../resp_client.ts";
+import { cleanupAll, hasProgram, sleep, startBalsa, until } from "../harness.ts";
+import { type Decoded, encodeCommand, RespClient, RespError } from "../resp_client.ts";
 import { Listeners, WAYS_IN } from "../ways_in.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
 import { release, stallable } from "./stalled_log.ts";
@@ -213,4 +213,15 @@ describeWhere(hasProgram("cc"), "cc")("a write whose client has left", () => {
     await until(async () => await follower.command("SET", "marker", LARGE) === "OK", "its return");
     expect(await client.command("GETRANGE", "frozen", "0", "9")).toBe("newer");
   });
+});
+
+test("a write whose client has left is refused if it waits for the request timeout", async () => {
+  const { port } = await startBalsa({ args: ["--request-timeout=300ms"] });
+  const [first, other] = [await RespClient.open(port), await RespClient.open(port)];
+  await other.command("CLIENT", "PAUSE", "60000", "WRITE");
+  await first.send(encodeCommand(["SET", "k", "old"]));
+  first.half();
+  expect(await first.read()).toMatchObject({ text: expect.stringMatching(/^TRYAGAIN/) });
+  await other.command("CLIENT", "UNPAUSE");
+  expect(await other.command("SETNX", "k", "newer")).toBe(1);
 });
