@@ -28,13 +28,15 @@ const READERS = [
 ].join("\n");
 /** INFO shows its value to dashboards. */
 const ONLY_SHOWN = ["hz"];
+/** A value that would restrict access stops the start. Other values have no effect. */
+const ONLY_REFUSED = ["tls-auth-clients-user", "tls-cluster"];
 
 test("a parameter is read by the server, or is in the table of those without effect", () => {
   const flags = withAliases(SERVE_FLAGS);
   const wrong = CONFIG_PARAMETERS.filter((parameter) => {
     const { name } = parameter;
-    const isRead = (new RegExp(`"${name}"[,)\\]]`).test(READERS) && !ONLY_SHOWN.includes(name)) ||
-      name in flags;
+    const isUsed = !ONLY_SHOWN.includes(name) && !ONLY_REFUSED.includes(name);
+    const isRead = (new RegExp(`"${name}"[,)\\]]`).test(READERS) && isUsed) || name in flags;
     return isRead === ACCEPTED_PARAMETERS.includes(parameter);
   });
   expect(wrong.map(({ name }) => name)).toEqual([]);
