@@ -304,6 +304,8 @@ export const SINCE = {
   // Version 14, in release 0.10.0.
   /** No command sees expired hash fields, and a write first deletes the expired data of its keys. */
   expiredAsDeleted: 14,
+  /** A small JSON document is rewritten when data are removed from it, which changes its work. */
+  erasedJson: 14,
   /** Members without a cluster secret share a key. */
   memberKeys: 14,
   /** RAFT.CLUSTER RESUME, which overrules the stop of a second cluster. */

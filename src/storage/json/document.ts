@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { CacheRecord } from "../cache/record.ts";
 import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { SLOT_BYTES } from "../pages/page.ts";
@@ -95,7 +96,8 @@ export class PagedJson extends PagedValue implements JsonOperations {
     this.work.spend(CHANGE_UNITS);
     this.work.pressure.grows(CHANGE_BYTES + text.length);
     parsed.changeBytes += SLOT_BYTES + text.length;
-    const isErased = parsed.textBytes <= JSON_PART_BYTES && mayErase(change);
+    const isErased = parsed.textBytes <= JSON_PART_BYTES && mayErase(change) &&
+      this.context.stateVersion >= SINCE.erasedJson;
     if (isErased || parsed.changeBytes > parsed.textBytes) {
       return this.#store(this.#rewrite(parsed.root, parsed.heldBytes));
     }
