@@ -58,6 +58,13 @@ const ROWS: readonly (readonly [string, Partial<Profile>, Partial<Profile>, stri
   ["one by name", BY_NAME, { ...BY_NAME, ...RESTORED, replaces: "join" }, `${OLD} replaced`],
   ["a copy at the address", {}, RESTORED],
   ["a copy that gets the address later", {}, { ...RESTORED, replaces: "join" }],
+  ["a copy with --join", { missing: [] }, { ...RESTORED, isUnjoined: true, join: ["y:1"] }],
+  [
+    "a copy with --join, at the address",
+    {},
+    { ...RESTORED, isUnjoined: true, join: ["y:1"] },
+    `${COPY} unjoined`,
+  ],
   ["a copy of other data", {}, { ...RESTORED, clusterId: NEW, replaces: "address" }],
   ["a needless recovery", {}, { ...RESTORED, origin: "recovery" }, `${COPY} copied`],
   ["an overruled stop", {}, { unrelated: [OLD] }],
