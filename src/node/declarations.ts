@@ -12,7 +12,6 @@ import type { RaftGroup } from "../server/group.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { Settings } from "../server/settings.ts";
 import { PASSWORD } from "../commands/config/change.ts";
-import { DEFAULT_USER_NAME } from "../constants.ts";
 import { type DeclarationRecord, readRecord, writeRecord } from "./declaration_record.ts";
 import { hashPassword, type User } from "../storage/metadata/users.ts";
 import { messageOf } from "../base/errors.ts";
@@ -25,8 +24,6 @@ const PENDING = new ErrorReply("LOADING the users of this start are not in the l
 export interface DeclarationsOptions {
   readonly config: UsersConfig;
   readonly settings: Settings;
-  /** Whether the data directory belonged to no cluster before this start. */
-  readonly isNew: boolean;
   readonly group: RaftGroup;
   readonly connections: Connections;
   readonly storage: NodeStorage;
@@ -97,7 +94,11 @@ export class Declarations {
   async #declareParameters(): Promise<void> {
     const { settings, group, connections: { access, logins }, storage } = this.#options;
     const given = settings.givenAtStart;
-    const former = new Map(this.#record.parameters ?? this.#presumedParameters());
+    // Without a record, the values count as unchanged, so that neither a new member nor an upgrade
+    // undoes a CONFIG SET.
+    const former = new Map(
+      this.#record.parameters ?? [...given].map(([name, value]) => [name, hashPassword(value)]),
+    );
     const changed = [...new Set([...former.keys(), ...given.keys()])].filter((name) => {
       const value = given.get(name);
       // A node that is started without a password must not open the cluster.
@@ -118,19 +119,6 @@ export class Declarations {
     if (hasNewPassword) this.#record.passwordIndex = storage.ops.applied.index;
     const values = new Map([...former.keys()].map((name) => [name, undefined]));
     this.#recordParameters(new Map([...values, ...settings.givenAtStart]));
-  }
-
-  /**
-   * The earlier startup values of a node that has no record of them. They count as unchanged, so
-   * that neither a new member nor an upgrade undoes a CONFIG SET. The exception is a password that
-   * the node's data do not accept, because the stored password may have leaked.
-   */
-  #presumedParameters(): [string, string][] {
-    const { settings, storage, isNew } = this.#options;
-    const { passwords = [] } = storage.metadata.users.find(DEFAULT_USER_NAME) ?? {};
-    return [...settings.givenAtStart]
-      .map(([name, value]): [string, string] => [name, hashPassword(value)])
-      .filter(([name, hash]) => isNew || name !== PASSWORD || passwords.includes(hash));
   }
 
   /** Repeats a change of the replicated state until it succeeds. False if the node stops first. */

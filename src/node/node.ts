@@ -103,7 +103,6 @@ export class Node implements RunningServer {
   readonly #files: OpenFiles;
   readonly #storage: NodeStorage;
   /** Whether the data directory belonged to no cluster before this start. */
-  readonly #isNew: boolean;
   readonly #core: NodeCore;
   readonly #parameters: ConfigStore;
   readonly #settings: Settings;
@@ -162,7 +161,6 @@ export class Node implements RunningServer {
     this.#audit = new AuditLog(logger, clock);
     this.#files = files;
     this.#storage = storage;
-    this.#isNew = storage.log.identity === undefined;
     this.#parameters = new ConfigStore(
       {
         maxclients: String(config.clientsMax),
@@ -736,7 +734,6 @@ export class Node implements RunningServer {
     const declarations = new Declarations({
       config,
       settings: this.#settings,
-      isNew: this.#isNew,
       group,
       connections,
       storage: this.#storage,

@@ -217,7 +217,7 @@ export class Settings {
         ? "--password is ignored for clients that need none: the stored default user has the rule " +
           "nopass. To require it of all clients, run CONFIG SET requirepass"
         : "--password is ignored: CONFIG SET requirepass or ACL SETUSER has changed the default " +
-          "user's password",
+          "user's password. To replace it, restart with another --password",
     );
   }
 

@@ -71,7 +71,7 @@ test("the values of CONFIG REWRITE are no change, but an edit that undoes them i
   await node.kill9();
 });
 
-test("without a record, a restore applies all given values, and an upgrade the password", async () => {
+test("without a record, a restore applies all given values, and an upgrade none", async () => {
   const [file, data] = ["backup", "data"].map((name) => join(scratchDirectory(), name));
   const node = await start("--password first --timeout 50");
   await run(node, "first", "CONFIG SET requirepass leaked timeout 60 slowlog-max-len 7");
@@ -79,10 +79,11 @@ test("without a record, a restore applies all given values, and an upgrade the p
   await runBalsa(["restore", "--data", data, file]);
   await node.stop();
   rmSync(join(node.data, "declared_users.json"));
-  for (const [directory, timeout] of [[data, 50], [node.data, 60]] as const) {
+  const rows = [[data, "fresh", 50], [node.data, "leaked", 60]] as const;
+  for (const [directory, password, timeout] of rows) {
     const again = await start("--password fresh --timeout 50", directory);
-    expect(await accepted(again)).toBe("fresh");
-    expect(await run(again, "fresh", "CONFIG GET timeout slowlog-max-len"))
+    expect(await accepted(again)).toBe(password);
+    expect(await run(again, password, "CONFIG GET timeout slowlog-max-len"))
       .toBe(`timeout,${timeout},slowlog-max-len,7`);
     await again.kill9();
   }
