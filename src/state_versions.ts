@@ -21,6 +21,8 @@
 export const STATE_VERSION_FIRST: number = 1;
 /** The newest version that this release knows. Since 0.3.0, each release adds one version. */
 export const STATE_VERSION_NEWEST: number = 14;
+/** The newest version of the previous release. Up to this version, a node can return to it. */
+export const STATE_VERSION_PREVIOUS: number = STATE_VERSION_NEWEST - 1;
 
 /** Each change of behaviour, with the version that introduced it. */
 export const SINCE = {

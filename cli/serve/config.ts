@@ -83,6 +83,7 @@ export function serveConfig(
     bootstrapExpect: settings["bootstrap-expect"] ?? 0,
     replica: settings.replica,
     preferLeader: settings["prefer-leader"],
+    holdUpgrade: settings["hold-upgrade"],
     futureShard: settings["future-shard"],
     feedFrom: feedFrom(settings),
     clusterSecrets: clusterSecrets(settings),

@@ -74,6 +74,11 @@ export const SERVE_FLAGS = {
     default: false,
     help: "make this node the leader whenever it is healthy",
   },
+  "hold-upgrade": {
+    kind: kinds.toggle(),
+    default: false,
+    help: "keep the cluster able to return to the previous release",
+  },
   "future-shard": {
     kind: kinds.toggle(),
     default: false,
@@ -346,6 +351,7 @@ export const SERVE_FLAG_GROUPS: Readonly<Record<string, readonly (keyof typeof S
     "cluster-secret",
     "old-cluster-secret",
     "prefer-leader",
+    "hold-upgrade",
     "future-shard",
   ],
   "Read replicas and Redis replication": ["replica", "feed-from", "replicaof"],

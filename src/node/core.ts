@@ -483,6 +483,7 @@ export class NodeCore {
       pieceBytes: this.#options.pieceBytes,
       commandMemoryBytes: config.commandMemoryBytes,
       stateVersion: this.#options.stateVersion,
+      holdsUpgrade: config.holdUpgrade,
       fatal,
       unwritten: () => ops.unwritten,
       localDisk: this.#guard,

@@ -102,7 +102,6 @@ export class Node implements RunningServer {
   readonly #logger: Logger;
   readonly #files: OpenFiles;
   readonly #storage: NodeStorage;
-  /** Whether the data directory belonged to no cluster before this start. */
   readonly #core: NodeCore;
   readonly #parameters: ConfigStore;
   readonly #settings: Settings;

@@ -195,6 +195,8 @@ export interface ServeConfig {
   readonly feedFrom?: string;
   /** Whether leadership moves to this node when it is healthy. */
   readonly preferLeader?: boolean;
+  /** Whether the cluster stays at the state machine version of the previous release. */
+  readonly holdUpgrade?: boolean;
   /** Whether the node serves no keys until its cluster is added as a shard. */
   readonly futureShard?: boolean;
   /** The secret that nodes prove to each other; a second one while it is being changed. */

@@ -128,8 +128,8 @@ function giveUpOf({ clients }: RaftGroupOptions): WritesOptions["giveUp"] {
 }
 
 export function buildVersions({ writes }: RaftGroup, options: RaftGroupOptions): StateVersions {
-  const { raft, ops, identity, logger, stateVersion } = options;
-  return new StateVersions({ raft, ops, writes, identity, logger, stateVersion });
+  const { raft, ops, identity, logger, stateVersion, holdsUpgrade } = options;
+  return new StateVersions({ raft, ops, writes, identity, logger, stateVersion, holdsUpgrade });
 }
 
 export function buildCommandLimit(group: RaftGroup, options: RaftGroupOptions): CommandLimit {

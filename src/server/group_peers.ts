@@ -76,8 +76,8 @@ export class GroupPeers {
 
   /** Call when a peer connects. Resends what the previous connection may have lost. */
   connected(peer: PeerRun): void {
-    const { nodeId, incarnation, knows } = peer;
-    this.#group.versions.connected(nodeId, knows);
+    const { nodeId, incarnation, knows, holdsUpgrade } = peer;
+    this.#group.versions.connected(nodeId, knows, holdsUpgrade);
     this.#group.memoryDurability.connected(peer);
     this.#group.disk.connected(peer);
     this.#digests.connected(nodeId);

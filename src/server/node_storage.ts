@@ -145,9 +145,14 @@ export interface NodeStorageOptions {
 export function openNodeStorage(driver: SqliteDriver, options: NodeStorageOptions): NodeStorage {
   const { disk } = options.outside ?? SYSTEM_STORAGE;
   const reserve = new DiskReserve(disk, options.path);
+  return withReserve(reserve, () => open(driver, options, reserve));
+}
+
+/** Runs a write. While it finds the disk full, releases a part of the reserve and tries again. */
+function withReserve<T>(reserve: DiskReserve, write: () => T): T {
   for (;;) {
     try {
-      return open(driver, options, reserve);
+      return write();
     } catch (error) {
       const isFull = isDiskFull(error) || isDiskFull((error as Error).cause);
       if (!isFull || !reserve.give("node")) throw error;
@@ -225,7 +230,9 @@ function open(
       sideTables: sideTablesOf(metadata),
       shards: metadata.settings.shards,
       changes: metadata.changes.recorder,
+      onVersion: (version) => withReserve(reserve, () => directory.mark(version)),
     });
+    directory.mark(ops.applied.version);
     ops.retry.reserve = reserve;
     metadata.search.onDefect = (index, error) =>
       options.logger?.error("an internal error has stopped an index", {
@@ -331,6 +338,8 @@ function assemble(
         }
         return { sql, checkpointer: outside.checkpointer(sql, driver, disk) };
       });
+      // The log has no entry after the snapshot yet, so an earlier release could do no harm so far.
+      withReserve(open.reserve, () => directory.mark(ops.applied.version));
     },
     stateBytes: () => (disk.size(statePath) ?? 0) + (disk.size(`${statePath}-wal`) ?? 0),
     async close() {

@@ -55,6 +55,8 @@ export interface GroupOptions {
   readonly renamedCommands?: RenamedCommands;
   /** The newest state machine version that this node supports; by default, its release's. */
   readonly stateVersion?: number;
+  /** Whether this node keeps the cluster below that version. */
+  readonly holdsUpgrade?: boolean;
   /** The memory that this node can afford for one command, in bytes. Absent: no limit. */
   readonly commandMemoryBytes?: number;
   readonly budget: MemoryBudget;

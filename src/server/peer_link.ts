@@ -26,6 +26,8 @@ export interface PeerRun {
   readonly incarnation: number;
   /** The newest state machine version that it supports. */
   readonly knows: number;
+  /** Whether it keeps the cluster below that version. */
+  readonly holdsUpgrade?: boolean;
   /** Whether, when it connected, it was still recovering from a crash with unsynced entries. */
   readonly mayHaveForgotten?: boolean;
 }

@@ -15,7 +15,7 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
-import { STATE_VERSION_NEWEST } from "../state_versions.ts";
+import { STATE_VERSION_NEWEST, STATE_VERSION_PREVIOUS } from "../state_versions.ts";
 import { SYSTEM_DISK } from "./disk.ts";
 import { errnoOf } from "./files.ts";
 import { readLogWitness } from "./log/witness.ts";
@@ -23,10 +23,7 @@ import { isOfKnownRelease, MEMBERSHIP } from "./repair_records.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "./sqlite/types.ts";
 import { checkFormatVersion, damageOf, StorageFormatError } from "./errors.ts";
 
-/**
- * The format increases with the state machine version, so that an earlier release refuses the
- * directory. That release would otherwise apply the log by outdated rules.
- */
+/** A directory's format is the state machine version that a release needs for it: see `mark`. */
 const FORMAT = STATE_VERSION_NEWEST;
 /** The format of the releases up to 0.3.0. */
 const FORMAT_FIRST = 1;
@@ -50,6 +47,11 @@ export interface DataDirectory {
   readonly statePath: string;
   /** The directory of the snapshot files. Created with the first snapshot. */
   readonly snapshotsPath: string;
+  /**
+   * Makes the releases before a state machine version refuse the directory. Call it before state.db
+   * gets that version, because they would apply the rest of the log by outdated rules.
+   */
+  mark(version: number): void;
   /** Makes the names of the directory's files durable. */
   sync(): void;
   /** Releases the lock. */
@@ -121,7 +123,8 @@ export function openDataDirectory(
     prepare(real, path, isOnlyRead);
     const lock = takeLock(driver, real, path);
     try {
-      if (!isOnlyRead && markedVersion(real) !== FORMAT) writeMarker(real);
+      // This release writes its files as the previous one does, whatever the version of the data.
+      if (!isOnlyRead) mark(real, STATE_VERSION_PREVIOUS);
     } catch (error) {
       lock.close();
       throw error;
@@ -141,6 +144,7 @@ function directoryOf(path: string, real: string, lock: SqlDatabase): DataDirecto
     logPath: join(path, LOG),
     statePath: join(path, STATE),
     snapshotsPath: join(path, "snapshots"),
+    mark: (version) => mark(real, version),
     sync: () => SYSTEM_DISK.syncDirectory(path),
     close: () => {
       if (held.delete(real)) lock.close();
@@ -204,7 +208,7 @@ function prepare(real: string, path: string, isOnlyRead: boolean): void {
   if (other !== undefined) {
     throw foreign(`it holds "${other}" and no file "${MARKER}" of Balsa`);
   }
-  writeMarker(real);
+  mark(real, STATE_VERSION_PREVIOUS);
 }
 
 /**
@@ -232,11 +236,15 @@ function markedVersion(directory: string): number | undefined {
   return match === null ? undefined : Number(match[1]);
 }
 
-function writeMarker(real: string): void {
+/** Raises the format of a directory, or replaces a damaged format file. */
+function mark(real: string, version: number): void {
+  // A newer version is that of a backup, which the restore then refuses.
+  const format = Math.min(version, FORMAT);
+  if (hasValidMarker(real) && markedVersion(real)! >= format) return;
   const temporary = join(real, `${MARKER}.${process.pid}.tmp`);
   const fd = openSync(temporary, "w", 0o600);
   try {
-    writeSync(fd, `balsa data directory, format ${FORMAT}\n`);
+    writeSync(fd, `balsa data directory, format ${format}\n`);
     SYSTEM_DISK.sync(fd);
   } finally {
     closeSync(fd);

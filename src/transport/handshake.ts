@@ -59,6 +59,8 @@ const IDENTITY = {
   history: v.optional(HistorySchema),
   /** Whether the node may have lost unsynced entries. Votes to and from 0.4.0 cannot carry this. */
   mayHaveForgotten: v.optional(v.boolean()),
+  /** Whether the node has --hold-upgrade. */
+  holdsUpgrade: v.optional(v.boolean()),
 };
 const IdentitySchema = v.object(IDENTITY);
 /** The newest state machine version that a side supports: see `encodeIntroduction`. */

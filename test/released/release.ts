@@ -1,6 +1,6 @@
 // Runs the code of a release, which comes from the history of the repository.
 import { execFileSync, spawnSync } from "node:child_process";
-import { realpathSync, symlinkSync } from "node:fs";
+import { existsSync, realpathSync, symlinkSync } from "node:fs";
 import { join } from "node:path";
 import { testWhere } from "../machine.ts";
 import { bunPath, ROOT, scratchDirectory } from "../system/harness.ts";
@@ -15,9 +15,13 @@ export const testWithRelease = testWhere(
   `the commit ${FIRST_RELEASE.commit}: git fetch --unshallow`,
 );
 
+/** By commit: the directory that `programOf` has extracted it to. */
+const checkouts = new Map<string, string>();
+
 /** The command that runs a release. */
 export function programOf({ commit }: Release): string[] {
-  return [bunPath(), join(checkOut(commit), "cli/main.ts")];
+  if (!existsSync(checkouts.get(commit) ?? "")) checkouts.set(commit, checkOut(commit));
+  return [bunPath(), join(checkouts.get(commit)!, "cli/main.ts")];
 }
 
 /** Extracts a commit, without these archives, into a temporary directory, and returns that. */

@@ -346,6 +346,77 @@ testWithRelease("snapshots go from 0.1.0 to this release, and never back", async
   await cluster.stop();
 }, TIMEOUT_MS);
 
+/** Restarts a node with the previous release, or else with this one. */
+async function restartAs(node: ClusterNode, release?: Release, ...flags: string[]): Promise<void> {
+  if (node.isRunning) await node.kill9();
+  node.program = release && programOf(release);
+  node.args = [...node.args.filter((flag) => flag !== "--hold-upgrade"), ...flags];
+  node.start();
+  await node.ready();
+}
+
+testWithRelease(
+  "an upgrade is held and undone under writes, with snapshots and backups",
+  async () => {
+    const [backups, file] = [`file://${scratchDirectory()}`, join(scratchDirectory(), "backup")];
+    const options = { args: ["--backup-to", backups], env: SMALL_LOG };
+    const cluster = await releasedCluster(LAST_RELEASE, options, everyForm(5));
+    const [first, second, third] = await cluster.leaderFirst();
+    const load = new Load(cluster.nodes, new Generator(1, ON_EVERY_FORM, 0));
+    const change = async (node: ClusterNode, release?: Release, ...flags: string[]) => {
+      await load.avoid(node);
+      await cluster.lead(node === first ? second : first);
+      // The third node also needs a snapshot from this release.
+      if (node === third) await leaveBehind(cluster, node);
+      await restartAs(node, release, ...flags);
+      await load.avoid(undefined);
+      await load.more(50);
+    };
+    await change(second, undefined, "--hold-upgrade");
+    await change(first);
+    await change(third);
+    await until(() => third.output.includes("snapshot installed"), "the snapshot");
+    const status = (await balsa("status", "-p", first.port)).output;
+    expect(status).toContain(`version ${LAST_RELEASE.stateVersion}`);
+    expect(status).toMatch(/--hold-upgrade on node[^]*To go back/);
+    await run("backup", file, "-p", `${third.port}`);
+    const index = Number((await first.info())!.raft_applied);
+    await until(async () => await backedUpIndex(first) >= index, "the backup");
+
+    for (const node of [third, second, first]) await change(node, LAST_RELEASE);
+    await load.stop();
+    expect(load.failures).toEqual([]);
+    await expectAgreement(cluster);
+    expect(await third.command("GET", "committed")).toBe(`${load.counts.committed}`);
+    for (const from of [[file], [backups, "--at", `${index}`]]) {
+      const restore = ["restore", ...from, "--data", join(scratchDirectory(), "data")];
+      const { code, output } = await runToEnd([...programOf(LAST_RELEASE), ...restore]);
+      expect(code, output).toBe(0);
+    }
+    await cluster.kill();
+  },
+  TIMEOUT_MS,
+);
+
+testWithRelease("a single node returns from a held upgrade, and then finishes it", async () => {
+  const cluster = await releasedCluster(LAST_RELEASE, { nodes: 1 }, []);
+  const [node] = cluster.nodes;
+  const steps: [release: Release | undefined, version: number, ...flags: string[]][] = [
+    [undefined, LAST_RELEASE.stateVersion, "--hold-upgrade"],
+    [LAST_RELEASE, LAST_RELEASE.stateVersion],
+    [undefined, STATE_VERSION_NEWEST],
+    [undefined, STATE_VERSION_NEWEST, "--hold-upgrade"],
+  ];
+  for (const [at, [release, version, ...flags]] of steps.entries()) {
+    await restartAs(node, release, ...flags);
+    expect(await node.command("INCR", "starts")).toBe(at + 1);
+    const status = await statusOf(node);
+    expect(status[status.indexOf("version") + 1]).toBe(version);
+    expect(JSON.stringify(status).includes("upgrade_held")).toBe(at === 0);
+  }
+  await cluster.kill();
+}, TIMEOUT_MS);
+
 const WITH_SHARDS = RELEASES.filter(({ stateVersion }) => stateVersion >= SINCE.shards);
 
 testWithRelease.each(sample(WITH_SHARDS.toReversed(), 5))(
@@ -384,7 +455,9 @@ testOnOlder("$name refuses a directory after its upgrade", async (from) => {
   const release = launch(serve, data, {});
   await release.waitFor(/ready to accept connections/);
   await release.server.stop();
-  await (await startBalsa({ data, http: false })).stop();
+  const upgraded = await startBalsa({ data, http: false });
+  orThrow(await (await RespClient.open(upgraded.port)).command("SET", "upgraded", "1"));
+  await upgraded.stop();
   const again = launch(serve, data, {});
   await again.waitFor(/ready to accept connections|use the newer program/);
   expect(again.output()).toContain(`has format version ${STATE_VERSION_NEWEST}`);

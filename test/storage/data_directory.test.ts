@@ -14,7 +14,7 @@ import {
 import { join } from "node:path";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
-import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
+import { STATE_VERSION_NEWEST, STATE_VERSION_PREVIOUS } from "../../src/state_versions.ts";
 import { hasValidMarker, openDataDirectory } from "../../src/storage/data_directory.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { StorageFormatError } from "../../src/storage/errors.ts";
@@ -60,7 +60,7 @@ test("openDataDirectory creates a directory for its owner only, and opens it aga
     directory.close();
     directory.close();
   }
-  expect(readFileSync(join(nested, "format"), "utf8")).toBe(marker(STATE_VERSION_NEWEST));
+  expect(readFileSync(join(nested, "format"), "utf8")).toBe(marker(STATE_VERSION_PREVIOUS));
 });
 
 test("an empty directory, a new mount and a half written marker are taken", () => {
@@ -173,7 +173,16 @@ test("a directory of an earlier release is marked for it to refuse, unless it is
   expect(hasValidMarker(path)).toBe(true);
   expect(readFileSync(file, "utf8")).toBe(marker(1));
   openDataDirectory(driver, path).close();
-  expect(readFileSync(file, "utf8")).toBe(marker(STATE_VERSION_NEWEST));
+  expect(readFileSync(file, "utf8")).toBe(marker(STATE_VERSION_PREVIOUS));
+});
+
+test("the format rises with the version of the data, and never falls", () => {
+  const directory = openDataDirectory(driver, path);
+  directory.mark(STATE_VERSION_NEWEST);
+  directory.mark(STATE_VERSION_PREVIOUS);
+  directory.close();
+  openDataDirectory(driver, path).close();
+  expect(readFileSync(join(path, "format"), "utf8")).toBe(marker(STATE_VERSION_NEWEST));
 });
 
 test("a damaged lock.db is replaced, as it holds no data", () => {

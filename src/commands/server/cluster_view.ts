@@ -48,6 +48,8 @@ export interface MemberView {
    * The newest version of the state machine that the member knows; absent while it is disconnected.
    */
   readonly knows?: number;
+  /** Whether the member runs with --hold-upgrade. */
+  readonly holdsUpgrade?: boolean;
   /** The member's port for RESP clients; absent until the member has reported it. */
   readonly clientPort?: number;
   /** The same for TLS clients; 0 if the member accepts none. */

@@ -6,6 +6,7 @@ import { CERTIFICATE_NOTICE_MS } from "../../sockets/certificates.ts";
 import { maxOf } from "../../base/arrays.ts";
 import type { ClusterStatus, MemberView, Problem } from "../../commands/server/cluster_view.ts";
 import type { SlowCause } from "../../server/cluster/loop_time.ts";
+import { STATE_VERSION_PREVIOUS } from "../../state_versions.ts";
 import type { NodeFacts } from "./report.ts";
 import type { LostWrites } from "../../storage/metadata/lost_writes.ts";
 
@@ -49,6 +50,7 @@ export const SEVERITIES = {
   address_unreachable: "warning",
   two_voters: "warning",
   upgrade_incomplete: "warning",
+  upgrade_held: "warning",
   upgrade_required: "warning",
   repeated_damage: "warning",
   writes_possibly_lost: "warning",
@@ -362,12 +364,24 @@ function* versions(facts: HealthFacts): Problems {
     );
   }
   const newest = maxOf(members.map(({ knows = 0 }) => knows));
-  const holding = members.filter(({ knows = 0 }) => knows <= version);
-  if (newest <= version || holding.length === 0) return;
+  if (newest <= version) return;
+  const old = members.filter(({ knows = 0 }) => knows <= version);
+  const holding = members.filter(({ holdsUpgrade }) => holdsUpgrade);
+  const back = version === STATE_VERSION_PREVIOUS
+    ? " To go back, start the previous release on each node's data directory."
+    : "";
+  if (holding.length > 0) {
+    yield problem(
+      "upgrade_held",
+      `the data stay at version ${version}, because of --hold-upgrade on ${listOf(holding)}`,
+      `To finish the upgrade for good, restart without that flag.${back}`,
+    );
+  }
+  if (old.length === 0) return;
   yield problem(
     "upgrade_incomplete",
-    `the data stay at version ${version} until a newer release runs on ${listOf(holding)}`,
-    "Upgrade the remaining nodes, one at a time.",
+    `the data stay at version ${version} until a newer release runs on ${listOf(old)}`,
+    `Upgrade the remaining nodes, one at a time.${back}`,
   );
 }
 

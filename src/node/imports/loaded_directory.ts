@@ -41,6 +41,7 @@ export class LoadedDirectory implements LoadingTarget {
 
   /** Starts the log after the index of the complete state.db, which is synced meanwhile. */
   async take(state: LoadedState): Promise<void> {
+    this.#directory.mark(state.version);
     const file = this.disk.open(this.statePath, "r+");
     const synced = this.disk.syncInBackground(file).finally(() => this.disk.close(file));
     const begun = this.#beginLog(state);

@@ -15,6 +15,7 @@ export interface PeerAdmissionOptions {
   readonly shardLinks: Pick<PeerShardLinks, "isServing">;
   /** The newest state machine version that this node supports. */
   readonly stateVersion: number;
+  readonly holdsUpgrade?: boolean;
   /** Where other nodes reach this one. */
   readonly address: () => string;
   /** The Raft group, once it runs. */
@@ -40,7 +41,8 @@ export class PeerAdmission {
   /** The identity that this node sends in a handshake. */
   identity(): PeerIdentity {
     const { identity } = this.#options.storage.log;
-    const here = { address: this.#options.address(), knows: this.#options.stateVersion };
+    const { address, stateVersion, holdsUpgrade } = this.#options;
+    const here = { address: address(), knows: stateVersion, ...holdsUpgrade && { holdsUpgrade } };
     if (identity === undefined) {
       return { clusterId: "", nodeId: 0, incarnation: 0, runs: [], term: 0, lastIndex: 0, ...here };
     }

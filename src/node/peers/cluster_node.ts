@@ -200,6 +200,7 @@ export class ClusterNode {
       memory: this.#memory,
       shardLinks: this.shardLinks,
       stateVersion: options.stateVersion ?? STATE_VERSION_NEWEST,
+      holdsUpgrade: options.config.holdUpgrade,
       address,
       group,
       guard,

@@ -183,6 +183,7 @@ function copyState(
       );
     }
     ops.goBack();
+    directory.mark(ops.applied.version);
     return losses;
   } finally {
     target.close();

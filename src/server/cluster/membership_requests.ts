@@ -144,6 +144,7 @@ export class Cluster implements ClusterView {
         clientTlsPort: group.clientPorts.get(id)?.tlsPort,
         announcement: group.clientPorts.get(id)?.announcement,
         knows: group.versions.knownBy(id),
+        ...group.versions.isHeldBy(id) && { holdsUpgrade: true },
         isDiskFull: id === identity.nodeId ? group.disk.isFull : group.disk.isShort(id),
       };
     });

@@ -53,19 +53,21 @@ export interface StateVersionsOptions {
   readonly logger: Logger;
   /** The newest version that this node supports; by default, its release's. */
   readonly stateVersion?: number;
+  readonly holdsUpgrade?: boolean;
 }
 
 /**
  * Manages the state machine version, which defines what logged commands do. Nodes exchange the
  * newest version that they support when they connect. The leader raises the log's version to the
  * newest one that all members support, including learners. A disconnected member delays this.
+ * A member with --hold-upgrade accepts only the version before its newest.
  */
 export class StateVersions {
   /** The newest version that this node supports. */
   readonly newest: number;
   readonly #options: StateVersionsOptions;
-  /** The newest version that each connected peer supports. */
-  readonly #known = new Map<NodeId, number>();
+  /** The newest version that each connected peer supports, and whether it has --hold-upgrade. */
+  readonly #peers = new Map<NodeId, { knows: number; holdsUpgrade?: boolean }>();
   #isLeader = false;
   /** The version that this leader has proposed, applied or not. */
   #raisedTo = 0;
@@ -93,21 +95,27 @@ export class StateVersions {
 
   /** Like `upcoming`, but includes an upgrade that this leader is about to propose. */
   get attainable(): number {
-    return this.#isLeader ? Math.max(this.upcoming, this.#knownByAll()) : this.current;
+    return this.#isLeader ? Math.max(this.upcoming, this.#acceptedByAll()) : this.current;
   }
 
   /** The newest version that a member supports; undefined while it is not connected. */
   knownBy(node: NodeId): number | undefined {
-    return node === this.#options.identity.nodeId ? this.newest : this.#known.get(node);
+    return node === this.#options.identity.nodeId ? this.newest : this.#peers.get(node)?.knows;
   }
 
-  connected(node: NodeId, knows: number): void {
-    this.#known.set(node, knows);
+  /** Whether a connected member has --hold-upgrade. */
+  isHeldBy(node: NodeId): boolean {
+    const member = node === this.#options.identity.nodeId ? this.#options : this.#peers.get(node);
+    return member?.holdsUpgrade === true;
+  }
+
+  connected(node: NodeId, knows: number, holdsUpgrade?: boolean): void {
+    this.#peers.set(node, { knows, holdsUpgrade });
     this.#hasWaited = false;
   }
 
   disconnected(node: NodeId): void {
-    this.#known.delete(node);
+    this.#peers.delete(node);
   }
 
   /** This node's role has changed. */
@@ -121,7 +129,7 @@ export class StateVersions {
     if (!this.#isLeader || this.#raisedTo >= this.newest || this.current >= this.newest) {
       return true;
     }
-    const version = this.#knownByAll();
+    const version = this.#acceptedByAll();
     if (version <= Math.max(this.current, this.#raisedTo)) return true;
     if (!this.#options.writes.proposeOwn(raiseWords(version), SINCE.versionedLog)) return false;
     this.#raisedTo = version;
@@ -135,10 +143,12 @@ export class StateVersions {
     if (this.current >= STATE_VERSION_NEWEST) return undefined;
     const needed = command.needsVersion(argv);
     // In a cluster of one, the first entry raises the version, before any command.
-    if (needed <= this.current || (this.#isAlone && needed <= this.newest)) return undefined;
+    if (needed <= this.current || (this.#isAlone && needed <= this.#acceptedByAll())) {
+      return undefined;
+    }
     // Without a leader, do not blame an earlier release unless a connected member runs one.
     const hasLeader = this.#options.raft.status().leader !== 0;
-    return hasLeader || needed > this.#knownByConnected() ? tooEarly(needed) : NOT_DONE;
+    return hasLeader || needed > this.#acceptedByConnected() ? tooEarly(needed) : NOT_DONE;
   }
 
   /**
@@ -148,7 +158,7 @@ export class StateVersions {
   holdsBack(command: RunnableCommand, argv: readonly Bytes[], resume: () => void): boolean {
     if (this.#hasWaited || command.path === "local") return false;
     const version = command.needsVersion!(argv);
-    if (version > this.#knownByConnected()) return false;
+    if (version > this.#acceptedByConnected()) return false;
     const resolve = (refusal: ErrorReply | undefined) => {
       this.#hasWaited = refusal !== undefined;
       resume();
@@ -181,7 +191,7 @@ export class StateVersions {
   /** Resumes the requests whose version has been reached, or that have waited for too long. */
   tick(nowMs: number): void {
     if (this.#waiting.length === 0) return;
-    const known = this.#knownByConnected();
+    const known = this.#acceptedByConnected();
     // A resumed client may add its next request meanwhile.
     const waiting = this.#waiting.splice(0).filter((request) => {
       const { version, resolve } = request;
@@ -195,10 +205,16 @@ export class StateVersions {
     this.#waiting = waiting.concat(this.#waiting);
   }
 
-  /** The newest version that all connected members support. */
-  #knownByConnected(): number {
+  /** The newest version to which a member lets the log rise; undefined while it is not connected. */
+  #acceptedBy(node: NodeId): number | undefined {
+    const knows = this.knownBy(node);
+    return this.isHeldBy(node) ? knows! - 1 : knows;
+  }
+
+  /** The newest version that all connected members accept. */
+  #acceptedByConnected(): number {
     const members = memberIds(this.#options.raft.status().configuration);
-    return minOf(members.map((id) => this.knownBy(id) ?? Infinity), this.newest);
+    return minOf(members.map((id) => this.#acceptedBy(id) ?? Infinity), this.newest);
   }
 
   get #isAlone(): boolean {
@@ -206,11 +222,11 @@ export class StateVersions {
     return members.length === 1 && members[0] === this.#options.identity.nodeId;
   }
 
-  /** The newest version that all members support; 0 while a member is not connected. */
-  #knownByAll(): number {
+  /** The newest version that all members accept; 0 while a member is not connected. */
+  #acceptedByAll(): number {
     const members = memberIds(this.#options.raft.status().configuration);
     assert(members.length > 0, "a leader is a member, or was one");
-    return minOf(members.map((id) => this.knownBy(id) ?? 0));
+    return minOf(members.map((id) => this.#acceptedBy(id) ?? 0));
   }
 }
 

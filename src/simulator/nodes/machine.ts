@@ -118,6 +118,7 @@ export class MemoryMachine implements Machine, DiskFaults {
         logPath: join(path, "log.db"),
         statePath: join(path, "state.db"),
         snapshotsPath: join(path, "snapshots"),
+        mark: () => {},
         sync: () => this.disk.syncDirectory(path),
         close: () => {},
       }),

@@ -39,6 +39,8 @@ export interface SqlRedisOperationsOptions extends WorkLimits, Partial<FlushLimi
   readonly sideTables?: readonly SideTable[];
   /** Decides which keys are visible. Its settings must be among `sideTables`. */
   readonly shards?: ShardTable;
+  /** Called when an entry has raised the state machine version, before it can be flushed. */
+  readonly onVersion?: (version: number) => void;
   /** Records each change of a key or database. */
   readonly changes?: ChangeRecorder;
 }

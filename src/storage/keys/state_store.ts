@@ -135,6 +135,7 @@ export class StateStore {
 
   setApplied(state: Readonly<AppliedState>): void {
     this.indexes.observer?.endEntry();
+    if (state.version > this.applied.version) this.#options.onVersion?.(state.version);
     this.state.setApplied(state);
   }
 

@@ -141,6 +141,7 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["damage without a good copy", third({ own: { damage: "a", repairs: 1 } }), "data_damaged@3"],
   ["a second repair", third({ own: { repairs: 2 } }), "repeated_damage@3"],
   ["one node is upgraded", third({ knows: 5 }), "upgrade_incomplete"],
+  ["a hold", factsOf(THREE.map(() => ({ knows: 5, holdsUpgrade: true }))), "upgrade_held"],
   [
     "a node of an earlier release needs a snapshot",
     factsOf([{ knows: 6, own: { outdatedPeers: [3] } }, {}, {}]),
