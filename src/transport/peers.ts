@@ -19,6 +19,7 @@ import {
   SPEAKS_TLS,
   WRONG_SECRET,
 } from "./peer_connection.ts";
+import { WrongSecrets } from "./wrong_secrets.ts";
 
 export interface PeersOptions {
   readonly clock: Clock;
@@ -109,6 +110,7 @@ interface Member {
 export class Peers {
   readonly #options: PeersOptions;
   readonly #repeated: RepeatedLines;
+  readonly #wrongSecrets: WrongSecrets;
   readonly #members = new Map<number, Member>();
   readonly #handlers = new Map<PeerConnection, FrameHandler>();
   readonly #connections = new Set<PeerConnection>();
@@ -119,6 +121,7 @@ export class Peers {
 
   constructor(options: PeersOptions) {
     this.#options = options;
+    this.#wrongSecrets = new WrongSecrets(options.clock);
     this.#repeated = new RepeatedLines(options.logger, options.clock);
   }
 
@@ -251,6 +254,7 @@ export class Peers {
   stop(): void {
     this.#stopped = true;
     this.#ping?.cancel();
+    this.#wrongSecrets.stop();
     this.#listener?.close();
     const members = [...this.#members.values()];
     this.#members.clear();
@@ -376,7 +380,10 @@ export class Peers {
       accepts: (remote, purpose) => secrets.accepted(remote, purpose),
       payloadBytesMax,
       isTlsRequired: net.tls === "required",
-      refuse: (remote, purpose) => this.#refuse(remote, purpose),
+      refuse: (remote, purpose) => {
+        this.#wrongSecrets.proven(remote);
+        return this.#refuse(remote, purpose);
+      },
       established: (connection) => this.#established(connection),
       frame: (connection, frame) => this.#frame(connection, frame),
       closed: (connection, reason) => this.#closed(connection, reason),
@@ -521,7 +528,9 @@ export class Peers {
       this.#options.disconnected(nodeId);
       this.#planDial(member, DIAL_RETRY_MS_MIN);
     } else if (!connection.dialed && reason !== "") {
-      this.#reportRefused(connection.remoteAddress, nodeId, reason);
+      const report = () => this.#reportRefused(connection.remoteAddress, nodeId, reason);
+      if (reason === WRONG_SECRET) this.#wrongSecrets.refused(connection.remote, report);
+      else report();
     }
   }
 

@@ -339,7 +339,18 @@ test("the proof covers what the dialer claims", async () => {
   const proof = proofOf({ ...hello, nodeId: 3 }, challenge);
   peer.send(FRAME.proof, { proof });
   await until(() => peer.isClosed, "the end");
-  expect(one.log).toContain("does not know the cluster's secret");
+  await until(() => one.log.includes("does not know the cluster's secret"), "a refusal");
+});
+
+test("a peer is reported only if all of its secrets are wrong", async () => {
+  const [one, two, three] = [await start(1), await start(2, "old,secret"), await start(3, "a,b")];
+  one.peers.setMembers(new Map([[2, "127.0.0.1:1"], [3, "127.0.0.1:2"]]));
+  two.meet(one);
+  await until(() => areConnected(one, two), "a connection");
+  three.meet(one);
+  await until(() => /peer refused.*"node":3.*secret/.test(one.log), "a refusal");
+  expect(three.log).toContain("the peer refused this node");
+  expect(one.log + two.log).not.toMatch(/refused.*"node":2|refused this node/);
 });
 
 test("bytes that are no handshake end the connection and nothing else", async () => {

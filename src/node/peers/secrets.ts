@@ -110,10 +110,10 @@ export class PeerSecrets {
       ...moreHashes,
     ];
     const implied = [
-      ...isOpen ? [NO_SECRET] : [],
+      // This comes first, because a node of 0.9.0 logs a warning for each wrong secret.
+      ...isOpen || mayBeOld ? [NO_SECRET] : [],
       ...this.#keys,
       ...hashes.map((hash) => `password ${hash}`),
-      ...mayBeOld ? [NO_SECRET] : [],
     ];
     return [...new Set(config.clusterSecrets.flatMap((each) => each || implied))];
   }

@@ -4,13 +4,13 @@ import type { ServeConfig } from "../../../src/server/config.ts";
 import { SYSTEM_DISK } from "../../../src/storage/disk.ts";
 import { scratchDirectory } from "../../system/harness.ts";
 
-function offered(settings: object): readonly string[] {
+function offered(settings: object, mayBeOld = false): readonly string[] {
   const config = { clusterSecrets: [""], password: "", token: "", port: 6379, ...settings };
   return new PeerSecrets({
     config: config as unknown as ServeConfig,
     disk: SYSTEM_DISK,
     directory: scratchDirectory(),
-    mayBeOld: () => false,
+    mayBeOld: () => mayBeOld,
   }).offered();
 }
 
@@ -29,4 +29,8 @@ test("a cluster secret replaces the password, which an empty old secret still ad
   const password = { password: "p", token: "p" };
   expect(offered({ ...password, clusterSecrets: ["s"] })).toEqual(["s"]);
   expect(offered({ ...password, clusterSecrets: ["s", ""] })).toEqual(["s", ...offered(password)]);
+});
+
+test("a peer that may run 0.9.0 is offered the secret of that release first", () => {
+  expect(offered({ password: "p" }, true)).toEqual(["", ...offered({ password: "p" })]);
 });

@@ -41,8 +41,11 @@ test("a node joins only with a credential that gives clients full access", async
     const first = await started(...own);
     expect(await read(first, ...login)).toBeNull();
     await first.command("SET", "k", "v");
+    const second = await started("--join", first.address, ...own);
+    expect(await read(second, ...login)).toBe("v");
     await expectRefused(first, ...wrong);
-    expect(await read(await started("--join", first.address, ...own), ...login)).toBe("v");
+    // Only the stranger is reported, although the second node tries several secrets too.
+    expect((first.output + second.output).match(/peer refused.*secret/g)).toHaveLength(1);
   }));
 }, 60_000);
 
