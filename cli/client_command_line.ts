@@ -11,11 +11,11 @@ import { parseTokens } from "./parse_tokens.ts";
 import { clientHost } from "./peer_address.ts";
 import type { SERVE_FLAGS } from "./serve/flags.ts";
 
-type NodeSettings = Settings<typeof SERVE_FLAGS>;
+type NodeSettings = Settings<typeof SERVE_FLAGS> & { readonly unixsocket?: string };
 type GivenFlags = ReadonlyMap<string, string | undefined>;
 
 /** The variables that say how to connect to a node. */
-const LISTENER_VARIABLE = /^BALSA_(HOST|PORT|TLS_.*)$/;
+const LISTENER_VARIABLE = /^BALSA_(HOST|PORT|UNIXSOCKET|TLS_.*)$/;
 
 /**
  * Like `parseCommandLine`, for a command that connects to a node. The defaults come from the node's
@@ -33,14 +33,19 @@ export async function parseClientCommandLine<const T extends FlagTable>(
   const node = await nodeSettings(given.get("config"), environment);
   const defaults: Record<string, unknown> = {
     host: node.host,
-    port: node.port || undefined,
+    // Port 0 stays, so that `serverAddress` refuses it instead of using the default port.
+    port: node.port,
+    socket: usesSocket(node, given) ? node.unixsocket : undefined,
     password: node.password,
     "backup-key-file": node["backup-key-file"],
+    "backup-endpoint": node["backup-endpoint"],
+    "backup-region": node["backup-region"],
+    "backup-url-style": node["backup-url-style"],
     // In `balsa restore`, --key is a pattern.
     ...usesTlsPort(node, given) && tlsDefaults(node, "cert-key" in table ? "cert-key" : "key"),
   };
   // `balsa check` takes a list of addresses.
-  if (defaults.port) defaults.addr = [hostPort(clientHost(node.host), Number(defaults.port))];
+  defaults.addr = defaults.port ? [hostPort(clientHost(node.host), Number(defaults.port))] : [];
   const flags = Object.entries(table)
     .map(([name, flag]) => [name, { ...flag, default: defaults[name] ?? flag.default }]);
   return parseCommandLine(Object.fromEntries(flags) as T, { ...sources, environment: others });
@@ -60,6 +65,11 @@ async function nodeSettings(
     readFile: (path) => readFileSync(path),
   });
   return { ...settings, host: boundAddresses(settings.host).main };
+}
+
+function usesSocket(node: NodeSettings, given: GivenFlags): boolean {
+  const namesServer = ["host", "port", "uri", "addr"].some((name) => given.has(name));
+  return node.port === 0 && !node["tls-port"] && Boolean(node.unixsocket) && !namesServer;
 }
 
 function usesTlsPort(node: NodeSettings, given: GivenFlags): boolean {

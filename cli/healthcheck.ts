@@ -12,7 +12,7 @@ import { HTTP_PORT_DEFAULT, SERVE_FLAGS } from "./serve/flags.ts";
 import { recordedVolume } from "./serve/image_volume.ts";
 import { type Listeners, recordedListeners } from "./serve/listeners_file.ts";
 import { isLoading, isRunning } from "./serve/loading.ts";
-import { PARAMETER_FLAGS } from "./serve/parameter_flags.ts";
+import { givenParameters, PARAMETER_FLAGS } from "./serve/parameter_flags.ts";
 import { wasRemoved } from "./serve/removal.ts";
 import { dataDirectoryIn, importDirectoryIn } from "./serve/volume.ts";
 import { UsageError } from "./usage_error.ts";
@@ -122,6 +122,7 @@ function findNode(args: readonly string[]): { data: string; listeners: Listeners
   const listeners = recordedListeners(dataDirectoryIn(settings.data)) ?? {
     host: settings.host,
     port: settings.port || undefined,
+    socket: givenParameters(settings).unixsocket || undefined,
     httpPort: httpPort === "auto" ? undefined : httpPort || undefined,
     tlsPort: settings["tls-port"] || undefined,
     httpsPort: settings["https-port"] || undefined,

@@ -1,12 +1,12 @@
 import process from "node:process";
 import { messageOf } from "../src/base/errors.ts";
 import type { ClusterStatus } from "../src/commands/server/cluster_view.ts";
-import { hostPort } from "../src/runtime/listen_error.ts";
 import { STATUS_FLAGS } from "./admin/flags.ts";
-import { AnswerError, ClusterClient, type NodeAddress } from "./admin/cluster_client.ts";
+import { AnswerError, ClusterClient, nodeAddress } from "./admin/cluster_client.ts";
 import { flagHelp } from "./flags.ts";
 import { clientHost, parseAddress } from "./peer_address.ts";
 import { ConnectionError } from "./client/resp_client.ts";
+import { listenerName, type ServerAddress } from "./client/server_address.ts";
 import { reportOf, reportText } from "./admin/status_report.ts";
 import { UsageError } from "./usage_error.ts";
 import type { ShardStatus } from "../src/commands/shards_view.ts";
@@ -33,19 +33,22 @@ export async function status(args: readonly string[]): Promise<number> {
     console.log(statusHelp());
     return 0;
   }
+  const node = nodeAddress(settings);
   const others = positionals.map((text) => {
     const address = parseAddress(text);
-    if (address !== undefined) return { ...settings, ...address };
+    if (address !== undefined) {
+      return { ...node, host: clientHost(address.host), port: address.port, socket: undefined };
+    }
     throw new UsageError(`${JSON.stringify(text)} is not a HOST:PORT of a node`);
   });
   try {
-    const asked = await ask(settings);
-    const all = await ShardAdmin.ifSharded(settings, (admin) => admin.status());
+    const asked = await ask(node);
+    const all = await ShardAdmin.ifSharded(node, (admin) => admin.status());
     const shards = all?.shards ?? [];
-    const own = reportOf([asked, ...await askOthers(settings, asked, others, shards)]);
+    const own = reportOf([asked, ...await askOthers(node, asked, others, shards)]);
     const sharded = all && shardedReport(own, all);
     const report = sharded ?? own;
-    const askedAt = hostPort(clientHost(settings.host), settings.port);
+    const askedAt = listenerName(node);
     if (settings.json) console.log(JSON.stringify(report, null, 2));
     else console.log(sharded ? shardedText(sharded, askedAt) : reportText(own, askedAt));
     const lacksLeader = own.leader === 0 || shards.some(({ status }) => !status?.leader);
@@ -74,7 +77,7 @@ export function statusHelp(): string {
   ].join("\n");
 }
 
-async function ask(address: NodeAddress): Promise<ClusterStatus> {
+async function ask(address: ServerAddress): Promise<ClusterStatus> {
   const client = await ClusterClient.connect(address);
   try {
     return await client.status();
@@ -85,9 +88,9 @@ async function ask(address: NodeAddress): Promise<ClusterStatus> {
 
 /** Returns the status of other nodes of the same cluster. Nodes that do not answer are left out. */
 async function askOthers(
-  settings: NodeAddress,
+  settings: ServerAddress,
   asked: ClusterStatus,
-  named: readonly NodeAddress[],
+  named: readonly ServerAddress[],
   shards: readonly ShardStatus[],
 ): Promise<ClusterStatus[]> {
   // The password is only sent to nodes that the user has named.
@@ -113,11 +116,13 @@ async function askOthers(
 }
 
 /** The addresses of the other members, from their reported ports or else the default offset. */
-function guess(settings: NodeAddress, { members, nodeId }: ClusterStatus): NodeAddress[] {
+function guess(settings: ServerAddress, { members, nodeId }: ClusterStatus): ServerAddress[] {
   return members.flatMap(({ id, address, clientPort, clientTlsPort }) => {
     const peer = parseAddress(address);
     if (peer === undefined || id === nodeId) return [];
-    const port = (settings.tls ? clientTlsPort : clientPort) || peer.port - PEER_PORT_OFFSET;
-    return port > 0 ? [{ ...settings, host: peer.host, port, password: undefined }] : [];
+    // Beside a socket, the RESP ports may be off, and another server may have the usual one.
+    const usual = settings.socket === undefined ? peer.port - PEER_PORT_OFFSET : 0;
+    const port = (settings.tls ? clientTlsPort : clientPort) || usual;
+    return port > 0 ? [{ ...settings, host: peer.host, port, socket: undefined }] : [];
   });
 }

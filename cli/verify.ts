@@ -3,7 +3,7 @@ import { setTimeout } from "node:timers/promises";
 import { minOf } from "../src/base/arrays.ts";
 import type { Verification } from "../src/commands/server/verification.ts";
 import type { ServeConfig } from "../src/server/config.ts";
-import { AnswerError, ClusterClient, type NodeAddress } from "./admin/cluster_client.ts";
+import { AnswerError, ClusterClient, nodeAddress } from "./admin/cluster_client.ts";
 import { VERIFY_FLAGS } from "./admin/flags.ts";
 import { ConnectionError } from "./client/resp_client.ts";
 import { Progress } from "./data/progress.ts";
@@ -12,7 +12,7 @@ import { dataDirectoryIn } from "./serve/volume.ts";
 import { keepOwner } from "./keep_owner.ts";
 import { UsageError } from "./usage_error.ts";
 import { withSqlite } from "./with_sqlite.ts";
-import type { PeerAddress } from "./peer_address.ts";
+import type { Listener, ServerAddress } from "./client/server_address.ts";
 import { ShardAdmin } from "./shards/shard_admin.ts";
 import { type Verified, verifyShards } from "./shards/verify_shards.ts";
 import { parseClientCommandLine } from "./client_command_line.ts";
@@ -44,11 +44,12 @@ export async function verify(args: readonly string[]): Promise<number> {
     const run = (driver: ServeConfig["sqliteDriver"]) => verifyFiles(data, driver, json);
     return await withSqlite(settings["sqlite-driver"], ["verify", ...args], run, "cannot verify");
   }
+  const node = nodeAddress(settings);
   try {
-    const verifyAt = ({ host, port }: PeerAddress) =>
-      verifyCluster({ ...settings, host: host || settings.host, port }).then(describe);
-    const { fields, lines } = await ShardAdmin.ifSharded(settings, (admin) =>
-      verifyShards(admin, verifyAt)) ?? await verifyAt(settings);
+    const verifyAt = ({ host, port, socket }: Listener) =>
+      verifyCluster({ ...node, host: host || node.host, port, socket }).then(describe);
+    const { fields, lines } = await ShardAdmin.ifSharded(node, (admin) =>
+      verifyShards(admin, verifyAt)) ?? await verifyAt(node);
     const ok = fields.result === "ok";
     console.log(json ? JSON.stringify({ ok, ...fields }) : lines.join("\n"));
     return ok ? 0 : 1;
@@ -73,7 +74,7 @@ function isOfNode(error: unknown): error is Error {
   return error instanceof ConnectionError || error instanceof AnswerError;
 }
 
-async function verifyCluster(address: NodeAddress): Promise<Verification> {
+async function verifyCluster(address: ServerAddress): Promise<Verification> {
   const progress = new Progress({ isLogged: true });
   let client: ClusterClient | undefined = await ClusterClient.connect(address);
   try {

@@ -4,7 +4,7 @@ import { utf8Encode } from "../../src/base/bytes.ts";
 import type { ClusterStatus, MemberView } from "../../src/commands/server/cluster_view.ts";
 import { TWO_VOTERS } from "../../src/node/health/problems.ts";
 import { ADMIN_FLAGS, REMOVE_FLAGS } from "./flags.ts";
-import { AnswerError, ClusterClient } from "./cluster_client.ts";
+import { AnswerError, ClusterClient, nodeAddress } from "./cluster_client.ts";
 import { flagHelp } from "../flags.ts";
 import { parseAddress } from "../peer_address.ts";
 import { ConnectionError } from "../client/resp_client.ts";
@@ -116,7 +116,7 @@ export async function admin(name: TaskName, args: readonly string[]): Promise<nu
   }
   let client: ClusterClient | undefined;
   try {
-    client = await ClusterClient.connect(settings);
+    client = await ClusterClient.connect(nodeAddress(settings));
     const force = "force" in settings && settings.force === true;
     const { fields, lines } = await task.run(client, positionals, force);
     if (settings.json) console.log(JSON.stringify({ ok: true, ...fields }));

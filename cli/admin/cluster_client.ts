@@ -8,11 +8,13 @@ import type {
 } from "../../src/commands/server/cluster_view.ts";
 import type { Verification, VerifiedMember } from "../../src/commands/server/verification.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
-import type { ADMIN_FLAGS } from "./flags.ts";
-import type { Settings } from "../flags.ts";
-import { tlsOptions, type TlsSettings } from "../client/tls_flags.ts";
-import { clientHost } from "../peer_address.ts";
-import { RespClient } from "../client/resp_client.ts";
+import type { RespClient } from "../client/resp_client.ts";
+import {
+  openClient,
+  type ServerAddress,
+  serverAddress,
+  type ServerSettings,
+} from "../client/server_address.ts";
 import { type Fields, fieldsOf } from "../client/reply_fields.ts";
 import { NOT_STARTED } from "../../src/server/errors.ts";
 
@@ -23,10 +25,10 @@ export class AnswerError extends Error {
   override name = "AnswerError";
 }
 
-/** The address of a node and the credentials for it. */
-export type NodeAddress =
-  & Pick<Settings<typeof ADMIN_FLAGS>, "host" | "port" | "password" | "user">
-  & Partial<TlsSettings>;
+/** Like `serverAddress`, but ignores the password variables of Redis. Throws UsageError. */
+export function nodeAddress(settings: ServerSettings): ServerAddress {
+  return serverAddress({ ...settings, password: settings.password ?? "" });
+}
 
 /** A RESP connection to one node of a cluster. */
 export class ClusterClient {
@@ -37,14 +39,11 @@ export class ClusterClient {
   }
 
   /** Throws ConnectionError or AnswerError. */
-  static async connect(address: NodeAddress): Promise<ClusterClient> {
-    const { host, port, password, user } = address;
-    // A server's BALSA_HOST may be a wildcard address, which means this machine here.
-    const client = new ClusterClient(
-      await RespClient.connect(clientHost(host), port, tlsOptions(address)),
-    );
+  static async connect(address: ServerAddress): Promise<ClusterClient> {
+    const { password, user } = address;
+    const client = new ClusterClient(await openClient(address));
     try {
-      if (password) await client.call("AUTH", ...[user ?? [], password].flat().map(utf8Encode));
+      if (password) await client.call("AUTH", ...[user || [], password].flat().map(utf8Encode));
       return client;
     } catch (error) {
       client.close();

@@ -1,4 +1,5 @@
 import { CLI_FLAGS } from "../client/flags.ts";
+import { SERVER_FLAGS } from "../data/flags.ts";
 import type { FlagTable } from "../flag.ts";
 import { TLS_FLAGS } from "../client/tls_flags.ts";
 import { SQLITE_DRIVER_FLAG } from "../sqlite_driver_flag.ts";
@@ -8,8 +9,10 @@ import * as kinds from "../value_kinds.ts";
 export const ADMIN_FLAGS = {
   host: { ...CLI_FLAGS.host, help: "address of any node" },
   port: CLI_FLAGS.port,
+  socket: CLI_FLAGS.socket,
   password: CLI_FLAGS.password,
   user: CLI_FLAGS.user,
+  uri: SERVER_FLAGS.uri,
   config: CLI_FLAGS.config,
   ...TLS_FLAGS,
   json: {

@@ -2,7 +2,8 @@ import process from "node:process";
 import { messageOf } from "../../src/base/errors.ts";
 import type { ListedChain } from "../../src/node/backups/overview.ts";
 import type { ShardSet } from "../../src/node/backups/shard_sets.ts";
-import { flagHelp, parseCommandLine } from "../flags.ts";
+import { parseClientCommandLine } from "../client_command_line.ts";
+import { flagHelp } from "../flags.ts";
 import { formatTable } from "../format_table.ts";
 import { UsageError } from "../usage_error.ts";
 import { BACKUPS_FLAGS } from "./flags.ts";
@@ -11,7 +12,7 @@ import { sourceOf } from "./source.ts";
 
 /** `balsa backups FROM`. Returns the exit code: 1 if there is none, or a shard has none. */
 export async function backups(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(BACKUPS_FLAGS, {
+  const { settings, positionals, help } = await parseClientCommandLine(BACKUPS_FLAGS, {
     args,
     environment: process.env,
     mixed: true,

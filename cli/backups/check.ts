@@ -7,7 +7,8 @@ import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
 import type { BackupLocation } from "../../src/server/config.ts";
 import { Progress } from "../data/progress.ts";
 import { keyCount, tenantCount } from "../data/tally.ts";
-import { flagHelp, parseCommandLine } from "../flags.ts";
+import { parseClientCommandLine } from "../client_command_line.ts";
+import { flagHelp } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { CHECK_FLAGS } from "./flags.ts";
 import { sizeText, timeText } from "./format.ts";
@@ -17,7 +18,7 @@ import { messageOf } from "../../src/base/errors.ts";
 
 /** `balsa backup-check FROM`. Returns the exit code: 1 if it cannot be restored. */
 export async function checkBackup(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(CHECK_FLAGS, {
+  const { settings, positionals, help } = await parseClientCommandLine(CHECK_FLAGS, {
     args,
     environment: process.env,
     mixed: true,

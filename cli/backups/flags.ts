@@ -20,6 +20,7 @@ export const LOCATION_FLAGS = {
   "backup-endpoint": SERVE_FLAGS["backup-endpoint"],
   "backup-region": SERVE_FLAGS["backup-region"],
   "backup-url-style": SERVE_FLAGS["backup-url-style"],
+  config: { ...SERVER_FLAGS.config, help: "take the --backup-… flags from a node's configuration" },
 } as const satisfies FlagTable;
 
 const CLUSTER = {

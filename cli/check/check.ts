@@ -4,11 +4,11 @@ import { type CheckResult, checkSummary } from "./report.ts";
 import { CheckClients } from "./clients.ts";
 import { callWithin, Connections, Endpoint } from "./endpoint.ts";
 import { CHECK_FLAGS } from "./flags.ts";
-import { AnswerError } from "../admin/cluster_client.ts";
+import { AnswerError, nodeAddress } from "../admin/cluster_client.ts";
 import { flagHelp, type Settings } from "../flags.ts";
 import { parseAddress } from "../peer_address.ts";
 import { ConnectionError } from "../client/resp_client.ts";
-import { tlsOptions } from "../client/tls_flags.ts";
+import { CLI_FLAGS } from "../client/flags.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 import { stopRequested } from "../serve/stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
@@ -33,7 +33,7 @@ export async function check(args: readonly string[]): Promise<number> {
     return 0;
   }
   if (positionals.length > 0) throw new UsageError(`check takes flags only: ${positionals[0]}`);
-  const endpoints = settings.addr.map((text) => endpointOf(text, settings));
+  const endpoints = endpointsOf(settings);
   const stop = stopRequested(["SIGHUP"]);
   let lists: boolean;
   try {
@@ -69,10 +69,14 @@ export function checkHelp(): string {
   ].join("\n");
 }
 
-function endpointOf(text: string, settings: Settings<typeof CHECK_FLAGS>): Endpoint {
-  const { host, port } = parseAddress(text)!;
-  const { password, user, durability } = settings;
-  return new Endpoint({ host, port, tls: tlsOptions(settings), password, user, durability });
+function endpointsOf(settings: Settings<typeof CHECK_FLAGS>): Endpoint[] {
+  const { addr, socket, uri, durability } = settings;
+  const addresses = addr.length > 0 && (socket ?? uri) === undefined
+    ? addr.map((text) => parseAddress(text)!)
+    : [{ host: CLI_FLAGS.host.default, port: 0 }];
+  return addresses.map((each) =>
+    new Endpoint({ ...nodeAddress({ ...settings, ...each }), durability })
+  );
 }
 
 function neverBegun(): never {

@@ -135,7 +135,7 @@ export class CheckClients {
   }
 
   #endpointAt({ host, port }: PeerAddress, { options }: Endpoint): Endpoint {
-    const named = new Endpoint({ ...options, host: host || options.host, port });
+    const named = new Endpoint({ ...options, host: host || options.host, port, socket: undefined });
     const known = this.#endpoints.find(({ name }) => name === named.name);
     if (known === undefined) this.#discovered.push(named);
     return known ?? named;

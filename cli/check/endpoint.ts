@@ -1,14 +1,10 @@
-import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
-import { hostPort } from "../../src/runtime/listen_error.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
-import { ConnectionError, RespClient } from "../client/resp_client.ts";
+import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { type Listener, listenerName, openClient } from "../client/server_address.ts";
 
-export interface EndpointOptions {
-  readonly host: string;
-  readonly port: number;
-  readonly tls?: TlsClientOptions;
+export interface EndpointOptions extends Listener {
   readonly password?: string;
   readonly user?: string;
   readonly durability?: string;
@@ -40,7 +36,7 @@ export class Endpoint {
   }
 
   get name(): string {
-    return hostPort(this.options.host, this.options.port);
+    return listenerName(this.options);
   }
 
   /** Whether a client should send a request to this address. */
@@ -92,14 +88,14 @@ export class Connections {
 }
 
 async function connect(options: EndpointOptions): Promise<RespClient> {
-  const { host, port, tls, password, user, durability } = options;
-  const client = await RespClient.connect(host, port, tls);
+  const { password, user, durability } = options;
+  const client = await openClient(options);
   const requests: string[][] = [];
-  if (password) requests.push(["AUTH", ...[user ?? [], password].flat().map(utf8Encode)]);
+  if (password) requests.push(["AUTH", ...[user || [], password].flat().map(utf8Encode)]);
   if (durability !== undefined) requests.push(["CLIENT", "DURABILITY", durability]);
   for (const words of requests) {
     const reply = await callWithin(client, words, SIGN_IN_TIMEOUT_MS);
-    if (reply === undefined) throw new ConnectionError(`No answer from ${hostPort(host, port)}`);
+    if (reply === undefined) throw new ConnectionError(`No answer from ${listenerName(options)}`);
     if (!(reply instanceof ErrorReply)) continue;
     client.close();
     throw new AnswerError(reply.text);

@@ -1,5 +1,6 @@
 import { CLI_FLAGS } from "../client/flags.ts";
 import { TLS_FLAGS } from "../client/tls_flags.ts";
+import { SERVER_FLAGS } from "../data/flags.ts";
 import type { FlagTable } from "../flag.ts";
 import * as kinds from "../value_kinds.ts";
 
@@ -44,6 +45,8 @@ export const CHECK_FLAGS = {
     defaultText: "that of the store",
     help: "durability level of the writes (Balsa only)",
   },
+  socket: { ...CLI_FLAGS.socket, help: "Unix socket, instead of --addr" },
+  uri: SERVER_FLAGS.uri,
   password: CLI_FLAGS.password,
   user: CLI_FLAGS.user,
   config: CLI_FLAGS.config,

@@ -133,7 +133,6 @@ function sessionOptions(settings: CliSettings): SessionOptions {
   return {
     ...address,
     ...(address.tls && settings.sni && { tls: { ...address.tls, servername: settings.sni } }),
-    socket: settings.socket,
     followsRedirects: settings["follow-redirects"],
     coversShards: true,
     db: address.db ?? settings.db,

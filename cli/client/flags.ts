@@ -23,13 +23,13 @@ export const CLI_FLAGS = {
   uri: {
     kind: kinds.text("URI"),
     short: "u",
-    help: "the server as redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DB]",
+    help: "the server as redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DB] or unix:///PATH",
     secret: true,
     notInEnvironment: true,
   },
   config: {
     kind: kinds.name("FILE"),
-    help: "take the port, password and TLS files from a node's configuration",
+    help: "take the port or socket, password and TLS files from a node's configuration",
     notInEnvironment: true,
   },
   ...TLS_FLAGS,

@@ -3,21 +3,29 @@ import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import type { Settings } from "../flags.ts";
-import type { CLI_FLAGS } from "./flags.ts";
+import { CLI_FLAGS } from "./flags.ts";
 import { ConnectionError, RespClient } from "./resp_client.ts";
 import { tlsOptions, type TlsSettings } from "./tls_flags.ts";
 import { clientHost, isLoopback } from "../peer_address.ts";
 import { redisPassword } from "../redis_environment.ts";
-import { parseServerUri } from "./server_uri.ts";
+import { parseServerUri, type ServerUri } from "./server_uri.ts";
+import { hostPort } from "../../src/runtime/listen_error.ts";
+import { UsageError } from "../usage_error.ts";
 
 type CliSettings = Settings<typeof CLI_FLAGS>;
 
-/** The address of a server, and the credentials for it. */
-export interface ServerAddress {
+/** Where a server accepts clients. */
+export interface Listener {
   readonly host: string;
   readonly port: number;
+  /** A Unix socket, used instead of host, port and TLS. */
+  readonly socket?: string;
   /** Absent without TLS. */
   readonly tls?: TlsClientOptions;
+}
+
+/** The address of a server, and the credentials for it. */
+export interface ServerAddress extends Listener {
   readonly password: string;
   /** "" = the default user. */
   readonly user: string;
@@ -25,18 +33,30 @@ export interface ServerAddress {
   readonly db: number | undefined;
 }
 
+/** The flags that name a server. */
+export type ServerSettings =
+  & Pick<CliSettings, "host" | "port">
+  & Partial<Pick<CliSettings, "socket" | "password" | "pass" | "user" | "uri"> & TlsSettings>;
+
 /** The server that flags and environment name. Throws UsageError. */
-export function serverAddress(
-  settings:
-    & Pick<CliSettings, "host" | "port" | "password" | "pass" | "user" | "uri">
-    & Partial<TlsSettings>,
-): ServerAddress {
-  const uri = settings.uri === undefined ? { isSecure: false } : parseServerUri(settings.uri);
+export function serverAddress(settings: ServerSettings): ServerAddress {
+  const uri: ServerUri = settings.uri === undefined
+    ? { isSecure: false }
+    : parseServerUri(settings.uri);
   const host = uri.host ?? settings.host;
+  const socket = settings.socket ?? uri.socket;
+  const port = uri.port ?? (settings.port || (uri.host ? CLI_FLAGS.port.default : 0));
+  if (port === 0 && socket === undefined) {
+    throw new UsageError(
+      "the node's settings have port 0, so its RESP port is off or unknown: " +
+        "name the node with --port, --socket or --uri, or give it a port, tls-port or unixsocket",
+    );
+  }
   return {
     // A server's BALSA_HOST may be a wildcard address, which means this machine here.
     host: clientHost(host),
-    port: uri.port ?? settings.port,
+    port,
+    socket,
     tls: tlsOptions(settings, settings.tls || uri.isSecure),
     password: uri.password ?? settings.pass ?? settings.password ?? passwordFor(clientHost(host)),
     user: uri.user ?? settings.user ?? "",
@@ -51,10 +71,22 @@ function passwordFor(host: string): string {
     (isLoopback(host) ? redisPassword(env)?.secret : undefined) ?? "";
 }
 
+/** The socket's path, or else HOST:PORT. */
+export function listenerName({ host, port, socket }: Listener): string {
+  return socket ?? hostPort(host, port);
+}
+
+/** Connects without a login. Throws ConnectionError. */
+export function openClient({ host, port, socket, tls }: Listener): Promise<RespClient> {
+  return socket === undefined
+    ? RespClient.connect(host, port, tls)
+    : RespClient.connectToSocket(socket);
+}
+
 /** Connects and logs in. Throws ConnectionError, also when the server refuses the password. */
 export async function connectTo(address: ServerAddress): Promise<RespClient> {
-  const { host, port, tls, user, password } = address;
-  const client = await RespClient.connect(host, port, tls);
+  const { user, password } = address;
+  const client = await openClient(address);
   const names = user === "" ? [] : [utf8Encode(user)];
   const reply = password === ""
     ? await client.call("PING")

@@ -4,6 +4,7 @@ import { UsageError } from "../usage_error.ts";
 export interface ServerUri {
   readonly host?: string;
   readonly port?: number;
+  readonly socket?: string;
   readonly user?: string;
   readonly password?: string;
   readonly db?: number;
@@ -13,20 +14,36 @@ export interface ServerUri {
 
 const URI =
   /^rediss?:\/\/(?:(?:([^:@/]*):)?([^@/]*)@)?(\[[^\]]+\]|[^:/?#]*)(?::(\d{1,5}))?(?:\/(\d*))?$/i;
+const SOCKET_URI = /^unix:\/\/(?:(?:([^:@/]*):)?([^@/]*)@)?(\/[^?#]+)(?:\?db=(\d+))?$/i;
+const FORMS =
+  "redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DB] or unix://[[USER:]PASSWORD@]/PATH[?db=DB]";
 
-/** Parses `redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DB]`. Throws UsageError. */
+/** Parses a URI in one of the `FORMS`. Throws UsageError. */
 export function parseServerUri(text: string): ServerUri {
-  const match = URI.exec(text);
-  if (match === null) {
-    throw new UsageError("--uri: must be redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DB]");
+  const local = SOCKET_URI.exec(text);
+  if (local !== null) {
+    const [, user, password, path, db] = local;
+    return { socket: decoded(path), isSecure: false, ...loginOf(user, password, db) };
   }
+  const match = URI.exec(text);
+  if (match === null) throw new UsageError(`--uri: must be ${FORMS}`);
   const [, user, password, host, port, db] = match;
   return {
     host: host === "" ? undefined : host.replace(/^\[|\]$/g, ""),
     port: port === undefined ? undefined : Number(port),
+    isSecure: /^rediss:/i.test(text),
+    ...loginOf(user, password, db),
+  };
+}
+
+function loginOf(
+  user?: string,
+  password?: string,
+  db?: string,
+): Pick<ServerUri, "user" | "password" | "db"> {
+  return {
     user: user === undefined ? undefined : decoded(user),
     password: password === undefined ? undefined : decoded(password),
-    isSecure: /^rediss:/i.test(text),
     db: db ? Number(db) : undefined,
   };
 }

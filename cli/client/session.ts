@@ -1,13 +1,12 @@
-import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
 import { isTenantPassword } from "../../src/commands/tenants/passwords.ts";
 import { ErrorReply, type Reply, Status } from "../../src/resp/reply.ts";
-import { hostPort } from "../../src/runtime/listen_error.ts";
 import { csvReply, jsonReply } from "./data_formats.ts";
 import { formatReply, rawReply } from "./format_reply.ts";
 import { missingDatabase, OUT_OF_RANGE } from "./missing_database.ts";
-import { ConnectionError, RespClient } from "./resp_client.ts";
+import { ConnectionError, type RespClient } from "./resp_client.ts";
+import { type Listener, listenerName, openClient } from "./server_address.ts";
 import { broadcast, coversOneShard, userChangeOf } from "./shards/broadcast.ts";
 import { readEachShard } from "./shards/each_shard.ts";
 import { ShardClients } from "./shards/shard_clients.ts";
@@ -18,17 +17,11 @@ const REDIRECTS_MAX = 16;
 /** The output format of replies: formatted for a terminal, or as raw bytes, CSV or JSON. */
 export type OutputFormat = "formatted" | "raw" | "csv" | "json";
 
-export interface SessionOptions {
-  readonly host: string;
-  readonly port: number;
-  /** A Unix socket, used instead of host and port. */
-  readonly socket?: string;
+export interface SessionOptions extends Listener {
   /** Whether to follow the redirections of a Redis Cluster. */
   readonly followsRedirects?: boolean;
   /** Whether changes of users and scans cover all shards. */
   readonly coversShards?: boolean;
-  /** Absent without TLS. */
-  readonly tls?: TlsClientOptions;
   readonly password: string;
   /** "": the default user. */
   readonly user: string;
@@ -69,7 +62,7 @@ export class CliSession {
   get promptText(): string {
     if (!this.#client?.open) return "not connected> ";
     const db = this.#db === 0 ? "" : `[${this.#db}]`;
-    const address = this.#options.socket ?? hostPort(this.#options.host, this.#options.port);
+    const address = listenerName(this.#options);
     return `${address}${db}${this.#inTransaction ? "(TX)" : ""}> `;
   }
 
@@ -85,11 +78,8 @@ export class CliSession {
   }
 
   async #open(isLogin = false, options = this.#options): Promise<RespClient> {
-    const { host, port, tls, password, user, socket, write, warn = write } = options;
-    const client =
-      await (socket === undefined
-        ? RespClient.connect(host, port, tls)
-        : RespClient.connectToSocket(socket));
+    const { password, user, write, warn = write } = options;
+    const client = await openClient(options);
     client.onMessage = (reply) => write(this.#format(reply, false));
     const greetings: Bytes[][] = [];
     if (password !== "") {

@@ -10,10 +10,14 @@ import * as kinds from "../value_kinds.ts";
 export const SERVER_FLAGS = {
   host: { ...CLI_FLAGS.host, help: "address of any node" },
   port: CLI_FLAGS.port,
+  socket: CLI_FLAGS.socket,
   password: CLI_FLAGS.password,
   pass: CLI_FLAGS.pass,
   user: CLI_FLAGS.user,
-  uri: { ...CLI_FLAGS.uri, help: "the server as redis[s]://[[USER:]PASSWORD@]HOST[:PORT]" },
+  uri: {
+    ...CLI_FLAGS.uri,
+    help: "the server as redis[s]://[[USER:]PASSWORD@]HOST[:PORT] or unix:///PATH",
+  },
   config: CLI_FLAGS.config,
   ...TLS_FLAGS,
 } as const satisfies FlagTable;

@@ -66,7 +66,8 @@ export async function importData(args: readonly string[]): Promise<number> {
 
 /** The target server, if any. Without one, the client modules are not loaded. */
 async function addressOf(settings: ImportSettings): Promise<ServerAddress | undefined> {
-  if (settings.data !== undefined && settings.uri === undefined) return undefined;
+  const isOffline = settings.data !== undefined || settings["dry-run"];
+  if (isOffline && settings.uri === undefined) return undefined;
   return (await import("../client/server_address.ts")).serverAddress(settings);
 }
 

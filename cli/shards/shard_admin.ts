@@ -4,9 +4,9 @@ import { type ShardId, type ShardsStatus, shortShardId } from "../../src/command
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { SEPARATION_TEXTS } from "../../src/server/admission/separation.ts";
 import { isTransient } from "../../src/server/shards/calls.ts";
-import { AnswerError, ClusterClient, type NodeAddress } from "../admin/cluster_client.ts";
+import { AnswerError, ClusterClient } from "../admin/cluster_client.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
-import { type ServerAddress, serverAddress } from "../client/server_address.ts";
+import type { ServerAddress } from "../client/server_address.ts";
 import { within } from "../client/within.ts";
 import { dialAny, dialAs, ShardClients } from "../client/shards/shard_clients.ts";
 import {
@@ -57,16 +57,10 @@ export class ShardAdmin {
 
   /** Runs `use` if the node belongs to a sharded cluster. */
   static async ifSharded<T>(
-    node: NodeAddress,
+    address: ServerAddress,
     use: (admin: ShardAdmin) => Promise<T>,
   ): Promise<T | undefined> {
-    const address = serverAddress({
-      ...node,
-      password: node.password ?? "",
-      pass: undefined,
-      uri: undefined,
-    });
-    const { connection } = await ClusterClient.connect(node);
+    const { connection } = await ClusterClient.connect(address);
     const admin = new ShardAdmin(address, connection);
     try {
       return await isSharded(connection) ? await use(admin) : undefined;

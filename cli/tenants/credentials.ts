@@ -1,3 +1,4 @@
+import { pathToFileURL } from "node:url";
 import { ErrorReply } from "../../src/resp/reply.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
 import { statusOf } from "../admin/cluster_client.ts";
@@ -41,7 +42,9 @@ export async function issueCredentials(
   return {
     name: String(fields.get("name")),
     password,
-    url: `${address.tls ? "rediss" : "redis"}://:${password}@${hostPort(host, address.port)}`,
+    url: address.socket === undefined
+      ? `${address.tls ? "rediss" : "redis"}://:${password}@${hostPort(host, address.port)}`
+      : `unix://:${password}@${pathToFileURL(address.socket).pathname}`,
     restUrl: scheme && `${scheme}://${hostPort(host, Number(info[`${scheme}_port`]))}`,
     token: String(fields.get("token")),
   };

@@ -1,31 +1,30 @@
 import { lookedUp } from "../../../src/sockets/lookups.ts";
 import { ConnectionError, type RespClient } from "../resp_client.ts";
-import { connectTo, type ServerAddress } from "../server_address.ts";
+import { connectTo, type Listener, type ServerAddress } from "../server_address.ts";
 import { enterTenant } from "../tenant.ts";
 import { within } from "../within.ts";
-import type { PeerAddress } from "../../peer_address.ts";
 import { isSharded, type ListedShard, listShards } from "./topology.ts";
 
 /** The timeout of a login, because a suspended node accepts connections but never answers. */
 const LOGIN_MS = 5000;
 
 /** Connects to a node and logs in. Throws ConnectionError. */
-export type Dial = (node: PeerAddress) => Promise<RespClient>;
+export type Dial = (node: Listener) => Promise<RespClient>;
 
 /** Connects with the credentials and TLS options of `address`, and enters `tenant`. */
 export function dialAs(address: ServerAddress, tenant?: string): Dial {
-  return async ({ host, port }) => {
-    const client = await connectTo({ ...address, host: host || address.host, port });
+  return async ({ host, port, socket }) => {
+    const client = await connectTo({ ...address, host: host || address.host, port, socket });
     if (tenant !== undefined) await enterTenant(client, address.password, tenant);
     return client;
   };
 }
 
 /** Connects to the first of the nodes that answers. Throws the last ConnectionError. */
-export async function dialAny(dial: Dial, nodes: readonly PeerAddress[]): Promise<RespClient> {
+export async function dialAny(dial: Dial, nodes: readonly Listener[]): Promise<RespClient> {
   let failure = new ConnectionError("no address is known");
   // A node has no port while another cluster listens at its address.
-  for (const node of nodes.filter(({ port }) => port !== 0)) {
+  for (const node of nodes.filter(({ port, socket }) => port !== 0 || socket !== undefined)) {
     const opening = dial(node);
     try {
       await Promise.race([lookedUp(node.host), opening]);

@@ -178,6 +178,7 @@ test("a file with a key is encrypted, and only that key restores it", async () =
   expect(await check()).toMatch(/^1 .*name its key with --backup-key-file/);
   expect(await check("--backup-key-file", other)).toMatch(/^1 .*is not the one of this backup/);
   expect(await check("--backup-key-file", key)).toMatch(/^0 .*can be restored/);
+  expect(await check("--config", config)).toMatch(/^0 .*can be restored/);
   const data = join(directory, "decrypted");
   expect(await runBalsa(["restore", file, "--data", data, "--config", config]))
     .toMatchObject({ code: 0 });
