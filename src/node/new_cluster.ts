@@ -20,7 +20,7 @@ const NODE_ID = 1;
 /**
  * Makes a data directory: `open` creates and locks it, and `fill` writes its content. If `fill`
  * fails or the process is interrupted, the directory is restored to its previous state. Throws
- * StorageFormatError unless the directory is new or empty.
+ * StorageFormatError unless the directory is new or empty, or its node has never had a cluster.
  */
 export async function makeDirectory<T extends { close(): unknown }, R>(
   path: string,
@@ -28,10 +28,13 @@ export async function makeDirectory<T extends { close(): unknown }, R>(
   fill: (opened: T) => Promise<R>,
 ): Promise<R> {
   const isNew = !existsSync(path);
-  const before = isNew ? [] : readdirSync(path);
   if (!isNew && !holdsNothing(path)) {
-    throw new StorageFormatError(`${path} is not empty: name a new directory`);
+    const { clearIfUnused } = await import("./unused_directory.ts");
+    if (!await clearIfUnused(path)) {
+      throw new StorageFormatError(`${path} is not empty: name a new directory`);
+    }
   }
+  const before = isNew ? [] : readdirSync(path);
   const remove = () => {
     const made = readdirSync(path).filter((name) => !before.includes(name));
     for (const name of made) rmSync(join(path, name), { recursive: true });

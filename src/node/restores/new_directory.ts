@@ -51,7 +51,7 @@ export class NewDirectory {
   /**
    * Makes a data directory from what `fill` installs, as the only node of a new cluster, and
    * returns that cluster's id. If it fails or is interrupted, the directory is as before. Throws
-   * StorageFormatError unless the directory is new or empty.
+   * as `makeDirectory` does.
    */
   static async make(
     path: string,
