@@ -331,6 +331,7 @@ export class NodeCore {
         return { id, version, shards: shards.map(({ id }) => id) };
       },
       findings: () => this.#health?.backupFindings() ?? [],
+      missedBackup: (place) => this.cluster.watch?.missedBackup(place),
       log: storage.log,
       applied: () => this.group?.memoryDurability.durableState ?? storage.ops.applied,
       logTimeMs: () => this.group!.time.nowMs(),

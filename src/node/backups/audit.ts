@@ -52,10 +52,10 @@ export async function audit(
   author: Author,
 ): Promise<Audit> {
   const chain = (await listChains(store, cluster)).at(-1);
-  if (chain === undefined) return unusable(chain, "the location has no backup of this cluster");
+  if (chain === undefined) return unusable(chain, NO_BACKUP);
   if (chain.number === 0) return unusable(chain, "the backup has the layout of an earlier release");
   const snapshot = (await listSnapshots(store, chain)).findLast(({ isComplete }) => isComplete);
-  if (snapshot === undefined) return unusable(chain, "the backup has no complete snapshot");
+  if (snapshot === undefined) return unusable(chain, NO_SNAPSHOT);
   const log = await StoredLog.read(store, chain, snapshot.index);
   if (log.author !== undefined && compareAuthors(log.author, author) > 0) {
     return unusable(chain, OTHER_HISTORY);
@@ -119,6 +119,13 @@ function differs({ index, term, data }: Entry, log: LogReader): boolean {
   return own.term !== term || Buffer.compare(own.data, data) !== 0;
 }
 
+/** Whether the reason why a chain is unusable is that the location has no snapshot of it. */
+export function isMissing(reason: string): boolean {
+  return reason === NO_BACKUP || reason === NO_SNAPSHOT;
+}
+
+const NO_BACKUP = "the location has no backup of this cluster";
+const NO_SNAPSHOT = "the backup has no complete snapshot";
 const LOST_LOG = "the backup has lost a part of its log";
 const OTHER_KEY = "the backup key has changed";
 const OTHER_HISTORY = "the backup has entries that this cluster does not have: a data directory " +

@@ -2,7 +2,7 @@ import { messageOf } from "../../base/errors.ts";
 import { randomHex } from "../../base/entropy.ts";
 import type { BackupStatus } from "../../commands/server/cluster_view.ts";
 import type { Point } from "./archive.ts";
-import { audit, COMPARED_ENTRIES, continuation, type Unusable } from "./audit.ts";
+import { audit, COMPARED_ENTRIES, continuation, isMissing, type Unusable } from "./audit.ts";
 import {
   Abandoned,
   type ChainOptions,
@@ -305,6 +305,7 @@ export class TermWriter implements ChainOwner {
   /** Starts a new chain. */
   async #begin({ reason, number }: Unusable): Promise<void> {
     const { objects, source, clock, logger, logEveryMs, snapshotEveryMs } = this.#options;
+    if (isMissing(reason)) source.missedBackup?.(objects.store.place);
     const opened = await source.snapshot();
     if (this.#isEnded) return opened.reader.close();
     // A long log, or a log on a nearly full disk, is compacted regardless of what the backup needs.

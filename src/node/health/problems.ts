@@ -546,7 +546,10 @@ function* backups(facts: HealthFacts): Problems {
   const check = "that the leader can write to the backup location, and read its log.";
   const isOld = ageMs > intervalMs + BACKUP_DELAY_MS_MAX;
   if (backup.isSlow && !isOld) {
-    const remedy = "If this lasts, give the leader more processor time or bandwidth.";
+    const remedy = snapshotIndex === 0
+      ? "Wait for the new snapshot. If the location had a backup before, check that the right " +
+        "share is mounted, and that nothing else changes it."
+      : "If this lasts, give the leader more processor time or bandwidth.";
     yield problem("backup_slow", `the backup to ${place} is delayed${reason}`, remedy);
   } else if (snapshotIndex === 0) {
     const message = `the backup at ${place} has no restorable snapshot yet${reason}`;

@@ -10,6 +10,7 @@ import { isUnused } from "../../server/cluster/unused.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
+import { listChains } from "../backups/layout.ts";
 import type { BackupObjects } from "../backups/objects.ts";
 import { findLostCluster, lostClusterText } from "../second_cluster/lost_cluster.ts";
 import type { ClusterRecord, Stop } from "../second_cluster/record.ts";
@@ -60,6 +61,8 @@ export class OneCluster {
   #hasMoved = false;
   /** The result of the last look at the backup location before the founding. */
   #backups: { readonly lost: Stop | "unknown" | undefined; readonly atMs: number } | undefined;
+  /** The backup directory, unless that look has found backups there. It may be a mount point. */
+  #emptyPlace: string | undefined;
   /** Whether DNS has listed only this node. The nodes that it lists later are to join this one. */
   #wasListedAlone = false;
 
@@ -106,7 +109,7 @@ export class OneCluster {
       },
       ask: (location, profile) =>
         requests.ask(location, { kind: "compare", profile }, { isAnonymous: true }),
-      findLost: () => this.#findLost(),
+      findLost: (endedBeforeMs) => this.#findLost(endedBeforeMs),
     });
     if (watch.stop !== undefined) this.#options.onChange();
     await watch.start();
@@ -133,7 +136,7 @@ export class OneCluster {
       origin: isRestored ? "restore" : "empty",
       ...isFirstRestored && { former: Object.values(storage.log.snapshot.configuration.addresses) },
       ...!hasJoined && this.#backups?.lost === "unknown" && { isBackupUnchecked: true },
-      shared: { foundedMs, unrelated: [] },
+      shared: { foundedMs, emptyPlace: hasJoined ? undefined : this.#emptyPlace, unrelated: [] },
     };
   }
 
@@ -164,11 +167,18 @@ export class OneCluster {
   }
 
   async #lookAtBackups(): Promise<Stop | "unknown" | undefined> {
-    const { clock, logger } = this.#options;
+    const { backups, config, clock, logger } = this.#options;
+    const look = async () => {
+      if (backups?.store.place.startsWith("file:") && !config.futureShard) {
+        this.#emptyPlace = backups.store.place;
+        if ((await listChains(backups.store)).length > 0) this.#emptyPlace = undefined;
+      }
+      return await this.#findLost();
+    };
     const { promise: late, reject } = Promise.withResolvers<never>();
     const timer = clock.after(BACKUP_WAIT_MS, () => reject(new Error("no answer in time")));
     try {
-      return await Promise.race([this.#findLost(), late]);
+      return await Promise.race([look(), late]);
     } catch (error) {
       logger.warn(
         "cannot read the backup location: this cluster stops if a lost cluster turns out to be there",
@@ -180,7 +190,7 @@ export class OneCluster {
     }
   }
 
-  async #findLost(): Promise<Stop | undefined> {
+  async #findLost(endedBeforeMs?: number): Promise<Stop | undefined> {
     const { backups, config, requests, storage } = this.#options;
     // A future shard serves nothing before an operator adds it.
     if (backups === undefined || config.futureShard) return undefined;
@@ -190,7 +200,8 @@ export class OneCluster {
         ? answer.clusterId
         : undefined;
     };
-    const clusterId = await findLostCluster(backups, clusterAt, storage.log.identity?.clusterId);
+    const ownId = storage.log.identity?.clusterId;
+    const clusterId = await findLostCluster(backups, clusterAt, ownId, endedBeforeMs);
     return clusterId === undefined
       ? undefined
       : { clusterId, address: backups.store.place, reason: "backup" };

@@ -1,6 +1,12 @@
 import { Buffer } from "node:buffer";
 import { decodeConfiguration } from "../../raft/membership.ts";
-import { listChains, listSnapshots } from "../backups/layout.ts";
+import {
+  type Chain,
+  listChains,
+  listSegments,
+  listSnapshots,
+  type SnapshotRef,
+} from "../backups/layout.ts";
 import type { BackupObjects } from "../backups/objects.ts";
 import { BackupError } from "../backups/copy_file.ts";
 import { KeyError } from "../backups/sealer.ts";
@@ -10,12 +16,14 @@ import { KeyError } from "../backups/sealer.ts";
  * answers. Clusters that run, such as other shards, may share the location. Only reads. Rejects if
  * the location cannot be read.
  *
- * `clusterAt` returns the ID of the cluster that answers at a peer address.
+ * `clusterAt` returns the ID of the cluster that answers at a peer address. With `endedBeforeMs`, a
+ * cluster counts only if its backup ends before that Unix time.
  */
 export async function findLostCluster(
   objects: BackupObjects,
   clusterAt: (address: string) => Promise<string | undefined>,
   ownId?: string,
+  endedBeforeMs?: number,
 ): Promise<string | undefined> {
   const checked = new Set([ownId]);
   // A cluster's newest chain has its latest addresses.
@@ -24,12 +32,27 @@ export async function findLostCluster(
     const newest = (await listSnapshots(objects.store, chain)).findLast((each) => each.isComplete);
     if (newest === undefined) continue;
     checked.add(chain.cluster);
+    if (endedBeforeMs && await reaches(objects, chain, newest, endedBeforeMs)) continue;
     const answers = await Promise.all(
       (await addressesIn(objects, newest.descriptor!)).map(clusterAt),
     );
     if (!answers.includes(chain.cluster)) return chain.cluster;
   }
   return undefined;
+}
+
+/** Whether a chain's newest snapshot, or the log after it, reaches this Unix time. */
+async function reaches(
+  { store }: BackupObjects,
+  chain: Chain,
+  newest: SnapshotRef,
+  timeMs: number,
+): Promise<boolean> {
+  if (newest.timeMs >= timeMs) return true;
+  for await (const { endMs = 0 } of listSegments(store, chain, newest.index)) {
+    if (endMs >= timeMs) return true;
+  }
+  return false;
 }
 
 /** The addresses of the members in a snapshot; none if it is damaged or has another key. */
@@ -48,6 +71,6 @@ async function addressesIn(objects: BackupObjects, descriptor: string): Promise<
 export function lostClusterText(place: string, clusterId: string): string {
   return `refusing to start an empty cluster: ${place} has backups of cluster ${clusterId}, ` +
     `which does not answer. To restore it, run balsa restore ${place} --cluster ${clusterId} ` +
-    "--data DIR with an empty directory, and start one node on it, which the others join. To " +
+    "--data DIR while this node is stopped, and start one node on DIR, which the others join. To " +
     "start anew, give --backup-to another directory or prefix, or move those backups away";
 }

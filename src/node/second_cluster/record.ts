@@ -28,6 +28,8 @@ export const SharedSchema = v.object({
    * started at an address of the predecessor, or else with --join.
    */
   replaces: v.optional(v.picklist(["address", "join"])),
+  /** The backup directory, if it showed no backups when the cluster was founded without data. */
+  emptyPlace: v.optional(v.string()),
   stop: v.optional(StopSchema),
   /** The IDs of the clusters for which an operator has overruled a stop. */
   unrelated: v.array(v.string()),
@@ -46,6 +48,8 @@ export interface ClusterRecord {
   readonly former?: readonly string[];
   /** Whether the backup location could not be read when the cluster was founded, nor since. */
   readonly isBackupUnchecked?: boolean;
+  /** Whether `emptyPlace` has lost this cluster's backup, and has not been read since. */
+  readonly isBackupReplaced?: boolean;
   readonly shared: Shared;
 }
 
@@ -58,6 +62,7 @@ export function merge(own: Shared, other: Shared): Shared {
   return {
     foundedMs: times.length === 0 ? undefined : Math.min(times[0], times.at(-1)!),
     replaces: own.replaces ?? other.replaces,
+    emptyPlace: own.emptyPlace ?? other.emptyPlace,
     stop: [own.stop, other.stop].find((stop) => stop && !unrelated.includes(stop.clusterId)),
     unrelated,
   };

@@ -24,6 +24,8 @@ const PAUSE_MS_MAX = 5000;
 const ANSWER_MS = 3 * PAUSE_MS_MAX;
 /** How long a start waits for addresses that do not answer. */
 const START_WAIT_MS = 2000;
+/** A share that is mounted later than this after the founding does not stop the cluster. */
+const LATE_MOUNT_MS = 24 * 3_600_000;
 /** The message in which members exchange `Shared`. */
 const MESSAGE = "clusters";
 
@@ -40,7 +42,7 @@ export interface WatchOptions {
   /** Sends a profile to an address. Resolves to the answer; undefined if there is none. */
   readonly ask: (address: string, profile: Profile) => Promise<unknown>;
   /** Looks for a lost cluster in the backup location. Rejects if that cannot be read. */
-  readonly findLost: () => Promise<Stop | undefined>;
+  readonly findLost: (endedBeforeMs?: number) => Promise<Stop | undefined>;
   readonly peers: Pick<PeerMessages, "on" | "watch" | "send" | "broadcast">;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -125,6 +127,20 @@ export class SecondClusterWatch {
     void this.#ask(address);
   }
 
+  /**
+   * The leader finds no snapshot of this cluster at `place`. A share with the backups of a lost
+   * predecessor may have been mounted over the empty directory with which this cluster began.
+   */
+  missedBackup(place: string): void {
+    const { emptyPlace, foundedMs = 0, unrelated } = this.#record.shared;
+    const { clock, observe } = this.#options;
+    if (place !== emptyPlace || clock.wallMs() - foundedMs > LATE_MOUNT_MS) return;
+    if (unrelated.length > 0 || observe().roster !== "") return;
+    this.#record = { ...this.#record, isBackupReplaced: true };
+    this.#store();
+    void this.#round();
+  }
+
   /** Handles the profile that another node has sent, and returns this node's. */
   answer(other: Profile): Profile {
     const own = this.#profile();
@@ -198,12 +214,12 @@ export class SecondClusterWatch {
     const followsJoin = isUnjoined || join.some((target) => target.startsWith("dns:"));
     // A stopped cluster keeps asking, so that the other one keeps reporting it.
     const other = this.stop?.reason === "backup" ? undefined : this.stop?.address;
-    const { isBackupUnchecked } = this.#record;
-    if (!followsJoin && !other && !isBackupUnchecked && this.#isRecordStored) return;
+    const readsBackups = this.#record.isBackupUnchecked || this.#record.isBackupReplaced;
+    if (!followsJoin && !other && !readsBackups && this.#isRecordStored) return;
     this.#timer = clock.after(this.#pauseMs, () => void this.#round());
     this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
     if (!this.#isRecordStored) this.#store();
-    if (isBackupUnchecked) void this.#checkBackups();
+    if (readsBackups) void this.#checkBackups();
     if (other) void this.#ask(other);
     if (!followsJoin) return;
     if (missing.length > 0) this.#own.clear();
@@ -260,9 +276,13 @@ export class SecondClusterWatch {
     if (this.#isReadingBackups) return;
     this.#isReadingBackups = true;
     try {
-      const stop = await this.#options.findLost();
-      if (this.#isClosed) return;
-      this.#record = { ...this.#record, isBackupUnchecked: undefined };
+      const before = this.#record;
+      // A cluster that still ran when this one was founded is not its predecessor.
+      const endedBeforeMs = before.isBackupUnchecked ? undefined : before.shared.foundedMs;
+      const stop = await this.#options.findLost(endedBeforeMs);
+      // The next round reads again, because `missedBackup` may have been called meanwhile.
+      if (this.#isClosed || this.#record !== before) return;
+      this.#record = { ...before, isBackupUnchecked: undefined, isBackupReplaced: undefined };
       this.#learn({ stop, unrelated: [] });
       this.#store();
     } catch {

@@ -350,3 +350,8 @@ test("the commands, flags, parameters and pages that remedies name exist", async
   const isMissing = (page: string) => !existsSync(join(ROOT, "docs", page));
   expect(all(/[\w-]+\.md\b/g).filter(isMissing)).toEqual([]);
 }, 120_000);
+
+test("a location without a backup of this cluster is not blamed on the bandwidth", () => {
+  const [{ remedy }] = problemsOf(backup({ snapshotIndex: 0, failures: 1, isSlow: true }));
+  expect(remedy).toContain("the right share is mounted");
+});
