@@ -1,3 +1,4 @@
+import { utf8Decode } from "../src/base/bytes.ts";
 import { readFileSync } from "node:fs";
 import { hostPort } from "../src/runtime/listen_error.ts";
 import type { FlagTable } from "./flag.ts";
@@ -35,7 +36,7 @@ export async function parseClientCommandLine<const T extends FlagTable>(
     host: node.host,
     // Port 0 stays, so that `serverAddress` refuses it instead of using the default port.
     port: node.port,
-    socket: usesSocket(node, given) ? node.unixsocket : undefined,
+    socket: usesSocket(node, given) ? utf8Decode(node.unixsocket!) : undefined,
     password: node.password,
     "backup-key-file": node["backup-key-file"],
     "backup-endpoint": node["backup-endpoint"],

@@ -1,3 +1,4 @@
+import { utf8Decode } from "../src/base/bytes.ts";
 import { readFileSync } from "node:fs";
 import { get } from "node:http";
 import process from "node:process";
@@ -122,7 +123,7 @@ function findNode(args: readonly string[]): { data: string; listeners: Listeners
   const listeners = recordedListeners(dataDirectoryIn(settings.data)) ?? {
     host: settings.host,
     port: settings.port || undefined,
-    socket: givenParameters(settings).unixsocket || undefined,
+    socket: utf8Decode(givenParameters(settings).unixsocket ?? "") || undefined,
     httpPort: httpPort === "auto" ? undefined : httpPort || undefined,
     tlsPort: settings["tls-port"] || undefined,
     httpsPort: settings["https-port"] || undefined,

@@ -1,6 +1,7 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import * as v from "valibot";
+import { utf8Decode } from "../../src/base/bytes.ts";
 import type { RunningServer, ServeConfig } from "../../src/server/config.ts";
 
 const NAME = "listeners.json";
@@ -29,7 +30,7 @@ export function recordListeners(config: ServeConfig, server: RunningServer): () 
   const listeners: Listeners = {
     host: config.host,
     port: config.port === "off" ? undefined : server.respAddress.port,
-    socket: config.parameters?.unixsocket || undefined,
+    socket: utf8Decode(config.parameters?.unixsocket ?? "") || undefined,
     httpPort: server.httpAddress?.port,
     tlsPort: server.tlsAddress?.port,
     httpsPort: server.httpsAddress?.port,

@@ -375,7 +375,7 @@ export class Node implements RunningServer {
     }
     this.#announce();
     this.#parameters.onChange((name) => ANNOUNCE_PARAMETER.test(name) && this.#announce());
-    await this.#listenLocally(this.#parameters.text("unixsocket"));
+    await this.#listenLocally(utf8Decode(this.#parameters.text("unixsocket")));
     for (const each of httpPorts) await this.#gateway().listen(each);
     this.#isListening = true;
   }

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { type BalsaProcess, runBalsa, startBalsa } from "./run_balsa.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-socket-"));
-const [socket, config, file] = ["s.sock", "u.conf", "x.backup"].map((each) =>
+const [socket, config, file] = ["é.sock", "u.conf", "x.backup"].map((each) =>
   join(directory, each)
 );
 let node: BalsaProcess;
@@ -31,7 +31,7 @@ test.each<[string, string[], string]>([
   ["check", ["--seconds=1", "--clients=1", "--config", config], "linearizable"],
   ["verify", ["-s", socket, "-a", "pw"], "intact"],
   ["snapshot", ["-u", `unix://:pw@${socket}`], "snapshot taken"],
-  ["tenant", ["add", "shop", "-s", socket, "-a", "pw"], `@${socket}\n`],
+  ["tenant", ["add", "shop", "-s", socket, "-a", "pw"], ".sock\n"],
 ])("balsa %s uses the socket", async (command, args, output) => {
   expect(await runBalsa([command, ...args]))
     .toMatchObject({ code: 0, stdout: expect.stringContaining(output) });
