@@ -185,7 +185,7 @@ function Command({ text }: { readonly text: string }) {
       <summary>Restore from the command line instead</summary>
       <p class="dim">
         It spares this node the work. The machine must reach the location of the backup and have
-        space for all data. Keys that exist are overwritten.
+        space for all data. To overwrite the keys that exist, add <code>--yes</code>.
       </p>
       <Copyable text={text} />
     </details>

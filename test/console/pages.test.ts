@@ -226,7 +226,8 @@ describeWith("chromium")("the console", () => {
       env: { ...process.env, BUN: process.execPath },
       stderr: "pipe",
     });
-    expect([await shell.exited, await new Response(shell.stderr).text()]).toEqual([0, ""]);
+    expect([await shell.exited, await new Response(shell.stderr).text()])
+      .toEqual([1, `key "user:2": exists already\n`]);
     expect(await node.command("HGET", "user:1", "name")).toBe("Ann");
     await Promise.all([page.close(), next.close()]);
     await cluster.stop();
