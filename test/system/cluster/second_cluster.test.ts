@@ -108,14 +108,18 @@ test("a first node without its disk joins, or stops for good if it was written t
   expect((await runBalsa(["resume", "-p", `${first.port}`])).code).toBe(1);
 }, 120_000);
 
-test("a local first node without its disk founds a cluster at once, and then joins", async () => {
-  const [first] = await grownCluster();
-  await first.wipe();
-  const { length } = first.output;
-  await start(first);
-  await holds(first, "old");
-  expect(first.output.slice(length)).toMatch(/cluster founded[^]*resetting the unused node/);
-}, 120_000);
+test(
+  "a local first node without its disk founds a cluster immediately, and then joins",
+  async () => {
+    const [first] = await grownCluster();
+    await first.wipe();
+    const { length } = first.output;
+    await start(first);
+    await holds(first, "old");
+    expect(first.output.slice(length)).toMatch(/cluster founded[^]*resetting the unused node/);
+  },
+  120_000,
+);
 
 test("a recovery or a restore replaces a cluster that is down, but none that serves", async () => {
   const [first, ...others] = await grownCluster();
