@@ -1,7 +1,8 @@
-import { existsSync, mkdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, rmdirSync } from "node:fs";
 import { CLUSTER_TUNING, PROCESS_TUNING } from "../system/tuning.ts";
 
 const MIB = 1024 * 1024;
+const EXIT_MS_MAX = 10_000;
 
 /** A memory cgroup, and the command prefix that starts a program in it. */
 export interface MemoryGroup {
@@ -36,6 +37,16 @@ export function makeGroup(limitMb: number): MemoryGroup | undefined {
   const asUsual = `unset ${Object.keys({ ...PROCESS_TUNING, ...CLUSTER_TUNING }).join(" ")}`;
   const script = [...set, `echo $$ > ${path}/cgroup.procs`, asUsual, 'exec "$@"'].join("; ");
   return { path, wrapper: ["sh", "-c", script, "sh"] };
+}
+
+/** Removes a cgroup. Waits for processes that were killed to exit, and throws if one keeps running. */
+export function removeGroup(path: string): void {
+  const threads = `${path}/${existsSync(`${path}/tasks`) ? "tasks" : "cgroup.threads"}`;
+  const endMs = performance.now() + EXIT_MS_MAX;
+  while (readFileSync(threads, "latin1") !== "" && performance.now() < endMs) {
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+  }
+  rmdirSync(path);
 }
 
 /** How often the kernel killed a process of the group because of its memory. */

@@ -1,9 +1,9 @@
 // No command takes more memory than a small machine has. This is the test at full size: add cases
 // to test/server/state_machine/memory_limit.test.ts, which has a small limit.
 import { afterAll, expect, test } from "bun:test";
-import { existsSync, rmdirSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
-import { killsIn, makeGroup } from "../../bench/memory_group.ts";
+import { killsIn, makeGroup, removeGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
 import { TestCluster } from "../cluster/cluster.ts";
 import { cleanupAll, type Server, startBalsa, until } from "../harness.ts";
@@ -17,7 +17,7 @@ const OOM = "OOM command needs more memory than 'command-memory-limit'";
 afterAll(cleanupAll);
 
 const probe = existsSync("/proc/self/cgroup") ? makeGroup(256) : undefined;
-if (probe !== undefined) rmdirSync(probe.path);
+if (probe !== undefined) removeGroup(probe.path);
 const testInGroup = testWhere(probe !== undefined, "cgroups that limit memory");
 
 /** The reply as text, or the message of an error. */
@@ -183,7 +183,7 @@ testInGroup("in 256 MB, each command runs or is refused, and the node starts aga
     expect(killsIn(group)).toBe(0);
   } finally {
     await server.kill9();
-    rmdirSync(group.path);
+    removeGroup(group.path);
   }
 }, LONG);
 
@@ -202,7 +202,7 @@ testInGroup("the limit follows the smallest member, also while that is down", as
     expect(await run(client, ...setBits)).toStartWith(OOM);
   } finally {
     await small.kill9();
-    rmdirSync(group.path);
+    removeGroup(group.path);
   }
   const leader = await cluster.leader();
   await leader.kill9();

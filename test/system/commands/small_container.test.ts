@@ -1,9 +1,9 @@
 /** Deno sizes its heap by the machine, also in a container that has much less memory. */
 
 import { afterAll, expect, test } from "bun:test";
-import { existsSync, rmdirSync } from "node:fs";
+import { existsSync } from "node:fs";
 import { drive, request } from "../../bench/driver.ts";
-import { killsIn, makeGroup } from "../../bench/memory_group.ts";
+import { killsIn, makeGroup, removeGroup } from "../../bench/memory_group.ts";
 import { balsaCommand, cleanupAll, startBalsa } from "../harness.ts";
 
 const LIMIT_MB = 320;
@@ -16,7 +16,7 @@ function canLimit(): boolean {
   if (group === undefined) return false;
   const files = ["memory.max", "memory.limit_in_bytes"];
   const hasLimit = files.some((name) => existsSync(`${group.path}/${name}`));
-  rmdirSync(group.path);
+  removeGroup(group.path);
   return hasLimit;
 }
 
@@ -33,7 +33,7 @@ test.skipIf(lacking !== "")(`Deno takes 200 MB of values in ${LIMIT_MB} MB${reas
   const taken = await drive(server.port, 16, 8, next).catch(() => undefined);
   const { code } = await server.stop();
   const kills = killsIn(group);
-  rmdirSync(group.path);
+  removeGroup(group.path);
   expect({ kills, code, requests: taken?.requests, errors: taken?.errors })
     .toEqual({ kills: 0, code: 0, requests: KEYS, errors: 0 });
 }, 120_000);

@@ -1,9 +1,9 @@
 // What a node meets as a system service: a system call filter, a slice's limit, one PEM file.
 import { afterAll, expect, test } from "bun:test";
 import { execFileSync } from "node:child_process";
-import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { makeGroup } from "../../bench/memory_group.ts";
+import { makeGroup, removeGroup } from "../../bench/memory_group.ts";
 import { testWhere, TURNS } from "../../machine.ts";
 import { TestCertificates } from "../cluster/certificates.ts";
 import * as harness from "../harness.ts";
@@ -28,7 +28,7 @@ function canLimit(): boolean {
   if (group === undefined) return false;
   const names = ["memory.max", "memory.limit_in_bytes"];
   const hasLimit = names.some((name) => existsSync(join(group.path, name)));
-  rmdirSync(group.path);
+  removeGroup(group.path);
   return hasLimit;
 }
 
@@ -73,7 +73,7 @@ for (const { runtime, isMissing, title } of TURNS) {
       expect(info).toContain(`cache_bytes_max:${SLICE_MB * 2 ** 20 / 16}\r`);
     } finally {
       await server.stop();
-      for (const path of [service, slice.path]) rmdirSync(path);
+      for (const path of [service, slice.path]) removeGroup(path);
     }
   }, LONG);
 

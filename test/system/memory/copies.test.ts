@@ -1,8 +1,8 @@
 /** Events and replies that a node copies before it sends them, in 256 MB. */
 
 import { afterEach, expect } from "bun:test";
-import { existsSync, rmdirSync } from "node:fs";
-import { killsIn, makeGroup, type MemoryGroup } from "../../bench/memory_group.ts";
+import { existsSync } from "node:fs";
+import { killsIn, makeGroup, type MemoryGroup, removeGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
 import { cleanupAll, startBalsa, until } from "../harness.ts";
 import type { RespClient } from "../resp_client.ts";
@@ -11,7 +11,7 @@ import { TestShards } from "../shards/sharded.ts";
 import { MIB, Visitor } from "./consumers.ts";
 
 const probe = existsSync("/proc/self/cgroup") ? makeGroup(256) : undefined;
-if (probe !== undefined) rmdirSync(probe.path);
+if (probe !== undefined) removeGroup(probe.path);
 const test = testWhere(probe !== undefined, "cgroups");
 const groups: MemoryGroup[] = [];
 let stop: () => unknown = () => {};
@@ -20,7 +20,7 @@ afterEach(async () => {
   await stop();
   await cleanupAll();
   const kills = groups.reduce((sum, group) => sum + killsIn(group), 0);
-  for (const { path } of groups.splice(0)) rmdirSync(path);
+  for (const { path } of groups.splice(0)) removeGroup(path);
   expect(kills).toBe(0);
 });
 

@@ -1,8 +1,8 @@
 /** Texts that grow when they are escaped, on a node in 256 MB. */
 
 import { afterAll, beforeAll, expect } from "bun:test";
-import { existsSync, rmdirSync } from "node:fs";
-import { makeGroup } from "../../bench/memory_group.ts";
+import { existsSync } from "node:fs";
+import { makeGroup, removeGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
 import { cleanupAll, type Server, startBalsa, until } from "../harness.ts";
 import { type RespClient, textOf } from "../resp_client.ts";
@@ -24,7 +24,7 @@ afterAll(async () => {
   visitor.leave();
   await server.kill9();
   await cleanupAll();
-  if (group !== undefined) rmdirSync(group.path);
+  if (group !== undefined) removeGroup(group.path);
 });
 
 /** What a listener receives for a command, up to the text `last`. */

@@ -1,8 +1,8 @@
 /** A node in 256 MB whose key names alone do not fit in its free memory. */
 
 import { afterAll, expect } from "bun:test";
-import { existsSync, rmdirSync } from "node:fs";
-import { killsIn, makeGroup } from "../../bench/memory_group.ts";
+import { existsSync } from "node:fs";
+import { killsIn, makeGroup, removeGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
 import { cleanupAll, type Server, sleep, startBalsa } from "../harness.ts";
 import { RespClient, textOf } from "../resp_client.ts";
@@ -16,7 +16,7 @@ let server: Server | undefined;
 afterAll(async () => {
   await server?.kill9();
   await cleanupAll();
-  if (group !== undefined) rmdirSync(group.path);
+  if (group !== undefined) removeGroup(group.path);
 });
 
 testWhere(group !== undefined, "cgroups")(

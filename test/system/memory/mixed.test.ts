@@ -4,11 +4,11 @@
  */
 
 import { afterAll, expect } from "bun:test";
-import { existsSync, readFileSync, rmdirSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import process from "node:process";
 import { Prng } from "../../../src/base/prng.ts";
 import { planMemory } from "../../../src/server/memory/plan.ts";
-import { killsIn, makeGroup, type MemoryGroup } from "../../bench/memory_group.ts";
+import { killsIn, makeGroup, type MemoryGroup, removeGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
 import {
   balsaCommand,
@@ -40,7 +40,7 @@ const REPORTED_MS = 2500;
 afterAll(cleanupAll);
 
 const probe = existsSync("/proc/self/cgroup") ? makeGroup(MEMORY_MB) : undefined;
-if (probe !== undefined) rmdirSync(probe.path);
+if (probe !== undefined) removeGroup(probe.path);
 
 interface Node extends Server {
   readonly tls: Ports;
@@ -183,7 +183,7 @@ for (const [at, [runtime, count]] of sample([...SETUPS.entries()], 3)) {
       await sleep(100);
       const found = { failure, ended: [...ended], kills: groups.map(killsIn) };
       await Promise.all([proxy, ...nodes].map((each) => each.kill9()));
-      for (const { path } of groups) rmdirSync(path);
+      for (const { path } of groups) removeGroup(path);
       expect(found, `seed ${SEED}, after ${history.slice(-6).join(", ")}`)
         .toEqual({ failure: undefined, ended: [], kills: groups.map(() => 0) });
     },

@@ -1,6 +1,6 @@
 import { afterAll, expect } from "bun:test";
-import { existsSync, rmdirSync } from "node:fs";
-import { killsIn, makeGroup } from "../../bench/memory_group.ts";
+import { existsSync } from "node:fs";
+import { killsIn, makeGroup, removeGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
 import { balsaCommand, cleanupAll, type Runtime } from "../harness.ts";
 import { IS_EXHAUSTIVE, oneOf } from "../../sample.ts";
@@ -24,7 +24,7 @@ export function testInMb(mb: number): TestInGroup {
       const group = existsSync("/proc/self/cgroup") ? makeGroup(mb) : undefined;
       afterAll(async () => {
         await cleanupAll();
-        if (group !== undefined) rmdirSync(group.path);
+        if (group !== undefined) removeGroup(group.path);
       });
       testWhere(
         group !== undefined && balsaCommand(runtime) !== undefined,

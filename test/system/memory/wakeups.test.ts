@@ -1,8 +1,8 @@
 /** One stream entry wakes so many clients that their replies exceed the node's 256 MB. */
 
 import { afterAll, expect } from "bun:test";
-import { existsSync, rmdirSync } from "node:fs";
-import { makeGroup } from "../../bench/memory_group.ts";
+import { existsSync } from "node:fs";
+import { makeGroup, removeGroup } from "../../bench/memory_group.ts";
 import { testWhere } from "../../machine.ts";
 import { cleanupAll, startBalsa, until } from "../harness.ts";
 import { times, Visitor } from "./consumers.ts";
@@ -13,7 +13,7 @@ const group = existsSync("/proc/self/cgroup") ? makeGroup(256) : undefined;
 
 afterAll(async () => {
   await cleanupAll();
-  if (group !== undefined) rmdirSync(group.path);
+  if (group !== undefined) removeGroup(group.path);
 });
 
 const CASES = [
