@@ -147,7 +147,13 @@ export class OneCluster {
     const addressOf = (id: NodeId) => configuration.addresses[id] ?? "";
     const address = this.#options.address();
     const { isSharded, state } = storage.ops.shards;
-    const hasLeader = others.length === 0 || leadership.leader !== 0;
+    // Raft notices the loss of a leader or of a majority only after a timeout.
+    const isThere = (id: NodeId) => id === nodeId || isConnected(id);
+    const { voters } = configuration;
+    const hasLeader = others.length === 0 ||
+      (leadership.leader === nodeId
+        ? 2 * voters.filter(isThere).length > voters.length
+        : leadership.leader !== 0 && isThere(leadership.leader));
     const { hasFoundedAlone, isRestored, isFounderHere } = founding();
     return {
       clusterId,

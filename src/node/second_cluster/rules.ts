@@ -60,7 +60,7 @@ const RULES: readonly (readonly [Reason, Rule])[] = [
   ["unjoined", (a, b) =>
     a.isUnjoined && finds(a, b) && !areShards(a, b) &&
     // A restored copy at an address of its own is for staging, whatever flags it has inherited.
-    (a.origin !== "restore" || b.missing.includes(a.address)) &&
+    (a.origin !== "restore" || [...b.missing, ...a.join].includes(a.address)) &&
     (a.origin === "empty" || (b.hasLeader && (a.replaces === undefined || isDescendant(a, b))))],
   [
     "address",
