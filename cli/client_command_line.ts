@@ -1,8 +1,8 @@
 import { utf8Decode } from "../src/base/bytes.ts";
 import { readFileSync } from "node:fs";
 import { hostPort } from "../src/runtime/listen_error.ts";
-import type { FlagTable } from "./flag.ts";
 import {
+  type FlagTable,
   parseCommandLine,
   type ParsedCommandLine,
   type Settings,

@@ -3,8 +3,6 @@ import { dirname, resolve } from "node:path";
 import { decodeText } from "../src/base/decode_text.ts";
 import { messageOf } from "../src/base/errors.ts";
 import { parseJsonText } from "../src/base/json_text.ts";
-import { checkedValue } from "./checked_value.ts";
-import type { FlagTable } from "./flag.ts";
 import {
   type Directive,
   DirectiveError,
@@ -13,8 +11,10 @@ import {
   isDirectives,
   settingsOf,
 } from "./directives.ts";
+import type { FlagTable } from "./flags.ts";
 import { nearest } from "./nearest.ts";
 import { UsageError } from "./usage_error.ts";
+import { checkedValue } from "./value_kinds.ts";
 
 /**
  * Reads a configuration file: a JSON object with the names of `table`, or a redis.conf, in any

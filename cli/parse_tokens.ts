@@ -1,5 +1,5 @@
 import { parseArgs } from "node:util";
-import type { FlagTable } from "./flag.ts";
+import type { FlagTable } from "./flags.ts";
 import { nearest } from "./nearest.ts";
 import { UsageError } from "./usage_error.ts";
 

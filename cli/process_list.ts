@@ -1,6 +1,5 @@
 import { rewriteCommandLine } from "../src/runtime/command_line.ts";
-import type { FlagTable } from "./flag.ts";
-import { withAliases } from "./flags.ts";
+import { type FlagTable, withAliases } from "./flags.ts";
 
 /** Removes the values of secret flags from the process list. Returns a warning if it cannot. */
 export function hideSecrets(table: FlagTable, args: readonly string[]): string[] {

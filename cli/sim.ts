@@ -1,8 +1,7 @@
 import { availableParallelism } from "node:os";
 import process from "node:process";
 import type { SimulationOptions } from "../src/simulator/options.ts";
-import { flagHelp, parseCommandLine } from "./flags.ts";
-import { type Flag, type FlagTable } from "./flag.ts";
+import { type Flag, flagHelp, type FlagTable, parseCommandLine } from "./flags.ts";
 import { UsageError } from "./usage_error.ts";
 import * as kinds from "./value_kinds.ts";
 

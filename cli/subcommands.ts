@@ -1,7 +1,7 @@
 import { basename } from "node:path";
 import process from "node:process";
+import { envFileWarnings } from "./environment.ts";
 import { nearest } from "./nearest.ts";
-import { envFileWarnings } from "./env_files.ts";
 import { isConfigPath } from "./serve/config_path.ts";
 import { UsageError } from "./usage_error.ts";
 

@@ -1,7 +1,9 @@
 import * as v from "valibot";
 import type { KeepRule } from "../src/server/config.ts";
 import { hostPort } from "../src/runtime/listen_error.ts";
+import type { Flag } from "./flags.ts";
 import { parseAddress } from "./peer_address.ts";
+import { UsageError } from "./usage_error.ts";
 
 /**
  * The type of a flag's value. `fromText` converts text from the command line or the environment.
@@ -302,4 +304,25 @@ const UNIT_MS: Record<string, number> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_0
 function durationMs(value: string): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)$/.exec(value);
   return match === null ? NaN : Number(match[1]) * UNIT_MS[match[2]];
+}
+
+/**
+ * Checks a value from the command line, the environment or a file, and returns the setting. Numbers
+ * and switches may be given as text. Throws a UsageError that names `where` and the problem, but
+ * not the value of a secret.
+ */
+export function checkedValue(flag: Flag<unknown>, value: unknown, where: string): unknown {
+  const { schema, fromText } = flag.kind;
+  const result = v.safeParse(schema, typeof value === "string" ? fromText(value) : value);
+  if (result.success) return result.output;
+  const isBare = typeof value === "number" || typeof value === "boolean";
+  const isText = isBare && v.is(schema, String(value));
+  const hint = isText ? ": put it in quotes" : value === null ? ": or leave it out" : "";
+  throw new UsageError(`${where}: ${shown(flag, value)}${result.issues[0].message}${hint}`);
+}
+
+function shown(flag: Flag<unknown>, value: unknown): string {
+  if (flag.secret) return "";
+  const json = JSON.stringify(value);
+  return (json.length > 60 ? json.slice(0, 60) + "…" : json) + " ";
 }

@@ -143,12 +143,12 @@ function layerOf(path: string): string {
   return third === undefined ? second.replace(/\.ts$/, "") : second;
 }
 
-/** For each folder, the sibling folders that it imports, each with one import as an example. */
-type FolderImports = Map<string, Map<string, string>>;
+/** For each file or folder, the others that it imports, each with one import as an example. */
+type ImportGraph = Map<string, Map<string, string>>;
 
 /** An import counts for the two folders at which the paths of its files diverge. */
-function importsBetweenSiblings(): FolderImports {
-  const graph: FolderImports = new Map();
+function importsBetweenSiblings(): ImportGraph {
+  const graph: ImportGraph = new Map();
   for (const path of PROGRAM) {
     const own = dirname(path).split("/");
     for (const target of importsOf(path).filter((each) => each.startsWith("."))) {
@@ -162,19 +162,31 @@ function importsBetweenSiblings(): FolderImports {
   return graph;
 }
 
+/** A static import that remains when the types are removed, and so orders the loading of files. */
+const VALUE_IMPORT = /^(?:import|export) (?!type )[^;]*?from "(\.[^"]+)"/gm;
+
+function valueImportsBetweenFiles(): ImportGraph {
+  return new Map(PROGRAM.map((path) => {
+    const imports = [...read(path).matchAll(VALUE_IMPORT)].map(([, target]) =>
+      [join(dirname(path), target), `${path} imports ${target}`] as const
+    );
+    return [path, new Map(imports)];
+  }));
+}
+
 /** Returns the cycles that a depth-first search meets, each as the imports that form it. */
-function cyclesOf(graph: FolderImports): string[][] {
+function cyclesOf(graph: ImportGraph): string[][] {
   const cycles: string[][] = [];
   const visited = new Set<string>();
-  function visit(folder: string, ancestors: readonly string[], imports: readonly string[]): void {
-    if (ancestors.includes(folder)) cycles.push(imports.slice(ancestors.indexOf(folder)));
-    if (visited.has(folder)) return;
-    visited.add(folder);
-    for (const [next, example] of graph.get(folder) ?? []) {
-      visit(next, [...ancestors, folder], [...imports, example]);
+  function visit(place: string, ancestors: readonly string[], imports: readonly string[]): void {
+    if (ancestors.includes(place)) cycles.push(imports.slice(ancestors.indexOf(place)));
+    if (visited.has(place)) return;
+    visited.add(place);
+    for (const [next, example] of graph.get(place) ?? []) {
+      visit(next, [...ancestors, place], [...imports, example]);
     }
   }
-  for (const folder of graph.keys()) visit(folder, [], []);
+  for (const place of graph.keys()) visit(place, [], []);
   return cycles;
 }
 
@@ -192,6 +204,10 @@ describe("import layers", () => {
 
   test("sibling folders import each other in no cycle, not even types", () => {
     expect(cyclesOf(importsBetweenSiblings())).toEqual([]);
+  });
+
+  test("files import each other's values in no cycle", () => {
+    expect(cyclesOf(valueImportsBetweenFiles())).toEqual([]);
   });
 
   test("the HTTP wire format imports nothing of the server", () => {
@@ -319,7 +335,7 @@ const FEW_ARGUMENTS = [
   "cli/client/resp_client.ts",
   "cli/client/session.ts",
   "src/commands/config/types.ts",
-  "src/commands/server/debug_value.ts",
+  "src/commands/server/debug.ts",
   "src/node/peers/link.ts",
   "src/node/restores/reader.ts",
   "src/runtime/c_library.ts",

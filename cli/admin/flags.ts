@@ -1,7 +1,7 @@
 import { CLI_FLAGS } from "../client/flags.ts";
 import { SERVER_FLAGS } from "../data/flags.ts";
-import type { FlagTable } from "../flag.ts";
 import { TLS_FLAGS } from "../client/tls_flags.ts";
+import type { FlagTable } from "../flags.ts";
 import { SQLITE_DRIVER_FLAG } from "../sqlite_driver_flag.ts";
 import * as kinds from "../value_kinds.ts";
 

@@ -1,9 +1,15 @@
+import * as v from "valibot";
 import { DATABASES_MAX } from "../../src/constants.ts";
+import {
+  type GivenMoment,
+  MOMENT_RULE,
+  parseMoment,
+} from "../../src/node/restores/given_moment.ts";
 import { SAVE_FLAGS, SERVER_FLAGS, TENANT_FLAG } from "../data/flags.ts";
-import type { FlagTable } from "../flag.ts";
+import type { FlagTable } from "../flags.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
+import type { ValueKind } from "../value_kinds.ts";
 import * as kinds from "../value_kinds.ts";
-import { moment } from "./moment.ts";
 
 /** The flags of `balsa backup`. */
 export const BACKUP_FLAGS = {
@@ -106,3 +112,16 @@ export const RESTORE_FLAGS = {
   },
   "sqlite-driver": SERVE_FLAGS["sqlite-driver"],
 } as const satisfies FlagTable;
+
+/** A restore point. */
+export function moment(): ValueKind<GivenMoment> {
+  return {
+    placeholder: "TIME|INDEX",
+    fromText: (value) => value.trim(),
+    schema: v.pipe(
+      v.string(MOMENT_RULE),
+      v.transform((text) => parseMoment(text, Date.now())),
+      v.custom<GivenMoment>((value) => value !== undefined, MOMENT_RULE),
+    ),
+  };
+}

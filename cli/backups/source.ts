@@ -9,9 +9,8 @@ import type { ShardDirectory } from "../../src/node/restores/shards/restore_shar
 import type { ShardSource } from "../../src/node/restores/shards/sources.ts";
 import type { BackupLocation } from "../../src/server/config.ts";
 import type { Progress } from "../data/progress.ts";
-import { checkedValue } from "../checked_value.ts";
 import { UsageError } from "../usage_error.ts";
-import { backupUrl } from "../value_kinds.ts";
+import { backupUrl, checkedValue } from "../value_kinds.ts";
 import { sizeText } from "./format.ts";
 import { backupLocation } from "../serve/backup_config.ts";
 

@@ -1,8 +1,7 @@
 import { isIP } from "node:net";
 import { join } from "node:path";
 import * as v from "valibot";
-import type { Flag, FlagTable } from "../flag.ts";
-import { flagHelp, parseCommandLine } from "../flags.ts";
+import { type Flag, flagHelp, type FlagTable, parseCommandLine } from "../flags.ts";
 import { ClusterFolder } from "./cluster_folder.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";

@@ -1,17 +1,71 @@
 import process from "node:process";
+import { pushAll } from "../../src/base/arrays.ts";
+import { explain, type Verdict } from "../../src/checker/check.ts";
+import type { Recorder } from "../../src/checker/recorder.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
-import { type CheckResult, checkSummary } from "./report.ts";
-import { CheckClients } from "./clients.ts";
-import { callWithin, Connections, Endpoint } from "./endpoint.ts";
-import { CHECK_FLAGS } from "./flags.ts";
 import { AnswerError, nodeAddress } from "../admin/cluster_client.ts";
-import { flagHelp, type Settings } from "../flags.ts";
-import { parseAddress } from "../peer_address.ts";
-import { ConnectionError } from "../client/resp_client.ts";
 import { CLI_FLAGS } from "../client/flags.ts";
+import { ConnectionError } from "../client/resp_client.ts";
+import { TLS_FLAGS } from "../client/tls_flags.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
+import { SERVER_FLAGS } from "../data/flags.ts";
+import { flagHelp, type FlagTable, type Settings } from "../flags.ts";
+import { parseAddress } from "../peer_address.ts";
 import { stopRequested } from "../serve/stop_signals.ts";
 import { UsageError } from "../usage_error.ts";
+import * as kinds from "../value_kinds.ts";
+import { CheckClients } from "./clients.ts";
+import { callWithin, Connections, Endpoint } from "./endpoint.ts";
+
+const own = { notInEnvironment: true };
+
+/** The flags of `balsa check`. */
+const CHECK_FLAGS = {
+  addr: {
+    ...own,
+    kind: kinds.addresses("HOST:PORT[,…]", 6379),
+    default: ["127.0.0.1:6379"],
+    help: "RESP addresses of the store, ideally of every node",
+  },
+  seconds: {
+    ...own,
+    kind: kinds.integer("N", 1, 86_400),
+    default: 10,
+    help: "duration of the check",
+  },
+  clients: {
+    ...own,
+    kind: kinds.integer("N", 1, 1000),
+    default: 12,
+    help: "number of concurrent clients",
+  },
+  timeout: {
+    ...own,
+    kind: kinds.duration(10),
+    default: 3000,
+    defaultText: "3s",
+    help: "reply timeout, after which the outcome is unknown",
+  },
+  seed: {
+    ...own,
+    kind: kinds.integer("N", 0, 2 ** 32 - 1),
+    defaultText: "random",
+    help: "seed for the generated commands",
+  },
+  durability: {
+    ...own,
+    kind: kinds.choice("disk", "memory"),
+    defaultText: "that of the store",
+    help: "durability level of the writes (Balsa only)",
+  },
+  socket: { ...CLI_FLAGS.socket, help: "Unix socket, instead of --addr" },
+  uri: SERVER_FLAGS.uri,
+  password: CLI_FLAGS.password,
+  user: CLI_FLAGS.user,
+  config: CLI_FLAGS.config,
+  ...TLS_FLAGS,
+  json: { ...own, kind: kinds.toggle(), default: false, help: "print JSON" },
+} as const satisfies FlagTable;
 
 const PROGRESS_MS = 1000;
 /** The error for unauthenticated clients. */
@@ -148,4 +202,67 @@ async function run(
   const keys = recorder.requests.length;
   const { counts, refusals } = recorder;
   return { seed, seconds: seconds(), counts, refusals, keys, unread, verdict, complaints };
+}
+
+interface CheckResult {
+  readonly seed: number;
+  readonly seconds: number;
+  readonly counts: Recorder["counts"];
+  /** The number of refused commands by error. A refused command had no effect. */
+  readonly refusals: ReadonlyMap<string, number>;
+  readonly keys: number;
+  /** Keys that could not be read at the end. */
+  readonly unread: number;
+  readonly verdict: Verdict;
+  /** Errors that a correct store does not return. */
+  readonly complaints: readonly string[];
+}
+
+const GOOD = "linearizable";
+const REFUSALS_SHOWN = 3;
+
+/** Returns the summary of `balsa check`, and whether the check passed. */
+function checkSummary(
+  result: CheckResult,
+  isJson: boolean,
+): { readonly text: string; readonly isGood: boolean } {
+  const { seed, seconds, counts, refusals, keys, unread, verdict, complaints } = result;
+  const operations = counts.reads + counts.writes;
+  const word = wordFor(result);
+  const isGood = word === GOOD;
+  const why = explain(verdict);
+  if (isJson) {
+    const refused = Object.fromEntries(refusals);
+    const about = { keys, unread, seconds, seed, complaints, refusals: refused };
+    const fields = { verdict: word, operations, ...counts, ...about };
+    const part = verdict.kind === "violation"
+      ? [verdict.before ?? [], verdict.operations].flat()
+      : undefined;
+    return { text: JSON.stringify({ ok: isGood, ...fields, violation: part }), isGood };
+  }
+  const lines = [
+    `operations        ${operations} (${counts.writes} writes, ${counts.reads} reads) ` +
+    `on ${keys} keys in ${seconds.toFixed(1)} s, seed ${seed}`,
+    `outcomes unknown  ${counts.unknown}`,
+    `refused           ${counts.notDone}`,
+    ...mostFrequent(refusals).map(([text, count]) => `  ${count} times ${text}`),
+    `verdict           ${word}`,
+  ];
+  if (why !== undefined) lines.push("", why);
+  if (complaints.length > 0) pushAll(lines, ["", "unexpected errors:", ...complaints]);
+  return { text: lines.join("\n"), isGood };
+}
+
+/** The verdict in words; `GOOD` if the check passed. */
+function wordFor({ counts, verdict, unread, complaints }: CheckResult): string {
+  if (verdict.kind === "violation") return "NOT linearizable";
+  if (counts.writes === 0) return "none: nothing could be written";
+  if (counts.reads === 0) return "none: nothing could be read";
+  if (verdict.kind === "undecided") return verdict.kind;
+  if (unread > 0) return `undecided: ${unread} keys could not be read in the end`;
+  return complaints.length > 0 ? "undecided: there were unexpected errors" : GOOD;
+}
+
+function mostFrequent(refusals: ReadonlyMap<string, number>): [string, number][] {
+  return [...refusals].sort((a, b) => b[1] - a[1]).slice(0, REFUSALS_SHOWN);
 }

@@ -1,4 +1,4 @@
-import type { FlagTable } from "../flag.ts";
+import type { FlagTable } from "../flags.ts";
 import { TLS_FLAGS } from "./tls_flags.ts";
 import * as kinds from "../value_kinds.ts";
 

@@ -1,16 +1,15 @@
 import process from "node:process";
-import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
+import { hostPort } from "../../src/runtime/listen_error.ts";
+import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import type { Settings } from "../flags.ts";
+import { clientHost, isLoopback } from "../peer_address.ts";
+import { redisPassword } from "../redis_environment.ts";
+import { UsageError } from "../usage_error.ts";
 import { CLI_FLAGS } from "./flags.ts";
 import { ConnectionError, RespClient } from "./resp_client.ts";
 import { tlsOptions, type TlsSettings } from "./tls_flags.ts";
-import { clientHost, isLoopback } from "../peer_address.ts";
-import { redisPassword } from "../redis_environment.ts";
-import { parseServerUri, type ServerUri } from "./server_uri.ts";
-import { hostPort } from "../../src/runtime/listen_error.ts";
-import { UsageError } from "../usage_error.ts";
 
 type CliSettings = Settings<typeof CLI_FLAGS>;
 
@@ -94,4 +93,60 @@ export async function connectTo(address: ServerAddress): Promise<RespClient> {
   if (!(reply instanceof ErrorReply)) return client;
   client.close();
   throw new ConnectionError(`The server refuses: ${reply.text}`);
+}
+
+/** The parts of a server URI; missing parts are undefined. */
+interface ServerUri {
+  readonly host?: string;
+  readonly port?: number;
+  readonly socket?: string;
+  readonly user?: string;
+  readonly password?: string;
+  readonly db?: number;
+  /** `rediss:`. */
+  readonly isSecure: boolean;
+}
+
+const URI =
+  /^rediss?:\/\/(?:(?:([^:@/]*):)?([^@/]*)@)?(\[[^\]]+\]|[^:/?#]*)(?::(\d{1,5}))?(?:\/(\d*))?$/i;
+const SOCKET_URI = /^unix:\/\/(?:(?:([^:@/]*):)?([^@/]*)@)?(\/[^?#]+)(?:\?db=(\d+))?$/i;
+const FORMS =
+  "redis[s]://[[USER:]PASSWORD@]HOST[:PORT][/DB] or unix://[[USER:]PASSWORD@]/PATH[?db=DB]";
+
+/** Parses a URI in one of the `FORMS`. Throws UsageError. */
+function parseServerUri(text: string): ServerUri {
+  const local = SOCKET_URI.exec(text);
+  if (local !== null) {
+    const [, user, password, path, db] = local;
+    return { socket: decoded(path), isSecure: false, ...loginOf(user, password, db) };
+  }
+  const match = URI.exec(text);
+  if (match === null) throw new UsageError(`--uri: must be ${FORMS}`);
+  const [, user, password, host, port, db] = match;
+  return {
+    host: host === "" ? undefined : host.replace(/^\[|\]$/g, ""),
+    port: port === undefined ? undefined : Number(port),
+    isSecure: /^rediss:/i.test(text),
+    ...loginOf(user, password, db),
+  };
+}
+
+function loginOf(
+  user?: string,
+  password?: string,
+  db?: string,
+): Pick<ServerUri, "user" | "password" | "db"> {
+  return {
+    user: user === undefined ? undefined : decoded(user),
+    password: password === undefined ? undefined : decoded(password),
+    db: db ? Number(db) : undefined,
+  };
+}
+
+function decoded(text: string): string {
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    throw new UsageError("--uri: malformed percent-encoding");
+  }
 }

@@ -1,8 +1,7 @@
 import type { Buffer } from "node:buffer";
 import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import { messageOf } from "../../src/base/errors.ts";
-import type { FlagTable } from "../flag.ts";
-import type { Settings } from "../flags.ts";
+import type { FlagTable, Settings } from "../flags.ts";
 import * as kinds from "../value_kinds.ts";
 import { UsageError } from "../usage_error.ts";
 import { readPemBlocks } from "../../src/runtime/text_file.ts";

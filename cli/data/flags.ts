@@ -2,7 +2,7 @@ import { RDB_TARGETS } from "../../src/commands/rdb/value.ts";
 import { DATABASE_COUNT, DATABASES_MAX } from "../../src/constants.ts";
 import { CLI_FLAGS } from "../client/flags.ts";
 import { TLS_FLAGS } from "../client/tls_flags.ts";
-import type { FlagTable } from "../flag.ts";
+import type { FlagTable } from "../flags.ts";
 import { SQLITE_DRIVER_FLAG } from "../sqlite_driver_flag.ts";
 import * as kinds from "../value_kinds.ts";
 

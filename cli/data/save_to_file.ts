@@ -1,10 +1,9 @@
 import process from "node:process";
 import { lowerPriority } from "../../src/runtime/priority.ts";
+import type { FlagTable, Settings } from "../flags.ts";
 import { CopyError } from "./read_copy.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { connectTo, serverAddress } from "../client/server_address.ts";
-import type { FlagTable } from "../flag.ts";
-import { type Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { RefusedError } from "./dumper.ts";
 import type { SAVE_FLAGS } from "./flags.ts";

@@ -1,15 +1,18 @@
 import process from "node:process";
 import { hostPort } from "../../src/runtime/listen_error.ts";
+import { createLogger } from "../../src/server/log.ts";
+import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
+import { hideSecrets } from "../process_list.ts";
+import { stopRequested } from "../serve/stop_signals.ts";
+import { addShard } from "../shards/add.ts";
+import { Rebalancer } from "../shards/rebalancer.ts";
+import { shardLines } from "../shards/report.ts";
+import { patiently, ShardAdmin, TransientError } from "../shards/shard_admin.ts";
+import { UsageError } from "../usage_error.ts";
 import { DEV_FLAGS } from "./flags.ts";
 import { DevNode } from "./node.ts";
 import { type DevNodePlan, type DevPlan, HOST, planDev } from "./plan.ts";
 import { LeaderWatch } from "./watch.ts";
-import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
-import { stopRequested } from "../serve/stop_signals.ts";
-import { UsageError } from "../usage_error.ts";
-import { joinShards } from "./shards.ts";
-import { hideSecrets } from "../process_list.ts";
-import { createLogger } from "../../src/server/log.ts";
 
 /** How long the nodes may take to shut down. */
 const STOP_MS = 15_000;
@@ -199,5 +202,31 @@ class DevCluster {
     } else if (!this.#nodes.some((each) => each.isRunning)) {
       this.#failed.resolve("all nodes died");
     }
+  }
+}
+
+/**
+ * Adds the new shards of `balsa dev`, and rebalances. Without new ones, the slots stay as the user
+ * has left them. Throws ConnectionError or AnswerError.
+ */
+async function joinShards(plan: DevPlan, password: string): Promise<void> {
+  const port = plan.nodes[0].respPort;
+  const admin = await ShardAdmin.connect({ host: HOST, port, password, user: "", db: undefined });
+  try {
+    const added = plan.shards.slice(plan.joinedShards);
+    for (const [{ peerPort }] of added) await addShard(admin, hostPort(HOST, peerPort));
+    if (added.length > 0) {
+      await new Rebalancer(admin, console.log).run();
+      plan.recordJoined();
+    }
+    // After a restart, a shard may still count as down.
+    await patiently(async () => {
+      const isUp = (await admin.listed()).every(({ nodes: [leader] }) => leader.isOnline);
+      if (!isUp) throw new TransientError("a shard is down: see balsa status");
+    }).catch((error) => console.error(`warning: ${error.message}`));
+    await admin.agreed();
+    console.log(shardLines(await admin.status()).join("\n"));
+  } finally {
+    admin.close();
   }
 }

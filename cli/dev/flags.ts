@@ -1,4 +1,4 @@
-import type { Flag, FlagTable } from "../flag.ts";
+import type { Flag, FlagTable } from "../flags.ts";
 import * as kinds from "../value_kinds.ts";
 
 export const DEV_NODES_MAX = 9;

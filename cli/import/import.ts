@@ -2,21 +2,23 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { crc32 } from "node:zlib";
+import { asBuffer, toBuffer } from "../../src/base/bytes.ts";
+import { messageOf } from "../../src/base/errors.ts";
 import { STANDALONE_HINT } from "../../src/commands/discovery/standalone_hint.ts";
-import { RdbFileError } from "../../src/commands/rdb/file_reader.ts";
-import { withSqlite } from "../with_sqlite.ts";
+import { RdbFileError, RdbFileReader, type RdbItem } from "../../src/commands/rdb/file_reader.ts";
+import { readValue } from "../../src/commands/rdb/read.ts";
 import type { ServerAddress } from "../client/server_address.ts";
+import { parseClientCommandLine } from "../client_command_line.ts";
+import { IMPORT_FLAGS } from "../data/flags.ts";
+import { Progress } from "../data/progress.ts";
+import { keyCount, Tally } from "../data/tally.ts";
 import { flagHelp, type Settings } from "../flags.ts";
 import { keepOwner } from "../keep_owner.ts";
 import { UsageError } from "../usage_error.ts";
-import { IMPORT_FLAGS } from "../data/flags.ts";
-import { Progress } from "../data/progress.ts";
+import { withSqlite } from "../with_sqlite.ts";
 import { joinSources, ofFiles, openSource, type Source } from "./source.ts";
-import { refuseStaleLog, StaleLogError } from "./stale_log.ts";
-import { keyCount, Tally } from "../data/tally.ts";
 import { Selection, transfer } from "./transfer.ts";
-import { messageOf } from "../../src/base/errors.ts";
-import { parseClientCommandLine } from "../client_command_line.ts";
 
 type ImportSettings = Settings<typeof IMPORT_FLAGS>;
 type Driver = ImportSettings["sqlite-driver"];
@@ -233,4 +235,46 @@ export class Import {
     this.isComplete = !isModuleError && !isLeftOut;
     return this.isComplete && !this.#isCut ? 0 : 1;
   }
+}
+
+/** The files are intact, but it is unclear which of them has the data. */
+class StaleLogError extends RdbFileError {}
+
+/**
+ * Checks that an append-only log is not older than a dump. A dump made after the log's last write
+ * has the same data as the log, unless the server has since run with `appendonly no`. Compares the
+ * names and types of the keys, and the values of strings. `converted`: the log as an RDB file.
+ * Throws StaleLogError if they differ.
+ */
+async function refuseStaleLog(dump: string, converted: string): Promise<void> {
+  const nowMs = Date.now();
+  if (await digestOf(dump, nowMs) === await digestOf(converted, nowMs)) return;
+  throw new StaleLogError(
+    `${dump} is newer than the append-only log beside it, and has other data: name the one that ` +
+      "the server used (the dump with appendonly no)",
+  );
+}
+
+/** An order-independent checksum of the keys that have not expired. */
+async function digestOf(path: string, nowMs: number): Promise<number> {
+  const reader = new RdbFileReader();
+  let sum = 0;
+  const add = (items: Iterable<RdbItem>) => {
+    for (const item of items) {
+      if (item.kind !== "key" || (item.expireAtMs ?? Infinity) <= nowMs) continue;
+      const value = item.type === "string" ? readValue(item.content) : undefined;
+      // PFCOUNT stores its result in a HyperLogLog, and Balsa does not.
+      const text = value?.type === "string" && !value.value.startsWith("HYLL") ? value.value : "";
+      sum = (sum + crc32(toBuffer(`${item.db} ${item.type} ${item.key} ${text}`))) % 2 ** 48;
+    }
+  };
+  try {
+    for await (const chunk of ofFiles([path], false).files[0].chunks) {
+      add(reader.pushBuffer(asBuffer(chunk)));
+    }
+    add(reader.end());
+  } catch (error) {
+    throw error instanceof RdbFileError ? new RdbFileError(`${path}: ${error.message}`) : error;
+  }
+  return sum;
 }

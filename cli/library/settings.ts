@@ -1,9 +1,8 @@
-import { checkedValue } from "../checked_value.ts";
-import type { Flag, FlagTable } from "../flag.ts";
-import { environmentName } from "../flags.ts";
+import { environmentName, type Flag, type FlagTable } from "../flags.ts";
 import { nearest } from "../nearest.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
 import { PARAMETER_FLAGS } from "../serve/parameter_flags.ts";
+import { checkedValue } from "../value_kinds.ts";
 
 const FLAGS: FlagTable = { ...SERVE_FLAGS, ...PARAMETER_FLAGS };
 /** The name of the flag for each name and alias. */

@@ -1,3 +1,4 @@
+import { createServer } from "node:net";
 import type { OtherHost } from "../../src/server/config.ts";
 import { bareHost } from "../peer_address.ts";
 import { UsageError } from "../usage_error.ts";
@@ -45,4 +46,12 @@ export function boundAddresses(text: string): BoundAddresses {
     all.findIndex((each) => each.host === host) === at
   );
   return { main, others };
+}
+
+/** The address for `--host '*'`: "::", which includes IPv4, or "0.0.0.0" without IPv6. */
+export function allAddresses(): Promise<string> {
+  return new Promise((resolve) => {
+    const probe = createServer().on("error", () => resolve("0.0.0.0"));
+    probe.listen(0, "::1", () => probe.close(() => resolve("::")));
+  });
 }

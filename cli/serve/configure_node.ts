@@ -1,22 +1,29 @@
 import { resolve } from "node:path";
+import { utf8Encode } from "../../src/base/bytes.ts";
+import { noEffectWarning } from "../../src/commands/config/types.ts";
+import type { RenamedCommands } from "../../src/commands/renamed.ts";
+import { findCommand } from "../../src/commands/table.ts";
+import type { PasswordAlias } from "../../src/server/access_control/access_control.ts";
 import type { GivenSettings, OtherHost, ServeConfig } from "../../src/server/config.ts";
-import type { Settings } from "../flags.ts";
-import { allAddresses } from "./all_addresses.ts";
-import { boundAddresses } from "./bind.ts";
-import { givenPassword } from "./password.ts";
-import { renamedCommands } from "./renamed_commands.ts";
+import type { FlagTable, Settings } from "../flags.ts";
+import { hostOf, isLoopback } from "../peer_address.ts";
+import {
+  allowsEmptyPassword,
+  disabledCommands,
+  redisPassword,
+  unreadVariables,
+} from "../redis_environment.ts";
+import { UsageError } from "../usage_error.ts";
+import { allAddresses, boundAddresses } from "./bind.ts";
 import { serveConfig, unusedTlsFiles } from "./config.ts";
 import { SERVE_FLAGS } from "./flags.ts";
-import { rewriteConfigFile } from "./rewrite_file.ts";
+import { recordMembership } from "./marker_files.ts";
 import { givenParameters } from "./parameter_flags.ts";
-import { settingsWithoutEffect } from "./without_effect.ts";
-import { noEffectWarning } from "../../src/commands/config/types.ts";
-import { recordMembership } from "./removal.ts";
-import { hostOf, isLoopback } from "../peer_address.ts";
-import { whyNoSourceTls } from "./restrictions.ts";
 import { dumpPlace } from "./redis_files.ts";
+import { whyNoSourceTls } from "./restrictions.ts";
+import { rewriteConfigFile } from "./rewrite_file.ts";
 import { examineVolume, requireRailwayVolume, type Volume } from "./volume.ts";
-import { allowsEmptyPassword, disabledCommands, unreadVariables } from "../redis_environment.ts";
+import { settingsWithoutEffect } from "./without_effect.ts";
 
 /** How a node was started. */
 export interface Caller {
@@ -143,4 +150,98 @@ function hostWarnings({ host, advertise, join }: ServeConfig): readonly string[]
     `${remote === advertise ? "--advertise" : "--join"} has ${remote}, but this node listens on ` +
     `${host} only: for other machines to reach it, set --host 0.0.0.0 and --advertise ADDRESS`,
   ];
+}
+
+type ServeSettings = Settings<typeof SERVE_FLAGS>;
+
+/**
+ * A node's password. Stray characters, such as spaces or a byte order mark, are kept, because
+ * applications that read the same file may send them.
+ */
+interface GivenPassword {
+  readonly password: string | undefined;
+  /** The password without stray characters, if it has some. Both are accepted. */
+  readonly alias?: PasswordAlias;
+  /** The Redis image variable that the password came from. */
+  readonly variable?: string;
+  readonly warnings: readonly string[];
+}
+
+/** The password of the settings, or else of a Redis image's variables. Throws UsageError. */
+export function givenPassword(
+  settings: ServeSettings,
+  environment: Readonly<Record<string, string | undefined>>,
+  mayBeEmpty: boolean,
+): GivenPassword {
+  const { password, config } = settings;
+  const hasDirectives = config !== undefined && !config.endsWith(".json");
+  const warnings = hasDirectives ? equalsSignWarnings(settings) : [];
+  const inherited = password === undefined ? redisPassword(environment) : undefined;
+  if (inherited === undefined) {
+    const alias = hasDirectives && password
+      ? aliasOf(password, password.replace(/^= /, ""))
+      : undefined;
+    return { password, alias, warnings };
+  }
+  const { secret, verbatim, variable, problem } = inherited;
+  if (secret === "" && !mayBeEmpty) {
+    throw new UsageError(`${problem}. For no password, set ALLOW_EMPTY_PASSWORD=yes`);
+  }
+  if (problem !== undefined) warnings.push(problem);
+  return { password: verbatim, alias: aliasOf(verbatim, secret), variable, warnings };
+}
+
+function aliasOf(password: string, meant: string): PasswordAlias | undefined {
+  if (meant === password || meant === "") return undefined;
+  return { alias: utf8Encode(meant), password: utf8Encode(password) };
+}
+
+function equalsSignWarnings(settings: Readonly<Record<string, unknown>>): string[] {
+  return Object.entries(SERVE_FLAGS as FlagTable)
+    .filter(([name, flag]) => flag.secret && String(settings[name]).startsWith("="))
+    .map(([name]) => `the ${name} begins with "=": in ${settings.config}, write ${name} VALUE`);
+}
+
+/**
+ * Commands that a redis.conf would not mention, each with the commands that it can replace. Such a
+ * command is disabled too if all of those are renamed or disabled.
+ */
+const EQUIVALENTS: Readonly<Record<string, readonly string[]>> = {
+  sflush: ["flushall", "flushdb"],
+  scannames: ["keys", "scan"],
+  restorepart: ["restore"],
+};
+
+/**
+ * Applies lines of the form "NAME NEW", or "NAME" to disable a command, in order. Undefined if they
+ * change nothing. Throws UsageError.
+ */
+function renamedCommands(
+  lines: readonly string[],
+  warn: (warning: string) => void,
+): RenamedCommands | undefined {
+  const renamed = new Map<string, string>();
+  const originalOf = (name: string) => renamed.get(name) ?? findCommand(name)?.name ?? "";
+  for (const line of lines.map((each) => each.trim()).filter((each) => each !== "")) {
+    const [, name, newName] = /^(\S+)\s*(.*)$/s.exec(utf8Encode(line).toLowerCase())!;
+    const original = originalOf(name);
+    if (name.includes("|")) {
+      throw new UsageError(`rename-command ${name}: for a subcommand, use the ACL rule -${name}`);
+    }
+    if (original === "") {
+      warn(`rename-command ${name} has no effect: there is no such command`);
+      continue;
+    }
+    renamed.set(name, "");
+    if (newName === "") continue;
+    if (originalOf(newName) !== "") {
+      throw new UsageError(`rename-command ${name}: another command has the new name`);
+    }
+    renamed.set(newName, original);
+  }
+  for (const [name, others] of Object.entries(EQUIVALENTS)) {
+    const areGone = others.every((other) => originalOf(other) !== other);
+    if (areGone && !renamed.has(name)) renamed.set(name, "");
+  }
+  return renamed.size > 0 ? renamed : undefined;
 }

@@ -5,9 +5,9 @@ import { IMPORT_FLAGS } from "../data/flags.ts";
 import { parseCommandLine } from "../flags.ts";
 import { Import } from "../import/import.ts";
 import { ofRedisFiles } from "../import/source.ts";
+import { whileLoading } from "./marker_files.ts";
 import { recordImport } from "./redis_files.ts";
 import { syncDirectory } from "./rewrite_file.ts";
-import { whileLoading } from "./loading.ts";
 import { importDirectoryIn, type RedisFiles } from "./volume.ts";
 
 /**

@@ -1,5 +1,5 @@
 import { MAXCLIENTS_DEFAULT, REQUEST_TIMEOUT_MS } from "../../src/constants.ts";
-import type { Flag, FlagTable } from "../flag.ts";
+import type { Flag, FlagTable } from "../flags.ts";
 import { SQLITE_DRIVER_FLAG } from "../sqlite_driver_flag.ts";
 import * as kinds from "../value_kinds.ts";
 

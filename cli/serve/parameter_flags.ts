@@ -3,7 +3,7 @@ import { type Bytes, utf8Encode } from "../../src/base/bytes.ts";
 import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { CONFIG_PARAMETERS } from "../../src/commands/config/parameters.ts";
 import { type ConfigParameter, fixed } from "../../src/commands/config/types.ts";
-import type { Flag } from "../flag.ts";
+import type { Flag } from "../flags.ts";
 import type { ValueKind } from "../value_kinds.ts";
 import { SERVE_FLAGS } from "./flags.ts";
 import { SECRET_PARAMETERS } from "../../src/commands/config/config.ts";

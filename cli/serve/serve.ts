@@ -5,8 +5,8 @@ import { selfCommand } from "../../src/runtime/self_command.ts";
 import type { ServeConfig } from "../../src/server/config.ts";
 import { describeUnknown, unknownVariables } from "../environment.ts";
 import { groupedFlagHelp, parseCommandLine } from "../flags.ts";
-import { recordVolume } from "./image_volume.ts";
 import { SERVE_FLAG_GROUPS, SERVE_FLAGS } from "./flags.ts";
+import { recordVolume } from "./marker_files.ts";
 import { CHANGEABLE, DESCRIBED_PARAMETERS, PARAMETER_FLAGS } from "./parameter_flags.ts";
 import { ACCEPTED_PARAMETERS } from "../../src/commands/config/accepted.ts";
 import { stopRequested } from "./stop_signals.ts";
@@ -113,7 +113,7 @@ async function serveWith(
 }
 
 async function awsWarnings(): Promise<readonly string[]> {
-  const { unsupportedAwsSettings } = await import("../../src/node/backups/aws_unsupported.ts");
+  const { unsupportedAwsSettings } = await import("../../src/node/backups/aws_profile.ts");
   try {
     return unsupportedAwsSettings(process.env);
   } catch (error) {

@@ -11,7 +11,7 @@ import { limitGarbage } from "../../src/runtime/garbage.ts";
 import type { RunningServer, ServeConfig } from "../../src/server/config.ts";
 import { listenerLines, READY_TEXT, REDIS_READY_TEXT } from "./banner.ts";
 import { recordListeners } from "./listeners_file.ts";
-import { whileLoading } from "./loading.ts";
+import { whileLoading } from "./marker_files.ts";
 import { hasNodeData } from "./volume.ts";
 
 const READY_POLL_MS = 100;

@@ -1,8 +1,7 @@
 import { type Bytes, utf8Decode } from "../../src/base/bytes.ts";
 import { CONFIG_PARAMETERS } from "../../src/commands/config/parameters.ts";
 import type { IneffectiveSetting } from "../../src/commands/config/types.ts";
-import type { FlagTable } from "../flag.ts";
-import type { Settings } from "../flags.ts";
+import type { FlagTable, Settings } from "../flags.ts";
 import { SERVE_FLAGS } from "./flags.ts";
 import { PARAMETER_FLAGS } from "./parameter_flags.ts";
 

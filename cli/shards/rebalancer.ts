@@ -4,15 +4,15 @@ import { SLOTS } from "../../src/base/slots.ts";
 import { idOf } from "../../src/commands/discovery/endpoints.ts";
 import { type ShardId, type ShardStatus, shortShardId } from "../../src/commands/shards_view.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
-import { sizeText } from "../data/size_text.ts";
-import { Progress } from "../data/progress.ts";
-import { keyCount } from "../data/tally.ts";
 import {
   hasFailed,
   LIST_MIGRATIONS,
   type Migration,
   migrationsOf,
-} from "../client/shards/migrations.ts";
+} from "../client/shards/each_shard.ts";
+import { sizeText } from "../data/size_text.ts";
+import { Progress } from "../data/progress.ts";
+import { keyCount } from "../data/tally.ts";
 import { type PlannedMove, planRebalance, planRemoval } from "./planner.ts";
 import { moveText } from "./report.ts";
 import { patiently, POLL_MS, type ShardAdmin, TransientError } from "./shard_admin.ts";

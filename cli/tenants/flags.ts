@@ -1,7 +1,7 @@
 import { DEFAULT_LIMITS } from "../../src/commands/tenants/limits.ts";
 import { ADMIN_FLAGS } from "../admin/flags.ts";
 import { SERVER_FLAGS } from "../data/flags.ts";
-import type { Flag, FlagTable } from "../flag.ts";
+import type { Flag, FlagTable } from "../flags.ts";
 import * as kinds from "../value_kinds.ts";
 
 /**

@@ -4,14 +4,12 @@ import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { connectTo, type ServerAddress, serverAddress } from "../client/server_address.ts";
 import { confirmed } from "../confirm.ts";
 import { keyCount } from "../data/tally.ts";
-import type { FlagTable } from "../flag.ts";
-import { flagHelp, parseCommandLine } from "../flags.ts";
+import { flagHelp, type FlagTable, parseCommandLine } from "../flags.ts";
 import { formatTable } from "../format_table.ts";
 import { UsageError } from "../usage_error.ts";
-import { callTenant } from "./admin_client.ts";
+import { callTenant, listTenantsOfShards } from "./admin_client.ts";
 import { credentialLines, issueCredentials, warnIfUnprotected } from "./credentials.ts";
 import { LIMIT_FLAGS, option, TENANT_FLAGS } from "./flags.ts";
-import { listTenantsOfShards } from "./shard_usage.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
 
 type Options = Readonly<Record<string, unknown>>;

@@ -31,3 +31,8 @@ export function minOf(numbers: Iterable<number>, ceiling = Infinity): number {
   for (const number of numbers) ceiling = Math.min(ceiling, number);
   return ceiling;
 }
+
+/** `map` for any iterable, item by item. */
+export function* mapped<T, R>(items: Iterable<T>, convert: (item: T) => R): Generator<R> {
+  for (const item of items) yield convert(item);
+}

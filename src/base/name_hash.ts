@@ -33,3 +33,18 @@ function mixed(hash: number): number {
   hash = Math.imul(hash ^ (hash >>> 15), 0x2c1b3c6d);
   return (hash ^ (hash >>> 12)) | 1;
 }
+
+const SHARD_BITS = 6;
+
+/**
+ * A map by name, sharded over up to 64 Maps. A single Map with a million names blocks the event
+ * loop when it grows, and V8 limits its size.
+ */
+export class NameMap<T> {
+  readonly #shards: Map<Bytes, T>[] = [];
+
+  /** The Map that holds a name, or would hold it. */
+  shardOf(name: Bytes): Map<Bytes, T> {
+    return this.#shards[hashOf(name, 0) >>> (32 - SHARD_BITS)] ??= new Map();
+  }
+}

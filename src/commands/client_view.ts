@@ -1,7 +1,25 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { Fieldsets } from "./hashes/import.ts";
-import type { TrackingState } from "./connection/tracking_view.ts";
 import type { SubscriptionView } from "./pubsub/view.ts";
+
+/** The options of CLIENT TRACKING ON. */
+export interface TrackingOptions {
+  /** ID of the connection that receives the invalidation messages instead; 0: none. */
+  readonly redirect: number;
+  readonly bcast: boolean;
+  readonly optin: boolean;
+  readonly optout: boolean;
+  readonly noloop: boolean;
+  readonly prefixes: readonly Bytes[];
+}
+
+/** The tracking state of a connection. */
+export interface TrackingState extends TrackingOptions {
+  /** Whether CLIENT CACHING applies to the next command. */
+  isCaching: boolean;
+  /** Whether the connection for redirected messages is closed. */
+  isBroken: boolean;
+}
 
 /** What a connection command may read and change of its connection. Times are Unix milliseconds. */
 export interface ClientView {

@@ -1,13 +1,13 @@
 import type { Bytes } from "../base/bytes.ts";
-import type { Reply } from "../resp/reply.ts";
+import { ErrorReply, type Reply } from "../resp/reply.ts";
 import type { RedisOperations } from "../storage/redis_operations.ts";
-import type { WaitingPart } from "./waiting_part.ts";
 import type { ClientView } from "./client_view.ts";
 import type { DataContext } from "./data_context.ts";
-import type { Rewrite } from "./rewrite.ts";
 import type { FoundKey } from "./found_key.ts";
 import type { LocalContext, NodeView } from "./local_context.ts";
 import type { PutBack } from "./put_back.ts";
+import type { Rewrite } from "./rewrite.ts";
+import type { WaitingPart } from "./waiting_part.ts";
 
 /** The positions of the keys in the argument list, as COMMAND INFO gives them. */
 export interface KeyPositions {
@@ -232,4 +232,20 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     alone: from.alone,
   };
   return shaped as C;
+}
+
+/** Whether a read-only HTTP token may run a command. `outer` is its container, or itself. */
+export function isForReadOnlyToken(command: RunnableCommand, outer: Command | undefined): boolean {
+  return outer?.readOnlyToken ?? command.readOnlyToken ?? command.path === "read";
+}
+
+/** The reply to a client's write while the cluster replicates from another server. */
+export const READ_ONLY = new ErrorReply(
+  "READONLY You can't write against a read only replica.",
+);
+
+/** Whether a replica rejects a client's request because it may change keys or functions. */
+export function isRefusedAtReplica(command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  if (command.path !== "write") return command.refusedOnReplica === true;
+  return command.refusedOnReplica !== false && command.onlyReads?.(argv) !== true;
 }

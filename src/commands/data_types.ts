@@ -1,5 +1,5 @@
+import { mapped } from "../base/arrays.ts";
 import type { Bytes } from "../base/bytes.ts";
-import { mapped } from "../base/mapped.ts";
 import type { Collections, CollectionType } from "../storage/collections/types.ts";
 import { NO_EXPIRY } from "../storage/redis_operations.ts";
 import { ID_MAX, ID_ZERO } from "../storage/streams/id.ts";

@@ -1,18 +1,99 @@
-import type { ClientView } from "./client_view.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { ErrorReply, Reply } from "../resp/reply.ts";
 import type { AclView } from "./acl/log_view.ts";
-import type { SentinelView } from "./discovery/sentinel_view.ts";
-import type { ClusterView } from "./server/cluster_view.ts";
-import type { DumpsView } from "./server/dumps_view.ts";
-import type { HotKeysView } from "./server/hot_keys_view.ts";
-import type { LatencyMonitorView } from "./server/latency_view.ts";
-import type { MigrateRequest } from "./keys/migrate_request.ts";
-import type { TrackingOptions } from "./connection/tracking_view.ts";
-import type { SearchView } from "./search/view.ts";
+import type { ClientView, TrackingOptions } from "./client_view.ts";
+import type { DataContext } from "./data_context.ts";
 import type { PubSubView } from "./pubsub/view.ts";
+import type { Aggregation } from "./search/aggregate/aggregation.ts";
+import type { Cursors } from "./search/aggregate/cursors.ts";
+import type { SearchCatalog } from "./search/index/catalog.ts";
+import type { LongRead } from "./search/task.ts";
+import type { ClusterView } from "./server/cluster_view.ts";
+import type { HotKeysView } from "./server/hot_keys_view.ts";
 import type { ShardsView } from "./shards_view.ts";
 import type { TenantsView } from "./tenants/view.ts";
+
+/** The master names of this cluster for clients of Redis Sentinel. */
+export interface SentinelView {
+  /** Whether the name belongs to this cluster. */
+  isMaster(client: ClientView, name: Bytes): boolean;
+  /** The names that clients of the same tenant use. */
+  names(client: ClientView): readonly Bytes[];
+  /** The section Sentinel of INFO, with the addresses for this client. */
+  infoSection(client: ClientView): Bytes;
+  /** The ID of the latest leader that this node has seen; absent before the first. */
+  readonly lastLeader?: number;
+}
+
+/** A request to move keys to another server. */
+export interface MigrateRequest {
+  readonly host: Bytes;
+  readonly port: Bytes;
+  /** Without duplicates. */
+  readonly keys: readonly Bytes[];
+  /** The argument for SELECT on the target. */
+  readonly targetDb: Bytes;
+  /** The longest time that the target may take for each answer. */
+  readonly timeoutMs: number;
+  readonly copy: boolean;
+  readonly replace: boolean;
+  /** The arguments of AUTH: a password, or a user name and a password. */
+  readonly credentials: readonly Bytes[];
+}
+
+/** The work that the searches of one transaction have done, in steps of about 1 µs. */
+export interface Budget {
+  spent: number;
+}
+
+/** What search commands use of their node. */
+export interface SearchView {
+  /** Read it only within a long read. */
+  readonly catalog: SearchCatalog;
+  readonly cursors: Cursors<Aggregation>;
+  /**
+   * Runs a read once this node has applied the writes that the client's consistency level needs. In
+   * a transaction, it returns the reply synchronously.
+   */
+  run(client: ClientView, read: LongRead): Reply | Promise<Reply>;
+  /** Runs a command as a step of a transaction. Its reads run to completion without yielding. */
+  inOneStep(context: DataContext, budget: Budget, command: () => Reply): Reply;
+}
+
+/** The longest duration of an event within one second. */
+export interface LatencySample {
+  /** Unix time. */
+  readonly atSeconds: number;
+  readonly durationMs: number;
+}
+
+/** The samples of one kind of event. */
+export interface LatencyEvent {
+  /** The latest samples, oldest first; at least one. */
+  readonly samples: readonly LatencySample[];
+  /** The longest duration since the last reset, even if its sample has been dropped. */
+  readonly maxMs: number;
+}
+
+/** The events that took at least `latency-monitor-threshold`. */
+export interface LatencyMonitorView {
+  /** By name: "command", "fast-command", "expire-cycle". */
+  readonly events: ReadonlyMap<string, LatencyEvent>;
+  /** Removes the event with this name in any case, or all events. Returns how many were removed. */
+  reset(name?: Bytes): number;
+}
+
+/** The RDB file that SAVE and BGSAVE write on this node. */
+export interface DumpsView {
+  /** Whether a file is being written. */
+  readonly isSaving: boolean;
+  /** Unix time in milliseconds of the latest file, or of the node's start if there is none. */
+  readonly savedAtMs: number;
+  /**
+   * Writes the file. Resolves to the reason if that failed. Call it only if none is being written.
+   */
+  save(): Promise<string | undefined>;
+}
 
 /** One entry of SLOWLOG or COMMANDLOG. */
 export interface SlowLogEntry {

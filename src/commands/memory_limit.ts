@@ -1,6 +1,11 @@
 import { ErrorReply } from "../resp/reply.ts";
 import type { SettingsTable } from "../storage/metadata/settings.ts";
 
+/** The error for a command with the flag `denyOom` above maxmemory. */
+export const OUT_OF_MEMORY = new ErrorReply(
+  "OOM command not allowed when used memory > 'maxmemory'.",
+);
+
 /**
  * The parameter that overrides the memory limit of a command. With 0, the limit is derived from the
  * member with the least memory.

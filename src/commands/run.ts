@@ -1,9 +1,8 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { Reply } from "../resp/reply.ts";
-import type { DataCommand } from "./command.ts";
+import { type DataCommand, isRefusedAtReplica, READ_ONLY } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
 import { withEffects } from "./effects_view.ts";
-import { isRefusedAtReplica, READ_ONLY } from "./replica.ts";
 import { runMetered } from "./tenants/metered.ts";
 
 /**

@@ -65,7 +65,6 @@ import { stringRangeCommands } from "./strings/ranges.ts";
 import { stringIncrexCommands } from "./strings/increx.ts";
 import { stringSetManyCommands } from "./strings/set_many.ts";
 import { transactionCommands } from "./transactions/multi.ts";
-import { zsetBlockingCommands } from "./sorted_sets/blocking.ts";
 import { zsetCombineCommands } from "./sorted_sets/combine.ts";
 import { zsetCommands } from "./sorted_sets/members.ts";
 import { zsetPopCommands } from "./sorted_sets/pop.ts";
@@ -125,7 +124,6 @@ const GROUPS: readonly (readonly Command[])[] = [
   zsetRangeCommands,
   zsetCombineCommands,
   zsetPopCommands,
-  zsetBlockingCommands,
   zsetRandomCommands,
   geoCommands,
   geoSearchCommands,

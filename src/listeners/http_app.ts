@@ -1,20 +1,20 @@
 import { Hono } from "hono";
 import { OUTPUT_LIMIT_BYTES } from "../constants.ts";
+import { isTemporary, type Separation } from "../server/admission/separation.ts";
+import type { HttpCounts } from "../server/metrics/http_counts.ts";
 import { consoleApiRoutes } from "./console/api.ts";
 import { restoreRoutes } from "./console/restore_routes.ts";
-import { isTemporary, type Separation } from "../server/admission/separation.ts";
-import { asksForStale } from "./http/request_options.ts";
 import { eventRoutes, streamRouteOf } from "./event_streams/routes.ts";
 import { splitTarget, withoutTrailingSlash } from "./http/arguments.ts";
 import { backupRoutes } from "./http/backup_routes.ts";
+import type { ClusterWatch } from "./http/cluster_watch.ts";
 import {
   JSON_PATHS,
   jsonCommandRoutes,
   PATH_METHODS,
   pathCommandRoutes,
 } from "./http/command_routes.ts";
-import { type HttpEnv, isRefusal, Refused } from "./http/context.ts";
-import type { HttpCounts } from "../server/metrics/http_counts.ts";
+import { type HttpEnv, isRefusal, orRefuse, Refused, sendJson } from "./http/context.ts";
 import { PATH_EXAMPLES } from "./http/examples.ts";
 import { fromResponse, targetOf, toRequest } from "./http/fetch_adapter.ts";
 import {
@@ -27,12 +27,12 @@ import {
   preflight,
   rawRequest,
 } from "./http/middleware.ts";
-import { monitoringRoutes, probeRoutes } from "./http/monitoring_routes.ts";
 import type { HttpRequest } from "./http/protocol/request_body.ts";
 import type { HttpResponse } from "./http/protocol/response.ts";
-import { tenantRouteOf, tenantRoutes } from "./http/tenant_routes.ts";
-import { type HttpExecutor, HttpProblem, INTERNAL_ERROR } from "./http/types.ts";
+import { asksForStale } from "./http/request_options.ts";
 import { guardOf, ROUTE_ACCESS } from "./http/route_access.ts";
+import { tenantRouteOf, tenantRoutes } from "./http/tenant_routes.ts";
+import { type HttpExecutor, HttpProblem, INTERNAL_ERROR, NO_CLUSTER } from "./http/types.ts";
 import { type HttpOptions, type HttpParts, httpParts } from "./http_parts.ts";
 
 const ROUTE_METHODS: readonly string[] = [...PATH_METHODS, "PATCH", "DELETE"];
@@ -238,3 +238,45 @@ function routePathOf(target: string): string {
   if (path === "*") return "/*";
   return streamRouteOf(path) ?? tenantRouteOf(path) ?? withoutTrailingSlash(path);
 }
+
+/** The probes, which need no token. */
+function probeRoutes(executor: Pick<HttpExecutor, "readiness">): Hono<HttpEnv> {
+  return new Hono<HttpEnv>()
+    .get("/health", (c) => c.json({ status: "ok" }))
+    .get("/ready", async (c) => {
+      const { ready, reason } = await executor.readiness();
+      return ready ? c.json({ status: "ready" }) : c.json({ error: `not ready: ${reason}` }, 503);
+    });
+}
+
+/** The state of the node and its cluster, for those who may run INFO. */
+function monitoringRoutes(
+  executor: Pick<HttpExecutor, "metrics" | "history" | "state" | "shards">,
+  cluster: ClusterWatch,
+): Hono<HttpEnv> {
+  return new Hono<HttpEnv>()
+    .get("/cluster", async (c) => {
+      const wait = c.req.query("wait") ?? "0";
+      if (!/^\d{1,9}$/.test(wait)) throw new Refused(WRONG_WAIT);
+      const status = orRefuse(
+        await cluster.status(c.req.query("state"), Number(wait)) ?? NO_CLUSTER,
+      );
+      return c.json(executor.state().isSharded ? { ...status, isSharded: true } : status);
+    })
+    .get(
+      "/shards",
+      async (c) => c.json(orRefuse(await executor.shards() ?? NO_CLUSTER)),
+    )
+    .get("/metrics", async (c) => {
+      const { text, contentType } = await executor.metrics();
+      return c.body(text, 200, { "Content-Type": contentType });
+    })
+    .get("/history", (c) => {
+      const since = c.req.query("since") ?? "0";
+      if (!/^\d{1,15}(\.\d{1,9})?$/.test(since)) throw new Refused(WRONG_SINCE);
+      return sendJson(c, executor.history(Number(since)));
+    });
+}
+
+const WRONG_WAIT = new HttpProblem(400, "ERR wait is not a time in milliseconds");
+const WRONG_SINCE = new HttpProblem(400, "ERR since is not a time in milliseconds");

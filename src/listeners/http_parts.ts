@@ -1,7 +1,7 @@
 import { HTTP_BODY_TIMEOUT_MS, HTTP_HEARTBEAT_MS, HTTP_STREAMS_MAX } from "../constants.ts";
 import { type ConsoleServices } from "./console/api.ts";
 import type { ConsoleFiles } from "./console/files.ts";
-import type { KeyRestores } from "./console/restore_types.ts";
+import type { KeyRestores } from "./console/restore_state.ts";
 import { EventStreams } from "./event_streams/streams.ts";
 import { Authorizer } from "./http/auth.ts";
 import { BodyReader } from "./http/body.ts";

@@ -4,61 +4,59 @@ import { sleep } from "../base/clock.ts";
 import { randomHex, randomUint32 } from "../base/entropy.ts";
 import { Histogram, TIME_BOUNDS_MS } from "../base/histogram.ts";
 import type { Logger } from "../base/log.ts";
+import { RepeatedLines } from "../base/repeated_lines.ts";
 import { ConfigStore } from "../commands/config/store.ts";
+import type { NodeView } from "../commands/local_context.ts";
+import type { Announcement } from "../commands/server/cluster_view.ts";
 import { PROMPT_CHECK_MS } from "../constants.ts";
 import type { OtherHosts } from "../listeners/client_port.ts";
-import { allowSocket, removeOldSocket } from "../listeners/unix_socket.ts";
 import { OutputScheduler } from "../listeners/output_scheduler.ts";
+import type { Proxies } from "../listeners/proxied/proxies.ts";
 import { RespListener } from "../listeners/resp/listener.ts";
+import { allowSocket, removeOldSocket } from "../listeners/unix_socket.ts";
 import { err, type ErrorReply } from "../resp/reply.ts";
 import { collectionCount } from "../runtime/garbage.ts";
 import { runtimeBytes } from "../runtime/memory.ts";
+import { AuditLog } from "../server/clients/audit_log.ts";
+import { hasStarted } from "../server/cluster/readiness.ts";
 import { isUnused } from "../server/cluster/unused.ts";
-import type { ListenAddress, RunningServer, ServeConfig } from "../server/config.ts";
-import type { RaftGroup } from "../server/group.ts";
-import { followLogLevel, LOGLEVELS } from "../server/log_level.ts";
-import { followEncodingLimits } from "../server/encodings.ts";
+import type { ListenAddress, RunningServer, ServeConfig, TlsConfig } from "../server/config.ts";
 import type { Connections } from "../server/connections.ts";
-import type { Loop } from "../server/loop.ts";
-import { Diagnostics } from "../server/monitoring/diagnostics.ts";
-import type { InfoSources } from "../server/monitoring/info_sources.ts";
+import { followEncodingLimits } from "../server/encodings.ts";
+import type { RaftGroup } from "../server/group.ts";
 import { Limits } from "../server/limits.ts";
-import type { NodeStorage } from "../server/node_storage.ts";
-import type { NodeView } from "../commands/local_context.ts";
+import { followLogLevel, LOGLEVELS } from "../server/log_level.ts";
+import type { Loop } from "../server/loop.ts";
+import { OUTPUT_FACTOR } from "../server/memory/budget.ts";
+import { Stalls } from "../server/metrics/stalls.ts";
+import { Diagnostics } from "../server/monitoring/diagnostics.ts";
 import { History } from "../server/monitoring/history.ts";
 import { readHistorySource } from "../server/monitoring/history_source.ts";
+import type { InfoSources } from "../server/monitoring/info_sources.ts";
 import { PeerCommands } from "../server/monitoring/peer_commands.ts";
+import { accountOf } from "../server/monitoring/slow_log.ts";
+import type { NodeStorage } from "../server/node_storage.ts";
+import { ServerNodeView } from "../server/node_view.ts";
 import { SentinelNames } from "../server/pubsub/sentinel_names.ts";
 import { Dumps } from "../server/rdb_export/dumps.ts";
-import { ServerNodeView } from "../server/node_view.ts";
-import { hasStarted } from "../server/cluster/readiness.ts";
 import type { Server } from "../server/server.ts";
 import { Settings } from "../server/settings.ts";
+import type { TlsMaterial } from "../sockets/types.ts";
 import { damageOf } from "../storage/errors.ts";
-import { ANNOUNCE_PARAMETER, announcementOf } from "./announcement.ts";
+import { lostFileError, type OpenFiles } from "../storage/open_files.ts";
 import { openBackups } from "./backups/open_store.ts";
 import { CertificateFiles, readSourceTls } from "./certificate_files.ts";
-import { DescriptorBudget } from "./descriptor_budget.ts";
-import { HeavyEntry } from "./heavy_entry.ts";
-import { configurationOf } from "./gateway/configuration.ts";
-import { executeOn, readiness } from "./gateway/executor.ts";
-import { HttpGateway, type HttpPort } from "./gateway/gateway.ts";
-import { ShardRouter } from "./gateway/shards/router.ts";
-import type { TlsMaterial } from "../sockets/types.ts";
-import type { TlsConfig } from "../server/config.ts";
 import { NodeCore } from "./core.ts";
 import { Declarations } from "./declarations.ts";
+import { DescriptorBudget } from "./descriptor_budget.ts";
+import { executeOn, readiness } from "./gateway/executor.ts";
+import { configurationOf, HttpGateway, type HttpPort } from "./gateway/gateway.ts";
+import { ShardRouter } from "./gateway/shards/router.ts";
+import { HeavyEntry } from "./heavy_entry.ts";
 import { SYSTEM, systemFor } from "./outside.ts";
-import { watchSeparation } from "./separation.ts";
-import { watchRole } from "./role_changes.ts";
-import { Stalls } from "../server/metrics/stalls.ts";
-import { lostFileError, type OpenFiles } from "../storage/open_files.ts";
-import { AuditLog } from "../server/clients/audit_log.ts";
 import { serveProxies } from "./proxies.ts";
-import type { Proxies } from "../listeners/proxied/proxies.ts";
-import { RepeatedLines } from "../base/repeated_lines.ts";
-import { accountOf } from "../server/monitoring/slow_log.ts";
-import { OUTPUT_FACTOR } from "../server/memory/budget.ts";
+import { watchRole } from "./role_changes.ts";
+import { watchSeparation } from "./separation.ts";
 
 /** How long a stop waits for the clients' commands in progress. */
 const STOP_GRACE_MS = 5000;
@@ -787,5 +785,31 @@ function tlsParameters(tls: TlsConfig | undefined): Readonly<Record<string, Byte
     "tls-key-file": utf8Encode(tls.keyFile),
     "tls-ca-cert-file": utf8Encode(tls.caFile),
     "tls-auth-clients": tls.authClients,
+  };
+}
+
+/** The parameters that `announcementOf` reads. */
+const ANNOUNCE_PARAMETER = /^(replica|cluster)-announce-/;
+
+/**
+ * Returns the addresses and ports that this node reports to clients. `sentinelPort` is the port on
+ * which the node accepts Sentinel clients, or 0 if it has none.
+ */
+function announcementOf(
+  config: ServeConfig,
+  parameters: ConfigStore,
+  sentinelPort: number,
+): Announcement {
+  return {
+    listenHost: config.host,
+    isAlwaysMaster: config.isAlwaysMaster,
+    sentinelPort: sentinelPort && (config.sentinelAnnouncePort ?? sentinelPort),
+    replicaIp: parameters.text("replica-announce-ip"),
+    replicaPort: parameters.number("replica-announce-port"),
+    clusterIp: parameters.text("cluster-announce-ip"),
+    clusterHostname: parameters.text("cluster-announce-hostname"),
+    clusterPort: parameters.number("cluster-announce-port"),
+    clusterTlsPort: parameters.number("cluster-announce-tls-port"),
+    clusterBusPort: parameters.number("cluster-announce-bus-port"),
   };
 }

@@ -1,7 +1,7 @@
-import type { Deadlines } from "../base/deadlines.ts";
+import { Deadlines } from "../base/deadlines.ts";
 import type { Session } from "../server/clients/session.ts";
 import { roleOf } from "../server/cluster/role.ts";
-import type { Loop } from "../server/loop.ts";
+import { Loop } from "../server/loop.ts";
 
 /**
  * How long commands in progress may delay closing a connection. The delay is limited because a

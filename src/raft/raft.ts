@@ -39,8 +39,7 @@ import { isReplica } from "./membership.ts";
 import { ReadyMaker } from "./ready.ts";
 import { continueRecovery, stepRecovery, stepRecoveryResponse } from "./recovery.ts";
 import { RaftState } from "./state.ts";
-import { signsOfLife } from "./signs_of_life.ts";
-import { hasLease, statusOf } from "./status.ts";
+import { hasLease, signsOfLife, statusOf } from "./status.ts";
 import type {
   AppendRequest,
   Configuration,

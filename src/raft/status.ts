@@ -1,7 +1,8 @@
 import type { Leadership } from "./leadership.ts";
-import type { RaftState } from "./state.ts";
-import type { PeerStatus, RaftStatus } from "./types.ts";
 import { isMemoryPath } from "./memory_commit.ts";
+import { heartbeatTo } from "./replication.ts";
+import type { RaftState } from "./state.ts";
+import type { Message, PeerStatus, RaftStatus } from "./types.ts";
 
 function peersOf(state: RaftState, leading: Leadership): PeerStatus[] {
   return leading.peers.map((peer) => ({
@@ -51,4 +52,16 @@ export function statusOf(state: RaftState): RaftStatus {
     transferTarget: leading === undefined ? 0 : leading.transferTarget,
     awaitsVoters: state.waitingSinceMs !== undefined,
   };
+}
+
+/**
+ * The keepalives that a node sends during long work. A leader sends heartbeats so that followers
+ * start no election. A follower sends a heartbeat response so that the leader counts it as active.
+ * Keepalives change no state, and no read or lease relies on them.
+ */
+export function signsOfLife(state: RaftState): Message[] {
+  const { leading, leader, log, term } = state;
+  if (leading !== undefined) return leading.peers.map((peer) => heartbeatTo(state, leading, peer));
+  if (leader === 0 || log.durableTerm !== term) return [];
+  return [{ type: "heartbeat_response", from: state.id, to: leader, term, round: 0 }];
 }

@@ -7,9 +7,16 @@ import {
   SCRIPT_INSTANCE_BYTES_KEPT,
   SCRIPT_UNITS_MAX_BEFORE,
 } from "../constants.ts";
-import { CallError, countingOf, LuaInstance, type ScriptHost } from "./lua_instance.ts";
 import { OldestKeys } from "../base/oldest_keys.ts";
-import { imageBytes, imageOf, type ScriptImage } from "./script_image.ts";
+import {
+  CallError,
+  countingOf,
+  imageBytes,
+  imageOf,
+  LuaInstance,
+  type ScriptHost,
+  type ScriptImage,
+} from "./lua_instance.ts";
 
 /** Smaller images hardly affect the size of an instance. */
 const SMALL_IMAGE_BYTES = 64 * 1024;

@@ -15,8 +15,8 @@ import { type Checkpointer, WorkerCheckpointer } from "../storage/flush/checkpoi
 import { STATE_PAGE_CACHE_BYTES } from "../storage/flush/schema.ts";
 import { beforeClose, checkpoint } from "../storage/flush/checkpoint.ts";
 import type { FlushLimits } from "../storage/flush/schedule.ts";
-import type { WorkLimits } from "../storage/keys/options.ts";
 import { SqlRedisOperations } from "../storage/keys/sql_operations.ts";
+import type { WorkLimits } from "../storage/keys/state_store.ts";
 import { openRaftLog, type RaftLog } from "../storage/log/raft_log.ts";
 import { type LogWriterMode, RUNS_KEPT } from "../storage/log/types.ts";
 import type { LogWriter } from "../storage/log/types.ts";

@@ -3,16 +3,20 @@ import type { Bytes } from "../base/bytes.ts";
 import type { Histogram } from "../base/histogram.ts";
 import type { Clock } from "../base/clock.ts";
 import type { AclView } from "../commands/acl/log_view.ts";
+import type { ClientView, TrackingOptions } from "../commands/client_view.ts";
+import type {
+  DumpsView,
+  LatencyView,
+  MigrateRequest,
+  NodeView,
+  RoleView,
+  SearchView,
+  SentinelView,
+  WaitAofArguments,
+} from "../commands/local_context.ts";
 import type { ClusterView } from "../commands/server/cluster_view.ts";
-import type { DumpsView } from "../commands/server/dumps_view.ts";
 import type { HotKeysView } from "../commands/server/hot_keys_view.ts";
-import type { SentinelView } from "../commands/discovery/sentinel_view.ts";
 import type { ConfigStore } from "../commands/config/store.ts";
-import type { LatencyView, NodeView, RoleView } from "../commands/local_context.ts";
-import type { ClientView } from "../commands/client_view.ts";
-import type { MigrateRequest } from "../commands/keys/migrate_request.ts";
-import type { TrackingOptions } from "../commands/connection/tracking_view.ts";
-import type { SearchView } from "../commands/search/view.ts";
 import type { PubSubView } from "../commands/pubsub/view.ts";
 import type { ShardsView } from "../commands/shards_view.ts";
 import type { TenantsView } from "../commands/tenants/view.ts";
@@ -34,7 +38,6 @@ import type { Settings } from "./settings.ts";
 import type { Session } from "./clients/session.ts";
 import type { SlowLog } from "./monitoring/slow_log.ts";
 import type { LargeCommandLogs } from "./monitoring/large_commands.ts";
-import type { WaitAofArguments } from "../commands/local_context.ts";
 
 export interface NodeViewOptions {
   readonly group: RaftGroup;

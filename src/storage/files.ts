@@ -1,3 +1,4 @@
+import { closeSync, openSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Disk } from "./disk_interface.ts";
 
@@ -63,4 +64,18 @@ export function writeFileDurably(disk: Disk, path: string, content: Uint8Array):
   writeWhole(disk, temporary, content);
   disk.rename(temporary, path);
   disk.syncDirectory(dirname(path));
+}
+
+/**
+ * Creates a missing database file, readable only by its owner. SQLite gives its other files the
+ * same mode. Errors are ignored, as SQLite gets them too.
+ */
+export function createPrivate(path: string): void {
+  try {
+    // An existing file must not be opened: closing it would release the locks of other connections
+    // in this process.
+    closeSync(openSync(path, "wx", 0o600));
+  } catch {
+    // The file exists, or cannot be created.
+  }
 }

@@ -7,6 +7,13 @@ import type { PagedTopK } from "./sketches/top_k.ts";
 import type { PagedSeries } from "./time_series/series.ts";
 import type { VectorSetOperations } from "./vectors/vector_set.ts";
 
+/**
+ * The overhead that maxmemory counts for a key besides its name and value, and for an element
+ * besides its strings. These match the average overhead in redis-server.
+ */
+export const KEY_BYTES = 64;
+export const ELEMENT_BYTES = 32;
+
 /** The operations of each type that has a `ModuleType`, by its name. */
 export interface ModuleValues {
   readonly "ReJSON-RL": JsonOperations;

@@ -5,9 +5,9 @@ import { messageOf } from "../base/errors.ts";
 import type { LogFields, Logger } from "../base/log.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
 import { SINCE } from "../state_versions.ts";
+import { NONCE_BYTES, type PeerIdentity, type Purpose, WrongSecrets } from "./handshake.ts";
 import { MemberLink, type Priority, type Transfer } from "./member_link.ts";
 import { FRAME, type Frame } from "./frame.ts";
-import { NONCE_BYTES, type PeerIdentity, type Purpose } from "./handshake.ts";
 import { splitAddress } from "./address.ts";
 import { type Net, type PeerListener, type PeerSocket, UNKNOWN_PEERS_MAX } from "./net.ts";
 import {
@@ -19,7 +19,6 @@ import {
   SPEAKS_TLS,
   WRONG_SECRET,
 } from "./peer_connection.ts";
-import { WrongSecrets } from "./wrong_secrets.ts";
 
 export interface PeersOptions {
   readonly clock: Clock;

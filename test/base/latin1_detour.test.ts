@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { Buffer } from "node:buffer";
-import { writeByDetour } from "../../src/base/latin1_detour.ts";
+import { writeByDetour } from "../../src/base/bytes.ts";
 
 const KINDS: Record<string, (at: number, length: number) => number> = {
   "ASCII": (at) => at * 7 % 128,

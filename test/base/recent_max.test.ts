@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { RecentMax } from "../../src/base/recent_max.ts";
+import { RecentMax } from "../../src/base/histogram.ts";
 
 test("RecentMax forgets a value after one to two periods", () => {
   const max = new RecentMax(1000);

@@ -1,7 +1,6 @@
 import { expect, test } from "bun:test";
-import type { FlagTable } from "../../cli/flag.ts";
-import { parseCommandLine } from "../../cli/flags.ts";
-import { PROXY_FLAGS } from "../../cli/proxy/flags.ts";
+import { type FlagTable, parseCommandLine } from "../../cli/flags.ts";
+import { PROXY_FLAGS } from "../../cli/proxy/proxy.ts";
 import { SERVE_FLAGS } from "../../cli/serve/flags.ts";
 
 function parse<T extends FlagTable>(table: T, line: string, environment = {}) {

@@ -1,4 +1,12 @@
 import type { Bytes } from "../../src/base/bytes.ts";
+import {
+  ClientTraffic,
+  type ClientView,
+  type Consistency,
+  type Durability,
+  type TrackingOptions,
+  type TrackingState,
+} from "../../src/commands/client_view.ts";
 import { ConfigStore } from "../../src/commands/config/store.ts";
 import { defaultUser } from "../../src/commands/acl/user.ts";
 import type { AclView } from "../../src/commands/acl/log_view.ts";
@@ -9,11 +17,6 @@ import type {
   RoleView,
   SlowLogEntry,
 } from "../../src/commands/local_context.ts";
-import {
-  ClientTraffic,
-  type ClientView,
-  type Consistency,
-} from "../../src/commands/client_view.ts";
 import type {
   ClusterAnswer,
   ClusterRequest,
@@ -21,10 +24,6 @@ import type {
   ClusterView,
 } from "../../src/commands/server/cluster_view.ts";
 import { encodeReply } from "../../src/resp/encoder.ts";
-import type {
-  TrackingOptions,
-  TrackingState,
-} from "../../src/commands/connection/tracking_view.ts";
 import type { PubSubView } from "../../src/commands/pubsub/view.ts";
 import type { Fieldsets } from "../../src/commands/hashes/import.ts";
 import { HotKeys } from "../../src/server/monitoring/hot_keys.ts";
@@ -34,7 +33,6 @@ import { Transaction } from "../../src/server/clients/transaction.ts";
 import { err, ErrorReply, OK, type PushReply, type Reply } from "../../src/resp/reply.ts";
 import { SlowLog } from "../../src/server/monitoring/slow_log.ts";
 import { SettingsTable } from "../../src/storage/metadata/settings.ts";
-import type { Durability } from "../../src/commands/client_view.ts";
 import { WRONG_PASSWORD } from "../../src/commands/connection/hello_auth_select.ts";
 
 export const NOW_US = 1_700_000_000_123_456;

@@ -1,6 +1,7 @@
 /** TS.*: the replies and dumps of RedisTimeSeries 8.8, and random commands against a model. */
 
 import { expect, test } from "bun:test";
+import { littleEndian } from "../../src/base/fixed_integers.ts";
 import { Prng } from "../../src/base/prng.ts";
 import { withFooter } from "../../src/commands/rdb/footer.ts";
 import {
@@ -10,7 +11,6 @@ import {
   unsignedField,
 } from "../../src/commands/rdb/module.ts";
 import { writeDouble } from "../../src/commands/rdb/writer.ts";
-import { littleEndian } from "../../src/base/little_endian.ts";
 import { SINCE } from "../../src/state_versions.ts";
 import { updateViews } from "../../src/storage/flush/schema.ts";
 import { TIME_SERIES } from "../../src/storage/time_series/series.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { limitedGroups } from "../../src/runtime/cgroup.ts";
+import { limitedGroups } from "../../src/runtime/memory.ts";
 
 const V2 = "30 1 0:26 / /c rw - cgroup2 cgroup2 rw\n";
 const V1 = "31 1 0:27 /docker/x /m rw - cgroup cgroup rw,memory\n";

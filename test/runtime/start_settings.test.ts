@@ -2,8 +2,7 @@ import { afterAll, expect, test } from "bun:test";
 import { readFileSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import { withoutRefusedOptions } from "../../src/runtime/bun_options.ts";
-import { bunServerVariables } from "../../src/runtime/start_settings.ts";
+import { bunServerVariables, withoutRefusedOptions } from "../../src/runtime/start_settings.ts";
 import { testWhere } from "../machine.ts";
 import { balsaCommand, cleanupAll, freePort, launch, scratchDirectory } from "../system/harness.ts";
 

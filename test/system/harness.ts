@@ -4,9 +4,9 @@ import { createServer } from "node:net";
 import { arch, platform, tmpdir } from "node:os";
 import { delimiter, dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
+import { reserveBlock } from "../../cli/library/cluster.ts";
 import { referenceProgram } from "../reference.ts";
 import { PROCESS_TUNING, SERVER_TUNING } from "./tuning.ts";
-import { reserveBlock } from "../../cli/library/ports.ts";
 
 /** The root directory of the repository. */
 export const ROOT = resolve(dirname(fileURLToPath(import.meta.url)), "../..");

@@ -1,9 +1,12 @@
 import { setTimeout } from "node:timers/promises";
 import { pushAll } from "../../../src/base/arrays.ts";
+import { utf8Decode } from "../../../src/base/bytes.ts";
 import type { SlotRange } from "../../../src/base/slots.ts";
+import type { Move } from "../../../src/commands/shards_view.ts";
+import type { Reply } from "../../../src/resp/reply.ts";
+import { fieldsOf } from "../reply_fields.ts";
 import { ConnectionError, type RespClient } from "../resp_client.ts";
 import { RETRIES_MAX, RETRY_MS, retryIfBusy } from "../retry.ts";
-import { hasFailed, LIST_MIGRATIONS, migrationsOf } from "./migrations.ts";
 import type { ShardClients } from "./shard_clients.ts";
 import { hasEachSlotOnce, listShards } from "./topology.ts";
 
@@ -63,4 +66,28 @@ async function ownership(client: RespClient): Promise<Ownership> {
   const [{ slots }] = await listShards(client);
   const done = moves.filter(({ phase }) => phase === "success").map(({ name }) => name);
   return { slots, version: `${slots} ${done}`, isMoving: done.length < moves.length };
+}
+
+export const LIST_MIGRATIONS = ["CLUSTER", "GETSLOTMIGRATIONS"] as const;
+
+/** A running or recent move from or to a shard. */
+export interface Migration extends Pick<Move, "name" | "phase" | "message"> {
+  /** As "0-99 200-200". */
+  readonly ranges: string;
+  readonly targetNode: string;
+}
+
+/** Parses the reply to LIST_MIGRATIONS. A user without that permission sees none. */
+export function migrationsOf(reply: Reply): Migration[] {
+  return (Array.isArray(reply) ? reply : []).map(fieldsOf).map((fields) => ({
+    name: String(fields.get("name")),
+    phase: fields.get("state") as Move["phase"],
+    message: utf8Decode(String(fields.get("message"))),
+    ranges: String(fields.get("slot_ranges")),
+    targetNode: String(fields.get("target_node")),
+  }));
+}
+
+export function hasFailed({ phase }: Migration): boolean {
+  return phase === "failed" || phase === "cancelled";
 }

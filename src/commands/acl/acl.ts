@@ -1,6 +1,22 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, ErrorReply, MapReply, OK, type Reply, SetReply } from "../../resp/reply.ts";
+import {
+  DoubleReply,
+  err,
+  ErrorReply,
+  MapReply,
+  NOT_INTEGER,
+  OK,
+  type Reply,
+  SetReply,
+} from "../../resp/reply.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
+import type { Selector } from "../../storage/metadata/users.ts";
+import type { Command, RunnableCommand } from "../command.ts";
+import { localContainer, type LocalRun } from "../define_local.ts";
+import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
+import type { LocalContext } from "../local_context.ts";
+import { parseOffset } from "../parse.ts";
+import { redactRange } from "../redact.ts";
 import { loadCatalog } from "./catalog.ts";
 import { aclChangeCommands } from "./change.ts";
 import { denialOf } from "./check.ts";
@@ -13,15 +29,8 @@ import {
   describeUser,
   flagsOf,
 } from "./describe.ts";
-import { aclLogReply } from "./log.ts";
+import type { AclLogEntry } from "./log_view.ts";
 import { categoriesAt } from "./user.ts";
-import type { Command, RunnableCommand } from "../command.ts";
-import { localContainer, type LocalRun } from "../define_local.ts";
-import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
-import type { LocalContext } from "../local_context.ts";
-import { parseOffset } from "../parse.ts";
-import type { Selector } from "../../storage/metadata/users.ts";
-import { redactRange } from "../redact.ts";
 
 const CATEGORIES = categoriesAt(STATE_VERSION_NEWEST);
 /** The maximum number of bits that ACL GENPASS generates. */
@@ -170,4 +179,35 @@ function redact(argv: readonly Bytes[]): readonly Bytes[] {
   // In the log, SETUSER has an extra argument after the user's name.
   if (subcommand === "setuser") return redactRange(argv.toSpliced(3, 1), 2);
   return ["getuser", "deluser", "resttoken"].includes(subcommand) ? redactRange(argv, 2) : argv;
+}
+
+const COUNT_DEFAULT = 10;
+
+/** ACL LOG [count | RESET] */
+function aclLogReply({ node }: LocalContext, argv: readonly Bytes[]): Reply {
+  if (argv.length > 3) return unknownSubcommandOrArity("acl", argv[1]);
+  const { log } = node.acl;
+  if (argv.length === 3 && argv[2].toLowerCase() === "reset") {
+    log.reset();
+    return OK;
+  }
+  const count = argv.length === 2 ? COUNT_DEFAULT : parseOffset(argv[2]);
+  if (count === undefined) return NOT_INTEGER;
+  const nowMs = Math.floor(node.nowUs() / 1000);
+  return log.entries.slice(0, Math.max(0, count)).map((entry) => entryReply(entry, nowMs));
+}
+
+function entryReply(entry: AclLogEntry, nowMs: number): Reply {
+  return new MapReply([
+    ["count", entry.count],
+    ["reason", entry.reason],
+    ["context", entry.context],
+    ["object", entry.object],
+    ["username", entry.username],
+    ["age-seconds", new DoubleReply(String((nowMs - entry.atMs) / 1000))],
+    ["client-info", entry.clientInfo],
+    ["entry-id", entry.id],
+    ["timestamp-created", entry.createdAtMs],
+    ["timestamp-last-updated", entry.atMs],
+  ]);
 }

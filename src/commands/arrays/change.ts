@@ -1,8 +1,7 @@
 /** The commands that change arrays. */
 
 import type { Bytes } from "../../base/bytes.ts";
-import { parseInt64 } from "../../base/int64.ts";
-import { addUint64, type Uint64, UINT64_MAX } from "../../base/uint64.ts";
+import { addUint64, parseInt64, type Uint64, UINT64_MAX } from "../../base/int64.ts";
 import { type Reply, wrongArity } from "../../resp/reply.ts";
 import type { PagedArray } from "../../storage/arrays/array.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";

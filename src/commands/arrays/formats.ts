@@ -1,9 +1,8 @@
 /** The form of an array in the RDB files and dumps of Redis 8.8. */
 
 import type { Bytes } from "../../base/bytes.ts";
-import { parseInt64 } from "../../base/int64.ts";
-import { signed } from "../../base/little_endian.ts";
-import type { Uint64 } from "../../base/uint64.ts";
+import { signed } from "../../base/fixed_integers.ts";
+import { parseInt64, type Uint64 } from "../../base/int64.ts";
 import type { Element } from "../../storage/arrays/array.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import { formatShortDouble } from "../numbers/double.ts";

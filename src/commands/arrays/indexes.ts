@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { INT64_MAX } from "../../base/int64.ts";
-import { toUint64, type Uint64, UINT64_MAX } from "../../base/uint64.ts";
+import { INT64_MAX, toUint64, type Uint64, UINT64_MAX } from "../../base/int64.ts";
 import { BigNumberReply, ErrorReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { ARRAY, type PagedArray } from "../../storage/arrays/array.ts";

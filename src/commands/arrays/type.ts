@@ -8,9 +8,8 @@ import { commandsOfType, reads, type TypeCommand, writes } from "../type_command
 import { arop } from "./aggregate.ts";
 import { ardel, ardelrange, arinsert, armset, arring, arseek, arset } from "./change.ts";
 import { type ArrayContents, readRdb, writeRdb } from "./formats.ts";
-import { argrep } from "./grep.ts";
 import { arrayAt, INDEX_MAX, indexReply } from "./indexes.ts";
-import { argetrange, arinfo, arlastitems, armget, arnext, arscan } from "./query.ts";
+import { argetrange, argrep, arinfo, arlastitems, armget, arnext, arscan } from "./query.ts";
 
 /** Describes a command of Redis itself. */
 function entry(

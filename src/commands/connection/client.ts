@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { SYNTAX_ERROR, VerbatimReply } from "../../resp/reply.ts";
-import { clientKill } from "./client_kill.ts";
+import { clientKill, parseClientFilter } from "./client_filter.ts";
 import { clientInfoLine } from "./client_info.ts";
 import { IN_TURN, localContainer } from "../define_local.ts";
 import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
@@ -9,7 +9,6 @@ import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { parseConsistency, parseDurability } from "../levels.ts";
 import { trackingSubcommands } from "./tracking.ts";
-import { parseClientFilter } from "./client_filter.ts";
 import type { ClientView } from "../client_view.ts";
 
 export const INVALID_CLIENT_NAME = err(

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, ErrorReply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { err, ErrorReply, OK, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { databaseNumber } from "../../storage/databases.ts";
 import type { ClientView } from "../client_view.ts";
 import { errQuoting, quoted } from "../help.ts";
@@ -114,4 +114,17 @@ function takeIntegers(parser: OptionParser): number[] {
     integers.push(integer);
   }
   return integers;
+}
+
+/** CLIENT KILL addr:port; CLIENT KILL option value [option value …] */
+export function clientKill(context: LocalContext, argv: readonly Bytes[]): Reply {
+  const isOldForm = argv.length === 3;
+  const words = isOldForm ? [argv[0], argv[1], "addr", argv[2]] : argv;
+  const filter = parseClientFilter(context, words, !isOldForm);
+  if (filter instanceof ErrorReply) return filter;
+  const victims = [...context.node.clients()].filter(filter);
+  // The calling client still receives the reply.
+  for (const victim of victims) victim.close(victim.id !== context.client.id);
+  if (!isOldForm) return victims.length;
+  return victims.length === 0 ? err("No such client") : OK;
 }

@@ -2,12 +2,11 @@ import { pushAll } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, MapReply, NOT_INTEGER, OK, type Reply } from "../../resp/reply.ts";
 import { SetReply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import type { ClientView, TrackingOptions } from "../client_view.ts";
 import type { Subcommand } from "../define_local.ts";
 import type { LocalContext, NodeView } from "../local_context.ts";
-import type { ClientView } from "../client_view.ts";
 import { OptionParser } from "../option_parser.ts";
 import { optionName, parseOffset } from "../parse.ts";
-import type { TrackingOptions } from "./tracking_view.ts";
 
 /**
  * CLIENT TRACKING <ON | OFF> [REDIRECT id] [PREFIX prefix] … [BCAST] [OPTIN] [OPTOUT] [NOLOOP]

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { littleEndian } from "../../base/little_endian.ts";
+import { littleEndian } from "../../base/fixed_integers.ts";
 import {
   BooleanReply,
   ByProtocolReply,

@@ -1,27 +1,83 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { countSlots, formatRanges, keySlot, rangesOf, slotMask, SLOTS } from "../../base/slots.ts";
 import {
   err,
+  ErrorReply,
   MapReply,
   NOT_INTEGER,
   OK,
   type Reply,
   Status,
+  SYNTAX_ERROR,
   VerbatimReply,
 } from "../../resp/reply.ts";
+import { hasEnded } from "../../storage/metadata/shard_state.ts";
 import type { Command, LocalCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, readCommand } from "../define.ts";
-import { localCommand, localContainer, type LocalRun } from "../define_local.ts";
-import { errQuoting, helpReply, quoted } from "../help.ts";
+import { localCommand, localContainer, type LocalRun, type Subcommand } from "../define_local.ts";
+import { errQuoting, helpReply, quoted, unknownSubcommandOrArity } from "../help.ts";
+import { INVALID_SLOT, parseRanges } from "../keys/flush_slots.ts";
 import type { LocalContext } from "../local_context.ts";
-import { parseOffset } from "../parse.ts";
-import { countSlots, formatRanges, keySlot, SLOTS } from "../../base/slots.ts";
-import { failureReply } from "../server/cluster_failure.ts";
+import { OptionParser } from "../option_parser.ts";
+import { optionName, parseOffset } from "../parse.ts";
+import { failureReply } from "../server/cluster_view.ts";
+import type { MoveRequest } from "../shards_view.ts";
 import { type Endpoint, idOf } from "./endpoints.ts";
-import { slotMigrationCommands } from "./slot_migrations.ts";
 import { hostnameOf, type ListedShard, listShards, ownEpoch, preferredHost } from "./topology.ts";
-import { slotStats } from "./slot_stats.ts";
-import { hasEnded } from "../../storage/metadata/shard_state.ts";
+
+/** CLUSTER MIGRATESLOTS SLOTSRANGE start end [start end ...] NODE id [SLOTSRANGE ...] */
+function migrateSlots(context: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
+  const shards = listShards(context);
+  const requests: MoveRequest[] = [];
+  for (let at = 2; at < argv.length;) {
+    const end = argv.findIndex((word, i) => i > at && optionName(word) === "node");
+    if (optionName(argv[at]) !== "slotsrange" || end < 0 || end + 1 === argv.length) {
+      return SYNTAX_ERROR;
+    }
+    const words = argv.slice(at + 1, end);
+    if (words.length === 0) return err("No slot ranges specified");
+    if (words.length % 2 !== 0) return err("No end slot for final slot range");
+    const ranges = parseRanges(words);
+    if (ranges instanceof ErrorReply) return ranges;
+    const slots = rangesOf(slotMask(ranges));
+    if (countSlots(slots) !== countSlots(ranges)) return err("Slot ranges in migrations overlap");
+    const target = shards.find(({ endpoints }) => endpoints.some(({ id }) => id === argv[end + 1]));
+    if (target === undefined) return errQuoting(`Unknown node name: ${quoted(argv[end + 1], 128)}`);
+    if (target === shards[0]) return err("Target node can not be this node, or one of its shard");
+    requests.push({ target: target.id, slots });
+    at = end + 2;
+  }
+  return context.node.shards.migrate(requests);
+}
+
+/** CLUSTER GETSLOTMIGRATIONS: newest first. */
+function getSlotMigrations(context: LocalContext): Reply {
+  const { self, moves } = context.node.shards.table.state;
+  const masters = new Map(listShards(context).map(({ id, endpoints }) => [id, endpoints[0].id]));
+  return moves.toReversed().map((move) =>
+    new MapReply([
+      ["name", move.name],
+      ["operation", move.source === self ? "EXPORT" : "IMPORT"],
+      ["slot_ranges", move.slots.map((range) => range.join("-")).join(" ")],
+      ["target_node", masters.get(move.target) ?? ""],
+      ["source_node", masters.get(move.source) ?? ""],
+      ["create_time", Math.floor(move.createdMs / 1000)],
+      ["last_update_time", Math.floor(move.updatedMs / 1000)],
+      ["last_ack_time", Math.floor(move.updatedMs / 1000)],
+      ["state", move.phase],
+      ["message", move.message],
+      ["cow_size", 0],
+    ])
+  );
+}
+
+/** Valkey's subcommands of CLUSTER that move slots. Any node of the source shard accepts them. */
+const slotMigrationCommands: readonly Subcommand[] = [
+  ["migrateslots", -4, migrateSlots],
+  ["getslotmigrations", 2, getSlotMigrations],
+  ["cancelslotmigrations", 2, ({ node }) => node.shards.cancelMigrations()],
+];
 
 const SELF_MANAGED = err(
   "the cluster manages its slots and members itself: see RAFT.NODE and RAFT.SHARD",
@@ -324,4 +380,66 @@ function markReadOnly(isReadOnly: boolean): (context: LocalContext) => Reply {
     client.isReadOnly = isReadOnly;
     return OK;
   };
+}
+
+const NO_METRIC = err("Unrecognized sort metric for ORDERBY.");
+const BAD_LIMIT = err("Limit has to lie in between 1 and 16384 (maximum number of slots).");
+const TWICE = err("Multiple filters of the same type are disallowed.");
+const LIMIT_DEFAULT = 16;
+
+/** Chooses among the slots of this shard, which are in order. */
+type Choice = (slots: number[], counts: Uint32Array) => number[];
+
+/**
+ * CLUSTER SLOT-STATS SLOTSRANGE start end | ORDERBY KEY-COUNT [LIMIT limit] [ASC|DESC]
+ *
+ * It reads the names of all keys of the client's tenant. As in Redis without
+ * `cluster-slot-stats-enabled`, the only metric is `key-count`.
+ */
+function slotStats(context: DataContext, argv: readonly Bytes[]): Reply {
+  const form = optionName(argv[2]);
+  const choose = form === "slotsrange" && argv.length === 5
+    ? parseRange(argv)
+    : form === "orderby"
+    ? parseOrder(argv)
+    : unknownSubcommandOrArity("cluster", argv[1]);
+  if (choose instanceof ErrorReply) return choose;
+  const { ops, tenantId } = context;
+  const counts = new Uint32Array(SLOTS);
+  for (const db of ops.databases(tenantId)) {
+    ops.work.listedKeys = 0;
+    for (const key of ops.keys(db)) counts[keySlot(key)]++;
+  }
+  const owned = [...counts.keys()].filter((slot) => ops.shards.owns(slot));
+  return choose(owned, counts).map((slot) => [slot, new MapReply([["key-count", counts[slot]]])]);
+}
+
+function parseRange(argv: readonly Bytes[]): Choice | ErrorReply {
+  const [first = -1, last = -1] = argv.slice(3).map(parseOffset);
+  if (first < 0 || last < 0 || first >= SLOTS || last >= SLOTS) return INVALID_SLOT;
+  if (first > last) {
+    return errQuoting(`Start slot number ${first} is greater than end slot number ${last}`);
+  }
+  return (slots) => slots.filter((slot) => slot >= first && slot <= last);
+}
+
+function parseOrder(argv: readonly Bytes[]): Choice | ErrorReply {
+  if (optionName(argv[3]) !== "key-count") return NO_METRIC;
+  let limit: number | undefined;
+  let sign: 1 | -1 | undefined;
+  for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
+    const { name } = parser;
+    if (parser.accept("limit", 1)) {
+      const value = parseOffset(parser.take()) ?? 0;
+      if (value < 1 || value > SLOTS) return BAD_LIMIT;
+      if (limit !== undefined) return TWICE;
+      limit = value;
+    } else if (parser.accept("asc") || parser.accept("desc")) {
+      if (sign !== undefined) return TWICE;
+      sign = name === "asc" ? 1 : -1;
+    } else return SYNTAX_ERROR;
+  }
+  return (slots, counts) =>
+    slots.sort((a, b) => (sign ?? -1) * (counts[a] - counts[b]) || a - b)
+      .slice(0, limit ?? LIMIT_DEFAULT);
 }

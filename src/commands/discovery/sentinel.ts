@@ -5,7 +5,7 @@ import { localContainer, type LocalRun, type Subcommand } from "../define_local.
 import { globMatches } from "../glob.ts";
 import { helpReply, unknownCommand } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
-import { failureReply } from "../server/cluster_failure.ts";
+import { failureReply } from "../server/cluster_view.ts";
 import { type Endpoint, endpointsFor, idOf } from "./endpoints.ts";
 import { replicasAmong } from "./sentinel_port.ts";
 import { redactRange } from "../redact.ts";

@@ -8,6 +8,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import { OptionParser } from "../option_parser.ts";
+import { verbatim } from "../rewrite.ts";
 import {
   announce,
   answering,
@@ -23,11 +24,9 @@ import {
   setAt,
   valueOf,
 } from "./documents.ts";
-import { mergeAt } from "./merge.ts";
-import { type JsonPath, lastStep } from "./paths/path.ts";
 import { outermost, valueAt } from "./paths/locations.ts";
+import { type JsonPath, lastStep } from "./paths/path.ts";
 import { locationOf } from "./paths/select.ts";
-import { verbatim } from "../rewrite.ts";
 
 const DYNAMIC = err("wrong static path");
 const NO_ELEMENT = err("array index out of range");
@@ -227,3 +226,40 @@ export const jsonSetCommands: readonly Command[] = [
     rewrite: verbatim,
   }),
 ];
+
+/**
+ * Merges a patch into the value at a location, by RFC 7396: members that are null are removed.
+ * Changes only the members that the patch names. The document owns the patch afterwards.
+ */
+function mergeAt(
+  json: JsonOperations,
+  location: JsonLocation,
+  current: JsonValue,
+  patch: JsonValue,
+): void {
+  if (!(patch instanceof JsonObject && current instanceof JsonObject)) {
+    return setAt(json, location, withoutNulls(patch));
+  }
+  for (const [at, name] of patch.names.entries()) {
+    const value = patch.values[at];
+    const before = current.get(name);
+    const inner = [...location, name];
+    if (value !== null) {
+      if (before === undefined) setAt(json, inner, withoutNulls(value));
+      else mergeAt(json, inner, before, value);
+    } else if (before !== undefined) {
+      json.change({ kind: "remove", location: inner });
+    }
+  }
+}
+
+/** The result of applying a patch to a missing value. */
+function withoutNulls(patch: JsonValue): JsonValue {
+  if (!(patch instanceof JsonObject)) return patch;
+  const made = new JsonObject();
+  for (const [at, name] of patch.names.entries()) {
+    const value = patch.values[at];
+    if (value !== null) made.set(name, withoutNulls(value));
+  }
+  return made;
+}

@@ -8,20 +8,20 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { dataType, shiftTimes } from "../data_types.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
-import { expiryTimeMs, PXAT } from "./expiry_time.ts";
-import { OptionParser } from "../option_parser.ts";
-import { parseOffset } from "../parse.ts";
-import { parseInt64 } from "../../base/int64.ts";
-import { SINCE } from "../../state_versions.ts";
-import { crc64 } from "../rdb/crc64.ts";
 import {
   dumpVersionOf,
   FOOTER_BYTES,
+  hasRightChecksum,
   isKnownVersion,
   isLaterVersion,
   VALKEY_VERSION_MIN,
   withFooter,
 } from "../rdb/footer.ts";
+import { expiryTimeMs, PXAT } from "./expiry_time.ts";
+import { OptionParser } from "../option_parser.ts";
+import { parseOffset } from "../parse.ts";
+import { parseInt64 } from "../../base/int64.ts";
+import { SINCE } from "../../state_versions.ts";
 import { readValue } from "../rdb/read.ts";
 import { isAmbiguous } from "../rdb/stream_write.ts";
 import { DEFAULT_TARGET, type DumpedField, type DumpedValue } from "../rdb/value.ts";
@@ -192,11 +192,6 @@ export function hasRightFooter(context: DataContext, payload: Bytes): boolean {
   if (!isKnownVersion(version)) return false;
   if (context.version < SINCE.uncheckedDumps) return legacyHasRightFooter(context, payload);
   return payload.endsWith("\0".repeat(8)) || hasRightChecksum(context, payload);
-}
-
-/** Whether a payload ends with the CRC-64 of its other bytes. */
-export function hasRightChecksum({ ops }: DataContext, payload: Bytes): boolean {
-  return crc64(payload.slice(0, -8), ops.work) === payload.slice(-8);
 }
 
 /** Decodes a payload with a valid footer; undefined when the value is invalid. */

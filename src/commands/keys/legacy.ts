@@ -7,11 +7,10 @@ import type { DataContext } from "../data_context.ts";
 import type { DataRun } from "../define.ts";
 import { globMatches } from "../glob.ts";
 import { optionName } from "../parse.ts";
-import { dumpVersionOf, FOOTER_BYTES, VERSION_EXPIRIES } from "../rdb/footer.ts";
+import { dumpVersionOf, FOOTER_BYTES, hasRightChecksum, VERSION_EXPIRIES } from "../rdb/footer.ts";
 import { readValue } from "../rdb/read.ts";
 import { type DumpedValue, LATER_TYPES } from "../rdb/value.ts";
 import type { LegacyRun } from "../since.ts";
-import { hasRightChecksum } from "./dump.ts";
 import type { ScanOptions } from "./scan.ts";
 
 /** Redis 7 shares one object for each non-negative integer below this. */

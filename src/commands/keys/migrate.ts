@@ -1,11 +1,10 @@
-import type { MigrateRequest } from "./migrate_request.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import { localCommand } from "../define_local.ts";
 import { TAKES } from "../found_key.ts";
-import type { LocalContext } from "../local_context.ts";
+import type { LocalContext, MigrateRequest } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { redactRange } from "../redact.ts";
 

@@ -3,6 +3,7 @@
  * where no Redis command produces exactly the same value.
  */
 
+import { mapped } from "../../base/arrays.ts";
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, NO_SUCH_KEY, OK, type Reply, WRONG_TYPE } from "../../resp/reply.ts";
@@ -13,7 +14,6 @@ import { type KeyRecord } from "../../storage/redis_operations.ts";
 import { compareIds, ID_MAX, ID_ZERO } from "../../storage/streams/id.ts";
 import type { StreamContents, StreamEntry } from "../../storage/streams/types.ts";
 import type { ModuleTypeName } from "../../storage/types.ts";
-import { mapped } from "../../base/mapped.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { dataType, shiftTimes } from "../data_types.ts";

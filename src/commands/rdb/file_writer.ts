@@ -1,10 +1,10 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import { signed } from "../../base/fixed_integers.ts";
 import { Crc64 } from "./crc64.ts";
 import { OPCODE } from "./value.ts";
 
 import { FOOTER_BYTES, VERSION } from "./footer.ts";
-import { signed } from "../../base/little_endian.ts";
 import { writeLength, writeString } from "./writer.ts";
 
 /**

@@ -1,7 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { littleEndian } from "../../base/fixed_integers.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
+import type { DataContext } from "../data_context.ts";
 import { crc64 } from "./crc64.ts";
-import { littleEndian } from "../../base/little_endian.ts";
 
 /** The RDB version of Redis 7.0, which is written unless a value needs a later one. */
 export const VERSION = 10;
@@ -48,4 +49,9 @@ export function withFooter(
 export function dumpVersionOf(payload: Bytes): number {
   const at = payload.length - FOOTER_BYTES;
   return payload.charCodeAt(at) + payload.charCodeAt(at + 1) * 256;
+}
+
+/** Whether a payload ends with the CRC-64 of its other bytes. */
+export function hasRightChecksum({ ops }: DataContext, payload: Bytes): boolean {
+  return crc64(payload.slice(0, -8), ops.work) === payload.slice(-8);
 }

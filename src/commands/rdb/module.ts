@@ -4,7 +4,7 @@
  */
 
 import type { Bytes } from "../../base/bytes.ts";
-import type { Uint64 } from "../../base/uint64.ts";
+import type { Uint64 } from "../../base/int64.ts";
 import { BadDump, type Reader } from "./reader.ts";
 import { writeDouble, writeLength, writeString } from "./writer.ts";
 

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { littleEndian, signed } from "../../base/fixed_integers.ts";
 import { parseInt64 } from "../../base/int64.ts";
-import { littleEndian, signed } from "../../base/little_endian.ts";
 import { backLengthBytes } from "../../storage/listpack_size.ts";
 import { isAmbiguousSize } from "./back_length.ts";
 import { COUNT_UNKNOWN, LISTPACK_END as END } from "./listpack_writer.ts";

@@ -1,6 +1,6 @@
-import { NameMap } from "../../base/name_map.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
+import { NameMap } from "../../base/name_hash.ts";
 import { SINCE, STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";

@@ -1,5 +1,5 @@
 import { type Bytes, sliceBytes, uninitializedBuffer } from "../../base/bytes.ts";
-import { toUint64, type Uint64 } from "../../base/uint64.ts";
+import { toUint64, type Uint64 } from "../../base/int64.ts";
 import { ITEM_BYTES, TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 

@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { parseInt64 } from "../../base/int64.ts";
-import { addUint64, toUint64, type Uint64 } from "../../base/uint64.ts";
+import { addUint64, parseInt64, toUint64, type Uint64 } from "../../base/int64.ts";
 import { LISTPACK_EMPTY_BYTES, listpackIntegerBytes } from "../../storage/listpack_size.ts";
 import { compareIds, ID_ZERO, idOf, type StreamId } from "../../storage/streams/id.ts";
 import type { StreamNode } from "../../storage/streams/nodes.ts";

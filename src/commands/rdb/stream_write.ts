@@ -1,7 +1,7 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { Int64 } from "../../base/int64.ts";
-import type { Uint64 } from "../../base/uint64.ts";
+import { signed } from "../../base/fixed_integers.ts";
+import type { Int64, Uint64 } from "../../base/int64.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { ID_ZERO, type StreamId } from "../../storage/streams/id.ts";
 import { hasNodeFields, type StreamNode } from "../../storage/streams/nodes.ts";
@@ -16,7 +16,6 @@ import {
 import { PRODUCED_LIMITS } from "../../storage/streams/produced.ts";
 import { AMBIGUOUS_LENGTH_MIN, type BackLengthForm, isAmbiguousLength } from "./back_length.ts";
 import { beginListpack } from "./listpack_writer.ts";
-import { signed } from "../../base/little_endian.ts";
 import { RDB_TYPE, type RdbTarget } from "./value.ts";
 import { bigEndian, writeLength, writeString } from "./writer.ts";
 

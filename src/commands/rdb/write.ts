@@ -1,5 +1,6 @@
 import { ByteWriter } from "../../base/byte_writer.ts";
 import { type Bytes } from "../../base/bytes.ts";
+import { littleEndian } from "../../base/fixed_integers.ts";
 import { TooMuchMemory } from "../../storage/meters/memory_meter.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
@@ -7,7 +8,6 @@ import type { ModuleTypeName } from "../../storage/types.ts";
 import { formatCompactDouble } from "../numbers/double.ts";
 import { isAmbiguousLength } from "./back_length.ts";
 import { beginListpack, writeListpack } from "./listpack_writer.ts";
-import { littleEndian } from "../../base/little_endian.ts";
 import { writeIntset } from "./packed.ts";
 import { moduleType } from "../module_types.ts";
 import { moduleParts } from "./module.ts";

@@ -1,8 +1,7 @@
 import type { ByteWriter } from "../../base/byte_writer.ts";
 import { asBuffer, type Bytes, sliceBytes } from "../../base/bytes.ts";
-import { parseInt64 } from "../../base/int64.ts";
-import type { Uint64 } from "../../base/uint64.ts";
-import { littleEndian } from "../../base/little_endian.ts";
+import { littleEndian } from "../../base/fixed_integers.ts";
+import { parseInt64, type Uint64 } from "../../base/int64.ts";
 
 const scratch = asBuffer(new Uint8Array(8));
 

@@ -11,8 +11,15 @@ import { SINCE } from "../../state_versions.ts";
 import { catalogNow, isLaterSubcommand } from "../acl/catalog.ts";
 import { denialOf } from "../acl/check.ts";
 import { type Denial, scriptDenialReply } from "../acl/denial.ts";
-import { type Command, countsAsWrite, type RunnableCommand } from "../command.ts";
-import { OUT_OF_MEMORY } from "../deny_oom.ts";
+import {
+  type Command,
+  countsAsWrite,
+  isForReadOnlyToken,
+  isRefusedAtReplica,
+  READ_ONLY as NO_WRITES_HERE,
+  type RunnableCommand,
+} from "../command.ts";
+import { OUT_OF_MEMORY } from "../memory_limit.ts";
 import { protocolSample } from "../server/debug.ts";
 import { timeReply } from "../server/time.ts";
 import { parseWait, parseWaitAof } from "../server/wait.ts";
@@ -21,7 +28,6 @@ import { ITEM_BYTES, MemoryMeter } from "../../storage/meters/memory_meter.ts";
 import { runCommand } from "../run.ts";
 import { formatDouble, formatShortDouble } from "../numbers/double.ts";
 import { optionName, parseInt32 } from "../parse.ts";
-import { isRefusedAtReplica, READ_ONLY as NO_WRITES_HERE } from "../replica.ts";
 import { legacyCallRefusal, type ScriptSlots } from "../sharding/rules.ts";
 import {
   parseRenamed,
@@ -30,14 +36,13 @@ import {
   withOriginalName,
 } from "../renamed.ts";
 import { isUnknownAt } from "../since.ts";
+import { scriptUnitsMax } from "./metering.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { encodeForScript } from "./values.ts";
-import { scriptUnitsMax } from "./work.ts";
 import { idleTimePlaceholder, loggedIdleTime } from "./idle_time.ts";
 import { introspect, mayIntrospect } from "./introspection.ts";
 import { onlyFrees } from "../tenants/metered.ts";
 import { legacyBlockRefusal, legacyTable } from "./legacy.ts";
-import { isForReadOnlyToken } from "../acl/read_only_token.ts";
 import { estimate } from "../../storage/meters/estimates.ts";
 
 /** Finds commands and checks their arity. */

@@ -21,8 +21,8 @@ import { errQuoting, helpReply, oneLine } from "../help.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { describeLimit } from "../tenants/limits.ts";
 import { type CommandTable, ScriptCalls } from "./calls.ts";
-import { compile, compileMeterOf } from "./compile.ts";
 import { adviceAfter, IDLE_TIME_ADVICE } from "./idle_time.ts";
+import { chargeRun, compile, compileMeterOf } from "./metering.ts";
 import {
   atVersion,
   hasLongHead,
@@ -33,7 +33,6 @@ import {
 } from "./source.ts";
 import type { ScriptSurroundings } from "./surroundings.ts";
 import { decodeFromScript, decodeStrings } from "./values.ts";
-import { chargeRun } from "./work.ts";
 import { ScriptSlots } from "../sharding/rules.ts";
 import type { ScriptOrigin } from "../../storage/metadata/scripts.ts";
 

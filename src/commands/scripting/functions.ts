@@ -16,8 +16,7 @@ import { writeString } from "../rdb/writer.ts";
 import { keyCountOf, NOT_BUSY, runLua, surroundingsOf, WRITES } from "./eval.ts";
 import type { CommandTable } from "./calls.ts";
 import { verbatim } from "../rewrite.ts";
-import { compileMeterOf } from "./compile.ts";
-import { chargeLoad } from "./work.ts";
+import { chargeLoad, compileMeterOf } from "./metering.ts";
 import { slotRuleOf } from "./source.ts";
 
 /** The marker before each library in the payload of FUNCTION DUMP. */

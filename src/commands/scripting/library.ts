@@ -11,7 +11,7 @@ import { traitsOf } from "../../storage/tenant_traits.ts";
 import type { RowsTable } from "../../storage/metadata/rows_table.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 import { errQuoting } from "../help.ts";
-import { compile } from "./compile.ts";
+import { compile } from "./metering.ts";
 import { decodeFromScript, decodeStrings, decodeTagged } from "./values.ts";
 import { atVersion, hasLongHead, LONG_HEAD } from "./source.ts";
 

@@ -3,6 +3,7 @@ import { ErrorReply, OK } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { Command, DataCommand, LocalCommand } from "../command.ts";
 import type { Description, Descriptions } from "../command_docs/describe.ts";
+import type { DataContext } from "../data_context.ts";
 import { type DataRun, type DataTraits, writeCommand } from "../define.ts";
 import { localCommand, type LocalRun } from "../define_local.ts";
 import { since } from "../since.ts";
@@ -23,7 +24,29 @@ import { ftSearch, ftTagvals } from "./search.ts";
 import { searchAggregate } from "./upstash/aggregate.ts";
 import * as manage from "./upstash/manage.ts";
 import { searchCount, searchQuery } from "./upstash/query.ts";
-import { indexRefusal } from "./permissions.ts";
+
+const FOREIGN_INDEX = new ErrorReply(
+  "NOPERM No permissions to change this index: the user must be able to write all keys with its prefixes",
+);
+
+/**
+ * Returns an error if a command names an index, or its alias, that covers keys which the user may
+ * not write. The check runs when the log entry is applied, because only then is it certain which
+ * index a name refers to.
+ */
+function indexRefusal(
+  { scriptUser, search, db, version }: DataContext,
+  command: DataCommand,
+  argv: readonly Bytes[],
+): ErrorReply | undefined {
+  if (scriptUser === undefined || version < SINCE.indexPermissions) return undefined;
+  const foreign = argv.slice(1, command.name.includes("alias") ? 3 : 2)
+    .flatMap((name) => search?.find(db, name)?.definition.prefixes ?? [])
+    .find((prefix) => !scriptUser.writesPrefix({ command, argv, db }, prefix));
+  if (foreign === undefined) return undefined;
+  scriptUser.refused?.({ reason: "key", object: `${foreign}*`, at: 1 });
+  return FOREIGN_INDEX;
+}
 
 /**
  * Defines a command that changes index definitions. It is allowed while the cluster replicates from

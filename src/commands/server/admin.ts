@@ -1,23 +1,72 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { parseInt64 } from "../../base/int64.ts";
 import { REDIS_VERSION } from "../../constants.ts";
-import { err, NOT_INTEGER, OK, type Reply, Status } from "../../resp/reply.ts";
-import { SYNTAX_ERROR, VerbatimReply } from "../../resp/reply.ts";
+import {
+  err,
+  NOT_INTEGER,
+  OK,
+  type Reply,
+  Status,
+  SYNTAX_ERROR,
+  VerbatimReply,
+} from "../../resp/reply.ts";
 import type { Command } from "../command.ts";
 import { configCommand } from "../config/config.ts";
-import { debugCommand } from "./debug.ts";
 import { IN_TURN, localCommand } from "../define_local.ts";
-import { info } from "./info.ts";
-import { latencyCommand } from "./latency.ts";
 import type { LocalContext } from "../local_context.ts";
-import { memoryCommand } from "./memory.ts";
 import { optionName } from "../parse.ts";
-import { moduleCommand } from "./module.ts";
-import { replicationCommands } from "./replication.ts";
+import { debugCommand } from "./debug.ts";
 import { hotKeysCommand } from "./hot_keys.ts";
+import { latencyCommand } from "./latency.ts";
+import { memoryCommand } from "./memory.ts";
+import { moduleCommand } from "./module.ts";
 import { commandLogCommand, slowLogCommand } from "./slowlog.ts";
 import { time } from "./time.ts";
 import { wait, waitAof } from "./wait.ts";
+
+const NO_FILTER = err("a file has always all data: FUNCTION DUMP returns functions alone");
+const INVALID_PORT = err("Invalid master port");
+
+/** REPLICAOF host port | NO ONE: makes the whole cluster a replica of that server, or ends that. */
+function replicaof({ node }: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
+  if (optionName(argv[1]) === "no" && optionName(argv[2]) === "one") return node.follow();
+  const port = parseInt64(argv[2]);
+  if (port === undefined || port < 0 || port > 65535) return INVALID_PORT;
+  return node.follow([argv[1], Number(port)]);
+}
+
+/** PSYNC replicationid offset */
+function psync({ client, node }: LocalContext, argv: readonly Bytes[]): Reply {
+  const offset = parseInt64(argv[2]);
+  if (offset === undefined) return NOT_INTEGER;
+  node.replicate(client, [argv[1], Number(offset)]);
+  return OK;
+}
+
+/** SYNC */
+function sync({ client, node }: LocalContext): Reply {
+  node.replicate(client);
+  return OK;
+}
+
+/** REPLCONF name value [name value …]: unknown names are accepted, as newer replicas send them. */
+function replconf({ client, node }: LocalContext, argv: readonly Bytes[]): Reply {
+  if (argv.length % 2 === 0) return SYNTAX_ERROR;
+  for (let at = 1; at < argv.length; at += 2) {
+    if (optionName(argv[at]) === "rdb-filter-only" && argv[at + 1] !== "") return NO_FILTER;
+  }
+  node.configureReplica(client, argv.slice(1));
+  return OK;
+}
+
+/** The commands of Redis's replication protocol. */
+const replicationCommands: readonly Command[] = [
+  localCommand("replicaof", 3, replicaof),
+  localCommand("slaveof", 3, replicaof),
+  localCommand("psync", -3, psync, { inMulti: "refused", noHttp: true }),
+  localCommand("sync", 1, sync, { inMulti: "refused", noHttp: true }),
+  localCommand("replconf", -1, replconf, { noHttp: true }),
+];
 
 const IS_SAVING = err("Background save already in progress");
 const NO_FAILOVER = err("FAILOVER requires connected replicas.");
@@ -115,3 +164,26 @@ export const serverCommands: readonly Command[] = [
   memoryCommand,
   debugCommand,
 ];
+
+/** The sections that --sentinel-port shares with the other ports. */
+const SENTINEL_SECTIONS = ["server", "clients", "cpu", "stats"];
+
+/** INFO [section …]. Without a section it returns "default". */
+export function info(context: LocalContext, argv: readonly Bytes[]): Reply {
+  const sections = argv.length === 1
+    ? ["default"]
+    : [...new Set(argv.slice(1).map((name) => name.toLowerCase()))];
+  const { client, node } = context;
+  if (client.isSentinel) return new VerbatimReply("txt", sentinelInfo(context, sections));
+  const text = node.info(sections, client.isProxied);
+  if (text.includes("# Replication\r\n")) client.reportedRole = node.role.role;
+  return new VerbatimReply("txt", text);
+}
+
+function sentinelInfo({ client, node }: LocalContext, sections: readonly string[]): Bytes {
+  const isAll = ["default", "all", "everything"].some((name) => sections.includes(name));
+  const parts = SENTINEL_SECTIONS.filter((name) => isAll || sections.includes(name))
+    .map((name) => node.info([name]).replace(/redis_mode:\w+/, "redis_mode:sentinel"));
+  if (isAll || sections.includes("sentinel")) parts.push(node.sentinel.infoSection(client));
+  return parts.join("\r\n");
+}

@@ -1,7 +1,8 @@
-import type { Bytes } from "../../base/bytes.ts";
+import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import { err, type ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
+import { oneLine } from "../help.ts";
 import type { RdbTarget, WrittenCounts } from "../rdb/value.ts";
 import type { Verification } from "./verification.ts";
-import type { Reply } from "../../resp/reply.ts";
 
 /** How a node presents itself to clients. "" and 0 stand for settings that are not set. */
 export interface Announcement {
@@ -169,7 +170,7 @@ export type ClusterAnswer =
   | { readonly ok: true; readonly id: number }
   | ClusterFailure;
 
-export interface ClusterFailure {
+interface ClusterFailure {
   readonly ok: false;
   readonly error: string;
   /** The outcome is unknown: the change may have been made, or may still be made. */
@@ -238,4 +239,10 @@ export interface ClusterView {
   /** Takes a snapshot on this node and returns its log index. */
   snapshot(): Promise<{ readonly ok: true; readonly index: number } | { ok: false; error: string }>;
   readonly copies: CopiesView;
+}
+
+/** The reply to a request to the cluster that has failed. */
+export function failureReply({ error, isUnknown }: ClusterFailure): ErrorReply {
+  const text = oneLine(utf8Encode(error));
+  return isUnknown ? unknownOutcome(text) : err(text);
 }

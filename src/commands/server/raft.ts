@@ -11,21 +11,21 @@ import {
   SYNTAX_ERROR,
   wrongArity,
 } from "../../resp/reply.ts";
-import { failureReply } from "./cluster_failure.ts";
-import type {
-  BackupStatus,
-  ClusterRequest,
-  ClusterStatus,
-  DurabilityStatus,
-  MemberView,
-  Problem,
-} from "./cluster_view.ts";
 import type { Command } from "../command.ts";
 import { localCommand, localContainer } from "../define_local.ts";
 import { errQuoting, helpReply, quoted } from "../help.ts";
 import type { LocalContext } from "../local_context.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import { DEFAULT_TARGET, RDB_TARGETS } from "../rdb/value.ts";
+import {
+  type BackupStatus,
+  type ClusterRequest,
+  type ClusterStatus,
+  type DurabilityStatus,
+  failureReply,
+  type MemberView,
+  type Problem,
+} from "./cluster_view.ts";
 import { verificationReply } from "./verification.ts";
 
 const INVALID_NODE_ID = err("invalid node id");

@@ -10,18 +10,26 @@ import {
 import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
-import { type DataRun, FIRST_KEY, ifNothingToPop, writeCommand } from "../define.ts";
+import {
+  type DataRun,
+  FIRST_KEY,
+  ifNothingToPop,
+  KEYS_BEFORE_TIMEOUT,
+  writeCommand,
+} from "../define.ts";
 import { doubleReply } from "../numbers/double.ts";
 import { OptionParser } from "../option_parser.ts";
 import { optionName, parseAtLeast, parsePositive } from "../parse.ts";
-import { notifyRemoved } from "./store.ts";
-import { rewriteMultiPop, verbatim } from "../rewrite.ts";
 import { putBackKeyedMembers, putBackMembers } from "../put_back.ts";
+import { type Commands, rewriteMultiPop, textsOf, verbatim } from "../rewrite.ts";
+import { blockingCommand, parseTimeout, popFromFirst, timeoutAt } from "../waiting.ts";
+import { type TryServe, Waiting } from "../waiting_part.ts";
+import { notifyRemoved } from "./store.ts";
 
 const NO_KEYS = err("numkeys should be greater than 0");
 const NO_COUNT = err("count should be greater than 0");
 
-export type ZsetEnd = "min" | "max";
+type ZsetEnd = "min" | "max";
 
 /** ZPOPMIN|ZPOPMAX key [count] */
 function zpop(end: ZsetEnd): DataRun {
@@ -36,7 +44,7 @@ function zpop(end: ZsetEnd): DataRun {
 }
 
 /** Pops up to `count` members with their scores from one end. Empty when the key does not exist. */
-export function popMembers(
+function popMembers(
   context: DataContext,
   key: Bytes,
   end: ZsetEnd,
@@ -67,7 +75,7 @@ export interface PopRequest {
 }
 
 /** Parses `numkeys key [key ...] MIN|MAX [COUNT count]` from argv[start] on. */
-export function parsePopRequest(argv: readonly Bytes[], start: number): PopRequest | ErrorReply {
+function parsePopRequest(argv: readonly Bytes[], start: number): PopRequest | ErrorReply {
   const keyCount = parseAtLeast(1, argv[start], NO_KEYS);
   if (keyCount instanceof ErrorReply) return keyCount;
   const endAt = start + 1 + keyCount;
@@ -109,7 +117,37 @@ function zmpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefi
 
 const nothingToPop = ifNothingToPop([], new PairsReply([]));
 
-/** The commands that pop members from one end of a sorted set. */
+/** BZPOPMIN|BZPOPMAX key [key ...] timeout */
+function bzpop(end: ZsetEnd): TryServe {
+  return (context, argv) => {
+    const timeoutMs = parseTimeout(argv[argv.length - 1]);
+    if (timeoutMs instanceof ErrorReply) return timeoutMs;
+    const keys = argv.slice(1, -1);
+    return popFromFirst(context, keys, "zset", (key) => {
+      const popped = popMembers(context, key, end, 1);
+      return popped instanceof ErrorReply ? popped : [key, ...popped.flat()];
+    }) ?? new Waiting(keys, timeoutMs);
+  };
+}
+
+/** BZMPOP timeout numkeys key [key ...] MIN|MAX [COUNT count] */
+function bzmpop(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
+  const request = parsePopRequest(argv, 2);
+  if (request instanceof ErrorReply) return request;
+  const timeoutMs = parseTimeout(argv[1]);
+  if (timeoutMs instanceof ErrorReply) return timeoutMs;
+  const { keys, end, count } = request;
+  return popFromFirst(context, keys, "zset", (key) => {
+    const popped = popMembers(context, key, end, count);
+    return popped instanceof ErrorReply ? popped : [key, popped];
+  }) ?? new Waiting(keys, timeoutMs);
+}
+
+function rewriteAsZrem(_argv: readonly Bytes[], reply: Reply): Commands {
+  return [["ZREM", ...textsOf(reply).slice(0, 2)]];
+}
+
+/** The commands that pop members from one end of a sorted set, or block until they can. */
 export const zsetPopCommands: readonly Command[] = [
   writeCommand("zpopmin", -2, zpop("min"), {
     keys: FIRST_KEY,
@@ -128,5 +166,30 @@ export const zsetPopCommands: readonly Command[] = [
     rewrite: rewriteMultiPop(1),
     noopReply: zmpopNoop,
     putBack: putBackKeyedMembers,
+  }),
+  blockingCommand("bzpopmin", -3, bzpop("min"), {
+    keys: KEYS_BEFORE_TIMEOUT,
+    type: "zset",
+    nil: NIL_ARRAY,
+    rewrite: rewriteAsZrem,
+    putBack: putBackKeyedMembers,
+    noHttp: true,
+  }),
+  blockingCommand("bzpopmax", -3, bzpop("max"), {
+    keys: KEYS_BEFORE_TIMEOUT,
+    type: "zset",
+    nil: NIL_ARRAY,
+    rewrite: rewriteAsZrem,
+    putBack: putBackKeyedMembers,
+    noHttp: true,
+  }),
+  blockingCommand("bzmpop", -5, bzmpop, {
+    changesOnlyKeys: true,
+    type: "zset",
+    nil: NIL_ARRAY,
+    timeoutMs: (argv) => timeoutAt(argv, 1),
+    rewrite: rewriteMultiPop(2),
+    putBack: putBackKeyedMembers,
+    noHttp: true,
   }),
 ];

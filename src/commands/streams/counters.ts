@@ -1,5 +1,11 @@
-import { addInt64, type Int64, INT64_MAX, toInt64 } from "../../base/int64.ts";
-import { addUint64, type Uint64 } from "../../base/uint64.ts";
+import {
+  addInt64,
+  addUint64,
+  type Int64,
+  INT64_MAX,
+  toInt64,
+  type Uint64,
+} from "../../base/int64.ts";
 import { SINCE } from "../../state_versions.ts";
 import {
   READ_UNKNOWN,

@@ -1,7 +1,6 @@
+import { type Int64, parseInt64, UINT64_MAX } from "../../base/int64.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import { type Int64, parseInt64 } from "../../base/int64.ts";
-import { UINT64_MAX } from "../../base/uint64.ts";
 import {
   err,
   ErrorReply,

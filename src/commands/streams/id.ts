@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { parseInt64 } from "../../base/int64.ts";
-import { toUint64, type Uint64, UINT64_MAX } from "../../base/uint64.ts";
+import { parseInt64, toUint64, type Uint64, UINT64_MAX } from "../../base/int64.ts";
 import { err, ErrorReply, type Reply } from "../../resp/reply.ts";
 import {
   ID_MAX,

@@ -1,16 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { xxh3 } from "../../base/xxh3.ts";
-import { ErrorReply, KeyedReply, type Reply } from "../../resp/reply.ts";
+import { ErrorReply } from "../../resp/reply.ts";
 import { SINCE, STATE_VERSION_FIRST, STATE_VERSION_NEWEST } from "../../state_versions.ts";
-import { ID_MAX } from "../../storage/streams/id.ts";
-import type { DataContext } from "../data_context.ts";
-import { noGroup } from "../help.ts";
 import { optionName } from "../parse.ts";
-import { WAITING_COUNT } from "./read.ts";
-import type { ReadRequest } from "./read_arguments.ts";
-import { readSource } from "./read_group.ts";
 import { referencesOf } from "./references.ts";
-import { ReplyBounds } from "./reply_bounds.ts";
 import { parseAddOrTrim } from "./trim.ts";
 
 const LATER_READ_OPTIONS: ReadonlySet<string> = new Set(["claim", "maxcount", "maxsize"]);
@@ -53,23 +46,4 @@ export function legacyDigestOf(words: readonly Bytes[]): Bytes {
   }
   const text = pairs.sort().join("");
   return [xxh3(text), xxh3(`${text}+`)].map((part) => part.toString(16).padStart(16, "0")).join("");
-}
-
-/** The errors for blocked clients before version 6. */
-const KEY_GONE = new ErrorReply("UNBLOCKED the stream key no longer exists");
-const GROUP_GONE = noGroup("the consumer group this client was blocked on no longer exists");
-
-/** Before version 6: the reply for a blocked client; undefined when there is no entry for it. */
-export function legacyServeWoken(
-  context: DataContext,
-  request: ReadRequest,
-  key: Bytes,
-): Reply | undefined {
-  const stream = context.read(key, "stream");
-  if (stream === undefined || stream instanceof ErrorReply) return KEY_GONE;
-  if (stream.group(request.group) === undefined) return GROUP_GONE;
-  const bounds = new ReplyBounds(request.countMax, request.bytesMax);
-  const count = request.count || WAITING_COUNT;
-  const entries = readSource(context, request, key, ID_MAX, count, bounds);
-  return entries && new KeyedReply([[key, entries]]);
 }

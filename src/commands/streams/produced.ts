@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { littleEndian, signed } from "../../base/fixed_integers.ts";
 import {
   err,
   ErrorReply,
@@ -16,7 +17,6 @@ import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseOffset } from "../parse.ts";
-import { littleEndian, signed } from "../../base/little_endian.ts";
 import { xxh128 } from "../../base/xxh3.ts";
 import { SINCE } from "../../state_versions.ts";
 import { parseId } from "./id.ts";

@@ -1,12 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import { err, ErrorReply, KeyedReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
-import {
-  type PendingEntry,
-  type StreamEntry,
-  type StreamGroup,
-  type StreamOperations,
-} from "../../storage/streams/types.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import {
   compareIds,
   ID_MAX,
@@ -15,21 +9,26 @@ import {
   isMaxId,
   type StreamId,
 } from "../../storage/streams/id.ts";
+import {
+  type PendingEntry,
+  type StreamEntry,
+  type StreamGroup,
+  type StreamOperations,
+} from "../../storage/streams/types.ts";
+import type { DataContext } from "../data_context.ts";
+import { noGroup, quoted } from "../help.ts";
 import { blockingCommand } from "../waiting.ts";
 import { Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
-import type { DataContext } from "../data_context.ts";
-import { noGroup, quoted } from "../help.ts";
 import { countRead, oneMore, signedOf } from "./counters.ts";
 import { entryReply, following, parseId } from "./id.ts";
-import { blockMsOf, conditionOf, readMayWait } from "./read.ts";
+import { blockMsOf, conditionOf, readMayWait, WAITING_COUNT } from "./read.ts";
 import { hasBlockOption, parseRead, type ReadRequest } from "./read_arguments.ts";
-import { headerBytes, ReplyBounds } from "./reply_bounds.ts";
 import type { Commands } from "../rewrite.ts";
+import { headerBytes, ReplyBounds } from "./reply_bounds.ts";
 import { claimCommands, setIdCommand } from "./rewrites.ts";
 import { pushAll } from "../../base/arrays.ts";
 import { SINCE } from "../../state_versions.ts";
-import { legacyServeWoken } from "./legacy.ts";
 
 /**
  * The minimum interval at which empty reads update a consumer's seen time. Updates are rare because
@@ -411,3 +410,23 @@ export const streamReadGroupCommands: readonly Command[] = [
     noopReply: xreadgroupNoop,
   }),
 ];
+
+/** The errors for blocked clients before version 6. */
+const KEY_GONE = new ErrorReply("UNBLOCKED the stream key no longer exists");
+
+const GROUP_GONE = noGroup("the consumer group this client was blocked on no longer exists");
+
+/** Before version 6: the reply for a blocked client; undefined when there is no entry for it. */
+function legacyServeWoken(
+  context: DataContext,
+  request: ReadRequest,
+  key: Bytes,
+): Reply | undefined {
+  const stream = context.read(key, "stream");
+  if (stream === undefined || stream instanceof ErrorReply) return KEY_GONE;
+  if (stream.group(request.group) === undefined) return GROUP_GONE;
+  const bounds = new ReplyBounds(request.countMax, request.bytesMax);
+  const count = request.count || WAITING_COUNT;
+  const entries = readSource(context, request, key, ID_MAX, count, bounds);
+  return entries && new KeyedReply([[key, entries]]);
+}

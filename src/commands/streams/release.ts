@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { type Int64, INT64_MAX, parseInt64 } from "../../base/int64.ts";
-import type { Uint64 } from "../../base/uint64.ts";
+import { type Int64, INT64_MAX, parseInt64, type Uint64 } from "../../base/int64.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply } from "../../resp/reply.ts";
 import { idText, type StreamId } from "../../storage/streams/id.ts";
 import type { Command } from "../command.ts";

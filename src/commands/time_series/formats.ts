@@ -1,7 +1,7 @@
 /** The form of a series in the RDB files and dumps of RedisTimeSeries. */
 
 import type { Bytes } from "../../base/bytes.ts";
-import { littleEndian } from "../../base/little_endian.ts";
+import { littleEndian } from "../../base/fixed_integers.ts";
 import type { Samples } from "../../storage/time_series/chunk.ts";
 import type { Label, PagedSeries, SeriesSettings } from "../../storage/time_series/series.ts";
 import {

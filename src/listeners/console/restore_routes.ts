@@ -6,8 +6,8 @@ import type { BodyReader } from "../http/body.ts";
 import { type HttpEnv, orRefuse, Refused } from "../http/context.ts";
 import { type Senders, UNAUTHORIZED } from "../http/senders.ts";
 import { type HttpExecutor, HttpProblem, NO_BACKUPS } from "../http/types.ts";
-import type { KeyRestores } from "./restore_types.ts";
 import { BACKUP_COMMAND } from "../http/route_access.ts";
+import type { KeyRestores } from "./restore_state.ts";
 
 const FIND = "/backups/restore";
 const WRITE = "/backups/restore/write";

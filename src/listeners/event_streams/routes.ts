@@ -1,24 +1,26 @@
 import { Hono } from "hono";
 import { ErrorReply } from "../../resp/reply.ts";
+import type { SharedMessages } from "../../server/memory/shared_messages.ts";
+import type { Monitors } from "../../server/monitoring/monitors.ts";
 import { isKeyspaceChannel } from "../../server/pubsub/keyspace_events.ts";
-import { databaseNumber, isInternal, tenantOf } from "../../server/tenants/ids.ts";
-import { pathArguments } from "../http/arguments.ts";
+import { databaseNumber, isInternal, type TenantId, tenantOf } from "../../server/tenants/ids.ts";
+import { pathArguments, percentDecode } from "../http/arguments.ts";
 import { type Access, isReader, senderTenant } from "../http/auth.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";
 import { EVENT_STREAM_TYPE } from "../http/fetch_adapter.ts";
 import { noPermission } from "../http/permissions.ts";
+import type { HttpRequest } from "../http/protocol/request_body.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
 import { asksForStale } from "../http/request_options.ts";
 import type { HttpResponses } from "../http/response.ts";
-import { type Senders, UNAUTHORIZED } from "../http/senders.ts";
-import { type HttpExecutor, NOT_STARTED } from "../http/types.ts";
-import { changesSource } from "./changes_request.ts";
-import { channelStream } from "./channel_stream.ts";
-import type { SourceMaker } from "./event_stream.ts";
-import { monitorStream } from "./monitor_stream.ts";
-import type { EventStreams } from "./streams.ts";
 import { ROUTE_ACCESS } from "../http/route_access.ts";
-import type { SharedMessages } from "../../server/memory/shared_messages.ts";
+import { type Senders, UNAUTHORIZED } from "../http/senders.ts";
+import { type ChangeSource, type HttpExecutor, HttpProblem, NOT_STARTED } from "../http/types.ts";
+import { ChangeStream, goneProblem, NO_FEED, parseCursor } from "./change_stream.ts";
+import { channelStream } from "./channel_stream.ts";
+import type { EventSource, SourceMaker } from "./event_stream.ts";
+import { LineStream, type LineStreamOptions } from "./line_stream.ts";
+import type { EventStreams } from "./streams.ts";
 
 export interface EventRoutesOptions {
   readonly executor: Pick<
@@ -130,4 +132,75 @@ function open(
   const tenant = senderTenant(c.get("sender").access);
   const hasChosenStale = asksForStale(c.get("incoming").headers);
   return orRefuse(streams.open(make, messages, { tenant, isAllowed, hasChosenStale }));
+}
+
+interface ChangesReader {
+  readonly appliedIndex: number;
+  /** Changes up to this index belong to data of the tenant that has since been replaced. */
+  readonly replacedAt: number;
+  readonly sees: (db: number) => boolean;
+  readonly hasSpace: (bytes: number) => boolean;
+}
+
+/**
+ * Returns a function that creates the stream for `GET /changes?since=INDEX&prefix=…`.
+ * `Last-Event-ID`, which browsers send when they reconnect, takes precedence over `since`. Without
+ * either, the stream starts with new changes.
+ */
+function changesSource(
+  changes: ChangeSource | undefined,
+  query: string,
+  headers: HttpRequest["headers"],
+  { appliedIndex, replacedAt, sees, hasSpace }: ChangesReader,
+): ((wake: () => void) => EventSource) | HttpProblem {
+  if (changes === undefined) return NOT_STARTED;
+  if (changes.isSharded) return NO_FEED;
+  const given = parameters(query);
+  if (given instanceof HttpProblem) return given;
+  const from = headers.get("last-event-id") ?? given.get("since");
+  const newest = changes.timelines.positionOf(Math.min(appliedIndex, changes.durableIndex()));
+  const cursor = from === undefined || from === ""
+    ? { index: newest, seen: Infinity }
+    : parseCursor(from);
+  if (cursor === undefined) {
+    return new HttpProblem(400, "ERR since, or Last-Event-ID, must be an index or a former id");
+  }
+  const gone = goneProblem(changes, cursor, replacedAt);
+  if (gone !== undefined) return gone;
+  const prefix = given.get("prefix") ?? "";
+  return (wake) =>
+    new ChangeStream(changes, cursor, { prefix, sees }, {
+      onClose: changes.follow(wake),
+      hasSpace,
+    });
+}
+
+function parameters(query: string): Map<string, string> | HttpProblem {
+  const given = new Map<string, string>();
+  for (const pair of query.split("&")) {
+    if (pair === "") continue;
+    const [name, ...value] = pair.split("=");
+    if (name === "_token") continue;
+    if (name !== "since" && name !== "prefix") {
+      return new HttpProblem(400, `ERR unknown parameter ${JSON.stringify(name)}: since, prefix`);
+    }
+    const bytes = percentDecode(value.join("=").replaceAll("+", " "));
+    if (bytes === undefined) {
+      return new HttpProblem(400, `ERR malformed percent-encoding in ${name}`);
+    }
+    given.set(name, bytes);
+  }
+  return given;
+}
+
+/** Streams a tenant's commands on this node, in MONITOR's format. The first line is `"OK"`. */
+function monitorStream(
+  monitors: Monitors,
+  tenant: TenantId,
+  options: LineStreamOptions,
+): LineStream {
+  return new LineStream(options, (stream) => {
+    stream.sendLine('"OK"');
+    return monitors.watch(tenant, (line) => stream.sendLine(line));
+  });
 }

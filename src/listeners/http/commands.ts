@@ -1,10 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { resolve } from "../../commands/table.ts";
-import type { HttpResponse } from "./protocol/response.ts";
-import { ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
+import { findCommand, resolve } from "../../commands/table.ts";
+import { err, ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
 import { type Access, senderTenant } from "./auth.ts";
+import type { HttpResponse } from "./protocol/response.ts";
 import type { ReplyFormat, RequestOptions } from "./request_options.ts";
-import { refusedOverHttp } from "./refused.ts";
 import type { HttpResponses } from "./response.ts";
 import type { Sender, Senders } from "./senders.ts";
 import type { ExecuteOptions } from "./types.ts";
@@ -143,4 +142,14 @@ function withIdempotency(
   const command = resolve(argv);
   if (command instanceof ErrorReply || command.path !== "write") return argv;
   return ["IDEMPOTENT", idempotency.key + suffix, idempotency.ttlMs, ...argv];
+}
+
+/** Returns the error for a command with the flag `noHttp`, whatever its number of arguments. */
+function refusedOverHttp(argv: readonly Bytes[]): ErrorReply | undefined {
+  const command = findCommand(argv[0]);
+  const isSubcommand = command?.path === "container" && argv.length > 1;
+  const noHttp = (isSubcommand ? command.subcommands.get(argv[1].toLowerCase()) : command)?.noHttp;
+  if (noHttp === undefined || (noHttp !== true && !noHttp(argv))) return undefined;
+  const name = argv[0].toUpperCase();
+  return err(`Command "${name}" is not allowed in REST or it has a special context path`);
 }

@@ -1,25 +1,25 @@
 import type { Buffer } from "node:buffer";
-import { utf8Encode } from "../../base/bytes.ts";
+import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import {
   HTTP_BODY_BYTES_MAX,
   INPUT_HIGH_WATER_BYTES,
   QUEUED_INPUT_BYTES,
 } from "../../constants.ts";
+import type { ClientConnection, Session } from "../../server/clients/session.ts";
+import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
+import type { StreamSocket } from "../../sockets/types.ts";
+import type { OutputScheduler } from "../output_scheduler.ts";
+import { Tunnel } from "../proxied/tunnel.ts";
+import { FLAG } from "../proxied/wire.ts";
+import { type HttpOrigin, originOf } from "./origins.ts";
+import { HttpOutput } from "./output.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
+import { HttpSyntaxError } from "./protocol/request_headers.ts";
 import { type IncomingRequest, RequestReader } from "./protocol/request_reader.ts";
 import { HttpResponse } from "./protocol/response.ts";
-import { HttpSyntaxError } from "./protocol/syntax_error.ts";
-import type { OutputScheduler } from "../output_scheduler.ts";
-import { HttpOutput } from "./output.ts";
 import { errorJson } from "./reply.ts";
-import type { StreamSocket } from "../../sockets/types.ts";
-import { SYSTEM_CLOCK } from "../../base/clock.ts";
-import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
 import type { ConnectedRequest } from "./types.ts";
-import type { ClientConnection } from "../../server/clients/session.ts";
-import { type HttpOrigin, originOf } from "./origins.ts";
-import { Tunnel } from "../proxied/tunnel.ts";
-import { ProxiedRequests } from "./proxied_requests.ts";
 
 /** Answers a request. It neither throws nor rejects. */
 export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpResponse>;
@@ -295,5 +295,70 @@ export class HttpConnection implements ClientConnection {
     if (!this.#isPaused) return;
     this.#isPaused = false;
     this.#socket.resume();
+  }
+}
+
+/**
+ * The requests of an HTTP client behind `balsa proxy`. After each response, this class sends the
+ * proxy a mark: the input offset up to which requests are answered. The proxy can then move the
+ * connection to another node between two requests.
+ */
+class ProxiedRequests {
+  readonly #tunnel: Tunnel;
+  /** The offset of the current request in the client's input. */
+  #start: number;
+  /** How many commands of the current request have begun. */
+  #begun = 0;
+
+  constructor(tunnel: Tunnel) {
+    this.#tunnel = tunnel;
+    this.#start = tunnel.attempt.confirmable = tunnel.hello.start;
+  }
+
+  /**
+   * Binds a request's session to the proxy session, and returns the function that runs its
+   * commands. A command is identified by the request's offset plus the command's number. That sum
+   * is unique, because a request has more bytes than commands.
+   */
+  readonly adopt = (session: Session, keepsReads: boolean): (argv: readonly Bytes[]) => boolean => {
+    const attempt = session.attempt = this.#tunnel.attempt;
+    attempt.logsReads = attempt.isFollowed = keepsReads;
+    return (argv) => {
+      const isTaken = attempt.execute(session, argv, this.#start + this.#begun + 1, false);
+      if (isTaken) this.#begun++;
+      return isTaken;
+    };
+  };
+
+  /** Sets a mark after a `100 Continue`. A move may repeat that response, which clients accept. */
+  continued(): void {
+    this.#mark(this.#start, 0);
+  }
+
+  /** A response begins. The proxy buffers it until it is complete, except for events and files. */
+  responds({ body }: HttpResponse, unreadBytes: number): void {
+    if (typeof body !== "object" || (this.#begun > 0 && !body.isEndless)) return;
+    this.#tunnel.isStreaming = true;
+    this.#mark(this.#tunnel.received - unreadBytes, FLAG.pinned);
+  }
+
+  /** A response is complete. `unreadBytes`: the received input that belongs to later requests. */
+  responded(unreadBytes: number, isLast: boolean): void {
+    const tunnel = this.#tunnel;
+    tunnel.isStreaming = false;
+    this.#start = tunnel.attempt.confirmable = tunnel.received - unreadBytes;
+    this.#begun = 0;
+    this.#mark(this.#start, isLast ? FLAG.pinned : 0);
+  }
+
+  #mark(answered: number, flags: number): void {
+    this.#tunnel.mark({
+      flags,
+      output: this.#tunnel.written,
+      answered,
+      kept: answered,
+      sinceMs: 0,
+    });
+    this.#tunnel.flush();
   }
 }

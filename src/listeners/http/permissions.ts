@@ -1,7 +1,7 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
+import { isForReadOnlyToken } from "../../commands/command.ts";
 import { findCommand, resolve } from "../../commands/table.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import { isForReadOnlyToken } from "../../commands/acl/read_only_token.ts";
 
 /** The reply for a token that was accepted only because this node's users were out of date. */
 export const TOKEN_REVOKED: ErrorReply = new ErrorReply("WRONGPASS invalid or missing auth token");

@@ -1,14 +1,13 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
-import { isStale, parseConsistency, parseDurability } from "../../commands/levels.ts";
 import type { Consistency, Durability } from "../../commands/client_view.ts";
+import { isStale, parseConsistency, parseDurability } from "../../commands/levels.ts";
 import {
   IDEMPOTENCY_KEY_BYTES_MAX,
   IDEMPOTENCY_TTL_DEFAULT_MS,
   IDEMPOTENCY_TTL_MAX_MS,
 } from "../../constants.ts";
 import type { HttpRequest } from "./protocol/request_body.ts";
-import { HttpProblem } from "./types.ts";
-import { indexOfSyncToken } from "./sync_token.ts";
+import { HttpProblem, type Position } from "./types.ts";
 
 /** The reply format that a client requests; `resp2` is the RESP2 encoding. */
 export type ReplyFormat = "json" | "base64" | "resp2";
@@ -188,3 +187,24 @@ const ENCODED_RESP2 = new HttpProblem(
   400,
   "ERR Upstash-Encoding cannot be used with Upstash-Response-Format: resp2",
 );
+
+/** The number of characters of the cluster ID in a token. */
+const TAG_LENGTH = 8;
+
+/**
+ * Returns the Upstash-Sync-Token for a position: `CLUSTER-INDEX-POSITION`. It differs after each
+ * write, even for writes in the same log entry.
+ */
+export function syncToken(clusterId: string, { index, position }: Position): string {
+  return `${clusterId.slice(0, TAG_LENGTH)}-${index}-${position}`;
+}
+
+/**
+ * Returns the index of a token from this cluster; 0, which waits for nothing, for any other text.
+ */
+function indexOfSyncToken(token: string, clusterId: string): number {
+  const [tag, index, position, ...more] = token.trim().split("-");
+  const isOurs = tag !== "" && tag === clusterId.slice(0, TAG_LENGTH) && more.length === 0;
+  if (!isOurs || position === undefined || !/^\d{1,15}$/.test(index)) return 0;
+  return Number(index);
+}

@@ -4,12 +4,11 @@ import { type BodyStream, HttpResponse } from "./protocol/response.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { HttpCounts } from "../../server/metrics/http_counts.ts";
-import type { ReplyFormat } from "./request_options.ts";
 import { errorJson, replyBytes } from "./reply.ts";
+import { type ReplyFormat, syncToken } from "./request_options.ts";
 import type { HttpExecutor, HttpRefusal, HttpStatus, NodeState, Position } from "./types.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
 import { areLong, isLong, replyBody } from "./reply_body.ts";
-import { syncToken } from "./sync_token.ts";
 import { TOKEN_REVOKED } from "./permissions.ts";
 
 const JSON_TYPE = "application/json";

@@ -1,19 +1,21 @@
 import { Buffer } from "node:buffer";
+import * as v from "valibot";
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Viewpoint } from "../../commands/discovery/endpoints.ts";
+import { parseConsistency } from "../../commands/levels.ts";
 import { MOVED_CLIENTS_FACTOR } from "../../constants.ts";
 import { isLoopback } from "../../runtime/addresses.ts";
 import type { AttemptView } from "../../server/clients/session.ts";
-import type { Server } from "../../server/server.ts";
+import { PROXY_SESSION_ID_BYTES } from "../../server/entries/ticket.ts";
 import { legacyStanding } from "../../server/proxy_sessions/legacy.ts";
 import type { NodeStanding } from "../../server/proxy_sessions/standing.ts";
+import type { Server } from "../../server/server.ts";
 import { sendImmediately } from "../../sockets/immediate.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { CONNECTION_BYTES, type ConnectionLimit } from "../connection_limit.ts";
 import { BULK_CONNECTIONS_MAX, BulkConnection, BulkConnections } from "./bulk.ts";
 import { FrameInput } from "./frames.ts";
-import { helloOf } from "./hello.ts";
 import { FrameOutput, StreamOutput } from "./output.ts";
 import type { Proxies } from "./proxies.ts";
 import { Tunnel } from "./tunnel.ts";
@@ -288,5 +290,47 @@ export class ProxyConnection {
     }
     if (hello.protocol === "resp") acceptResp(tunnel);
     else proxies.node.acceptHttp(tunnel);
+  }
+}
+
+const offset = v.pipe(v.number(), v.safeInteger());
+const HelloSchema = v.object({
+  protocol: v.picklist(["resp", "http"]),
+  clusterId: v.string(),
+  name: v.pipe(v.string(), v.maxLength(64)),
+  id: v.pipe(v.string(), v.maxLength(PROXY_SESSION_ID_BYTES)),
+  attempt: v.pipe(offset, v.minValue(0), v.maxValue(2 ** 32 - 1)),
+  start: offset,
+  kept: offset,
+  confirmed: offset,
+  answered: offset,
+  sent: offset,
+  sinceMs: offset,
+  timeline: offset,
+  flags: offset,
+  blocked: v.optional(v.object({
+    end: offset,
+    argv: v.pipe(v.array(v.pipe(v.string(), v.regex(/^[^\u0100-\uffff]*$/))), v.nonEmpty()),
+  })),
+  client: v.optional(
+    v.object({ host: v.pipe(v.string(), v.regex(/^[\w.:%-]{1,64}$/)), port: offset }),
+  ),
+  port: v.optional(offset),
+  waitedMs: v.optional(v.pipe(offset, v.minValue(0))),
+  position: v.optional(offset),
+  hasGap: v.optional(v.boolean()),
+  delivered: v.optional(v.object({ position: offset, ordinal: offset })),
+  overlaps: v.optional(v.boolean()),
+  consistency: v.optional(v.pipe(v.string(), v.transform(parseConsistency))),
+});
+
+/** Parses the frame that opens a stream, which anyone may send. Undefined if it is invalid. */
+function helloOf(payload: Buffer): Hello | undefined {
+  try {
+    const hello = v.parse(HelloSchema, JSON.parse(payload.toString()));
+    const { start, kept, confirmed, answered } = hello;
+    return start <= kept && kept <= answered && confirmed <= answered ? hello : undefined;
+  } catch {
+    return undefined;
   }
 }

@@ -1,5 +1,10 @@
 import type { Buffer } from "node:buffer";
 import { type Bytes, freeMemory } from "../../base/bytes.ts";
+import { SYSTEM_CLOCK } from "../../base/clock.ts";
+import type { Logger } from "../../base/log.ts";
+import type { OutputLimit } from "../../commands/config/types.ts";
+import { isSentinelCommand } from "../../commands/discovery/sentinel_port.ts";
+import { unknownCommand } from "../../commands/help.ts";
 import {
   INPUT_HIGH_WATER_BYTES,
   OUTPUT_CHUNK_BYTES,
@@ -7,36 +12,31 @@ import {
   OUTPUT_LIMIT_BYTES,
   UNAUTHENTICATED_OUTPUT_BYTES,
 } from "../../constants.ts";
+import type { Protocol } from "../../resp/contents.ts";
 import { ProtocolError, TOO_BIG } from "../../resp/decoder.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { PROTOCOL_ERROR_PREFIX } from "../../resp/errors.ts";
 import { ErrorReply, PushReply, type Reply, Status } from "../../resp/reply.ts";
 import { encodedBytes, memoryBytes } from "../../resp/reply_slices.ts";
-import type { OutputLimit } from "../../commands/config/types.ts";
-import { isSentinelCommand } from "../../commands/discovery/sentinel_port.ts";
-import { unknownCommand } from "../../commands/help.ts";
-import type { Limits } from "../../server/limits.ts";
 import {
   type ClientConnection,
   Session,
   type SessionOptions,
 } from "../../server/clients/session.ts";
+import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
 import { NO_SPACE_NOW, type OnNoSpace } from "../../server/clients/unread_replies.ts";
+import type { Limits } from "../../server/limits.ts";
+import { INPUT_FACTOR } from "../../server/memory/budget.ts";
+import { APART_BYTES_MIN, type MessageReader } from "../../server/memory/shared_messages.ts";
+import { STALL, StallTimer } from "../../server/memory/stall_timer.ts";
 import type { Server } from "../../server/server.ts";
+import type { StreamSocket } from "../../sockets/types.ts";
 import { OutputQueue } from "../output_queue.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
-import type { StreamSocket } from "../../sockets/types.ts";
+import { LONG_OUTPUT_BYTES } from "../socket_writes.ts";
 import { Input } from "./input.ts";
 import { ModeProbe } from "./mode_probe.ts";
 import { TurnOutput } from "./turn_output.ts";
-import { SYSTEM_CLOCK } from "../../base/clock.ts";
-import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
-import type { MessageReader } from "../../server/memory/shared_messages.ts";
-import { INPUT_FACTOR } from "../../server/memory/budget.ts";
-import { STALL, StallTimer } from "../../server/memory/stall_timer.ts";
-import { type Message, messageBytes, messageParts } from "./message_parts.ts";
-import { LONG_OUTPUT_BYTES } from "../socket_writes.ts";
-import type { Logger } from "../../base/log.ts";
 
 /** The most bytes that a client may send after the last reply, which it may not have read yet. */
 const DISCARDED_BYTES_MAX = 1024 * 1024;
@@ -556,4 +556,35 @@ function isHttp(name: Bytes): boolean {
   if ((name.charCodeAt(1) | 0x20) !== LETTER_O) return false;
   const lower = name.toLowerCase();
   return lower === "post" || lower === "host:";
+}
+
+const EMPTY_BULK = "$0\r\n\r\n";
+const ENCODED = { 2: new WeakMap<PushReply, Bytes[]>(), 3: new WeakMap<PushReply, Bytes[]>() };
+
+/** Output that many clients may receive identically: a push, or a line of MONITOR. */
+type Message = PushReply | Status;
+
+/** The approximate size of a message. Measuring stops at `bytesMax`. */
+function messageBytes(message: Message, bytesMax: number): number {
+  const payload = message instanceof Status
+    ? message.text
+    : message.items[message.items.length - 1];
+  return typeof payload === "string" ? payload.length : encodedBytes(payload, 3, bytesMax);
+}
+
+/** Encodes a message once for all subscribers. A long payload, its last item, is not copied. */
+function messageParts(push: Message, protocol: Protocol): readonly Bytes[] {
+  if (push instanceof Status) return ["+", push.text, "\r\n"];
+  let parts = ENCODED[protocol].get(push);
+  if (parts === undefined) ENCODED[protocol].set(push, parts = encode(push, protocol));
+  return parts;
+}
+
+function encode(push: PushReply, protocol: Protocol): Bytes[] {
+  const payload = push.items.at(-1);
+  if (typeof payload !== "string" || payload.length < APART_BYTES_MIN) {
+    return [encodeReply(push, protocol)];
+  }
+  const empty = encodeReply(new PushReply(push.items.with(-1, "")), protocol);
+  return [`${empty.slice(0, -EMPTY_BULK.length)}$${payload.length}\r\n`, payload, "\r\n"];
 }

@@ -1,21 +1,31 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
-import { makeHttpTenants } from "./tenants.ts";
-import { makeHttpUsers } from "./users.ts";
-import { BatchSession } from "../../listeners/http/batch_session.ts";
-import type { HttpExecutor, NodeState, Outcome } from "../../listeners/http/types.ts";
-import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
-import { ErrorReply } from "../../resp/reply.ts";
 import { tooEarly } from "../../commands/since.ts";
-import { NOT_STARTED } from "../../server/errors.ts";
+import { resolve } from "../../commands/table.ts";
+import { describeTenant } from "../../commands/tenant_admin/tenant.ts";
 import { CAUGHT_UP_MS } from "../../constants.ts";
+import { type HttpClient, senderTenant } from "../../listeners/http/auth.ts";
+import { BatchSession } from "../../listeners/http/batch_session.ts";
+import { reportOf } from "../../listeners/http/tenant_routes.ts";
+import type {
+  ExecuteOptions,
+  HttpAudit,
+  HttpExecutor,
+  HttpTenants,
+  NodeState,
+  Outcome,
+} from "../../listeners/http/types.ts";
+import { ErrorReply } from "../../resp/reply.ts";
+import type { SessionOptions } from "../../server/clients/session.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
-import type { NodeCore } from "../core.ts";
-import type { BackupOverview } from "../backups/overview.ts";
+import { NOT_STARTED } from "../../server/errors.ts";
+import type { MetricsPage } from "../../server/metrics/metrics_page.ts";
+import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 import type { History } from "../../server/monitoring/history.ts";
 import { SINCE } from "../../state_versions.ts";
-import type { MetricsPage } from "../../server/metrics/metrics_page.ts";
-import { makeHttpAudit } from "./audit.ts";
+import type { BackupOverview } from "../backups/overview.ts";
+import type { NodeCore } from "../core.ts";
+import { makeHttpUsers } from "./users.ts";
 
 /** The state that a node reports before its Raft group runs. */
 const JOINING: NodeState = { index: 0, node: 0, role: "joining", clusterId: "" };
@@ -165,3 +175,54 @@ const ROLES = {
   candidate: "candidate",
   pre_candidate: "candidate",
 } as const;
+
+/** Connects HTTP requests to ACL LOG and the audit log. Nothing is recorded until the node runs. */
+function makeHttpAudit(core: Pick<NodeCore, "server">): HttpAudit {
+  const sessionOf = (client: HttpClient, more: ExecuteOptions = {}) => {
+    const { address: remoteAddress, localAddress } = client.origin;
+    const { nowMs } = core.server!.answers;
+    const options: SessionOptions = {
+      id: 0,
+      nowMs,
+      remoteAddress,
+      localAddress,
+      passwordRequired: () => false,
+    };
+    return new BatchSession(core.server!, [], { ...options, ...more, client });
+  };
+  return {
+    loginFailed(client) {
+      const entry = { reason: "auth", object: "AUTH", username: client.user } as const;
+      core.server?.access.note(sessionOf(client), entry);
+    },
+    denied(client, sender, argv, db) {
+      const command = resolve(argv);
+      if (core.server === undefined || command instanceof ErrorReply) return;
+      const { access } = core.server;
+      const tenant = senderTenant(sender);
+      const session = sessionOf(client, {
+        tenant,
+        user: typeof sender === "string" ? undefined : sender.user,
+      });
+      const denial = access.refusal(session, command, argv, db)?.denial;
+      access.note(
+        session,
+        denial ?? { reason: "command", object: command.name, username: tenant.name || client.user },
+      );
+    },
+    record: (event, { user, origin: { address } }, fields) =>
+      core.server?.answers.audit?.record(event, { user, address }, fields),
+  };
+}
+
+/** The tenants for HTTP requests. There are none until the node runs. */
+function makeHttpTenants(core: Pick<NodeCore, "tenants">): HttpTenants {
+  return {
+    catchUp: () => core.tenants?.catchUp() ?? Promise.resolve(NOT_STARTED),
+    report({ id, isValid }) {
+      const { tenants } = core;
+      if (tenants === undefined || !isValid) return undefined;
+      return reportOf(describeTenant({ tenants }, tenants.table.withId(id)!));
+    },
+  };
+}

@@ -1,35 +1,41 @@
-import type { TlsMaterial } from "../../sockets/types.ts";
 import { hostname } from "node:os";
 import { utf8Encode } from "../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import type { Logger } from "../../base/log.ts";
 import { keySlot } from "../../base/slots.ts";
+import { commandMemoryBytes } from "../../commands/memory_limit.ts";
 import { HTTP_BODY_BYTES_MAX } from "../../constants.ts";
+import type { OtherHosts } from "../../listeners/client_port.ts";
 import type { ConnectionLimits } from "../../listeners/connection_limit.ts";
 import type { ConsoleServices } from "../../listeners/console/api.ts";
-import { commandMemoryBytes } from "../../commands/memory_limit.ts";
-import type { OtherHosts } from "../../listeners/client_port.ts";
+import type { Configuration } from "../../listeners/console/configure.ts";
 import { ConsoleFiles } from "../../listeners/console/files.ts";
-import { HttpApp } from "../../listeners/http_app.ts";
-import type { HttpExecutor } from "../../listeners/http/types.ts";
 import { HttpServer } from "../../listeners/http/server.ts";
+import type { HttpExecutor } from "../../listeners/http/types.ts";
+import { HttpApp } from "../../listeners/http_app.ts";
 import type { OutputScheduler } from "../../listeners/output_scheduler.ts";
+import type { Tunnel } from "../../listeners/proxied/tunnel.ts";
 import type { Separation } from "../../server/admission/separation.ts";
-import type { History } from "../../server/monitoring/history.ts";
-import { ChangeFeed } from "../../server/monitoring/change_feed.ts";
+import { userVersion } from "../../server/clients/versions.ts";
 import type { ServeConfig } from "../../server/config.ts";
+import { NOT_STARTED } from "../../server/errors.ts";
 import type { Limits } from "../../server/limits.ts";
+import type { MetricSources } from "../../server/metrics/metric_families.ts";
+import { TenantMetrics } from "../../server/metrics/metric_tenants.ts";
+import { MetricsPage } from "../../server/metrics/metrics_page.ts";
+import { ChangeFeed } from "../../server/monitoring/change_feed.ts";
+import type { History } from "../../server/monitoring/history.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
+import type { Settings } from "../../server/settings.ts";
+import type { TlsMaterial } from "../../sockets/types.ts";
+import type { UsersTable } from "../../storage/metadata/users.ts";
 import { BackupOverview } from "../backups/overview.ts";
+import type { NodeCore } from "../core.ts";
 import { EarlierValuesReader } from "../restores/earlier_values.ts";
 import { KeyRestorer, type KeyRestorerOptions } from "../restores/key_restorer.ts";
 import { makeHttpExecutor } from "./executor.ts";
-import { MetricsPage } from "../../server/metrics/metrics_page.ts";
-import type { MetricSources } from "../../server/metrics/metric_families.ts";
-import { TenantMetrics } from "../../server/metrics/metric_tenants.ts";
-import type { NodeCore } from "../core.ts";
-import type { Tunnel } from "../../listeners/proxied/tunnel.ts";
+import type { ShardRouter } from "./shards/router.ts";
 
 /** How long the last responses may take to be sent when the node stops. */
 const ANSWER_SENT_MS = 400;
@@ -252,5 +258,25 @@ function metricSources(
     stalls,
     sqliteVersion,
     startedMs,
+  };
+}
+
+/** The users and settings of a node, for the console. */
+export function configurationOf(
+  core: NodeCore,
+  { users, settings, router }: {
+    readonly users: UsersTable;
+    readonly settings: Settings;
+    readonly router: ShardRouter;
+  },
+): Configuration {
+  return {
+    versionOf: (kind, name) =>
+      kind === "user" ? userVersion(users.find(name)) : settings.versionOf(name),
+    setIfUnchanged: (name, value, version) =>
+      core.group === undefined
+        ? Promise.resolve(NOT_STARTED)
+        : router.change(["CONFIG", "SET", name, value], () =>
+          settings.setIfUnchanged(core.group!, name, value, version)),
   };
 }

@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fromUint8Array, toBuffer } from "../../base/bytes.ts";
-import { type AofCommand, AofFileReader } from "../../commands/rdb/aof_file_reader.ts";
+import { type AofCommand, AofFileReader } from "../../commands/rdb/aof_reader.ts";
 import { RdbFileError, type RdbItem } from "../../commands/rdb/file_reader.ts";
 import { DATABASES_MAX } from "../../constants.ts";
 import { temporaryPath } from "../../storage/snapshots/snapshot.ts";

@@ -1,14 +1,25 @@
 import * as v from "valibot";
+import { toBuffer } from "../../base/bytes.ts";
 import { sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
+import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
+import type { Configuration } from "../../raft/types.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import type { NodeStorage, StorageOutside } from "../../server/node_storage.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { DataDirectory } from "../../storage/data_directory.ts";
-import type { Damage, LostEntries } from "../../storage/errors.ts";
+import {
+  type Damage,
+  damageOf,
+  type LostEntries,
+  StorageFormatError,
+} from "../../storage/errors.ts";
 import { errnoOf } from "../../storage/files.ts";
+import { readAppliedState } from "../../storage/flush/tables.ts";
+import { lastConfiguration } from "../../storage/log/configuration.ts";
 import { openRaftLog, type RaftLog } from "../../storage/log/raft_log.ts";
+import { logWitnessFile, readLogWitness } from "../../storage/log/witness.ts";
 import {
   DAMAGE_HISTORY,
   type DamageHistory,
@@ -17,8 +28,7 @@ import {
 } from "../../storage/repair_records.ts";
 import { DiskReserve } from "../../storage/reserve.ts";
 import { SnapshotStore } from "../../storage/snapshots/store.ts";
-import type { SqliteDriver } from "../../storage/sqlite/types.ts";
-import { logWitnessFile } from "../../storage/log/witness.ts";
+import { type SqliteDriver, SqliteError } from "../../storage/sqlite/types.ts";
 import { checkLog } from "../../storage/verify/at_start.ts";
 import { Inspection } from "../../storage/verify/inspection.ts";
 import { reachableAt } from "../../transport/address.ts";
@@ -27,8 +37,8 @@ import { OTHER_CLUSTER, Peers } from "../../transport/peers.ts";
 import type { Outside } from "../outside.ts";
 import { JoinTargets } from "../peers/join_targets.ts";
 import { AnswerSchema } from "../peers/questions.ts";
-import { hasKeys, PeerSecrets } from "../peers/secrets.ts";
 import { answerRequests, PeerRequests } from "../peers/requests.ts";
+import { hasKeys, PeerSecrets } from "../peers/secrets.ts";
 import { SnapshotIntake } from "../snapshot_transfer/intake.ts";
 import { metaOf } from "../snapshot_transfer/snapshots.ts";
 import { VERIFY_RECORD } from "../verify/verifier.ts";
@@ -41,7 +51,6 @@ import {
   setAside,
   STATE_FILES,
 } from "./aside.ts";
-import { findMembership } from "./members.ts";
 
 const RETRY_MS = 250;
 /** A repair that makes no progress logs the reason after this time. */
@@ -390,5 +399,45 @@ class Repair {
       heard: ignore,
       message: ignore,
     });
+  }
+}
+
+/**
+ * Reconstructs a damaged members.json from the other files. If no file lists the members, the
+ * addresses of `join` are used.
+ */
+function findMembership(files: Inspection, join: readonly string[]): Membership | undefined {
+  const log = ifReadable(() => files.openLog());
+  const identity = readLogWitness(files.disk, files.directory.path) ?? log?.identity;
+  if (!identity?.nodeId) return undefined;
+  const { clusterId, nodeId, incarnation } = identity;
+  const configuration = ifReadable(() => log && lastConfiguration(log)) ??
+    ifReadable(() => appliedConfiguration(files));
+  const others = configuration === undefined ? join : Object.entries(configuration.addresses)
+    .filter(([id, address]) => Number(id) !== nodeId && address !== "")
+    .map(([, address]) => address);
+  return {
+    clusterId,
+    nodeId,
+    incarnation,
+    knows: STATE_VERSION_NEWEST,
+    isReplica: configuration !== undefined && isReplica(configuration, nodeId),
+    others,
+  };
+}
+
+function appliedConfiguration(files: Inspection): Configuration | undefined {
+  const sql = files.openState();
+  const encoded = sql && readAppliedState(sql).configuration;
+  return encoded ? decodeConfiguration(toBuffer(encoded)) : undefined;
+}
+
+function ifReadable<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch (error) {
+    const isOfFile = error instanceof SqliteError || error instanceof StorageFormatError;
+    if (!isOfFile && damageOf(error) === undefined) throw error;
+    return undefined;
   }
 }

@@ -7,8 +7,12 @@ import { randomHex, SYSTEM_ENTROPY } from "../../base/entropy.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { OptionalServices } from "../../base/optional_services.ts";
-import type { Existing, RestoreState } from "../../listeners/console/restore_state.ts";
-import type { KeyChoice, KeyRestores } from "../../listeners/console/restore_types.ts";
+import type {
+  Existing,
+  KeyChoice,
+  KeyRestores,
+  RestoreState,
+} from "../../listeners/console/restore_state.ts";
 import type { Access } from "../../listeners/http/auth.ts";
 import { HttpProblem } from "../../listeners/http/types.ts";
 import type { SelfCommand } from "../../runtime/self_command.ts";

@@ -1,5 +1,5 @@
-import { OUT_OF_MEMORY } from "../../commands/deny_oom.ts";
 import type { DataCommand } from "../../commands/command.ts";
+import { OUT_OF_MEMORY } from "../../commands/memory_limit.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { tenantOf } from "../../storage/databases.ts";

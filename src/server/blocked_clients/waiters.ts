@@ -10,7 +10,7 @@ import type { DataContext } from "../../commands/data_context.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { TouchKind } from "../../storage/metadata/change_recorder.ts";
-import type { WaitersTable } from "../../storage/metadata/waiters.ts";
+import type { WaitersTable } from "../../storage/metadata/rows_table.ts";
 import { decodeArguments, encodeArguments, type Run, runId } from "../entries/batch.ts";
 import { splitUser, withUser } from "../entries/run_as.ts";
 import type { TouchListener } from "../clients/touches.ts";

@@ -1,8 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { type DataCommand, READ_ONLY } from "../../commands/command.ts";
 import { Waiting } from "../../commands/waiting_part.ts";
-import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { READ_ONLY } from "../../commands/replica.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { BatchCommand, Origin, Run } from "../entries/batch.ts";
 import type { Pending } from "../clients/session.ts";

@@ -4,8 +4,8 @@ import {
   type ClientView,
   type Consistency,
   type Durability,
+  type TrackingState,
 } from "../../commands/client_view.ts";
-import type { TrackingState } from "../../commands/connection/tracking_view.ts";
 import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
 import type { Fieldsets } from "../../commands/hashes/import.ts";
 import { isStale } from "../../commands/levels.ts";

@@ -1,10 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { seesKey } from "../../commands/acl/check.ts";
+import type { TrackingOptions } from "../../commands/client_view.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { ConfigStore } from "../../commands/config/store.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { keysOf } from "../../commands/table.ts";
-import type { TrackingOptions } from "../../commands/connection/tracking_view.ts";
 import { PushReply } from "../../resp/reply.ts";
 import { scopedName, splitScopedName, type TenantId, tenantOf } from "../../storage/databases.ts";
 import { isSignalOnly, type TouchKind } from "../../storage/metadata/change_recorder.ts";

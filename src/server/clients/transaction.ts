@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
+import type { Budget } from "../../commands/local_context.ts";
 import { parseInt32 } from "../../commands/parse.ts";
-import type { Budget } from "../../commands/search/view.ts";
 import { COMMAND_BYTES_MAX } from "../../constants.ts";
 import { siblingOf } from "../../storage/tenant_traits.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";

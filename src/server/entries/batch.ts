@@ -1,9 +1,9 @@
 import { Buffer } from "node:buffer";
 import { ByteWriter } from "../../base/byte_writer.ts";
 import { asBuffer, type Bytes, sliceBytes, toBuffer } from "../../base/bytes.ts";
+import { readWord, word } from "../../base/fixed_integers.ts";
 import { joinedIn, partsOf, pushJoined } from "../../base/joined_bytes.ts";
 import { sliceWord } from "../../base/recent_words.ts";
-import { readWord, word } from "../../base/word.ts";
 import { isInternal, WIDE_DATABASE } from "../../storage/databases.ts";
 import { NO_WORDS, PROXY_SESSION_ID_BYTES, type Ticket } from "./ticket.ts";
 

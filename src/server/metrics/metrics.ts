@@ -1,5 +1,4 @@
-import { RecentMax } from "../../base/recent_max.ts";
-import { Histogram, TIME_BOUNDS_MS } from "../../base/histogram.ts";
+import { Histogram, RecentMax, TIME_BOUNDS_MS } from "../../base/histogram.ts";
 import type { Command, RunnableCommand } from "../../commands/command.ts";
 import type { KeyMetrics } from "./key_metrics.ts";
 import { CalledErrorReply, ErrorReply, type Reply } from "../../resp/reply.ts";

@@ -1,5 +1,5 @@
 import { utf8Decode } from "../../base/bytes.ts";
-import type { MigrateRequest } from "../../commands/keys/migrate_request.ts";
+import type { MigrateRequest } from "../../commands/local_context.ts";
 import { MigrationConnection } from "./connection.ts";
 
 /** As in Redis: how many idle connections are kept, and for how long. */

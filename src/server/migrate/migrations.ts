@@ -3,7 +3,7 @@ import type { Clock } from "../../base/clock.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { errQuoting, oneLine, quoted } from "../../commands/help.ts";
-import type { MigrateRequest } from "../../commands/keys/migrate_request.ts";
+import type { MigrateRequest } from "../../commands/local_context.ts";
 import { ErrorReply, OK, type Reply, Status, unknownOutcome } from "../../resp/reply.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { STOPPING } from "../errors.ts";

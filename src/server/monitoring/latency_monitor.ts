@@ -5,7 +5,7 @@ import type {
   LatencyEvent,
   LatencyMonitorView,
   LatencySample,
-} from "../../commands/server/latency_view.ts";
+} from "../../commands/local_context.ts";
 
 /** Samples that are kept of one event (Redis's LATENCY_TS_LEN). */
 const SAMPLES_MAX = 160;

@@ -9,7 +9,7 @@ import type { Resume, Settle } from "./session_commands.ts";
 import type { OwnProxySessions } from "./own_sessions.ts";
 import { EXEC_NAME } from "../writes/transaction_entry.ts";
 import { BEHIND_FOR_SPACE, NOT_DONE, OUTCOME_UNKNOWN, POP_UNDONE, STOPPING } from "../errors.ts";
-import { Server } from "../server.ts";
+import type { Server } from "../server.ts";
 import type { Transactions } from "../transactions.ts";
 import type { AttemptView, Pending, Session } from "../clients/session.ts";
 import { type ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../resp/reply.ts";

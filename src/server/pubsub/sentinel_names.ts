@@ -2,7 +2,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { ClientView } from "../../commands/client_view.ts";
 import { endpointsOf, type Viewpoint } from "../../commands/discovery/endpoints.ts";
 import { sentinelSection } from "../../commands/discovery/sentinel_port.ts";
-import type { SentinelView } from "../../commands/discovery/sentinel_view.ts";
+import type { SentinelView } from "../../commands/local_context.ts";
 import type { ClusterStatus, ClusterView } from "../../commands/server/cluster_view.ts";
 import { tenantOf } from "../../storage/databases.ts";
 import type { PubSub } from "./pubsub.ts";

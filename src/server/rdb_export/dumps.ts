@@ -4,7 +4,7 @@ import type { Deadlines, Task } from "../../base/deadlines.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import type { ConfigStore } from "../../commands/config/store.ts";
-import type { DumpsView } from "../../commands/server/dumps_view.ts";
+import type { DumpsView } from "../../commands/local_context.ts";
 import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../../constants.ts";
 import { replaceInBackground } from "../../storage/remove_aside.ts";
 import type { DumpPlace } from "../config.ts";

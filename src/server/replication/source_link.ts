@@ -1,11 +1,10 @@
+import { type DataCommand, isRefusedAtReplica, READ_ONLY } from "../../commands/command.ts";
 import type { TlsClientOptions } from "../../sockets/types.ts";
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
-import type { DataCommand } from "../../commands/command.ts";
 import type { ConfigStore } from "../../commands/config/store.ts";
 import { STANDALONE_HINT } from "../../commands/discovery/standalone_hint.ts";
-import { isRefusedAtReplica, READ_ONLY } from "../../commands/replica.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";

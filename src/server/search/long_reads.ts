@@ -4,6 +4,7 @@ import { keySlot } from "../../base/slots.ts";
 import { mayReadAllKeys, mayReadKey } from "../../commands/acl/check.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
+import type { Budget, SearchView } from "../../commands/local_context.ts";
 import { tooMuchMemory } from "../../commands/memory_limit.ts";
 import { Cursors } from "../../commands/search/aggregate/cursors.ts";
 import { SearchError } from "../../commands/search/arguments.ts";
@@ -14,7 +15,6 @@ import {
   type Task,
   type TaskContext,
 } from "../../commands/search/task.ts";
-import type { Budget, SearchView } from "../../commands/search/view.ts";
 import { Moved } from "../../commands/sharding/rules.ts";
 import { ErrorReply, OK, type Reply } from "../../resp/reply.ts";
 import { measured } from "../../resp/reply_slices.ts";

@@ -1,7 +1,7 @@
 import type { Prng } from "../../base/prng.ts";
 import type { RaftOptions } from "../../raft/types.ts";
 import type { FlushLimits } from "../../storage/flush/schedule.ts";
-import type { WorkLimits } from "../../storage/keys/options.ts";
+import type { WorkLimits } from "../../storage/keys/state_store.ts";
 import type { LogWriterMode } from "../../storage/log/types.ts";
 
 /**

@@ -1,9 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { addUint64, toUint64, type Uint64 } from "../../base/uint64.ts";
-import { ELEMENT_BYTES } from "../data_bytes.ts";
+import { addUint64, toUint64, type Uint64 } from "../../base/int64.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import { STORED_UNITS } from "../meters/work_meter.ts";
 import { PagedValue } from "../pages/paged_value.ts";
+import { ELEMENT_BYTES } from "../types.ts";
 
 export const ARRAY = "array";
 

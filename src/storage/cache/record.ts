@@ -1,7 +1,6 @@
 import { UNCOUNTED_BYTES } from "../groups.ts";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
-import { KEY_BYTES } from "../data_bytes.ts";
-import { KEY_TYPES, type KeyType } from "../types.ts";
+import { KEY_BYTES, KEY_TYPES, type KeyType } from "../types.ts";
 import type { Attachment, Segment } from "./segment.ts";
 
 /*

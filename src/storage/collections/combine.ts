@@ -1,4 +1,4 @@
-import { NameMap } from "../../base/name_map.ts";
+import { NameMap } from "../../base/name_hash.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import { WorkMeter } from "../meters/work_meter.ts";
 import type { Run } from "../pages/run.ts";

@@ -1,13 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { SINCE } from "../../state_versions.ts";
-import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { assertStored } from "../errors.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import { STORED_UNITS } from "../meters/work_meter.ts";
-import { appendEntries } from "../pages/append.ts";
 import type { PackedPage } from "../pages/page.ts";
-import { PagedValue } from "../pages/paged_value.ts";
+import { appendEntries, PagedValue } from "../pages/paged_value.ts";
 import type { Run } from "../pages/run.ts";
+import { ELEMENT_BYTES } from "../types.ts";
 import type { ListEnd, ListOperations } from "./types.ts";
 import { estimate } from "../meters/estimates.ts";
 

@@ -1,17 +1,15 @@
+import { mapped } from "../../base/arrays.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { orderByKeys } from "../../base/key_order.ts";
-import { mapped } from "../../base/mapped.ts";
 import { SINCE } from "../../state_versions.ts";
-import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { assertStored } from "../errors.ts";
 import { GROUP_BYTES, limitAt, SCAN_BYTES } from "../groups.ts";
 import { FREE_NAME_BYTES, ITEM_BYTES } from "../meters/memory_meter.ts";
 import { STORED_UNITS } from "../meters/work_meter.ts";
-import { appendEntries } from "../pages/append.ts";
 import type { EntryValue } from "../pages/page.ts";
-import { PagedValue } from "../pages/paged_value.ts";
+import { appendEntries, PagedValue } from "../pages/paged_value.ts";
 import { RUN, Run } from "../pages/run.ts";
-import type { PageRequest } from "../types.ts";
+import { ELEMENT_BYTES, type PageRequest } from "../types.ts";
 import {
   nameByInsertion,
   noteAdded,

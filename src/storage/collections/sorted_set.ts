@@ -1,8 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { assertStored } from "../errors.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
-import { appendEntries } from "../pages/append.ts";
 import { unpackNumbers } from "../pages/numbers.ts";
+import { appendEntries } from "../pages/paged_value.ts";
 import type { Run } from "../pages/run.ts";
 import { encodingLimits } from "./encoding_limits.ts";
 import { BY_NAME, BY_SCORE, keyOfName } from "./layout.ts";

@@ -1,10 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { Uint64 } from "../../base/uint64.ts";
+import type { Uint64 } from "../../base/int64.ts";
 import { BY_EXPIRY, FIELD_EXPIRIES } from "../collections/hash.ts";
 import { LIST_ELEMENTS } from "../collections/list.ts";
 import { PART_BYTES, storedPart, STRING_PARTS } from "../collections/long_string.ts";
 import { BY_NAME, BY_SCORE, keyOfName } from "../collections/layout.ts";
-import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { assertStored } from "../errors.ts";
 import { JSON_CHANGES, JSON_PART_BYTES, JSON_TEXT } from "../json/document.ts";
 import { packNumbers } from "../pages/numbers.ts";
@@ -15,6 +14,7 @@ import { GROUP_ITEM_BYTES } from "../streams/group.ts";
 import type { StreamId } from "../streams/id.ts";
 import * as layout from "../streams/layout.ts";
 import { prefixOf, PRODUCED_LIMITS } from "../streams/produced.ts";
+import { ELEMENT_BYTES } from "../types.ts";
 import { blockRows, type OldRows, type OldTable } from "./old_rows.ts";
 import { type Entry, memoryOf } from "./tree_builder.ts";
 

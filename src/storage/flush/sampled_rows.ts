@@ -1,13 +1,12 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { type CheckedTable, HEAD_COLUMNS } from "../checksums/checked_table.ts";
-import { KEY_BYTES } from "../data_bytes.ts";
 import type { CacheMisses } from "../misses/cache_misses.ts";
 import { rowsFrom } from "../misses/types.ts";
 import { ROW_ID, SLOT_STRIDE } from "../row_ids.ts";
 import { bytesToSql, takeFromSql } from "../sqlite/bytes.ts";
 import { timeFromSql } from "../sqlite/time.ts";
 import type { SqlRow } from "../sqlite/types.ts";
-import type { KeyType } from "../types.ts";
+import { KEY_BYTES, type KeyType } from "../types.ts";
 import { detailsFromSql } from "./details.ts";
 import { KeyQuery, type KeySource, nameSeek } from "./key_query.ts";
 

@@ -1,27 +1,26 @@
 import { assert } from "../../base/assert.ts";
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
-import { ReadAhead } from "./read_ahead.ts";
 import { CheckedTable, HEAD_COLUMNS } from "../checksums/checked_table.ts";
 import { keyChecksum, keyHead } from "../checksums/checksum.ts";
 import { PERMANENT_DATABASES } from "../databases.ts";
 import { assertStored } from "../errors.ts";
+import { isFull, SHORT_NAME_BYTES } from "../groups.ts";
+import { CacheMisses } from "../misses/cache_misses.ts";
+import { rowIdOf, rowsFrom, type Seek } from "../misses/types.ts";
 import type { AppliedState, OriginState, ScannedKey } from "../redis_operations.ts";
 import { ID_IN_SLOT, ROW_ID } from "../row_ids.ts";
 import { bytesToSql, freeSql, takeFromSql } from "../sqlite/bytes.ts";
 import { readPragma } from "../sqlite/open.ts";
 import { timeFromSql } from "../sqlite/time.ts";
-import { type SqlDatabase, type SqlRow, type SqlValue } from "../sqlite/types.ts";
+import type { SqlDatabase, SqlRow, SqlValue } from "../sqlite/types.ts";
 import type { IdRange, KeyType, SearchRequest } from "../types.ts";
 import { NO_OFFSETS, type WallOffsets } from "../wall_offsets.ts";
 import { detailsFromSql, type StoredDetails } from "./details.ts";
+import { KeyQuery, type KeySource, nameSeek } from "./key_query.ts";
 import { PageRows } from "./page_rows.ts";
 import { RowsByName } from "./rows_by_name.ts";
 import { SampledRows } from "./sampled_rows.ts";
 import { prepareSchema, STATE_FORMAT } from "./schema.ts";
-import { CacheMisses } from "../misses/cache_misses.ts";
-import { rowIdOf, rowsFrom, type Seek } from "../misses/types.ts";
-import { isFull, SHORT_NAME_BYTES } from "../groups.ts";
-import { KeyQuery, type KeySource, nameSeek } from "./key_query.ts";
 
 type ScannedRow = ScannedKey & { readonly id: number };
 
@@ -451,4 +450,60 @@ function appliedOf([row]: readonly SqlRow[]): { applied: AppliedState; version: 
 
 function valueBytesOf(row: SqlRow | undefined): number {
   return row?.value instanceof Uint8Array ? row.value.length : 0;
+}
+
+/** The maximum number of rows that are read ahead of the requested page. */
+const AHEAD_MAX = 512;
+
+interface Row {
+  readonly id: number;
+  readonly key: Bytes;
+}
+
+/** A group of up to `limit` rows of a storage slot with an id below `before`, descending. */
+type Read<T> = (slot: number, before: number, limit: number) => T[];
+
+/**
+ * Serves the short pages of a scan from longer reads, because running a statement costs as much as
+ * reading 25 rows. The read-ahead grows only while each page continues the previous one, so
+ * interleaved scans waste no reads.
+ */
+class ReadAhead<T extends Row> {
+  readonly #read: Read<T>;
+  #slot = -1;
+  /** All rows of the slot with an id below `#before`, down to the last row of this array. */
+  #rows: readonly T[] = [];
+  #before = 0;
+  /** Whether `#rows` reaches the end of the slot. */
+  #isEnd = false;
+  /** The position of the last page in `#rows`. */
+  #at = 0;
+
+  constructor(read: Read<T>) {
+    this.#read = read;
+  }
+
+  /** Returns the same rows as the `Read` function would. */
+  page(slot: number, before: number, limit: number): readonly T[] {
+    const rows = this.#rows;
+    let at = this.#at;
+    const isNext = slot === this.#slot && before <= this.#before &&
+      before >= (rows.at(-1)?.id ?? 0) && (at === 0 || rows[at - 1].id >= before);
+    if (isNext) {
+      while (at < rows.length && rows[at].id >= before) at++;
+      if (at + limit <= rows.length || this.#isEnd) return rows.slice(this.#at = at, at + limit);
+    }
+    if (limit > AHEAD_MAX) return this.#read(slot, before, limit);
+    const count = limit + (isNext ? Math.min(2 * rows.length, AHEAD_MAX) : 0);
+    this.#rows = this.#read(slot, before, count);
+    [this.#slot, this.#before, this.#at] = [slot, before, 0];
+    this.#isEnd = !isFull(this.#rows, count);
+    return this.#rows.slice(0, limit);
+  }
+
+  /** Drops the buffered rows. Call it when the table has changed. */
+  clear(): void {
+    this.#slot = -1;
+    this.#rows = [];
+  }
 }

@@ -1,9 +1,9 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { CacheRecord } from "../cache/record.ts";
-import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { SLOT_BYTES } from "../pages/page.ts";
 import { PagedValue } from "../pages/paged_value.ts";
+import { ELEMENT_BYTES } from "../types.ts";
 import { applyChange, type JsonChange, readChange, writeChange } from "./change.ts";
 import { parseJson } from "./parse.ts";
 import { heldBytesOf, type JsonValue } from "./value.ts";

@@ -7,8 +7,8 @@ import { NO_EXPIRY } from "../redis_operations.ts";
 import type { NameReader } from "./kept_names.ts";
 import { USES_OF_NEW_KEY } from "./key_use.ts";
 import type { Keyspace } from "./keyspace.ts";
-import { randomId } from "./random_id.ts";
 import { isFull, nameBytes } from "../groups.ts";
+import { randomId } from "./random_key.ts";
 
 /** A candidate for eviction, with this node's access statistics for it. */
 export interface KeySample {

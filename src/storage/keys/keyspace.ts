@@ -2,7 +2,6 @@ import { type Bytes, writeBytes } from "../../base/bytes.ts";
 import { isSignalOnly, type TouchKind } from "../metadata/change_recorder.ts";
 import type { Cache } from "../cache/cache.ts";
 import { ABSENT, type CacheRecord, DETAILS_BYTES, SPILLED, STORED, TREE } from "../cache/record.ts";
-import { KEY_BYTES } from "../data_bytes.ts";
 import { assertStored } from "../errors.ts";
 import { NO_DETAILS, setDetails } from "../flush/details.ts";
 import type { StateTables, StoredDatabase, StoredExpiry } from "../flush/tables.ts";
@@ -13,7 +12,7 @@ import type { TreeChange, ValueContext, ValueHost } from "../pages/paged_value.t
 import { NO_EXPIRY, PREFETCH_MAX } from "../redis_operations.ts";
 import { takeFromSql } from "../sqlite/bytes.ts";
 import { TIME_SERIES } from "../time_series/series.ts";
-import type { KeyType } from "../types.ts";
+import { KEY_BYTES, type KeyType } from "../types.ts";
 import { type CachedKeys, CreatedKeys } from "./created_keys.ts";
 import { ExpiryQueue } from "./expiry_queue.ts";
 import { ExpiryWindow, FIRST_POSITION } from "./expiry_window.ts";

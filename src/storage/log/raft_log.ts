@@ -12,8 +12,11 @@ import { readingFile, unlessFull } from "./database.ts";
 import { EntryCache } from "./entry_cache.ts";
 import type { LogMeta } from "./meta.ts";
 import { LogRotation } from "./rotation.ts";
-import { RowMemory } from "./row_memory.ts";
-import type { LogRow } from "./rows.ts";
+import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
+import type { BlockedCheckpoint } from "../blocked_checkpoints.ts";
+import type { WitnessFile } from "../witness_file.ts";
+import { extendHistory, type History } from "./history.ts";
+import { type LogRow, RowMemory } from "./rows.ts";
 import type {
   AppendOutcome,
   ClockRecord,
@@ -23,10 +26,6 @@ import type {
   LogWriterMode,
   PeerRecords,
 } from "./types.ts";
-import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
-import type { BlockedCheckpoint } from "../blocked_checkpoints.ts";
-import type { WitnessFile } from "../witness_file.ts";
-import { extendHistory, type History } from "./history.ts";
 import type { LogWitness } from "./witness.ts";
 
 const DATABASE_BYTES_DEFAULT = 16 * 1024 * 1024;

@@ -1,8 +1,7 @@
 import type { Histogram } from "../../base/histogram.ts";
 import type { Entry, HardState, LogReader, SnapshotMeta } from "../../raft/types.ts";
 import type { LogDatabase } from "./database.ts";
-import type { RowMemory } from "./row_memory.ts";
-import type { EncodedRows } from "./rows.ts";
+import { type EncodedRows, RowMemory } from "./rows.ts";
 
 /** The identity of this node. It is written when the node first starts or joins a cluster. */
 export interface Identity {

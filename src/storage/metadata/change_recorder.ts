@@ -1,6 +1,6 @@
 import { ByteWriter } from "../../base/byte_writer.ts";
 import type { Buffer, Bytes } from "../../base/bytes.ts";
-import { readWord } from "../../base/word.ts";
+import { readWord } from "../../base/fixed_integers.ts";
 import { WIDE_DATABASE } from "../databases.ts";
 
 /**

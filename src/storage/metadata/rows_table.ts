@@ -1,9 +1,9 @@
 import { type Bytes, fromUint8Array, toBuffer } from "../../base/bytes.ts";
 import { CheckedTable } from "../checksums/checked_table.ts";
 import { DEFAULT_TENANT, type TenantId } from "../databases.ts";
-import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
 import type { SqlDatabase, SqlStatement } from "../sqlite/types.ts";
 import type { SideTableName } from "../table_catalog.ts";
+import { BYTES_PER_WRITE, ROWS_PER_WRITE, type SideTable } from "./side_table.ts";
 
 export type Row = readonly [position: number, data: Bytes, tenant: TenantId];
 
@@ -114,5 +114,15 @@ export class RowsTable implements SideTable {
   committed(): void {
     this.#frozen = [];
     this.#written = 0;
+  }
+}
+
+/**
+ * The blocked commands, by log index. They are part of the state, so a node that starts from a
+ * snapshot or a compacted log knows which clients to serve.
+ */
+export class WaitersTable extends RowsTable {
+  constructor() {
+    super("waiter");
   }
 }

@@ -1,6 +1,6 @@
 import { Buffer } from "node:buffer";
 import { type Bytes, sliceBytes, writeBytes } from "../../base/bytes.ts";
-import type { Uint64 } from "../../base/uint64.ts";
+import type { Uint64 } from "../../base/int64.ts";
 
 /**
  * Packs numbers into names and values. Each number is a big-endian f64, so non-negative numbers

@@ -1,19 +1,23 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { SignalKind } from "../metadata/change_recorder.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { Cache } from "../cache/cache.ts";
 import type { CacheRecord } from "../cache/record.ts";
-import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { assertStored } from "../errors.ts";
+import type { SignalKind } from "../metadata/change_recorder.ts";
 import { FREE_NAME_BYTES, ITEM_BYTES } from "../meters/memory_meter.ts";
 import type { WorkMeter } from "../meters/work_meter.ts";
-import type { KeyType } from "../types.ts";
-import { copyTree } from "./copy_tree.ts";
-import { type EntryValue, type PackedPage, PAGE_BYTES } from "./page.ts";
+import { ELEMENT_BYTES, type KeyType } from "../types.ts";
+import {
+  type EntryColumns,
+  type EntryValue,
+  PackedPage,
+  PAGE_BYTES,
+  sizeInColumns,
+} from "./page.ts";
 import type { PageStore } from "./page_store.ts";
 import { RUN, type Run } from "./run.ts";
 import type { Position, TreeCursor } from "./tree.ts";
 import { Walk } from "./walk.ts";
-import { SINCE } from "../../state_versions.ts";
 
 /** `visitLeaves` counts a leaf as one more leaf for each multiple of this size. */
 const LARGE_LEAF_BYTES = 64 * 1024;
@@ -322,4 +326,71 @@ function checkLongName(value: PagedValue, [section, key, name]: Position): void 
     const walk = value.walkFrom(section, key, prefix);
     return walk.next() && walk.key === key && walk.name.startsWith(prefix);
   });
+}
+
+/** Looks up the root of a tree. It is a function because eviction may move the record. */
+type Root = () => CacheRecord;
+
+/** Copies a tree page by page to an empty one, whose root is dirty. */
+function copyTree(store: PageStore, from: Root, to: Root, work: WorkMeter): void {
+  const { cache } = store;
+
+  /** `create` returns the dirty record for the copy, with space for a page of this size. */
+  const copy = (source: Root, create: (bytes: number) => CacheRecord): number => {
+    cache.trim();
+    const page = new PackedPage().open(source());
+    const { level, count, length } = page;
+    work.step(count);
+    if (level === 0) {
+      const target = new PackedPage().clear(create(length), 0);
+      target.append(page, 0, count);
+      return target.record.id;
+    }
+    const children = Array.from({ length: count }, (_, at) => {
+      const bound = [page.section(at), page.key(at), page.name(at)] as const;
+      return { bound, id: page.tag(at), entries: page.number(at) };
+    });
+    for (const child of children) {
+      child.id = copy(() => store.find(from(), child.id), (bytes) => store.create(to(), bytes));
+    }
+    // Reserve extra space, because the page ids of the copies may need more bytes.
+    const target = new PackedPage().clear(create(length + 8 * count), level);
+    for (const [at, { bound, id, entries }] of children.entries()) {
+      target.insert(at, ...bound, id, entries);
+    }
+    return target.record.id;
+  };
+
+  copy(from, (bytes) => {
+    const root = to();
+    cache.resize(root, root.length + bytes);
+    return root;
+  });
+}
+
+/**
+ * Adds entries that sort after all entries of a tree, by filling its leaves from left to right.
+ *
+ * The first entry of each leaf is inserted as usual, which creates the leaf and its parents. The
+ * other entries are written without a search. So the tree is valid after each leaf, and the cache
+ * can spill the leaves that are full.
+ */
+export function appendEntries(tree: PagedValue, entries: EntryColumns): void {
+  const { section, order, keys, names, tags, numbers, texts } = entries;
+  const { cursor, work } = tree;
+  for (let next = 0; next < order.length;) {
+    const first = order[next++];
+    tree.seekToEdit(section, keys[first], names?.name(first) ?? "");
+    cursor.put(tags?.[first] ?? 0, numbers?.[first] ?? texts?.[first] ?? "");
+    const from = next;
+    const freeBytes = PAGE_BYTES - cursor.leaf.length;
+    let bytes = 0;
+    for (; next < order.length; next++) {
+      const size = sizeInColumns(entries, order[next]);
+      if (bytes + size > freeBytes) break;
+      bytes += size;
+    }
+    if (next > from) cursor.append(entries, from, next, bytes);
+    work.step(1 + next - from);
+  }
 }

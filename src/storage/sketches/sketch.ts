@@ -1,8 +1,8 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { storedPart } from "../collections/long_string.ts";
-import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import { PagedValue } from "../pages/paged_value.ts";
+import { ELEMENT_BYTES } from "../types.ts";
 
 /** The section with the header. */
 const HEADER = 0;

@@ -1,8 +1,8 @@
 import type { Database, SQLQueryBindings, Statement } from "bun:sqlite";
 import { resolve } from "node:path";
+import { createPrivate } from "../files.ts";
 import { toSqliteError } from "./errors.ts";
 import { configure } from "./open.ts";
-import { createPrivate } from "./private_file.ts";
 import type { SqlDatabase, SqliteOpenOptions, SqlRow, SqlStatement, SqlValue } from "./types.ts";
 
 type Row = Statement<SqlRow, SQLQueryBindings[]>;

@@ -1,7 +1,7 @@
 import { resolve } from "node:path";
+import { createPrivate } from "../files.ts";
 import { toSqliteError } from "./errors.ts";
 import { configure } from "./open.ts";
-import { createPrivate } from "./private_file.ts";
 import type { SqlDatabase, SqliteOpenOptions, SqlRow, SqlStatement, SqlValue } from "./types.ts";
 
 /** The common interface of better-sqlite3 and node:sqlite, as far as it is used here. */

@@ -1,12 +1,11 @@
 import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
-import type { Int64 } from "../../base/int64.ts";
-import type { Uint64 } from "../../base/uint64.ts";
+import type { Int64, Uint64 } from "../../base/int64.ts";
 import type { SignalKind } from "../metadata/change_recorder.ts";
-import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import type { PagedValue } from "../pages/paged_value.ts";
 import type { Walk } from "../pages/walk.ts";
+import { ELEMENT_BYTES } from "../types.ts";
 import { ID_ZERO, idOf, type StreamId } from "./id.ts";
 import {
   CONSUMER_PENDING,

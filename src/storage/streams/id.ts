@@ -1,4 +1,4 @@
-import { addUint64, toUint64, type Uint64, UINT64_MAX } from "../../base/uint64.ts";
+import { addUint64, toUint64, type Uint64, UINT64_MAX } from "../../base/int64.ts";
 
 /** The id of a stream entry: a time in milliseconds, and a sequence number within it. */
 export interface StreamId {

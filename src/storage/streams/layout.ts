@@ -1,5 +1,5 @@
 import type { Buffer, Bytes } from "../../base/bytes.ts";
-import { toUint64, type Uint64 } from "../../base/uint64.ts";
+import { toUint64, type Uint64 } from "../../base/int64.ts";
 import { assertStored } from "../errors.ts";
 import { type NumberRow, packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import type { StreamId } from "./id.ts";

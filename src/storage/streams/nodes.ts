@@ -1,6 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { toInt64 } from "../../base/int64.ts";
-import type { Uint64 } from "../../base/uint64.ts";
+import { toInt64, type Uint64 } from "../../base/int64.ts";
 import { LISTPACK_EMPTY_BYTES, listpackBytes, listpackIntegerBytes } from "../listpack_size.ts";
 import { idOf, type StreamId } from "./id.ts";
 

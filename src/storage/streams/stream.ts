@@ -1,11 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
-import type { Int64 } from "../../base/int64.ts";
-import { addUint64, type Uint64 } from "../../base/uint64.ts";
-import { ELEMENT_BYTES } from "../data_bytes.ts";
+import { addUint64, type Int64, type Uint64 } from "../../base/int64.ts";
 import { unpackNumbers } from "../pages/numbers.ts";
 import { PagedValue } from "../pages/paged_value.ts";
 import type { SeekHint } from "../pages/tree.ts";
 import type { Walk } from "../pages/walk.ts";
+import { ELEMENT_BYTES } from "../types.ts";
 import { PagedGroup } from "./group.ts";
 import { compareIds, ID_MAX, ID_ZERO, idOf, type StreamId } from "./id.ts";
 import {

@@ -1,6 +1,5 @@
 import type { Buffer, Bytes } from "../../base/bytes.ts";
-import type { Int64 } from "../../base/int64.ts";
-import type { Uint64 } from "../../base/uint64.ts";
+import type { Int64, Uint64 } from "../../base/int64.ts";
 import type { StreamId } from "./id.ts";
 import type { NodeLimits, StreamNode } from "./nodes.ts";
 import type { ProducedContents, ProducedIds } from "./produced.ts";

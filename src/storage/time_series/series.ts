@@ -1,7 +1,7 @@
 import { asBuffer, type Bytes, sliceBytes, writeBytes } from "../../base/bytes.ts";
-import { ELEMENT_BYTES } from "../data_bytes.ts";
 import { assertStored } from "../errors.ts";
 import { PagedValue } from "../pages/paged_value.ts";
+import { ELEMENT_BYTES } from "../types.ts";
 import {
   beginChunk,
   type ChunkEnd,

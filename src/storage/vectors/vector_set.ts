@@ -1,10 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { word } from "../../base/word.ts";
-import { ELEMENT_BYTES } from "../data_bytes.ts";
+import { word } from "../../base/fixed_integers.ts";
 import { assertStored } from "../errors.ts";
 import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import { packNumbers, unpackNumbers } from "../pages/numbers.ts";
 import { type EntryRange, PagedValue } from "../pages/paged_value.ts";
+import { ELEMENT_BYTES } from "../types.ts";
 import { setCode } from "./code_blocks.ts";
 import { CODED_DIMENSIONS_MIN, encodeVector, floatsOf, NORM_BYTES } from "./encoding.ts";
 import type { Probe } from "./probe.ts";

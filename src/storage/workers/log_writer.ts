@@ -1,12 +1,11 @@
 import type { Worker } from "node:worker_threads";
 import type { LogDatabase } from "../log/database.ts";
-import { RowMemory } from "../log/row_memory.ts";
+import { RowMemory } from "../log/rows.ts";
 import type { LogJob, LogWriter } from "../log/types.ts";
 import type { SqliteDriverName, SqlValue } from "../sqlite/types.ts";
-import { IdleTimer } from "./idle_timer.ts";
 import { WorkerOutcome } from "./outcome.ts";
 import { type SentValue, toSent } from "./sent_value.ts";
-import { startWorker } from "./start.ts";
+import { IdleTimer, startWorker } from "./start.ts";
 
 /** Where the data of a row are in the memory that both threads share. */
 export interface SharedData {

@@ -1,3 +1,4 @@
+import { clearTimeout, setTimeout } from "node:timers";
 import { URL } from "node:url";
 import { Worker } from "node:worker_threads";
 import { leaveDeletedDirectory } from "../../runtime/working_directory.ts";
@@ -17,4 +18,40 @@ export function startWorker(
   const options = { workerData, smol: true };
   leaveDeletedDirectory();
   return new Worker(new URL(`./${file}`, beside), options);
+}
+
+/** A worker that is idle for this long is stopped, because it takes 25 MB and restarts in 50 ms. */
+const IDLE_MS = 10_000;
+
+/** Calls `rest` when `used` was not called for some time. It does not keep the process alive. */
+export class IdleTimer {
+  readonly #rest: () => void;
+  readonly #idleMs: number;
+  #usedMs = 0;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+
+  constructor(rest: () => void, idleMs = IDLE_MS) {
+    this.#rest = rest;
+    this.#idleMs = idleMs;
+  }
+
+  used(): void {
+    this.#usedMs = performance.now();
+    if (this.#timer === undefined) this.#wait(this.#idleMs);
+  }
+
+  stop(): void {
+    if (this.#timer !== undefined) clearTimeout(this.#timer);
+    this.#timer = undefined;
+  }
+
+  #wait(ms: number): void {
+    this.#timer = setTimeout(() => {
+      this.#timer = undefined;
+      const leftMs = this.#usedMs + this.#idleMs - performance.now();
+      if (leftMs > 0) this.#wait(leftMs);
+      else this.#rest();
+    }, ms);
+    this.#timer.unref();
+  }
 }

@@ -2,7 +2,7 @@ import { afterEach, beforeEach, expect, test } from "bun:test";
 import { chmodSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { appendHistory, holdsSecret, loadHistory } from "../../../cli/client/history.ts";
+import { appendHistory, holdsSecret, loadHistory } from "../../../cli/client/prompt.ts";
 import { IS_POSIX, testOnPosix } from "../../machine.ts";
 
 let directory = "";

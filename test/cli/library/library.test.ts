@@ -3,10 +3,10 @@ import { existsSync } from "node:fs";
 import { Redis as Upstash } from "@upstash/redis";
 import { Redis } from "ioredis";
 import { createClient } from "redis";
+import { CLUSTER_PORTS, reserveBlock } from "../../../cli/library/cluster.ts";
 import { type BalsaAddress, startBalsa, startCluster } from "../../../cli/library/index.ts";
 import { SCRIPT_TURNS } from "../../machine.ts";
 import { runToEnd } from "../../system/harness.ts";
-import { CLUSTER_PORTS, reserveBlock } from "../../../cli/library/ports.ts";
 
 const rest = ({ httpUrl, token }: BalsaAddress) => new Upstash({ url: httpUrl, token });
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from "bun:test";
-import { editJson } from "../../../cli/serve/edit_json.ts";
+import { editJson } from "../../../cli/serve/rewrite_file.ts";
 
 function edit(text: string, values: Record<string, unknown>): string {
   return editJson(text, new Map(Object.entries(values)));

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
-import { bitAt, countBits, firstBit } from "../../../src/commands/bitmaps/bits.ts";
+import { bitAt, countBits, firstBit } from "../../../src/commands/bitmaps/bitmap.ts";
 
 const LENGTH_BYTES = 200_000;
 const LAST = LENGTH_BYTES * 8 - 1;

@@ -1,9 +1,9 @@
 import { afterAll, beforeAll, describe, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
+import { littleEndian } from "../../../src/base/fixed_integers.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { crc64 } from "../../../src/commands/rdb/crc64.ts";
 import { writeListpack } from "../../../src/commands/rdb/listpack_writer.ts";
-import { littleEndian } from "../../../src/base/little_endian.ts";
 import { readListpack } from "../../../src/commands/rdb/packed.ts";
 import { readValue } from "../../../src/commands/rdb/read.ts";
 import type { DumpedValue } from "../../../src/commands/rdb/value.ts";

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
 import type { Bytes } from "../../../src/base/bytes.ts";
-import { sparkline } from "../../../src/commands/server/sparkline.ts";
+import { sparkline } from "../../../src/commands/server/latency.ts";
 import { VerbatimReply } from "../../../src/resp/reply.ts";
 import { type RawClient, RealRedis } from "../../compat/real_redis.ts";
 import { RespClient } from "../../system/resp_client.ts";

@@ -2,9 +2,8 @@ import { expect, test } from "bun:test";
 import { utf8Encode } from "../../../src/base/bytes.ts";
 import { Prng } from "../../../src/base/prng.ts";
 import { replyJson, valueJson } from "../../../src/listeners/http/reply.ts";
-import { JsonSlices } from "../../../src/listeners/http/json_slices.ts";
+import { areLong, JsonSlices, replyBody } from "../../../src/listeners/http/reply_body.ts";
 import { OutputScheduler } from "../../../src/listeners/output_scheduler.ts";
-import { areLong, replyBody } from "../../../src/listeners/http/reply_body.ts";
 import { encodeReply } from "../../../src/resp/encoder.ts";
 import {
   AnnouncedReply,

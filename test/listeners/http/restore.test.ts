@@ -1,6 +1,5 @@
 import { expect, test } from "bun:test";
-import type { RestoreState } from "../../../src/listeners/console/restore_state.ts";
-import type { KeyRestores } from "../../../src/listeners/console/restore_types.ts";
+import type { KeyRestores, RestoreState } from "../../../src/listeners/console/restore_state.ts";
 import { HttpProblem } from "../../../src/listeners/http/types.ts";
 import { ErrorReply } from "../../../src/resp/reply.ts";
 import { DEFAULT_CLIENT_TENANT } from "../../../src/server/clients/client_tenant.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { kept } from "../../../src/node/backups/keep.ts";
+import { kept } from "../../../src/node/backups/prune.ts";
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;

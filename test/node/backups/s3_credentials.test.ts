@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
-import { unsupportedAwsSettings } from "../../../src/node/backups/aws_unsupported.ts";
+import { unsupportedAwsSettings } from "../../../src/node/backups/aws_profile.ts";
 import { s3Location } from "../../../src/node/backups/s3_settings.ts";
 import { SCRIPT_TURNS } from "../../machine.ts";
 import { ROOT, runToEnd } from "../../system/harness.ts";

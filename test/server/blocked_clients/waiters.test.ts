@@ -1,7 +1,7 @@
 import { afterAll, expect, test } from "bun:test";
 import { Waiters } from "../../../src/server/blocked_clients/waiters.ts";
 import { dropWords, REWAIT_NAME } from "../../../src/server/blocked_clients/waiting_commands.ts";
-import { WaitersTable } from "../../../src/storage/metadata/waiters.ts";
+import { WaitersTable } from "../../../src/storage/metadata/rows_table.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { ApplyingNode, removeAll } from "../writes/applying_node.ts";
 import type { DataContext } from "../../../src/commands/data_context.ts";

@@ -6,7 +6,7 @@ import { COMMAND_UNITS_MAX } from "../../../src/constants.ts";
 import { EXEC_NAME } from "../../../src/server/writes/transaction_entry.ts";
 import type { Segment } from "../../../src/server/entries/batch.ts";
 import { TOO_MUCH } from "../../../src/server/writes/undo.ts";
-import type { WorkLimits } from "../../../src/storage/keys/options.ts";
+import type { WorkLimits } from "../../../src/storage/keys/state_store.ts";
 import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 import {
   drawFocus,

@@ -13,7 +13,7 @@ import { Touches } from "../../../src/server/clients/touches.ts";
 import { type NodeStorage, openNodeStorage } from "../../../src/server/node_storage.ts";
 import { encodeBatch, encodeSegment, type Segment } from "../../../src/server/entries/batch.ts";
 import { StateMachine } from "../../../src/server/state_machine/state_machine.ts";
-import type { WorkLimits } from "../../../src/storage/keys/options.ts";
+import type { WorkLimits } from "../../../src/storage/keys/state_store.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { dump } from "../../storage/redis_operations_fuzz.ts";
 import { FakeSession, NOBODY_POPS, NOBODY_WAITS, pendingOf } from "../fakes.ts";

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { UINT64_MAX } from "../../../src/base/uint64.ts";
+import { UINT64_MAX } from "../../../src/base/int64.ts";
 import { parseJson } from "../../../src/storage/json/parse.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";

@@ -4,7 +4,7 @@ import { expect, test } from "bun:test";
 import { Prng } from "../../../src/base/prng.ts";
 import type { DataCommand } from "../../../src/commands/command.ts";
 import { DataContext } from "../../../src/commands/data_context.ts";
-import { IdSet } from "../../../src/commands/search/query/id_set.ts";
+import { IdSet } from "../../../src/commands/search/query/execute.ts";
 import { resolve } from "../../../src/commands/table.ts";
 import { SINCE } from "../../../src/state_versions.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";

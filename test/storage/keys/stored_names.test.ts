@@ -1,7 +1,7 @@
 import { expect, test } from "bun:test";
 import { hashOf } from "../../../src/base/name_hash.ts";
 import { Prng } from "../../../src/base/prng.ts";
-import { NameFilter } from "../../../src/storage/keys/name_filter.ts";
+import { NameFilter } from "../../../src/storage/keys/stored_names.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { makeOpen } from "../fuzz/open_ops.ts";
 

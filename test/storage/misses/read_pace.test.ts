@@ -1,6 +1,6 @@
 import { expect, test } from "bun:test";
 import { CacheMisses } from "../../../src/storage/misses/cache_misses.ts";
-import { ReadPace } from "../../../src/storage/misses/read_pace.ts";
+import { ReadPace } from "../../../src/storage/misses/file_loader.ts";
 
 function slowPace() {
   const disk = { blocks: 0 };

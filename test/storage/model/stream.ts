@@ -1,6 +1,5 @@
 import type { Bytes } from "../../../src/base/bytes.ts";
-import type { Int64 } from "../../../src/base/int64.ts";
-import { addUint64, type Uint64 } from "../../../src/base/uint64.ts";
+import { addUint64, type Int64, type Uint64 } from "../../../src/base/int64.ts";
 import { listpackBytes, listpackIntegerBytes } from "../../../src/storage/listpack_size.ts";
 import { compareIds, ID_ZERO, idOf, type StreamId } from "../../../src/storage/streams/id.ts";
 import type { NodeLimits, StreamNode } from "../../../src/storage/streams/nodes.ts";

@@ -1,7 +1,7 @@
 import { afterAll, expect, spyOn, test } from "bun:test";
 import { symlinkSync } from "node:fs";
 import { join } from "node:path";
-import { hadSpaceFor } from "../../../src/storage/sqlite/free_space.ts";
+import { hadSpaceFor } from "../../../src/storage/sqlite/errors.ts";
 import { testWhere } from "../../machine.ts";
 import { cleanupAll, scratchDirectory } from "../../system/harness.ts";
 

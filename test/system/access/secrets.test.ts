@@ -3,8 +3,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { readConfigFile } from "../../../cli/config_file.ts";
 import { parseCommandLine } from "../../../cli/flags.ts";
+import { givenPassword } from "../../../cli/serve/configure_node.ts";
 import { SERVE_FLAGS } from "../../../cli/serve/flags.ts";
-import { givenPassword } from "../../../cli/serve/password.ts";
 import { cleanupAll, scratchDirectory, startBalsa } from "../harness.ts";
 import { RespClient } from "../resp_client.ts";
 

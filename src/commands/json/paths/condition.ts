@@ -1,11 +1,10 @@
 import { utf8Decode } from "../../../base/bytes.ts";
 import { SINCE } from "../../../state_versions.ts";
 import { areEqual, isContainer, type JsonValue, numberOf } from "../../../storage/json/value.ts";
+import { estimate } from "../../../storage/meters/estimates.ts";
+import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
 import type { Comparison, Condition, Operand, Segment } from "./path.ts";
 import { Pattern } from "./pattern.ts";
-import type { WorkMeter } from "../../../storage/meters/work_meter.ts";
-import { estimate } from "../../../storage/meters/estimates.ts";
-import { legacyCompare } from "./legacy.ts";
 
 /** Evaluates the paths inside a filter. */
 export interface ValueFinder {
@@ -83,7 +82,7 @@ function compareLists(
 }
 
 /** Whether one pair of values satisfies the comparison. */
-export function compare(a: JsonValue, comparison: Comparison, b: JsonValue): boolean {
+function compare(a: JsonValue, comparison: Comparison, b: JsonValue): boolean {
   switch (comparison) {
     case "==":
       return isSame(a, b);
@@ -124,4 +123,18 @@ function matches(text: string, patternText: string): boolean {
     known = { text: patternText, pattern: Pattern.of(utf8Decode(patternText)) };
   }
   return known.pattern?.isIn(utf8Decode(text)) ?? false;
+}
+
+/** `compareLists` before version 6, where two paths without a value are equal. */
+function legacyCompare(
+  left: readonly JsonValue[],
+  comparison: Comparison,
+  right: readonly JsonValue[],
+): boolean {
+  if (left.length === 0 || right.length === 0) {
+    return comparison === "==" || comparison === "!="
+      ? (left.length === right.length) === (comparison === "==")
+      : false;
+  }
+  return left.some((a) => right.some((b) => compare(a, comparison, b)));
 }

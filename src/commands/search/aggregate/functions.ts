@@ -1,6 +1,6 @@
 import { upperAscii } from "../../../base/byte_text.ts";
 import { type Bytes, isUtf8, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
-import { type UtcTime, utcTime } from "../../../base/utc_time.ts";
+import { type UtcTime, utcTime } from "../../../base/dates.ts";
 import { distanceMeters } from "../../geo/distance.ts";
 import { SearchError, shown } from "../arguments.ts";
 import { foldCase } from "../index/text.ts";

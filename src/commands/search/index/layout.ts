@@ -1,6 +1,6 @@
 import { type Bytes, sliceBytes, uninitializedBuffer } from "../../../base/bytes.ts";
+import { readWord, word } from "../../../base/fixed_integers.ts";
 import type { Stemmer } from "../../../base/stemmer.ts";
-import { readWord, word } from "../../../base/word.ts";
 import type { EntryRange } from "../../../storage/pages/paged_value.ts";
 import { idName } from "../../../storage/vectors/vector_set.ts";
 import type { Document } from "./document.ts";

@@ -1,7 +1,7 @@
 /** Reads the values of the fields that SEARCH.CREATE defines. */
 
 import { type Bytes, utf8Decode, utf8Encode } from "../../../base/bytes.ts";
-import { parseTimestamp } from "../../../base/rfc3339.ts";
+import { parseTimestamp } from "../../../base/dates.ts";
 import { type JsonValue, numberOf } from "../../../storage/json/value.ts";
 import { parseDouble } from "../../numbers/double.ts";
 import type { FieldValues } from "./document.ts";

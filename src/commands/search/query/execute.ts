@@ -2,9 +2,8 @@ import type { Bytes } from "../../../base/bytes.ts";
 import type { EntryRange } from "../../../storage/pages/paged_value.ts";
 import { CODES, postings, vectorRange, VECTORS } from "../index/layout.ts";
 import { hasCodes, type SearchIndex } from "../index/search_index.ts";
-import { Outdated, type Task, type TaskContext } from "../task.ts";
 import { untilIndexed } from "../lookup.ts";
-import { IdSet } from "./id_set.ts";
+import { Outdated, type Task, type TaskContext } from "../task.ts";
 import { Candidate } from "./match.ts";
 import { type IdSource, type Plan, planOf } from "./plan.ts";
 import { fieldsOf, type Selection, type VectorTerm } from "./query.ts";
@@ -330,4 +329,43 @@ export function compareKeys(a: SortKey, b: SortKey): number {
   if (a === null || b === null) return a === null ? 1 : -1;
   if (typeof a !== typeof b) return typeof a === "number" ? -1 : 1;
   return a < b ? -1 : 1;
+}
+
+/**
+ * The number of ids in one block, a bit mask. 30 bits fit a small integer in every JavaScript
+ * engine, so a block needs no allocation.
+ */
+const BLOCK_IDS = 30;
+
+/** A set of document ids, with one bit for each. Blocks are small because ids may be far apart. */
+export class IdSet {
+  size = 0;
+  readonly #blocks = new Map<number, number>();
+
+  has(id: number): boolean {
+    return ((this.#blocks.get(Math.floor(id / BLOCK_IDS)) ?? 0) & 1 << id % BLOCK_IDS) !== 0;
+  }
+
+  add(id: number): void {
+    if (!this.has(id)) this.#flip(id, 1);
+  }
+
+  delete(id: number): void {
+    if (this.has(id)) this.#flip(id, -1);
+  }
+
+  /** The ids in ascending order. */
+  *[Symbol.iterator](): Generator<number> {
+    for (const block of Float64Array.from(this.#blocks.keys()).sort()) {
+      for (let at = 0, bits = this.#blocks.get(block)!; bits !== 0; at++, bits >>= 1) {
+        if ((bits & 1) !== 0) yield block * BLOCK_IDS + at;
+      }
+    }
+  }
+
+  #flip(id: number, added: number): void {
+    const block = Math.floor(id / BLOCK_IDS);
+    this.#blocks.set(block, (this.#blocks.get(block) ?? 0) ^ 1 << id % BLOCK_IDS);
+    this.size += added;
+  }
 }

@@ -1,6 +1,6 @@
 import { withoutEscapes } from "../../../base/byte_text.ts";
 import type { Bytes } from "../../../base/bytes.ts";
-import { type Stemmer } from "../../../base/stemmer.ts";
+import type { Stemmer } from "../../../base/stemmer.ts";
 import { COMPONENT_TYPES } from "../../../storage/vectors/components.ts";
 import { wideNormOf } from "../../../storage/vectors/encoding.ts";
 import { Probe } from "../../../storage/vectors/probe.ts";
@@ -12,7 +12,6 @@ import type { SearchIndex } from "../index/search_index.ts";
 import { firstStopWord, foldCase, wordsOf } from "../index/text.ts";
 import { comparison, geoQuery, rangeQuery } from "./conditions.ts";
 import { affixPattern, caseless, fuzzyPattern, spellingsOf, wildcardPattern } from "./patterns.ts";
-import { FIRST_DIALECT, LATER_DIALECTS, type Precedence } from "./precedence.ts";
 import {
   ALL,
   ifIndexed,
@@ -25,6 +24,50 @@ import {
   type WordQuery,
 } from "./query.ts";
 import { QueryReader, QUOTED } from "./query_reader.ts";
+
+/**
+ * How tightly the operators of a dialect bind. The operand of an operator extends over each
+ * following token with a higher precedence. Two adjacent queries are joined by "and".
+ */
+interface Precedence {
+  readonly optional: number;
+  readonly not: number;
+  readonly field: number;
+  readonly and: number;
+  readonly or: number;
+  /** The precedence of a token that begins another operand, by its first character. */
+  ofOperand(first: string): number;
+  /** Whether consecutive plain words are one operand. */
+  readonly joinsWords: boolean;
+}
+
+/** The precedence of an operand by its first character, in dialect 1. */
+const FIRST_OPERANDS: Readonly<Record<string, number>> = { "~": 1, '"': 2, "-": 3, "@": 5 };
+
+/**
+ * Dialect 1: `|` binds tightest, and a field applies to a whole union. A negation extends to the
+ * next `-`, `~` or phrase.
+ */
+const FIRST_DIALECT: Precedence = {
+  optional: 1,
+  not: 3,
+  field: 5,
+  and: 6,
+  or: 7,
+  ofOperand: (first) => FIRST_OPERANDS[first] ?? 4,
+  joinsWords: true,
+};
+
+/** From dialect 2 on: `|` binds weakest, and `-`, `~` and a field apply to one operand. */
+const LATER_DIALECTS: Precedence = {
+  optional: 3,
+  not: 3,
+  field: 3,
+  and: 2,
+  or: 1,
+  ofOperand: () => 2,
+  joinsWords: false,
+};
 
 /** What the options of a command say about its query. */
 export interface QueryOptions {
@@ -93,7 +136,7 @@ export function parseQuery(index: SearchIndex, text: Bytes, options: QueryOption
 }
 
 /**
- * Parses RediSearch's query syntax by precedence climbing (precedence.ts). A method returns
+ * Parses RediSearch's query syntax by precedence climbing (see `Precedence`). A method returns
  * undefined for a part that has only stop words, and the enclosing operator omits that part. The
  * argument `fields` lists the text fields in which a bare word is searched.
  */

@@ -1,7 +1,7 @@
 /** The aggregations that group documents by the values of a field. */
 
 import type { Bytes } from "../../../base/bytes.ts";
-import { formatTimestamp } from "../../../base/rfc3339.ts";
+import { formatTimestamp } from "../../../base/dates.ts";
 import { MapReply, type Reply } from "../../../resp/reply.ts";
 import type { Document } from "../index/document.ts";
 import { compareKeys } from "../query/execute.ts";

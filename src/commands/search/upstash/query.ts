@@ -1,25 +1,26 @@
-import type { Bytes } from "../../../base/bytes.ts";
+import { type Bytes, isUtf8 } from "../../../base/bytes.ts";
 import { REPLY_STRING_BYTES } from "../../../constants.ts";
 import type { Reply } from "../../../resp/reply.ts";
-import type { JsonValue } from "../../../storage/json/value.ts";
+import { JsonObject, type JsonValue } from "../../../storage/json/value.ts";
 import { writeJson } from "../../../storage/json/write.ts";
 import type { LocalContext } from "../../local_context.ts";
 import { Arguments, SearchError, shown } from "../arguments.ts";
-import { finite } from "../index/document.ts";
-import { FIELDS_MAX, limited } from "../index/parse_schema.ts";
+import { type Document, finite, INDEXED_BYTES_MAX } from "../index/document.ts";
+import { FIELDS_MAX, limited, oneOf } from "../index/parse_schema.ts";
+import type { TextField } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
+import { replaceTokens } from "../index/typed_values.ts";
 import { sortKeyOf } from "../properties.ts";
 import { search, type SearchRequest } from "../query/execute.ts";
 import type { Candidate } from "../query/match.ts";
 import { RESULTS_MAX } from "../query/parse_query.ts";
-import type { Query } from "../query/query.ts";
+import { selects } from "../query/patterns.ts";
+import { partsOf, type Query } from "../query/query.ts";
 import type { TaskContext } from "../task.ts";
 import { type Filter, parseFilter } from "./filter.ts";
-import { Highlight } from "./highlight.ts";
 import { numberReply, readIndexOr } from "./read.ts";
 import { Regexes } from "./regex.ts";
-import { fieldFor, identifierOf, SCALAR_TYPES } from "./schema.ts";
-import { ScoreFunction } from "./score_function.ts";
+import { fieldFor, identifierOf, NUMBER_TYPES, SCALAR_TYPES } from "./schema.ts";
 
 const LIMIT_MAX = 1000;
 /** The approximate memory of a match or a field in a reply, without its strings. */
@@ -140,4 +141,157 @@ function contentReader(
     ) ?? Array.from(source.entries(), ([name, value]) =>
       pair(name, on === "HASH" ? name : "", value));
   };
+}
+
+const SCORE_FIELDS_MAX = 16;
+
+const MODIFIERS: Readonly<Record<string, (value: number) => number>> = {
+  NONE: (value) => value,
+  LOG: Math.log10,
+  LOG1P: (value) => Math.log10(1 + value),
+  LOG2P: (value) => Math.log10(2 + value),
+  LN: Math.log,
+  LN1P: Math.log1p,
+  LN2P: (value) => Math.log(2 + value),
+  SQUARE: (value) => value * value,
+  SQRT: Math.sqrt,
+  RECIPROCAL: (value) => 1 / value,
+};
+
+const MODES = {
+  MULTIPLY: (a: number, b: number) => a * b,
+  SUM: (a: number, b: number) => a + b,
+  REPLACE: (_: number, b: number) => b,
+};
+
+interface FieldValue {
+  readonly name: Bytes;
+  modify: (value: number) => number;
+  factor: number;
+  missing: number;
+}
+
+/** The SCOREFUNC option: it combines the relevance of a match with numbers in its fields. */
+class ScoreFunction {
+  readonly #values: FieldValue[] = [];
+  #combine = MODES.MULTIPLY;
+  #apply = MODES.MULTIPLY;
+
+  /** Consumes the arguments after SCOREFUNC. Throws SearchError. */
+  constructor(args: Arguments) {
+    const number = (option: string) => args.number(option, -Number.MAX_VALUE, Number.MAX_VALUE);
+    for (let last: FieldValue | undefined;;) {
+      if (args.accept("SCOREMODE")) {
+        this.#apply = MODES[oneOf("SCOREMODE", args, ["MULTIPLY", "SUM", "REPLACE"] as const)];
+      } else if (args.accept("COMBINEMODE")) {
+        this.#combine = MODES[oneOf("COMBINEMODE", args, ["MULTIPLY", "SUM"] as const)];
+      } else if (args.accept("FIELDVALUE")) {
+        last = { name: args.text("FIELDVALUE"), modify: MODIFIERS.NONE, factor: 1, missing: 0 };
+        this.#values.push(last);
+      } else if (last && args.accept("MODIFIER")) {
+        last.modify = MODIFIERS[oneOf("MODIFIER", args, Object.keys(MODIFIERS))];
+      } else if (last && args.accept("FACTOR")) last.factor = number("FACTOR");
+      else if (last && args.accept("MISSING")) last.missing = number("MISSING");
+      else break;
+    }
+    if (this.#values.length === 0 || this.#values.length > SCORE_FIELDS_MAX) {
+      throw new SearchError(`SCOREFUNC takes 1 to ${SCORE_FIELDS_MAX} FIELDVALUE options`);
+    }
+  }
+
+  /** Returns the function for the documents of an index. Its results are finite. */
+  on(index: SearchIndex): (document: Document, relevance: number) => number {
+    const parts = this.#values.map(({ name, modify, factor, missing }) => {
+      const { number } = fieldFor("SCOREFUNC", index, name, NUMBER_TYPES);
+      const fallback = Number.isFinite(modify(missing)) ? modify(missing) : missing;
+      return ({ values }: Document) => {
+        const modified = modify(values[number]?.[0] as number ?? NaN);
+        return factor * (Number.isFinite(modified) ? modified : fallback);
+      };
+    });
+    return (document, relevance) => {
+      const combined = parts.map((part) => part(document)).reduce(this.#combine);
+      return finite(this.#apply(relevance, combined) || 0);
+    };
+  }
+}
+
+const TAG_BYTES_MAX = 256;
+
+/** Returns a copy of the value at a path such as `author.name`, with its matches marked. */
+type Marker = (path: Bytes, value: JsonValue) => JsonValue;
+
+/** The words to mark in a text. */
+interface Marks {
+  /** The field that splits the text into words. */
+  readonly field: TextField;
+  readonly tests: ((word: Bytes) => boolean)[];
+}
+
+/** The HIGHLIGHT option. */
+class Highlight {
+  readonly #names: ReadonlySet<Bytes>;
+  readonly #tags: readonly [open: Bytes, close: Bytes];
+
+  /** Consumes the arguments after HIGHLIGHT. Throws SearchError. */
+  constructor(args: Arguments) {
+    if (!args.accept("FIELDS")) throw new SearchError("HIGHLIGHT must be followed by FIELDS");
+    this.#names = new Set(limited("FIELDS", args, FIELDS_MAX));
+    this.#tags = args.accept("TAGS") ? [args.text("TAGS"), args.text("TAGS")] : ["<em>", "</em>"];
+    if (this.#tags.some(({ length }) => length > TAG_BYTES_MAX)) {
+      throw new SearchError(`Each of the TAGS may have ${TAG_BYTES_MAX} bytes`);
+    }
+  }
+
+  /**
+   * Returns a function that wraps the query's words in the tags, within the chosen fields. To mark
+   * a whole document, call that function with the path "".
+   */
+  on(context: TaskContext, index: SearchIndex, query: Query): Marker {
+    const marks = this.#marksOf(index, query);
+    const [open, close] = this.#tags;
+    const paths = [...marks.keys()];
+    const mark: Marker = (path, value) => {
+      if (Array.isArray(value)) return value.map((item) => mark(path, item));
+      if (value instanceof JsonObject) {
+        const prefix = path === "" ? "" : path + ".";
+        if (!paths.some((each) => each.startsWith(prefix))) return value;
+        const copy = new JsonObject();
+        value.names.forEach((name, at) => copy.set(name, mark(prefix + name, value.values[at])));
+        return copy;
+      }
+      const found = marks.get(path);
+      if (found === undefined || typeof value !== "string" || !isUtf8(value)) return value;
+      // A text above the index's size limit was not indexed, even though its path equals the
+      // field's. So it has no matches to mark.
+      if (value.length > INDEXED_BYTES_MAX) return value;
+      return replaceTokens(found.field, value, (written, word) => {
+        if (!found.tests.some((test) => test(word))) return written;
+        context.hold(open.length + close.length);
+        return open + written + close;
+      });
+    };
+    return mark;
+  }
+
+  /**
+   * Groups the words to mark by the path of the text, because several fields may index one path.
+   */
+  #marksOf(index: SearchIndex, query: Query): Map<Bytes, Marks> {
+    const words = [...partsOf(query)].filter((part) => part.kind === "word");
+    const marks = new Map<Bytes, Marks>();
+    for (const name of this.#names) {
+      const field = fieldFor("HIGHLIGHT", index, name, ["TEXT"]) as TextField;
+      if (field.valueType === undefined) {
+        throw new SearchError(`HIGHLIGHT needs a field of SEARCH.CREATE, unlike ${shown(name)}`);
+      }
+      const path = field.from ?? name;
+      for (const { fields, pattern } of words) {
+        if (fields[0] !== field) continue;
+        if (!marks.has(path)) marks.set(path, { field, tests: [] });
+        marks.get(path)!.tests.push((word) => selects(pattern, word, index.stem));
+      }
+    }
+    return marks;
+  }
 }

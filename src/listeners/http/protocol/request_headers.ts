@@ -1,5 +1,4 @@
 import type { Bytes } from "../../../base/bytes.ts";
-import { HttpSyntaxError } from "./syntax_error.ts";
 
 /** The length of a request's body in bytes, or "chunked" for chunked encoding. */
 export type BodyLength = number | "chunked";
@@ -87,3 +86,14 @@ const FORBIDDEN = /\r(?!\n)|(?<!\r)\n|[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]/;
 // Not trim(), which also removes 0xA0, the last byte of some UTF-8 characters.
 const SPACE_AROUND = /^[ \t]+|[ \t]+$/g;
 const TOKEN = /^[!#$%&'*+.^_`|~0-9a-z-]+$/;
+
+/** An invalid HTTP/1.1 request. The connection answers with `status` and closes. */
+export class HttpSyntaxError extends Error {
+  override name = "HttpSyntaxError";
+  readonly status: 400 | 431 | 501 | 505;
+
+  constructor(message: string, status: 400 | 431 | 501 | 505 = 400) {
+    super(message);
+    this.status = status;
+  }
+}

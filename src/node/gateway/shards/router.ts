@@ -1,23 +1,33 @@
 import { pushAll } from "../../../base/arrays.ts";
 import { keySlot } from "../../../base/slots.ts";
 import type { ConfigStore } from "../../../commands/config/store.ts";
-import { FOR_ALL_SHARDS } from "../../../commands/sharding/all_shards.ts";
-import { CROSS_SLOT, joinRoutes, type Route } from "../../../commands/sharding/rules.ts";
+import {
+  CROSS_SLOT,
+  FOR_ALL_SHARDS,
+  joinRoutes,
+  type Route,
+} from "../../../commands/sharding/rules.ts";
+import { resolve } from "../../../commands/table.ts";
 import type { ExecuteOptions, HttpExecutor, Outcome } from "../../../listeners/http/types.ts";
-import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import {
+  ErrorReply,
+  NilArray,
+  type Reply,
+  TransactionReply,
+  unknownOutcome,
+} from "../../../resp/reply.ts";
 import { USERS, VERSION_NAME } from "../../../server/clients/versions.ts";
+import { STOPPING } from "../../../server/errors.ts";
 import { routeOfRequest } from "../../../server/shards/request_route.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
 import { answerBatch, type Argv, BATCH_CALL } from "./batch.ts";
-import { define, sharedPart } from "./definitions.ts";
-import { flush, gather, joinOf } from "./gathered.ts";
+import { flush, gather, joinOf, unavailable } from "./gathered.ts";
+import { firstError } from "./joins.ts";
 import { inOneSlot, inSeveralSlots, type KeyedCommand, runKeyed, runTransaction } from "./keyed.ts";
+import { RelayedPops, SETTLE_CALL } from "./relayed_pops.ts";
 import { ShardedRequest, unwrap } from "./request.ts";
 import { scan, withOwnCursor } from "./scan.ts";
-import { RelayedPops, SETTLE_CALL } from "./relayed_pops.ts";
-import { resolve } from "../../../commands/table.ts";
-import { STOPPING } from "../../../server/errors.ts";
 
 const NOT_IN_TRANSACTION = new ErrorReply(
   "CROSSSLOT A command for all shards cannot be part of a transaction: send it by itself",
@@ -185,4 +195,57 @@ function needsDisks(argv: Argv): boolean {
 /** Whether the command is the internal read of a key's version, and the request may use it. */
 function readsVersion(request: ShardedRequest, argv: Argv): boolean {
   return argv[0] === VERSION_NAME && request.options.readsVersions === true;
+}
+
+// Applies changes of scripts, functions, users and settings to all shards, because each shard has
+// its own copy of them.
+
+/**
+ * Returns the command that the other shards must run after this node has run `argv`; undefined if
+ * there is none. For CONFIG SET, the parameters that concern only this node are left out.
+ */
+function sharedPart(
+  request: ShardedRequest,
+  argv: Argv,
+  config: Pick<ConfigStore, "check">,
+): Argv | undefined {
+  if (unwrap(argv).name !== "config|set") return argv;
+  // The settings of a tenant are propagated to all shards automatically.
+  if (!request.options.tenant.traits.administersNode) return undefined;
+  const shared = argv.slice(0, 2);
+  for (let at = 2; at + 1 < argv.length; at += 2) {
+    const changes = config.check([[argv[at], argv[at + 1]]]);
+    const isOwn = !(changes instanceof ErrorReply) &&
+      changes.every(({ parameter }) => parameter.isOfNode || parameter.immutable);
+    if (!isOwn) shared.push(argv[at], argv[at + 1]);
+  }
+  return shared.length > 2 ? shared : undefined;
+}
+
+/**
+ * Makes a change on this shard, which validates it, and then runs `shared` on all other shards.
+ * Resolves to the reply of `changeHere`, where nil means a conflict.
+ */
+async function define(
+  request: ShardedRequest,
+  shared: Argv,
+  changeHere: () => Promise<Reply>,
+): Promise<Reply> {
+  const others = () => {
+    const { self, roster } = request.table.state;
+    return roster.shards.map(({ id }) => id).filter((id) => id !== self);
+  };
+  const reply = await unavailable(request, others()) ?? await changeHere();
+  const result = reply instanceof TransactionReply ? reply.replies[0] : reply;
+  if (result === null || result instanceof NilArray || result instanceof ErrorReply) return reply;
+  // Send it without the user, because the change may have revoked that user's permission.
+  const { client, db, tenant, durability } = request.options;
+  const options = { client, db, tenant, durability };
+  const answers = await Promise.all(others().map((id) => request.send(id, [shared], { options })));
+  const error = firstError(answers.map(({ replies }) => replies[0]));
+  if (error === undefined) return reply;
+  const remedy = /^(acl|function)/.test(unwrap(shared).name)
+    ? "run balsa shard sync on this node"
+    : "repeat the command";
+  return unknownOutcome(`Not all shards were changed (${error.text}): ${remedy}`);
 }

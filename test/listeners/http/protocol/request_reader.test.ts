@@ -1,9 +1,9 @@
 import { describe, expect, test } from "bun:test";
+import { HttpSyntaxError } from "../../../../src/listeners/http/protocol/request_headers.ts";
 import {
   type IncomingRequest,
   RequestReader,
 } from "../../../../src/listeners/http/protocol/request_reader.ts";
-import { HttpSyntaxError } from "../../../../src/listeners/http/protocol/syntax_error.ts";
 
 /** A request as its method, target and body, or the status of an error. */
 type Seen = readonly [method: string, target: string, body: string] | number;
