@@ -125,6 +125,8 @@ const PACKAGES: Readonly<Record<string, readonly string[]>> = {
   "@aws-sdk/nested-clients": ["node"],
   "@smithy/core": ["node"],
   "@smithy/fetch-http-handler": ["node"],
+  "@peculiar/x509": ["cli"],
+  "reflect-metadata": ["cli"],
   "better-sqlite3": ["storage"],
   "bun:jsc": ["simulator"],
   "bun:sqlite": ["storage"],
@@ -331,7 +333,6 @@ describe("files", () => {
 const FEW_ARGUMENTS = [
   "src/storage/checksums/",
   "cli/admin/cluster_client.ts",
-  "src/base/der.ts",
   "cli/client/resp_client.ts",
   "cli/client/session.ts",
   "src/commands/config/types.ts",

@@ -5,7 +5,8 @@ import { type Flag, flagHelp, type FlagTable, parseCommandLine } from "../flags.
 import { ClusterFolder } from "./cluster_folder.ts";
 import { UsageError } from "../usage_error.ts";
 import * as kinds from "../value_kinds.ts";
-import { CertificateFolder, DAYS_DEFAULT, type Owner, shortest } from "./folder.ts";
+import { CertificateFolder, DAYS_DEFAULT, type Owner } from "./folder.ts";
+import { shortest } from "./x509.ts";
 
 const DAYS_MAX = 3650;
 const DAY_MS = 86_400_000;

@@ -1,13 +1,20 @@
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
-import { isIP } from "node:net";
 import { join } from "node:path";
 import { messageOf } from "../../src/base/errors.ts";
 import { certificatesIn } from "../../src/sockets/certificates.ts";
 import { UsageError } from "../usage_error.ts";
-import { type Authority, certify, importKey, makeAuthority, makeKeys } from "./x509.ts";
 import { readPemFile } from "../../src/runtime/text_file.ts";
+import {
+  type Authority,
+  certify,
+  importKey,
+  makeAuthority,
+  makeKeys,
+  pem,
+  shortest,
+} from "./x509.ts";
 
 const AUTHORITY = "ca";
 const DAY_MS = 86_400_000;
@@ -148,14 +155,4 @@ export class CertificateFolder {
     for (const { path, text, mode } of files) writeFileSync(`${path}.new`, text, { mode });
     for (const { path } of files) renameSync(`${path}.new`, path);
   }
-}
-
-/** Normalizes an IPv6 address to its canonical form, because runtimes format it differently. */
-export function shortest(host: string): string {
-  return isIP(host) === 6 ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host;
-}
-
-function pem(label: string, bytes: Uint8Array): string {
-  const lines = Buffer.from(bytes).toString("base64").match(/.{1,64}/g) ?? [];
-  return [`-----BEGIN ${label}-----`, ...lines, `-----END ${label}-----`, ""].join("\n");
 }

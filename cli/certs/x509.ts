@@ -1,17 +1,8 @@
-import { createHash } from "node:crypto";
+// Issues X.509 certificates. Only `balsa certs` and `balsa init` load this file and its library.
+// The library needs the metadata functions of Reflect when it loads.
 import { isIP } from "node:net";
-import { contentOf, partsOf } from "../../src/base/der_parts.ts";
-import {
-  ascii,
-  bits,
-  context,
-  der,
-  integer,
-  oid,
-  sequence,
-  TAG,
-  time,
-} from "../../src/base/der.ts";
+import "reflect-metadata";
+import * as x509 from "@peculiar/x509";
 
 /** An authority that signs certificates. */
 export interface Authority {
@@ -31,10 +22,9 @@ export interface CertificateRequest {
 
 const KEY_KIND = { name: "ECDSA", namedCurve: "P-256" } as const;
 const SIGNATURE = { name: "ECDSA", hash: "SHA-256" } as const;
-/** ecdsa-with-SHA256. */
-const ALGORITHM = sequence(oid("1.2.840.10045.4.3.2"));
-const SERIAL_BYTES = 16;
 const NAME_LENGTH_MAX = 64;
+/** Marks an extension that a verifier must understand to accept the certificate. */
+const CRITICAL = true;
 
 /** A new pair of keys, of the curve P-256. */
 export async function makeKeys(): Promise<CryptoKeyPair> {
@@ -47,103 +37,69 @@ export function importKey(bytes: Uint8Array<ArrayBuffer>): Promise<CryptoKey> {
 }
 
 /** The certificate of a new authority, in DER, signed by itself. */
-export function makeAuthority(
+export async function makeAuthority(
   { name, from, until }: Omit<CertificateRequest, "hosts">,
-  { privateKey, publicKey }: CryptoKeyPair,
+  keys: CryptoKeyPair,
 ): Promise<Uint8Array> {
-  return sign(privateKey, nameOf(name), publicKey, { name, from, until }, (keyId) => [
-    extension("2.5.29.19", sequence(der(TAG.boolean, Uint8Array.of(0xff))), true),
-    // keyCertSign and cRLSign.
-    extension("2.5.29.15", der(TAG.bits, Uint8Array.of(1, 0b0000_0110)), true),
-    extension("2.5.29.14", der(TAG.octets, keyId)),
-  ]);
+  const { keyCertSign, cRLSign } = x509.KeyUsageFlags;
+  const { rawData } = await x509.X509CertificateGenerator.createSelfSigned({
+    name: nameOf(name),
+    notBefore: from,
+    notAfter: until,
+    keys,
+    signingAlgorithm: SIGNATURE,
+    extensions: [
+      new x509.BasicConstraintsExtension(/* ca */ true, /* pathLength */ undefined, CRITICAL),
+      new x509.KeyUsagesExtension(keyCertSign | cRLSign, CRITICAL),
+      await x509.SubjectKeyIdentifierExtension.create(keys.publicKey),
+    ],
+  });
+  return new Uint8Array(rawData);
 }
 
 /** A certificate for a node or a client, in DER. Nodes are servers and clients of each other. */
-export function certify(
+export async function certify(
   { certificate, key }: Authority,
-  request: CertificateRequest,
+  { name, hosts, from, until }: CertificateRequest,
   { publicKey }: CryptoKeyPair,
 ): Promise<Uint8Array> {
-  const { subject, keyId: authorityKeyId } = partsOfCertificate(certificate);
-  const { hosts } = request;
-  const server = hosts.length === 0 ? [] : [oid("1.3.6.1.5.5.7.3.1")];
-  const names = sequence(...hosts.map(hostName));
-  return sign(key, subject, publicKey, request, (keyId) => [
-    extension("2.5.29.19", sequence(), true),
-    // digitalSignature.
-    extension("2.5.29.15", der(TAG.bits, Uint8Array.of(7, 0b1000_0000)), true),
-    extension("2.5.29.37", sequence(...server, oid("1.3.6.1.5.5.7.3.2"))),
-    ...(hosts.length === 0 ? [] : [extension("2.5.29.17", names)]),
-    extension("2.5.29.14", der(TAG.octets, keyId)),
-    extension("2.5.29.35", sequence(der(context(0, true), authorityKeyId))),
-  ]);
+  const issuer = new x509.X509Certificate(new Uint8Array(certificate));
+  const { serverAuth, clientAuth } = x509.ExtendedKeyUsage;
+  const isServer = hosts.length > 0;
+  const { rawData } = await x509.X509CertificateGenerator.create({
+    subject: nameOf(name),
+    issuer: issuer.subjectName,
+    notBefore: from,
+    notAfter: until,
+    publicKey,
+    signingKey: key,
+    signingAlgorithm: SIGNATURE,
+    extensions: [
+      new x509.BasicConstraintsExtension(/* ca */ false, /* pathLength */ undefined, CRITICAL),
+      new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature, CRITICAL),
+      new x509.ExtendedKeyUsageExtension(isServer ? [serverAuth, clientAuth] : [clientAuth]),
+      ...isServer ? [new x509.SubjectAlternativeNameExtension(hosts.map(alternativeName))] : [],
+      await x509.SubjectKeyIdentifierExtension.create(publicKey),
+      await x509.AuthorityKeyIdentifierExtension.create(issuer.publicKey),
+    ],
+  });
+  return new Uint8Array(rawData);
 }
 
-async function sign(
-  key: CryptoKey,
-  issuer: Uint8Array,
-  publicKey: CryptoKey,
-  { name, from, until }: Omit<CertificateRequest, "hosts">,
-  extensions: (keyId: Uint8Array) => readonly Uint8Array[],
-): Promise<Uint8Array> {
-  const publicInfo = new Uint8Array(await crypto.subtle.exportKey("spki", publicKey));
-  const serial = crypto.getRandomValues(new Uint8Array(SERIAL_BYTES));
-  serial[0] = serial[0] & 0x7f | 0x40;
-  const content = sequence(
-    der(context(0), integer(Uint8Array.of(2))), // version 3
-    integer(serial),
-    ALGORITHM,
-    issuer,
-    sequence(time(from), time(until)),
-    nameOf(name),
-    publicInfo,
-    der(context(3), sequence(...extensions(keyIdOf(publicInfo)))),
-  );
-  const pair = new Uint8Array(await crypto.subtle.sign(SIGNATURE, key, new Uint8Array(content)));
-  const half = pair.length / 2;
-  const signature = sequence(integer(pair.subarray(0, half)), integer(pair.subarray(half)));
-  return sequence(content, ALGORITHM, bits(signature));
+/** Returns a certificate or a key in DER as a block of a PEM file. */
+export function pem(label: "CERTIFICATE" | "PRIVATE KEY", bytes: Uint8Array): string {
+  return `${x509.PemConverter.encode(new Uint8Array(bytes), label)}\n`;
 }
 
-function partsOfCertificate(certificate: Uint8Array) {
-  const [content] = partsOf(certificate);
-  // Version, serial number, algorithm, issuer, validity, subject, key.
-  const [, , , , , subject, publicInfo] = partsOf(content);
-  return { subject, keyId: keyIdOf(publicInfo) };
+function nameOf(commonName: string): x509.Name {
+  return new x509.Name([{ CN: [{ utf8String: commonName.slice(0, NAME_LENGTH_MAX) }] }]);
 }
 
-/** The usual identifier of a key: the SHA-1 of its bits (RFC 5280, section 4.2.1.2). */
-function keyIdOf(publicInfo: Uint8Array): Uint8Array {
-  const [, keyBits] = partsOf(publicInfo);
-  return createHash("sha1").update(contentOf(keyBits).subarray(1)).digest();
+function alternativeName(host: string): x509.JsonGeneralName {
+  return isIP(host) === 0 ? { type: "dns", value: host } : { type: "ip", value: shortest(host) };
 }
 
-function extension(id: string, value: Uint8Array, isCritical = false): Uint8Array {
-  const critical = isCritical ? [der(TAG.boolean, Uint8Array.of(0xff))] : [];
-  return sequence(oid(id), ...critical, der(TAG.octets, value));
-}
-
-function nameOf(commonName: string): Uint8Array {
-  const text = der(TAG.text, ascii(commonName.slice(0, NAME_LENGTH_MAX)));
-  return sequence(der(TAG.set, sequence(oid("2.5.4.3"), text)));
-}
-
-function hostName(host: string): Uint8Array {
-  const isAddress = isIP(host) !== 0;
-  return der(context(isAddress ? 7 : 2, true), isAddress ? addressBytes(host) : ascii(host));
-}
-
-/** The 4 or 16 bytes of an IP address. */
-export function addressBytes(address: string): Uint8Array {
-  if (isIP(address) === 4) return Uint8Array.from(address.split("."), Number);
-  // A URL writes the address in hexadecimal groups only.
-  const groups = new URL(`http://[${address}]`).hostname.slice(1, -1);
-  const [before, after] = groups.split("::").map((part) => part === "" ? [] : part.split(":"));
-  const zeros = after === undefined ? 0 : 8 - before.length - after.length;
-  const all = [...before, ...Array<string>(zeros).fill("0"), ...after ?? []];
-  return Uint8Array.from(all.flatMap((group) => {
-    const number = parseInt(group, 16);
-    return [number >>> 8, number & 0xff];
-  }));
+/** Normalizes an IPv6 address to its canonical form, because runtimes format it differently. */
+export function shortest(host: string): string {
+  return isIP(host) === 6 ? new URL(`http://[${host}]`).hostname.slice(1, -1) : host;
 }

@@ -2,7 +2,7 @@
 // fields are taken from its own bytes.
 import { Buffer } from "node:buffer";
 import { constants, verify, X509Certificate } from "node:crypto";
-import { contentOf, partsOf } from "../base/der_parts.ts";
+import { contentOf, partsOf } from "./der.ts";
 
 /** The purpose for which a certificate is presented. */
 export type Purpose = "serverAuth" | "clientAuth";

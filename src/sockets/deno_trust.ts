@@ -9,8 +9,6 @@
 import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import type { Socket } from "node:net";
-import { bits, sequence, TAG } from "../base/der.ts";
-import { contentOf, partsOf } from "../base/der_parts.ts";
 import {
   allowsPurpose,
   hasIssued,
@@ -19,6 +17,7 @@ import {
   pathOf,
   type Purpose,
 } from "./certificates.ts";
+import { bits, contentOf, partsOf, sequence, TAG } from "./der.ts";
 
 /** What follows "the certificate" in a message about one that Deno cannot verify. */
 export const OLD_VERSION: string = "has X.509 version 1, which Deno cannot verify: issue it with " +
@@ -73,6 +72,6 @@ function defectOf(
 function isCanonical(certificate: Uint8Array): boolean {
   const [signed, , signature] = partsOf(certificate);
   const algorithm = partsOf(signed).find(([tag]) => tag === TAG.sequence)!;
-  const canonical = sequence(signed, algorithm, bits(contentOf(signature).subarray(1)));
+  const canonical = sequence([signed, algorithm, bits(contentOf(signature).subarray(1))]);
   return Buffer.compare(canonical, certificate) === 0;
 }

@@ -1,6 +1,5 @@
 import { createSocket, type Socket } from "node:dgram";
-import type { AddressInfo } from "node:net";
-import { addressBytes } from "../../cli/certs/x509.ts";
+import { type AddressInfo, isIP } from "node:net";
 
 /** The data of a record: an address, or the name and port of a service. */
 export type DnsRecord = string | { readonly name: string; readonly port: number };
@@ -81,4 +80,18 @@ function service({ name, port }: { readonly name: string; readonly port: number 
     Buffer.from(label, "latin1"),
   ]);
   return Buffer.concat([numbers, ...labels, Buffer.of(0)]);
+}
+
+/** The 4 or 16 bytes of an IP address. */
+function addressBytes(address: string): Uint8Array {
+  if (isIP(address) === 4) return Uint8Array.from(address.split("."), Number);
+  // A URL writes the address in hexadecimal groups only.
+  const groups = new URL(`http://[${address}]`).hostname.slice(1, -1);
+  const [before, after] = groups.split("::").map((part) => part === "" ? [] : part.split(":"));
+  const zeros = after === undefined ? 0 : 8 - before.length - after.length;
+  const all = [...before, ...Array<string>(zeros).fill("0"), ...after ?? []];
+  return Uint8Array.from(all.flatMap((group) => {
+    const number = parseInt(group, 16);
+    return [number >>> 8, number & 0xff];
+  }));
 }

@@ -2,7 +2,6 @@ import { afterAll, expect, test } from "bun:test";
 import { X509Certificate } from "node:crypto";
 import { readFileSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { addressBytes } from "../../../cli/certs/x509.ts";
 import { CertificateFolder } from "../../../cli/certs/folder.ts";
 import { IS_POSIX } from "../../machine.ts";
 import { cleanupAll, scratchDirectory } from "../../system/harness.ts";
@@ -80,17 +79,12 @@ test("certs says what is wrong with its flags", async () => {
   }
 });
 
-test("an address is 4 or 16 bytes, however it is written", () => {
-  const hex = (address: string) => Buffer.from(addressBytes(address)).toString("hex");
-  expect(hex("10.0.0.255")).toBe("0a0000ff");
-  expect(hex("::")).toBe("0".repeat(32));
-  expect(hex("::1")).toBe("0".repeat(31) + "1");
-  expect(hex("fd00::")).toBe("fd00".padEnd(32, "0"));
-  expect(hex("2001:DB8::a:0:1")).toBe(
-    "20010db80000000000000000000a00000001".slice(0, 8) +
-      "0".repeat(12) + "000a00000001",
-  );
-  expect(hex("::ffff:1.2.3.4")).toBe("0".repeat(20) + "ffff01020304");
+test("a certificate has an address, however it is written", async () => {
+  const folder = new CertificateFolder(scratchDirectory(), Date.now());
+  const hosts = ["10.0.0.255", "::", "::1", "fd00::", "2001:DB8::a:0:1", "::ffff:1.2.3.4"];
+  await folder.certify(await folder.makeAuthority(), { name: "a", hosts }, 1);
+  expect(folder.owners()[0].hosts)
+    .toEqual(["10.0.0.255", "::", "::1", "fd00::", "2001:db8::a:0:1", "::ffff:102:304"]);
 });
 
 test("a certificate expires no later than its CA", async () => {
