@@ -1,8 +1,9 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { utf8Decode } from "../src/base/bytes.ts";
 import { readFileSync } from "node:fs";
 import { get } from "node:http";
 import process from "node:process";
-import { setTimeout as delay } from "node:timers/promises";
+import { SYSTEM_CLOCK, within } from "../src/base/clock.ts";
 import { ErrorReply } from "../src/resp/reply.ts";
 import { readPemBlocks } from "../src/runtime/text_file.ts";
 import { connectTls, type TlsDial } from "../src/sockets/tls.ts";
@@ -69,7 +70,7 @@ export async function healthcheck(args: readonly string[]): Promise<number> {
   let health = await examine(place, pid);
   if (isStarting(health) && wait > 0) console.log(`waiting for the node: ${health.reason}`);
   while (isStarting(health) && performance.now() < endMs) {
-    await delay(PAUSE_MS);
+    await sleep(PAUSE_MS);
     health = await examine(place, pid);
   }
   if (health.state === "silent" || health.state === "ended") {
@@ -97,9 +98,10 @@ async function examine(place: readonly string[], pid: number | undefined): Promi
   if (wasRemoved(dataDirectoryIn(data))) {
     return { state: "ended", reason: "the node was removed from its cluster" };
   }
-  const late = delay(TIMEOUT_MS).then(() => Promise.reject(new Error("no answer")));
   try {
-    await Promise.race([probe(listeners), late]);
+    await within(SYSTEM_CLOCK, TIMEOUT_MS, probe(listeners), () => {
+      throw new Error("no answer");
+    });
     return { state: "serving" };
   } catch (error) {
     const reason = messageOf(error);

@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import process from "node:process";
 import { messageOf } from "../src/base/errors.ts";
 import type { Recovery as OpenRecovery, RecoveryFacts } from "../src/node/recover.ts";
-import { replacementLine } from "./backups/next_steps.ts";
+import { replacementLine } from "./backups/texts.ts";
 import { type Flag, flagHelp, type FlagTable, parseCommandLine } from "./flags.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
 import { dataDirectoryIn } from "./serve/volume.ts";

@@ -1,5 +1,5 @@
 import process from "node:process";
-import { replacementLine } from "./backups/next_steps.ts";
+import { replacementLine } from "./backups/texts.ts";
 import { quoteBytes } from "./client/format_reply.ts";
 import { keyCount } from "./data/tally.ts";
 import { flagHelp, type FlagTable, parseCommandLine } from "./flags.ts";

@@ -21,6 +21,7 @@ export function readSecretFile(variable: string, path: string): SecretFile {
     if (encodingOf(bytes) === "utf-8") verbatim = bytes.toString().replace(/[\r\n]+$/, "");
     const secret = decodeText(bytes).trim();
     const read = { secret, verbatim: verbatim ?? secret };
+    if (secret.includes("\0")) throw new Error(`${path} has a NUL character: save it as UTF-8`);
     if (/^[^\r\n]+$/.test(secret)) return read;
     const defect = secret === "" ? "is empty" : "has several lines";
     return { ...read, problem: `${variable}: ${path} ${defect}: it must hold the secret alone` };

@@ -3,14 +3,13 @@ import { messageOf } from "../src/base/errors.ts";
 import type { ClusterStatus } from "../src/commands/server/cluster_view.ts";
 import { STATUS_FLAGS } from "./admin/flags.ts";
 import { AnswerError, ClusterClient, nodeAddress } from "./admin/cluster_client.ts";
+import { answerWithin, ConnectionError } from "./client/resp_client.ts";
 import { flagHelp } from "./flags.ts";
 import { clientHost, parseAddress } from "./peer_address.ts";
-import { ConnectionError } from "./client/resp_client.ts";
 import { listenerName, type ServerAddress } from "./client/server_address.ts";
 import { reportOf, reportText } from "./admin/status_report.ts";
 import { UsageError } from "./usage_error.ts";
 import type { ShardStatus } from "../src/commands/shards_view.ts";
-import { within } from "./client/within.ts";
 import { shardedReport, shardedText } from "./shards/report.ts";
 import { ShardAdmin } from "./shards/shard_admin.ts";
 import { parseClientCommandLine } from "./client_command_line.ts";
@@ -102,7 +101,7 @@ async function askOthers(
         return undefined;
       })
     ),
-    ...guessed.map((address) => within(GUESS_MS, ask(address)).catch(() => undefined)),
+    ...guessed.map((address) => answerWithin(GUESS_MS, ask(address)).catch(() => undefined)),
   ]);
   const found = new Map<number, ClusterStatus>();
   for (const answer of answers) {

@@ -1,5 +1,5 @@
 import process from "node:process";
-import { setTimeout } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { minOf } from "../src/base/arrays.ts";
 import type { Verification } from "../src/commands/server/verification.ts";
 import type { ServeConfig } from "../src/server/config.ts";
@@ -80,7 +80,7 @@ async function verifyCluster(address: ServerAddress): Promise<Verification> {
   try {
     const index = Number(await client.call("RAFT.CLUSTER", "VERIFY"));
     for (let seenMs = performance.now(); performance.now() - seenMs < ABSENT_MS;) {
-      await setTimeout(POLL_MS);
+      await sleep(POLL_MS);
       try {
         client ??= await ClusterClient.connect(address);
         const { verification, verifying } = await client.status();

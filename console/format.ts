@@ -1,13 +1,3 @@
-const UNITS = ["B", "KB", "MB", "GB", "TB"];
-
-/** A size as "12.3 MB". */
-export function size(bytes: number): string {
-  let value = bytes;
-  let unit = 0;
-  for (; value >= 1024 && unit < UNITS.length - 1; unit++) value /= 1024;
-  return `${unit === 0 || value >= 100 ? Math.round(value) : value.toFixed(1)} ${UNITS[unit]}`;
-}
-
 /** A number with separators, shortened from a million on. */
 export function count(value: number): string {
   if (value >= 1e9) return `${(value / 1e9).toFixed(2)} G`;

@@ -9,7 +9,5 @@ export function asEditorsSave(text: string): [name: string, bytes: Buffer][] {
     ["UTF-8 with BOM and CRLF", Buffer.from(`\ufeff${crlf}`)],
     ["UTF-16LE with BOM and CRLF", Buffer.from(`\ufeff${crlf}`, "utf16le")],
     ["UTF-16BE with BOM", Buffer.from(`\ufeff${text}`, "utf16le").swap16()],
-    ["UTF-16LE", Buffer.from(text, "utf16le")],
-    ["UTF-16BE", Buffer.from(text, "utf16le").swap16()],
   ];
 }

@@ -1,5 +1,5 @@
 import process from "node:process";
-import { setTimeout as delay } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import type { ClusterStatus, MemberView } from "../../src/commands/server/cluster_view.ts";
 import { TWO_VOTERS } from "../../src/node/health/problems.ts";
@@ -235,7 +235,7 @@ async function statusWhere(
   client: ClusterClient,
   isChanged: (status: ClusterStatus) => boolean,
 ): Promise<ClusterStatus> {
-  for (const endMs = performance.now() + SETTLE_MS;; await delay(POLL_MS)) {
+  for (const endMs = performance.now() + SETTLE_MS;; await sleep(POLL_MS)) {
     const status = await client.status();
     if (isChanged(status)) return status;
     if (performance.now() > endMs) {

@@ -1,4 +1,5 @@
 import { type Bytes, toBuffer } from "../../src/base/bytes.ts";
+import { sizeText } from "../../src/base/size_text.ts";
 import { EncryptedOutput } from "../../src/node/backups/backup_file.ts";
 import { SHARDS_MAGIC } from "../../src/node/backups/copy_file.ts";
 import type { RespClient } from "../client/resp_client.ts";
@@ -11,7 +12,6 @@ import { readKeys } from "../serve/backup_config.ts";
 import { readEachShard } from "../client/shards/each_shard.ts";
 import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
 import { BACKUP_FLAGS } from "./flags.ts";
-import { sizeText } from "./format.ts";
 import { acceptShards, awaitWrites, copyPieces, copyRefusal } from "../data/read_copy.ts";
 
 /** `balsa backup FILE`. Returns the exit code. */

@@ -1,5 +1,6 @@
 import process from "node:process";
 import { messageOf } from "../../src/base/errors.ts";
+import { sizeText } from "../../src/base/size_text.ts";
 import type { ListedChain } from "../../src/node/backups/overview.ts";
 import type { ShardSet } from "../../src/node/backups/shard_sets.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
@@ -7,8 +8,8 @@ import { flagHelp } from "../flags.ts";
 import { formatTable } from "../format_table.ts";
 import { UsageError } from "../usage_error.ts";
 import { BACKUPS_FLAGS } from "./flags.ts";
-import { sizeText, timeText } from "./format.ts";
 import { sourceOf } from "./source.ts";
+import { timeText } from "./texts.ts";
 
 /** `balsa backups FROM`. Returns the exit code: 1 if there is none, or a shard has none. */
 export async function backups(args: readonly string[]): Promise<number> {
@@ -31,7 +32,7 @@ export async function backups(args: readonly string[]): Promise<number> {
   const { listBackups } = await import("../../src/node/backups/overview.ts");
   const { groupClusters, lacksBackup } = await import("../../src/node/backups/shard_sets.ts");
   try {
-    const objects = openBackups(source);
+    const objects = await openBackups(source);
     const { backups, locked } = await listBackups(objects);
     const { sets } = await groupClusters(objects);
     for (const { cluster, number, reason } of locked) {

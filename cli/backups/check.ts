@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
+import { sizeText } from "../../src/base/size_text.ts";
 import type { BackupObjects } from "../../src/node/backups/objects.ts";
 import type { NewDirectory } from "../../src/node/restores/new_directory.ts";
 import type { BackupLocation } from "../../src/server/config.ts";
@@ -11,10 +12,10 @@ import { parseClientCommandLine } from "../client_command_line.ts";
 import { flagHelp } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 import { CHECK_FLAGS } from "./flags.ts";
-import { sizeText, timeText } from "./format.ts";
 import { type Choice, restoreSource, sourceOf } from "./source.ts";
 import { withSqlite } from "../with_sqlite.ts";
 import { messageOf } from "../../src/base/errors.ts";
+import { timeText } from "./texts.ts";
 
 /** `balsa backup-check FROM`. Returns the exit code: 1 if it cannot be restored. */
 export async function checkBackup(args: readonly string[]): Promise<number> {
@@ -51,7 +52,7 @@ async function checkLocation(
   const { lacksBackup } = await import("../../src/node/backups/shard_sets.ts");
   const { selectChains } = await import("../../src/node/restores/selection.ts");
   const { verify } = await import("../../src/node/backups/verify.ts");
-  const objects = openBackups(location);
+  const objects = await openBackups(location);
   const { chain } = choice;
   const found = await selectClusters(objects, choice);
   let isSound = true;

@@ -5,12 +5,11 @@ import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
 import { keepOwner } from "../keep_owner.ts";
 import { UsageError } from "../usage_error.ts";
 import { RESTORE_FLAGS } from "./flags.ts";
-import { timeText } from "./format.ts";
-import { replacementLine, restoredShardsText } from "./next_steps.ts";
 import { restoreKeys } from "./restore_keys.ts";
 import { restoreSource, sourceOf } from "./source.ts";
 import { withSqlite } from "../with_sqlite.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
+import { replacementLine, restoredShardsText, timeText } from "./texts.ts";
 
 type RestoreSettings = Settings<typeof RESTORE_FLAGS>;
 type Source = ReturnType<typeof sourceOf>;

@@ -15,9 +15,9 @@ import { keyCount, Tally, tenantCount } from "../data/tally.ts";
 import type { Settings } from "../flags.ts";
 import { routed } from "../shards/key_router.ts";
 import type { RESTORE_FLAGS } from "./flags.ts";
-import { timeText } from "./format.ts";
 import { restoreIndexes } from "./restore_indexes.ts";
 import { restoreSource, type sourceOf } from "./source.ts";
+import { timeText } from "./texts.ts";
 
 /** The keys of a backup that are restored. */
 interface Selection {

@@ -24,9 +24,9 @@ import { keyCount, Tally } from "../data/tally.ts";
 import { routed } from "../shards/key_router.ts";
 import { callTenant, listTenants } from "../tenants/admin_client.ts";
 import { credentialLines, issueCredentials } from "../tenants/credentials.ts";
-import { timeText } from "./format.ts";
 import { restoreIndexes } from "./restore_indexes.ts";
 import { type Choice, restoreSource, type sourceOf } from "./source.ts";
+import { timeText } from "./texts.ts";
 
 export interface TenantRestoreOptions {
   readonly name: string;

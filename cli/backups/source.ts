@@ -2,6 +2,7 @@ import { existsSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { LogFields, Logger } from "../../src/base/log.ts";
+import { sizeText } from "../../src/base/size_text.ts";
 import type { BackupFile } from "../../src/node/backups/backup_file.ts";
 import type { GivenMoment } from "../../src/node/restores/given_moment.ts";
 import type { RestoredMoment, RestoreOptions } from "../../src/node/restores/restore.ts";
@@ -11,7 +12,6 @@ import type { BackupLocation } from "../../src/server/config.ts";
 import type { Progress } from "../data/progress.ts";
 import { UsageError } from "../usage_error.ts";
 import { backupUrl, checkedValue } from "../value_kinds.ts";
-import { sizeText } from "./format.ts";
 import { backupLocation } from "../serve/backup_config.ts";
 
 /** The flags that select the data to restore, such as `--at`. */
@@ -86,7 +86,7 @@ export async function restoreSource(
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
   const options: RestoreOptions = {
     ...common,
-    objects: openBackups(source),
+    objects: await openBackups(source),
     until: at ?? "latest",
     chain,
     copied,

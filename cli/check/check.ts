@@ -1,4 +1,5 @@
 import process from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { pushAll } from "../../src/base/arrays.ts";
 import { explain, type Verdict } from "../../src/checker/check.ts";
 import type { Recorder } from "../../src/checker/recorder.ts";
@@ -191,7 +192,7 @@ async function run(
   void stop.then(() => isStopped = true);
   clients.start();
   while (!isStopped && seconds() < settings.seconds && recorder.verdict.kind !== "violation") {
-    await new Promise((wake) => setTimeout(wake, POLL_MS));
+    await sleep(POLL_MS);
   }
   clearInterval(progress);
   await clients.stop();

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { Prng } from "../../src/base/prng.ts";
 import { Recorder } from "../../src/checker/recorder.ts";
 import {
@@ -236,8 +237,4 @@ export class CheckClients {
   #complain(text: string): void {
     if (this.complaints.length < 10) this.complaints.push(text);
   }
-}
-
-function sleep(milliseconds: number): Promise<void> {
-  return new Promise((wake) => setTimeout(wake, milliseconds));
 }

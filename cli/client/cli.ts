@@ -4,6 +4,7 @@ import { homedir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
 import { type Bytes, fromUint8Array } from "../../src/base/bytes.ts";
+import { SYSTEM_CLOCK, within } from "../../src/base/clock.ts";
 import { bigKeys, evalCommand, scanKeys } from "./bulk.ts";
 import { CLI_FLAGS } from "./flags.ts";
 import { flagHelp, type Settings } from "../flags.ts";
@@ -72,10 +73,9 @@ function asRedisCli(options: SessionOptions): SessionOptions {
 }
 
 async function connectWithin(session: CliSession, timeoutMs: number): Promise<void> {
-  const late = Promise.withResolvers<never>();
-  const error = new ConnectionError("Could not connect to Balsa: no answer in time");
-  const timer = setTimeout(() => late.reject(error), timeoutMs);
-  await Promise.race([session.connect(), late.promise]).finally(() => clearTimeout(timer));
+  await within(SYSTEM_CLOCK, timeoutMs, session.connect(), () => {
+    throw new ConnectionError("Could not connect to Balsa: no answer in time");
+  });
 }
 
 type CliSettings = Settings<typeof CLI_FLAGS>;

@@ -1,12 +1,13 @@
 import { Buffer } from "node:buffer";
-import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import { type Bytes, joinBuffers, toBuffer } from "../../src/base/bytes.ts";
+import { SYSTEM_CLOCK, within } from "../../src/base/clock.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { encodeRequest } from "../../src/resp/encoder.ts";
 import { PushReply, type Reply } from "../../src/resp/reply.ts";
 import { ReplyDecoder } from "../../src/resp/reply_decoder.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
 import { type RespAddress, RespConnection } from "../../src/server/resp_connection.ts";
+import type { TlsClientOptions } from "../../src/sockets/types.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;
 /** The errors of BoringSSL, OpenSSL and rustls for a reply that is not TLS. */
@@ -161,4 +162,11 @@ function connectReason(error: Error, isTls: boolean): string {
       return "the host name is unknown";
   }
   return error.message;
+}
+
+/** Settles as `promise` does, or rejects with ConnectionError after the timeout. */
+export function answerWithin<T>(timeoutMs: number, promise: Promise<T>): Promise<T> {
+  return within(SYSTEM_CLOCK, timeoutMs, promise, () => {
+    throw new ConnectionError("no answer in time");
+  });
 }

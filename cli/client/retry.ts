@@ -1,4 +1,4 @@
-import { setTimeout } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import type { Pipeline } from "./resp_client.ts";
@@ -21,7 +21,7 @@ export async function retryIfBusy(
     const busy = replies.find(isBusy);
     if (busy === undefined || retry === RETRIES_MAX) return busy ?? replies[replies.length - 1];
     // Wait at most a second, because a tenant's max-rate allowance has refilled by then.
-    await setTimeout(Math.min(1000, RETRY_MS * (retry + 1)));
+    await sleep(Math.min(1000, RETRY_MS * (retry + 1)));
   }
 }
 

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
 import { isTenantPassword } from "../../src/commands/tenants/passwords.ts";
@@ -160,7 +161,7 @@ export class CliSession {
     const { intervalMs } = this.#options;
     let isGood = true;
     for (let run = 0; run < times; run++) {
-      if (run > 0 && intervalMs > 0) await new Promise((wake) => setTimeout(wake, intervalMs));
+      if (run > 0 && intervalMs > 0) await sleep(intervalMs);
       if (!await this.run(args)) isGood = false;
     }
     return isGood;

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { rebuild } from "../../src/commands/keys/rebuild.ts";
 import {
@@ -209,7 +210,7 @@ export class Restorer implements Destination {
       const [reply] = await this.#client.callAll([request]);
       const isPassing = reply instanceof ErrorReply && IS_PASSING.test(reply.text);
       if (!isPassing || retry === RETRIES_MAX) return reply;
-      await new Promise((wake) => setTimeout(wake, RETRY_MS));
+      await sleep(RETRY_MS);
     }
   }
 
@@ -240,7 +241,7 @@ export class Restorer implements Destination {
     let left = tasks;
     let { keys } = this.#tally;
     for (let retry = 0; left.length > 0; retry++) {
-      if (retry > 0) await new Promise((wake) => setTimeout(wake, RETRY_MS));
+      if (retry > 0) await sleep(RETRY_MS);
       const replies = await this.#client.callAll(left.map(({ request }) => request));
       left = left.filter((task, i) => !this.#count(task, replies[i], retry < RETRIES_MAX));
       // Reset the retries after progress, because under max-rate each attempt stores only some

@@ -1,4 +1,6 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { utf8Encode } from "../../src/base/bytes.ts";
+import { SYSTEM_CLOCK, within } from "../../src/base/clock.ts";
 import { RespClient } from "../client/resp_client.ts";
 
 const POLL_MS = 250;
@@ -49,7 +51,7 @@ export class LeaderWatch {
   async run(): Promise<void> {
     while (!this.#stopped) {
       this.#note(await Promise.all(this.#nodes.map((_, i) => this.#ask(i))));
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await sleep(POLL_MS);
     }
   }
 
@@ -80,19 +82,13 @@ export class LeaderWatch {
 
   /** Returns the leadership of node `i`; undefined when it does not lead or does not answer. */
   async #ask(i: number): Promise<Leadership | undefined> {
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const late = new Promise<undefined>((resolve) => {
-      timer = setTimeout(() => resolve(undefined), ANSWER_MS);
-    });
     try {
-      const info = await Promise.race([this.#info(i), late]);
+      const info = await within(SYSTEM_CLOCK, ANSWER_MS, this.#info(i), () => undefined);
       if (info === undefined) this.#drop(i);
       return parseLeader(i, info ?? "");
     } catch {
       this.#drop(i);
       return undefined;
-    } finally {
-      clearTimeout(timer);
     }
   }
 

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { type Bytes, joinBuffers, toBuffer, utf8Encode } from "../../src/base/bytes.ts";
 import { MODULE_TYPES } from "../../src/commands/module_types.ts";
 import { decodeRdbCopy } from "../../src/commands/rdb/copy_reply.ts";
@@ -219,7 +220,7 @@ async function withProgress<T>(
         Number(new RegExp(`${name}:(\\d+)`).exec(`${info}`)?.[1] ?? 0);
       done = field("current_save_keys_processed");
       total = field("current_save_keys_total");
-      await new Promise((wake) => setTimeout(wake, POLL_MS));
+      await sleep(POLL_MS);
     }
   };
   let observing: Promise<void> | undefined;

@@ -1,4 +1,5 @@
 import { asBuffer, type Bytes } from "../../src/base/bytes.ts";
+import { sizeText } from "../../src/base/size_text.ts";
 import { globMatches } from "../../src/commands/glob.ts";
 import {
   RdbFileError,
@@ -121,7 +122,7 @@ export async function transfer(
         await restore(reader.pushBuffer(asBuffer(chunk)));
         readBytes += chunk.length;
         const share = source.bytes === undefined ? undefined : readBytes / source.bytes;
-        progress.update(share, `${keyCount(keys)}, ${Math.floor(readBytes / 2 ** 20)} MiB`);
+        progress.update(share, `${keyCount(keys)}, ${sizeText(readBytes)}`);
       }
       await restore(reader.end());
     }

@@ -75,7 +75,7 @@ export const startCluster: StartCluster = async (options = {}) => {
       const found = processAt(processes, node);
       if (isClosed) throw new Error("The cluster is closed");
       const ready = found.start().then(() => true);
-      while (!await Promise.race([ready, sleep(POLL_MS)])) {
+      while (!await Promise.race([ready, waitWithoutTimers(POLL_MS)])) {
         if (found.isListening && !(found.isRunning && hasMajority())) return;
       }
     },
@@ -110,13 +110,13 @@ async function leaderOf(
     );
     const latest = maxOf(terms.map(Number));
     if (latest > 0) return terms.indexOf(latest);
-    await sleep(POLL_MS);
+    await waitWithoutTimers(POLL_MS);
   }
   throw new Error("There is no leader: a majority of the nodes must be running");
 }
 
 /** Waits without timers, which the host's tests may have faked. */
-async function sleep(delayMs: number): Promise<void> {
+async function waitWithoutTimers(delayMs: number): Promise<void> {
   await Atomics.waitAsync(new Int32Array(new SharedArrayBuffer(4)), 0, 0, delayMs).value;
 }
 

@@ -115,7 +115,7 @@ async function serveWith(
 async function awsWarnings(): Promise<readonly string[]> {
   const { unsupportedAwsSettings } = await import("../../src/node/backups/aws_profile.ts");
   try {
-    return unsupportedAwsSettings(process.env);
+    return await unsupportedAwsSettings(process.env);
   } catch (error) {
     throw new UsageError(messageOf(error));
   }

@@ -1,4 +1,5 @@
 import process from "node:process";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Logger } from "../../src/base/log.ts";
 import {
   configToJoin,
@@ -111,7 +112,7 @@ export class Supervisor {
     if (this.#hasReportedReady) return;
     if (server.whyNotJoined !== undefined) console.log(`balsa is ${server.whyNotJoined}`);
     while (!await server.answers()) {
-      await new Promise((resolve) => setTimeout(resolve, READY_POLL_MS));
+      await sleep(READY_POLL_MS);
       if (server !== this.#server) return;
     }
     this.#hasReportedReady = true;

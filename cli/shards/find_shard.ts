@@ -5,9 +5,8 @@ import { type ShardStatus, shortShardId } from "../../src/commands/shards_view.t
 import { ErrorReply } from "../../src/resp/reply.ts";
 import { hostPort } from "../../src/runtime/listen_error.ts";
 import { AnswerError, statusOf } from "../admin/cluster_client.ts";
-import { ConnectionError, RespClient } from "../client/resp_client.ts";
+import { answerWithin, ConnectionError, RespClient } from "../client/resp_client.ts";
 import type { ServerAddress } from "../client/server_address.ts";
-import { within } from "../client/within.ts";
 import { isLoopback, parseAddress, type PeerAddress } from "../peer_address.ts";
 
 const PROBE_MS = 3000;
@@ -65,12 +64,12 @@ export async function probe(
   let client: RespClient | undefined;
   try {
     client = await RespClient.connect(host, port, tls);
-    let [reply] = await within(PROBE_MS, client.callAll([request]));
+    let [reply] = await answerWithin(PROBE_MS, client.callAll([request]));
     // A new cluster may have the password, but not the user yet.
     for (const name of password === "" ? [] : new Set([user || "default", "default"])) {
       if (!(reply instanceof ErrorReply && /^(NOAUTH|NOPERM) /.test(reply.text))) break;
       const login = ["AUTH", utf8Encode(name), utf8Encode(password)];
-      [, reply] = await within(PROBE_MS, client.callAll([login, request]));
+      [, reply] = await answerWithin(PROBE_MS, client.callAll([login, request]));
     }
     if (!(reply instanceof ErrorReply)) return statusOf(reply);
     throw new AnswerError(

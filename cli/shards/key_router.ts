@@ -1,4 +1,4 @@
-import { setTimeout } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Bytes } from "../../src/base/bytes.ts";
 import { hasSlot, inSlotOf, keySlot } from "../../src/base/slots.ts";
 import { Reader } from "../../src/commands/rdb/reader.ts";
@@ -50,7 +50,7 @@ class KeyRouter implements RestorePipeline {
       else left.push(at);
     }
     for (let hops = 0; left.length > 0 && hops < REDIRECTS_MAX; hops++) {
-      if (hops > 0) await setTimeout(hops * REDIRECT_BACKOFF_MS);
+      if (hops > 0) await sleep(hops * REDIRECT_BACKOFF_MS);
       const groups = Map.groupBy(left, (at) => this.#ownerOf(requests[at][1]));
       await Promise.all(Array.from(groups, async ([name, positions]) => {
         const answers = await this.#send(name, positions.map((at) => requests[at]));

@@ -1,5 +1,6 @@
-import { setTimeout } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Bytes } from "../../src/base/bytes.ts";
+import { sizeText } from "../../src/base/size_text.ts";
 import { SLOTS } from "../../src/base/slots.ts";
 import { idOf } from "../../src/commands/discovery/endpoints.ts";
 import { type ShardId, type ShardStatus, shortShardId } from "../../src/commands/shards_view.ts";
@@ -10,7 +11,6 @@ import {
   type Migration,
   migrationsOf,
 } from "../client/shards/each_shard.ts";
-import { sizeText } from "../data/size_text.ts";
 import { Progress } from "../data/progress.ts";
 import { keyCount } from "../data/tally.ts";
 import { type PlannedMove, planRebalance, planRemoval } from "./planner.ts";
@@ -85,7 +85,7 @@ export class Rebalancer {
 
   /** The shards, once all answer and no move runs. */
   async #idle(): Promise<readonly ShardStatus[]> {
-    for (const announced = new Set<string>();; await setTimeout(POLL_MS)) {
+    for (const announced = new Set<string>();; await sleep(POLL_MS)) {
       const shards = await patiently(() => this.#shards());
       const [move] = shards.flatMap(({ moves = [] }) => moves);
       if (move === undefined) return shards;
@@ -140,7 +140,7 @@ export class Rebalancer {
     const ended = before.filter((each) => each.phase === "success" || hasFailed(each));
     const find = async (): Promise<Migration | undefined> =>
       (await this.#migrations(move)).find(({ name }) => !ended.some((old) => old.name === name));
-    for (;; await setTimeout(POLL_MS)) {
+    for (;; await sleep(POLL_MS)) {
       const found = await patiently(async () => {
         const shards = await this.#shards();
         sent(shards.find(({ id }) => id === move.source)?.moves?.[0]?.sentBytes ?? 0);
@@ -185,7 +185,7 @@ export class Rebalancer {
   async #finish(): Promise<void> {
     while ((await this.#idle()).some(({ isPurging }) => isPurging)) {
       this.#progress.update(undefined, "deleting the moved keys at their source");
-      await setTimeout(POLL_MS);
+      await sleep(POLL_MS);
     }
     await this.#admin.agreed();
   }

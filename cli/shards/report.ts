@@ -1,3 +1,4 @@
+import { sizeText } from "../../src/base/size_text.ts";
 import { countSlots } from "../../src/base/slots.ts";
 import { endpointsOf } from "../../src/commands/discovery/endpoints.ts";
 import type { Problem } from "../../src/commands/server/cluster_view.ts";
@@ -17,7 +18,6 @@ import {
   type StatusReport,
   summaryLines,
 } from "../admin/status_report.ts";
-import { sizeText } from "../data/size_text.ts";
 import { keyCount } from "../data/tally.ts";
 import { formatTable } from "../format_table.ts";
 

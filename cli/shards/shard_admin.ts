@@ -1,13 +1,12 @@
-import { setTimeout } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { type Bytes, utf8Decode } from "../../src/base/bytes.ts";
 import { type ShardId, type ShardsStatus, shortShardId } from "../../src/commands/shards_view.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { SEPARATION_TEXTS } from "../../src/server/admission/separation.ts";
 import { isTransient } from "../../src/server/shards/calls.ts";
 import { AnswerError, ClusterClient } from "../admin/cluster_client.ts";
-import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { answerWithin, ConnectionError, type RespClient } from "../client/resp_client.ts";
 import type { ServerAddress } from "../client/server_address.ts";
-import { within } from "../client/within.ts";
 import { dialAny, dialAs, ShardClients } from "../client/shards/shard_clients.ts";
 import {
   isSharded,
@@ -27,7 +26,7 @@ export class TransientError extends AnswerError {}
 
 /** Runs an idempotent step, and retries it after transient errors for up to `PATIENCE_MS`. */
 export async function patiently<T>(step: () => Promise<T>): Promise<T> {
-  for (let untilMs: number | undefined;; await setTimeout(POLL_MS)) {
+  for (let untilMs: number | undefined;; await sleep(POLL_MS)) {
     try {
       return await step();
     } catch (error) {
@@ -150,7 +149,7 @@ function summaryOf({ name, slots, nodes: [{ id, port, isOnline }] }: ListedShard
 
 /** Closes the connection if the answer does not come. */
 function inTime<T>(client: RespClient, answer: Promise<T>, timeoutMs = ANSWER_MS): Promise<T> {
-  return within(timeoutMs, answer).catch((error) => {
+  return answerWithin(timeoutMs, answer).catch((error) => {
     client.close();
     throw error;
   });

@@ -2,10 +2,9 @@ import { utf8Decode, utf8Encode } from "../../src/base/bytes.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
 import { fieldsOf } from "../client/reply_fields.ts";
-import { ConnectionError, type RespClient } from "../client/resp_client.ts";
+import { answerWithin, ConnectionError, type RespClient } from "../client/resp_client.ts";
 import type { ServerAddress } from "../client/server_address.ts";
 import { dialAs, ShardClients } from "../client/shards/shard_clients.ts";
-import { within } from "../client/within.ts";
 
 /** A tenant as TENANT LIST describes it. */
 type ListedTenant = Readonly<Record<string, string | number>> & { readonly name: string };
@@ -60,7 +59,10 @@ export async function listTenantsOfShards(
     clients.shards.slice(1).map(async (shard) => {
       try {
         if (!shard.nodes.some(({ isOnline }) => isOnline)) throw new ConnectionError("it is down");
-        return await within(ANSWER_MS, clients.to(shard.name).then((to) => listTenants(to, name)));
+        return await answerWithin(
+          ANSWER_MS,
+          clients.to(shard.name).then((to) => listTenants(to, name)),
+        );
       } catch (error) {
         const isDown = error instanceof ConnectionError ||
           (error instanceof AnswerError && /^(CLUSTERDOWN|LOADING|SHUTDOWN) /.test(error.message));

@@ -2,7 +2,8 @@ import { useEffect, useState } from "preact/hooks";
 import type { EarlierValuesState, KeyVersion } from "../../src/listeners/console/api_types.ts";
 import { type Bytes, randomName, shortened, shown } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
-import { count, counted, dateAndTime, duration, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { count, counted, dateAndTime, duration } from "../format.ts";
 import { messageOf } from "../hooks.ts";
 import { Choice, Pending } from "../parts.tsx";
 import { callForJson } from "../server.ts";
@@ -118,7 +119,7 @@ function Version({ name, db, restore, version, atMs }: VersionProps) {
   };
   const facts = [
     type === "string" || type === JSON_TYPE
-      ? size(length)
+      ? sizeText(length)
       : isText
       ? ""
       : counted(length, "element"),

@@ -2,7 +2,8 @@ import type { ComponentType } from "preact";
 import { useState } from "preact/hooks";
 import { type Bytes, shown } from "../bytes.ts";
 import { askUser } from "../dialogs.tsx";
-import { duration, secondsOf, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { duration, secondsOf } from "../format.ts";
 import { useRead } from "../hooks.ts";
 import { Pending } from "../parts.tsx";
 import { ReplyError, Status } from "../reply.ts";
@@ -145,7 +146,7 @@ export function KeyView({ name, db, choose }: KeyViewProps) {
 function Summary({ facts: { type, encoding, bytes, ttlMs } }: { readonly facts: Facts }) {
   const parts = [
     encoding === type || moduleType(type) !== undefined ? "" : encoding,
-    bytes === undefined ? "" : size(bytes),
+    bytes === undefined ? "" : sizeText(bytes),
     ttlMs === undefined ? "" : ttlMs < 0 ? "no TTL" : `expires in ${duration(ttlMs)}`,
   ];
   return (
@@ -200,7 +201,7 @@ async function expire(seen: Seen, db: number, ttlMs = -1): Promise<void> {
 async function remove(seen: Seen, db: number, choose: KeyViewProps["choose"]): Promise<void> {
   const isSure = seen.isCopied || await askUser({
     title: `Delete ${shown(seen.key)}?`,
-    text: `This cannot be undone. Undo needs a key of at most ${size(COPIED_BYTES_MAX)}, and the ` +
+    text: `This cannot be undone. Undo needs a key of at most ${sizeText(COPIED_BYTES_MAX)}, and the ` +
       "permission to run MEMORY USAGE, DUMP and RESTORE.",
     confirm: "Delete",
     isDangerous: true,

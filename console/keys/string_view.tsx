@@ -1,6 +1,7 @@
 import { useMemo, useState } from "preact/hooks";
 import { arrayOf, type Bytes, bytesOf, shown, textOf } from "../bytes.ts";
-import { count, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { count } from "../format.ts";
 import { useRead } from "../hooks.ts";
 import { Choice, Pending } from "../parts.tsx";
 import { run, runAll } from "../server.ts";
@@ -65,7 +66,7 @@ export function StringView(props: ViewProps) {
       />
       {!isWhole && (
         <p class="dim">
-          {`The first ${size(SHOWN_BYTES)} of ${size(length)}. A value this long is read-only.`}
+          {`The first ${sizeText(SHOWN_BYTES)} of ${sizeText(length)}. A value this long is read-only.`}
         </p>
       )}
       {isWhole && (form === "Text" || form === "JSON")

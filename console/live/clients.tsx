@@ -1,6 +1,7 @@
 import { shown } from "../bytes.ts";
 import { askUser, reporting } from "../dialogs.tsx";
-import { duration, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { duration } from "../format.ts";
 import { usePolled } from "../hooks.ts";
 import { Pending } from "../parts.tsx";
 import { run } from "../server.ts";
@@ -57,7 +58,7 @@ export function Clients() {
                   {duration(Number(client.get("idle")) * 1000)}
                 </td>
                 <td data-label="Last command">{client.get("cmd")}</td>
-                <td data-label="Buffers" class="number">{size(Number(client.get("tot-mem")))}</td>
+                <td data-label="Buffers" class="number">{sizeText(Number(client.get("tot-mem")))}</td>
                 <td class="end">
                   {may("disconnect") && (
                     <button

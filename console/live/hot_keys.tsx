@@ -1,6 +1,7 @@
 import { useState } from "preact/hooks";
 import { type Bytes, shown } from "../bytes.ts";
-import { duration, percent, size, timeOfDay } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { duration, percent, timeOfDay } from "../format.ts";
 import { useRead } from "../hooks.ts";
 import { Pending } from "../parts.tsx";
 import { fieldsOf } from "../reply.ts";
@@ -40,7 +41,7 @@ export function HotKeys() {
             <Hottest
               title="By network traffic"
               rates={ratesOf(value.replies, "by-net-bytes", "total-net-bytes")}
-              format={size}
+              format={sizeText}
             />
           </div>
           <p class="dim note">HOTKEYS does not distinguish databases. Links lead to database 0.</p>

@@ -5,7 +5,8 @@ import {
   type Problem,
   useCluster,
 } from "../cluster_status.ts";
-import { duration, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { duration } from "../format.ts";
 import { messageOf } from "../hooks.ts";
 import { Pending } from "../parts.tsx";
 import { Problems } from "../problems.tsx";
@@ -30,7 +31,7 @@ export function Backups() {
       link.download = name?.[1] ?? "balsa.backup";
       link.click();
       setTimeout(() => URL.revokeObjectURL(link.href), 60_000);
-      setMessage(`${link.download}: ${size(copy.size)}`);
+      setMessage(`${link.download}: ${sizeText(copy.size)}`);
     } catch (error) {
       setMessage(messageOf(error));
     }

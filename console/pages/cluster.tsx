@@ -7,7 +7,8 @@ import {
   useCluster,
 } from "../cluster_status.ts";
 import { askUser } from "../dialogs.tsx";
-import { count, counted, dateAndTime, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { count, counted, dateAndTime } from "../format.ts";
 import { messageOf } from "../hooks.ts";
 import { afterAddition, afterRemoval, quorumOf } from "../majority.ts";
 import { Fact, PendingPage } from "../parts.tsx";
@@ -78,7 +79,7 @@ export function Cluster() {
             </Fact>
             <Fact name="Majority">{known(`${majority} of ${counted(voters, "voter")}`)}</Fact>
             <Fact name="Keys">{own === undefined ? "–" : count(own.keys)}</Fact>
-            <Fact name="Data">{own === undefined ? "–" : size(own.dataBytes)}</Fact>
+            <Fact name="Data">{own === undefined ? "–" : sizeText(own.dataBytes)}</Fact>
             <Fact name="Term">{known(count(status.term))}</Fact>
             <Fact name="Commit index">{known(count(status.commit))}</Fact>
             <Fact name="Applied index">{known(count(status.applied))}</Fact>
@@ -339,14 +340,14 @@ function Members(
                   {commands === undefined ? "–" : count(commands)}
                 </td>
                 <td class="number" data-label="Memory">
-                  {row === undefined ? "–" : size(row.memoryBytes)}
+                  {row === undefined ? "–" : sizeText(row.memoryBytes)}
                 </td>
                 <td class="number" data-label="Data">
-                  {row === undefined ? "–" : size(row.dataBytes)}
+                  {row === undefined ? "–" : sizeText(row.dataBytes)}
                 </td>
                 <td class="number" data-label="Free disk">
                   {/* Releases that report no free space give 0. */}
-                  {row === undefined || row.freeBytes === 0 ? "–" : size(row.freeBytes)}
+                  {row === undefined || row.freeBytes === 0 ? "–" : sizeText(row.freeBytes)}
                 </td>
                 <td data-label="Version">{member.release ?? "–"}</td>
                 <td class="row end wraps">

@@ -1,4 +1,5 @@
-import { percent, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { percent } from "../format.ts";
 import { usePolled } from "../hooks.ts";
 import { run } from "../server.ts";
 
@@ -26,8 +27,8 @@ export function MemoryAccounts() {
           {accounts.map(([, name, bytes, bytesMax]) => (
             <tr key={name}>
               <td>{name}</td>
-              <td class="number">{size(Number(bytes))}</td>
-              <td class="number">{size(Number(bytesMax))}</td>
+              <td class="number">{sizeText(Number(bytes))}</td>
+              <td class="number">{sizeText(Number(bytesMax))}</td>
               <td class="number">{percent(Number(bytes) / Number(bytesMax))}</td>
             </tr>
           ))}

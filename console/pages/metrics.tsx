@@ -1,6 +1,7 @@
 import { useState } from "preact/hooks";
 import { BYTE_STEPS, Chart, type ChartProps, WHOLE_STEPS } from "../chart.tsx";
-import { count, duration, percent, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { count, duration, percent } from "../format.ts";
 import { type History, latest, type Row, useHistory } from "../history.ts";
 import { Choice, Pending, PendingPage } from "../parts.tsx";
 import { MemoryAccounts } from "./memory_accounts.tsx";
@@ -20,7 +21,7 @@ interface Metric extends Pick<ChartProps, "title" | "format" | "top" | "steps"> 
 }
 
 const COUNTS = { format: count, steps: WHOLE_STEPS };
-const SIZES = { format: size, steps: BYTE_STEPS };
+const SIZES = { format: sizeText, steps: BYTE_STEPS };
 const METRICS: readonly Metric[] = [
   {
     title: "Commands / s",

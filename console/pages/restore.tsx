@@ -1,7 +1,8 @@
 import { useEffect, useState } from "preact/hooks";
 import { type Bytes, encode, shown } from "../bytes.ts";
 import { DatabaseField } from "../database_field.tsx";
-import { dateAndTime, duration, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { dateAndTime, duration } from "../format.ts";
 import { usePolled, useRoute } from "../hooks.ts";
 import {
   type Backup,
@@ -92,7 +93,7 @@ function OneBackup({ list, backup }: { readonly list: BackupList; readonly backu
             Any moment from <b>{textOfTime(from.time)}</b> to <b>{textOfTime(to.time)}</b>.{" "}
           </span>
         ))}
-        <span class="dim">{size(storedBytes)} stored.</span>
+        <span class="dim">{sizeText(storedBytes)} stored.</span>
       </p>
       <div class="fields">
         <label>
@@ -155,7 +156,7 @@ function OneBackup({ list, backup }: { readonly list: BackupList; readonly backu
                   {duration(Math.max(0, Date.now() - Date.parse(snapshot.time)))}
                 </td>
                 <td class="number" data-label="Index">{snapshot.index}</td>
-                <td class="number" data-label="Data">{size(snapshot.bytes)}</td>
+                <td class="number" data-label="Data">{sizeText(snapshot.bytes)}</td>
                 <td class="end">
                   <button
                     type="button"

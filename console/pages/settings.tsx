@@ -3,7 +3,7 @@ import { CONFIG_PARAMETERS } from "../../src/commands/config/parameters.ts";
 import type { ConfigParameter } from "../../src/commands/config/types.ts";
 import { type Bytes, encode, shown, textOf } from "../bytes.ts";
 import { askUser, reporting } from "../dialogs.tsx";
-import { size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
 import { usePolled } from "../hooks.ts";
 import { notify } from "../keys/commit.tsx";
 import { ActionsHeading, Pending, PendingPage } from "../parts.tsx";
@@ -148,7 +148,7 @@ function shownValue(name: string, value: Bytes): string {
   if (value === "") return "(empty)";
   if (SECRETS.includes(name)) return "(set)";
   return SIZES.test(name) && Number(value) >= 1024
-    ? `${size(Number(value))} (${value})`
+    ? `${sizeText(Number(value))} (${value})`
     : shown(value);
 }
 
@@ -218,7 +218,7 @@ async function warningFor(
   const policy = next.get("maxmemory-policy");
   const state = bytes === undefined
     ? "The data may be larger than the limit. If so, "
-    : `The data take ${size(bytes)}, which is more than the limit of ${size(limit)}: `;
+    : `The data take ${sizeText(bytes)}, which is more than the limit of ${sizeText(limit)}: `;
   return state +
     (policy === "noeviction"
       ? "writes that add data are refused from now on."

@@ -6,7 +6,8 @@ import {
   shortShardId,
 } from "../../src/commands/shards_view.ts";
 import { consoleOf, useCluster } from "../cluster_status.ts";
-import { count, counted, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { count, counted } from "../format.ts";
 import { usePolled } from "../hooks.ts";
 import { Pending } from "../parts.tsx";
 import { HealthPill } from "../problems.tsx";
@@ -47,7 +48,7 @@ export function Shards(): JSX.Element {
           <span class="pill warn">{move.phase}</span>
           {` Moving ${counted(countSlots(move.slots), "slot")} from ${shortShardId(move.source)}`}
           {` to ${shortShardId(move.target)}: ${counted(move.sentKeys, "key")} sent`}
-          {` (${size(move.sentBytes)}). ${move.message}`}
+          {` (${sizeText(move.sentBytes)}). ${move.message}`}
         </p>
       ))}
       <p class="dim">
@@ -88,7 +89,7 @@ function Row(
         </span>
       </td>
       <td data-label="Keys" class="number">{keys === undefined ? "–" : count(keys)}</td>
-      <td data-label="Data" class="number">{bytes === undefined ? "–" : size(bytes)}</td>
+      <td data-label="Data" class="number">{bytes === undefined ? "–" : sizeText(bytes)}</td>
     </tr>
   );
 }

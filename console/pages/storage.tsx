@@ -1,6 +1,7 @@
 import { useEffect, useState } from "preact/hooks";
 import { shown } from "../bytes.ts";
-import { count, counted, percent, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { count, counted, percent } from "../format.ts";
 import { latest, useHistory } from "../history.ts";
 import { useCluster } from "../cluster_status.ts";
 import { messageOf, useRead } from "../hooks.ts";
@@ -88,10 +89,10 @@ function Disk({ files: { stateBytes, logBytes } }: { readonly files: Files }) {
   return (
     <section class="card" aria-label="This node's disk">
       <dl class="facts">
-        <Fact name="Data">{row === undefined ? "–" : size(row.dataBytes)}</Fact>
-        <Fact name="state.db on this node">{size(stateBytes)}</Fact>
-        <Fact name="Raft log on this node">{size(logBytes)}</Fact>
-        <Fact name="Free disk space">{row === undefined ? "–" : size(row.freeBytes)}</Fact>
+        <Fact name="Data">{row === undefined ? "–" : sizeText(row.dataBytes)}</Fact>
+        <Fact name="state.db on this node">{sizeText(stateBytes)}</Fact>
+        <Fact name="Raft log on this node">{sizeText(logBytes)}</Fact>
+        <Fact name="Free disk space">{row === undefined ? "–" : sizeText(row.freeBytes)}</Fact>
       </dl>
     </section>
   );
@@ -188,7 +189,7 @@ function Breakdown(
       <nav class="row crumbs" aria-label="Prefix">
         {[root, ...path].map((each, i) =>
           each === group
-            ? <b key={i}>{i === 0 ? "All keys" : nameOf(each)}: {mark + size(each.bytes)}</b>
+            ? <b key={i}>{i === 0 ? "All keys" : nameOf(each)}: {mark + sizeText(each.bytes)}</b>
             : (
               <button key={i} type="button" class="link" onClick={() => setPath(path.slice(0, i))}>
                 {i === 0 ? "All keys" : nameOf(each)} ›
@@ -200,7 +201,7 @@ function Breakdown(
       <ul class="legend" aria-label="Types">
         {bySize(group).map(([type, bytes]) => (
           <li key={type} class={`key ${typeClass(type)}`}>
-            {typeName(type)} <b>{mark + size(bytes)}</b>
+            {typeName(type)} <b>{mark + sizeText(bytes)}</b>
           </li>
         ))}
       </ul>
@@ -223,7 +224,7 @@ function Breakdown(
                 )}
             </span>
             <Bar group={part} full={longest} />
-            <b class="number">{mark + size(part.bytes)}</b>
+            <b class="number">{mark + sizeText(part.bytes)}</b>
             <span class="dim number">
               {percent(part.bytes / group.bytes)} · {mark + counted(part.keys, "key")}
             </span>
@@ -242,7 +243,7 @@ function bySize({ bytesByType }: Group): (readonly [string, number])[] {
 }
 
 function Bar({ group, full }: { readonly group: Group; readonly full: number }) {
-  const text = ([type, bytes]: readonly [string, number]) => `${typeName(type)} ${size(bytes)}`;
+  const text = ([type, bytes]: readonly [string, number]) => `${typeName(type)} ${sizeText(bytes)}`;
   return (
     <div class="bar" role="img" aria-label={bySize(group).map(text).join(", ")}>
       {bySize(group).map((each) => (
@@ -286,7 +287,7 @@ function Largest(
               <td>
                 <Type type={type} />
               </td>
-              <td class="number">{size(bytes)}</td>
+              <td class="number">{sizeText(bytes)}</td>
             </tr>
           ))}
         </tbody>

@@ -2,7 +2,8 @@ import type { JSX } from "preact";
 import { useState } from "preact/hooks";
 import type { TenantReport } from "../../src/listeners/http/tenant_types.ts";
 import { reporting } from "../dialogs.tsx";
-import { count, counted, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { count, counted } from "../format.ts";
 import { usePolled } from "../hooks.ts";
 import { ActionsHeading, Choice, Pending, PendingPage, ShowMore } from "../parts.tsx";
 import { askJson } from "../server.ts";
@@ -127,8 +128,8 @@ function Cells({ tenant }: { readonly tenant: TenantReport }): JSX.Element {
       <td data-label="Keys" class="number">{count(tenant.keys)}</td>
       <td data-label="Size" class="number">
         {used === total || maxmemory === 0
-          ? ofLimit(total, maxmemory, size)
-          : `${size(total)} (fullest shard: ${ofLimit(used, maxmemory, size)})`}
+          ? ofLimit(total, maxmemory, sizeText)
+          : `${sizeText(total)} (fullest shard: ${ofLimit(used, maxmemory, sizeText)})`}
       </td>
       <td data-label="Connections" class="number">
         {ofLimit(tenant.connections, tenant.maxclients)}

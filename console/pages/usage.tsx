@@ -1,5 +1,6 @@
 import type { JSX } from "preact";
-import { count, percent, size } from "../format.ts";
+import { sizeText } from "../../src/base/size_text.ts";
+import { count, percent } from "../format.ts";
 import { Fact, PendingPage } from "../parts.tsx";
 import { session } from "../session.ts";
 import { useShared } from "../shared.ts";
@@ -21,7 +22,7 @@ export function Usage(): JSX.Element {
         <h2>Data</h2>
         <dl class="facts">
           <Fact name="Keys">{count(tenant.keys)}</Fact>
-          <Fact name="Size">{size(tenant["used-memory"])}</Fact>
+          <Fact name="Size">{sizeText(tenant["used-memory"])}</Fact>
           {tenant.maxmemory > 0 && (
             <Fact name="Share of the limit">
               {percent((largest ?? tenant["used-memory"]) / tenant.maxmemory)}
@@ -41,7 +42,7 @@ export function Usage(): JSX.Element {
       <section class="card" aria-label="Limits">
         <h2>{largest === undefined ? "Limits" : "Limits on each shard"}</h2>
         <dl class="facts">
-          <Fact name="Size">{limit(tenant.maxmemory, size)}</Fact>
+          <Fact name="Size">{limit(tenant.maxmemory, sizeText)}</Fact>
           <Fact name="Eviction policy">{tenant["maxmemory-policy"]}</Fact>
           <Fact name="Connections">{limit(tenant.maxclients)}</Fact>
           <Fact name="Commands / s">{limit(tenant["max-rate"])}</Fact>

@@ -30,6 +30,12 @@ export class ByteWriter {
     buffer[at + 3] = value;
   }
 
+  /** Writes an integer from 0 to 2^53-1 in LEB128: 7 bits in each byte, the lowest first. */
+  varint(value: number): void {
+    for (; value >= 128; value = Math.floor(value / 128)) this.uint8(value % 128 + 128);
+    this.uint8(value);
+  }
+
   double(value: number): void {
     const at = this.#take(8);
     this.#buffer.writeDoubleBE(value, at);
@@ -60,6 +66,11 @@ export class ByteWriter {
   /** The written bytes as a string. */
   get text(): Bytes {
     return (this.#buffer as LatinBuffer).latin1Slice(0, this.length);
+  }
+
+  /** A copy of the written bytes. */
+  copy(): Uint8Array {
+    return new Uint8Array(this.#buffer.buffer, this.#buffer.byteOffset, this.length).slice();
   }
 
   /** Resets the writer. Memory beyond the initial size is released. */

@@ -58,6 +58,21 @@ export function sleep(clock: Clock, delayMs: number): Promise<void> {
   });
 }
 
+/**
+ * Settles as `work` does. If that takes more than `timeoutMs`, it settles as `onTimeout` does
+ * instead, which may throw. The work is not cancelled.
+ */
+export function within<T, Late>(
+  clock: Clock,
+  timeoutMs: number,
+  work: Promise<T>,
+  onTimeout: () => Late,
+): Promise<T | Late> {
+  const expiry = Promise.withResolvers<void>();
+  const timer = clock.after(timeoutMs, expiry.resolve);
+  return Promise.race([work, expiry.promise.then(onTimeout)]).finally(() => timer.cancel());
+}
+
 /** The clock that times commands, in milliseconds. Only its differences have a meaning. */
 export function stopwatchOf(clock: Pick<Clock, "monotonicMs" | "stopwatchMs">): () => number {
   return clock.stopwatchMs ?? (() => clock.monotonicMs());

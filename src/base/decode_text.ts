@@ -1,6 +1,5 @@
+import { Buffer, isUtf8 } from "node:buffer";
 import { positionIn } from "./json_text.ts";
-import { isUtf8 } from "node:buffer";
-import { asBuffer } from "./bytes.ts";
 
 /**
  * Only this many bytes are searched for the position of an invalid character, to limit the work.
@@ -9,16 +8,12 @@ const LOCATED_BYTES_MAX = 1024 * 1024;
 const UTF8_MARK = [0xef, 0xbb, 0xbf];
 
 /**
- * Decodes a file or request body as editors and systems save text: UTF-8, or UTF-16. UTF-16 has a
- * byte-order mark, or begins with an ASCII character, as all JSON does. Throws an Error that says
- * what to change.
+ * Decodes a file or request body. It is in UTF-8, unless it begins with the byte order mark of
+ * UTF-16. Throws an Error that says what to change.
  */
 export function decodeText(bytes: Uint8Array): string {
-  const encoding = encodingOf(bytes);
-  // Deno's TextDecoder would take three times the memory.
-  if (encoding === "utf-8") return asBuffer(asValidUtf8(bytes)).toString();
   try {
-    return new TextDecoder(encoding, { fatal: true }).decode(bytes);
+    return new TextDecoder(encodingOf(bytes), { fatal: true }).decode(bytes);
   } catch {
     throw encodingError(bytes);
   }
@@ -51,36 +46,42 @@ export function asUtf8(bytes: Uint8Array): Uint8Array {
 }
 
 /** `asUtf8` for a stream. It passes each chunk on as soon as the encoding is known. */
-export async function* streamAsUtf8(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-  let start: Uint8Array | undefined = new Uint8Array();
-  let decoder: InstanceType<typeof TextDecoder> | undefined;
+export async function* streamAsUtf8(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const chunks = withWholeMark(stream);
+  const first = (await chunks.next()).value!;
+  if (encodingOf(first) === "utf-8") {
+    yield asUtf8(first);
+    return yield* chunks;
+  }
+  const decoder = new TextDecoder(encodingOf(first), { fatal: true });
   const transcode = (chunk?: Uint8Array): Uint8Array => {
     try {
-      return new TextEncoder().encode(decoder?.decode(chunk, { stream: chunk !== undefined }));
+      return new TextEncoder().encode(decoder.decode(chunk, { stream: chunk !== undefined }));
     } catch {
       throw new Error("the input starts as UTF-16 but is not valid UTF-16: save it as UTF-8");
     }
   };
-  for await (const chunk of chunks) {
-    if (start === undefined) {
-      yield decoder === undefined ? chunk : transcode(chunk);
-      continue;
-    }
-    const head: Uint8Array = new Uint8Array(start.length + chunk.length);
-    head.set(start);
-    head.set(chunk, start.length);
-    start = head.length < UTF8_MARK.length ? head : undefined;
-    if (start !== undefined) continue;
-    const encoding = encodingOf(head);
-    if (encoding !== "utf-8") decoder = new TextDecoder(encoding, { fatal: true });
-    yield decoder === undefined ? asUtf8(head) : transcode(head);
-  }
-  if (start !== undefined) yield asUtf8(start);
-  else if (decoder !== undefined) yield transcode();
+  yield transcode(first);
+  for await (const chunk of chunks) yield transcode(chunk);
+  yield transcode();
 }
 
+/** Joins the first chunks of a stream until they are long enough for any byte order mark. */
+async function* withWholeMark(stream: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+  let head: Uint8Array = new Uint8Array();
+  for await (const chunk of stream) {
+    if (head.length >= UTF8_MARK.length) yield chunk;
+    else {
+      head = Buffer.concat([head, chunk]);
+      if (head.length >= UTF8_MARK.length) yield head;
+    }
+  }
+  if (head.length < UTF8_MARK.length) yield head;
+}
+
+/** The encoding that the byte order mark names; UTF-8 if there is none. */
 export function encodingOf({ 0: first, 1: second }: Uint8Array): "utf-8" | "utf-16le" | "utf-16be" {
-  if (first === 0xff && second === 0xfe || first > 0 && second === 0) return "utf-16le";
-  if (first === 0xfe && second === 0xff || first === 0 && second > 0) return "utf-16be";
+  if (first === 0xff && second === 0xfe) return "utf-16le";
+  if (first === 0xfe && second === 0xff) return "utf-16be";
   return "utf-8";
 }

@@ -48,22 +48,17 @@ export function headOf(
   return fromUint8Array(toBuffer(from.slice(0, length)));
 }
 
-/** The multi-part arguments of the latest large command, for as long as that command is in use. */
-let running: WeakRef<readonly JoinedBytes[]> | undefined;
-
-/** Notes the large command that runs next, for `slicesOf`. */
-export function noteRunning(argv: readonly Bytes[]): void {
-  const joined = JOINED.get(argv);
-  running = joined && new WeakRef(joined);
-}
-
 /**
- * Cuts a byte string into slices of `size`. If the string is a rope among the arguments given to
- * `noteRunning`, the slices come from its parts, so that the rope is not flattened.
+ * Cuts a byte string into slices of `size`. If the string is one of `joined`, the slices come from
+ * its parts, so that the rope is not flattened.
  */
-export function* slicesOf(bytes: Bytes, size: number): Iterable<Bytes> {
+export function* slicesOf(
+  bytes: Bytes,
+  size: number,
+  joined: readonly JoinedBytes[] | undefined,
+): Iterable<Bytes> {
   let rest = "";
-  for (const part of partsOf(bytes, running?.deref()) ?? [bytes]) {
+  for (const part of partsOf(bytes, joined) ?? [bytes]) {
     let at = 0;
     for (let end = size - rest.length; end <= part.length; at = end, end += size) {
       yield rest + part.slice(at, end);

@@ -44,7 +44,7 @@ import { Settings } from "../server/settings.ts";
 import type { TlsMaterial } from "../sockets/types.ts";
 import { damageOf } from "../storage/errors.ts";
 import { lostFileError, type OpenFiles } from "../storage/open_files.ts";
-import { openBackups } from "./backups/open_store.ts";
+import type { BackupObjects } from "./backups/objects.ts";
 import { CertificateFiles, readSourceTls } from "./certificate_files.ts";
 import { NodeCore } from "./core.ts";
 import { Declarations } from "./declarations.ts";
@@ -152,7 +152,13 @@ export class Node implements RunningServer {
   #settleReady!: { resolve: () => void; reject: (error: unknown) => void };
   #settleStopped!: { resolve: () => void; reject: (error: unknown) => void };
 
-  constructor(config: ServeConfig, logger: Logger, files: OpenFiles, storage: NodeStorage) {
+  constructor(
+    config: ServeConfig,
+    logger: Logger,
+    files: OpenFiles,
+    storage: NodeStorage,
+    backups: BackupObjects | undefined,
+  ) {
     this.#config = config;
     this.#logger = logger;
     this.#audit = new AuditLog(logger, clock);
@@ -206,7 +212,6 @@ export class Node implements RunningServer {
     };
     const { unknownPeersMax } = this.#descriptors;
     const outside = systemFor(config, () => this.#certificates!.material, unknownPeersMax);
-    const backups = config.backup && openBackups(config.backup, storage.directory.path);
     const certificate = () => this.#certificates?.facts;
     const consolePorts = () => config.hasConsole ? this.#httpPorts : undefined;
     const { ops, directory } = storage;

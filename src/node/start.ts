@@ -13,6 +13,7 @@ import { loadSqlite } from "../storage/sqlite/load.ts";
 import type { SqliteDriver } from "../storage/sqlite/types.ts";
 import { reachableAt } from "../transport/address.ts";
 import { namesOf } from "../transport/names.ts";
+import { openBackups } from "./backups/open_store.ts";
 import { CertificateFiles } from "./certificate_files.ts";
 import { Node } from "./node.ts";
 import { SYSTEM, systemFor } from "./outside.ts";
@@ -118,7 +119,8 @@ async function start(
   }
   // Load the catalog now. ACL rules need it while entries are applied, which is synchronous.
   await loadCatalog(commands);
-  const node = new Node(configToRejoin(config, storage), logger, files, storage);
+  const backups = config.backup && await openBackups(config.backup, storage.directory.path);
+  const node = new Node(configToRejoin(config, storage), logger, files, storage, backups);
   try {
     await node.start();
   } catch (error) {

@@ -1,9 +1,10 @@
 // Computes, encodes and decodes cluster configurations. A change of the voters takes two log
 // entries: a joint configuration (`changed`), then the final one (`left`). Other changes take one.
 
+import type { ByteWriter } from "../base/byte_writer.ts";
 import { isVoter } from "./quorum.ts";
 import type { Configuration, MembershipChange, NodeId } from "./types.ts";
-import { ByteReader, ByteWriter, DecodeError } from "./wire.ts";
+import { ByteReader, DecodeError, Encoder, writeText, writeUints } from "./wire.ts";
 
 const FORMAT_VERSION = 1;
 /**
@@ -149,21 +150,25 @@ function ascending(ids: readonly NodeId[]): NodeId[] {
 
 /** Encodes a configuration. Equal configurations give equal bytes. */
 export function encodeConfiguration(configuration: Configuration): Uint8Array {
+  return ENCODER.encode(configuration);
+}
+
+const ENCODER = new Encoder(writeConfiguration);
+
+function writeConfiguration(writer: ByteWriter, configuration: Configuration): void {
   const { replicas = [] } = configuration;
-  const writer = new ByteWriter(128);
-  writer.byte(replicas.length === 0 ? FORMAT_VERSION : FORMAT_VERSION_REPLICAS);
-  writer.uints(ascending(configuration.voters));
-  writer.uints(ascending(configuration.votersOutgoing));
-  writer.uints(ascending(configuration.learners));
-  writer.uints(ascending(configuration.learnersNext));
-  if (replicas.length > 0) writer.uints(ascending(replicas));
+  writer.uint8(replicas.length === 0 ? FORMAT_VERSION : FORMAT_VERSION_REPLICAS);
+  writeUints(writer, ascending(configuration.voters));
+  writeUints(writer, ascending(configuration.votersOutgoing));
+  writeUints(writer, ascending(configuration.learners));
+  writeUints(writer, ascending(configuration.learnersNext));
+  if (replicas.length > 0) writeUints(writer, ascending(replicas));
   const ids = ascending(Object.keys(configuration.addresses).map(Number));
-  writer.uint(ids.length);
+  writer.varint(ids.length);
   for (const id of ids) {
-    writer.uint(id);
-    writer.text(configuration.addresses[id]);
+    writer.varint(id);
+    writeText(writer, configuration.addresses[id]);
   }
-  return writer.finish();
 }
 
 function decodeIds(reader: ByteReader): NodeId[] {

@@ -1,6 +1,7 @@
 // The binary encoding of Raft messages: a type byte, `from`, `to` and `term`, then the fields of
 // the type. wire.ts encodes the numbers and byte strings.
 
+import type { ByteWriter } from "../base/byte_writer.ts";
 import { decodeConfiguration, encodeConfiguration } from "./membership.ts";
 import type {
   AppendRequest,
@@ -10,7 +11,7 @@ import type {
   SnapshotMeta,
   VoteResponse,
 } from "./types.ts";
-import { ByteReader, ByteWriter, DecodeError } from "./wire.ts";
+import { ByteReader, DecodeError, Encoder, writeBytes } from "./wire.ts";
 
 /** A type's position in this list is its byte on the wire, so add new types only at the end. */
 const MESSAGE_TYPES = [
@@ -49,13 +50,17 @@ interface Header {
 
 /** Encodes a message for the peer transport. The `local` of entries is not sent. */
 export function encodeMessage(message: Message): Uint8Array {
-  const writer = new ByteWriter(expectedBytes(message));
-  writer.byte(MESSAGE_TYPES.indexOf(wireType(message)));
-  writer.uint(message.from);
-  writer.uint(message.to);
-  writer.uint(message.term);
+  return ENCODER.encode(message, expectedBytes(message));
+}
+
+const ENCODER = new Encoder(writeMessage);
+
+function writeMessage(writer: ByteWriter, message: Message): void {
+  writer.uint8(MESSAGE_TYPES.indexOf(wireType(message)));
+  writer.varint(message.from);
+  writer.varint(message.to);
+  writer.varint(message.term);
   encodeBody(writer, message);
-  return writer.finish();
 }
 
 function wireType(message: Message): typeof MESSAGE_TYPES[number] {
@@ -77,47 +82,47 @@ function encodeBody(writer: ByteWriter, message: Message): void {
       encodeAppend(writer, message);
       return;
     case "append_response":
-      writer.byte(message.success ? 1 : 0);
-      writer.uint(message.index);
-      writer.uint(message.hintIndex);
-      writer.uint(message.hintTerm);
-      writer.uint(message.round);
+      writer.uint8(message.success ? 1 : 0);
+      writer.varint(message.index);
+      writer.varint(message.hintIndex);
+      writer.varint(message.hintTerm);
+      writer.varint(message.round);
       return;
     case "receipt":
-      writer.uint(message.index);
-      writer.uint(message.round);
+      writer.varint(message.index);
+      writer.varint(message.round);
       return;
     case "vote":
-      writer.byte(message.preVote ? 1 : 0);
-      writer.uint(message.lastIndex);
-      writer.uint(message.lastTerm);
-      writer.byte(message.transfer ? 1 : 0);
+      writer.uint8(message.preVote ? 1 : 0);
+      writer.varint(message.lastIndex);
+      writer.varint(message.lastTerm);
+      writer.uint8(message.transfer ? 1 : 0);
       return;
     case "vote_response":
-      writer.byte(message.preVote ? 1 : 0);
-      writer.byte(message.granted ? 1 : 0);
+      writer.uint8(message.preVote ? 1 : 0);
+      writer.uint8(message.granted ? 1 : 0);
       return;
     case "heartbeat":
-      writer.uint(message.commit);
-      writer.uint(message.round);
+      writer.varint(message.commit);
+      writer.varint(message.round);
       return;
     case "heartbeat_response":
-      writer.uint(message.round);
+      writer.varint(message.round);
       return;
     case "install_snapshot":
-      writer.uint(message.snapshot.index);
-      writer.uint(message.snapshot.term);
-      writer.bytes(encodeConfiguration(message.snapshot.configuration));
+      writer.varint(message.snapshot.index);
+      writer.varint(message.snapshot.term);
+      writeBytes(writer, encodeConfiguration(message.snapshot.configuration));
       return;
     case "install_snapshot_response":
-      writer.uint(message.index);
+      writer.varint(message.index);
       return;
     case "recovery":
-      writer.uint(message.nonce);
+      writer.varint(message.nonce);
       return;
     case "recovery_response":
-      writer.uint(message.nonce);
-      writer.uint(message.lastIndex);
+      writer.varint(message.nonce);
+      writer.varint(message.lastIndex);
       return;
     case "timeout_now":
   }
@@ -125,19 +130,19 @@ function encodeBody(writer: ByteWriter, message: Message): void {
 
 /** The entries follow prevIndex without a gap, so their indexes are not sent. */
 function encodeAppend(writer: ByteWriter, message: AppendRequest): void {
-  writer.uint(message.prevIndex);
-  writer.uint(message.prevTerm);
-  writer.uint(message.commit);
-  writer.uint(message.round);
-  writer.uint(message.entries.length);
+  writer.varint(message.prevIndex);
+  writer.varint(message.prevTerm);
+  writer.varint(message.commit);
+  writer.varint(message.round);
+  writer.varint(message.entries.length);
   for (const entry of message.entries) {
-    writer.byte(ENTRY_KINDS.indexOf(entry.kind));
-    writer.uint(entry.term);
-    writer.bytes(entry.data);
+    writer.uint8(ENTRY_KINDS.indexOf(entry.kind));
+    writer.varint(entry.term);
+    writeBytes(writer, entry.data);
   }
   if (message.memory === undefined) return;
-  writer.uint(message.memory.commit);
-  writer.byte(message.memory.mayDelay ? 1 : 0);
+  writer.varint(message.memory.commit);
+  writer.uint8(message.memory.mayDelay ? 1 : 0);
 }
 
 /** Copies an append and adds the `memory` field. Object spread would be several times slower. */

@@ -1,3 +1,5 @@
+import { ByteWriter } from "../base/byte_writer.ts";
+
 /**
  * Thrown for bytes that are not a valid message or configuration: from a peer or a damaged store.
  */
@@ -5,75 +7,47 @@ export class DecodeError extends Error {
   override name = "DecodeError";
 }
 
-/** Output up to this size is written into a reused buffer, and `finish` returns a copy. */
+/** Output up to this size is written into a reused buffer, and then copied. */
 const COPY_BYTES_MAX = 4096;
-/** A buffer for short output, kept for reuse while no writer holds it. */
-let spare: Uint8Array | undefined;
 const UTF8 = new TextEncoder();
 const UTF8_STRICT = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** Collects bytes in a buffer that grows by doubling. Numbers are little-endian LEB128. */
-export class ByteWriter {
-  #bytes: Uint8Array;
-  #length = 0;
+/** Writes messages and configurations. Numbers are varints, and lists begin with their length. */
+export class Encoder<T> {
+  readonly #reused = new ByteWriter(COPY_BYTES_MAX);
+  readonly #write: (writer: ByteWriter, value: T) => void;
+
+  constructor(write: (writer: ByteWriter, value: T) => void) {
+    this.#write = write;
+  }
 
   /** Long output is not copied if it stays within `bytesExpected`. */
-  constructor(bytesExpected: number) {
-    if (bytesExpected > COPY_BYTES_MAX) this.#bytes = new Uint8Array(bytesExpected);
-    else {
-      this.#bytes = spare ?? new Uint8Array(COPY_BYTES_MAX);
-      spare = undefined;
-    }
-  }
-
-  #reserve(count: number): void {
-    if (this.#length + count <= this.#bytes.length) return;
-    const grown = new Uint8Array(Math.max(this.#length + count, this.#bytes.length * 2));
-    grown.set(this.#bytes.subarray(0, this.#length));
-    this.#bytes = grown;
-  }
-
-  byte(value: number): void {
-    this.#reserve(1);
-    this.#bytes[this.#length++] = value;
-  }
-
-  /** Writes an integer from 0 to 2^53-1. */
-  uint(value: number): void {
-    this.#reserve(8);
-    while (value >= 128) {
-      this.#bytes[this.#length++] = (value % 128) + 128;
-      value = Math.floor(value / 128);
-    }
-    this.#bytes[this.#length++] = value;
-  }
-
-  /** Writes the length, then the bytes. */
-  bytes(value: Uint8Array): void {
-    this.uint(value.length);
-    this.#reserve(value.length);
-    this.#bytes.set(value, this.#length);
-    this.#length += value.length;
-  }
-
-  text(value: string): void {
-    this.bytes(UTF8.encode(value));
-  }
-
-  uints(values: readonly number[]): void {
-    this.uint(values.length);
-    for (const value of values) this.uint(value);
-  }
-
-  /** Returns the written bytes. The writer must not be used afterwards. */
-  finish(): Uint8Array {
-    if (this.#bytes.length > COPY_BYTES_MAX) return this.#bytes.subarray(0, this.#length);
-    spare = this.#bytes;
-    return spare.slice(0, this.#length);
+  encode(value: T, bytesExpected = 0): Uint8Array {
+    const writer = bytesExpected > COPY_BYTES_MAX ? new ByteWriter(bytesExpected) : this.#reused;
+    writer.clear();
+    this.#write(writer, value);
+    if (writer.length <= COPY_BYTES_MAX) return writer.copy();
+    const { buffer, byteOffset, length } = writer.detach();
+    return new Uint8Array(buffer, byteOffset, length);
   }
 }
 
-/** Reads the output of ByteWriter. Each method throws DecodeError on anything else. */
+/** Writes the length, then the bytes. */
+export function writeBytes(writer: ByteWriter, bytes: Uint8Array): void {
+  writer.varint(bytes.length);
+  writer.array(bytes);
+}
+
+export function writeText(writer: ByteWriter, text: string): void {
+  writeBytes(writer, UTF8.encode(text));
+}
+
+export function writeUints(writer: ByteWriter, values: readonly number[]): void {
+  writer.varint(values.length);
+  for (const value of values) writer.varint(value);
+}
+
+/** Reads the output of an Encoder. Each method throws DecodeError on anything else. */
 export class ByteReader {
   readonly #bytes: Uint8Array;
   readonly #isKept: boolean;

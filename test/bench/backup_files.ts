@@ -39,7 +39,7 @@ const HOUR_MS = 3_600_000;
 export async function benchBackupFiles(scale: number): Promise<string> {
   const [place, data] = [scratchDirectory(), join(scratchDirectory(), "data")];
   const url = `file://${place}`;
-  const objects = openBackups({ url });
+  const objects = await openBackups({ url });
   let writes = 0;
   for (let left = SNAPSHOTS; left > 0; left--) {
     const node = await startBalsa({ data, args: ["--backup-to", url, "--backup-every", "1s"] });

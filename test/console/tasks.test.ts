@@ -107,7 +107,9 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     const page = await openPage("/storage");
     await page.getByText(/All \d+ keys measured/).waitFor();
     const rows = page.getByRole("list", { name: "Prefixes" }).getByRole("listitem");
-    expect(await rows.first().innerText()).toMatch(/^thumb:\*\s+2\.9 MB\s+7\d % · 300 keys$/);
+    expect(await rows.first().innerText()).toMatch(
+      /^thumb:\*\s+2\.[89]\d? MiB\s+7\d % · 300 keys$/,
+    );
     await rows.nth(1).getByRole("img", { name: /^list 9\d\d KB$/ }).waitFor();
     await press(page, "log:*");
     await rows.getByRole("link", { name: "log:app" }).click();
@@ -235,7 +237,7 @@ describeWith("chromium")("an operator's tasks in the console", () => {
       await answer(page, "Save");
     };
     await set("1mb");
-    await page.getByText("more than the limit of 1.0 MB: writes that add data are refused")
+    await page.getByText("more than the limit of 1 MiB: writes that add data are refused")
       .waitFor();
     await answer(page, "Cancel");
     await set("2gb");
@@ -247,7 +249,7 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     await run("CONFIG SET maxmemory 3gb");
     await dialogOf(page).getByLabel("Value").fill("4gb");
     await answer(page, "Save");
-    await page.getByText("Somebody has set maxmemory to 3.0 GB").waitFor();
+    await page.getByText("Somebody has set maxmemory to 3 GiB").waitFor();
     expect(await run("CONFIG GET maxmemory")).toEqual(["maxmemory", "3221225472"]);
   });
 

@@ -74,7 +74,7 @@ describeWith("chromium")("tenants in the console", () => {
     const refused: string[] = [];
     page.on("response", (response) => response.status() >= 400 && refused.push(response.url()));
     await page.reload();
-    await page.getByText("10.0 MB").waitFor();
+    await page.getByText("10 MiB").waitFor();
     expect(await page.locator("nav .links a").allInnerTexts())
       .toEqual(["Usage", "Diagnostics", "Data", "Search", "Storage", "Prompt"]);
     const texts = {

@@ -1,4 +1,4 @@
-import { setTimeout } from "node:timers/promises";
+import { setTimeout as sleep } from "node:timers/promises";
 import { pushAll } from "../../../src/base/arrays.ts";
 import { utf8Decode } from "../../../src/base/bytes.ts";
 import type { SlotRange } from "../../../src/base/slots.ts";
@@ -41,7 +41,7 @@ export async function readEachShard(clients: ShardClients, read: ShardReader): P
       const client = await clients.to(name);
       let before = await ownership(client);
       for (let retry = 0; before.isMoving && retry < RETRIES_MAX; retry++) {
-        await setTimeout(RETRY_MS);
+        await sleep(RETRY_MS);
         before = await ownership(client);
       }
       const check = async (): Promise<void> => {

@@ -1,8 +1,7 @@
 import { lookedUp } from "../../../src/sockets/lookups.ts";
-import { ConnectionError, type RespClient } from "../resp_client.ts";
+import { answerWithin, ConnectionError, type RespClient } from "../resp_client.ts";
 import { connectTo, type Listener, type ServerAddress } from "../server_address.ts";
 import { enterTenant } from "../tenant.ts";
-import { within } from "../within.ts";
 import { isSharded, type ListedShard, listShards } from "./topology.ts";
 
 /** The timeout of a login, because a suspended node accepts connections but never answers. */
@@ -28,7 +27,7 @@ export async function dialAny(dial: Dial, nodes: readonly Listener[]): Promise<R
     const opening = dial(node);
     try {
       await Promise.race([lookedUp(node.host), opening]);
-      return await within(LOGIN_MS, opening);
+      return await answerWithin(LOGIN_MS, opening);
     } catch (error) {
       if (!(error instanceof ConnectionError)) throw error;
       opening.then((late) => late.close(), () => {});

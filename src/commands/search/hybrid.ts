@@ -20,7 +20,7 @@ import { ALL, joined, type Query, type VectorTerm } from "./query/query.ts";
 import { type ScorerName, SCORERS } from "./query/score.ts";
 import { statusMap } from "./results.ts";
 import { mapped, sorted } from "./sliced.ts";
-import type { Task, TaskContext } from "./task.ts";
+import { COST, type Task, type TaskContext } from "./task.ts";
 
 const ROWS_DEFAULT = 10;
 /** The approximate memory of a ranked match. */
@@ -194,7 +194,7 @@ class FusedMatches implements Matches {
         if (scoreNames[at] !== undefined) match.row.set(scoreNames[at], score);
         if (this.#showsScore) match.row.set(combinedName, match.score);
         context.hold(MATCH_BYTES);
-        if (context.isOver(4)) yield;
+        if (context.shouldYield(COST.small)) yield;
       }
     }
     this.total = found.size;

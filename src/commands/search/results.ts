@@ -2,7 +2,7 @@
 
 import { ByProtocolReply, MapReply, type Reply, Status } from "../../resp/reply.ts";
 import type { ClientView } from "../client_view.ts";
-import type { Task, TaskContext } from "./task.ts";
+import { COST, type Task, type TaskContext } from "./task.ts";
 
 /** The parts of a result. Their names are shown only in RESP3. */
 export type ResultParts = readonly (readonly [name: Status, value: Reply])[];
@@ -23,7 +23,7 @@ export function* resultsReply<Row>(
     const parts = partsOf(row);
     for (const part of parts) flat.push(part[1]);
     if (protocol === 3) results.push(new MapReply([...parts, NO_VALUES]));
-    if (context.isOver(4)) yield;
+    if (context.shouldYield(COST.small)) yield;
   }
   if (protocol === 2) return flat;
   return new ByProtocolReply(

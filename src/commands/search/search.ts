@@ -17,7 +17,7 @@ import { parseQuery } from "./query/parse_query.ts";
 import { ifIndexed, joined, type Query, type Selection, type VectorTerm } from "./query/query.ts";
 import { termsIn } from "./query/scan.ts";
 import { ATTRIBUTES, type ResultParts, resultsReply } from "./results.ts";
-import { Outdated, type Task, type TaskContext } from "./task.ts";
+import { COST, Outdated, type Task, type TaskContext } from "./task.ts";
 
 /** The approximate memory of a match in a reply, without its strings. */
 const ROW_BYTES = 400;
@@ -241,7 +241,7 @@ export function ftTagvals(local: LocalContext, argv: readonly Bytes[]): Reply | 
         context.hold(term.length + REPLY_STRING_BYTES);
         tags.push(term);
       }
-      if (context.isOver(8)) yield;
+      if (context.shouldYield(COST.medium)) yield;
       if (index.isClosed) throw new Outdated();
     }
     return new SetReply(tags);

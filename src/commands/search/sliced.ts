@@ -1,9 +1,9 @@
 /** Operations on long arrays that yield when the slice has ended. */
 
-import type { TaskContext } from "./task.ts";
+import { COST, type TaskContext } from "./task.ts";
 
 /** The part of a task's context that tells when its time slice has ended. */
-export type Slice = Pick<TaskContext, "isOver">;
+export type Slice = Pick<TaskContext, "shouldYield">;
 
 /** The number of items that are sorted without a pause. */
 const RUN_ITEMS = 256;
@@ -17,7 +17,7 @@ export function* mapped<T, U>(
   const results: U[] = [];
   for (const item of items) {
     results.push(convert(item));
-    if (slice.isOver(4)) yield;
+    if (slice.shouldYield(COST.small)) yield;
   }
   return results;
 }
@@ -29,7 +29,7 @@ export function* sorted<T>(
   slice: Slice,
 ): Generator<undefined, T[]> {
   if (items.length <= RUN_ITEMS) {
-    if (slice.isOver(items.length)) yield;
+    if (slice.shouldYield(items.length)) yield;
     return items.sort(compare);
   }
   const left = yield* sorted(items.slice(0, items.length >> 1), compare, slice);
@@ -37,7 +37,7 @@ export function* sorted<T>(
   for (let [at, l, r] = [0, 0, 0]; at < items.length; at++) {
     const isLeft = r === right.length || (l < left.length && compare(left[l], right[r]) <= 0);
     items[at] = isLeft ? left[l++] : right[r++];
-    if (slice.isOver()) yield;
+    if (slice.shouldYield()) yield;
   }
   return items;
 }

@@ -8,14 +8,20 @@ import type { RedisOperations } from "../../storage/redis_operations.ts";
  */
 export type Task<T> = Generator<"idle" | undefined, T>;
 
+/** Rough costs of handling one item, in the steps that `TaskContext.shouldYield` counts. */
+export const COST = { tiny: 2, small: 4, medium: 8, large: 16 } as const;
+
 /** The context of a long read. */
 export interface TaskContext {
   readonly ops: RedisOperations;
   readonly db: number;
   /** The maximum number of search results that are sorted at a time. */
   readonly resultsMax: number;
-  /** Whether the slice has ended, so that the task must yield. `steps` take about 1 µs each. */
-  isOver(steps?: number): boolean;
+  /**
+   * Counts the work since the last call, by default one step. A step takes about 1 µs. Returns
+   * whether the time slice has ended, so that the task must yield.
+   */
+  shouldYield(steps?: number): boolean;
   /**
    * Whether the client may read all keys and none has expired, so that `isVisible` is not needed.
    */

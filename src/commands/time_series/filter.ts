@@ -4,7 +4,7 @@ import { type Bytes, countChars } from "../../base/bytes.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import type { Label, PagedSeries } from "../../storage/time_series/series.ts";
 import { sorted } from "../search/sliced.ts";
-import { Outdated, type Task } from "../search/task.ts";
+import { COST, Outdated, type Task } from "../search/task.ts";
 import { refuse } from "./arguments.ts";
 import { type Reading, seriesAt } from "./reading.ts";
 import { estimate } from "../../storage/meters/estimates.ts";
@@ -89,7 +89,7 @@ export function* eachMatch(
   const visited = new Set<Bytes | number>();
   function* visitAll(keys: readonly Bytes[]): Task<void> {
     for (const key of keys) {
-      if (reading.isOver(4)) yield;
+      if (reading.shouldYield(COST.small)) yield;
       const series = seriesAt(reading, key);
       const labels = series?.labels() ?? [];
       if (series === undefined || !matches(labels, conditions)) continue;
@@ -132,7 +132,7 @@ function* candidates(reading: Reading, conditions: readonly Condition[]): Task<B
         page.push(key);
       }
       from = page.length < KEYS_PER_STEP ? undefined : `${page.at(-1)}\0`;
-      if (reading.isOver(page.length)) yield;
+      if (reading.shouldYield(page.length)) yield;
     }
   }
   return yield* sorted([...keys], (a, b) => a < b ? -1 : 1, reading);

@@ -63,7 +63,7 @@ function* byKey<T>(
     for (const one of found) {
       const made = parts(one, protocol);
       entries.push([one.name, Array.isArray(made) ? made : yield* made]);
-      if (reading.isOver()) yield;
+      if (reading.shouldYield()) yield;
     }
     return protocol === 3 ? new MapReply(entries) : entries.map(([key, rest]) => [key, ...rest]);
   });
@@ -177,7 +177,7 @@ function* grouped(
           byTime.set(time, new Bucket(time));
         }
         byTime.get(time)!.add(time, values[at]);
-        if (reading.isOver()) yield;
+        if (reading.shouldYield()) yield;
       }
     }
     const order = isReverse ? -1 : 1;

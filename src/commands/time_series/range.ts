@@ -2,7 +2,7 @@
 
 import { indexOfTime, type Samples } from "../../storage/time_series/chunk.ts";
 import { type PagedSeries, TIME_SERIES } from "../../storage/time_series/series.ts";
-import { Outdated, type Task } from "../search/task.ts";
+import { COST, Outdated, type Task } from "../search/task.ts";
 import { TIME_MAX } from "./arguments.ts";
 import {
   type Aggregator,
@@ -84,7 +84,7 @@ export class Scanner {
       if (!visit(chunk, indexOfTime(times, low), indexOfTime(times, high + 1))) return false;
       if (isReverse) high = start - 1;
       else low = series.chunkAfter(start) ?? Infinity;
-      if (this.#reading.isOver(8 + times.length / 32)) yield* this.#pause();
+      if (this.#reading.shouldYield(COST.medium + times.length / 32)) yield* this.#pause();
     }
     return isReverse || visitLatest();
   }
@@ -209,7 +209,7 @@ export class Scanner {
         }
       }
       start = reportsEmpty ? start + step : buckets[at]?.start ?? end + step;
-      if (this.#reading.isOver()) yield* this.#pause();
+      if (this.#reading.shouldYield()) yield* this.#pause();
     }
     return rows;
   }

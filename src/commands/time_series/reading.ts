@@ -31,7 +31,7 @@ export interface Keys {
 }
 
 /** The context of a query. It hides whether the query runs in time slices or without yielding. */
-export interface Reading extends Keys, Pick<TaskContext, "isOver" | "hold" | "isVisible"> {
+export interface Reading extends Keys, Pick<TaskContext, "shouldYield" | "hold" | "isVisible"> {
   /** As `findSilently`, for the key that a request names. */
   find(key: Bytes): KeyRecord | undefined;
   /** Undefined if the reply must suit both protocols. */
@@ -61,7 +61,7 @@ export function inOneStep(context: DataContext, hold: (bytes: number) => void): 
     find: (key) => context.find(key),
     findSilently: (key) => context.findSilently(key),
     isVisible: () => true,
-    isOver: () => false,
+    shouldYield: () => false,
     hold: (bytes) => {
       context.ops.work.charge(bytes / HELD_BYTES_PER_UNIT);
       hold(bytes);

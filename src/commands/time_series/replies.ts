@@ -34,7 +34,7 @@ export function* rowsReply(reading: Reading, rows: Rows, protocol: Protocol): Ta
       row.push(valueReply(values[at * width + next], protocol));
     }
     replies.push(row);
-    if (reading.isOver()) yield;
+    if (reading.shouldYield()) yield;
   }
   return replies;
 }

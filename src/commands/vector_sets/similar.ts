@@ -70,7 +70,7 @@ function* nearest(
   const limit = () => top.bound?.distance ?? distanceMax;
   const scanner: Scanner = {
     tree: set,
-    isOver: (steps = 16) => context.isOver(steps),
+    shouldYield: (steps = 16) => context.shouldYield(steps),
     *pause() {
       yield;
       if (context.ops.collection(context.db, key, VECTOR_SET)?.isSameAs(set, owner) !== true) {

@@ -182,7 +182,8 @@ const DEPTH_MAX = 16;
 /** Parses a body; undefined if it is not JSON or exceeds the bounds. */
 export function jsonOf(body: Uint8Array): unknown {
   try {
-    const text = decodeText(body);
+    // On Deno, `decodeText` would take three times the memory.
+    const text = asBuffer(asValidUtf8(body)).toString();
     return boundsProblem(text) === undefined ? JSON.parse(text) : undefined;
   } catch {
     return undefined;

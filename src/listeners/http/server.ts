@@ -1,5 +1,6 @@
 import type { Buffer } from "node:buffer";
 import { minOf } from "../../base/arrays.ts";
+import { sleep, SYSTEM_CLOCK, within } from "../../base/clock.ts";
 import {
   HTTP_HEAD_TIMEOUT_MS,
   HTTP_IDLE_TIMEOUT_MS,
@@ -18,7 +19,6 @@ import {
   type Waiting,
 } from "./connection.ts";
 import { errorJson } from "./reply.ts";
-import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import { dropLargest, type MemoryBudget } from "../../server/memory/budget.ts";
 
@@ -129,12 +129,8 @@ export class HttpServer {
     for (const connection of this.#connections) if (connection.looks > 1) connection.endIfIdle();
     await Promise.race([closed, sleep(SYSTEM_CLOCK, LAST_REQUEST_MS)]);
     for (const connection of this.#connections) connection.endIfIdle();
-    let timer: ReturnType<typeof setTimeout> | undefined;
-    const timeout = new Promise<void>((resolve) => timer = setTimeout(resolve, STOP_GRACE_MS));
-    await Promise.race([closed, timeout, ...enough === undefined ? [] : [enough()]]).catch(
-      () => {},
-    );
-    clearTimeout(timer);
+    const finished = Promise.race(enough === undefined ? [closed] : [closed, enough()]);
+    await within(SYSTEM_CLOCK, STOP_GRACE_MS, finished, () => {}).catch(() => {});
     this.cutAll();
     await closed;
     this.#connections.stop();

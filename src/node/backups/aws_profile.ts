@@ -1,34 +1,68 @@
-// Reads AWS's shared configuration and credentials files. AWS's packages read these files too, but
-// only asynchronously, in UTF-8, and for their own clients.
+// Finds the settings of a profile in AWS's shared configuration and credentials files.
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { readTextFile } from "../../runtime/text_file.ts";
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 
-/** One of AWS's shared files. A missing file has no text. */
-export interface AwsFile {
-  readonly path: string;
-  readonly text: string;
-}
-
 /** A profile in AWS's shared files. */
 export interface AwsProfile {
   readonly name: string;
-  readonly config: AwsFile;
-  /** The settings in this file override those of `config`. */
-  readonly credentials: AwsFile;
+  readonly configPath: string;
+  /** The settings in this file override those at `configPath`. */
+  readonly credentialsPath: string;
   /** A nested setting has a name such as "s3.addressing_style". */
   readonly settings: ReadonlyMap<string, string>;
+  /** The section that the setting `services` names. */
+  readonly services: ReadonlyMap<string, string>;
 }
 
-/** Reads the profile `AWS_PROFILE`. Throws if a file is there, but cannot be read. */
-export function awsProfile(environment: Environment): AwsProfile {
+/** The header of a profile's section. Both files may have it with or without the word "profile". */
+const PROFILE_HEADER = /^\s*\[ *(?:profile +)?([^\s\]]+) *\]/gm;
+
+/** Reads the profile `AWS_PROFILE`. Rejects if a file is there, but cannot be read. */
+export async function awsProfile(environment: Environment): Promise<AwsProfile> {
+  const { externalDataInterceptor, loadSharedConfigFiles } = await import("@smithy/core/config");
   const name = environment.AWS_PROFILE || environment.AWS_DEFAULT_PROFILE || "default";
-  const config = awsFile(environment.AWS_CONFIG_FILE || "~/.aws/config");
-  const credentials = awsFile(environment.AWS_SHARED_CREDENTIALS_FILE || "~/.aws/credentials");
-  const settings = new Map([...section(config, name), ...section(credentials, name)]);
-  return { name, config, credentials, settings };
+  const configPath = expandHome(environment.AWS_CONFIG_FILE || "~/.aws/config");
+  const credentialsPath = expandHome(
+    environment.AWS_SHARED_CREDENTIALS_FILE || "~/.aws/credentials",
+  );
+  // Give the texts to the SDK, also for its credential chain. By itself, it would ignore all errors,
+  // a byte order mark, and later changes of the files.
+  for (const [path, header] of [[configPath, "[profile $1]"], [credentialsPath, "[$1]"]]) {
+    externalDataInterceptor.interceptFile(
+      path,
+      readIfPresent(path).replace(PROFILE_HEADER, header),
+    );
+  }
+  const { configFile, credentialsFile } = await loadSharedConfigFiles({
+    configFilepath: configPath,
+    filepath: credentialsPath,
+  });
+  const settings = settingsOf({ ...configFile[name], ...credentialsFile[name] });
+  const services = settingsOf(configFile[`services.${settings.get("services")}`]);
+  return { name, configPath, credentialsPath, settings, services };
+}
+
+function expandHome(path: string): string {
+  return path.startsWith("~/") ? join(homedir(), path.slice(2)) : path;
+}
+
+function readIfPresent(path: string): string {
+  try {
+    return readTextFile(path);
+  } catch (error) {
+    // A service often runs without access to a home directory.
+    const { code = "", message } = error as NodeJS.ErrnoException;
+    if (["ENOENT", "ENOTDIR", "EACCES"].includes(code)) return "";
+    throw new Error(`cannot read ${path}: ${message}`);
+  }
+}
+
+/** The settings of a section by their names in lower case, as AWS's command line reads them. */
+function settingsOf(section: Environment = {}): ReadonlyMap<string, string> {
+  return new Map(Object.entries(section).map(([name, value = ""]) => [name.toLowerCase(), value]));
 }
 
 /** The endpoint that the variables or the profile give a service, in AWS's order of precedence. */
@@ -38,9 +72,9 @@ export function configuredEndpoint(
   profile: AwsProfile,
 ): string | undefined {
   if (isOn("ignore_configured_endpoint_urls", environment, profile)) return undefined;
-  const { config, settings } = profile;
+  const { services, settings } = profile;
   return environment[`AWS_ENDPOINT_URL_${service.toUpperCase()}`] || environment.AWS_ENDPOINT_URL ||
-    section(config, `services ${settings.get("services")}`).get(`${service}.endpoint_url`) ||
+    services.get(`${service}.endpoint_url`) ||
     settings.get(`${service}.endpoint_url`) || settings.get("endpoint_url");
 }
 
@@ -59,11 +93,14 @@ export function isOn(name: string, environment: Environment, profile: AwsProfile
 }
 
 /**
- * Throws if a profile's role needs the EC2 instance's credentials, directly or through source
+ * Rejects if a profile's role needs the EC2 instance's credentials, directly or through source
  * profiles, although the user has disabled instance metadata. The SDK would send the requests
  * anyway.
  */
-export function assertMetadataAllowed(environment: Environment, profile: AwsProfile): void {
+export async function assertMetadataAllowed(
+  environment: Environment,
+  profile: AwsProfile,
+): Promise<void> {
   if ((environment.AWS_EC2_METADATA_DISABLED || "false").toLowerCase() === "false") return;
   for (const seen = new Set<string>(); !seen.has(profile.name);) {
     seen.add(profile.name);
@@ -72,41 +109,8 @@ export function assertMetadataAllowed(environment: Environment, profile: AwsProf
       throw new Error("no credentials for S3: AWS_EC2_METADATA_DISABLED is set");
     }
     const source = settings.get("source_profile") ?? profile.name;
-    profile = awsProfile({ ...environment, AWS_PROFILE: source });
+    profile = await awsProfile({ ...environment, AWS_PROFILE: source });
   }
-}
-
-function awsFile(given: string): AwsFile {
-  const path = given.startsWith("~/") ? join(homedir(), given.slice(2)) : given;
-  try {
-    return { path, text: readTextFile(path) };
-  } catch (error) {
-    // A service often runs without access to a home directory.
-    const { code = "", message } = error as NodeJS.ErrnoException;
-    if (["ENOENT", "ENOTDIR", "EACCES"].includes(code)) return { path, text: "" };
-    throw new Error(`cannot read ${path}: ${message}`);
-  }
-}
-
-/** Parses one section of an INI file. A nested setting gets the name "parent.key". */
-function section({ text }: AwsFile, name: string): ReadonlyMap<string, string> {
-  const values = new Map<string, string>();
-  let isOurs = false;
-  let parent: { readonly key: string; readonly indent: number } | undefined;
-  for (const line of text.split("\n").map((each) => each.replace(/(^|\s)[#;].*/, "").trimEnd())) {
-    const header = /^\s*\[\s*(?:profile\s+)?(.*?)\s*\]/.exec(line);
-    if (header !== null) {
-      isOurs = header[1].replace(/["']/g, "").replace(/\s+/, " ") === name;
-      parent = undefined;
-    }
-    const setting = /^(\s*)(\w+)\s*=\s*(.*)$/.exec(line);
-    if (!isOurs || setting === null) continue;
-    const [indent, key, value] = [setting[1].length, setting[2].toLowerCase(), setting[3]];
-    if (parent !== undefined && indent <= parent.indent) parent = undefined;
-    if (value === "") parent ??= { key, indent };
-    else values.set(parent === undefined ? key : `${parent.key}.${key}`, value);
-  }
-  return values;
 }
 
 /**
@@ -136,8 +140,8 @@ const REMEDIES: Readonly<Record<string, string>> = {
 };
 
 /** A warning for each of AWS's settings that is given, but does not have its documented effect. */
-export function unsupportedAwsSettings(environment: Environment): string[] {
-  const { name, config, credentials, settings } = awsProfile(environment);
+export async function unsupportedAwsSettings(environment: Environment): Promise<string[]> {
+  const { name, configPath, credentialsPath, settings } = await awsProfile(environment);
   const given = [
     ...Object.entries(environment).filter(([key, value]) => key.startsWith("AWS_") && value)
       .map(([key, value]) => ({ key: key.slice(4).toLowerCase(), value, shown: key })),
@@ -148,7 +152,7 @@ export function unsupportedAwsSettings(environment: Environment): string[] {
     .map(({ key, shown }) => `the AWS setting ${shown} is not supported${REMEDIES[key] ?? ""}`);
   if (settings.size === 0 && (name !== "default" || environment.AWS_CONFIG_FILE)) {
     warnings.push(
-      `the AWS profile ${name} is not in ${config.path} or ${credentials.path}, or this user may ` +
+      `the AWS profile ${name} is not in ${configPath} or ${credentialsPath}, or this user may ` +
         "not read them: its endpoint and region are not used",
     );
   }

@@ -1,6 +1,5 @@
 // The credential chain of AWS's SDK. This module is loaded only for backups in S3.
 import { defaultProvider } from "@aws-sdk/credential-provider-node";
-import { externalDataInterceptor } from "@smithy/core/config";
 import process from "node:process";
 import { type AwsProfile, configuredEndpoint, isOn } from "./aws_profile.ts";
 
@@ -19,11 +18,7 @@ const PASSED = "@smithy/property-provider -> ";
 
 /** The credentials of the source that the SDK chooses by the variables of this process. */
 export function ofChain(options: ChainOptions): Promise<Identity> {
-  const { name, config, credentials } = options.profile;
-  // The packages get the decoded text, with the headers in the form that each file should have.
-  const header = /^\s*\[ *(?:profile +)?([^\s\]]+) *\]/gm;
-  externalDataInterceptor.interceptFile(config.path, config.text.replace(header, "[profile $1]"));
-  externalDataInterceptor.interceptFile(credentials.path, credentials.text.replace(header, "[$1]"));
+  const { name, configPath, credentialsPath } = options.profile;
   const { AWS_DEFAULT_PROFILE, AWS_ACCESS_KEY_ID, AWS_ROLE_SESSION_NAME } = process.env;
   const sts = () => import("@aws-sdk/nested-clients/sts");
   const debug = (line: unknown) => {
@@ -34,8 +29,8 @@ export function ofChain(options: ChainOptions): Promise<Identity> {
   return defaultProvider({
     // The SDK does not know this variable of AWS's command line.
     profile: AWS_DEFAULT_PROFILE && !AWS_ACCESS_KEY_ID ? name : undefined,
-    configFilepath: config.path,
-    filepath: credentials.path,
+    configFilepath: configPath,
+    filepath: credentialsPath,
     roleSessionName: AWS_ROLE_SESSION_NAME || "balsa",
     roleAssumer: async (...request) =>
       (await sts()).getDefaultRoleAssumer(await stsConfig(options))(...request),

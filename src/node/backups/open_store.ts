@@ -19,18 +19,18 @@ const MEMORY = "backups";
  * Opens a backup location, whose URL was checked. `data`: the data directory of the node that
  * writes there.
  */
-export function openBackups(location: BackupLocation, data?: string): BackupObjects {
-  return new BackupObjects(openStore(location, data), makeSealer(location.keys));
+export async function openBackups(location: BackupLocation, data?: string): Promise<BackupObjects> {
+  return new BackupObjects(await openStore(location, data), makeSealer(location.keys));
 }
 
-function openStore(location: BackupLocation, data: string | undefined): BackupStore {
+async function openStore(location: BackupLocation, data: string | undefined): Promise<BackupStore> {
   const { url } = location;
   if (url.startsWith("file://")) {
     const path = fileURLToPath(url);
     const mount = data === undefined ? undefined : new Mount(path, join(data, MEMORY));
     return new FolderStore(path, url, mount);
   }
-  const at = s3Location(location, process.env);
+  const at = await s3Location(location, process.env);
   const credentials = () => loadCredentials(at.region);
   return new S3Store({ place: url, at, credentials, clock: SYSTEM_CLOCK });
 }

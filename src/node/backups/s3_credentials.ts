@@ -1,6 +1,6 @@
 import process from "node:process";
 import * as v from "valibot";
-import type { Clock } from "../../base/clock.ts";
+import { type Clock, SYSTEM_CLOCK, within } from "../../base/clock.ts";
 import { readTextFile } from "../../runtime/text_file.ts";
 import { assertMetadataAllowed, awsProfile, type Environment } from "./aws_profile.ts";
 import type { ChainOptions } from "./aws_providers.ts";
@@ -91,9 +91,9 @@ export class CredentialCache {
  */
 export async function loadCredentials(region: string): Promise<S3Credentials> {
   const environment = process.env;
-  const profile = awsProfile(environment);
+  const profile = await awsProfile(environment);
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret } = environment;
-  if (environment.AWS_PROFILE || !id) assertMetadataAllowed(environment, profile);
+  if (environment.AWS_PROFILE || !id) await assertMetadataAllowed(environment, profile);
   const reasons: string[] = [];
   const passed = (reason: string) => void (IS_UNSET.test(reason) || reasons.push(reason));
   const found = await fromChain({ profile, region, timeoutMs: TIMEOUT_MS, passed });
@@ -107,7 +107,7 @@ export async function loadCredentials(region: string): Promise<S3Credentials> {
   throw new Error(
     "no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
       `AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN, ${CONTAINER_URL}, or the profile ` +
-      `"${profile.name}" in ${profile.credentials.path}, or give the EC2 instance a role ` +
+      `"${profile.name}" in ${profile.credentialsPath}, or give the EC2 instance a role ` +
       `(${[...new Set(reasons.map(withoutSecrets))].join("; ") || "instance metadata have none"})`,
   );
 }
@@ -122,12 +122,10 @@ function fixed(accessKeyId: string, secretAccessKey: string, token?: string): S3
  */
 async function fromChain(options: ChainOptions): Promise<S3Credentials | undefined> {
   const { ofChain } = await import("./aws_providers.ts");
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error("timeout")), TIMEOUT_MS);
-  });
   try {
-    const identity = await Promise.race([ofChain(options), late]);
+    const identity = await within(SYSTEM_CLOCK, TIMEOUT_MS, ofChain(options), () => {
+      throw new Error("timeout");
+    });
     const { accessKeyId, secretAccessKey, sessionToken, expiration } = identity;
     const expiry = expiration && { expiresMs: expiration.getTime() };
     return { ...fixed(accessKeyId, secretAccessKey, sessionToken), ...expiry };
@@ -136,8 +134,6 @@ async function fromChain(options: ChainOptions): Promise<S3Credentials | undefin
     if (message === "Could not load credentials from any providers") return undefined;
     const reason = /Error$/.test(name) ? message : `${name}: ${message}`;
     throw new Error(`no credentials for S3: ${withoutSecrets(reason)}`);
-  } finally {
-    clearTimeout(timer);
   }
 }
 

@@ -31,9 +31,12 @@ const DOMAINS: Readonly<Record<string, string>> = {
  * Locates a bucket from flags, AWS's environment variables and its configuration file. An empty
  * value counts as unset.
  */
-export function s3Location(location: BackupLocation, environment: Environment): S3Location {
+export async function s3Location(
+  location: BackupLocation,
+  environment: Environment,
+): Promise<S3Location> {
   const [, bucket, path] = /^s3:\/\/([^/]+)\/*(.*)$/.exec(location.url)!;
-  const profile = awsProfile(environment);
+  const profile = await awsProfile(environment);
   const region = location.region || environment.AWS_REGION || environment.AWS_DEFAULT_REGION ||
     profile.settings.get("region") || REGION_DEFAULT;
   const endpoint = location.endpoint ?? configuredEndpoint("s3", environment, profile);

@@ -1,4 +1,5 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
+import { SYSTEM_CLOCK, within } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import { tooEarly } from "../../commands/since.ts";
 import { resolve } from "../../commands/table.ts";
@@ -151,22 +152,11 @@ export async function readiness(core: NodeCore): Promise<Readiness> {
   }
   // Do not read with a command, because commands may be disabled.
   const read = core.connections!.logins.catchUp().then((error) => error ?? "done");
-  const reply = await within(CAUGHT_UP_MS, read);
+  const reply = await within(SYSTEM_CLOCK, CAUGHT_UP_MS, read, () => undefined);
   if (reply === "done") return { ready: true, reason: "" };
   if (reply instanceof ErrorReply) return { ready: false, reason: utf8Decode(reply.text) };
   const { index } = group.ops.applied;
   return { ready: false, reason: `index ${index} is applied, the leader is ahead or silent` };
-}
-
-/** The promise's value, or undefined if it takes longer than `ms`. */
-async function within<Value>(ms: number, promise: Promise<Value>): Promise<Value | undefined> {
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const timeout = new Promise<undefined>((resolve) => {
-    timer = setTimeout(() => resolve(undefined), ms);
-  });
-  const value = await Promise.race([promise, timeout]);
-  clearTimeout(timer);
-  return value;
 }
 
 const ROLES = {

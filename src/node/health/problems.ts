@@ -1,6 +1,7 @@
 // Derives the health problems of a cluster from what one node has observed. The functions here are
 // pure. Each generator checks one area, and `problemsOf` joins their results.
 
+import { sizeText } from "../../base/size_text.ts";
 import { shortShardId } from "../../commands/shards_view.ts";
 import { CERTIFICATE_NOTICE_MS } from "../../sockets/certificates.ts";
 import { maxOf } from "../../base/arrays.ts";
@@ -406,7 +407,7 @@ function* limits(facts: HealthFacts): Problems {
 
 function* refusals({ exceededLimits, unmetReplicasMin }: NodeFacts): Problems {
   for (const { db, maxBytes } of exceededLimits) {
-    const effect = `(${sizeOf(maxBytes)}) is reached: writes that add data are refused`;
+    const effect = `(${sizeText(maxBytes)}) is reached: writes that add data are refused`;
     yield db === undefined
       ? problem(
         "maxmemory_reached",
@@ -436,21 +437,21 @@ function* disks(facts: HealthFacts): Problems {
   for (const member of facts.status.members) {
     const { lowSpace, snapshotSpace, blockedSnapshot } = facts.members.get(member.id)?.own ?? {};
     const has = ({ freeBytes }: { readonly freeBytes: number }) =>
-      `${nameOf(member)} has ${sizeOf(freeBytes)} of free disk space`;
+      `${nameOf(member)} has ${sizeText(freeBytes)} of free disk space`;
     if (blockedSnapshot !== undefined) {
       const message = `${has(blockedSnapshot)}, and cannot catch up: it needs ` +
-        `${sizeOf(blockedSnapshot.neededBytes)} to receive a snapshot`;
+        `${sizeText(blockedSnapshot.neededBytes)} to receive a snapshot`;
       yield problem("snapshot_blocked", message, snapshotRemedy(facts, member), member.id);
     }
     if (member.isDiskFull) {
       const message = `${nameOf(member)} has a disk that is nearly full`;
       yield problem("disk_full", message, remedy, member.id);
     } else if (lowSpace !== undefined) {
-      const message = `${has(lowSpace)}, and should have ${sizeOf(lowSpace.neededBytes)}`;
+      const message = `${has(lowSpace)}, and should have ${sizeText(lowSpace.neededBytes)}`;
       yield problem("disk_space_low", message, remedy, member.id);
     } else if (snapshotSpace && !blockedSnapshot && facts.status.members.length > 1) {
       const message = `${has(snapshotSpace)}, and would need ` +
-        `${sizeOf(snapshotSpace.neededBytes)} to receive a snapshot if it fell far behind`;
+        `${sizeText(snapshotSpace.neededBytes)} to receive a snapshot if it fell far behind`;
       const otherwise = "Otherwise such a node must join again with an empty data directory.";
       yield problem("disk_space_low", message, `${remedy} ${otherwise}`, member.id);
     }
@@ -463,7 +464,7 @@ function* checkpoints(facts: HealthFacts): Problems {
       yield problem(
         "checkpoint_blocked",
         `another program keeps a query open on ${path} of ${nameOf(member)}, which blocks ` +
-          `checkpoints: the -wal file has ${sizeOf(walBytes)}, and grows with every write`,
+          `checkpoints: the -wal file has ${sizeText(walBytes)}, and grows with every write`,
         "End that query or close that program, such as an SQLite shell or viewer: " +
           `lsof ${forShell(path)} lists it beside the node. Never delete its WAL file.`,
         member.id,
@@ -563,7 +564,7 @@ function* backups(facts: HealthFacts): Problems {
   }
   if (backup.lowSpace !== undefined) {
     const { unit, free, needed } = backup.lowSpace;
-    const amount = unit === "bytes" ? sizeOf : (count: number) => `${count} inodes`;
+    const amount = unit === "bytes" ? sizeText : (count: number) => `${count} inodes`;
     yield problem(
       "backup_space_low",
       `the backup location ${place} has ${amount(free)} free, and should have ${amount(needed)}`,
@@ -717,10 +718,4 @@ function listOf(members: readonly MemberView[]): string {
 /** Quotes a path as one argument for a POSIX shell. */
 function forShell(path: string): string {
   return /^[\w/.:@+-]+$/.test(path) ? path : `'${path.replaceAll("'", "'\\''")}'`;
-}
-
-function sizeOf(bytes: number): string {
-  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
-  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${Number((bytes / 1024 ** power).toPrecision(4))} ${units[power]}`;
 }

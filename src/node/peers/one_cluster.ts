@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { sleep } from "../../base/clock.ts";
+import { sleep, within } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import { PROMPT_CHECK_MS } from "../../constants.ts";
 import { memberIds } from "../../raft/membership.ts";
@@ -181,18 +181,16 @@ export class OneCluster {
       }
       return await this.#findLost();
     };
-    const { promise: late, reject } = Promise.withResolvers<never>();
-    const timer = clock.after(BACKUP_WAIT_MS, () => reject(new Error("no answer in time")));
     try {
-      return await Promise.race([look(), late]);
+      return await within(clock, BACKUP_WAIT_MS, look(), () => {
+        throw new Error("no answer in time");
+      });
     } catch (error) {
       logger.warn(
         "cannot read the backup location: this cluster stops if a lost cluster turns out to be there",
         { error: messageOf(error) },
       );
       return "unknown";
-    } finally {
-      timer.cancel();
     }
   }
 

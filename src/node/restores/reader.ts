@@ -7,6 +7,7 @@ import process from "node:process";
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
+import { sizeText } from "../../base/size_text.ts";
 import { rebuild } from "../../commands/keys/rebuild.ts";
 import { WHOLE_VALUE_SHARE } from "../../commands/memory_limit.ts";
 import { withFooter } from "../../commands/rdb/footer.ts";
@@ -66,7 +67,7 @@ async function restore(task: RestoreTask, orders: Orders): Promise<void> {
   let copied = 0;
   const options: RestoreOptions = {
     ...selection,
-    objects: openBackups({ ...task.place, keys }),
+    objects: await openBackups({ ...task.place, keys }),
     path,
     driver,
     cacheBytes: KEYS_CACHE_BYTES,
@@ -258,12 +259,9 @@ function checkSpace(path: string, neededBytes: number): void {
   const free = SYSTEM_DISK.freeBytes(path);
   const kept = SPACE_SHARE * diskMarginBytes(SYSTEM_DISK, path);
   if (free - neededBytes >= kept) return;
-  const inMb = (bytes: number) => Math.ceil(bytes / 1e6);
   throw new BackupError(
-    `the disk of this node has too little free space: ${
-      inMb(neededBytes + kept)
-    } MB must be free, and ` +
-      `${inMb(free)} MB are`,
+    "the disk of this node has too little free space: " +
+      `${sizeText(neededBytes + kept)} must be free, and ${sizeText(free)} are`,
   );
 }
 

@@ -100,11 +100,11 @@ export class LongReads implements SearchView {
     const { context, budget } = this.#step;
     readPoint(read).run(context, []);
     const running = { session, heldBytes: 0 };
-    const isOver = (steps = 1) => {
+    const shouldYield = (steps = 1) => {
       if ((budget.spent += steps) <= TRANSACTION_STEPS_MAX) return false;
       throw new SearchError(TOO_MUCH_WORK);
     };
-    const task = read.run({ ...this.#contextOf(running, context.nowMs), isOver });
+    const task = read.run({ ...this.#contextOf(running, context.nowMs), shouldYield });
     try {
       // Here the task yields only to wait for background work, which a transaction cannot do.
       const step = task.next();
@@ -250,7 +250,7 @@ export class LongReads implements SearchView {
     const context = this.#contextOf(running);
     const reply = yield* running.read.run(context);
     if (running.heldBytes < MEASURED_BYTES_MIN || reply instanceof ErrorReply) return reply;
-    return yield* measured(reply, running.session.protocol, context.isOver);
+    return yield* measured(reply, running.session.protocol, context.shouldYield);
   }
 
   #end(running: Running): void {
@@ -281,7 +281,7 @@ export class LongReads implements SearchView {
         return !isExpiredAt(applied, record.nextExpiryMs ?? NO_EXPIRY, timeMs) ||
           !haveAllFieldsExpired(applied, ops.collection(db, key, "hash")!, timeMs);
       },
-      isOver: (steps = 1) => {
+      shouldYield: (steps = 1) => {
         if ((this.#steps += steps) < STEPS_PER_CHECK) return false;
         this.#steps = 0;
         return clock.monotonicMs() >= this.#sliceEndMs;

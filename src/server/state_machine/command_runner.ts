@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { joinedIn } from "../../base/joined_bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { DataContext } from "../../commands/data_context.ts";
 import { runClientCommand } from "../../commands/run.ts";
@@ -103,6 +104,10 @@ export class CommandRunner {
     if (logged === undefined || logged.argv.length === 0) {
       if (pending !== undefined) this.#giveUp(pending, pending.isWithdrawn ? WITHDRAWN : NOT_DONE);
       return;
+    }
+    if (logged !== segment.commands[at]) {
+      const joined = joinedIn(logged.argv);
+      this.#ops.work.joinedArguments = joined && new WeakRef(joined);
     }
 
     // A command from a proxy has a ticket, by which its proxy session rejects duplicates.

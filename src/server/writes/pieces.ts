@@ -9,7 +9,6 @@ import {
 } from "../entries/batch.ts";
 import type { Pending } from "../clients/session.ts";
 import { withArguments } from "../clients/request.ts";
-import { noteRunning } from "../../base/joined_bytes.ts";
 
 /**
  * `PIECE_NAME, start, total, bytes`: a chunk of a command that is too large for one entry. Without
@@ -113,9 +112,7 @@ export class Pieces {
     const pieces = this.#table.add(node, Number(argv[1]), Number(argv[2]), argv[3]);
     if (pieces === undefined) return undefined;
     try {
-      const whole = known ?? decodeParts(pieces);
-      noteRunning(whole);
-      return { db, argv: whole, ticket: applied.ticket };
+      return { db, argv: known ?? decodeParts(pieces), ticket: applied.ticket };
     } catch (error) {
       if (error instanceof BatchFormatError) return undefined;
       throw error;

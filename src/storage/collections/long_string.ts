@@ -77,7 +77,8 @@ export class PagedString extends PagedValue implements LongString {
     const first = this.rankOf(STRING_PARTS, Math.ceil(value.length / PART_BYTES));
     let bytes = -this.deleteRanks(first, this.rankOf(STRING_PARTS + 1) - first);
     let number = 0;
-    for (const part of slicesOf(value, PART_BYTES)) bytes += this.#setPart(number++, part);
+    const parts = slicesOf(value, PART_BYTES, this.work.joinedArguments?.deref());
+    for (const part of parts) bytes += this.#setPart(number++, part);
     this.changed(value.length - this.length, bytes);
   }
 

@@ -1,4 +1,5 @@
 import { ExpectedError } from "../../base/errors.ts";
+import type { JoinedBytes } from "../../base/joined_bytes.ts";
 import { COMMAND_UNITS_MAX } from "../../constants.ts";
 import { traitsIn } from "../tenant_traits.ts";
 import { MemoryMeter } from "./memory_meter.ts";
@@ -66,6 +67,11 @@ export class WorkMeter {
   broughtBytes = 0;
   /** The number of keys that the running command has listed, if the command is calibrated. */
   listedKeys = 0;
+  /**
+   * The arguments that came in parts, of the latest command that was logged in chunks. The
+   * reference is weak, so that it does not keep them in memory after that command.
+   */
+  joinedArguments: WeakRef<readonly JoinedBytes[]> | undefined;
   readonly pressure: MemoryPressure = new MemoryPressure();
   readonly memory: MemoryMeter = new MemoryMeter(this.pressure);
   /** The keys that `spendOnce` has already charged for the running write. */

@@ -68,7 +68,7 @@ describe("balsa backup and restore", () => {
     await Bun.sleep(100);
     const saved = await runBalsa(["backup", file, "-p", `${node.respPort}`]);
     expect({ code: saved.code, stderr: saved.stderr }).toEqual({ code: 0, stderr: "" });
-    expect(saved.stdout).toMatch(/^data up to index \d+ saved to .*one\.backup \(\d+ KB, /);
+    expect(saved.stdout).toMatch(/^data up to index \d+ saved to .*one\.backup \([\d.]+ KiB, /);
     expect(await call(node.respPort, "SET", "after", "x")).toMatchObject({ text: "OK" });
 
     const restored = await runBalsa(["restore", file, "--data", data]);

@@ -164,7 +164,7 @@ test("the role of an EC2 instance is the last source", async () => {
   await expect(load({ ...metadataAt("v1"), AWS_EC2_METADATA_V1_DISABLED: "true" }))
     .rejects.toThrow("no credentials for S3");
   await expect(load({})).rejects.toThrow(/set AWS_ACCESS_KEY_ID.*instance metadata/);
-  expect(unsupportedAwsSettings({ ...metadataAt("v2"), AWS_CONFIG_FILE: "" })).toEqual([]);
+  expect(await unsupportedAwsSettings({ ...metadataAt("v2"), AWS_CONFIG_FILE: "" })).toEqual([]);
 });
 
 test("AWS_EC2_METADATA_DISABLED prevents each request for instance metadata", async () => {
@@ -233,23 +233,24 @@ test.each<[string, Record<string, string>, string]>([
     { AWS_USE_DUALSTACK_ENDPOINT: "true" },
     "b.s3-fips.dualstack.us-east-1.amazonaws.com",
   ],
-])("the profile %j with %j has its bucket at %s", (text, variables, expected) => {
+])("the profile %j with %j has its bucket at %s", async (text, variables, expected) => {
   const AWS_CONFIG_FILE = file("config", `[default]\n${text}\n`);
   const environment = { AWS_CONFIG_FILE, AWS_SHARED_CREDENTIALS_FILE: "/none", ...variables };
-  expect(s3Location({ url: "s3://b" }, environment).bucketUrl).toBe(`https://${expected}/`);
-  expect(unsupportedAwsSettings(environment)).toEqual([]);
+  expect((await s3Location({ url: "s3://b" }, environment)).bucketUrl).toBe(`https://${expected}/`);
+  expect(await unsupportedAwsSettings(environment)).toEqual([]);
 });
 
-test("settings without effect, and a missing profile, are named", () => {
+test("settings without effect, and a missing profile, are named", async () => {
   const AWS_CONFIG_FILE = file("config", "[default]\ns3 =\n  use_accelerate_endpoint = true\n");
   const files = { AWS_CONFIG_FILE, AWS_SHARED_CREDENTIALS_FILE: "/none" };
-  expect(unsupportedAwsSettings({ ...files, AWS_CA_BUNDLE: "ca.pem", AWS_RETRY_MODE: "" })).toEqual(
-    [
-      expect.stringMatching(/AWS_CA_BUNDLE is not supported.*NODE_EXTRA_CA_CERTS/),
-      "the AWS setting s3.use_accelerate_endpoint of profile default is not supported",
-    ],
-  );
-  expect(unsupportedAwsSettings({ ...files, AWS_PROFILE: "p" })[0]).toContain(
+  expect(await unsupportedAwsSettings({ ...files, AWS_CA_BUNDLE: "ca.pem", AWS_RETRY_MODE: "" }))
+    .toEqual(
+      [
+        expect.stringMatching(/AWS_CA_BUNDLE is not supported.*NODE_EXTRA_CA_CERTS/),
+        "the AWS setting s3.use_accelerate_endpoint of profile default is not supported",
+      ],
+    );
+  expect((await unsupportedAwsSettings({ ...files, AWS_PROFILE: "p" }))[0]).toContain(
     "profile p is not in",
   );
 });

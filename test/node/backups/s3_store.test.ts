@@ -13,11 +13,11 @@ describe("S3Store", () => {
   });
   afterEach(() => s3.stop());
 
-  const storeAt = (prefix: string, credentials = CREDENTIALS, timeoutMs = 30_000) => {
+  const storeAt = async (prefix: string, credentials = CREDENTIALS, timeoutMs = 30_000) => {
     const place = `s3://${BUCKET}/${prefix}`;
     return new S3Store({
       place,
-      at: s3Location({ url: place, endpoint: s3.url, region: "here" }, {}),
+      at: await s3Location({ url: place, endpoint: s3.url, region: "here" }, {}),
       credentials: () => Promise.resolve(credentials),
       clock: SYSTEM_CLOCK,
       timeoutMs,
@@ -27,7 +27,7 @@ describe("S3Store", () => {
   test("writes, reads, lists and removes, under any prefix", async () => {
     for (const prefix of ["", "a/b", "a b+c&d/ü/"]) {
       s3.objects.clear();
-      const store = storeAt(prefix);
+      const store = await storeAt(prefix);
       const names = ["x/1", "x/2", "x/3", "x/4", "x/5", "y"];
       for (const name of names) await store.put(name, bytes(name));
       expect([...s3.objects.keys()][0]).toBe(`${prefix}${/^$|\/$/.test(prefix) ? "" : "/"}x/1`);
@@ -45,7 +45,7 @@ describe("S3Store", () => {
   });
 
   test("retries while the server fails, disconnects or does not respond", async () => {
-    const store = storeAt("p", CREDENTIALS, 2000);
+    const store = await storeAt("p", CREDENTIALS, 2000);
     const faults = [{ status: 503, code: "SlowDown" }, "cut", "silent"] as const;
     let at = 0;
     s3.fault = () => faults[at++];
@@ -57,7 +57,7 @@ describe("S3Store", () => {
 
   test("a download may take any time while bytes arrive, and ends on silence", async () => {
     const silenceMs = 2000;
-    const store = storeAt("p", CREDENTIALS, silenceMs);
+    const store = await storeAt("p", CREDENTIALS, silenceMs);
     const content = bytes("x".repeat(1.5 * silenceMs / SLOW_PAUSE_MS));
     s3.objects.set("p/name", content);
     const faults = ["stalled", "slow"] as const;
@@ -69,7 +69,7 @@ describe("S3Store", () => {
 
   test("names the region of a bucket that is elsewhere", async () => {
     s3.fault = () => ({ status: 301, code: "PermanentRedirect", region: "eu-west-2" });
-    await expect(storeAt("p").put("name", bytes("1"))).rejects.toThrow(
+    await expect((await storeAt("p")).put("name", bytes("1"))).rejects.toThrow(
       "the bucket is in eu-west-2, not in here: set --backup-region eu-west-2",
     );
   });
@@ -80,7 +80,7 @@ describe("S3Store", () => {
     const all = [issued, renewed];
     const store = new S3Store({
       place: "",
-      at: s3Location({ url: `s3://${BUCKET}`, endpoint: s3.url, region: "here" }, {}),
+      at: await s3Location({ url: `s3://${BUCKET}`, endpoint: s3.url, region: "here" }, {}),
       credentials: () => Promise.resolve(all.shift()!),
       clock: SYSTEM_CLOCK,
     });
@@ -92,7 +92,7 @@ describe("S3Store", () => {
   });
 
   test("reports the reason for a refusal once", async () => {
-    const store = storeAt("p", { ...CREDENTIALS, secretAccessKey: "wrong" });
+    const store = await storeAt("p", { ...CREDENTIALS, secretAccessKey: "wrong" });
     const reason = "403 SignatureDoesNotMatch: as planned & told";
     expect(await store.get("name").catch(String)).toBe(`S3Error: ${reason}`);
     expect(s3.requests).toHaveLength(1);
@@ -100,26 +100,26 @@ describe("S3Store", () => {
 });
 
 describe("the location of a bucket", () => {
-  const at = (url: string, more = {}, environment = {}) => {
-    const { bucketUrl, prefix, region } = s3Location({ url, ...more }, {
+  const at = async (url: string, more = {}, environment = {}) => {
+    const { bucketUrl, prefix, region } = await s3Location({ url, ...more }, {
       AWS_CONFIG_FILE: "/none",
       ...environment,
     });
     return [bucketUrl, prefix, region];
   };
 
-  test("is found by flags and AWS's environment", () => {
+  test("is found by flags and AWS's environment", async () => {
     const amazon = "https://b.s3.us-east-1.amazonaws.com/";
-    expect(at("s3://b")).toEqual([amazon, "", "us-east-1"]);
-    expect(at("s3://b/p/q/")).toEqual([amazon, "p/q/", "us-east-1"]);
-    expect(at("s3://b.c/p", { region: "eu-1" })).toEqual([
+    expect(await at("s3://b")).toEqual([amazon, "", "us-east-1"]);
+    expect(await at("s3://b/p/q/")).toEqual([amazon, "p/q/", "us-east-1"]);
+    expect(await at("s3://b.c/p", { region: "eu-1" })).toEqual([
       "https://s3.eu-1.amazonaws.com/b.c/",
       "p/",
       "eu-1",
     ]);
     const minio = { AWS_ENDPOINT_URL: "http://127.0.0.1:9000", AWS_REGION: "auto" };
-    expect(at("s3://b/p", {}, minio)).toEqual(["http://127.0.0.1:9000/b/", "p/", "auto"]);
+    expect(await at("s3://b/p", {}, minio)).toEqual(["http://127.0.0.1:9000/b/", "p/", "auto"]);
     const host = { endpoint: "https://fly.example:444/", urlStyle: "host" };
-    expect(at("s3://b/p", host, minio)).toEqual(["https://b.fly.example:444/", "p/", "auto"]);
+    expect(await at("s3://b/p", host, minio)).toEqual(["https://b.fly.example:444/", "p/", "auto"]);
   });
 });

@@ -41,12 +41,12 @@ export async function backedUp(node: { readonly port: number }): Promise<number>
 export async function restoredKeys(
   url: string,
   selection: Selection = { until: "latest" },
-  objects: BackupObjects = openBackups({ url }),
+  objects?: BackupObjects,
 ): Promise<string[]> {
   const keys: string[] = [];
   await restoreMoment({
     ...selection,
-    objects,
+    objects: objects ?? await openBackups({ url }),
     path: join(scratchDirectory(), "restored"),
     driver: "auto",
     logger: { debug() {}, info() {}, warn() {}, error() {} },

@@ -88,7 +88,7 @@ test("backups, exports and dumps are private, and have no deleted data", async (
   await node.stop();
   const url = `file://${folder}/continuous`;
   await backedUp(await startBalsa({ data: node.data, args: ["--backup-to", url, ...FAST] }));
-  const objects = openBackups({ url });
+  const objects = await openBackups({ url });
   const [{ parts }] = await listSnapshots(objects.store, (await listChains(objects.store))[0]);
   const opened = parts.map(async ({ name }) => await objects.open(await objects.fetch(name)));
   expect(remainsIn(Buffer.concat(await Promise.all(opened)))).toEqual([]);

@@ -72,7 +72,7 @@ test("a restore has all keys although one listing of the log is empty", async ()
   await backedUp(node);
   await call(node, "SET", "last", "1");
   await node.stop();
-  const objects = openBackups({ url });
+  const objects = await openBackups({ url });
   const list = objects.store.list.bind(objects.store);
   let logListings = 0;
   objects.store.list = (directory, after) =>

@@ -25,7 +25,7 @@ async function occupy(server: Server): Promise<Visitor> {
 const BODIES: Record<string, [path: string, body: () => BodyInit, status: number]> = {
   "a wide character": ["/", () => `["SET","k","${LONG}€","EX",100]`, 200],
   "a wide escape": ["/pipeline", () => `[["SET","k","${LONG}\\u20ac","EX",100]]`, 200],
-  "UTF-16": ["/", () => Buffer.from(`["GET","${"€".repeat(7.5 * MIB)}",1]`, "utf16le"), 400],
+  "UTF-16": ["/", () => Buffer.from(`\ufeff["GET","${"€".repeat(7.5 * MIB)}",1]`, "utf16le"), 400],
 };
 
 for (const [name, [path, body, status]] of Object.entries(BODIES)) {

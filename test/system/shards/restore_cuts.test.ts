@@ -34,7 +34,7 @@ let a: Point[], b: Point[], c: Point[];
 
 beforeAll(async () => {
   const location = scratchDirectory();
-  options = { objects: openBackups({ url: `file://${location}` }), driver: "auto", logger };
+  options = { objects: await openBackups({ url: `file://${location}` }), driver: "auto", logger };
   const all = await TestShards.separate(3, { args: backupFlags(location) });
   ids = await Promise.all(all.nodes.map(idOf));
   await Promise.all(all.nodes.map(backedUp));

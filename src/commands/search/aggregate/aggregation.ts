@@ -5,7 +5,7 @@ import { distancesOf, propertyText, valuesOf } from "../properties.ts";
 import { scorerOf, search } from "../query/execute.ts";
 import { Candidate } from "../query/match.ts";
 import { parseQuery } from "../query/parse_query.ts";
-import { Outdated, type Task, type TaskContext } from "../task.ts";
+import { COST, Outdated, type Task, type TaskContext } from "../task.ts";
 import type { Pipeline } from "./pipeline.ts";
 import { type Rows, setCounted, type StepContext } from "./steps.ts";
 import { type Row, rowBytes, toNumber, type Value } from "./values.ts";
@@ -90,8 +90,8 @@ export class Aggregation implements StepContext {
     }
   }
 
-  isOver(steps?: number): boolean {
-    return this.#context.isOver(steps);
+  shouldYield(steps?: number): boolean {
+    return this.#context.shouldYield(steps);
   }
 
   hold(bytes: number): void {
@@ -130,7 +130,7 @@ export class Aggregation implements StepContext {
   *#load(matches: Iterable<Match>): Rows {
     const { index, pipeline: { loadsAll, loaded, dialect } } = this;
     for (const { id, rowOf } of matches) {
-      if (this.isOver(16)) yield;
+      if (this.shouldYield(COST.large)) yield;
       const candidate = new Candidate(index, id);
       if (!candidate.exists) continue;
       const { key } = candidate.document;

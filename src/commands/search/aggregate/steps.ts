@@ -1,6 +1,7 @@
 import { jsonLength } from "../../../base/json_size.ts";
 import type { Bytes } from "../../../base/bytes.ts";
 import { mapped, sorted } from "../sliced.ts";
+import { COST, need } from "../task.ts";
 import type { Expression } from "./expression.ts";
 import type { Accumulator } from "./reducers.ts";
 import {
@@ -12,7 +13,6 @@ import {
   rowBytes,
   type Value,
 } from "./values.ts";
-import { need } from "../task.ts";
 import { SMALL_BYTES } from "../../../storage/meters/memory_meter.ts";
 
 /** The rows that flow through the steps. `undefined` asks the consumer to end its time slice. */
@@ -20,8 +20,8 @@ export type Rows = Generator<Row | undefined, void>;
 
 /** What the steps of one aggregation share. */
 export interface StepContext {
-  /** Whether the time slice has ended: see `TaskContext.isOver`. */
-  isOver(steps?: number): boolean;
+  /** Whether the time slice has ended: see `TaskContext.shouldYield`. */
+  shouldYield(steps?: number): boolean;
   /** Counts memory that a step keeps, or (negative) releases. */
   hold(bytes: number): void;
   /** The number of rows that the last sorting or grouping step has seen or produced. */
@@ -91,7 +91,7 @@ export function groupStep(
           groups.set(key, group = { values, accumulators: reducers.map(([, make]) => make()) });
         }
         for (const accumulator of group.accumulators) context.hold(accumulator.add(row));
-        if (context.isOver(4)) yield;
+        if (context.shouldYield(COST.small)) yield;
       }
     }
     context.total = groups.size;
@@ -102,7 +102,7 @@ export function groupStep(
         row.set(reducers[at][0], accumulator.result());
       }
       yield row;
-      if (context.isOver(8)) yield;
+      if (context.shouldYield(COST.medium)) yield;
     }
   };
 }
@@ -146,7 +146,7 @@ export function sortStep(keys: readonly (readonly [Bytes, number])[], count: num
     context.total = total;
     for (const row of kept) {
       yield row;
-      if (context.isOver(8)) yield;
+      if (context.shouldYield(COST.medium)) yield;
     }
   };
 }

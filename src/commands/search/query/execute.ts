@@ -3,7 +3,7 @@ import type { EntryRange } from "../../../storage/pages/paged_value.ts";
 import { CODES, postings, vectorRange, VECTORS } from "../index/layout.ts";
 import { hasCodes, type SearchIndex } from "../index/search_index.ts";
 import { untilIndexed } from "../lookup.ts";
-import { Outdated, type Task, type TaskContext } from "../task.ts";
+import { COST, Outdated, type Task, type TaskContext } from "../task.ts";
 import { Candidate } from "./match.ts";
 import { type IdSource, type Plan, planOf } from "./plan.ts";
 import { fieldsOf, type Selection, type VectorTerm } from "./query.ts";
@@ -129,7 +129,7 @@ class SearchRun<Row> implements Scanner {
   readonly #changed = new Set<number>();
   /** Whether each candidate of the running scan is known to match. */
   #isExact = false;
-  /** The work of `take` that has not been reported to `TaskContext.isOver` yet. */
+  /** The work of `take` that has not been reported to `TaskContext.shouldYield` yet. */
   #steps = 0;
 
   constructor(
@@ -153,10 +153,10 @@ class SearchRun<Row> implements Scanner {
     return this.#index.tree;
   }
 
-  isOver(steps = 1): boolean {
+  shouldYield(steps = 1): boolean {
     steps += this.#steps;
     this.#steps = 0;
-    return this.#context.isOver(steps);
+    return this.#context.shouldYield(steps);
   }
 
   *pause(): Task<void> {
@@ -221,7 +221,7 @@ class SearchRun<Row> implements Scanner {
       for (const hit of page) {
         if (hit.row !== undefined || this.#changed.has(hit.id)) continue;
         hit.row = this.#request.load(new Candidate(this.#index, hit.id), hit.score);
-        if (this.isOver(DOCUMENT_STEPS)) yield* this.pause();
+        if (this.shouldYield(DOCUMENT_STEPS)) yield* this.pause();
       }
       if (this.#changed.size > 0) continue;
       const rows = page.map(({ row }) => row as Row);
@@ -237,7 +237,7 @@ class SearchRun<Row> implements Scanner {
     for (const hit of nearest) {
       if (reordered.has(hit.id) || this.#changed.has(hit.id)) continue;
       reordered.add(hit);
-      if (this.isOver(4)) yield* this.pause();
+      if (this.shouldYield(COST.small)) yield* this.pause();
     }
     const last = nearest.at(-1);
     return last === undefined ? [] : reordered.first()!.filter((hit) => byDistance(hit, last) <= 0);
@@ -262,7 +262,7 @@ class SearchRun<Row> implements Scanner {
       for (const id of ids) {
         if (rows.has(id) || this.#changed.has(id)) continue;
         rows.set(id, load(new Candidate(this.#index, id), 0));
-        if (this.isOver(DOCUMENT_STEPS)) yield* this.pause();
+        if (this.shouldYield(DOCUMENT_STEPS)) yield* this.pause();
       }
       if (this.#changed.size > 0) continue;
       return { total: plan.size, rows: ids.map((id) => rows.get(id) as Row), ids: undefined };
@@ -293,7 +293,7 @@ class SearchRun<Row> implements Scanner {
     if (test === undefined) return yield* scanRange(this, range);
     for (const term of termsIn(this.tree, range)) {
       if (test(term)) yield* scanRange(this, postings(range.key, term));
-      if (this.isOver(8)) yield* this.pause();
+      if (this.shouldYield(COST.medium)) yield* this.pause();
     }
   }
 

@@ -11,7 +11,7 @@ import {
 } from "../index/layout.ts";
 import type { Field } from "../index/schema.ts";
 import type { SearchIndex } from "../index/search_index.ts";
-import type { Task } from "../task.ts";
+import { COST, type Task } from "../task.ts";
 import type { Query, TermPattern, VectorTerm } from "./query.ts";
 import type { Pacer } from "./scan.ts";
 
@@ -47,7 +47,7 @@ export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Pl
   function* plansOf(parts: readonly Query[]): Task<Plan[]> {
     const plans: Plan[] = [];
     for (const part of parts) {
-      if (pacer.isOver(16)) yield* pacer.pause();
+      if (pacer.shouldYield(COST.large)) yield* pacer.pause();
       plans.push(yield* planOf(index, part, pacer));
     }
     return plans;

@@ -12,7 +12,7 @@ const LEAF_STEPS = 16 * LEAVES_PER_STEP;
 /** Lets a long read of a tree yield at the end of each time slice. */
 export interface Pacer {
   /** Whether the slice has ended: see TaskContext. */
-  isOver(steps?: number): boolean;
+  shouldYield(steps?: number): boolean;
   /** Yields, and throws `Outdated` if the tree is gone by then. */
   pause(): Task<void>;
 }
@@ -37,7 +37,7 @@ export function* scanRange(
   const tags: number[] = [];
   const visit = visitorOf((tag) => tags.push(tag));
   for (let from: Bytes | undefined = range.from; from !== undefined; tags.length = 0) {
-    if (scanner.isOver(LEAF_STEPS)) yield* scanner.pause();
+    if (scanner.shouldYield(LEAF_STEPS)) yield* scanner.pause();
     from = scanner.tree.visitLeaves({ ...range, from }, LEAVES_PER_STEP, visit);
     yield* takeAll(scanner, tags, false);
   }
@@ -47,7 +47,7 @@ export function* scanRange(
 export function* takeAll(scanner: Scanner, tags: Iterable<number>, isStale: boolean): Task<void> {
   for (const tag of tags) {
     scanner.take(tag, isStale);
-    if (!scanner.isOver()) continue;
+    if (!scanner.shouldYield()) continue;
     yield* scanner.pause();
     isStale = true;
   }
@@ -99,7 +99,7 @@ export function* scanNearest(scanner: Scanner, scan: NearestScan): Task<void> {
   let dueSize = BLOCK_PAIRS;
   const visit = probe.bounds(distanceMax, (tag, bound) => bounds.add(tag, bound));
   for (let from: Bytes | undefined = codes.from; from !== undefined;) {
-    if (scanner.isOver(LEAF_STEPS)) yield* scanner.pause();
+    if (scanner.shouldYield(LEAF_STEPS)) yield* scanner.pause();
     from = scanner.tree.visitLeaves({ ...codes, from }, LEAVES_PER_STEP, visit);
     if (from !== undefined && bounds.size < dueSize) continue;
     // Take the vectors with the lowest bounds early, because they lower `distanceMax`, so that few
@@ -127,9 +127,9 @@ function* takeUpTo(
         continue;
       }
       scanner.take(block[at], true);
-      if (scanner.isOver()) yield* scanner.pause();
+      if (scanner.shouldYield()) yield* scanner.pause();
     }
-    if (scanner.isOver(LEAF_STEPS)) yield* scanner.pause();
+    if (scanner.shouldYield(LEAF_STEPS)) yield* scanner.pause();
   }
   return others;
 }

@@ -4,7 +4,7 @@ import type { LocalContext } from "../../local_context.ts";
 import { SearchError, shown } from "../arguments.ts";
 import { compareKeys, search } from "../query/execute.ts";
 import { sorted } from "../sliced.ts";
-import { Outdated, type Task } from "../task.ts";
+import { COST, Outdated, type Task } from "../task.ts";
 import { type Aggregator, Bucket, type Named, Operand, type Shared } from "./aggregator.ts";
 import { GROUPINGS } from "./buckets.ts";
 import { parseFilter } from "./filter.ts";
@@ -33,7 +33,7 @@ export function searchAggregate(
     const all = new Bucket(parseAggregations(shared, new Members(what, given), true));
     const request = { query, offset: 0, count: 0, load: () => null };
     for (const id of (yield* search(context, index, request, true)).ids!) {
-      if (context.isOver(8)) yield;
+      if (context.shouldYield(COST.medium)) yield;
       if (index.isClosed) throw new Outdated();
       const document = index.document(id);
       if (document === undefined) continue;
@@ -112,7 +112,7 @@ function facet(operand: Operand): Aggregator {
     const children: Reply[] = [];
     for (const child of kept) children.push(yield* replyOf(child, level + 1));
     if (level === 0 || children.length > 0) entries.push(["children", children]);
-    if (context.isOver(4)) yield;
+    if (context.shouldYield(COST.small)) yield;
     return new MapReply(entries);
   }
 
@@ -135,7 +135,7 @@ function facet(operand: Operand): Aggregator {
             if (node.counted !== added) node.count++;
             node.counted = added;
           }
-          if (context.isOver(depth)) yield;
+          if (context.shouldYield(depth)) yield;
         }
       },
       reply: () => replyOf(root, 0),

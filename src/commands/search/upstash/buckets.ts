@@ -6,7 +6,7 @@ import { MapReply, type Reply } from "../../../resp/reply.ts";
 import type { Document } from "../index/document.ts";
 import { compareKeys } from "../query/execute.ts";
 import { mapped, sorted } from "../sliced.ts";
-import type { Task } from "../task.ts";
+import { COST, type Task } from "../task.ts";
 import {
   type Aggregator,
   Bucket,
@@ -58,7 +58,7 @@ class Buckets<Key extends Scalar> {
         if (!seen.has(key)) yield* this.at(key).add(document);
         seen.add(key);
       }
-      if (this.#operand.context.isOver(2)) yield;
+      if (this.#operand.context.shouldYield(COST.tiny)) yield;
     }
   }
 
@@ -73,7 +73,7 @@ class Buckets<Key extends Scalar> {
     for (const key of keys) {
       const bucket = this.at(key);
       replies.push(new MapReply([...headOf(key, bucket.count), ...yield* bucket.entries()]));
-      if (this.#operand.context.isOver(4)) yield;
+      if (this.#operand.context.shouldYield(COST.small)) yield;
     }
     if (nameOf === undefined) return replies;
     const names = yield* mapped(keys, nameOf, this.#operand.context);
@@ -122,7 +122,7 @@ function terms(operand: Operand, inner: readonly Named[]): Aggregator {
         for (const [key, bucket] of buckets.byKey) {
           others += bucket.count;
           if (bucket.count >= countMin) ranked.push([rankOf(key, bucket), key]);
-          if (context.isOver()) yield;
+          if (context.shouldYield()) yield;
         }
         const ordered = yield* sorted(
           ranked,
@@ -220,7 +220,7 @@ function histogram(
         let keys: number[] = [];
         for (const [key, { count }] of buckets.byKey) {
           if (count >= countMin) keys.push(key);
-          if (context.isOver()) yield;
+          if (context.shouldYield()) yield;
         }
         if (countMin === 0) {
           for (const bound of extended) keys.push(keyOf(Math.min(max, Math.max(min, bound))));

@@ -7,6 +7,7 @@ import { type Accumulator, parseReducer } from "../aggregate/reducers.ts";
 import type { Row } from "../aggregate/values.ts";
 import { Arguments } from "../arguments.ts";
 import { sorted } from "../sliced.ts";
+import { COST } from "../task.ts";
 import type { Aggregator, Operand, Scalar } from "./aggregator.ts";
 import { numberReply } from "./read.ts";
 import { NUMERIC_TYPES, SCALAR_TYPES } from "./schema.ts";
@@ -58,12 +59,12 @@ function reducing<Name extends keyof typeof REDUCERS>(
       *add(document) {
         for (const value of valuesOf(document)) {
           for (const accumulator of accumulators) context.hold(accumulator.add(rowOf(value)));
-          if (context.isOver()) yield;
+          if (context.shouldYield()) yield;
         }
       },
       value: () => results().value as number,
       *reply() {
-        if (context.isOver(4)) yield;
+        if (context.shouldYield(COST.small)) yield;
         return replyOf(results());
       },
     };
@@ -137,7 +138,7 @@ function percentiles(operand: Operand): Aggregator {
         const values = valuesOf(document) as readonly number[];
         context.hold(24 * values.length);
         for (const value of values) numbers.push(value);
-        if (context.isOver(values.length)) yield;
+        if (context.shouldYield(values.length)) yield;
       },
       *reply() {
         operand.holdItems(percents.length);

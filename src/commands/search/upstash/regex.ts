@@ -18,20 +18,20 @@ const KNOWN_BYTES_MAX = 64;
  */
 export class Regexes {
   /**
-   * The task's context, with an `isOver` that includes the cost of matching. Use it in the task.
+   * The task's context, with an `shouldYield` that includes the cost of matching. Use it in the task.
    */
   readonly context: TaskContext;
-  /** The cost of the matches since the last call of `isOver`. */
+  /** The cost of the matches since the last call of `shouldYield`. */
   #steps = 0;
   #count = 0;
 
   constructor(context: TaskContext) {
-    const isOver = (steps = 1) => {
+    const shouldYield = (steps = 1) => {
       steps += this.#steps;
       this.#steps = 0;
-      return context.isOver(steps);
+      return context.shouldYield(steps);
     };
-    this.context = { ...context, isOver };
+    this.context = { ...context, shouldYield };
   }
 
   /** Returns a test of whether a whole term matches. This method and the test throw SearchError. */

@@ -3,7 +3,6 @@ import { countSlots } from "../../src/base/slots.ts";
 import { shortShardId } from "../../src/commands/shards_view.ts";
 import type { ShardDirectory } from "../../src/node/restores/shards/restore_shards.ts";
 import { formatTable } from "../format_table.ts";
-import { timeText } from "./format.ts";
 
 /** Describes a restored cluster, and the commands that start it. */
 export function restoredShardsText(shards: readonly ShardDirectory[]): string {
@@ -28,4 +27,9 @@ export function restoredShardsText(shards: readonly ShardDirectory[]): string {
 /** The command that adds a restored copy of one shard back to its cluster. */
 export function replacementLine(shard: string): string {
   return `then, on a live shard:  balsa shard add HOST:PEERPORT --replace ${shard}`;
+}
+
+/** Formats a time as `2026-05-04 13:07:09.120Z`, in UTC, which `--at` accepts unchanged. */
+export function timeText(time: number | string): string {
+  return new Date(time).toISOString().replace("T", " ");
 }
