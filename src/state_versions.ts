@@ -14,7 +14,8 @@
  *   `version < SINCE.shortDoubles`. If the old behaviour takes more than a line, it is a function
  *   named `legacy…` in the folder's `legacy.ts`. Only a function that needs several private helpers
  *   of a file stays at the end of that file.
- * - Code for peers of earlier releases is in its folder's `legacy.ts` too, as in transport/.
+ *
+ * That code only replays stored logs. A node runs beside the previous release, and no older one.
  */
 
 /** The version of a log that has never raised it. Release 0.1.0 knows versions 1 to 4. */
@@ -24,22 +25,24 @@ export const STATE_VERSION_NEWEST: number = 14;
 /** The newest version of the previous release. Up to this version, a node can return to it. */
 export const STATE_VERSION_PREVIOUS: number = STATE_VERSION_NEWEST - 1;
 
-/** Each change of behaviour, with the version that introduced it. */
+/**
+ * Whether data are new, or older than those of the previous release. A node replays entries on such
+ * data, but it serves no client, and writes nothing except the entry that raises the version.
+ */
+export function isOutdated(state: { readonly version: number }): boolean {
+  return state.version < STATE_VERSION_PREVIOUS;
+}
+
+/** Each change in how an entry is applied, with the version that introduced it. */
 export const SINCE = {
   // Version 2, in release 0.1.0.
 
-  /** The log has a version, which an entry raises. */
-  versionedLog: 2,
   /** Log time counts elapsed time, and entries carry the wall clock's offset from it. */
   elapsedLogTime: 2,
   /** Commands, entries and the replies of a transaction have limits; scripts have a higher one. */
   workLimits: 2,
   /** CONFIG SET is a part of the state. */
   replicatedSettings: 2,
-  /** Keys are evicted through the log, and a script can be told that memory is full. */
-  eviction: 2,
-  /** Members that never vote. */
-  readReplicas: 2,
   /** Redis's replication protocol, as a replica and as a master. */
   redisReplication: 2,
   /** Peers exchange their client ports, delays and free space. */
@@ -86,14 +89,10 @@ export const SINCE = {
   exactDumps: 5,
   /** IDMPAUTO computes the digest that Redis does. */
   redisEntryDigest: 5,
-  /** A blocking command carries its user, whose permissions are checked when it wakes. */
-  blockedUserCheck: 5,
   /** An opening parenthesis inside an ACL selector does not start another one. */
   flatAclSelectors: 5,
   /** ACL RESTTOKEN. */
   restTokens: 5,
-  /** A leader shortens its lease when its peers answer quickly. */
-  shortLeases: 5,
 
   // Version 6, in release 0.2.0.
 
@@ -105,8 +104,6 @@ export const SINCE = {
   sparseBitfield: 6,
   /** Commands read their settings from the replicated state. */
   settingsInCommands: 6,
-  /** EXEC may compare the versions of users and settings. */
-  metadataWatch: 6,
   /** Bloom filters. */
   bloom: 6,
   /** Search indexes. */
@@ -198,8 +195,6 @@ export const SINCE = {
   heldPops: 9,
   /** WAITAOF in a script no longer claims that the node has synced the script's writes. */
   unsyncedScripts: 9,
-  /** The stream for Redis replicas records that none is connected. */
-  idleStream: 9,
   /** A vote says whether the voter may have lost unsynced entries. A loss starts a new timeline. */
   timelines: 9,
   /** RESTORE and full syncs read every form of series, sketches and documents that Redis loads. */
@@ -218,8 +213,6 @@ export const SINCE = {
   conversionWork: 9,
   /** The compaction of a cuckoo filter counts only the work for its entries. */
   sparseCompaction: 9,
-  /** Scripts call commands by the names of `rename-command`. */
-  renamedCommands: 9,
   /** An entry deletes expired keys in proportion to the time since the last one, or defers that. */
   pacedExpiry: 9,
   /** XCFGSET refuses the names of JavaScript's own properties, such as `constructor`. */
@@ -231,14 +224,10 @@ export const SINCE = {
 
   /** RESTORE accepts a known type in a payload of a later RDB version. */
   laterDumpVersions: 10,
-  /** The leader rejects the batches that a node built before it learned that it was unreachable. */
-  quarantinedBatches: 10,
   /** Clients blocked on an empty key cost no work just because another key has stream readers. */
   streamWaitersByKey: 10,
   /** When a stream's reader stays blocked, readers with the same condition are not retried. */
   sharedWaitConditions: 10,
-  /** The sessions of `balsa proxy`: commands with a ticket run once, and their replies are kept. */
-  proxySessions: 10,
   /** ACL SETUSER default without a rule for passwords leaves each node's `--password` in force. */
   keptNodePassword: 10,
   /** A change of an index needs its user's permission for the keys of that index. */
@@ -277,8 +266,6 @@ export const SINCE = {
   sparseIds: 11,
   /** A worker that waits for some dozens of queues is never refused for memory. */
   manyQueues: 11,
-  /** A proxy's ticket carries notes: the settings for its reads, and node-local replies. */
-  ticketNotes: 11,
   /** Long names and Lua code count as less memory. */
   lowerEstimates: 11,
   // Version 12, in release 0.8.0.

@@ -6,6 +6,7 @@ import type { DataContext } from "./data_context.ts";
 import type { FoundKey } from "./found_key.ts";
 import type { LocalContext, NodeView } from "./local_context.ts";
 import type { PutBack } from "./put_back.ts";
+import type { Difference } from "./since.ts";
 import type { Rewrite } from "./rewrite.ts";
 import type { WaitingPart } from "./waiting_part.ts";
 
@@ -110,8 +111,8 @@ export interface DataCommand extends CommandBase {
   readonly putBack?: PutBack;
   /** The version of the state machine that introduced the whole command: see since.ts. */
   readonly since?: number;
-  /** The version of the state machine that a request needs; 1 when absent. */
-  readonly needsVersion?: (argv: readonly Bytes[]) => number;
+  /** How the command behaved in earlier versions of the state machine. */
+  readonly differences?: readonly Difference[];
   /** For a write command: whether this request only reads. */
   onlyReads?(argv: readonly Bytes[]): boolean;
   /**
@@ -197,7 +198,6 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     noAuth: from.noAuth,
     waiting: from.waiting,
     putBack: from.putBack,
-    needsVersion: from.needsVersion,
     onlyReads: from.onlyReads,
     noopReply: from.noopReply,
     tries: from.tries,
@@ -224,6 +224,7 @@ export function inOneShape<C extends Command>(command: C, run?: DataCommand["run
     changesExpiryOnly: from.changesExpiryOnly,
     changesFunctions: from.changesFunctions,
     since: from.since,
+    differences: from.differences,
     keys: from.keys,
     findKeys: from.findKeys,
     needsAllKeys: from.needsAllKeys,

@@ -1,9 +1,11 @@
 /**
  * How commands differ at earlier state machine versions. The table entry of a command describes its
- * current behaviour, and table.ts wraps the entry with these differences.
+ * current behaviour, and table.ts attaches these differences to it. Only `commandAt` applies them.
  */
 
+import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
+import { SYNTAX_ERROR } from "../resp/reply.ts";
 import { SINCE } from "../state_versions.ts";
 import { hasLaterOperation, legacyBitcount, legacyBitpos } from "./bitmaps/legacy.ts";
 import type { Command, DataCommand, RunnableCommand } from "./command.ts";
@@ -11,19 +13,19 @@ import { legacyHexpire, legacyHgetex, legacyHsetex } from "./hashes/legacy.ts";
 import { legacyClear } from "./json/legacy.ts";
 import { legacyHscan, legacyRefcount, legacyScanArguments } from "./keys/legacy.ts";
 import { legacyLrem } from "./lists/legacy.ts";
-import { before, type LegacyRun, since } from "./since.ts";
-import { legacyAggregateAt, versionOfStore } from "./sorted_sets/legacy.ts";
-import { hasLaterOption, versionOfTrim } from "./streams/legacy.ts";
+import { type Difference, type LegacyRun, refusing, since } from "./since.ts";
+import { legacyAggregateAt } from "./sorted_sets/legacy.ts";
+import { hasLaterOption } from "./streams/legacy.ts";
 import { compares } from "./strings/get_set.ts";
 
-/** The commands and subcommands that share one difference, and the function that wraps them. */
-interface Difference {
+/** The commands and subcommands that share one difference, and the function that attaches it. */
+interface Row {
   readonly names: readonly string[];
   addTo(command: DataCommand): DataCommand;
 }
 
 /** If a command is in several rows, the later row sees its requests first. */
-export const DIFFERENCES: readonly Difference[] = [
+export const DIFFERENCES: readonly Row[] = [
   // Commands that were added. Those of a new data type have the version of their ModuleType.
   added(SINCE.redis8Commands, ["delex", "increx", "msetex", "himport|set", "lmovem", "blmovem"]),
   added(SINCE.redis8Commands, ["sflush", "restore-asking"]),
@@ -32,12 +34,9 @@ export const DIFFERENCES: readonly Difference[] = [
   added(SINCE.redis88Json, ["json.numpowby"]),
 
   // Options that were added.
-  added(SINCE.redis8Commands, ["set"], compares),
-  added(SINCE.redis8Commands, ["bitop"], hasLaterOperation),
-  added(SINCE.redis8Commands, ["xread", "xreadgroup"], hasLaterOption),
-  needing(["xadd"], versionOfTrim(true)),
-  needing(["xtrim"], versionOfTrim(false)),
-  needing(["zunionstore", "zinterstore", "zdiffstore"], versionOfStore),
+  addedOption(SINCE.redis8Commands, ["set"], compares),
+  addedOption(SINCE.redis8Commands, ["bitop"], hasLaterOperation),
+  addedOption(SINCE.redis8Commands, ["xread", "xreadgroup"], hasLaterOption),
   changed(SINCE.redis88Options, ["zunionstore", "zinterstore"], legacyAggregateAt(2)),
   changed(SINCE.redis88Options, ["zunion", "zinter"], legacyAggregateAt(1)),
 
@@ -56,26 +55,40 @@ export const DIFFERENCES: readonly Difference[] = [
   changed(SINCE.redis88Objects, ["object|refcount"], legacyRefcount),
 ];
 
-/** The commands are new in `version`, or only those of their requests for which `isNew` is true. */
-function added(
-  version: number,
-  names: readonly string[],
-  isNew?: (argv: readonly Bytes[]) => boolean,
-): Difference {
-  return { names, addTo: (command) => since(version, command, isNew) };
+/** The commands are new in `version`. */
+function added(version: number, names: readonly string[]): Row {
+  return { names, addTo: (command) => since(version, command) };
 }
 
-/** The server rejects a request until the log has reached the version that the request needs. */
-function needing(names: readonly string[], needsVersion: DataCommand["needsVersion"]): Difference {
-  return { names, addTo: (command) => ({ ...command, needsVersion }) };
+/** Before `version`, the requests for which `isNew` is true get a syntax error. */
+function addedOption(
+  version: number,
+  names: readonly string[],
+  isNew: (argv: readonly Bytes[]) => boolean,
+): Row {
+  return differing(names, {
+    version,
+    earlier: (command) => refusing(command, SYNTAX_ERROR, isNew),
+  });
 }
 
 /** Before `version`, requests go to `legacyRun`. */
-function changed(version: number, names: readonly string[], legacyRun: LegacyRun): Difference {
-  return { names, addTo: (command) => before(version, command, legacyRun) };
+function changed(version: number, names: readonly string[], legacyRun: LegacyRun): Row {
+  const earlier = (command: DataCommand): DataCommand => {
+    assert(command.waiting === undefined, "a blocking command has two handlers");
+    return { ...command, run: (context, argv) => legacyRun(context, argv, command.run) };
+  };
+  return differing(names, { version, earlier });
 }
 
-/** Wraps a command so that it reproduces the behaviour of each earlier state machine version. */
+function differing(names: readonly string[], difference: Difference): Row {
+  return {
+    names,
+    addTo: (command) => ({ ...command, differences: [...command.differences ?? [], difference] }),
+  };
+}
+
+/** Attaches to a command how it behaved in earlier state machine versions. */
 export function withEarlierVersions(command: Command): Command {
   if (command.path !== "container") return withDifferences(command);
   const subcommands = new Map<string, RunnableCommand>();

@@ -1,8 +1,10 @@
 import type { Bytes } from "../base/bytes.ts";
 import type { Reply } from "../resp/reply.ts";
+import { STATE_VERSION_NEWEST } from "../state_versions.ts";
 import { type DataCommand, isRefusedAtReplica, READ_ONLY } from "./command.ts";
 import type { DataContext } from "./data_context.ts";
 import { withEffects } from "./effects_view.ts";
+import { commandAt } from "./since.ts";
 import { runMetered } from "./tenants/metered.ts";
 
 /**
@@ -32,6 +34,7 @@ export function runCommand(
 }
 
 function runHandler(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
+  if (context.version < STATE_VERSION_NEWEST) command = commandAt(context.version, command);
   const isMetered = context.ops.work.isCalibrated;
   return isMetered ? runMetered(context, command, argv) : command.run(context, argv);
 }

@@ -170,11 +170,8 @@ export class Declarations {
     return OK;
   }
 
-  async #replace(changes: UserChanges): Promise<Reply> {
-    const { group } = this.#options;
-    const words = encodeUserChanges(changes);
-    return await group.versions.refusalInTime(REPLACE_USERS, words) ??
-      await group.runStep(REPLACE_USERS, words);
+  #replace(changes: UserChanges): Promise<Reply> {
+    return this.#options.group.runStep(REPLACE_USERS, encodeUserChanges(changes));
   }
 
   /** Logs the declared users whose replicated rules differ from their declaration. */

@@ -27,7 +27,6 @@ import type { Touches } from "./clients/touches.ts";
 import { Tracking } from "./clients/tracking.ts";
 import type { LoopOptions } from "./options.ts";
 import { Transactions } from "./transactions.ts";
-import type { StateVersions } from "./cluster/state_versions.ts";
 import { Migrations } from "./migrate/migrations.ts";
 import { Monitors } from "./monitoring/monitors.ts";
 import { ObservedCalls } from "./monitoring/observed_calls.ts";
@@ -81,7 +80,6 @@ export interface ConnectionsOptions extends
   readonly gatesChanged: () => void;
 
   // Functions and state that are read from the Raft group.
-  readonly versions: () => StateVersions;
   readonly hasLease: LoginsOptions["hasLease"];
   /** The position of the entry that is being applied. */
   readonly position: () => number;
@@ -140,7 +138,6 @@ export class Connections {
       clock,
       peers,
       schedule,
-      versions,
       touches,
       submit,
       runStep,
@@ -173,7 +170,6 @@ export class Connections {
     this.restTokens = new RestTokens({
       access: this.access,
       settings: metadata.settings,
-      versions,
       runStep,
     });
 

@@ -18,6 +18,7 @@ import type {
   SnapshotMeta,
 } from "../raft/types.ts";
 import type { ErrorReply } from "../resp/reply.ts";
+import { isOutdated } from "../state_versions.ts";
 import { DEFAULT_TENANT, type TenantId } from "../storage/databases.ts";
 import { RollbackError } from "../storage/errors.ts";
 import type { Identity } from "../storage/log/types.ts";
@@ -125,11 +126,8 @@ export class RaftGroup {
   readonly lostWrites: LostWritesRecords;
   /** Called after the first entry of a term is applied. */
   onTermApplied: () => void = () => {};
-  /**
-   * Returns the `isMemoryPath` that a leader has reported; undefined if its release does not report
-   * that.
-   */
-  reportedPath: (leader: NodeId) => boolean | undefined = () => undefined;
+  /** Returns the `isMemoryPath` that a leader has reported. */
+  reportedPath: (leader: NodeId) => boolean = () => this.raft.status().isMemoryPath;
   /** The blocked commands of all nodes. */
   readonly waiters: Waiters;
   /** The popped elements of all nodes that await their delivery. */
@@ -214,7 +212,7 @@ export class RaftGroup {
     this.coldExpiry = new ColdExpiry(ops);
     this.coldEntries = new ColdEntries(ops, identity.nodeId, schedule);
     this.versions = buildVersions(this, options);
-    this.commandLimit = buildCommandLimit(this, options);
+    this.commandLimit = buildCommandLimit(options);
     this.drops = new WaiterDrops({ raft, writes, identity, schedule }, waiters, metadata.held);
     this.dataLimits = new DataLimits(ops, config, metadata);
     this.useReports = new UseReports({ ops, link });
@@ -252,14 +250,14 @@ export class RaftGroup {
 
   #raftEvents(): RaftEvents {
     const { ops, link, snapshots } = this.#options;
-    const { memoryDurability: { legacyPeers }, reads } = this;
+    const { reads } = this;
     return {
       committed: (entries) => {
         ops.readTogether(() => this.coldEntries.pausesAt(entries, 0) || this.#apply(entries));
         const isPaused = this.#slices.isOver || this.coldEntries.isPaused || this.#batches.isPaused;
         return isPaused ? ops.applied.index : undefined;
       },
-      send: (messages) => link.send(legacyPeers.exist ? legacyPeers.toSend(messages) : messages),
+      send: (messages) => link.send(messages),
       readable: (id, index) => reads.confirmed(id, index),
       unreadable: (id) => reads.failed(id),
       roleChanged: (change) => this.#roleChanged(change),
@@ -307,16 +305,15 @@ export class RaftGroup {
   /** Whether the leader would now commit a `memory` write without disks, as far as this node knows. */
   get isMemoryPath(): boolean {
     const { role, leader, isMemoryPath, peers, configuration } = this.raft.status();
-    if (role !== "leader") return leader !== 0 && (this.reportedPath(leader) ?? isMemoryPath);
+    if (role !== "leader") return leader !== 0 && this.reportedPath(leader);
     return isMemoryPath && this.memoryDurability.isAllowed &&
       peers.every(({ id, active }) => active || !configuration.voters.includes(id));
   }
 
   get durability(): DurabilityStatus {
     const level = this.levels.durabilityOf(DEFAULT_TENANT);
-    const { isAvailable, isAllowed } = this.memoryDurability;
-    const isInMemory = (level === "memory" || this.raft.countsUnsynced) && isAvailable &&
-      isAllowed && this.isMemoryPath;
+    const isInMemory = (level === "memory" || this.raft.countsUnsynced) &&
+      this.memoryDurability.isAllowed && this.isMemoryPath;
     const unsyncedMs = Math.round(this.driver.unsyncedMs);
     return { level, path: isInMemory ? "memory" : "disk", unsyncedMs };
   }
@@ -501,7 +498,7 @@ export class RaftGroup {
       this.#machine.apply(entry);
       this.#digests.applied(this.ops.applied);
       if (entry.kind === "normal") this.writes.entryApplied();
-      else if (entry.kind === "noop") this.#noopApplied(entry);
+      else if (entry.kind === "noop") this.#noopApplied();
       if (entry.index === this.#afterEntry?.index) this.#afterEntry.run();
       if (this.#slices.endsAfter(entry.index)) break;
     }
@@ -511,8 +508,8 @@ export class RaftGroup {
     this.#appliedWaiters.applied(this.#appliedPosition);
     this.reads.runConfirmed();
     this.#leaderWork.checkDataLimits();
-    // Unsent commands may have waited for these entries.
-    if (this.writes.hasUnsent) this.#scheduler.schedule();
+    // Unsent commands, and a leader's own, may have waited for these entries.
+    if (this.writes.hasUnsent || isOutdated(before)) this.#scheduler.schedule();
     this.#batches.applied(this.ops.applied.index - before.index, bytes);
   }
 
@@ -529,8 +526,7 @@ export class RaftGroup {
       clients.arePresent();
   }
 
-  #noopApplied(entry: Entry): void {
-    this.memoryDurability.noopApplied(entry);
+  #noopApplied(): void {
     this.onTermApplied();
     // Commands may have waited for an entry of this term before they can be forwarded.
     this.#scheduler.schedule();

@@ -54,9 +54,9 @@ export class GroupChecks {
   /** Fails the requests that have timed out, and retries those that wait. */
   #checkRequests(nowMs: number): number {
     const { group, appliedWaiters, snapshots, requestTimeoutMs } = this.#options;
-    const { writes, coldWrites, reads, versions } = group;
+    const { writes, coldWrites, reads } = group;
     const isIdle = writes.isIdle && coldWrites.isEmpty && reads.isIdle;
-    if (isIdle && appliedWaiters.isEmpty && !versions.isAwaited) return Infinity;
+    if (isIdle && appliedWaiters.isEmpty) return Infinity;
     const overdueMs = group.loopTime.expiredMs(nowMs, requestTimeoutMs);
     const earlyMs = group.isIsolated ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS) : 0;
     const waitsOn = !group.isIsolated && writes.awaitsLink(nowMs, requestTimeoutMs);
@@ -67,7 +67,6 @@ export class GroupChecks {
     const isStuck = group.disk.isLogFull || snapshots?.missingSpace !== undefined;
     if (isStuck) reads.refuseUnapplied(nowMs);
     appliedWaiters.tick(isStuck ? Infinity : nowMs);
-    versions.tick(nowMs);
     return nowMs + PROMPT_CHECK_MS;
   }
 

@@ -40,17 +40,13 @@ export function buildMemoryDurability(
   group: RaftGroup,
   options: RaftGroupOptions,
 ): MemoryDurability {
-  const { raft, log, ops, metadata, stateVersion, deadlines } = options;
+  const { raft, log, ops, metadata, deadlines } = options;
   return new MemoryDurability({
     raft,
     log,
     ops,
     metadata,
-    stateVersion,
-    lostWrites: group.lostWrites,
-    leadership: () => group.leadership,
     driver: () => group.driver,
-    proposeOwn: (argv, version) => group.writes.proposeOwn(argv, version),
     onDurable: () => deadlines.noteActivity(),
   });
 }
@@ -132,30 +128,25 @@ export function buildVersions({ writes }: RaftGroup, options: RaftGroupOptions):
   return new StateVersions({ raft, ops, writes, identity, logger, stateVersion, holdsUpgrade });
 }
 
-export function buildCommandLimit(group: RaftGroup, options: RaftGroupOptions): CommandLimit {
-  const { raft, config, metadata, identity, scheduler } = options;
-  const { versions, writes } = group;
+export function buildCommandLimit(options: RaftGroupOptions): CommandLimit {
+  const { raft, config, metadata, identity } = options;
   return new CommandLimit({
     raft,
     config,
-    versions,
-    writes,
     settings: metadata.settings,
     self: identity.nodeId,
     ownBytes: options.commandMemoryBytes,
-    schedule: () => scheduler.schedule(),
   });
 }
 
 export function buildSource(group: RaftGroup, options: RaftGroupOptions): SourceLink {
   const { config, sourceSetup, clock, logger, metadata, clients, unwritten } = options;
-  const { versions, runStep, disk } = group;
+  const { runStep, disk } = group;
   return new SourceLink({
     config,
     sourceSetup,
     clock,
     logger,
-    versions,
     runStep,
     table: metadata.source,
     received: clients.countSourceBytes,
@@ -167,7 +158,7 @@ export function buildSource(group: RaftGroup, options: RaftGroupOptions): Source
 
 export function buildReplicas(group: RaftGroup, options: RaftGroupOptions): Replicas {
   const { config, rdb, clock, logger, identity, metadata, time } = options;
-  const { versions, runStep } = group;
+  const { runStep } = group;
   return new Replicas({
     config,
     rdb,
@@ -175,7 +166,6 @@ export function buildReplicas(group: RaftGroup, options: RaftGroupOptions): Repl
     logger,
     identity,
     metadata,
-    versions,
     runStep,
     logTimeMs: () => time.nowMs(),
   });

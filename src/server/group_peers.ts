@@ -76,13 +76,12 @@ export class GroupPeers {
 
   /** Call when a peer connects. Resends what the previous connection may have lost. */
   connected(peer: PeerRun): void {
-    const { nodeId, incarnation, knows, holdsUpgrade } = peer;
-    this.#group.versions.connected(nodeId, knows, holdsUpgrade);
-    this.#group.memoryDurability.connected(peer);
-    this.#group.disk.connected(peer);
+    const { nodeId, incarnation } = peer;
+    this.#group.versions.connected(nodeId, peer);
+    this.#group.disk.connected(nodeId);
     this.#digests.connected(nodeId);
-    this.#group.useReports.connected(peer);
-    this.#group.quarantines.connected(peer, this.#group.monotonicMs());
+    this.#group.useReports.connected(nodeId);
+    this.#group.quarantines.connected(nodeId, this.#group.monotonicMs());
     this.#group.drops.connected(nodeId, incarnation);
     this.#scheduler.schedule();
     if (peer.nodeId !== this.#group.leadership.leader) return;

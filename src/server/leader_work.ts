@@ -1,15 +1,13 @@
 import { Prng } from "../base/prng.ts";
-import { LeaderSettings } from "./cluster/leader_settings.ts";
+import { LeaderSettings } from "./leader_settings.ts";
 import { Evictor } from "./eviction/evictor.ts";
 import type { RaftGroup, RaftGroupOptions } from "./group.ts";
-import { LeaderPopDelivery } from "./pops/mode.ts";
 import { LateKeys } from "./writes/late_keys.ts";
 
 type Group = Pick<
   RaftGroup,
   | "writes"
   | "versions"
-  | "memoryDurability"
   | "commandLimit"
   | "disk"
   | "drops"
@@ -25,24 +23,25 @@ type Group = Pick<
 export class LeaderWork {
   readonly #group: Group;
   readonly #settings: LeaderSettings;
-  readonly #popDelivery: LeaderPopDelivery;
   readonly #lateKeys: LateKeys;
   readonly #evictor: Evictor;
 
   constructor(group: Group, options: RaftGroupOptions, prng: Prng) {
     const { raft, ops, clock, config, renamedCommands, metadata, scheduler, clients } = options;
-    const { writes, versions, levels } = this.#group = group;
+    const { writes, commandLimit, levels } = this.#group = group;
     const { settings } = metadata;
     const schedule = () => scheduler.schedule();
-    this.#settings = new LeaderSettings({ config, renamedCommands, settings, versions, writes });
-    this.#lateKeys = new LateKeys({ ops, writes, clock, schedule });
-    this.#popDelivery = new LeaderPopDelivery({
+    this.#settings = new LeaderSettings({
       config,
+      renamedCommands,
+      commandLimit,
       settings,
-      versions,
       writes,
+      schedule,
       isBehind: () => ops.applied.term < group.leadership.term,
     });
+    commandLimit.review = () => this.#settings.review();
+    this.#lateKeys = new LateKeys({ ops, writes, clock, schedule });
     this.#evictor = new Evictor({
       raft,
       ops,
@@ -59,11 +58,8 @@ export class LeaderWork {
 
   /** Proposes what is due. Returns false while clients' commands must wait. */
   propose(): boolean {
-    const { drops, versions, memoryDurability, commandLimit } = this.#group;
-    if (!drops.propose() || !versions.propose()) return false;
-    if (!memoryDurability.propose()) return false;
-    if (!commandLimit.propose() || !this.#settings.propose()) return false;
-    if (!this.#popDelivery.propose()) return false;
+    const { drops, versions } = this.#group;
+    if (!versions.propose() || !drops.propose() || !this.#settings.propose()) return false;
     this.#lateKeys.propose();
     this.#evictor.propose();
     return true;
@@ -83,12 +79,10 @@ export class LeaderWork {
   }
 
   roleChanged(isLeader: boolean): void {
-    const { drops, versions, commandLimit } = this.#group;
+    const { drops, versions } = this.#group;
     drops.roleChanged(isLeader);
-    versions.roleChanged(isLeader);
-    commandLimit.roleChanged(isLeader);
+    versions.roleChanged();
     this.#settings.roleChanged(isLeader);
-    this.#popDelivery.roleChanged(isLeader);
     this.#lateKeys.roleChanged(isLeader);
     this.#evictor.roleChanged(isLeader);
   }

@@ -85,7 +85,6 @@ export class Loop {
       node,
       publishToShards: (...message) => this.shards.publish(...message),
       redirect: (session, moved) => this.shards.gate.redirect(session, moved),
-      versions: () => this.group.versions,
       enqueue: (pending) => this.group.writes.enqueue(pending),
       whenDurable: (run) => this.group.memoryDurability.whenDurable(this.group.position.index, run),
       setNotifier: (notifier) => this.group.setNotifier(notifier),

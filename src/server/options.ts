@@ -44,7 +44,7 @@ export interface GroupOptions {
   readonly peers: PeerMessages;
   /** Sends and receives snapshots, in a cluster. */
   readonly snapshots?: SnapshotService;
-  /** The client ports of the members. Nodes of the first release do not report theirs. */
+  /** The client ports of the members. */
   readonly clientPorts: ReadonlyMap<NodeId, NodePorts>;
   readonly rdb: RdbSource;
   readonly sourceSetup?: SourceSetup;

@@ -28,8 +28,6 @@ export interface PeerRun {
   readonly knows: number;
   /** Whether it keeps the cluster below that version. */
   readonly holdsUpgrade?: boolean;
-  /** Whether, when it connected, it was still recovering from a crash with unsynced entries. */
-  readonly mayHaveForgotten?: boolean;
 }
 
 /** The progress of a bulk transfer, as seen at the receiving end of a link. */

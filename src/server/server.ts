@@ -8,7 +8,6 @@ import { unknownCommand } from "../commands/help.ts";
 import { resolve } from "../commands/table.ts";
 import { isReplica } from "../raft/membership.ts";
 import { ErrorReply, type Reply } from "../resp/reply.ts";
-import { SINCE } from "../state_versions.ts";
 import { damageOf } from "../storage/errors.ts";
 import { Admission, type AdmissionOptions } from "./admission/admission.ts";
 import { SubmitWaits } from "./admission/submit_waits.ts";
@@ -176,8 +175,7 @@ export class Server {
   /** Begins to serve a proxy's client on this node: see proxy_sessions/attempt.ts. */
   beginAttempt(start: AttemptStart, events: AttemptEvents): ProxySessionAttempt {
     const { ownProxySessions, transactions, tracking, channels: { recent } } = this.#connections;
-    const { versions } = this.#group;
-    const parts = { server: this, ownProxySessions, transactions, tracking, recent, versions };
+    const parts = { server: this, ownProxySessions, transactions, tracking, recent };
     return new ProxySessionAttempt(parts, start, events);
   }
 
@@ -248,8 +246,7 @@ export class Server {
     if (command.path !== "write" || (!command.runsScript && command.name !== "idempotent")) {
       return undefined;
     }
-    const isLogged = this.#group.versions.current >= SINCE.introspectionInScripts &&
-      runsScript(command, withoutUser(argv));
+    const isLogged = runsScript(command, withoutUser(argv));
     return isLogged ? this.#connections.scriptCounts.added(session, command, argv) : undefined;
   }
 
@@ -338,8 +335,7 @@ export class Server {
   /** Adds the user to a write that may block, so that all nodes can check it when it wakes. */
   #withUser(pending: Pending): Pending {
     const { session, command, argv } = pending;
-    const isNamed = this.#group.versions.current >= SINCE.blockedUserCheck &&
-      command.path === "write" && session.tenant.traits.hasUsers &&
+    const isNamed = command.path === "write" && session.tenant.traits.hasUsers &&
       command.waiting?.mayWait(argv);
     return isNamed ? withArguments(pending, withUser(session.user, argv)) : pending;
   }

@@ -5,7 +5,6 @@ import { CHANGE_SETTINGS, PASSWORD, SETTINGS_NAME } from "../commands/config/cha
 import type { ConfigChange, ConfigStore } from "../commands/config/store.ts";
 import { type IneffectiveSetting, noEffectWarning } from "../commands/config/types.ts";
 import { errQuoting } from "../commands/help.ts";
-import { tooEarly } from "../commands/since.ts";
 import { DATABASE_COUNT, DEFAULT_USER_NAME } from "../constants.ts";
 import {
   err,
@@ -15,7 +14,6 @@ import {
   TransactionReply,
   unknownOutcome,
 } from "../resp/reply.ts";
-import { SINCE } from "../state_versions.ts";
 import { hashPassword } from "../storage/metadata/users.ts";
 import { SETTINGS, settingVersion, USERS, userVersion } from "./clients/versions.ts";
 import type { GivenSettings } from "./config.ts";
@@ -26,7 +24,7 @@ import { encodeTransaction, EXEC_STEP } from "./writes/transaction_entry.ts";
 import { POP_DELIVERY } from "../commands/config/pop_delivery.ts";
 import { whyNotInForce } from "./pops/mode.ts";
 
-type Group = Pick<RaftGroup, "runStep" | "versions">;
+type Group = Pick<RaftGroup, "runStep">;
 
 const NO_FILE = err("The server is running without a config file");
 /** The hash of a password in place of the password, as in the rules of ACL SETUSER. */
@@ -176,13 +174,13 @@ export class Settings {
   }
 
   get #notInForce(): readonly IneffectiveSetting[] {
-    const { config, storage: { ops, metadata } } = this.#options;
-    const reason = whyNotInForce(config, metadata.settings, ops.applied.version);
+    const { config, storage: { metadata } } = this.#options;
+    const reason = whyNotInForce(config, metadata.settings);
     return reason === undefined ? [] : [{ name: POP_DELIVERY, reason }];
   }
 
   /**
-   * Warns once that a setting waits for other nodes to be upgraded. Call it about once a second.
+   * Warns once that a setting differs from the leader's. Call it about once a second.
    */
   reportNotInForce(nowMs: number): void {
     const [setting] = this.#notInForce;
@@ -262,7 +260,6 @@ export class Settings {
       if (this.versionOf(parameter.name) !== version) return null;
       return await this.set(group, [[name, value]]) ?? OK;
     }
-    if (group.versions.current < SINCE.metadataWatch) return tooEarly(SINCE.metadataWatch);
     const isPassword = parameter.name === PASSWORD;
     const watched = isPassword
       ? { db: USERS, key: DEFAULT_USER_NAME }
@@ -287,10 +284,6 @@ export class Settings {
   ): Promise<ErrorReply | undefined> {
     const { config } = this.#options;
     const words = [SETTINGS_NAME, ...shared.flatMap(loggedWords)];
-    if (group.versions.refusal(CHANGE_SETTINGS, words) !== undefined) {
-      const refusal = await group.versions.refusalInTime(CHANGE_SETTINGS, words);
-      if (refusal !== undefined) return refusal;
-    }
     const own = ownValues(changes);
     const formerOwn = own.map(([name]) => [name, this.#own.values.get(name)] as const);
     const error = this.#persistOwn(own);

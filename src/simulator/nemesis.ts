@@ -1,6 +1,6 @@
 import type { Prng } from "../base/prng.ts";
 import type { ClusterRequest } from "../commands/server/cluster_view.ts";
-import { SINCE } from "../state_versions.ts";
+import { STATE_VERSION_PREVIOUS } from "../state_versions.ts";
 import { MEMBERSHIP } from "../storage/repair_records.ts";
 import { damageLog, damageRecord, damageState } from "./nodes/damage.ts";
 import { Scenarios } from "./scenarios.ts";
@@ -436,9 +436,10 @@ export class Nemesis {
 
   #jump(node: SimNode): boolean {
     const span = this.#random.next() < 0.4 ? 1000 : 600_000;
-    // In version 1, log time follows the wall clocks. No cluster is off for this many years.
-    const isSecond = this.#leader()?.group?.ops.applied.version === SINCE.elapsedLogTime;
-    const years = isSecond ? [-6, -3, 0, 0, 0, 3, 6][this.#random.below(7)] : 0;
+    // Log time starts from a wall clock, so jumps of years come only later, in mixed clusters.
+    const isMixed = this.#leader()?.group?.ops.applied.version === STATE_VERSION_PREVIOUS &&
+      this.#leader()!.knows === STATE_VERSION_PREVIOUS;
+    const years = isMixed ? [-6, -3, 0, 0, 0, 3, 6][this.#random.below(7)] : 0;
     node.clockRules.wallOffsetMs = (this.#random.next() * 2 - 1) * span + years * YEAR_MS;
     this.#world.note(`${node.name}: the clock jumps`);
     return true;

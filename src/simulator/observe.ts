@@ -88,8 +88,6 @@ export function watch(
   new ProposalInvariants({
     ...core,
     group,
-    nowMs: () => clock.wallMs(),
-    logTimeMs: () => storage.ops.applied.logTimeMs,
     // The node's present work may have taken long already, on a slow disk.
     dated: (logTimeMs) => {
       inherited();

@@ -20,9 +20,7 @@ export function simulateReplicas(world: World, isOver: () => boolean): void {
     const node = world.nodes[random.below(world.nodes.length)];
     const words = [STREAM_NAME, STEPS[random.below(STEPS.length)]];
     const { group } = node;
-    if (group !== undefined && group.versions.refusal(STREAM, words) === undefined) {
-      node.process?.enter(() => void group.runStep(STREAM, words));
-    }
+    if (group !== undefined) node.process?.enter(() => void group.runStep(STREAM, words));
     later();
   };
   later();

@@ -26,12 +26,6 @@ test("rules of version 6 have their old errors in an older log", () => {
   }
 });
 
-test("database rules wait until all nodes know them", () => {
-  const versionOf = (rule: string) => setUser.needsVersion!(["ACL", "SETUSER", "db=1", rule]);
-  expect(["db=1", "ALLDBS", "(+get resetdbs)", "~db=1", ">a db=1"].map(versionOf))
-    .toEqual([6, 6, 6, 1, 1]);
-});
-
 test("denials in an older log have their old texts", () => {
   const denial = { reason: "key", object: "k", at: 1 } as const;
   expect(denialReply(denial, "u", 4).text)

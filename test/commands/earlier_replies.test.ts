@@ -4,9 +4,8 @@ import { expect, test } from "bun:test";
 import { denialReply, scriptDenialReply } from "../../src/commands/acl/denial.ts";
 import { DIFFERENCES } from "../../src/commands/legacy.ts";
 import { legacyTable } from "../../src/commands/scripting/legacy.ts";
-import { arityFits, findCommand, resolve } from "../../src/commands/table.ts";
+import { arityFits, findCommand } from "../../src/commands/table.ts";
 import { splitInline } from "../../src/resp/inline.ts";
-import { ErrorReply } from "../../src/resp/reply.ts";
 import { LocalRunner } from "./local_runner.ts";
 
 const STREAM = "XADD s 1 f v; XADD s 2 f v; XADD s 3 f v; XGROUP CREATE s g 0";
@@ -120,17 +119,6 @@ test("each difference of an earlier version names a command on data", () => {
 test("a script sees the addresses and the memory that it saw before version 6", () => {
   const script = "EVAL \"return tostring({}) .. ' ' .. collectgarbage('count')\" 0";
   expect(lastReply(5, script)).toContain("table: 0x40f548 19.7314453125");
-});
-
-test("AGGREGATE COUNT is refused until all nodes know it", () => {
-  const needed = (line: string) => {
-    const argv = line.split(" ");
-    const command = resolve(argv);
-    if (command instanceof ErrorReply || command.path === "local") throw new Error(line);
-    return command.needsVersion?.(argv);
-  };
-  expect(needed("ZUNIONSTORE d 2 a b AGGREGATE COUNT")).toBe(6);
-  expect(needed("ZUNIONSTORE d 2 a count AGGREGATE MIN")).toBe(1);
 });
 
 const eval0 = (expression: string) => `EVAL "return tostring(${expression})" 0`;

@@ -4,6 +4,7 @@ import type { RunnableCommand } from "../../src/commands/command.ts";
 import { DataContext } from "../../src/commands/data_context.ts";
 import type { LocalContext } from "../../src/commands/local_context.ts";
 import { ScriptSurroundings } from "../../src/commands/scripting/surroundings.ts";
+import { commandAt } from "../../src/commands/since.ts";
 import { resolve } from "../../src/commands/table.ts";
 import { SCRIPT_TEXTS_BYTES_MAX } from "../../src/constants.ts";
 import { encodeReply, type Protocol } from "../../src/resp/encoder.ts";
@@ -49,7 +50,7 @@ export class LocalRunner {
 }
 
 function runCommand(command: RunnableCommand, context: DataContext, argv: readonly Bytes[]): Reply {
-  if (command.path !== "local") return command.run(context, argv);
+  if (command.path !== "local") return commandAt(context.version, command).run(context, argv);
   // The local commands that run here (HELP) do not use the context.
   return command.run({} as LocalContext, argv) as Reply;
 }

@@ -33,7 +33,7 @@ async function openState(root: string, version: number, cacheBytes: number) {
   const load = (path: string) => import(join(root, "src", path));
   const { SqlRedisOperations, LocalRunner } = await codeIn(root);
   const { resolve } = await load("commands/table.ts");
-  const { runMetered } = await load("commands/tenants/metered.ts");
+  const { runCommand } = await load("commands/run.ts");
   const { encodeForScript } = await load("commands/scripting/values.ts");
   const { valueJson } = await load("listeners/http/reply.ts");
   const { encodeReply } = await load("resp/encoder.ts");
@@ -63,7 +63,7 @@ async function openState(root: string, version: number, cacheBytes: number) {
       return { left: work.left, kept, held, peak, changes: work.changes };
     };
     try {
-      const reply = runMetered(context, command, argv);
+      const reply = runCommand(context, command, argv);
       const forms = [2, 3].flatMap((protocol) => [
         encodeReply(reply, protocol),
         encodedBytes(reply, protocol),

@@ -96,14 +96,20 @@ export class FakeLink implements PeerLink {
 }
 
 /** Log time of a node that applies no entries. */
-export function fakeTime(clock: Clock, ops: Pick<RedisOperations, "applied">): LogClock {
-  return new LogClock({
+export function fakeTime(
+  clock: Clock,
+  ops: Pick<RedisOperations, "applied">,
+  isKnown = true,
+): LogClock {
+  const time = new LogClock({
     clock,
     ops: ops as RedisOperations,
     log: {} as Partial<LogStore> as LogStore,
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     uptime: () => undefined,
   });
+  if (isKnown) time.heard({ logTimeMs: clock.wallMs(), guessedIn: 0 }, true, true);
+  return time;
 }
 
 export function fakePrng(): Prng {

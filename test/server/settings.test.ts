@@ -3,7 +3,6 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { ConfigStore } from "../../src/commands/config/store.ts";
-import { tooEarly } from "../../src/commands/since.ts";
 import { err, type Reply } from "../../src/resp/reply.ts";
 import type { RaftGroup } from "../../src/server/group.ts";
 import { Settings, type SettingsOptions } from "../../src/server/settings.ts";
@@ -12,8 +11,8 @@ import { SettingsTable } from "../../src/storage/metadata/settings.ts";
 import { UsersTable } from "../../src/storage/metadata/users.ts";
 import { SILENT } from "./fakes.ts";
 
-/** A node's settings, and a fake of its group, which knows `version`. */
-function make(version: number, reply: Reply = null) {
+/** A node's settings, and a fake of its group. */
+function make(reply: Reply = null) {
   const path = mkdtempSync(join(tmpdir(), "balsa-settings-"));
   const logged: (readonly string[])[] = [];
   const storage = {
@@ -25,9 +24,7 @@ function make(version: number, reply: Reply = null) {
     const config = new ConfigStore({ maxclients: "1000" });
     return { config, settings: new Settings({ config, storage, logger: SILENT }) };
   };
-  const refusal = () => version < 2 ? tooEarly(2) : undefined;
   const group = {
-    versions: { refusal, refusalInTime: () => Promise.resolve(refusal()) },
     runStep: (_: unknown, argv: readonly string[]) => {
       logged.push(argv);
       return Promise.resolve(reply);
@@ -37,22 +34,16 @@ function make(version: number, reply: Reply = null) {
   return { start, storage, group, logged, end };
 }
 
-test("CONFIG SET changes nothing while part of the cluster does not support it", async () => {
-  const { start, group, logged, end } = make(1);
-  const { config, settings } = start();
-  expect(await settings.set(group, [["maxmemory", "9"], ["maxclients", "8"]])).toEqual(
-    tooEarly(2),
-  );
-  expect([config.text("maxmemory"), config.text("maxclients")]).toEqual(["0", "1000"]);
+test("CONFIG SET of a parameter of this node alone needs no log entry", () => {
+  const { start, group, logged, end } = make();
+  expect(start().settings.set(group, [["maxclients", "8"]])).toBeUndefined();
   expect(logged).toEqual([]);
-  // A setting of this node alone works without the other nodes.
-  expect(settings.set(group, [["maxclients", "8"]])).toBeUndefined();
   expect(start().config.text("maxclients")).toBe("8");
   end();
 });
 
 test("a CONFIG SET that the log refuses is reverted, including its per-node values", async () => {
-  const { start, storage, group, logged, end } = make(2, err("no"));
+  const { start, storage, group, logged, end } = make(err("no"));
   storage.metadata.settings.set("maxmemory", "5");
   const { config, settings } = start();
   const pairs = [["maxmemory", "9"], ["timeout", "7"], ["maxclients", "8"]] as const;
@@ -65,7 +56,7 @@ test("a CONFIG SET that the log refuses is reverted, including its per-node valu
 });
 
 test("a replaced state brings its own settings, and removes the earlier ones", () => {
-  const { start, storage, end } = make(2);
+  const { start, storage, end } = make();
   const { config } = start();
   const { settings } = storage.metadata;
   settings.set("maxmemory", "5");

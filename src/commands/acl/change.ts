@@ -2,10 +2,9 @@ import { assert } from "../../base/assert.ts";
 import { type Bytes, countChars } from "../../base/bytes.ts";
 import { DEFAULT_USER_NAME, USERS_MAX } from "../../constants.ts";
 import { err, OK, type Reply } from "../../resp/reply.ts";
-import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
+import { SINCE } from "../../state_versions.ts";
 import type { User } from "../../storage/metadata/users.ts";
 import { kindOf } from "./catalog.ts";
-import { hasDatabaseRule } from "./databases.ts";
 import {
   categoriesAt,
   defaultUser,
@@ -37,7 +36,7 @@ export function aclChangeCommands(
     traits,
   );
   return [
-    ["setuser", { ...setUser, prepare: prepared, needsVersion }],
+    ["setuser", { ...setUser, prepare: prepared }],
     [
       "deluser",
       writeCommand("acl|deluser", -3, deleteUsers, traits),
@@ -65,10 +64,6 @@ export function withChannelDefault(rules: readonly Bytes[], channels: Bytes): re
     if (rule.startsWith("(")) return [`(${channels} ${rule.slice(1)}`];
     return rule.toLowerCase() === "reset" ? [rule, channels] : [rule];
   });
-}
-
-function needsVersion(argv: readonly Bytes[]): number {
-  return argv.slice(3).some(hasDatabaseRule) ? SINCE.aclDatabases : STATE_VERSION_FIRST;
 }
 
 /** What rules may name at a version of the state machine. */

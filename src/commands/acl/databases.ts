@@ -82,8 +82,3 @@ export function describeDatabases({ databases }: Selector): Bytes {
   if (databases === undefined) return "alldbs";
   return databases.length === 0 ? "resetdbs" : `db=${databases.join()}`;
 }
-
-/** Whether an argument of ACL SETUSER is a database rule, or a selector with one. */
-export function hasDatabaseRule(argument: Bytes): boolean {
-  return !/^[<>]/.test(argument) && /(^|[ (])(db=|(all|reset)dbs\b)/i.test(argument);
-}

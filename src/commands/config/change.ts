@@ -7,7 +7,6 @@ import { defaultUser, withOnlyPassword } from "../acl/user.ts";
 import type { DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { since } from "../since.ts";
-import { withPopDelivery } from "./pop_delivery.ts";
 import { LOST_WRITES, type LostWrites, lostWritesIn } from "../../storage/metadata/lost_writes.ts";
 
 /** The name of the log command that applies a cluster-wide CONFIG SET. No client can send it. */
@@ -17,7 +16,8 @@ export const SETTINGS_NAME = "\0settings";
  */
 export const PASSWORD = "requirepass";
 
-const ANY_CHANGE: DataCommand = since(SINCE.replicatedSettings, {
+/** `SETTINGS_NAME parameter value …`, with values as CONFIG GET shows them. */
+export const CHANGE_SETTINGS: DataCommand = since(SINCE.replicatedSettings, {
   name: "config|set",
   arity: -3,
   path: "write",
@@ -25,9 +25,6 @@ const ANY_CHANGE: DataCommand = since(SINCE.replicatedSettings, {
   isStep: true,
   run: change,
 });
-
-/** `SETTINGS_NAME parameter value …`, with values as CONFIG GET shows them. */
-export const CHANGE_SETTINGS: DataCommand = withPopDelivery(ANY_CHANGE);
 
 function change(context: DataContext, argv: readonly Bytes[]): Reply {
   const { settings } = context;

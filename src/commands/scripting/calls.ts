@@ -317,7 +317,7 @@ export class ScriptCalls implements ScriptHost {
     return subcommand && isLaterSubcommand(subcommand.name, this.version) ? undefined : subcommand;
   }
 
-  /** Hides a command that is too new: scripts can't call a command until all nodes know it. */
+  /** Hides a command that did not exist at the log's version. */
   #known(command: Command | undefined): Command | undefined {
     const isUnknown = command !== undefined && isUnknownAt(this.#context.version, command);
     return isUnknown ? undefined : command;

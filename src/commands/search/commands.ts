@@ -82,21 +82,9 @@ function keysRead(name: string, arity: number, run: LocalRun): LocalCommand {
   return { ...indexRead(name, arity, run), readOnlyToken: false };
 }
 
-/**
- * Defines a command with a schema. The newer vector options need a later state machine version, so
- * `needsVersion` looks for them in the arguments.
- */
+/** Defines a command with a schema. */
 function schemaWrite(name: string, run: DataRun): DataCommand {
-  const needsVersion = (argv: readonly Bytes[]) => {
-    const words = argv.map((word) => word.slice(0, 16).toUpperCase());
-    const hasNew = words.some((word, at) =>
-      /^(VECTOR SVS-VAMANA|TYPE (B?FLOAT16|FLOAT64|U?INT8)|RERANK (TRUE|FALSE))$/.test(
-        `${word} ${words[at + 1]}`,
-      )
-    );
-    return hasNew ? SINCE.searchExtended : SINCE.search;
-  };
-  return { ...indexWrite(name, -2, run, { denyOom: true }), needsVersion };
+  return indexWrite(name, -2, run, { denyOom: true });
 }
 
 /**

@@ -1,16 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
 import { type Combination, elementsOf } from "../../storage/collections/combine.ts";
 import type { MemberBatch } from "../../storage/collections/member_batch.ts";
 import type { ScoredMember, SortedSetOperations } from "../../storage/collections/types.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import type { LegacyRun } from "../since.ts";
-import { type Aggregate, aggregatesByCount, bySize, numberOrZero, type Source } from "./sources.ts";
-
-/** The version of the state machine that ZUNIONSTORE and the like need for a request. */
-export function versionOfStore(argv: readonly Bytes[]): number {
-  return aggregatesByCount(argv) ? SINCE.redis88Options : STATE_VERSION_FIRST;
-}
+import { type Aggregate, bySize, numberOrZero, type Source } from "./sources.ts";
 
 /**
  * The legacy handler that rejects AGGREGATE COUNT like any unknown option. `countAt` is the

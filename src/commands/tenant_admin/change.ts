@@ -10,7 +10,6 @@ import { errQuoting, quoted } from "../help.ts";
 import { since } from "../since.ts";
 import { DEFAULT_LIMITS } from "../tenants/limits.ts";
 import { resetsLevel } from "./parameters.ts";
-import { withPopDelivery } from "../config/pop_delivery.ts";
 
 /** The name of the log command that changes a tenant. No client can send it. */
 export const TENANT_NAME = "\0tenant";
@@ -24,7 +23,8 @@ type Step = (context: DataContext, tenant: TenantDefinition, words: readonly Byt
 /** The steps that change an existing tenant. */
 const STEPS: Readonly<Record<string, Step>> = { set, rotate, revoke, remove, replace };
 
-const ANY_CHANGE: DataCommand = since(SINCE.tenants, {
+/** `TENANT_NAME step tenant word …`. `tenant` is a name, or `#` and an id. */
+export const CHANGE_TENANT: DataCommand = since(SINCE.tenants, {
   name: "tenant",
   arity: -3,
   path: "write",
@@ -37,9 +37,6 @@ const ANY_CHANGE: DataCommand = since(SINCE.tenants, {
     return tenant === undefined ? noSuchTenant(name) : STEPS[step](context, tenant, words);
   },
 });
-
-/** `TENANT_NAME step tenant word …`. `tenant` is a name, or `#` and an id. */
-export const CHANGE_TENANT: DataCommand = withPopDelivery(ANY_CHANGE);
 
 export function noSuchTenant(name: Bytes): ErrorReply {
   return errQuoting(`No such tenant '${quoted(name, 128)}': balsa tenant list shows all`);

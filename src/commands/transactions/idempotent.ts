@@ -9,7 +9,7 @@ import {
 import { err, ErrorReply, type Reply, unknownOutcome } from "../../resp/reply.ts";
 import { packReply, unpackReply } from "../../resp/reply_pack.ts";
 import { encodedBytes } from "../../resp/reply_slices.ts";
-import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
+import { SINCE } from "../../state_versions.ts";
 import {
   fingerprint,
   type Remembered,
@@ -44,13 +44,6 @@ export function idempotentCommand(resolve: Resolve): Command {
       const command = resolve(argv.slice(3));
       if (command instanceof ErrorReply || command.name === NAME) return false;
       return command.needsDisks?.(argv.slice(3)) === true;
-    },
-    needsVersion: (argv) => {
-      const command = resolve(argv.slice(3));
-      if (command instanceof ErrorReply || command.path !== "write") return STATE_VERSION_FIRST;
-      return command.name === NAME
-        ? STATE_VERSION_FIRST
-        : command.needsVersion?.(argv.slice(3)) ?? STATE_VERSION_FIRST;
     },
     prepare: (argv, node, client) => {
       const inner = argv.slice(3);

@@ -1,7 +1,6 @@
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { SYSTEM_CLOCK, within } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
-import { tooEarly } from "../../commands/since.ts";
 import { resolve } from "../../commands/table.ts";
 import { describeTenant } from "../../commands/tenant_admin/tenant.ts";
 import { CAUGHT_UP_MS } from "../../constants.ts";
@@ -23,7 +22,6 @@ import { NOT_STARTED } from "../../server/errors.ts";
 import type { MetricsPage } from "../../server/metrics/metrics_page.ts";
 import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
 import type { History } from "../../server/monitoring/history.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { BackupOverview } from "../backups/overview.ts";
 import type { NodeCore } from "../core.ts";
 import { makeHttpUsers } from "./users.ts";
@@ -99,11 +97,6 @@ export function executeOn(core: NodeCore): HttpExecutor["execute"] {
   return (commands, options) => {
     const { server, group } = core;
     if (server === undefined || group === undefined) return refused(commands, NOT_STARTED);
-    // A negative database number watches metadata, such as a user, instead of a key.
-    const watchesMetadata = options?.watched?.some(({ db }) => db < 0);
-    if (watchesMetadata && group.versions.current < SINCE.metadataWatch) {
-      return refused(commands, tooEarly(SINCE.metadataWatch));
-    }
     return new BatchSession(server, commands, {
       id: 0,
       nowMs: server.answers.nowMs,

@@ -123,10 +123,7 @@ export class HealthMonitor {
     options.peers.on("health", (from, [, json = ""]) => {
       options.services.run(SERVICE, () => this.#receive(from, json));
     });
-    options.group.reportedPath = (leader) => {
-      const report = this.#recent(leader);
-      return report === undefined ? false : report.facts.isMemoryPath;
-    };
+    options.group.reportedPath = (leader) => this.#recent(leader)?.facts.isMemoryPath === true;
     const { deadlines, services } = options;
     this.#reporting = deadlines.add((nowMs) => {
       services.run(SERVICE, () => this.#check(nowMs));

@@ -10,13 +10,11 @@ import {
 import type { DataCommand } from "../../commands/command.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { SettingsTable } from "../../storage/metadata/settings.ts";
-import type { StateVersions } from "../cluster/state_versions.ts";
 import type { AccessControl, Origin } from "./access_control.ts";
 
 export interface RestTokensOptions {
   readonly access: AccessControl;
   readonly settings: SettingsTable;
-  readonly versions: () => StateVersions;
   readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
 }
 
@@ -30,14 +28,9 @@ export class RestTokens {
 
   /** Returns a token for a verified password. `newKey` is used if the cluster has no key yet. */
   async issue(user: Bytes, password: Bytes, newKey: Bytes): Promise<Reply> {
-    const { access, settings, versions, runStep } = this.#options;
+    const { access, settings, runStep } = this.#options;
     if (settings.find(TOKEN_KEY_NAME) === undefined) {
-      const argv = [TOKEN_KEY_NAME, newKey];
-      // Members of an earlier release could not verify a signed token.
-      if (await versions().refusalInTime(SET_TOKEN_KEY, argv) !== undefined) {
-        return encodeRestToken({ kind: "plain", user, secret: password });
-      }
-      const reply = await runStep(SET_TOKEN_KEY, argv);
+      const reply = await runStep(SET_TOKEN_KEY, [TOKEN_KEY_NAME, newKey]);
       if (reply instanceof ErrorReply) return reply;
     }
     const secret = signature(settings.find(TOKEN_KEY_NAME)!, user, access.hashOf(user, password));

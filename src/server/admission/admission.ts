@@ -17,7 +17,6 @@ import { SeparationGate } from "./separation.ts";
 import type { Connections } from "../connections.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import { type Gate, Gates } from "./gates.ts";
-import { versionGate } from "./version_gate.ts";
 import { AbsenceGate } from "./absence_gate.ts";
 import { KeyReservations } from "./key_reservations.ts";
 import { RequestMemory } from "./request_memory.ts";
@@ -36,7 +35,6 @@ export interface AdmissionOptions {
     | "raft"
     | "ops"
     | "scripting"
-    | "versions"
     | "source"
     | "disk"
     | "dataLimits"
@@ -77,8 +75,8 @@ export class Admission {
   constructor(options: AdmissionOptions) {
     const { connections, group, deadlines, gatesChanged } = this.#options = options;
     const { answers, waiting } = connections;
-    const { raft, ops, scripting, versions, disk, writes } = group;
-    const common = { ...options, raft, ops, scripting, versions, disk, writes, waiting };
+    const { raft, ops, scripting, disk, writes } = group;
+    const common = { ...options, raft, ops, scripting, disk, writes, waiting };
     this.pause = new ClientPause(scripting, waiting, () => {
       group.coldWrites.pause(this.pause.isActive);
       gatesChanged();
@@ -115,7 +113,6 @@ export class Admission {
     this.#memoryLimit = new MemoryLimit({ ...common, limits: group.dataLimits });
     this.gates = new Gates([
       options.shardGate, // MOVED, CROSSSLOT
-      versionGate(versions, answers), // not all nodes know the command
       subscriberGate(connections), // RESP2 subscriber mode
       this.absenceGate, // its client may have disconnected
       this.separationGate, // this node is cut off from its cluster

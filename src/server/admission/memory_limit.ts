@@ -11,10 +11,8 @@ import type { Writes } from "../writes/writes.ts";
 import type { DataLimits } from "../eviction/data_limits.ts";
 import type { Deadlines } from "../../base/deadlines.ts";
 import { PROMPT_CHECK_MS } from "../../constants.ts";
-import { SINCE } from "../../state_versions.ts";
 import { type ClientRequest, requestOf } from "../clients/request.ts";
 import type { WaitQueue } from "../clients/wait_queue.ts";
-import type { StateVersions } from "../cluster/state_versions.ts";
 import type { Gate } from "./gates.ts";
 
 const SCRIPT_OUT_OF_MEMORY = new ErrorReply(
@@ -25,7 +23,6 @@ export interface MemoryLimitOptions {
   readonly limits: DataLimits;
   readonly scripting: ScriptSurroundings;
   readonly writes: Pick<Writes, "waitingBytesOf">;
-  readonly versions: Pick<StateVersions, "current">;
   readonly waiting: WaitQueue;
   readonly deadlines: Pick<Deadlines, "nowMs">;
   /** How long a command waits for an eviction. */
@@ -87,9 +84,7 @@ export class MemoryLimit implements Gate {
   /** Returns a script without flags with the out-of-memory mark; undefined if it needs no mark. */
   restricted(request: ClientRequest): ClientRequest | undefined {
     const { session, command, argv } = request;
-    const { limits, scripting, versions } = this.#options;
-    // Version 1 of the state machine cannot restrict a script in the log.
-    if (versions.current < SINCE.eviction) return undefined;
+    const { limits, scripting } = this.#options;
     if (
       limits.of(session.tenantId).length === 0 ||
       !isScriptWithoutFlags(scripting, request)

@@ -18,6 +18,7 @@ import {
 import type { PopDelivery } from "../../commands/config/pop_delivery.ts";
 import { type PopCommands, PUT_BACK_NAME, RELEASE_NAME } from "../pops/pop_commands.ts";
 import type { ReplayState } from "../replay_state.ts";
+import { commandAt } from "../../commands/since.ts";
 import { SINCE } from "../../state_versions.ts";
 import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
 
@@ -134,7 +135,7 @@ export class WaitingCommands {
     if (argv[0] === REWAIT_NAME) return this.#rewait(origin, db, argv);
     const request = splitUser(argv);
     const served = refusalOf(this.#context, request) ??
-      command.waiting!.tryServe(this.#context, request.argv);
+      commandAt(this.#context.version, command).waiting!.tryServe(this.#context, request.argv);
     if (!(served instanceof Waiting)) return served;
     if (!this.#hasSpace(waiterBytes(request))) return TOO_MUCH_BLOCKED;
     const keys = [...new Set(served.keys)];

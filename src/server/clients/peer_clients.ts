@@ -2,7 +2,6 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
 import { clientInfoLine } from "../../commands/connection/client_info.ts";
 import type { NodeId } from "../../raft/types.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import { traitsOf } from "../../storage/tenant_traits.ts";
 import type { PeerMessages, PeerRun } from "../peer_link.ts";
@@ -25,7 +24,7 @@ export interface PeerClientsOptions {
  */
 export class PeerClients {
   readonly #options: PeerClientsOptions;
-  /** The connected members that support these messages. */
+  /** The connected members. */
   readonly #nodes = new Set<NodeId>();
   readonly #waiting = new Map<string, (lines: readonly Bytes[]) => void>();
   #lastId = 0;
@@ -44,8 +43,8 @@ export class PeerClients {
     peers.watch(this);
   }
 
-  connected({ nodeId, knows }: PeerRun): void {
-    if (knows >= SINCE.slotStats) this.#nodes.add(nodeId);
+  connected({ nodeId }: PeerRun): void {
+    this.#nodes.add(nodeId);
   }
 
   disconnected(node: NodeId): void {

@@ -65,8 +65,9 @@ const DOWNTIME_MS_MAX = 400 * 24 * 3_600_000;
  * - A node reports log time, or timestamps entries with it, only when it has more than a lower
  *   bound (`#isKnown`).
  *
- * In state machine version 1, log time is simply the wall clock. The thresholds above trade a
- * prompt correction against reacting to network delay or a transient clock error.
+ * New data, and those of state machine version 1, take their log time from the wall clock of the
+ * leader that raises their version. The thresholds above trade a prompt correction against reacting
+ * to network delay or a transient clock error.
  */
 export class LogClock {
   /** How often the wall clock was set while this process ran. */
@@ -76,8 +77,6 @@ export class LogClock {
   readonly #options: LogClockOptions;
   /** How far log time is ahead of the monotonic clock; -Infinity until that is known. */
   #aheadMs = -Infinity;
-  /** Like `#aheadMs`, for state machine version 1, whose log time is the wall clock's. */
-  #version1AheadMs = -Infinity;
   /** Whether this node knows the cluster's log time, rather than only a lower bound. */
   #isKnown = false;
   /** See ReportedTime. The latest guess wins, and a node that was down may have missed it. */
@@ -129,37 +128,34 @@ export class LogClock {
     if (this.#isKnown) this.#guessedIn = known!.guessedIn ?? 0;
   }
 
-  /** The current log time in whole milliseconds. In state machine version 1, the wall clock. */
-  nowMs(): number {
-    const { ops, clock } = this.#options;
-    const { logTimeMs, version } = ops.applied;
-    const nowMs = version < SINCE.elapsedLogTime ? clock.wallMs() : this.#estimateMs();
-    const logMs = Math.max(logTimeMs, Math.floor(nowMs));
-    if (version < SINCE.elapsedLogTime) this.#version1AheadMs = logMs - clock.monotonicMs();
-    return logMs;
+  /** Whether this node may timestamp entries. Without log time, keys would expire early. */
+  get isKnown(): boolean {
+    return this.#isKnown;
   }
 
-  /** Log time now, to the microsecond. Entries carry it from version 2 on. */
+  /** The current log time in whole milliseconds. */
+  nowMs(): number {
+    return Math.max(this.#options.ops.applied.logTimeMs, Math.floor(this.#estimateMs()));
+  }
+
+  /** Log time now, to the microsecond, as entries carry it. */
   exactNowMs(): number {
-    const { logTimeMs, version } = this.#options.ops.applied;
-    if (version < SINCE.elapsedLogTime) return this.nowMs();
+    const { logTimeMs } = this.#options.ops.applied;
     return Math.max(logTimeMs, Math.floor(this.#estimateMs() * 1000) / 1000);
   }
 
   /** The time of day in Unix microseconds, on the same clock that logged commands see. */
   wallUs(exactNowMs: number = this.exactNowMs()): number {
     const { ops, clock } = this.#options;
-    const { version, wall } = ops.applied;
-    if (version < SINCE.elapsedLogTime || !this.#isKnown) return clock.wallUs();
+    const { wall } = ops.applied;
+    if (!this.#isKnown) return clock.wallUs();
     const isInLog = this.offsetMs() === wall.offsetMs;
     return timeOfDayUs(isInLog ? wall : this.#wall!, exactNowMs);
   }
 
   /** How far the wall clock is ahead of log time, for the next entry. */
   offsetMs(): number {
-    const { version, wall } = this.#options.ops.applied;
-    if (version < SINCE.elapsedLogTime) return this.#options.clock.wallMs() - this.nowMs();
-    return (this.#wall ?? wall).offsetMs;
+    return (this.#wall ?? this.#options.ops.applied.wall).offsetMs;
   }
 
   /** Log time for the peers; undefined while this node does not know it. */
@@ -190,16 +186,6 @@ export class LogClock {
   }
 
   /**
-   * Whether the leader of `term` may timestamp entries. Without log time, keys would expire early.
-   */
-  isKnownIn(term: number): boolean {
-    const { applied } = this.#options.ops;
-    // In version 1, wait for an entry of this term, because the upgrade from version 1 may be among
-    // the unapplied entries.
-    return applied.version < SINCE.elapsedLogTime ? applied.term === term : this.#isKnown;
-  }
-
-  /**
    * Call after applying entries. `exactMs`: the timestamp of the last one. Returns true when this
    * leader first applies an entry of its own term, after which it knows log time.
    */
@@ -209,7 +195,7 @@ export class LogClock {
     if (!isLeader && leader !== 0) this.#isOffsetInherited = false;
     if (version >= SINCE.elapsedLogTime) {
       this.#followEntry(Math.max(logTimeMs, exactMs), term, isOwn);
-    }
+    } else if (isOwn) this.#startFromWallClock();
     if (!isOwn) return false;
     this.#isKnown = true;
     this.#isFromFollower = false;
@@ -240,7 +226,7 @@ export class LogClock {
     this.running(monotonicMs);
     this.#detectJump(wallMs - monotonicMs);
     const { version, wall } = ops.applied;
-    if (version < SINCE.elapsedLogTime) return dueMs <= this.nowMs();
+    if (version < SINCE.elapsedLogTime) return false;
     if (monotonicMs - this.#uptimeCheckedMs >= UPTIME_CHECK_MS) {
       this.#uptimeCheckedMs = monotonicMs;
       this.#recordUptime();
@@ -258,14 +244,20 @@ export class LogClock {
 
   /** Advances the estimate to an applied entry's time. `isOwn`: this leader proposed the entry. */
   #followEntry(appliedMs: number, term: number, isOwn: boolean): void {
-    // The leader that upgraded from version 1 continues from its own clock, not from the time of
-    // the upgrade entry.
-    if (isOwn && this.#aheadMs === -Infinity) this.#aheadMs = this.#version1AheadMs;
     // Ignore a leader's own timestamps, which rounding may put slightly ahead of its clock.
     if (appliedMs > this.#estimateMs() + (isOwn ? 1 : 0)) this.#setTo(appliedMs);
     // A leader that has applied an entry of its own term has applied all earlier entries. If it
     // still does not know log time, it must guess.
     if (isOwn && !this.#isKnown) this.#guessDowntime(term);
+  }
+
+  /** Sets log time to the wall clock, unless the data are already ahead of that clock. */
+  #startFromWallClock(): void {
+    const { logTimeMs, wall } = this.#options.ops.applied;
+    const wallMs = this.#options.clock.wallMs();
+    const nowMs = Math.max(logTimeMs, wallMs);
+    this.#setTo(nowMs);
+    this.#wall = takeOffset(wall, wallMs - nowMs, nowMs);
   }
 
   #estimateMs(): number {

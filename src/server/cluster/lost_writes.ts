@@ -74,7 +74,7 @@ export function applyNoop(entry: Entry, ops: RedisOperations, settings: Settings
 }
 
 /** The name and value of a record. Of possible losses, only the last one is kept. */
-export function recordOf(lost: LostWrites): [name: Bytes, value: Bytes] {
+function recordOf(lost: LostWrites): [name: Bytes, value: Bytes] {
   const name = lost.to === undefined ? "possibly" : `${lost.node} ${lost.from}`;
   return [LOST_WRITES + name, utf8Encode(JSON.stringify(lost))];
 }

@@ -16,7 +16,6 @@ import type {
   RaftStatus,
   Refusal,
 } from "../../raft/types.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import type { RaftGroup } from "../group.ts";
 import { Admissions } from "./admissions.ts";
@@ -159,7 +158,7 @@ export class Cluster implements ClusterView {
       lastIndex: status.lastIndex,
       snapshotIndex: group.snapshotIndex,
       digest: group.ops.applied.digest.toString(16).padStart(8, "0"),
-      version: group.versions.current,
+      version: group.versions.applied,
       durability: group.durability,
       members,
     });
@@ -245,7 +244,7 @@ export class Cluster implements ClusterView {
       if (isUnanswered && request.kind === "remove" && given.error === noMember(request.id)) {
         return { ok: true, id: request.id };
       }
-      // Also compare the text, because leaders of earlier releases do not set `isUnknown`.
+      // Another node signals an unknown outcome by this text.
       return isUnanswered || given.error === UNCONFIRMED ? { ...given, isUnknown: true } : given;
     };
     while (group.monotonicMs() < deadlineMs) {
@@ -453,9 +452,6 @@ export class Cluster implements ClusterView {
       ? admission?.id ?? JOINED_ID_BASE + status.lastIndex + 1
       : request.id;
     const isForReplica = request.kind === "join" && request.replica === true;
-    if (isForReplica && group.versions.current < SINCE.readReplicas) {
-      return { ok: false, error: TOO_EARLY_FOR_REPLICAS };
-    }
     const change: MembershipChange = request.kind === "join" || request.kind === "add"
       ? { kind: isForReplica ? "add_replica" : "add_learner", id, address: request.address }
       : request;
@@ -544,8 +540,6 @@ function isInEffect(change: MembershipChange, configuration: Configuration): boo
   return addresses[change.id] === change.address;
 }
 
-const TOO_EARLY_FOR_REPLICAS =
-  `replicas need version ${SINCE.readReplicas} of the data: upgrade all nodes of the cluster first`;
 const TAKEN = "another member has that address: give each node its own in --advertise";
 const NOT_CONNECTED = "the leader has not reached it at that address yet";
 /** Nodes compare this text with the answers of other releases, so it must not change. */

@@ -1,12 +1,7 @@
 import type { Entry, Message, RaftCore } from "../../raft/types.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { LogStore } from "../../storage/log/types.ts";
 import type { AppliedState, RedisOperations } from "../../storage/redis_operations.ts";
 import type { Metadata } from "../metadata.ts";
-import type { PeerRun } from "../peer_link.ts";
-import type { Leadership } from "./leadership.ts";
-import { LegacyLossRecord, LegacyPeers } from "./legacy.ts";
-import type { LostWritesRecords } from "./lost_writes.ts";
 import type { RaftDriver } from "./raft_driver.ts";
 
 /** After this long without a `memory` write, a crash of this node no longer counts as a loss. */
@@ -17,12 +12,7 @@ export interface MemoryDurabilityOptions {
   readonly log: Pick<LogStore, "hasUnsynced" | "setHasUnsynced">;
   readonly ops: Pick<RedisOperations, "applied" | "shards">;
   readonly metadata: Pick<Metadata, "stream">;
-  readonly leadership: () => Leadership;
   readonly driver: () => Pick<RaftDriver, "diskFull">;
-  readonly lostWrites: Pick<LostWritesRecords, "all">;
-  /** The newest version that this node knows; by default, its release's. */
-  readonly stateVersion?: number;
-  readonly proposeOwn: (argv: readonly string[], version: number) => boolean;
   /** Called when applied entries have become durable. */
   readonly onDurable: () => void;
 }
@@ -44,8 +34,6 @@ export class MemoryDurability {
   /** The last durable applied state, then the later ones in order. Empty if all are durable. */
   readonly #states: Readonly<AppliedState>[] = [];
   #waiting: { readonly index: number; readonly run: () => void }[] = [];
-  readonly legacyPeers: LegacyPeers = new LegacyPeers();
-  readonly #legacyLoss = new LegacyLossRecord();
   /** Whether a `memory` entry was proposed or received since the last tick. */
   #isUsed = false;
   /** The time of the last tick that followed a call of `use`. */
@@ -64,11 +52,6 @@ export class MemoryDurability {
   /** An applied state at or shortly before `durableIndex`. */
   get durableState(): Readonly<AppliedState> {
     return this.#states[0] ?? this.#options.ops.applied;
-  }
-
-  /** Whether all members support `memory` entries. */
-  get isAvailable(): boolean {
-    return this.#options.ops.applied.version >= SINCE.memoryDurability;
   }
 
   /**
@@ -100,18 +83,13 @@ export class MemoryDurability {
   step(message: Message): void {
     const { raft, log } = this.#options;
     if (message.type === "append" && message.memory !== undefined) this.use();
-    raft.step(this.legacyPeers.exist ? this.legacyPeers.received(message) : message);
+    raft.step(message);
     if (raft.mayHaveForgotten) log.setHasUnsynced(true);
-  }
-
-  noopApplied(entry: Entry): void {
-    this.#legacyLoss.noopApplied(entry, this.#options.ops.applied.version);
   }
 
   /** Call after applying entries. `before`: the state before them. `last`: the last of them. */
   applied(before: Readonly<AppliedState>, last: Entry): void {
-    const { raft, ops, lostWrites } = this.#options;
-    if (this.#legacyLoss.isMissing) this.#legacyLoss.applied(lostWrites);
+    const { raft, ops } = this.#options;
     if (last.index > raft.durableIndex) {
       if (this.#states.length === 0) this.#states.push(before);
       this.#states.push(ops.applied);
@@ -135,19 +113,6 @@ export class MemoryDurability {
     const due = this.#waiting.filter(({ index }) => index <= durableIndex);
     this.#waiting = this.#waiting.filter(({ index }) => index > durableIndex);
     for (const { run } of due) run();
-  }
-
-  connected(peer: PeerRun): void {
-    this.legacyPeers.connected(peer, this.#options.stateVersion);
-  }
-
-  /**
-   * On the leader: proposes a record of lost writes, if the log's format is too old to have
-   * recorded the loss itself (legacy.ts). Returns false if the call must be retried.
-   */
-  propose(): boolean {
-    const { leadership, proposeOwn } = this.#options;
-    return !this.#legacyLoss.isMissing || this.#legacyLoss.propose(leadership().term, proposeOwn);
   }
 
   /** Removes the sync record's mark after IDLE_MS without a `memory` entry. Call once a second. */

@@ -1,4 +1,6 @@
 import type { RaftCore } from "../../raft/types.ts";
+import { isOutdated } from "../../state_versions.ts";
+import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { DiskSpace } from "../disk/disk_space.ts";
 import type { Leadership } from "./leadership.ts";
 import type { DiskStall } from "../disk/disk_stall.ts";
@@ -12,6 +14,7 @@ export interface Readiness {
 /** The parts of a Raft group that readiness depends on. */
 interface Sources {
   readonly leadership: Leadership;
+  readonly ops: Pick<RedisOperations, "applied">;
   readonly raft: Pick<RaftCore, "status">;
   readonly disk: Pick<DiskSpace, "isFull" | "takesData">;
   readonly diskStall: Pick<DiskStall, "isStalled">;
@@ -40,10 +43,10 @@ export function readinessOf(group: Sources, phase: Phase): Readiness {
 function obstacle(group: Sources, { isStopping, hasPendingSettings }: Phase): string {
   if (isStopping) return "stopping";
   if (group.diskStall.isStalled) return "the disk does not respond";
-  const { applied, awaitsVoters } = group.raft.status();
+  const { awaitsVoters } = group.raft.status();
   if (group.leadership.leader === 0) return awaitsVoters ? AWAITS_VOTERS : "no leader";
   // Do not compare with the commit index: under load, a healthy node is often briefly behind.
-  if (applied === 0) return APPLYING;
+  if (isOutdated(group.ops.applied)) return APPLYING;
   if (group.disk.isFull || !group.disk.takesData) return NO_SPACE;
   return hasPendingSettings ? APPLYING : "";
 }

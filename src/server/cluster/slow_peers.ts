@@ -1,6 +1,5 @@
 import { SLOW_NODE_MS, STALL_MS } from "../../constants.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { PeerMessages } from "../peer_link.ts";
 import type { LoopTime, SlowCause } from "./loop_time.ts";
 
@@ -27,8 +26,7 @@ export class SlowPeers {
   readonly #options: SlowPeersOptions;
   /** For each peer, the arrival of the first and the last notice of its latest stall. */
   readonly #stalls = new Map<NodeId, { firstMs: number; lastMs: number; cause: SlowCause }>();
-  /** The connected peers whose release also replaces a slow leader, so that their votes count. */
-  readonly #supportingPeers = new Set<NodeId>();
+  readonly #connected = new Set<NodeId>();
 
   constructor(options: SlowPeersOptions) {
     const { peers, monotonicMs } = this.#options = options;
@@ -39,11 +37,9 @@ export class SlowPeers {
       this.#stalls.set(from, { firstMs, lastMs, cause });
     });
     peers.watch({
-      connected: ({ nodeId, knows }) => {
-        if (knows >= SINCE.slowLeaders) this.#supportingPeers.add(nodeId);
-      },
+      connected: ({ nodeId }) => this.#connected.add(nodeId),
       disconnected: (node) => {
-        this.#supportingPeers.delete(node);
+        this.#connected.delete(node);
         this.#stalls.delete(node);
       },
     });
@@ -67,7 +63,7 @@ export class SlowPeers {
     if (this.#quietMs(leader) >= BREAK_MS || this.causeOf(leader) === undefined) return false;
     const { raft: { configuration: { voters } }, self } = this.#options;
     const ready = voters.filter((id) =>
-      id === self || this.#supportingPeers.has(id) && !this.isStalled(id)
+      id === self || this.#connected.has(id) && !this.isStalled(id)
     );
     return voters.includes(self) && 2 * ready.length > voters.length;
   }

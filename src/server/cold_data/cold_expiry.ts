@@ -1,4 +1,3 @@
-import { SINCE } from "../../state_versions.ts";
 import { expiredThroughMs } from "../../storage/expiry_rule.ts";
 import { BackgroundReads } from "../../storage/misses/background_reads.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
@@ -44,7 +43,7 @@ export class ColdExpiry {
   defers(timeMs: number, segments: readonly Segment[]): boolean {
     const ops = this.#ops;
     const { version } = ops.applied;
-    if (!ops.misses.isSlow || version < SINCE.pacedExpiry) return false;
+    if (!ops.misses.isSlow) return false;
     const logTimeMs = Math.floor(timeMs);
     if (ops.nextExpiryMs() > expiredThroughMs(version, logTimeMs)) return false;
     const keys = expiryLimit({ ops, logTimeMs, version }, { segments });

@@ -2,10 +2,9 @@ import type { Deadlines } from "../../base/deadlines.ts";
 import type { Logger } from "../../base/log.ts";
 import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../../constants.ts";
 import type { NodeId, PeerStatus, RaftCore, RaftStatus } from "../../raft/types.ts";
-import { SINCE } from "../../state_versions.ts";
 import { type DiskState, isShort, type LocalDisk } from "./disk_guard.ts";
 import { ClusterFreeSpace } from "./free_space.ts";
-import type { PeerLink, PeerRun } from "../peer_link.ts";
+import type { PeerLink } from "../peer_link.ts";
 
 /** The bit of a node's report that says that its disk is nearly full. */
 const IS_SHORT = 1;
@@ -21,8 +20,6 @@ const FREE_SPACE_FACTOR = 4;
 const REPEAT_MS = 1000;
 /** A disk stays marked full for this long after space returns. */
 const SHORT_MS_MIN = 1000;
-/** A node of the first release does not report its disk: it is asked to lead at most this often. */
-const BLIND_MS = 300_000;
 /** A leader whose disk stays full for this long transfers leadership to a voter with space. */
 const HANDOVER_MS = 500;
 /** The time between two attempts at that transfer. */
@@ -53,8 +50,6 @@ export class DiskSpace {
   votersCount = 1;
   /** The connected nodes, with the two flag bits of their last report; undefined: none yet. */
   readonly #reports = new Map<NodeId, number | undefined>();
-  /** The connected nodes of the first release, which never report. */
-  readonly #silent = new Set<NodeId>();
   /** The flag bits of this node's report. */
   #own = 0;
   #leader: NodeId = 0;
@@ -62,8 +57,6 @@ export class DiskSpace {
   #shortMs = -Infinity;
   #reportedMs = -Infinity;
   #reportedAtBytes = -1;
-  /** When a node that does not report its disk was last asked to lead. */
-  #blindMs = -Infinity;
   /** When to ask another voter to lead, on the monotonic clock; Infinity while there is space. */
   #handOverAtMs = Infinity;
   #wasLogFull = false;
@@ -109,15 +102,13 @@ export class DiskSpace {
     return ((this.#reports.get(node) ?? 0) & IS_SHORT) !== 0;
   }
 
-  connected({ nodeId, knows }: PeerRun): void {
-    this.#reports.set(nodeId, undefined);
-    if (knows < SINCE.peerReports) this.#silent.add(nodeId);
-    else this.#options.link.reportSpace(nodeId, this.#report);
+  connected(node: NodeId): void {
+    this.#reports.set(node, undefined);
+    this.#options.link.reportSpace(node, this.#report);
   }
 
   disconnected(node: NodeId): void {
     this.#reports.delete(node);
-    this.#silent.delete(node);
     this.#freeSpace.disconnected(node);
   }
 
@@ -161,7 +152,7 @@ export class DiskSpace {
       this.#handOverAtMs = nowMs + HANDOVER_MS;
     } else if (nowMs >= this.#handOverAtMs) {
       this.#handOverAtMs = nowMs + HANDOVER_RETRY_MS;
-      const target = this.transferTarget(nowMs);
+      const target = this.transferTarget();
       if (target === undefined) return;
       this.#options.logger.warn("disk full: another node is asked to lead", { node: target });
       this.#options.transferLeader(target);
@@ -196,9 +187,7 @@ export class DiskSpace {
     this.#reportedAtBytes = loggedBytes;
     this.#reportedMs = nowMs;
     this.#freeSpace.reported();
-    for (const node of this.#reports.keys()) {
-      if (!this.#silent.has(node)) link.reportSpace(node, this.#report);
-    }
+    for (const node of this.#reports.keys()) link.reportSpace(node, this.#report);
   }
 
   get #report(): number {
@@ -206,15 +195,9 @@ export class DiskSpace {
   }
 
   /** The voter that should lead in place of this node, whose disk is full; undefined: none. */
-  transferTarget(nowMs: number): NodeId | undefined {
+  transferTarget(): NodeId | undefined {
     const { configuration: { voters }, peers } = this.#options.raft.status();
-    const known = this.#bestWithFreeSpace(peers, voters);
-    if (known !== undefined || nowMs - this.#blindMs < BLIND_MS) return known;
-    const silent = peers.find(({ id, active }) =>
-      active && this.#silent.has(id) && voters.includes(id)
-    );
-    if (silent !== undefined) this.#blindMs = nowMs;
-    return silent?.id;
+    return this.#bestWithFreeSpace(peers, voters);
   }
 
   /** The voter with the longest log among those that have reported free space. */

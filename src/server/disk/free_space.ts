@@ -42,9 +42,8 @@ export class ClusterFreeSpace {
     return this.#leader === undefined || bytes < this.#left(this.#leader);
   }
 
-  /** A node has reported its free space. 0: its release does not report it. */
+  /** A node has reported its free space. */
   received(from: NodeId, units: number): void {
-    if (units === 0) return;
     const bytes = units > UNITS_MAX ? Infinity : (units - 1) * UNIT_BYTES;
     this.#reported.set(from, { bytes, loggedBytes: this.#options.localDisk.loggedBytes });
   }

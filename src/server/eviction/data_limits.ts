@@ -4,7 +4,6 @@ import { parseDatabaseLimits } from "../../commands/config/database_limits.ts";
 import { settingOf } from "../../commands/tenant_admin/parameters.ts";
 import { limitError } from "../../commands/tenants/limits.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import { DEFAULT_TENANT, type TenantId, tenantOf } from "../../storage/databases.ts";
 import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
@@ -208,8 +207,7 @@ export class DataLimits {
   /** The number of keys of a database that its policy may choose. */
   evictable(db: number): number {
     const policy = this.policyOf(db);
-    // Earlier releases do not know the eviction command.
-    if (policy === undefined || this.#ops.applied.version < SINCE.eviction) return 0;
+    if (policy === undefined) return 0;
     return policy.expires ? this.#ops.sizeWithExpiry(db) : this.#ops.size(db);
   }
 }

@@ -2,7 +2,6 @@ import type { Bytes } from "../../base/bytes.ts";
 import type { Clock } from "../../base/clock.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { RaftCore } from "../../raft/types.ts";
-import { SINCE } from "../../state_versions.ts";
 import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import { BackgroundReads } from "../../storage/misses/background_reads.ts";
 import { traitsOf } from "../../storage/tenant_traits.ts";
@@ -125,7 +124,7 @@ export class Evictor {
       ? Math.min(FREE_SHARE_MAX, this.#freeShare * 2)
       : Math.max(FREE_SHARE, this.#freeShare * 0.9);
     const inMemory = exceeded.every(({ tenant }) => levels.durabilityOf(tenant) === "memory");
-    if (writes.proposeOwn([EVICT_NAME, ...words], SINCE.eviction, inMemory)) {
+    if (writes.proposeOwn([EVICT_NAME, ...words], inMemory)) {
       this.#index = raft.status().lastIndex;
     }
   }

@@ -1,7 +1,6 @@
 import type { NodeId } from "../../raft/types.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import type { PeerLink, PeerRun } from "../peer_link.ts";
+import type { PeerLink } from "../peer_link.ts";
 
 /**
  * Reports to the other nodes which keys were read on this node, because the leader evicts by the
@@ -18,9 +17,8 @@ export class UseReports {
     this.#link = link;
   }
 
-  connected({ nodeId, knows }: PeerRun): void {
-    // The first release does not evict.
-    if (knows >= SINCE.eviction) this.#nodes.add(nodeId);
+  connected(node: NodeId): void {
+    this.#nodes.add(node);
   }
 
   disconnected(node: NodeId): void {

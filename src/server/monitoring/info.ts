@@ -497,7 +497,7 @@ function raftSection({ group, log }: InfoSources): Lines {
     ["raft_snapshot_term", log.snapshot.term],
     ["raft_log_bytes", log.bytes],
     ["raft_digest", group.ops.applied.digest.toString(16).padStart(8, "0")],
-    ["raft_state_version", group.versions.current],
+    ["raft_state_version", group.versions.applied],
     ["raft_state_version_known", group.versions.newest],
     ["raft_log_time_ms", group.ops.applied.logTimeMs],
     ["raft_wall_ahead_ms", group.ops.applied.wall.offsetMs],

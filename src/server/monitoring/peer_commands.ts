@@ -6,7 +6,7 @@ import { encodeReply } from "../../resp/encoder.ts";
 import { err, type Reply } from "../../resp/reply.ts";
 import type { PeerMessages } from "../peer_link.ts";
 
-/** The timeout for an answer. Nodes of earlier releases never answer. */
+/** The timeout for an answer. */
 const ANSWER_MS_MAX = 2000;
 const ANSWER_BYTES_MAX = 4 * 1024 * 1024;
 const TOO_LONG = err("the reply is too long to be sent to another node");

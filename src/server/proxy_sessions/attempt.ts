@@ -19,7 +19,6 @@ import type { RecentMessages } from "../pubsub/recent_messages.ts";
 import type { Tracking } from "../clients/tracking.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { PROXY_SESSION_CERTAIN_MS } from "../../constants.ts";
-import { SINCE } from "../../state_versions.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import { isLogin, repetitionOf } from "./repetition.ts";
 import { encodeNotes, type Reader } from "./ticket_notes.ts";
@@ -45,10 +44,7 @@ const MAYBE_LOST = unknownOutcome(
 export interface AttemptStart extends Omit<Resume, "kind" | "id" | "tenant"> {
   /** Random. The ID is a hash of this name and the user, so no other user can reach the session. */
   readonly name: string;
-  /**
-   * How long the oldest unanswered request has waited. Proxies of 0.6.0 omit this field and the
-   * following ones.
-   */
+  /** How long the oldest unanswered request has waited. */
   readonly waitedMs?: number;
   /** The client has seen the log up to this position. */
   readonly position?: number;
@@ -72,7 +68,6 @@ interface Parts {
   readonly transactions: Pick<Transactions, "repeat">;
   readonly tracking: Pick<Tracking, "invalidateAll">;
   readonly recent: Pick<RecentMessages, "after">;
-  readonly versions: { readonly current: number };
 }
 
 /** The results of the earlier attempts: the last write, the kept replies and the held pops. */
@@ -261,7 +256,7 @@ export class ProxySessionAttempt implements AttemptView {
   answered(reply: Reply, pending?: Pending): void {
     // The unfenced read may have waited for the disk, and seen a later write of its session.
     if (this.#readsUnfenced && this.#earlier === "unknown" && this.#hasLaterWrite) this.#fail();
-    if (pending?.inMemory && this.memoryTimeline === undefined && this.#takesNotes) {
+    if (pending?.inMemory && this.memoryTimeline === undefined) {
       if ((pending.command.tries ?? pending.command).path === "write") {
         this.memoryTimeline = this.#parts.ownProxySessions.timeline;
         this.#events.changed();
@@ -282,11 +277,11 @@ export class ProxySessionAttempt implements AttemptView {
       reply = pending === undefined ? reply.replies.map(() => null) : reply.replies;
     }
     const bytesMax = this.logsReads ? CARRIED_IN_REQUEST_BYTES : CARRIED_BYTES;
-    this.#unkept.answered(number, reply, this.#takesNotes ? bytesMax : 0);
+    this.#unkept.answered(number, reply, bytesMax);
   }
 
-  executes(session: Session, queue: readonly QueuedCommand[]): void {
-    this.#others = encodeOthers(queue, this.#takesScripts(session));
+  executes(_session: Session, queue: readonly QueuedCommand[]): void {
+    this.#others = encodeOthers(queue);
   }
 
   ticket(): Ticket {
@@ -313,9 +308,7 @@ export class ProxySessionAttempt implements AttemptView {
     const isWrite = command.path === "write";
     const mayWait = command.waiting?.mayWait(withoutUser(argv)) === true;
     const isKept = isWrite ||
-      (argv[0] === EXEC_NAME
-        ? !lacksOthers(ticket)
-        : !mayWait && runsAnywhere(command, argv, this.#takesScripts(session)));
+      (argv[0] === EXEC_NAME ? !lacksOthers(ticket) : !mayWait && runsAnywhere(command, argv));
     if (!isKept) {
       (this.#withoutTicket ??= new WeakMap()).set(pending, ticket.number);
       pending.ticket = undefined;
@@ -323,10 +316,8 @@ export class ProxySessionAttempt implements AttemptView {
     }
     ticket.previous = this.#tail > this.#confirmed ? this.#tail : 0;
     this.#tail = ticket.number;
-    if (this.#takesNotes) {
-      const reads = !isWrite || ticket.others.length > 0;
-      ticket.notes = encodeNotes(reads ? readerOf(session) : undefined, this.#unkept.take());
-    }
+    const reads = !isWrite || ticket.others.length > 0;
+    ticket.notes = encodeNotes(reads ? readerOf(session) : undefined, this.#unkept.take());
     // A blocking command may time out, and the log keeps no reply for a timeout.
     if (mayWait) return;
     if (ticket.number === this.#number) this.#isUnkept = false;
@@ -400,14 +391,6 @@ export class ProxySessionAttempt implements AttemptView {
     return subscription === undefined
       ? []
       : this.#parts.recent.after(place, tenantId, subscription);
-  }
-
-  get #takesNotes(): boolean {
-    return this.#parts.versions.current >= SINCE.ticketNotes;
-  }
-
-  #takesScripts({ restriction }: Session): boolean {
-    return restriction === undefined || this.#takesNotes;
   }
 
   /**

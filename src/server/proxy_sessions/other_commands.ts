@@ -37,16 +37,9 @@ function resolveRead(argv: readonly Bytes[]): RunnableCommand | ErrorReply {
   return argv[0] === VERSION_NAME ? READ_VERSION : resolve(argv);
 }
 
-/**
- * Whether any node can run a read from its arguments alone. `takesScripts`: other nodes know the
- * user that a script runs as.
- */
-export function runsAnywhere(
-  command: RunnableCommand,
-  argv: readonly Bytes[],
-  takesScripts: boolean,
-): boolean {
-  if (command.path !== "read" || (command.runsScript && !takesScripts)) return false;
+/** Whether any node can run a read from its arguments alone. */
+export function runsAnywhere(command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  if (command.path !== "read") return false;
   const known = resolveRead(argv);
   return !(known instanceof ErrorReply) && asReader(known, argv).path === "read";
 }
@@ -57,12 +50,12 @@ export function lacksOthers({ others }: Ticket): boolean {
 }
 
 /** The `others` of the ticket of an EXEC. */
-export function encodeOthers(queue: readonly QueuedCommand[], takesScripts: boolean): Bytes[] {
+export function encodeOthers(queue: readonly QueuedCommand[]): Bytes[] {
   const words: Bytes[] = [];
   let bytes = 0;
   for (const [position, { command, db, argv }] of queue.entries()) {
     if (command.path === "write") continue;
-    const isSent = runsAnywhere(command, argv, takesScripts) &&
+    const isSent = runsAnywhere(command, argv) &&
       (bytes += argumentsBytes(argv)) <= OTHERS_BYTES_MAX;
     words.push(String(position), String(db), String(isSent ? argv.length : 0));
     if (isSent) pushAll(words, argv);

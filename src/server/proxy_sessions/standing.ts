@@ -2,7 +2,7 @@ import { isReplica } from "../../raft/membership.ts";
 import type { RaftStatus } from "../../raft/types.ts";
 import { type Separation, SEPARATION_TEXTS } from "../admission/separation.ts";
 import type { RaftGroup } from "../group.ts";
-import { SINCE } from "../../state_versions.ts";
+import { isOutdated } from "../../state_versions.ts";
 import type { Metadata } from "../metadata.ts";
 import { PROXY_MOVE_MS } from "../../constants.ts";
 
@@ -25,10 +25,7 @@ export interface NodeStanding {
   readonly standing: Standing;
   /** Why the node does not serve. */
   readonly reason: string;
-  /**
-   * Whether commands wait only because the node lags. Its subscribers still get every message.
-   * Since 0.8.0.
-   */
+  /** Whether commands wait only because the node lags. Its subscribers still get every message. */
   readonly lags?: boolean;
   readonly clusterId: string;
   readonly nodeId: number;
@@ -41,7 +38,7 @@ export interface NodeStanding {
   readonly logTimeMs: number;
   /** Changes when writes may have been lost. */
   readonly timeline: number;
-  /** The parameter `timeout`; 0: idle clients are never closed. Since 0.9.0. */
+  /** The parameter `timeout`; 0: idle clients are never closed. */
   readonly idleTimeoutMs?: number;
 }
 
@@ -80,9 +77,7 @@ function judge(
   if (shards.isSharded) {
     return ["unsupported", "the cluster has several shards: use a cluster client"];
   }
-  if (applied.version < SINCE.proxySessions) {
-    return ["down", "it waits until all members have reported version 0.6.0 or later"];
-  }
+  if (isOutdated(applied)) return ["down", "it has not started yet"];
   if (group.isStopping) return ["down", "it stops"];
   if (separation !== undefined) {
     return [separation === "isolated" ? separation : "down", SEPARATION_TEXTS[separation]];

@@ -3,7 +3,6 @@ import type { Bytes } from "../../base/bytes.ts";
 import { type DataCommand, inOneShape } from "../../commands/command.ts";
 import { DataContext } from "../../commands/data_context.ts";
 import { err, type Reply } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import { isExpiredAt } from "../../storage/expiry_rule.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
 import { Attempt } from "../../storage/misses/cache_misses.ts";
@@ -84,7 +83,7 @@ export class Noops {
   /** Whether a write would leave this node's current data unchanged. */
   #looksLikeNoop({ session: { db }, command, argv, bytes }: ClientRequest<DataCommand>): boolean {
     const { applied, misses } = this.#ops;
-    if (applied.version < SINCE.noopWrites || argv.length > TRIED_ARGUMENTS_MAX) return false;
+    if (argv.length > TRIED_ARGUMENTS_MAX) return false;
     const context = this.#context;
     context.beginEntry(applied);
     context.beginCommand(db);

@@ -7,6 +7,7 @@ import { ageMaxMs, isStale } from "../../commands/levels.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
 import { err, type ErrorReply, type Reply } from "../../resp/reply.ts";
+import { isOutdated } from "../../state_versions.ts";
 import { NOT_LOADED } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { type Clock, stopwatchOf } from "../../base/clock.ts";
@@ -105,7 +106,7 @@ interface PeerRound {
 interface ConfirmedRound {
   reads: Pending[];
   readonly index: number;
-  /** The term of the entry at `index`; 0 from this node's core or a leader that does not send it. */
+  /** The term of the entry at `index`; 0 from this node's core. */
   readonly term: number;
   /** Undefined for a `lease` round, whose answer does not bound the age of the data. */
   readonly askedMs: number | undefined;
@@ -390,6 +391,7 @@ export class Reads {
 
   /** Runs the reads that waited for entries to be applied. Call it after applying. */
   runConfirmed(): void {
+    if (isOutdated(this.#options.ops.applied)) return;
     const { index, term } = this.#options.ops.applied;
     while (this.#confirmed.length > 0 && isReached(this.#confirmed[0], index, term)) {
       const { reads, askedMs } = this.#confirmed.shift()!;
@@ -406,7 +408,8 @@ export class Reads {
   /** Whether a session's consistency level allows it to read the local state without a round. */
   isReadableNow(session: Session): boolean {
     if (session.pendingReads > this.#cold.countOf(session) || session.outputBlocked) return false;
-    const { clock, schedule } = this.#options;
+    const { ops, clock, schedule } = this.#options;
+    if (isOutdated(ops.applied)) return false;
     const { consistency } = session;
     // Wait until this node has applied its own admission. It never served an earlier state, which
     // may be empty.

@@ -83,12 +83,12 @@ export class SyncedData {
   #memoryBytes = 0;
   #largest = { key: "", memoryBytes: 0 };
 
-  /** `limitBytes`: the memory of a command. `hasParts`: whether all nodes know the step `part`. */
-  constructor(limitBytes: number, hasParts: boolean, databaseCount: number = DATABASE_COUNT) {
+  /** `limitBytes`: the memory of a command. */
+  constructor(limitBytes: number, databaseCount: number = DATABASE_COUNT) {
     this.#databaseCount = databaseCount;
     this.#memoryBytesMax = limitBytes / 2;
     this.#reader = new RdbFileReader(
-      hasParts ? { wholeBytesMax: limitBytes * WHOLE_VALUE_SHARE, valueBytesMax: limitBytes } : {},
+      { wholeBytesMax: limitBytes * WHOLE_VALUE_SHARE, valueBytesMax: limitBytes },
     );
   }
 

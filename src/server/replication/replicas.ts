@@ -12,10 +12,8 @@ import type { Identity } from "../../storage/log/types.ts";
 import type { Metadata } from "../metadata.ts";
 import type { RdbFile } from "../rdb_export/task.ts";
 import type { Session } from "../clients/session.ts";
-import type { StateVersions } from "../cluster/state_versions.ts";
 import { Backlog } from "./backlog.ts";
 import { STREAM, STREAM_NAME } from "./stream_command.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { RdbRequest } from "../rdb_export/rdb_files.ts";
 
 const NEWLINE_MS = 1000;
@@ -45,7 +43,6 @@ export interface ReplicasOptions {
   readonly identity: Identity;
   readonly metadata: Pick<Metadata, "stream" | "source" | "settings">;
   readonly logTimeMs: () => number;
-  readonly versions: StateVersions;
   /** Runs a command in the log, ahead of all commands submitted after this call. */
   readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
 }
@@ -212,8 +209,7 @@ export class Replicas {
     if (nowMs - this.#reportedAtMs < pingMs) return;
     const unusedMs = 1000 * config.number("repl-backlog-ttl") || Infinity;
     const sinceMs = this.#isLeader ? logTimeMs() - stream.state.usedAtMs : 0;
-    const isIdle = sinceMs > pingMs + PING_DELAY_MS && stream.isFollowed &&
-      this.#options.versions.current >= SINCE.idleStream;
+    const isIdle = sinceMs > pingMs + PING_DELAY_MS && stream.isFollowed;
     if (this.#all.size === 0 && sinceMs <= unusedMs && !isIdle) return;
     this.#reportedAtMs = nowMs;
     this.#isReporting = true;
@@ -336,10 +332,8 @@ export class Replicas {
     }
   }
 
-  async #step(name: "begin" | "made" | "ping" | "idle" | "resume" | "off"): Promise<Reply> {
-    const { versions, runStep } = this.#options;
-    const argv = [STREAM_NAME, name];
-    return await versions.refusalInTime(STREAM, argv) ?? await runStep(STREAM, argv);
+  #step(name: "begin" | "made" | "ping" | "idle" | "resume" | "off"): Promise<Reply> {
+    return this.#options.runStep(STREAM, [STREAM_NAME, name]);
   }
 }
 

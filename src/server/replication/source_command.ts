@@ -7,7 +7,7 @@ import { quoted } from "../../commands/help.ts";
 import { loadExpiry, loadValue } from "../../commands/keys/dump.ts";
 import { commandToAdd } from "../../commands/rdb/parts.ts";
 import { readValue } from "../../commands/rdb/read.ts";
-import { since } from "../../commands/since.ts";
+import { commandAt, since } from "../../commands/since.ts";
 import { resolve } from "../../commands/table.ts";
 import { err, ErrorReply, OK, type Reply, Status } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
@@ -151,7 +151,7 @@ function part(context: DataContext, source: SourceTable, words: readonly Bytes[]
   const { notifier } = context;
   context.notifier = undefined;
   context.db = stagingOf(Number(db));
-  const reply = command.run(context, argv);
+  const reply = commandAt(context.version, command).run(context, argv);
   if (expireAtMs !== "") loadExpiry(context, key, Number(expireAtMs));
   context.notifier = notifier;
   return reply instanceof ErrorReply ? reply : DONE;

@@ -6,9 +6,7 @@ import type { Logger } from "../../base/log.ts";
 import type { ConfigStore } from "../../commands/config/store.ts";
 import { STANDALONE_HINT } from "../../commands/discovery/standalone_hint.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { SourceTable } from "../../storage/metadata/source.ts";
-import type { StateVersions } from "../cluster/state_versions.ts";
 import { CannotFollow } from "./full_sync.ts";
 import { SOURCE, SOURCE_NAME } from "./source_command.ts";
 import { SourceSession, Superseded } from "./source_session.ts";
@@ -43,7 +41,6 @@ export interface SourceLinkOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly table: SourceTable;
-  readonly versions: StateVersions;
   /** Counts bytes received from the source. */
   readonly received: (bytes: number) => void;
   /** The limit for the memory of a command. */
@@ -218,7 +215,6 @@ export class SourceLink {
       logger,
       limitBytes: this.#options.limitBytes,
       databaseCount: this.#options.databaseCount,
-      hasParts: () => this.#options.versions.current >= SINCE.commandMemoryLimit,
       mustWait: this.#options.mustWait,
       sleep: (ms) => sleep(this.#options.clock, ms),
       run: (words) => this.#step(words),
@@ -270,9 +266,7 @@ export class SourceLink {
     return await this.#step(["link", String(run), link, problem]);
   }
 
-  async #step(words: readonly Bytes[]): Promise<Reply> {
-    const { versions, runStep } = this.#options;
-    const argv = [SOURCE_NAME, ...words];
-    return await versions.refusalInTime(SOURCE, argv) ?? await runStep(SOURCE, argv);
+  #step(words: readonly Bytes[]): Promise<Reply> {
+    return this.#options.runStep(SOURCE, [SOURCE_NAME, ...words]);
   }
 }

@@ -37,8 +37,6 @@ export interface SourceSessionOptions {
   /** The limit for the memory of a command. */
   readonly limitBytes: () => number;
   readonly databaseCount: () => number;
-  /** Whether all nodes can load a collection in parts. */
-  readonly hasParts: () => boolean;
   /** Whether so many changes are unflushed that further ones must wait. */
   readonly mustWait: () => boolean;
   readonly sleep: (ms: number) => Promise<void>;
@@ -146,11 +144,7 @@ export class SourceSession {
     this.#phase = "loading";
     const load = String(await this.#submit("load", []));
     const limitBytes = this.#options.limitBytes();
-    const data = new SyncedData(
-      limitBytes,
-      this.#options.hasParts(),
-      this.#options.databaseCount(),
-    );
+    const data = new SyncedData(limitBytes, this.#options.databaseCount());
     const submit = async (steps: Iterable<SyncStep>) => {
       for (const { name, words, largest } of steps) {
         await this.#submit(name, [load, ...words], describeKey(largest));

@@ -3,7 +3,6 @@ import { sleep } from "../../base/clock.ts";
 import { formatRanges, type SlotRange } from "../../base/slots.ts";
 import { shortShardId } from "../../commands/shards_view.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import { SINCE } from "../../state_versions.ts";
 import {
   type ShardId,
   type ShardState,
@@ -106,7 +105,7 @@ export class SlotClaims {
   /** Processes a report from any node of the same sharded cluster. */
   hear(report: ShardReport): void {
     const { state, isSharded } = this.#options.ops.shards;
-    const { id, claims, runs = [], lastAttempts = {}, roster } = report;
+    const { id, claims, runs, lastAttempts, roster } = report;
     const hints = runs.filter(([, , owner]) => owner !== "");
     const later = laterClaims(state.runs, [...claims, ...hints]);
     this.#rosterVersion = Math.max(this.#rosterVersion, roster.version);
@@ -160,8 +159,7 @@ export class SlotClaims {
 
   /** Whether `reconcile` has work, and can run. */
   get #hasFindings(): boolean {
-    const { ops: { shards: { state } }, group, leadingTerm } = this.#options;
-    if (group.versions.current < SINCE.laterClaims) return false;
+    const { ops: { shards: { state } }, leadingTerm } = this.#options;
     // Wait for the latest roster. It takes a replaced shard's slots away without deleting the keys,
     // whereas `reconcile` would delete them.
     if (this.#isBehind) return state.roster.version >= this.#rosterVersion;
@@ -235,6 +233,6 @@ export class SlotClaims {
 }
 
 /** Whether a report reflects everything that its shard has committed. */
-export function isCurrent({ isLeader, isCurrent = true }: ShardReport): boolean {
+export function isCurrent({ isLeader, isCurrent }: ShardReport): boolean {
   return isLeader && isCurrent;
 }

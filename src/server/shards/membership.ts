@@ -180,8 +180,8 @@ export class ShardMembership {
       );
       if (error !== undefined) return error;
     }
-    const { parameters } = own.settings!;
-    const settings = differingNames(parameters, other.settings?.parameters)
+    const { parameters } = own.settings;
+    const settings = differingNames(parameters, other.settings.parameters)
       .map((name) => [name, parameters[name]] as const);
     const definitions = sharedDefinitions(this.#options, other.digests);
     return errorOf(await calls.call(other.id, step("define", definitions))) ??

@@ -22,9 +22,9 @@ export function shardsDiffer(one: Compared, other: Compared): Problem[] {
   const [a, b] = one.id < other.id ? [one, other] : [other, one];
   const both = `shards ${shortShardId(a.id)} and ${shortShardId(b.id)} have different`;
   const values = (kind: "parameters" | "flags") => {
-    const [ofA, ofB] = [a.settings?.[kind], b.settings?.[kind]];
+    const [ofA, ofB] = [a.settings[kind], b.settings[kind]];
     return differingNames(ofA, ofB).map((name) =>
-      `${name} (${ofA![name] || '""'}, ${ofB![name] || '""'})`
+      `${name} (${ofA[name] || '""'}, ${ofB[name] || '""'})`
     );
   };
   const hasSameUsers = a.digests.users === b.digests.users &&
@@ -58,12 +58,12 @@ export function shardsDiffer(one: Compared, other: Compared): Problem[] {
 
 /** Whether two shards have different rosters of the same version. */
 export function isForked({ roster: a }: Compared, { roster: b }: Compared): boolean {
-  return a.version === b.version && (a.digest ?? b.digest) !== (b.digest ?? a.digest);
+  return a.version === b.version && a.digest !== b.digest;
 }
 
 function backupsDiffer(a: Compared, b: Compared): Problem[] {
-  const [ofA, ofB] = [a.settings?.backup, b.settings?.backup];
-  if (ofA === undefined || ofB === undefined || ofA === ofB) return [];
+  const [ofA, ofB] = [a.settings.backup, b.settings.backup];
+  if (ofA === ofB) return [];
   const [nameA, nameB] = [a.id, b.id].map(shortShardId);
   const isMissing = ofA === "" || ofB === "";
   return [{

@@ -31,7 +31,6 @@ interface Outbox {
 /**
  * Forwards PUBLISH to the other shards in order, with one batch in flight per shard. The calls are
  * `messages (tenant channel payload) …`, and `missed` with the arguments from MissedMessages.
- * Release 0.3.0 knows only `publish`, with one message.
  */
 export class ShardPublisher {
   readonly #options: ShardOptions;
@@ -40,7 +39,6 @@ export class ShardPublisher {
 
   constructor(options: ShardOptions) {
     const { calls, connections: { channels } } = this.#options = options;
-    calls.on("publish", (words) => this.#receive(words));
     calls.on("messages", (words) => this.#receive(words));
     calls.on("missed", (words) => {
       channels.missedByAll(words.slice(1));
@@ -94,12 +92,8 @@ export class ShardPublisher {
 
   /** Resolves to whether the shard has got all messages. */
   async #deliver(id: ShardId, batch: readonly Message[]): Promise<boolean> {
-    const call = (name: Bytes, messages: readonly Message[]) =>
-      this.#options.calls.call(id, [name].concat(messages.flat().map(String)));
-    const reply = await call("messages", batch);
-    if (!(reply instanceof ErrorReply) || isTransient(reply)) return !isTransient(reply);
-    const replies = await Promise.all(batch.map((message) => call("publish", [message])));
-    return !replies.some((each) => each instanceof ErrorReply);
+    const words = ["messages"].concat(batch.flat().map(String));
+    return !(await this.#options.calls.call(id, words) instanceof ErrorReply);
   }
 
   #receive(words: readonly Bytes[]): Reply | Promise<Reply> {

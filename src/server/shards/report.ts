@@ -19,22 +19,22 @@ export const ANSWER_MS = 1000;
 /** A shard counts as down, or a difference as a problem, after this time. */
 export const PATIENCE_MS = 3000;
 
-/** What a node says about its shard. Release 0.3.0 sends none of the optional fields. */
+/** What a node says about its shard. */
 export interface ShardReport extends ShardFacts {
   readonly isLeader: boolean;
   /** Whether the node has applied an entry of the present term. */
-  readonly isCurrent?: boolean;
-  readonly roster: Pick<Roster, "id" | "version"> & { readonly digest?: number };
+  readonly isCurrent: boolean;
+  readonly roster: Pick<Roster, "id" | "version"> & { readonly digest: number };
   readonly digests: DefinitionDigests;
-  readonly settings?: ComparedSettings;
+  readonly settings: ComparedSettings;
   /** The slots that the shard has released, and that their target may not own yet. */
-  readonly released?: readonly SlotRange[];
+  readonly released: readonly SlotRange[];
   /**
    * The slot owners as this shard knows them, from which another shard can detect that its own data
    * is outdated.
    */
-  readonly runs?: readonly SlotRun[];
-  readonly lastAttempts?: ShardState["lastAttempts"];
+  readonly runs: readonly SlotRun[];
+  readonly lastAttempts: ShardState["lastAttempts"];
 }
 
 /** Caches the digest of each roster. Shards and tenants change only with a new roster. */
@@ -84,10 +84,10 @@ export function reportFor(own: ShardReport, receiver: ShardReport | undefined): 
   const slots = slotsOf(receiver.claims, id);
   return {
     ...own,
-    runs: own.runs?.filter(([first, last, owner]) =>
+    runs: own.runs.filter(([first, last, owner]) =>
       owner === id || overlap(slots, [[first, last]])
     ),
-    lastAttempts: { [id]: own.lastAttempts?.[id] ?? 0 },
+    lastAttempts: { [id]: own.lastAttempts[id] ?? 0 },
   };
 }
 

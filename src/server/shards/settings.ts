@@ -34,7 +34,7 @@ export function comparedSettings(
   const onOrOff = (port: number | "off" = "off") => port === "off" ? "off" : "on";
   return {
     parameters: Object.fromEntries(PARAMETERS.flatMap((name) => config.get(name))),
-    backup: placeOf(status),
+    backup: status.backup?.place.replace(/\/+$/, "") ?? "",
     flags: {
       "--tls-port": onOrOff(tls?.port),
       "--rename-command": unavailableNames(renamedCommands).join(" "),
@@ -46,15 +46,10 @@ export function comparedSettings(
   };
 }
 
-/** The location of a shard's backups; "" without one. */
-export function placeOf(status: ClusterStatus | undefined): string {
-  return status?.backup?.place.replace(/\/+$/, "") ?? "";
-}
-
 /** The names that both records have, with different values. */
 export function differingNames(
-  a: Readonly<Record<string, string>> = {},
-  b: Readonly<Record<string, string>> = {},
+  a: Readonly<Record<string, string>>,
+  b: Readonly<Record<string, string>>,
 ): string[] {
   return Object.keys(a).filter((name) =>
     // Machines may differ in size, so `maxmemory` differs only if just one shard has a limit.

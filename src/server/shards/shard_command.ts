@@ -16,7 +16,8 @@ const STEPS = { ...ROSTER_STEPS, ...SOURCE_STEPS, ...TARGET_STEPS, ...COPY_STEPS
 
 export type StepName = keyof typeof STEPS;
 
-const ANY_STEP: DataCommand = since(SINCE.shards, {
+/** Everything that shards put into a log. */
+export const SHARD_STEP: DataCommand = since(SINCE.shards, {
   name: "raft.shard",
   arity: -3,
   path: "write",
@@ -28,13 +29,6 @@ const ANY_STEP: DataCommand = since(SINCE.shards, {
     return context.ops.work.memory.freeing(run);
   },
 });
-
-/** Everything that shards put into a log. */
-export const SHARD_STEP: DataCommand = since(
-  SINCE.laterClaims,
-  ANY_STEP,
-  ([, name]) => Object.hasOwn(CLAIM_STEPS, name),
-);
 
 /** Encodes a step as a command, for this shard's log or as a request to another shard. */
 export function step<Name extends StepName>(

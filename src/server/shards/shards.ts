@@ -45,7 +45,6 @@ import {
 import { ShardRepairs } from "./repairs.ts";
 import { ShardReplacement } from "./replacement.ts";
 import { ANSWER_MS, RETRY_MS, type ShardReport } from "./report.ts";
-import { legacySettings } from "./legacy.ts";
 import { fromJson, isStepName, SHARD_NAME, SHARD_STEP, step, toJson } from "./shard_command.ts";
 import { slotSizes } from "./slot_sizes.ts";
 import { ShardPublisher } from "./publisher.ts";
@@ -160,9 +159,7 @@ export class Shards implements ShardsView {
   }
 
   async #run(words: readonly Bytes[]): Promise<Reply> {
-    const { versions, runStep } = this.#options.group;
-    const refusal = await versions.refusalInTime(SHARD_STEP, words);
-    return refusal ?? (this.#isStopped ? STOPPING : runStep(SHARD_STEP, words));
+    return this.#isStopped ? STOPPING : await this.#options.group.runStep(SHARD_STEP, words);
   }
 
   /** The admission checks for a step from another shard. */
@@ -212,8 +209,7 @@ export class Shards implements ShardsView {
           return { id, slots: slotsOf(state.runs, id), members, error: utf8Decode(reply.text) };
         }
         const [report, status] = fromJson<[ShardReport, ShardStatus]>(reply);
-        const settings = report.settings ?? legacySettings(status);
-        pushAll(problems, shardsDiffer(own, { ...report, settings }));
+        pushAll(problems, shardsDiffer(own, report));
         const released = status.moves?.flatMap(({ phase, slots }) =>
           phase === "released" ? slots : []
         );

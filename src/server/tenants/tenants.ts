@@ -163,11 +163,10 @@ export class Tenants implements TenantsView {
     };
   }
 
-  async change(words: readonly Bytes[]): Promise<Reply> {
-    const { shards, group: { versions, runStep } } = this.#options;
-    const argv = [TENANT_NAME, ...words];
-    return await versions.refusalInTime(CHANGE_TENANT, argv) ??
-      (shards.table.isSharded ? shards.changeTenant(words) : runStep(CHANGE_TENANT, argv));
+  change(words: readonly Bytes[]): Promise<Reply> {
+    const { shards, group: { runStep } } = this.#options;
+    if (shards.table.isSharded) return shards.changeTenant(words);
+    return runStep(CHANGE_TENANT, [TENANT_NAME, ...words]);
   }
 
   // --- what the log has run --------------------------------------------------------------------

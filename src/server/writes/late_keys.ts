@@ -3,7 +3,6 @@ import type { Clock, Timer } from "../../base/clock.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { PROMPT_CHECK_MS } from "../../constants.ts";
-import { SINCE } from "../../state_versions.ts";
 import { isInternal } from "../../storage/databases.ts";
 import { NO_EXPIRY, type RedisOperations } from "../../storage/redis_operations.ts";
 import { dueMs, type WallOffsets } from "../../storage/wall_offsets.ts";
@@ -138,7 +137,7 @@ export class LateKeys {
       return isTaken;
     });
     const isProposed = late.length === 0 ||
-      writes.proposeOwn([RETIME_NAME, String(db), ...late], SINCE.elapsedLogTime);
+      writes.proposeOwn([RETIME_NAME, String(db), ...late]);
     if (!isProposed) return false;
     this.#cursor = page.cursor;
     if (page.cursor === 0) this.#databases.pop();

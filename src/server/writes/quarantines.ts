@@ -1,5 +1,4 @@
-import { SINCE } from "../../state_versions.ts";
-import type { PeerMessages, PeerRun } from "../peer_link.ts";
+import type { PeerMessages } from "../peer_link.ts";
 import type { NodeId, RaftStatus } from "../../raft/types.ts";
 import { AWAY_MS } from "../../constants.ts";
 import type { LoopTime } from "../cluster/loop_time.ts";
@@ -58,12 +57,10 @@ export class Quarantines {
 
   /**
    * Call when a peer connects. Repeats an unconfirmed quarantine, whose message may have been lost.
-   * A peer whose release does not know quarantines is exempt, because it would never confirm.
    */
-  connected({ nodeId, knows }: PeerRun, heardMs: number): void {
+  connected(nodeId: NodeId, heardMs: number): void {
     const known = this.#followers.get(nodeId);
-    if (knows < SINCE.quarantinedBatches) this.#followers.delete(nodeId);
-    else if (known === undefined) {
+    if (known === undefined) {
       const counts = { quarantine: 0, refusedBy: 0, refusals: 0 };
       this.#followers.set(nodeId, { heardMs, isSilent: false, ...counts });
     } else if (known.quarantine !== 0) {

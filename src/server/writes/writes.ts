@@ -14,7 +14,7 @@ import {
 } from "../../constants.ts";
 import type { NodeId, RaftCore } from "../../raft/types.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
-import { SINCE, STATE_VERSION_FIRST } from "../../state_versions.ts";
+import { isOutdated } from "../../state_versions.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import {
@@ -44,7 +44,7 @@ import type { PieceTurns } from "./piece_turns.ts";
 export interface WritesOptions extends Pick<RaftDriver, "advance"> {
   /** Whether fsyncs of the log are slow. */
   readonly isLogSlow: () => boolean;
-  readonly memoryDurability: Pick<MemoryDurability, "isAvailable" | "use">;
+  readonly memoryDurability: Pick<MemoryDurability, "use">;
   readonly raft: RaftCore;
   readonly ops: RedisOperations;
   readonly clock: Clock;
@@ -137,7 +137,8 @@ interface ForwardedSegment {
  *   node resends in a new term, after RESEND_AFTER_MS without progress, and when the state machine
  *   has skipped its commands because their entry was _full_: earlier commands had used up the
  *   entry's memory allowance.
- * - A follower forwards only after it has applied an entry of the leader's term (T2).
+ * - A follower forwards only after it has applied an entry of the leader's term (T2), and
+ *   never while the data are outdated.
  * - A leader proposes only when it knows the log time in its term, because each entry carries a
  *   timestamp.
  * - An entry has `memory` durability only if all its commands do.
@@ -188,12 +189,6 @@ export class Writes {
   #prefersForwarded = false;
   /** Whether `proposeTick` has proposed an entry since an entry was last applied. */
   #tickProposed = false;
-  /**
-   * The index of the unapplied entry that upgrades the state machine from version 1, or 0. No entry
-   * is proposed until it is applied: with a timestamp in the format of version 1, a later entry
-   * would run at the time of the upgrade entry.
-   */
-  #upgradeIndex = 0;
   readonly #gathering: Gathering;
   /** Whether the entry that is being applied has commands of this node. */
   #hasSettled = false;
@@ -346,13 +341,10 @@ export class Writes {
 
   /** Whether commands only wait for a busy link. If so, they neither time out nor are resent. */
   awaitsLink(nowMs: number, requestTimeoutMs: number): boolean {
-    const { ops, notices, leadership, isHeldBack } = this.#options;
+    const { notices, leadership, isHeldBack } = this.#options;
     if (nowMs - this.#backlogMs >= RESEND_AFTER_MS || this.outbox.length === 0) return false;
     if (nowMs - this.#movedMs >= BUSY_TIMEOUTS_MAX * requestTimeoutMs) return false;
-    // Leaders of earlier releases drop batches without a notice.
-    return leadership().isLeader
-      ? !isHeldBack()
-      : ops.applied.version >= SINCE.controlConnections && !notices.wasDropped;
+    return leadership().isLeader ? !isHeldBack() : !notices.wasDropped;
   }
 
   /**
@@ -373,7 +365,7 @@ export class Writes {
     const { identity, link, ops } = this.#options;
     // Forward only after applying an entry of the leader's term. Until then, this node's clients
     // may have seen entries that the leader does not have (protocol.md, T2).
-    if (ops.applied.term !== term) return;
+    if (ops.applied.term !== term || isOutdated(ops.applied)) return;
     while (leader !== 0 && this.outbox.hasUnsent && !this.outbox.hasSent(this.#windowBytes)) {
       const batch = this.outbox.takeUnsent(FORWARDED_BYTES_MAX);
       const { nodeId, incarnation } = identity;
@@ -395,7 +387,7 @@ export class Writes {
   /** Whether all commands of a batch have `memory` durability. */
   #isInMemory({ commands }: OutboxBatch): boolean {
     for (let at = 0; at < commands.length; at++) if (!commands[at].inMemory) return false;
-    return this.#options.memoryDurability.isAvailable;
+    return true;
   }
 
   /**
@@ -404,7 +396,8 @@ export class Writes {
    * keys.
    */
   proposeTick(): void {
-    if (!this.#isTimeKnown || this.#tickProposed) return;
+    const { time, ops } = this.#options;
+    if (!time.isKnown || isOutdated(ops.applied) || this.#tickProposed) return;
     this.#tickProposed = this.#proposeEntry([], [], this.#wasInMemory);
   }
 
@@ -423,12 +416,11 @@ export class Writes {
   }
 
   /**
-   * Proposes an entry with an internal command of the leader. `version`: the first state machine
-   * version that supports the command. Returns false if the caller must retry, before any other
-   * entry is proposed.
+   * Proposes an entry with an internal command of the leader. Returns false if the caller must
+   * retry, before any other entry is proposed.
    */
-  proposeOwn(argv: readonly Bytes[], version = STATE_VERSION_FIRST, inMemory = false): boolean {
-    if (!this.#isTimeKnown) return false;
+  proposeOwn(argv: readonly Bytes[], inMemory = false): boolean {
+    if (!this.#options.time.isKnown) return false;
     const { term } = this.#options.leadership();
     if (this.#ownSequenceTerm !== term) this.#ownSequence = 0;
     this.#ownSequenceTerm = term;
@@ -438,14 +430,7 @@ export class Writes {
       firstSequence: this.#ownSequence + 1,
       commands: [{ db: 0, argv }],
     };
-    if (
-      !this.#proposeEntry(
-        [segment],
-        [segment],
-        inMemory && this.#options.memoryDurability.isAvailable,
-        version,
-      )
-    ) return false;
+    if (!this.#proposeEntry([segment], [segment], inMemory)) return false;
     this.#ownSequence++;
     return true;
   }
@@ -461,10 +446,6 @@ export class Writes {
 
   /** Call after applying a `normal` entry. Ends the waits for it, and records the progress. */
   entryApplied(): void {
-    if (this.#upgradeIndex !== 0 && this.#options.ops.applied.index >= this.#upgradeIndex) {
-      this.#upgradeIndex = 0;
-      this.#options.schedule();
-    }
     this.#tickProposed = false;
     this.#scheduleCommitNotice();
     if (this.#awaitsEntry) this.#options.schedule();
@@ -565,7 +546,6 @@ export class Writes {
     this.#forwardedBytes = 0;
     this.#expected.clear();
     this.#tickProposed = false;
-    this.#upgradeIndex = 0;
     this.#progressMs = this.#options.clock.monotonicMs();
   }
 
@@ -629,12 +609,6 @@ export class Writes {
     return leadership().isLeader && isHeldBack() ? OVERLOADED : NOT_DONE;
   }
 
-  /** Whether this leader can give a new entry a valid timestamp. */
-  get #isTimeKnown(): boolean {
-    const { time, leadership } = this.#options;
-    return this.#upgradeIndex === 0 && time.isKnownIn(leadership().term);
-  }
-
   /**
    * On the leader: proposes entries until no command waits, or ENTRIES_IN_FLIGHT_MAX entries are
    * uncommitted. Each entry has at most one segment of this node's commands, followed by the
@@ -642,8 +616,8 @@ export class Writes {
    * forwarded segments. If the Raft core refuses an entry, its commands return to their queues.
    */
   #propose(): void {
-    const { raft, identity, advance, isHeldBack } = this.#options;
-    if (isHeldBack() || !this.#isTimeKnown || this.#isGathering()) return;
+    const { raft, identity, time, advance, isHeldBack } = this.#options;
+    if (isHeldBack() || !time.isKnown || this.#isGathering()) return;
     while (this.outbox.hasUnsent || this.#forwarded.length > 0) {
       if (raft.uncommitted >= ENTRIES_IN_FLIGHT_MAX) return;
       const segments: Segment[] = [];
@@ -728,14 +702,12 @@ export class Writes {
     segments: readonly Segment[],
     encoded: readonly EntrySegment[],
     inMemory: boolean,
-    version = STATE_VERSION_FIRST,
   ): boolean {
     const { raft, ops, time, prng, identity } = this.#options;
     // This may block for an fsync, so take the timestamp afterwards.
     if (inMemory) this.#options.memoryDurability.use();
-    const isVersion1 = Math.max(version, ops.applied.version) < SINCE.elapsedLogTime;
     const timeMs = time.exactNowMs();
-    const wallAheadMs = isVersion1 ? undefined : time.offsetMs();
+    const wallAheadMs = time.offsetMs();
     const seed = prng.nextUint32();
     const defersExpiry = this.#options.defersExpiry(timeMs, segments);
     const batch: Batch = { timeMs, wallAheadMs, seed, defersExpiry, segments };
@@ -744,9 +716,6 @@ export class Writes {
     this.#proposedIndex = proposed.index;
     this.#noticeTimer?.cancel();
     this.#noticeTimer = undefined;
-    if (!isVersion1 && ops.applied.version < SINCE.elapsedLogTime) {
-      this.#upgradeIndex = proposed.index;
-    }
     // Do not delay the commit notice for forwarded commands, because their clients wait for it.
     if (segments.some(({ node }) => node !== identity.nodeId)) {
       this.#forwardedIndex = proposed.index;

@@ -10,15 +10,12 @@ import {
 import { RAISE_NAME } from "../../server/cluster/state_versions.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import { SEGMENTS_PER_ENTRY_MAX } from "../../server/writes/writes.ts";
-import { SINCE } from "../../state_versions.ts";
+import { isOutdated, SINCE, STATE_VERSION_PREVIOUS } from "../../state_versions.ts";
 
 /** What the invariants about a leader's proposals are checked against. */
 export interface ProposalInvariantsOptions {
   readonly id: NodeId;
   readonly group: RaftGroup;
-  /** The node's clock, and the log's time as far as this node has applied it. */
-  readonly nowMs: () => number;
-  readonly logTimeMs: () => number;
   /** Called with the log time of each entry from version 2 of the state machine on. */
   readonly dated: (logTimeMs: number) => void;
   /** The newest state machine version that a node has supported. */
@@ -117,7 +114,7 @@ export class ProposalInvariants {
   #judgeRaise(version: number): void {
     const { group, knownBy, violate } = this.#options;
     for (const id of memberIds(group.raft.status().configuration)) {
-      if (knownBy(id) >= version) continue;
+      if (Math.max(knownBy(id), STATE_VERSION_PREVIOUS) >= version) continue;
       violate(
         "the version is raised only if all members support it",
         `node ${id} does not know ${version}`,
@@ -126,7 +123,7 @@ export class ProposalInvariants {
   }
 
   #judge(data: Uint8Array): void {
-    const { id, group, nowMs, logTimeMs, dated, violate } = this.#options;
+    const { id, group, dated, violate } = this.#options;
     let batch: Batch;
     try {
       batch = decodeBatch(data);
@@ -135,11 +132,11 @@ export class ProposalInvariants {
       return violate("a leader proposes well-formed entries", `node ${id}: ${error.message}`);
     }
     const { timeMs, segments } = batch;
-    const expectedMs = Math.max(nowMs(), logTimeMs());
-    if (group.ops.applied.version >= SINCE.elapsedLogTime) dated(timeMs);
-    else if (timeMs !== expectedMs) {
-      violate("log time is the leader's, or stands still", `${timeMs}, not ${expectedMs}`);
+    const isRaise = segments[0]?.commands[0]?.argv[0] === RAISE_NAME;
+    if (isOutdated(group.ops.applied) && !isRaise) {
+      violate("a leader raises outdated data first", `node ${id} proposes another entry`);
     }
+    if (group.ops.applied.version >= SINCE.elapsedLogTime) dated(timeMs);
     for (const { argv } of segments.flatMap(({ commands }) => commands)) {
       if (argv[0] === RAISE_NAME) this.#judgeRaise(Number(argv[1]));
     }

@@ -11,7 +11,7 @@ import { Limits } from "../../server/limits.ts";
 import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
 import type { Server } from "../../server/server.ts";
 import type { Uptime } from "../../base/uptime.ts";
-import { SINCE, STATE_VERSION_NEWEST } from "../../state_versions.ts";
+import { STATE_VERSION_NEWEST, STATE_VERSION_PREVIOUS } from "../../state_versions.ts";
 import type { SqliteDriver } from "../../storage/sqlite/types.ts";
 import { type Damage, damageOf } from "../../storage/errors.ts";
 import { isDiskFull } from "../../storage/files.ts";
@@ -70,10 +70,9 @@ export class SimNode {
   hasLostWrite = false;
   /** Whether its process has received a snapshot that justifies a rollback. */
   mayRollBack: boolean = false;
-  /** Processes that start before this time are of the first release. */
+  /** Processes that start before this time are of the previous release. */
   upgradedAtMs = 0;
-  /** The newest state machine version that the release before the upgrade supports. */
-  knewBefore = 1;
+  knewBefore = STATE_VERSION_PREVIOUS;
   /** The newest state machine version that its process supports. */
   knows = STATE_VERSION_NEWEST;
   /** The node is not restarted by itself. */
@@ -175,7 +174,9 @@ export class SimNode {
     this.core = undefined;
     this.storage = undefined;
     this.#isStopping = this.#isClosing = false;
-    this.knows = world.scheduler.nowMs < this.upgradedAtMs ? this.knewBefore : STATE_VERSION_NEWEST;
+    this.knows = world.scheduler.nowMs < this.upgradedAtMs
+      ? STATE_VERSION_PREVIOUS
+      : STATE_VERSION_NEWEST;
     world.note(`${this.name} starts`);
     const damage = this.#damage;
     this.#damage = undefined;
@@ -320,10 +321,7 @@ export class SimNode {
       },
       fatal: (error) => this.#threw(process, error),
       onWork: () => process.lagMs += process.workMs,
-      // Earlier releases never shorten their lease.
-      raft: this.knows < SINCE.shortLeases
-        ? { ...rules.raft, shortLeaseTimeoutMs: undefined }
-        : rules.raft,
+      raft: rules.raft,
       logBytesMax: rules.logBytesMax,
       snapshotIdleMs: rules.snapshotIdleMs,
       pieceBytes: rules.pieceBytes,

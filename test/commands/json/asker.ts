@@ -1,6 +1,7 @@
 import { splitInline } from "../../../src/resp/inline.ts";
 import { contentsOf, type Protocol } from "../../../src/resp/contents.ts";
 import { DoubleReply, ErrorReply, type Reply, Status } from "../../../src/resp/reply.ts";
+import { commandAt } from "../../../src/commands/since.ts";
 import { resolve } from "../../../src/commands/table.ts";
 import type { RedisOperations } from "../../../src/storage/redis_operations.ts";
 import { LocalRunner } from "../local_runner.ts";
@@ -25,7 +26,8 @@ export class Asker {
     const command = resolve(argv);
     if (command instanceof ErrorReply) return shown(command, protocol);
     if (command.path === "local") throw new Error(`${argv[0]} is no command on data`);
-    return shown(command.run(this.runner.context, argv), protocol);
+    const { context } = this.runner;
+    return shown(commandAt(context.version, command).run(context, argv), protocol);
   }
 }
 

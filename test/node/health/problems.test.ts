@@ -74,8 +74,9 @@ const expires = (days: number, certificateNoticeMs?: number) =>
 
 const shardWith = (users: number) => ({
   id: "a",
-  roster: NO_SHARDS.roster,
+  roster: { ...NO_SHARDS.roster, digest: 0 },
   digests: { users, password: 0, functions: 0 },
+  settings: { parameters: {}, backup: "", flags: {} },
 });
 const shardStarted = (backup: string, tls: string) => ({
   ...shardWith(1),

@@ -59,7 +59,7 @@ class Machine extends FakeClock {
   /** Starts a process, which leads alone. */
   start(isSure = false): LogClock {
     const time = this.create();
-    expect(time.isKnownIn(1)).toBe(isSure);
+    expect(time.isKnown).toBe(isSure);
     time.applied({ isLeader: true, term: 1, leader: 1 });
     time.tick(true, Infinity);
     return time;
@@ -153,7 +153,7 @@ test("after a reboot, log time comes from a peer that knows it, or else the wall
     uptime: () => undefined,
   });
   time.heard({ logTimeMs: START_MS + 77_000, guessedIn: 0 }, false, true);
-  expect([time.isKnownIn(1), time.nowMs()]).toEqual([true, START_MS + 77_000]);
+  expect([time.isKnown, time.nowMs()]).toEqual([true, START_MS + 77_000]);
   // From then on, only the leader's log time counts.
   time.heard({ logTimeMs: START_MS + 99_000, guessedIn: 0 }, false, true);
   expect(time.nowMs()).toBe(START_MS + 77_000);

@@ -1,13 +1,16 @@
 import { expect, test } from "bun:test";
 import { readinessOf } from "../../../src/server/cluster/readiness.ts";
+import { STATE_VERSION_PREVIOUS } from "../../../src/state_versions.ts";
+import { NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
 
-test("a node that is behind its commit index for a moment is ready, but not one without data", () => {
-  const at = (applied: number, commit: number) =>
+test("a node that is behind its commit index for a moment is ready, but not one with outdated data", () => {
+  const at = (version: number) =>
     readinessOf({
       leadership: { isLeader: false, term: 1, leader: 2 },
-      raft: { status: () => ({ applied, commit }) as never },
+      raft: { status: () => ({ applied: 9, commit: 10 }) as never },
+      ops: { applied: { ...NOTHING_APPLIED, version } },
       diskStall: { isStalled: false },
       disk: { isFull: false, takesData: true },
     }, { isStopping: false, hasPendingSettings: false }).ready;
-  expect([at(0, 10), at(9, 10), at(10, 10)]).toEqual([false, true, true]);
+  expect([at(STATE_VERSION_PREVIOUS - 1), at(STATE_VERSION_PREVIOUS)]).toEqual([false, true]);
 });

@@ -9,7 +9,6 @@ import { SILENT } from "../fakes.ts";
 class Node {
   readonly id: number;
   state: DiskState = "ample";
-  knows = 2;
   spareBytes = Infinity;
   loggedBytes = 0;
   readonly tick = () => {};
@@ -50,9 +49,9 @@ beforeEach(() => {
 });
 
 function connect(): void {
-  for (const { id: nodeId, knows } of nodes) {
+  for (const { id: nodeId } of nodes) {
     for (const node of nodes) {
-      if (node.id !== nodeId) node.cluster.connected({ nodeId, incarnation: 1, knows });
+      if (node.id !== nodeId) node.cluster.connected(nodeId);
     }
   }
 }
@@ -69,17 +68,17 @@ test("a full leader transfers leadership to a voter with space, and writes conti
   connect();
   nodes[0].state = "low";
   pass(100);
-  expect([nodes[0].cluster.transferTarget(nowMs), takers()]).toEqual([3, [1, 2, 3]]);
+  expect([nodes[0].cluster.transferTarget(), takers()]).toEqual([3, [1, 2, 3]]);
   nodes[2].state = "low";
   pass(100);
-  expect(nodes[0].cluster.transferTarget(nowMs)).toBe(2);
+  expect(nodes[0].cluster.transferTarget()).toBe(2);
 });
 
 test("without enough voters with space, all nodes reject data and the leader stays", () => {
   connect();
   for (const node of nodes) node.state = "low";
   pass(100);
-  expect([nodes[0].cluster.transferTarget(nowMs), takers()]).toEqual([undefined, []]);
+  expect([nodes[0].cluster.transferTarget(), takers()]).toEqual([undefined, []]);
   nodes[0].state = nodes[1].state = "ample";
   pass(100);
   // Free space that appears only briefly does not count.
@@ -88,20 +87,10 @@ test("without enough voters with space, all nodes reject data and the leader sta
   expect([takers(), nodes[0].cluster.isShort(3)]).toEqual([[1, 2, 3], true]);
 });
 
-test("a node that does not report its disk is asked to lead, but not repeatedly", () => {
-  for (const node of nodes) node.knows = 1;
-  connect();
-  nodes[0].state = "low";
-  pass(100);
-  expect(nodes[0].cluster.transferTarget(nowMs)).toBe(2);
-  expect(nodes[0].cluster.transferTarget(nowMs + 60_000)).toBeUndefined();
-  expect(nodes[0].cluster.transferTarget(nowMs + 400_000)).toBe(2);
-});
-
 test("a single node rejects data on a full disk", () => {
   nodes[0].state = "low";
   pass(100);
-  expect([nodes[0].cluster.transferTarget(nowMs), nodes[0].cluster.takesData]).toEqual([
+  expect([nodes[0].cluster.transferTarget(), nodes[0].cluster.takesData]).toEqual([
     undefined,
     false,
   ]);

@@ -45,14 +45,6 @@ test("a follower's estimate is the leader's report, less the log's growth since"
   expect([space.hasSpaceFor(1 * MIB), space.hasSpaceFor(3 * MIB)]).toEqual([true, false]);
 });
 
-test("nodes of earlier releases do not report, and delay no writes", () => {
-  space.received(2, 0);
-  tick(2);
-  expect(space.hasSpaceFor(1024 * MIB)).toBe(true);
-  tick(1);
-  expect(space.hasSpaceFor(9 * MIB)).toBe(true);
-});
-
 test("free space is reported when it has changed much, and not while there is plenty", () => {
   tick(2);
   space.reported();

@@ -67,7 +67,7 @@ test("a write that finds an expired key goes to the log", () => {
   expect(tried("DEL", "lock")).toBeUndefined();
 });
 
-test("writes after others of their client, with stale reads or at version 1 are logged", () => {
+test("writes after others of their client, or with stale reads, are logged", () => {
   expect(tried("SETNX", "lock", "v")).toBeDefined();
   session.loggedBegins(false);
   expect(tried("SETNX", "lock", "v")).toBeUndefined();
@@ -78,8 +78,6 @@ test("writes after others of their client, with stale reads or at version 1 are 
   }
   session.consistency = "lease";
   expect(tried("SETNX", "lock", "v")).toBeDefined();
-  ops.setApplied({ ...ops.applied, version: 1 });
-  expect(tried("SETNX", "lock", "v")).toBeUndefined();
 });
 
 test("while the cluster follows another server, the log refuses writes", () => {

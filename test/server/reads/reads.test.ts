@@ -11,6 +11,7 @@ import { CHANGES } from "../../../src/server/reads/noops.ts";
 import { Reads } from "../../../src/server/reads/reads.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
 import { type AppliedState, NOTHING_APPLIED } from "../../../src/storage/redis_operations.ts";
+import { STATE_VERSION_NEWEST } from "../../../src/state_versions.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
 import { FakeClock, FakeLink, fakePrng, FakeSession, fakeTime, pendingOf } from "../fakes.ts";
 
@@ -33,7 +34,7 @@ const triedWrite: Pending["command"] = { ...del, path: "read", tries: del, run: 
 beforeEach(() => {
   link = new FakeLink();
   leadership = { isLeader: false, term: 1, leader: 2 };
-  applied = { ...NOTHING_APPLIED, index: 10 };
+  applied = { ...NOTHING_APPLIED, index: 10, version: STATE_VERSION_NEWEST };
   asked = [];
   logged = [];
   refuses = false;

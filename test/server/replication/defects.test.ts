@@ -34,7 +34,6 @@ test("a bug in replication from a source is logged as the reason for the stop", 
     clock: { monotonicMs: () => nowMs },
     logger: { error: () => {} },
     table: source,
-    versions: { refusalInTime: () => undefined },
     runStep: (_: unknown, argv: readonly string[]) => steps.push(argv.slice(1)),
   } as unknown as SourceLinkOptions);
   // It is called before a connection is made.

@@ -5,7 +5,6 @@ import type { RaftStatus } from "../../../src/raft/types.ts";
 import { LoopTime } from "../../../src/server/cluster/loop_time.ts";
 import type { MessageHandler } from "../../../src/server/peer_link.ts";
 import { Quarantines } from "../../../src/server/writes/quarantines.ts";
-import { SINCE } from "../../../src/state_versions.ts";
 
 const [LEADER, FOLLOWER] = [1, 2];
 const handlers = new Map<string, MessageHandler>();
@@ -34,7 +33,7 @@ function staySilent(intervalMs: number = RAFT_DEFAULTS.heartbeatMs): void {
 
 beforeEach(() => {
   [leader, follower] = [LEADER, FOLLOWER].map(quarantinesOf);
-  leader.connected({ nodeId: FOLLOWER, incarnation: 1, knows: SINCE.quarantinedBatches }, 0);
+  leader.connected(FOLLOWER, 0);
 });
 
 test("the batches of a silent node are refused until it confirms the quarantine", () => {
@@ -47,11 +46,5 @@ test("the batches of a silent node are refused until it confirms the quarantine"
 
 test("a pause of the leader itself quarantines nobody", () => {
   staySilent(AWAY_MS);
-  expect(leader.admits(FOLLOWER)).toBe(true);
-});
-
-test("a node of an earlier release, which cannot confirm, is not quarantined", () => {
-  leader.connected({ nodeId: FOLLOWER, incarnation: 2, knows: SINCE.quarantinedBatches - 1 }, 0);
-  staySilent();
   expect(leader.admits(FOLLOWER)).toBe(true);
 });

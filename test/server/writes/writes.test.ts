@@ -6,6 +6,7 @@ import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED } from "../../../src/server/error
 import type { Leadership } from "../../../src/server/cluster/leadership.ts";
 import { ForwardNotices } from "../../../src/server/writes/forward_notices.ts";
 import { Writes } from "../../../src/server/writes/writes.ts";
+import { STATE_VERSION_NEWEST, STATE_VERSION_PREVIOUS } from "../../../src/state_versions.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
 import { FakeClock, FakeLink, fakePrng, FakeSession, fakeTime, pendingOf } from "../fakes.ts";
 
@@ -35,7 +36,7 @@ beforeEach(() => {
   isHeldBack = isLogSlow = false;
   voters = [1];
   ops = new ModelRedisOperations();
-  ops.setApplied({ ...ops.applied, term: leadership.term });
+  ops.setApplied({ ...ops.applied, term: leadership.term, version: STATE_VERSION_NEWEST });
   raft = {
     uncommitted: 0,
     holdsCommitNotice: false,
@@ -49,14 +50,18 @@ beforeEach(() => {
       return { ok: true, index: proposed.length, term: leadership.term };
     },
   };
-  time = fakeTime(clock, ops);
+  start(fakeTime(clock, ops));
+});
+
+function start(logClock: typeof time): void {
+  time = logClock;
   writes = new Writes({
     raft: raft as RaftCore,
     ops,
     clock,
     time,
     prng: fakePrng(),
-    memoryDurability: { isAvailable: true, use() {} },
+    memoryDurability: { use() {} },
     link,
     notices: new ForwardNotices({ on() {}, send: () => true }),
     identity: { clusterId: "", nodeId: 1, incarnation: 3, runs: [] },
@@ -72,7 +77,7 @@ beforeEach(() => {
     stillWaits: () => false,
     giveUp: ({ session }, reply) => session.deliver(reply),
   });
-});
+}
 
 function write(name: string, deadlineMs = Infinity): void {
   writes.take(pendingOf(session, ["SET", name, "1"], deadlineMs));
@@ -372,20 +377,13 @@ test("an overloaded leader does not report a missing leader", () => {
   expect([proposed.length, session.replies]).toEqual([0, [OVERLOADED]]);
 });
 
-test("a write after the upgrade from version 1 waits for it, and has its own timestamp", () => {
-  leadership = { isLeader: true, term: 5, leader: 1 };
-  ops.setApplied({ ...ops.applied, version: 1 });
-  expect(writes.proposeOwn(["\0raise", "3"], 2)).toBe(true);
+test("a follower forwards nothing while the data are outdated", () => {
+  ops.setApplied({ ...ops.applied, version: STATE_VERSION_PREVIOUS - 1 });
   write("a");
-  expect(proposedKeys()).toEqual(["3"]);
-  ops.setApplied({ ...ops.applied, index: 1, version: 3 });
-  const before = turns;
-  writes.entryApplied();
-  expect(turns).toBe(before + 1);
-  time.applied(leadership);
+  expect(writes.hasUnsent).toBe(true);
+  ops.setApplied({ ...ops.applied, version: STATE_VERSION_PREVIOUS });
   writes.send();
-  expect(proposedKeys()).toEqual(["3", "a"]);
-  expect(decodeBatch(proposed[1]).wallAheadMs).toBeDefined();
+  expect(writes.hasUnsent).toBe(false);
 });
 
 test("on a slow disk, a small batch waits for the previous entry, and a large one does not", () => {
@@ -416,10 +414,12 @@ test("another node's commands that the log refuses are proposed again, in order"
 
 test("a new leader timestamps no entry before it knows log time", () => {
   leadership = { isLeader: true, term: 6, leader: 1 };
+  start(fakeTime(clock, ops, false));
   write("a");
   expect(proposedKeys()).toEqual([]);
   // No entry of an earlier term, with a later time, can follow now.
   ops.setApplied({ ...ops.applied, term: 6 });
+  time.applied(leadership);
   writes.send();
   expect(proposedKeys()).toEqual(["a"]);
 });
