@@ -1,6 +1,5 @@
 import { afterAll, expect } from "bun:test";
 import { consuming, copying, counting, producing } from "../../src/simulator/workload/exchanges.ts";
-import { SINCE } from "../../src/state_versions.ts";
 import { TestCluster } from "../system/cluster/cluster.ts";
 import { cleanupAll, freePort, launch, until } from "../system/harness.ts";
 import { metricOf, startProxy, StrictClients } from "../system/proxy/harness.ts";
@@ -14,7 +13,7 @@ afterAll(cleanupAll);
 testWithRelease(
   "a proxy of 0.6.0 serves through an upgrade, and a new one from its first node on",
   async () => {
-    const program = programOf(releaseWith(SINCE.proxySessions));
+    const program = programOf(releaseWith(10));
     const cluster = await TestCluster.start({ program });
     const [port, nodes] = [await freePort(), cluster.nodes.map(({ port }) => `127.0.0.1:${port}`)];
     await launch(
