@@ -1,6 +1,6 @@
 import { utf8Decode } from "../src/base/bytes.ts";
 import { readFileSync } from "node:fs";
-import { hostPort } from "../src/runtime/listen_error.ts";
+import { hostPort } from "../src/runtime/addresses.ts";
 import {
   type FlagTable,
   parseCommandLine,

@@ -4,6 +4,7 @@ import { locate, readConfigFile } from "./config_file.ts";
 import { parseTokens } from "./parse_tokens.ts";
 import { readSecret } from "./secret_file.ts";
 import { isOfService } from "./service_variables.ts";
+import { HelpRequest } from "./usage_error.ts";
 import { checkedValue, type ValueKind } from "./value_kinds.ts";
 
 /** A setting: `--NAME` on the command line, BALSA_NAME in the environment, "NAME" in a file. */
@@ -56,6 +57,8 @@ export interface SettingSources {
   readonly mixed?: boolean;
   /** Gets a warning for each flag or variable that is ignored. By default, they go to stderr. */
   readonly warn?: (text: string) => void;
+  /** With it, --help throws a HelpRequest with this text. */
+  readonly helpText?: () => string;
 }
 
 export interface ParsedCommandLine<T extends FlagTable> {
@@ -94,6 +97,7 @@ export function parseCommandLine<const T extends FlagTable>(
   const differences: string[] = [];
   const given = new Map<string, "before file" | "file or lower">();
   const parsed = { settings: settings as Settings<T>, positionals, help, differences, given };
+  if (help && sources.helpText !== undefined) throw new HelpRequest(sources.helpText());
   if (help) return parsed;
   const { environment = {}, warn = warnOnce } = sources;
   for (const name of replaced) {

@@ -1,5 +1,9 @@
 import { isIP } from "node:net";
 
+export const PORT_MAX = 65_535;
+/** The default distance between a node's RESP port and its peer port. */
+export const PEER_PORT_OFFSET = 10_000;
+
 export interface PeerAddress {
   readonly host: string;
   /** 0: no port was given. */
@@ -17,7 +21,7 @@ export function parseAddress(text: string, isPortOptional = false): PeerAddress 
   const host = match[1] ?? match[2];
   if (match[1] !== undefined && isIP(host) !== 6) return undefined;
   const port = Number(match[3] ?? 0);
-  if (port > 65_535 || (port === 0 && (match[3] !== undefined || !isPortOptional))) {
+  if (port > PORT_MAX || (port === 0 && (match[3] !== undefined || !isPortOptional))) {
     return undefined;
   }
   return { host, port };

@@ -30,14 +30,11 @@ const RECOVER_FLAGS = {
 
 /** `balsa recover`. Returns the exit code. */
 export async function recover(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(RECOVER_FLAGS, {
+  const { settings, positionals } = parseCommandLine(RECOVER_FLAGS, {
     args,
     environment: process.env,
+    helpText: recoverHelp,
   });
-  if (help) {
-    console.log(recoverHelp());
-    return 0;
-  }
   if (positionals.length > 0) throw new UsageError(`recover takes flags only: ${positionals[0]}`);
   if (!settings["force-new-cluster"]) {
     throw new UsageError("recover needs --force-new-cluster (balsa recover --help says when)");
@@ -72,7 +69,7 @@ export async function recover(args: readonly string[]): Promise<number> {
 }
 
 /** The text of `balsa recover --help`. */
-export function recoverHelp(): string {
+function recoverHelp(): string {
   return [
     "Usage: balsa recover --force-new-cluster [FLAGS]",
     "",

@@ -24,14 +24,11 @@ const SALVAGE_FLAGS = {
 
 /** `balsa salvage`. Returns the exit code: 1 if data are lost, or no new directory was made. */
 export async function salvage(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(SALVAGE_FLAGS, {
+  const { settings, positionals } = parseCommandLine(SALVAGE_FLAGS, {
     args,
     environment: process.env,
+    helpText: salvageHelp,
   });
-  if (help) {
-    console.log(salvageHelp());
-    return 0;
-  }
   const { data, to } = settings;
   if (positionals.length > 0 || to === undefined) {
     throw new UsageError("usage: balsa salvage --data DAMAGED --to NEW");

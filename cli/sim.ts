@@ -60,14 +60,11 @@ const PROGRESS_MS = 2000;
 
 /** `balsa sim`. Returns the exit code: 1 when an invariant was violated. */
 export async function sim(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(SIM_FLAGS, {
+  const { settings, positionals } = parseCommandLine(SIM_FLAGS, {
     args,
     environment: process.env,
+    helpText: simHelp,
   });
-  if (help) {
-    console.log(simHelp());
-    return 0;
-  }
   if (positionals.length > 0) throw new UsageError(`sim takes flags only: ${positionals[0]}`);
   const { ticks, nodes, shards, jobs } = settings;
   const isOne = settings.seed !== undefined;
@@ -116,7 +113,7 @@ async function printTrace(options: Omit<SimulationOptions, "real">): Promise<num
 }
 
 /** The text of `balsa sim --help`. */
-export function simHelp(): string {
+function simHelp(): string {
   return [
     "Usage: balsa sim [--seed N] [--seeds N] [--ticks N] [--nodes 3..7] [--shards N]",
     "",

@@ -5,17 +5,15 @@ import { STATUS_FLAGS } from "./admin/flags.ts";
 import { AnswerError, ClusterClient, nodeAddress } from "./admin/cluster_client.ts";
 import { answerWithin, ConnectionError } from "./client/resp_client.ts";
 import { flagHelp } from "./flags.ts";
-import { clientHost, parseAddress } from "./peer_address.ts";
 import { listenerName, type ServerAddress } from "./client/server_address.ts";
 import { reportOf, reportText } from "./admin/status_report.ts";
+import { clientHost, parseAddress, PEER_PORT_OFFSET } from "./peer_address.ts";
 import { UsageError } from "./usage_error.ts";
 import type { ShardStatus } from "../src/commands/shards_view.ts";
 import { shardedReport, shardedText } from "./shards/report.ts";
 import { ShardAdmin } from "./shards/shard_admin.ts";
 import { parseClientCommandLine } from "./client_command_line.ts";
 
-/** The default distance between a node's RESP port and its peer port. */
-const PEER_PORT_OFFSET = 10_000;
 const GUESS_MS = 1000;
 
 /**
@@ -23,15 +21,12 @@ const GUESS_MS = 1000;
  * for any problem.
  */
 export async function status(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = await parseClientCommandLine(STATUS_FLAGS, {
+  const { settings, positionals } = await parseClientCommandLine(STATUS_FLAGS, {
     args,
     environment: process.env,
     mixed: true,
+    helpText: statusHelp,
   });
-  if (help) {
-    console.log(statusHelp());
-    return 0;
-  }
   const node = nodeAddress(settings);
   const others = positionals.map((text) => {
     const address = parseAddress(text);
@@ -60,7 +55,7 @@ export async function status(args: readonly string[]): Promise<number> {
 }
 
 /** The text of `balsa status --help`. */
-export function statusHelp(): string {
+function statusHelp(): string {
   return [
     "Usage: balsa status [FLAGS] [HOST:PORT…]",
     "",

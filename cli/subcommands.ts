@@ -3,7 +3,7 @@ import process from "node:process";
 import { envFileWarnings } from "./environment.ts";
 import { nearest } from "./nearest.ts";
 import { isConfigPath } from "./serve/config_path.ts";
-import { UsageError } from "./usage_error.ts";
+import { HelpRequest, UsageError } from "./usage_error.ts";
 
 /** A command `balsa NAME`. Its module is loaded when it runs, to keep the start fast. */
 interface Subcommand {
@@ -164,6 +164,10 @@ export async function runCommandLine(args: readonly string[]): Promise<number> {
   try {
     return await dispatch([...calledName(), ...args]);
   } catch (error) {
+    if (error instanceof HelpRequest) {
+      console.log(error.message);
+      return 0;
+    }
     if (!(error instanceof UsageError) && !isFileError(error)) throw error;
     console.error(`balsa: ${error.message}`);
     return error instanceof UsageError ? 2 : 1;

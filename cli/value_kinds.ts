@@ -1,6 +1,6 @@
 import * as v from "valibot";
+import { hostPort } from "../src/runtime/addresses.ts";
 import type { KeepRule } from "../src/server/config.ts";
-import { hostPort } from "../src/runtime/listen_error.ts";
 import type { Flag } from "./flags.ts";
 import { parseAddress } from "./peer_address.ts";
 import { UsageError } from "./usage_error.ts";

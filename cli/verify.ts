@@ -29,14 +29,11 @@ const SUMMARIES = {
 
 /** `balsa verify`. Returns the exit code: 0 only if everything was verified and is intact. */
 export async function verify(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = await parseClientCommandLine(VERIFY_FLAGS, {
+  const { settings, positionals } = await parseClientCommandLine(VERIFY_FLAGS, {
     args,
     environment: process.env,
+    helpText: verifyHelp,
   });
-  if (help) {
-    console.log(verifyHelp());
-    return 0;
-  }
   if (positionals.length > 0) throw new UsageError(`verify takes flags only: ${positionals[0]}`);
   const { data, json } = settings;
   if (data !== undefined) {

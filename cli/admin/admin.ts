@@ -102,15 +102,12 @@ const TASKS: Readonly<Record<TaskName, Task>> = {
 /** Runs one of the tasks, as `balsa NAME`. Returns the exit code. */
 export async function admin(name: TaskName, args: readonly string[]): Promise<number> {
   const task = TASKS[name];
-  const { settings, positionals, help } = await parseClientCommandLine(task.flags ?? ADMIN_FLAGS, {
+  const { settings, positionals } = await parseClientCommandLine(task.flags ?? ADMIN_FLAGS, {
     args,
     environment: process.env,
     mixed: true,
+    helpText: () => adminHelp(name),
   });
-  if (help) {
-    console.log(adminHelp(name));
-    return 0;
-  }
   if (positionals.length < task.operandsMin || positionals.length > task.operandsMax) {
     throw new UsageError(`usage: ${usage(name)}`);
   }
@@ -133,7 +130,7 @@ export async function admin(name: TaskName, args: readonly string[]): Promise<nu
 }
 
 /** The text of `balsa NAME --help`. */
-export function adminHelp(name: TaskName): string {
+function adminHelp(name: TaskName): string {
   return [
     `Usage: ${usage(name)}`,
     "",

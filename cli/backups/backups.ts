@@ -13,15 +13,12 @@ import { timeText } from "./texts.ts";
 
 /** `balsa backups FROM`. Returns the exit code: 1 if there is none, or a shard has none. */
 export async function backups(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = await parseClientCommandLine(BACKUPS_FLAGS, {
+  const { settings, positionals } = await parseClientCommandLine(BACKUPS_FLAGS, {
     args,
     environment: process.env,
     mixed: true,
+    helpText: backupsHelp,
   });
-  if (help) {
-    console.log(backupsHelp());
-    return 0;
-  }
   const [from] = positionals;
   if (positionals.length !== 1) {
     throw new UsageError("backups takes a backup location: balsa backups FROM");

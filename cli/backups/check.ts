@@ -19,15 +19,12 @@ import { timeText } from "./texts.ts";
 
 /** `balsa backup-check FROM`. Returns the exit code: 1 if it cannot be restored. */
 export async function checkBackup(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = await parseClientCommandLine(CHECK_FLAGS, {
+  const { settings, positionals } = await parseClientCommandLine(CHECK_FLAGS, {
     args,
     environment: process.env,
     mixed: true,
+    helpText: checkHelp,
   });
-  if (help) {
-    console.log(checkHelp());
-    return 0;
-  }
   const [from] = positionals;
   if (positionals.length !== 1) {
     throw new UsageError("backup-check takes one backup: balsa backup-check FROM");

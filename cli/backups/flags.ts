@@ -18,7 +18,7 @@ export const BACKUP_FLAGS = {
 } as const satisfies FlagTable;
 
 /** The flags for reading a backup location. */
-export const LOCATION_FLAGS = {
+const LOCATION_FLAGS = {
   "backup-key-file": {
     ...SERVE_FLAGS["backup-key-file"],
     help: "keys for encrypted backups, one per line",

@@ -16,15 +16,12 @@ type Source = ReturnType<typeof sourceOf>;
 
 /** `balsa restore FROM`. Returns the exit code. */
 export async function restore(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = await parseClientCommandLine(RESTORE_FLAGS, {
+  const { settings, positionals } = await parseClientCommandLine(RESTORE_FLAGS, {
     args,
     environment: process.env,
     mixed: true,
+    helpText: restoreHelp,
   });
-  if (help) {
-    console.log(restoreHelp());
-    return 0;
-  }
   const [from] = positionals;
   if (positionals.length !== 1) {
     throw new UsageError("restore takes one backup: balsa restore FROM --data DIR");

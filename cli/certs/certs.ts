@@ -1,6 +1,7 @@
 import { isIP } from "node:net";
 import { join } from "node:path";
 import * as v from "valibot";
+import { DAY_MS } from "../../src/base/dates.ts";
 import { type Flag, flagHelp, type FlagTable, parseCommandLine } from "../flags.ts";
 import { ClusterFolder } from "./cluster_folder.ts";
 import { UsageError } from "../usage_error.ts";
@@ -9,7 +10,6 @@ import { CertificateFolder, DAYS_DEFAULT, type Owner } from "./folder.ts";
 import { shortest } from "./x509.ts";
 
 const DAYS_MAX = 3650;
-const DAY_MS = 86_400_000;
 /** The certificate for clients that need one. */
 const CLIENT: Owner = { name: "client", hosts: [] };
 /** Added to each node certificate, so that local clients can verify it. */
@@ -57,11 +57,11 @@ const CERTS_FLAGS = {
 
 /** `balsa certs`. Returns the exit code. */
 export async function certs(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(CERTS_FLAGS, { args, mixed: true });
-  if (help) {
-    console.log(certsHelp());
-    return 0;
-  }
+  const { settings, positionals } = parseCommandLine(CERTS_FLAGS, {
+    args,
+    mixed: true,
+    helpText: certsHelp,
+  });
   const { out, renew, days } = settings;
   if (out === undefined) throw new UsageError("certs needs --out DIR");
   const named = [...settings.host ?? [], ...positionals.map((each) => ownerOf(each))];
@@ -117,7 +117,7 @@ async function issue(
 }
 
 /** The text of `balsa certs --help`. */
-export function certsHelp(): string {
+function certsHelp(): string {
   return [
     "Usage: balsa certs --out DIR --host NAME,ADDRESS [--host NAME,ADDRESS …]",
     "",

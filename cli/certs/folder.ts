@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { DAY_MS } from "../../src/base/dates.ts";
 import { messageOf } from "../../src/base/errors.ts";
 import { certificatesIn } from "../../src/sockets/certificates.ts";
 import { UsageError } from "../usage_error.ts";
@@ -17,7 +18,6 @@ import {
 } from "./x509.ts";
 
 const AUTHORITY = "ca";
-const DAY_MS = 86_400_000;
 const AUTHORITY_DAYS = 3650;
 /** Certificates are backdated to allow for clock skew. */
 const EARLIER_MS = DAY_MS;

@@ -79,14 +79,11 @@ const POLL_MS = 50;
  * all replies are linearizable; 1 if not, if the check could not decide, or without any reply.
  */
 export async function check(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = await parseClientCommandLine(CHECK_FLAGS, {
+  const { settings, positionals } = await parseClientCommandLine(CHECK_FLAGS, {
     args,
     environment: process.env,
+    helpText: checkHelp,
   });
-  if (help) {
-    console.log(checkHelp());
-    return 0;
-  }
   if (positionals.length > 0) throw new UsageError(`check takes flags only: ${positionals[0]}`);
   const endpoints = endpointsOf(settings);
   const stop = stopRequested(["SIGHUP"]);

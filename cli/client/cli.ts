@@ -112,7 +112,7 @@ async function runAsked(
 }
 
 /** The text of `balsa cli --help`. */
-export function cliHelp(): string {
+function cliHelp(): string {
   return [
     "Usage: balsa cli [FLAGS] [COMMAND [ARGUMENT…]]",
     "",

@@ -1,7 +1,8 @@
 import { pushAll } from "../../src/base/arrays.ts";
 import { type Bytes, utf8Encode } from "../../src/base/bytes.ts";
 import { splitInline } from "../../src/resp/inline.ts";
-import { MapReply, type Reply } from "../../src/resp/reply.ts";
+import type { Reply } from "../../src/resp/reply.ts";
+import { fieldsOf } from "./reply_fields.ts";
 import type { CliSession } from "./session.ts";
 
 /** The outcome of a line. `left`: the line asks to quit. */
@@ -53,11 +54,11 @@ const INTRODUCTION = `Type a command and its arguments: SET greeting "hello worl
 async function commandHelp(session: CliSession, topic: readonly string[]): Promise<string> {
   if (topic.length === 0) return INTRODUCTION;
   if (topic[0].startsWith("@")) return await groupHelp(session, topic[0].slice(1).toLowerCase());
-  const docs = entriesOf(await session.ask("COMMAND", "DOCS", utf8Encode(topic[0])));
+  const docs = [...fieldsOf(await session.ask("COMMAND", "DOCS", utf8Encode(topic[0])))];
   const [first] = docs;
   if (first === undefined) return `No help for ${topic[0]}\n`;
   let [name, doc] = first;
-  const subcommands = entriesOf(fieldOf(doc, "subcommands"));
+  const subcommands = [...fieldsOf(fieldOf(doc, "subcommands") ?? null)];
   if (topic.length > 1) {
     const wanted = `${topic[0]}|${topic[1]}`.toLowerCase();
     const found = subcommands.find(([key]) => key.toLowerCase() === wanted);
@@ -76,7 +77,7 @@ async function commandHelp(session: CliSession, topic: readonly string[]): Promi
 }
 
 async function groupHelp(session: CliSession, group: string): Promise<string> {
-  const docs = entriesOf(await session.ask("COMMAND", "DOCS"))
+  const docs = [...fieldsOf(await session.ask("COMMAND", "DOCS"))]
     .filter(([, doc]) => fieldOf(doc, "group") === group)
     .sort(([a], [b]) => a < b ? -1 : 1);
   if (docs.length === 0) return `No commands in the group ${group}\n`;
@@ -85,17 +86,8 @@ async function groupHelp(session: CliSession, group: string): Promise<string> {
     .join("");
 }
 
-/** Returns the names and values of a map reply in RESP2 or RESP3. */
-function entriesOf(reply: Reply | undefined): (readonly [string, Reply])[] {
-  if (reply instanceof MapReply) return reply.entries.map(([key, value]) => [String(key), value]);
-  if (!Array.isArray(reply)) return [];
-  const entries: (readonly [string, Reply])[] = [];
-  for (let i = 0; i + 1 < reply.length; i += 2) entries.push([String(reply[i]), reply[i + 1]]);
-  return entries;
-}
-
 function fieldOf(doc: Reply, name: string): Reply | undefined {
-  return entriesOf(doc).find(([key]) => key === name)?.[1];
+  return fieldsOf(doc).get(name);
 }
 
 function listOf(reply: Reply | undefined): readonly Reply[] {

@@ -1,7 +1,7 @@
 import process from "node:process";
 import { utf8Encode } from "../../src/base/bytes.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
-import { hostPort } from "../../src/runtime/listen_error.ts";
+import { hostPort } from "../../src/runtime/addresses.ts";
 import type { TlsClientOptions } from "../../src/sockets/types.ts";
 import type { Settings } from "../flags.ts";
 import { clientHost, isLoopback } from "../peer_address.ts";

@@ -42,15 +42,12 @@ export async function saveToFile<Flags extends SaveFlags, Summary>(
   >,
   args: readonly string[],
 ): Promise<number> {
-  const { settings, positionals, help } = await parseClientCommandLine(flags, {
+  const { settings, positionals } = await parseClientCommandLine(flags, {
     args,
     environment: process.env,
     mixed: true,
+    helpText,
   });
-  if (help) {
-    console.log(helpText());
-    return 0;
-  }
   const [path] = positionals;
   if (positionals.length !== 1 || path === "-") {
     throw new UsageError(`${name} takes the name of one file: balsa ${name} ${operand}`);

@@ -30,13 +30,6 @@ export class Tally {
     this.#replaceFlag = replaceFlag;
   }
 
-  /** Resets the counts for another attempt. */
-  clear(): void {
-    this.#imported.clear();
-    this.#omitted.clear();
-    this.expired = this.keys = 0;
-  }
-
   /** `type` is that of a key, or `function library`. */
   add(type: string, count = 1): void {
     this.#imported.set(type, (this.#imported.get(type) ?? 0) + count);

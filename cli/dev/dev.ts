@@ -1,5 +1,5 @@
 import process from "node:process";
-import { hostPort } from "../../src/runtime/listen_error.ts";
+import { hostPort } from "../../src/runtime/addresses.ts";
 import { createLogger } from "../../src/server/log.ts";
 import { flagHelp, parseCommandLine, type Settings } from "../flags.ts";
 import { hideSecrets } from "../process_list.ts";
@@ -21,14 +21,11 @@ const RESTART_MS = 1000;
 /** `balsa dev`: runs a cluster on this machine until it is stopped. Returns the exit code. */
 export async function dev(args: readonly string[]): Promise<number> {
   for (const warning of hideSecrets(DEV_FLAGS, args)) console.error(`balsa: ${warning}`);
-  const { settings, positionals, help } = parseCommandLine(DEV_FLAGS, {
+  const { settings, positionals } = parseCommandLine(DEV_FLAGS, {
     args,
     environment: process.env,
+    helpText: devHelp,
   });
-  if (help) {
-    console.log(devHelp());
-    return 0;
-  }
   if (positionals.length > 0) throw new UsageError(`dev takes flags only: ${positionals[0]}`);
   const plan = planDev(settings);
   const shards = plan.shards.length > 1 ? ` of ${plan.shards.length} shards` : "";
@@ -58,7 +55,7 @@ async function startDevProxy(plan: DevPlan, settings: Settings<typeof DEV_FLAGS>
 }
 
 /** The text of `balsa dev --help`. */
-export function devHelp(): string {
+function devHelp(): string {
   return [
     "Usage: balsa dev [FLAGS]",
     "",

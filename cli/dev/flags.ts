@@ -1,7 +1,7 @@
 import type { Flag, FlagTable } from "../flags.ts";
 import * as kinds from "../value_kinds.ts";
 
-export const DEV_NODES_MAX = 9;
+const DEV_NODES_MAX = 9;
 const DEV_SHARDS_MAX = 16;
 
 /** The flags of `balsa dev`. Other settings of its nodes come from environment variables. */

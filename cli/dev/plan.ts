@@ -11,14 +11,13 @@ import {
 import { join, resolve } from "node:path";
 import * as v from "valibot";
 import { messageOf } from "../../src/base/errors.ts";
+import { PEER_PORT_OFFSET, PORT_MAX } from "../peer_address.ts";
 import type { DEV_FLAGS } from "./flags.ts";
 import type { Settings } from "../flags.ts";
 import { UsageError } from "../usage_error.ts";
 
 export const HOST = "127.0.0.1";
 const NODES_DEFAULT = 3;
-const PORT_MAX = 65_535;
-const PEER_PORT_OFFSET = 10_000;
 const RECORD_FILE = "dev.json";
 
 const port = v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(PORT_MAX));

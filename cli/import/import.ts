@@ -25,15 +25,12 @@ type Driver = ImportSettings["sqlite-driver"];
 
 /** `balsa import FILE|DIR`. Returns the exit code: 1 when something was left out. */
 export async function importData(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = await parseClientCommandLine(IMPORT_FLAGS, {
+  const { settings, positionals } = await parseClientCommandLine(IMPORT_FLAGS, {
     args,
     environment: process.env,
     mixed: true,
+    helpText: importHelp,
   });
-  if (help) {
-    console.log(importHelp());
-    return 0;
-  }
   if (positionals.length === 0) {
     throw new UsageError("import takes one file or directory: balsa import FILE|DIR");
   }

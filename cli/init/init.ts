@@ -2,7 +2,7 @@ import { Buffer } from "node:buffer";
 import { randomBytes } from "node:crypto";
 import * as fs from "node:fs";
 import { join } from "node:path";
-import { hostPort } from "../../src/runtime/listen_error.ts";
+import { hostPort } from "../../src/runtime/addresses.ts";
 import { readTextFile } from "../../src/runtime/text_file.ts";
 import { CertificateFolder, DAYS_DEFAULT } from "../certs/folder.ts";
 import { flagHelp, type FlagTable, parseCommandLine } from "../flags.ts";
@@ -54,11 +54,11 @@ const PROXY_HTTP_OFFSETS = [2000, -2000];
 
 /** `balsa init`. Returns the exit code. */
 export async function init(args: readonly string[]): Promise<number> {
-  const { settings, positionals, help } = parseCommandLine(INIT_FLAGS, { args, mixed: true });
-  if (help) {
-    console.log(initHelp());
-    return 0;
-  }
+  const { settings, positionals } = parseCommandLine(INIT_FLAGS, {
+    args,
+    mixed: true,
+    helpText: initHelp,
+  });
   const { nodes, out, "add-node": node, "add-proxy": proxy, "backup-to": backupTo } = settings;
   const tasks = [nodes, node, proxy].filter((each) => each !== undefined);
   if (tasks.length !== 1 || out === undefined || positionals.length > 0) {

@@ -2,11 +2,11 @@
 import { readFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { isWildcard } from "../../src/base/wildcard.ts";
-import { hostPort } from "../../src/runtime/listen_error.ts";
+import { hostPort } from "../../src/runtime/addresses.ts";
 import { ownerOf } from "../certs/certs.ts";
 import type { Owner } from "../certs/folder.ts";
 import { parseCommandLine } from "../flags.ts";
-import { hostOf, isLoopback, parseAddress } from "../peer_address.ts";
+import { hostOf, isLoopback, parseAddress, PORT_MAX } from "../peer_address.ts";
 import { SERVE_FLAGS } from "../serve/flags.ts";
 import { PARAMETER_FLAGS } from "../serve/parameter_flags.ts";
 import { UsageError } from "../usage_error.ts";
@@ -26,7 +26,6 @@ export interface PlannedNode extends Owner {
 }
 
 export const DEFAULT_PORTS: Ports = { resp: 6379, https: 8443, peer: 16_379 };
-const PORT_MAX = 65_535;
 
 /** Parses HOST[:PORT]. Throws a UsageError that names `flag`. */
 export function machineOf(text: string, flag: string): Owner & { host: string; port?: number } {

@@ -1,6 +1,7 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import process from "node:process";
 import { fileURLToPath } from "node:url";
+import { errnoOf } from "../../src/base/errors.ts";
 import { RUNTIME_NAME } from "../../src/runtime/runtime.ts";
 import { BUN_WITHOUT_FILES } from "../../src/runtime/self_command.ts";
 import { REDIS_VARIABLE } from "../redis_environment.ts";
@@ -114,7 +115,7 @@ export class ClusterProcess {
     try {
       if (this.#child?.pid !== undefined) process.kill(this.#child.pid, name);
     } catch (error) {
-      if ((error as { code?: string }).code !== "ESRCH") throw error;
+      if (errnoOf(error) !== "ESRCH") throw error;
     }
   }
 }

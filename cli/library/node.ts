@@ -4,9 +4,9 @@ import { join, resolve } from "node:path";
 import { randomBytes } from "node:crypto";
 import { URL } from "node:url";
 import { Worker } from "node:worker_threads";
+import { hostPort } from "../../src/runtime/addresses.ts";
 import type { NodeAccess, NodeReport, NodeTask } from "./node_worker.ts";
 import type { BalsaAddress, StartBalsa } from "./types.ts";
-import { hostPort } from "../../src/runtime/listen_error.ts";
 import { flagTextsOf, invocationOf } from "./settings.ts";
 
 /** The worker's script, which is JavaScript in the published package. */

@@ -11,8 +11,9 @@ import {
   startProxy,
 } from "../../src/proxy/start.ts";
 import { ProxyCertificates } from "../../src/proxy/tls.ts";
+import { hostPort } from "../../src/runtime/addresses.ts";
 import { limitGarbage } from "../../src/runtime/garbage.ts";
-import { hostPort, ListenError } from "../../src/runtime/listen_error.ts";
+import { ListenError } from "../../src/runtime/listen_error.ts";
 import { createLogger } from "../../src/server/log.ts";
 import { TLS_FLAGS, tlsOptions } from "../client/tls_flags.ts";
 import {
@@ -118,16 +119,13 @@ const REQUEST_TIMEOUT_MS_MAX = 60_000;
 /** `balsa proxy`: serves clients until it is stopped. Returns the exit code. */
 export async function proxy(args: readonly string[]): Promise<number> {
   const ignored = unknownVariables();
-  const { settings, positionals, help } = parseCommandLine(PROXY_FLAGS, {
+  const { settings, positionals } = parseCommandLine(PROXY_FLAGS, {
     args,
     environment: process.env,
     variablePrefix: "proxy-",
     warn: (text) => ignored.push(text),
+    helpText: proxyHelp,
   });
-  if (help) {
-    console.log(proxyHelp());
-    return 0;
-  }
   if (positionals.length > 0) throw new UsageError(`proxy takes flags only: ${positionals[0]}`);
   const logger = createLogger({ level: settings["log-level"], format: settings["log-format"] });
   for (const text of ignored) logger.warn(text);

@@ -1,6 +1,7 @@
 import { Buffer } from "node:buffer";
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
+import { DAY_MS } from "../../src/base/dates.ts";
 import { asUtf8 } from "../../src/base/decode_text.ts";
 import type { BackupConfig, BackupLocation } from "../../src/server/config.ts";
 import type { Settings } from "../flags.ts";
@@ -11,7 +12,6 @@ import { messageOf } from "../../src/base/errors.ts";
 type ServeSettings = Settings<typeof SERVE_FLAGS>;
 
 const KEY_BYTES = 32;
-const DAY_MS = 86_400_000;
 const KEEP_DEFAULT = [{ count: 7, periodMs: DAY_MS }, { count: 4, periodMs: 7 * DAY_MS }];
 const NEED_A_LOCATION = ["backup-keep", "backup-key-file"] as const;
 

@@ -1,7 +1,7 @@
 import { utf8Decode } from "../../src/base/bytes.ts";
+import { hostPort } from "../../src/runtime/addresses.ts";
 import type { RunningServer, ServeConfig } from "../../src/server/config.ts";
 import { clientHost } from "../peer_address.ts";
-import { hostPort } from "../../src/runtime/listen_error.ts";
 
 /** The line printed when the node accepts connections. */
 export const READY_TEXT = "balsa is ready to accept connections";

@@ -4,9 +4,9 @@ import type { ServeConfig, SourceTls, TlsConfig } from "../../src/server/config.
 import { isWildcard } from "../../src/base/wildcard.ts";
 import { memoryBytes, valueBytesMax } from "../../src/runtime/memory.ts";
 import type { Settings } from "../flags.ts";
+import { hostOf, isLoopback, parseAddress, PEER_PORT_OFFSET, PORT_MAX } from "../peer_address.ts";
 import { HTTP_PORT_DEFAULT, SERVE_FLAGS } from "./flags.ts";
 import { givenParameters } from "./parameter_flags.ts";
-import { hostOf, isLoopback, parseAddress } from "../peer_address.ts";
 import { UsageError } from "../usage_error.ts";
 import { backupConfig } from "./backup_config.ts";
 import { boundAddresses } from "./bind.ts";
@@ -14,8 +14,6 @@ import { refuseRedisTls, tlsPolicy } from "./restrictions.ts";
 import { parseNetwork } from "../../src/runtime/addresses.ts";
 import { planMemory } from "../../src/server/memory/plan.ts";
 
-const PORT_MAX = 65_535;
-const PEER_PORT_OFFSET = 10_000;
 const MIB = 1024 * 1024;
 
 /**

@@ -3,6 +3,7 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import * as fs from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
+import { errnoOf } from "../../src/base/errors.ts";
 import { REMOVED_MARKER } from "../../src/constants.ts";
 
 /** Marks a node that imports or converts data, and has no listeners yet. It contains the PID. */
@@ -43,7 +44,7 @@ export function isRunning(pid: number): boolean {
   try {
     return pid > 0 && process.kill(pid, 0);
   } catch (error) {
-    return (error as { code?: string }).code === "EPERM";
+    return errnoOf(error) === "EPERM";
   }
 }
 

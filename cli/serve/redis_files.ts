@@ -4,7 +4,7 @@ import * as fs from "node:fs";
 import { copyFile, open } from "node:fs/promises";
 import { basename, dirname, join } from "node:path";
 import * as v from "valibot";
-import { messageOf } from "../../src/base/errors.ts";
+import { errnoOf, messageOf } from "../../src/base/errors.ts";
 import type { Logger } from "../../src/base/log.ts";
 import type { DumpPlace } from "../../src/server/config.ts";
 import type { RedisFiles, Volume } from "./volume.ts";
@@ -136,7 +136,7 @@ async function onFileSystemOf(file: string, directory: string): Promise<string> 
     fs.renameSync(file, near);
     return near;
   } catch (error) {
-    if ((error as { code?: string }).code !== "EXDEV") throw error;
+    if (errnoOf(error) !== "EXDEV") throw error;
   }
   try {
     await copyFile(file, near);

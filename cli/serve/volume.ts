@@ -1,6 +1,7 @@
 import { accessSync, constants, readdirSync, statSync } from "node:fs";
 import { join, resolve } from "node:path";
 import process from "node:process";
+import { errnoOf } from "../../src/base/errors.ts";
 import { UsageError } from "../usage_error.ts";
 
 /** The name of the node's data directory within a directory that has Redis's or other files. */
@@ -99,7 +100,7 @@ function requireAccess(path: string, mode: number): void {
   try {
     accessSync(path, mode);
   } catch (error) {
-    if ((error as { code?: string }).code !== "EACCES") return;
+    if (errnoOf(error) !== "EACCES") return;
     const { uid } = statSync(path);
     throw new UsageError(
       `${path} belongs to user ${uid}, and user ${process.getuid?.()} may not ` +

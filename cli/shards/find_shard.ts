@@ -3,7 +3,7 @@ import { idOf, splitAddress } from "../../src/commands/discovery/endpoints.ts";
 import type { ClusterStatus } from "../../src/commands/server/cluster_view.ts";
 import { type ShardStatus, shortShardId } from "../../src/commands/shards_view.ts";
 import { ErrorReply } from "../../src/resp/reply.ts";
-import { hostPort } from "../../src/runtime/listen_error.ts";
+import { hostPort } from "../../src/runtime/addresses.ts";
 import { AnswerError, statusOf } from "../admin/cluster_client.ts";
 import { answerWithin, ConnectionError, RespClient } from "../client/resp_client.ts";
 import type { ServerAddress } from "../client/server_address.ts";

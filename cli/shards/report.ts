@@ -9,7 +9,7 @@ import {
   type ShardStatus,
   shortShardId,
 } from "../../src/commands/shards_view.ts";
-import { hostPort } from "../../src/runtime/listen_error.ts";
+import { hostPort } from "../../src/runtime/addresses.ts";
 import { rangesText, slotsText } from "../../src/server/shards/problems.ts";
 import {
   memberLines,

@@ -1,6 +1,6 @@
 import { pathToFileURL } from "node:url";
 import { ErrorReply } from "../../src/resp/reply.ts";
-import { hostPort } from "../../src/runtime/listen_error.ts";
+import { hostPort } from "../../src/runtime/addresses.ts";
 import { statusOf } from "../admin/cluster_client.ts";
 import { ConnectionError, type RespClient } from "../client/resp_client.ts";
 import { readInfo } from "../client/retry.ts";

@@ -46,3 +46,8 @@ export function population(word: number): number {
   const nibbles = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
   return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
 }
+
+/** The number of zero bits below the lowest set bit. */
+export function trailingZeros(value: number): number {
+  return 31 - Math.clz32(value & -value);
+}

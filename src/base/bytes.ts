@@ -182,3 +182,8 @@ export function countChars(text: Bytes, chars: Bytes): number {
   }
   return count;
 }
+
+/** A view of the same memory. */
+export function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
+  return new DataView(buffer, byteOffset, length);
+}

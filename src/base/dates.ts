@@ -33,7 +33,7 @@ export interface UtcTime {
   readonly iso: string;
 }
 
-const DAY_MS = 86_400_000;
+export const DAY_MS = 86_400_000;
 
 /** Converts a Unix time. Returns undefined if it is negative, or beyond the range of Date. */
 export function utcTime(seconds: number): UtcTime | undefined {

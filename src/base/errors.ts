@@ -21,3 +21,15 @@ export class ExpectedError extends Error {
     Error.stackTraceLimit = stackTraceLimit;
   }
 }
+
+/** The numbers of EDQUOT on Linux and macOS. Node.js has no name for it. */
+const QUOTA_ERRNOS: ReadonlySet<unknown> = new Set([-122, -69]);
+
+/** The code of a failed system call, such as "ENOENT". Undefined for any other error. */
+export function errnoOf(error: unknown): string | undefined {
+  const { code, errno } = (error ?? {}) as { code?: unknown; errno?: unknown };
+  if (code === "UNKNOWN" && QUOTA_ERRNOS.has(errno)) return "EDQUOT";
+  if (typeof code === "string") return code;
+  // Deno 2.9.6 gives this error no code.
+  return error instanceof Error && /quota exceeded/i.test(error.message) ? "EDQUOT" : undefined;
+}

@@ -38,3 +38,14 @@ export function signed(value: bigint, size: number): Bytes {
   }
   return text;
 }
+
+/** Decodes the little-endian number at an index. Bytes beyond the end count as 0. */
+export function uint32At(bytes: Bytes, at: number): number {
+  return (bytes.charCodeAt(at) | bytes.charCodeAt(at + 1) << 8 | bytes.charCodeAt(at + 2) << 16 |
+    bytes.charCodeAt(at + 3) << 24) >>> 0;
+}
+
+/** Encodes an unsigned 32-bit number as four bytes, little-endian. */
+export function uint32Bytes(value: number): Bytes {
+  return String.fromCharCode(value & 255, value >>> 8 & 255, value >>> 16 & 255, value >>> 24);
+}

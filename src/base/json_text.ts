@@ -1,5 +1,5 @@
 /** A JSON text that cannot be read: the message says where, and what to change. */
-export class JsonTextError extends Error {
+class JsonTextError extends Error {
   override name = "JsonTextError";
 }
 

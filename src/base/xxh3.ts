@@ -2,7 +2,7 @@
 // algorithms for each range of input lengths, come from the xxHash specification.
 
 import { assert } from "./assert.ts";
-import { type Bytes, toBuffer } from "./bytes.ts";
+import { type Bytes, toBuffer, viewOf } from "./bytes.ts";
 
 const PRIME32_1 = 0x9e3779b1;
 const PRIME32_2 = 0x85ebca77n;
@@ -105,10 +105,6 @@ function wideUpTo240(input: DataView): Hash128 {
   }
   const high = wrap(a * PRIME64_1 + b * PRIME64_4 + BigInt(length) * PRIME64_2);
   return { low: avalanche(wrap(a + b)), high: wrap(-avalanche(high)) };
-}
-
-function viewOf({ buffer, byteOffset, byteLength }: Uint8Array): DataView {
-  return new DataView(buffer, byteOffset, byteLength);
 }
 
 function hashUpTo16(input: DataView): bigint {

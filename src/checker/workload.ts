@@ -3,6 +3,9 @@ import { ErrorReply, type Reply, Status } from "../../src/resp/reply.ts";
 import { isRead, type ModelName, type Operation, type OperationName } from "./operation.ts";
 import type { Result } from "./operation.ts";
 
+/** A key is replaced by a new one after this many commands. */
+const COMMANDS_PER_KEY = 120;
+
 /** A command to send, and its meaning for the checker. */
 export interface Request {
   readonly operation: Pick<Operation, "model" | "key" | "name" | "value">;
@@ -41,8 +44,6 @@ export interface WorkloadOptions {
   readonly random: Prng;
   /** The beginning of all keys. */
   readonly prefix: string;
-  /** With more commands on one key, the search of its history takes longer. */
-  readonly commandsPerKey?: number;
   /** Whether the store has lists. */
   readonly lists?: boolean;
   /** Whether the keys of one command share a hash tag, as a sharded store requires. */
@@ -60,7 +61,6 @@ interface Slot {
 export class Workload {
   readonly #random: Prng;
   readonly #prefix: string;
-  readonly #commandsPerKey: number;
   readonly #hashTags: boolean;
   readonly #slots: Slot[] = [];
   #keys = 0;
@@ -69,7 +69,6 @@ export class Workload {
   constructor(options: WorkloadOptions) {
     this.#random = options.random;
     this.#prefix = options.prefix;
-    this.#commandsPerKey = options.commandsPerKey ?? 120;
     this.#hashTags = options.hashTags ?? false;
     const models: ModelName[] = ["register", "register", "register", "counter", "append"];
     if (options.lists) models.push("list");
@@ -80,7 +79,7 @@ export class Workload {
   /** The next command. */
   next(): Request {
     const slot = this.#slots[this.#random.below(this.#slots.length)];
-    if (slot.commands++ >= this.#commandsPerKey) this.#renew(slot);
+    if (slot.commands++ >= COMMANDS_PER_KEY) this.#renew(slot);
     const names = slot.isGroup ? ["set", "get"] as const : COMMANDS[slot.model];
     const name = names[this.#random.below(names.length)];
     const number = String(++this.#values);

@@ -10,7 +10,7 @@ export const OUT_OF_MEMORY = new ErrorReply(
  * The parameter that overrides the memory limit of a command. With 0, the limit is derived from the
  * member with the least memory.
  */
-export const COMMAND_MEMORY = "command-memory-limit";
+const COMMAND_MEMORY = "command-memory-limit";
 /**
  * The replicated setting that holds the effective limit. Only the leader can set it, so that a
  * command passes or fails the limit on all nodes alike.

@@ -2,6 +2,17 @@ import type { Bytes } from "../base/bytes.ts";
 import { parseInt64 } from "../base/int64.ts";
 import { err, type ErrorReply, NOT_INTEGER } from "../resp/reply.ts";
 
+// Redis's errors for the arguments of several groups of commands.
+export const NUMKEYS_NOT_POSITIVE: ErrorReply = err("numkeys should be greater than 0");
+export const NUMKEYS_TOO_LARGE: ErrorReply = err(
+  "Number of keys can't be greater than number of args",
+);
+export const COUNT_NOT_POSITIVE: ErrorReply = err("count should be greater than 0");
+export const LIMIT_NEGATIVE: ErrorReply = err("LIMIT can't be negative");
+export const NOT_NEGATABLE: ErrorReply = err(
+  "value is out of range, value must between -9223372036854775807 and 9223372036854775807",
+);
+
 const INT32_MAX = 2147483647;
 const INT32_MIN = -2147483648;
 
@@ -59,6 +70,11 @@ export function optionName(text: Bytes): string {
 }
 
 function convertedName(text: Bytes): string {
+  return cString(text).toLowerCase();
+}
+
+/** Returns the bytes before the first zero byte, as C reads a string. */
+export function cString(text: Bytes): Bytes {
   const end = text.indexOf("\0");
-  return (end < 0 ? text : text.slice(0, end)).toLowerCase();
+  return end < 0 ? text : text.slice(0, end);
 }

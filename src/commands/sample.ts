@@ -9,7 +9,7 @@ const RANGE = err(`value is out of range, value must between -${INT64_MAX} and $
  * run out of memory.
  */
 const REPEATS_MAX = 2 ** 24;
-const TOO_MANY = err("value is out of range");
+export const TOO_MANY = err("value is out of range");
 
 /** Samples of more than 1/SPARSE of the collection are drawn from a list of all names. */
 export const SPARSE = 3;

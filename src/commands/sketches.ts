@@ -1,6 +1,7 @@
 /** What the commands of cuckoo filters, count-min sketches, top-k and t-digests share. */
 
 import type { Bytes } from "../base/bytes.ts";
+import { uint32At } from "../base/fixed_integers.ts";
 import { ErrorReply, MapReply, type Reply, Status } from "../resp/reply.ts";
 import type { Collections } from "../storage/collections/types.ts";
 import type { DataContext } from "./data_context.ts";
@@ -64,15 +65,6 @@ export function inRedisBloom(
     exported: { loadedBy: ["Redis"], plural, note, moduleLabel: "Bloom" },
     memoryBytes: (sketch) => sketch.memoryBytes,
   };
-}
-
-export function uint32At(bytes: Bytes, at: number): number {
-  return (bytes.charCodeAt(at) | bytes.charCodeAt(at + 1) << 8 | bytes.charCodeAt(at + 2) << 16 |
-    bytes.charCodeAt(at + 3) << 24) >>> 0;
-}
-
-export function uint32Bytes(value: number): Bytes {
-  return String.fromCharCode(value & 255, value >>> 8 & 255, value >>> 16 & 255, value >>> 24);
 }
 
 const MULTIPLIER = 0x5bd1e995;

@@ -1,7 +1,9 @@
 import { parseInt64 } from "../base/int64.ts";
+import { err, ErrorReply, type Reply, SYNTAX_ERROR, WRONG_TYPE } from "../resp/reply.ts";
+import { OptionParser } from "./option_parser.ts";
+import { COUNT_NOT_POSITIVE, NUMKEYS_NOT_POSITIVE, parseAtLeast } from "./parse.ts";
 import { type TryServe, Waiting, type WaitingPart } from "./waiting_part.ts";
 import type { Bytes } from "../base/bytes.ts";
-import { err, ErrorReply, type Reply, WRONG_TYPE } from "../resp/reply.ts";
 import { SINCE } from "../state_versions.ts";
 import type { KeyType } from "../storage/types.ts";
 import type { DataCommand } from "./command.ts";
@@ -98,7 +100,7 @@ export function popFromFirst(
 }
 
 const TIMEOUT_NOT_A_FLOAT = err("timeout is not a float or out of range");
-const TIMEOUT_NEGATIVE = err("timeout is negative");
+export const TIMEOUT_NEGATIVE = err("timeout is negative");
 const TIMEOUT_OUT_OF_RANGE = err("timeout is out of range");
 
 /**
@@ -110,4 +112,30 @@ export function parseTimeout(text: Bytes): number | ErrorReply {
   if (Number.isNaN(timeoutMs)) return TIMEOUT_NOT_A_FLOAT;
   if (timeoutMs >= 2 ** 63) return TIMEOUT_OUT_OF_RANGE;
   return timeoutMs < 0 ? TIMEOUT_NEGATIVE : timeoutMs;
+}
+
+/** The arguments of LMPOP, ZMPOP and their blocking forms. */
+export interface MultiPop<End> {
+  readonly keys: readonly Bytes[];
+  readonly end: End;
+  readonly count: number;
+}
+
+/** Parses `numkeys key [key ...] end [COUNT count]` from argv[at] on. */
+export function parseMultiPop<End>(
+  argv: readonly Bytes[],
+  at: number,
+  parseEnd: (text: Bytes) => End | ErrorReply,
+): MultiPop<End> | ErrorReply {
+  const keyCount = parseAtLeast(1, argv[at], NUMKEYS_NOT_POSITIVE);
+  if (keyCount instanceof ErrorReply) return keyCount;
+  const endAt = at + keyCount + 1;
+  if (endAt >= argv.length) return SYNTAX_ERROR;
+  const end = parseEnd(argv[endAt]);
+  if (end instanceof ErrorReply) return end;
+  const parser = new OptionParser(argv, endAt + 1);
+  const count = parser.accept("count", 1) ? parseAtLeast(1, parser.take(), COUNT_NOT_POSITIVE) : 1;
+  if (count instanceof ErrorReply) return count;
+  if (!parser.isDone) return SYNTAX_ERROR;
+  return { keys: argv.slice(at + 1, endAt), end, count };
 }

@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import { X509Certificate } from "node:crypto";
 import { minOf } from "../base/arrays.ts";
 import { SYSTEM_CLOCK } from "../base/clock.ts";
+import { DAY_MS } from "../base/dates.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { isExpiring, mostUrgent } from "../sockets/certificates.ts";
@@ -20,10 +21,9 @@ import type { CertificateFacts } from "./health/report.ts";
 
 /** The interval at which the files are read again. */
 const RELOAD_MS = 2000;
-const DAY_MS = 86_400_000;
 
 /** Thrown if the TLS files cannot be used at startup. The message says why. */
-export class CertificateError extends Error {
+class CertificateError extends Error {
   override name = "CertificateError";
 }
 

@@ -3,8 +3,9 @@ import { assert } from "../base/assert.ts";
 import { FrameInput } from "../listeners/proxied/frames.ts";
 import { FrameOutput, StreamOutput } from "../listeners/proxied/output.ts";
 import { MAGIC, type Report, TO_NODE, TO_PROXY } from "../listeners/proxied/wire.ts";
+import { hostPort } from "../runtime/addresses.ts";
 import type { StreamSocket } from "../sockets/types.ts";
-import { type HostPort, joinAddress } from "../transport/address.ts";
+import type { HostPort } from "../transport/address.ts";
 import { BulkPool } from "./bulk_pool.ts";
 import {
   type Failure,
@@ -124,7 +125,7 @@ export class NodeConnection {
         this.#outside.logger.warn(
           "cannot open a bulk connection: large values may delay other clients",
           {
-            node: joinAddress(address.host, address.port),
+            node: hostPort(address.host, address.port),
           },
         ),
     });

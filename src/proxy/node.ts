@@ -1,7 +1,8 @@
 import { minOf } from "../base/arrays.ts";
 import { PROXY_MOVE_MS, PROXY_SESSION_CERTAIN_MS } from "../constants.ts";
 import type { Report } from "../listeners/proxied/wire.ts";
-import { type HostPort, joinAddress } from "../transport/address.ts";
+import { hostPort } from "../runtime/addresses.ts";
+import type { HostPort } from "../transport/address.ts";
 import { type ConnectionEvents, NodeConnection } from "./connection.ts";
 import { type Failure, NEEDS_TLS, NOT_ACCEPTED, NOT_YET, SILENT, UNANSWERED } from "./failures.ts";
 import type { ProxyOutside } from "./outside.ts";
@@ -104,7 +105,7 @@ export class Node implements ConnectionEvents {
 
   constructor(address: HostPort, options: NodeOptions) {
     this.address = address;
-    this.name = joinAddress(address.host, address.port);
+    this.name = hostPort(address.host, address.port);
     this.#options = options;
     this.#secret = options.outside.randomName();
   }

@@ -1,6 +1,7 @@
 import { maxOf } from "../base/arrays.ts";
 import { PROXY_MOVE_MS, SLOW_NODE_MS, STALL_MS } from "../constants.ts";
-import { type HostPort, joinAddress } from "../transport/address.ts";
+import { hostPort } from "../runtime/addresses.ts";
+import type { HostPort } from "../transport/address.ts";
 import { FULL, NOT_YET, SILENT } from "./failures.ts";
 import { FollowedCluster } from "./followed_cluster.ts";
 import { Node, type NodeOptions, RANK } from "./node.ts";
@@ -311,5 +312,5 @@ export class Nodes {
 }
 
 function nameOf({ host, port }: HostPort): string {
-  return joinAddress(host, port);
+  return hostPort(host, port);
 }

@@ -1,5 +1,4 @@
 import { isIP } from "node:net";
-import { hostPort } from "./listen_error.ts";
 import { networkInterfaces } from "node:os";
 import { RUNTIME_NAME } from "./runtime.ts";
 
@@ -42,4 +41,9 @@ export function parseNetwork(
   const bits = Number(prefix ?? bitsMax);
   if (isIP(address) === 0 || bits > bitsMax) return undefined;
   return { address, bits, family: bitsMax === 32 ? "ipv4" : "ipv6" };
+}
+
+/** The inverse of `splitAddress`. */
+export function hostPort(host: string, port: number): string {
+  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }

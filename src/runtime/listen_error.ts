@@ -1,4 +1,5 @@
 import { messageOf } from "../base/errors.ts";
+import { hostPort } from "./addresses.ts";
 
 /** The server cannot listen on a port. The message says which port and why. */
 export class ListenError extends Error {
@@ -13,11 +14,6 @@ export class ListenError extends Error {
     super(`Cannot listen on ${at}: ${reason(code, cause)}`, { cause });
     this.code = code;
   }
-}
-
-/** "127.0.0.1:6379", "[::1]:6379". */
-export function hostPort(host: string, port: number): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
 function codeOf(cause: unknown): string {

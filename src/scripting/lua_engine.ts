@@ -1,5 +1,6 @@
 import { assert } from "../base/assert.ts";
 import type { Bytes } from "../base/bytes.ts";
+import { uint32Bytes } from "../base/fixed_integers.ts";
 import {
   REDIS_VERSION,
   REDIS_VERSION_BEFORE,
@@ -244,14 +245,10 @@ export function sized(bytes: Bytes): Bytes {
 
 /** Encodes a number in 32 bits, little-endian. */
 export function uint32(value: number): Bytes {
-  return value < WORDS.length ? WORDS[value] : makeWord(value);
+  return value < WORDS.length ? WORDS[value] : uint32Bytes(value);
 }
 
-function makeWord(value: number): Bytes {
-  return String.fromCharCode(value & 255, (value >> 8) & 255, (value >> 16) & 255, value >>> 24);
-}
-
-const WORDS = Array.from({ length: 1024 }, (_, value) => makeWord(value));
+const WORDS = Array.from({ length: 1024 }, (_, value) => uint32Bytes(value));
 
 function errorOutcome(text: Bytes): ScriptOutcome {
   return { kind: "error", bytes: "-" + sized(text) };

@@ -64,7 +64,7 @@ interface LuaExports {
 const RAISED = { raised: true };
 
 /** Thrown when the machine has no memory left for a script, so the script's result is unknown. */
-export class NoMemoryError extends Error {
+class NoMemoryError extends Error {
   override name = "NoMemoryError";
 }
 

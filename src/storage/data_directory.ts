@@ -15,9 +15,9 @@ import {
 } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
+import { errnoOf } from "../base/errors.ts";
 import { STATE_VERSION_NEWEST, STATE_VERSION_PREVIOUS } from "../state_versions.ts";
 import { SYSTEM_DISK } from "./disk.ts";
-import { errnoOf } from "./files.ts";
 import { readLogWitness } from "./log/witness.ts";
 import { isOfKnownRelease, MEMBERSHIP } from "./repair_records.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "./sqlite/types.ts";

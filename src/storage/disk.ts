@@ -1,3 +1,4 @@
+import { errnoOf } from "../base/errors.ts";
 import type { Disk } from "./disk_interface.ts";
 import {
   closeSync,
@@ -13,7 +14,6 @@ import {
 } from "node:fs";
 import { durableFiles, SYSTEM_CALLS } from "./durable_files.ts";
 import { spaceOf } from "./file_system.ts";
-import { errnoOf } from "./files.ts";
 import { removeInBackground } from "./remove_aside.ts";
 
 /** The real file system, as a `Disk`. */

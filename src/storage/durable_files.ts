@@ -1,8 +1,8 @@
 import { closeSync, fsyncSync, openSync, renameSync, rmSync } from "node:fs";
 import process from "node:process";
+import { errnoOf } from "../base/errors.ts";
 import { fsyncInBackground } from "../runtime/background_files.ts";
 import type { Disk } from "./disk_interface.ts";
-import { errnoOf } from "./files.ts";
 
 /** The methods of Disk that differ between operating systems. */
 export type DurableFiles = Pick<

@@ -16,14 +16,14 @@ export class OpenFiles {
   readonly #inodes = new Map<SqlDatabase, Map<string, bigint | undefined>>();
 
   constructor(driver: SqliteDriver, directory: string) {
-    const { name, version, textKeepsNul } = driver;
+    const { name, version } = driver;
     const open: SqliteDriver["open"] = (path, options) => {
       const database = driver.open(path, options);
       const isOwn = dirname(path) === resolve(directory) && WATCHED.test(basename(path));
       if (isOwn && !options.readOnly) this.#watch(database);
       return database;
     };
-    this.driver = { name, version, textKeepsNul, open };
+    this.driver = { name, version, open };
   }
 
   /** Returns a path that no longer refers to the open file, or undefined if there is none. */

@@ -1,8 +1,9 @@
 import { Buffer } from "node:buffer";
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
+import { errnoOf } from "../base/errors.ts";
 import type { Disk } from "./disk_interface.ts";
-import { errnoOf, isDiskFull, isOutOfDescriptors, writeFileDurably } from "./files.ts";
+import { isDiskFull, isOutOfDescriptors, writeFileDurably } from "./files.ts";
 
 /** A small JSON file of the data directory, with a checksum. A node can run without it. */
 export class RecordFile<T> {

@@ -53,7 +53,7 @@ const OFFSETS_KEPT = 1023;
 /** A power of two, so that each tag is an exact fraction. The tag 0 stands for a duration. */
 const TAGS = OFFSETS_KEPT + 1;
 /** From this log time on (the year 2109), the 53 bits of a number leave too few for a tag. */
-export const EXACT_MS_MAX = 2 ** 42;
+const EXACT_MS_MAX = 2 ** 42;
 
 /** Returns the offsets after a new `offsetMs` takes effect at `logTimeMs`. */
 export function takeOffset(

@@ -1,3 +1,5 @@
+import { hostPort } from "../runtime/addresses.ts";
+
 /** "host:port", with brackets around an IPv6 host. */
 export interface HostPort {
   readonly host: string;
@@ -14,18 +16,13 @@ export function splitAddress(address: string): HostPort {
   return { host: match[1] ?? match[2], port };
 }
 
-/** The inverse of `splitAddress`. */
-export function joinAddress(host: string, port: number): string {
-  return host.includes(":") ? `[${host}]:${port}` : `${host}:${port}`;
-}
-
 /**
  * Where other nodes reach a listener at `host` and `port`. `advertised` overrides them, as "HOST"
  * or "HOST:PORT" with brackets around an IPv6 address, or is "".
  */
 export function reachableAt(advertised: string, host: string, port: number): string {
   if (/:\d+$/.test(advertised)) return advertised;
-  return joinAddress(advertised === "" ? host : advertised.replace(/^\[(.*)\]$/, "$1"), port);
+  return hostPort(advertised === "" ? host : advertised.replace(/^\[(.*)\]$/, "$1"), port);
 }
 
 /** The remote address of a socket, as text. IPv4-mapped addresses are shown as IPv4. */
@@ -33,5 +30,5 @@ export function originOf(
   socket: { readonly remoteAddress?: string; readonly remotePort?: number },
 ): string {
   const { remoteAddress = "?", remotePort = 0 } = socket;
-  return joinAddress(remoteAddress.replace(/^::ffff:(?=[\d.]+$)/, ""), remotePort);
+  return hostPort(remoteAddress.replace(/^::ffff:(?=[\d.]+$)/, ""), remotePort);
 }

@@ -12,6 +12,7 @@ import { createHmac, timingSafeEqual } from "node:crypto";
 import * as v from "valibot";
 import type { Clock, Timer } from "../base/clock.ts";
 import { type Entropy, randomHex } from "../base/entropy.ts";
+import { AddressSchema, CountSchema, encodeJson, Hex32Schema } from "./json.ts";
 import { legacyClaims } from "./legacy.ts";
 
 /** A node refuses peers with another protocol version. */
@@ -20,19 +21,20 @@ export const PEER_PROTOCOL = 2;
 /** What a connection is for: see README.md. */
 export type Purpose = "messages" | "control" | "snapshot" | "request" | "shard";
 
-const hex32 = v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/));
-const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-const address = v.pipe(v.string(), v.maxLength(300));
-
 /** The latest terms of a node's committed entries: the index, term and checksum of each start. */
 export const HistorySchema = v.pipe(
   v.object({
     starts: v.pipe(
-      v.array(v.union([v.strictTuple([count, count]), v.strictTuple([count, count, count])])),
+      v.array(
+        v.union([
+          v.strictTuple([CountSchema, CountSchema]),
+          v.strictTuple([CountSchema, CountSchema, CountSchema]),
+        ]),
+      ),
       v.minLength(1),
       v.maxLength(64),
     ),
-    lastIndex: count,
+    lastIndex: CountSchema,
   }),
   v.transform((history): History => history),
 );
@@ -45,17 +47,17 @@ interface History {
 /** The identity that each side sends. */
 const IDENTITY = {
   /** "" if the node is in no cluster yet. */
-  clusterId: v.union([hex32, v.literal("")]),
-  nodeId: count,
+  clusterId: v.union([Hex32Schema, v.literal("")]),
+  nodeId: CountSchema,
   /** The number of times that the node has started. */
-  incarnation: count,
+  incarnation: CountSchema,
   /** The random ID of each recent start, latest first. */
-  runs: v.pipe(v.array(count), v.maxLength(64), v.readonly()),
+  runs: v.pipe(v.array(CountSchema), v.maxLength(64), v.readonly()),
   /** The node's durable term. */
-  term: count,
-  lastIndex: count,
+  term: CountSchema,
+  lastIndex: CountSchema,
   /** Where other nodes reach this one, "host:port". */
-  address,
+  address: AddressSchema,
   /** Absent before 0.4.0. */
   history: v.optional(HistorySchema),
   /** Whether the node may have lost unsynced entries. Votes to and from 0.4.0 cannot carry this. */
@@ -73,14 +75,14 @@ export type PeerIdentity = Readonly<v.InferOutput<typeof IdentitySchema>> & Newe
 // Unknown fields from later releases are ignored.
 const HelloSchema = v.object({
   ...IDENTITY,
-  protocol: count,
+  protocol: CountSchema,
   purpose: v.picklist(["messages", "control", "snapshot", "request", "shard"]),
   /** The node that the dialer wants to reach; 0: any node. */
-  toNodeId: count,
-  nonce: hex32,
+  toNodeId: CountSchema,
+  nonce: Hex32Schema,
 });
 
-const ChallengeSchema = v.strictObject({ nonce: hex32 });
+const ChallengeSchema = v.strictObject({ nonce: Hex32Schema });
 const ProofSchema = v.strictObject({ proof: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/)) });
 const WelcomeSchema = v.object({
   ...IDENTITY,
@@ -108,10 +110,6 @@ export const parseWelcome = (payload: Buffer): Welcome => ({
   knows: knownIn(payload),
 });
 export const parseRefusal = (payload: Buffer) => parse(RefusalSchema, payload);
-
-export function encodeJson(value: unknown): Buffer {
-  return Buffer.from(JSON.stringify(value), "utf8");
-}
 
 /**
  * Encodes a hello or welcome: JSON, followed by one space for each state machine version after the

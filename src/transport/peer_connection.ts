@@ -17,7 +17,6 @@ import {
   type Challenge,
   dialerProof,
   encodeIntroduction,
-  encodeJson,
   encodeWelcome,
   HandshakeError,
   makeNonce,
@@ -32,6 +31,7 @@ import {
   sameProof,
   type Transcript,
 } from "./handshake.ts";
+import { encodeJson } from "./json.ts";
 import { type PeerSocket, TLS_FIRST_BYTE } from "./net.ts";
 
 export interface ConnectionOptions {

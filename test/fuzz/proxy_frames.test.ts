@@ -1,12 +1,8 @@
 import { afterAll, expect, test } from "bun:test";
 import { connect } from "node:net";
 import fc from "fast-check";
-import {
-  encodeHeader,
-  type Frame,
-  FrameInput,
-  viewOf,
-} from "../../src/listeners/proxied/frames.ts";
+import { viewOf } from "../../src/base/bytes.ts";
+import { encodeHeader, type Frame, FrameInput } from "../../src/listeners/proxied/frames.ts";
 import { type Format, MAGIC, TO_NODE } from "../../src/listeners/proxied/wire.ts";
 import { cleanupAll, startBalsa, until } from "../system/harness.ts";
 import { RespClient } from "../system/resp_client.ts";

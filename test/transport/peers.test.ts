@@ -12,11 +12,11 @@ import { encodeFrame, FRAME, type Frame, FrameReader } from "../../src/transport
 import {
   type Challenge,
   dialerProof,
-  encodeJson,
   type Hello,
   NONCE_BYTES,
   PEER_PROTOCOL,
 } from "../../src/transport/handshake.ts";
+import { encodeJson } from "../../src/transport/json.ts";
 import { sleep, until } from "../system/harness.ts";
 import { areConnected, CLUSTER, start, stopNodes, TestNode } from "./test_node.ts";
 

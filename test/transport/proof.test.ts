@@ -1,12 +1,8 @@
 import { expect, test } from "bun:test";
 import { SYSTEM } from "../../src/node/outside.ts";
 import { encodeFrame, FrameReader } from "../../src/transport/frame.ts";
-import {
-  dialerProof,
-  encodeJson,
-  makeNonce,
-  type PeerIdentity,
-} from "../../src/transport/handshake.ts";
+import { dialerProof, makeNonce, type PeerIdentity } from "../../src/transport/handshake.ts";
+import { encodeJson } from "../../src/transport/json.ts";
 import type { PeerSocket } from "../../src/transport/net.ts";
 import { PeerConnection, WRONG_SECRET } from "../../src/transport/peer_connection.ts";
 

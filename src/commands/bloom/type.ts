@@ -1,5 +1,5 @@
 import { SINCE } from "../../state_versions.ts";
-import { KEY, oneOf, token } from "../command_docs/arguments.ts";
+import { KEY, oneOf, OPTIONAL, token } from "../command_docs/arguments.ts";
 import type { Description, Descriptions } from "../command_docs/describe.ts";
 import type { ReplyDataObject } from "../command_docs/types.ts";
 import type { ModuleType } from "../module_type.ts";
@@ -18,7 +18,6 @@ import {
 import { bloomQueryCommands } from "./query.ts";
 import { memoryBytesOf } from "./sizing.ts";
 
-const OPTIONAL = { flags: { "~+": ["optional"] } };
 const ITEM: ReplyDataObject = { name: "item", type: "string" };
 const ITEMS: ReplyDataObject = { ...ITEM, flags: { "~+": ["multiple"] } };
 const ERROR_RATE: ReplyDataObject = { name: "error_rate", type: "double" };

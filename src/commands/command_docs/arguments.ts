@@ -53,3 +53,6 @@ export function optional(argument: ReplyDataObject): ReplyDataObject {
 export function limit(name: string): ReplyDataObject {
   return { name, type: "integer", token: name.toUpperCase(), flags: { "~+": ["optional"] } };
 }
+
+/** Marks an argument as optional. */
+export const OPTIONAL = { flags: { "~+": ["optional"] } };

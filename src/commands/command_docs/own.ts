@@ -1,3 +1,4 @@
+import { OPTIONAL } from "./arguments.ts";
 import type { Description, Descriptions } from "./describe.ts";
 import { valkeyCommands } from "./valkey.ts";
 
@@ -18,7 +19,6 @@ function own(description: Partial<Description> & Pick<Description, "summary">): 
 const ID = { name: "id", type: "integer" };
 const ADDRESS = { name: "address", type: "string" };
 const MASTER = { name: "master-name", type: "string" };
-const OPTIONAL = { flags: { "~+": ["optional"] } };
 const FORCE = { name: "force", type: "pure-token", token: "FORCE", ...OPTIONAL };
 const TENANT = { name: "name", type: "string" };
 const PARAMETERS = {

@@ -4,15 +4,14 @@ import {
   choices,
   type ConfigParameter,
   type ConfigType,
+  INT_MAX,
   integer,
+  LONG_MAX,
   memory,
   text,
+  ULONG_MAX,
   yesNo,
 } from "./types.ts";
-
-const INT_MAX = 2147483647n;
-const LONG_MAX = 9223372036854775807n;
-const ULONG_MAX = 18446744073709551615n;
 
 const SLICE_SIZE: ConfigType = {
   parse(text) {

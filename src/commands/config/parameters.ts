@@ -7,27 +7,27 @@ import {
 import { PRODUCED_LIMITS } from "../../storage/streams/produced.ts";
 import { ACCEPTED_PARAMETERS, savePoints } from "./accepted.ts";
 import { databaseLimits } from "./database_limits.ts";
+import { SPARSE_BYTES_DEFAULT } from "../hyperloglogs/value.ts";
 import {
   choice,
   type ConfigParameter,
   type ConfigType,
   eventClasses,
+  INT_MAX,
   integer,
+  LONG_MAX,
   memory,
   memoryOrPercent,
   octal,
   outputLimits,
   percentiles,
   text,
+  ULONG_MAX,
   yesNo,
 } from "./types.ts";
-import { SPARSE_BYTES_DEFAULT } from "../hyperloglogs/value.ts";
 
-const INT_MAX = 2147483647n;
 const INT_MIN = -2147483648n;
 const UINT_MAX = 4294967295n;
-const LONG_MAX = 9223372036854775807n;
-const ULONG_MAX = 18446744073709551615n;
 const MEBIBYTE = 1024n * 1024n;
 
 /** Redis's defaults. */

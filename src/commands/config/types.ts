@@ -1,4 +1,10 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { INT64_MAX, INT64_MIN, UINT64_MAX } from "../../base/int64.ts";
+
+// The limits of the C types that Redis's parameters have.
+export const INT_MAX = 2147483647n;
+export const LONG_MAX = INT64_MAX;
+export const ULONG_MAX = UINT64_MAX;
 
 /** The type of a parameter: parses the value of CONFIG SET into the form that CONFIG GET shows. */
 export interface ConfigType {
@@ -59,8 +65,6 @@ const UNIT_BYTES: ReadonlyMap<string, bigint> = new Map([
   ["g", 1000n * 1000n * 1000n],
   ["gb", 1024n * 1024n * 1024n],
 ]);
-const INT64_MAX = 9223372036854775807n;
-const INT64_MIN = -9223372036854775808n;
 
 function inRange(value: bigint, min: bigint, max: bigint): ReturnType<ConfigType["parse"]> {
   return value >= min && value <= max

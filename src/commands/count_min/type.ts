@@ -4,6 +4,7 @@
  */
 
 import type { Bytes } from "../../base/bytes.ts";
+import { uint32At, uint32Bytes } from "../../base/fixed_integers.ts";
 import { ErrorReply, OK, type Reply, wrongArity } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import {
@@ -36,8 +37,6 @@ import {
   newSketch,
   sketchAt,
   UINT32_MAX,
-  uint32At,
-  uint32Bytes,
 } from "../sketches.ts";
 import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
 

@@ -1,8 +1,9 @@
 import type { Position, Shape } from "./geohash.ts";
 import { asin, cos, sin } from "./trigonometry.ts";
 
-const EARTH_RADIUS_METERS = 6372797.560856;
-const RADIANS = Math.PI / 180;
+export const EARTH_RADIUS_METERS = 6372797.560856;
+
+export const RADIANS = Math.PI / 180;
 
 /**
  * The largest haversine that is estimated. Larger ones are near the antipode, and computed exactly.

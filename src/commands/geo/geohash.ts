@@ -1,5 +1,5 @@
+import { distanceMeters, EARTH_RADIUS_METERS, RADIANS } from "./distance.ts";
 import { cos } from "./trigonometry.ts";
-import { distanceMeters } from "./distance.ts";
 
 /*
  * Geohash cells: longitude and latitude are each divided into 2^step intervals. The bits of the two
@@ -10,8 +10,6 @@ export const LONGITUDE_MAX = 180;
 /** The limit of EPSG:900913: no cell covers the poles. */
 export const LATITUDE_MAX = 85.05112878;
 const STEP_MAX = 26;
-const EARTH_RADIUS_METERS = 6372797.560856;
-const RADIANS = Math.PI / 180;
 /** Half the width of the Mercator projection, in meters. */
 const MERCATOR_MAX = 20037726.37;
 

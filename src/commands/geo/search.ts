@@ -14,12 +14,11 @@ import { type Commands, hasWord } from "../rewrite.ts";
 import { partialSort } from "../sort/partial_sort.ts";
 import { storeSortedSet } from "../sorted_sets/store.ts";
 import { parseBox, parsePosition, parseRadius, type ShapeSize } from "./arguments.ts";
-import { Distance, ShapeTest } from "./distance.ts";
+import { Distance, RADIANS, ShapeTest } from "./distance.ts";
 import { type Position, positionOf, type Shape, spansOf, spansOfPolygon } from "./geohash.ts";
 import { formatDistance, memberPosition, positionReply } from "./positions.ts";
 import { asin, cos, sin } from "./trigonometry.ts";
 
-const RADIANS = Math.PI / 180;
 const BAD_COUNT = err("invalid number of vertices");
 const TOO_FEW = err("GEOSEARCH BYPOLYGON must have at least 3 vertices");
 

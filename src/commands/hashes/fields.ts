@@ -16,6 +16,7 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand, writeCommand } from "../define.ts";
 import { formatLongDouble } from "../numbers/format_float.ts";
+import { NOT_FINITE, OVERFLOW } from "../strings/numbers.ts";
 import { findField, livingFields } from "./living_field.ts";
 import { addLongDoubles, isInfinite, parseLongDouble, ZERO } from "../numbers/long_double.ts";
 import { verbatim } from "../rewrite.ts";
@@ -24,8 +25,6 @@ import { rewriteIncrement } from "./rewrites.ts";
 const HASH_NOT_INTEGER = err("hash value is not an integer");
 const HASH_NOT_FLOAT = err("hash value is not a float");
 const INFINITE_VALUE = err("value is NaN or Infinity");
-const OVERFLOW = err("increment or decrement would overflow");
-const NOT_FINITE = err("increment would produce NaN or Infinity");
 const EMPTY_MAP = new MapReply([]);
 
 /** HSET key field value [field value ...] */

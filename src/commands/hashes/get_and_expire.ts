@@ -4,7 +4,7 @@ import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
-import { EX, EXAT, type ExpiryUnit, PX, PXAT } from "../keys/expiry_time.ts";
+import { EXPIRY_UNITS } from "../keys/expiry_time.ts";
 import {
   fieldExpiry,
   MISSING_FIELDS,
@@ -18,12 +18,6 @@ import { OptionParser } from "../option_parser.ts";
 import { parseOffset } from "../parse.ts";
 import { rewriteExpiries, rewriteSetFields } from "./rewrites.ts";
 
-export const UNITS: ReadonlyMap<string, ExpiryUnit> = new Map([
-  ["ex", EX],
-  ["px", PX],
-  ["exat", EXAT],
-  ["pxat", PXAT],
-]);
 const ONE_OF_GETEX = err("Only one of EX, PX, EXAT, PXAT or PERSIST arguments can be specified");
 const ONE_OF_SETEX = err("Only one of EX, PX, EXAT, PXAT or KEEPTTL arguments can be specified");
 const ONE_CONDITION = err("Only one of FXX or FNX arguments can be specified");
@@ -93,7 +87,7 @@ export function parseOptions(
   for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
     const { word } = parser;
     const name = parser.takeName();
-    const unit = UNITS.get(name);
+    const unit = EXPIRY_UNITS.get(name);
     if (unit !== undefined || name === (pairs ? "keepttl" : "persist")) {
       if (options.keep || options.expireAtMs !== undefined) {
         return pairs ? ONE_OF_SETEX : ONE_OF_GETEX;

@@ -1,7 +1,7 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { INT64_MAX } from "../../base/int64.ts";
 import { bulkStrings } from "../../resp/bulk_array.ts";
-import { err, ErrorReply, PairsReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { ErrorReply, PairsReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { HashOperations } from "../../storage/collections/types.ts";
 import type { Run } from "../../storage/pages/run.ts";
@@ -9,15 +9,14 @@ import type { KeyRecord } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand } from "../define.ts";
+import { sampleCount, takeSample, TOO_MANY } from "../sample.ts";
 import { findField, livingFields, livingTest } from "./living_field.ts";
 import { optionName } from "../parse.ts";
-import { sampleCount, takeSample } from "../sample.ts";
 import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
 import { elementsReply } from "../keys/scan_elements.ts";
 
 /** The most fields of a hash that HSCAN returns in one reply when it runs in the log. */
 const WHOLE_MAX = 128;
-const OUT_OF_RANGE = err("value is out of range");
 
 /** HRANDFIELD key [count [WITHVALUES]] */
 function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
@@ -29,7 +28,7 @@ function hrandfield(context: DataContext, argv: readonly Bytes[]): Reply {
     if (argv.length > 4 || (withValues && optionName(argv[3]) !== "withvalues")) {
       return SYNTAX_ERROR;
     }
-    if (withValues && Math.abs(wanted) > Number(INT64_MAX) / 2) return OUT_OF_RANGE;
+    if (withValues && Math.abs(wanted) > Number(INT64_MAX) / 2) return TOO_MANY;
     count = wanted;
   }
   const hash = context.read(argv[1], "hash");

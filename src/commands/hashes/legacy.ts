@@ -4,6 +4,7 @@ import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { DataContext } from "../data_context.ts";
 import type { DataRun } from "../define.ts";
+import { EXPIRY_UNITS } from "../keys/expiry_time.ts";
 import { optionName, parseOffset } from "../parse.ts";
 import {
   CONDITIONS,
@@ -17,7 +18,7 @@ import {
   unknownArgument,
   WRONG_NUMBER,
 } from "./expire.ts";
-import { BAD_COUNT, MISSING_TIME, parseOptions, UNITS } from "./get_and_expire.ts";
+import { BAD_COUNT, MISSING_TIME, parseOptions } from "./get_and_expire.ts";
 
 /** HEXPIRE and its other units: a condition had to precede the fields. */
 export function legacyHexpire(context: DataContext, argv: readonly Bytes[], run: DataRun): Reply {
@@ -72,7 +73,7 @@ function syntaxError(
   let hasFields = false;
   for (let at = 2; at < argv.length; at++) {
     const name = optionName(argv[at]);
-    if (UNITS.has(name)) {
+    if (EXPIRY_UNITS.has(name)) {
       if (++at === argv.length) return { at, error: WRONG_NUMBER };
     } else if (name === "fields") {
       if (hasFields) return { at, error: REPEATED_FIELDS };

@@ -1,4 +1,5 @@
 import { assert } from "../../base/assert.ts";
+import { trailingZeros } from "../../base/bit_counts.ts";
 import { asBuffer, type Bytes, fromUint8Array, writeBytes } from "../../base/bytes.ts";
 import { murmurHash64 } from "./murmur_hash.ts";
 
@@ -324,11 +325,6 @@ function encodeRun(count: number, length: number): number[] {
   if (count > 0) return [0x80 | ((count - 1) << 2) | (length - 1)];
   if (length <= ZERO_RUN_MAX) return [length - 1];
   return [0x40 | ((length - 1) >> 8), (length - 1) & 0xff];
-}
-
-/** The number of zero bits below the lowest set bit. */
-function trailingZeros(value: number): number {
-  return 31 - Math.clz32(value & -value);
 }
 
 /**

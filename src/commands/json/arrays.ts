@@ -25,7 +25,7 @@ import { lastStep } from "./paths/path.ts";
 import { locationOf } from "./paths/select.ts";
 import { verbatim } from "../rewrite.ts";
 
-const NO_ARRAY = err("Path does not exist or not an array");
+export const NO_ARRAY = err("Path does not exist or not an array");
 const OUT_OF_BOUNDS = err("index out of bounds");
 const NOT_INTEGER = new ErrorReply("Couldn't parse as integer");
 

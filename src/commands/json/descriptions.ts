@@ -1,4 +1,4 @@
-import { KEY, oneOf, token } from "../command_docs/arguments.ts";
+import { KEY, oneOf, OPTIONAL, token } from "../command_docs/arguments.ts";
 import type { Description, Descriptions } from "../command_docs/describe.ts";
 import type { ReplyDataObject } from "../command_docs/types.ts";
 
@@ -8,7 +8,6 @@ const NUMBER: ReplyDataObject = { name: "value", type: "double" };
 const INDEX: ReplyDataObject = { name: "index", type: "integer" };
 const START: ReplyDataObject = { name: "start", type: "integer" };
 const STOP: ReplyDataObject = { name: "stop", type: "integer" };
-const OPTIONAL = { flags: { "~+": ["optional"] } };
 const MULTIPLE = { flags: { "~+": ["multiple"] } };
 const OPTIONAL_PATH: ReplyDataObject = { ...PATH, ...OPTIONAL };
 

@@ -27,7 +27,7 @@ const NOT_UTF8 = new ErrorReply("Couldn't parse as UTF-8 string");
 export const NO_KEY = err("could not perform this operation on a key that doesn't exist");
 export const NO_PATH = err("Path does not exist");
 export const NOT_AT_ROOT = err("new objects must be created at the root");
-export const TOO_DEEP = err("recursion limit exceeded");
+const TOO_DEEP = err("recursion limit exceeded");
 
 /** The memory limit of a document, so that its text fits in a string on all engines. */
 const DOCUMENT_BYTES_MAX = 480 * 1024 * 1024;

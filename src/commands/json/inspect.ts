@@ -5,6 +5,7 @@ import type { Command, DataCommand } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { type DataRun, FIRST_KEY, readCommand } from "../define.ts";
 import { optionName } from "../parse.ts";
+import { NO_ARRAY } from "./arrays.ts";
 import {
   answering,
   eachReply,
@@ -17,7 +18,6 @@ import {
   wrongType,
 } from "./documents.ts";
 
-const NOT_ARRAY = err("Path does not exist or not an array");
 const NOT_OBJECT = err("Path does not exist or not an object");
 
 /** How a read-only command such as JSON.ARRLEN answers, and its errors, which follow RedisJSON. */
@@ -51,7 +51,7 @@ const arrlen = measuring({
   of: (value) => Array.isArray(value) ? value.length : undefined,
   noKey: NO_KEY,
   noPath: NO_PATH,
-  wrongType: () => NOT_ARRAY,
+  wrongType: () => NO_ARRAY,
 });
 
 /** JSON.STRLEN key [path] */

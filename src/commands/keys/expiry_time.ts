@@ -73,3 +73,11 @@ export function expireKey(context: DataContext, key: Bytes, expireAtMs: number):
     context.notify("generic", "expire", key);
   }
 }
+
+/** The units by the names of their options. */
+export const EXPIRY_UNITS: ReadonlyMap<string, ExpiryUnit> = new Map([
+  ["ex", EX],
+  ["px", PX],
+  ["exat", EXAT],
+  ["pxat", PXAT],
+]);

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { parseInt64, UINT64_MAX } from "../../base/int64.ts";
 import { err, ErrorReply, NOT_INTEGER, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { PagedOperations } from "../../storage/collections/types.ts";
 import type { Run } from "../../storage/pages/run.ts";
@@ -13,7 +14,6 @@ import { OptionParser } from "../option_parser.ts";
 import { parseOffset } from "../parse.ts";
 import { COUNT_MAX, cursorOf, pageCount, positionOf } from "./scan_cursor.ts";
 import { nameAfter } from "../../storage/keys/key_names.ts";
-import { parseInt64 } from "../../base/int64.ts";
 import { SINCE } from "../../state_versions.ts";
 import { legacyElementsAt, legacyKeys, legacyScan } from "./legacy.ts";
 import { SHORT_NAME_BYTES } from "../../storage/groups.ts";
@@ -29,9 +29,8 @@ const NAMES_PER_PAGE = 5000;
 const GAPS_MAX = 4096;
 /** The units of work for a key or an element that is compared with a pattern. */
 const PASSED_UNITS = 4;
-const UINT64_MAX = 18446744073709551615n;
 const NOT_OF_HASH = err("NOVALUES option can only be used in HSCAN");
-const INVALID_CURSOR = err("invalid cursor");
+export const INVALID_CURSOR = err("invalid cursor");
 
 /** KEYS pattern */
 function keys(context: DataContext, argv: readonly Bytes[]): Reply {

@@ -7,13 +7,12 @@ import type { DataContext } from "../data_context.ts";
 import { readCommand } from "../define.ts";
 import { globMatches, literalsOf } from "../glob.ts";
 import { optionName } from "../parse.ts";
-import { parseScanOptions } from "./scan.ts";
+import { INVALID_CURSOR, parseScanOptions } from "./scan.ts";
 
 /** The maximum number of names in a page, which takes some milliseconds. */
 const COUNT_MAX = 20_000;
 /** The limit with DELIMITER, where each group needs its own lookup. */
 const FOLDERS_MAX = 1000;
-const INVALID_CURSOR = err("invalid cursor");
 const NOT_HERE = err("SCANNAMES cannot run in a script or transaction that writes");
 const NO_FOLDERS = err("DELIMITER needs a pattern whose only wildcard is a * at its end");
 

@@ -1,15 +1,21 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { ErrorReply, NIL_ARRAY, type Reply } from "../../resp/reply.ts";
 import type { ListEnd } from "../../storage/collections/types.ts";
-import { blockingCommand, parseTimeout, popFromFirst, timeoutAt } from "../waiting.ts";
+import {
+  blockingCommand,
+  parseMultiPop,
+  parseTimeout,
+  popFromFirst,
+  timeoutAt,
+} from "../waiting.ts";
 import { type TryServe, Waiting } from "../waiting_part.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { KEYS_BEFORE_TIMEOUT, TWO_KEYS } from "../define.ts";
 import { notifyPop, popMany } from "./elements.ts";
-import { moveElement, parseEnd, parseMultiPop } from "./move.ts";
 import { rewriteMultiPop, textsOf } from "../rewrite.ts";
 import { putBackKeyed, putBackMultiPop } from "../put_back.ts";
+import { moveElement, parseEnd } from "./move.ts";
 
 /** BLPOP|BRPOP key [key ...] timeout */
 function pop(end: ListEnd): TryServe {
@@ -29,7 +35,7 @@ function pop(end: ListEnd): TryServe {
 
 /** BLMPOP timeout numkeys key [key ...] LEFT|RIGHT [COUNT count] */
 function blmpop(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
-  const request = parseMultiPop(argv, 2);
+  const request = parseMultiPop(argv, 2, parseEnd);
   if (request instanceof ErrorReply) return request;
   const timeoutMs = parseTimeout(argv[1]);
   if (timeoutMs instanceof ErrorReply) return timeoutMs;

@@ -25,7 +25,7 @@ import {
   readCommand,
   writeCommand,
 } from "../define.ts";
-import { optionName, parseOffset, parsePositive } from "../parse.ts";
+import { NOT_NEGATABLE, optionName, parseOffset, parsePositive } from "../parse.ts";
 import { verbatim } from "../rewrite.ts";
 import { putBackElements } from "../put_back.ts";
 
@@ -239,16 +239,13 @@ function linsert(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** -2^63, which has no positive counterpart. */
 export const COUNT_TOO_LOW = "-9223372036854775808";
-const COUNT_OUT_OF_RANGE = err(
-  "value is out of range, value must between -9223372036854775807 and 9223372036854775807",
-);
 
 /** LREM key count element */
 function lrem(context: DataContext, argv: readonly Bytes[]): Reply {
   const count = parseOffset(argv[2]);
   if (count === undefined) return NOT_INTEGER;
   // Redis 7.0 accepts this count, so a replication source may send it.
-  if (argv[2] === COUNT_TOO_LOW && !context.isFromSource) return COUNT_OUT_OF_RANGE;
+  if (argv[2] === COUNT_TOO_LOW && !context.isFromSource) return NOT_NEGATABLE;
   const list = context.edit(argv[1], "list");
   if (list instanceof ErrorReply) return list;
   const limit = count === 0 ? list.length : Math.abs(count);

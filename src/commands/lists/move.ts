@@ -1,17 +1,14 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, ErrorReply, NIL_ARRAY, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { ErrorReply, NIL_ARRAY, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { ListEnd } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { ifMissing, TWO_KEYS, writeCommand } from "../define.ts";
+import { optionName } from "../parse.ts";
+import { type MultiPop, parseMultiPop } from "../waiting.ts";
 import { notifyPop, notifyPush, popMany } from "./elements.ts";
-import { OptionParser } from "../option_parser.ts";
-import { optionName, parseAtLeast } from "../parse.ts";
 import { rewriteMultiPop, verbatim } from "../rewrite.ts";
 import { putBackMultiPop } from "../put_back.ts";
-
-const NUMKEYS_NOT_POSITIVE = err("numkeys should be greater than 0");
-const COUNT_NOT_POSITIVE = err("count should be greater than 0");
 
 /** Parses LEFT or RIGHT. */
 export function parseEnd(text: Bytes): ListEnd | ErrorReply {
@@ -71,30 +68,8 @@ function rpoplpush(context: DataContext, argv: readonly Bytes[]): Reply {
   return moveElement(context, argv[1], argv[2], "tail", "head");
 }
 
-/** The arguments of LMPOP. */
-export interface MultiPop {
-  readonly keys: readonly Bytes[];
-  readonly end: ListEnd;
-  readonly count: number;
-}
-
-/** Reads numkeys key [key ...] LEFT|RIGHT [COUNT count] from argv[at] on. */
-export function parseMultiPop(argv: readonly Bytes[], at: number): MultiPop | ErrorReply {
-  const keyCount = parseAtLeast(1, argv[at], NUMKEYS_NOT_POSITIVE);
-  if (keyCount instanceof ErrorReply) return keyCount;
-  const endAt = at + keyCount + 1;
-  if (endAt >= argv.length) return SYNTAX_ERROR;
-  const end = parseEnd(argv[endAt]);
-  if (end instanceof ErrorReply) return end;
-  const parser = new OptionParser(argv, endAt + 1);
-  const count = parser.accept("count", 1) ? parseAtLeast(1, parser.take(), COUNT_NOT_POSITIVE) : 1;
-  if (count instanceof ErrorReply) return count;
-  if (!parser.isDone) return SYNTAX_ERROR;
-  return { keys: argv.slice(at + 1, endAt), end, count };
-}
-
 /** Pops from the first list that exists. Returns the reply of LMPOP. */
-export function popFirst(context: DataContext, { keys, end, count }: MultiPop): Reply {
+export function popFirst(context: DataContext, { keys, end, count }: MultiPop<ListEnd>): Reply {
   for (const key of keys) {
     const list = context.edit(key, "list");
     if (list instanceof ErrorReply) return list;
@@ -105,13 +80,13 @@ export function popFirst(context: DataContext, { keys, end, count }: MultiPop): 
 
 /** LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count] */
 function lmpop(context: DataContext, argv: readonly Bytes[]): Reply {
-  const request = parseMultiPop(argv, 1);
+  const request = parseMultiPop(argv, 1, parseEnd);
   return request instanceof ErrorReply ? request : popFirst(context, request);
 }
 
 /** The no-op check of LMPOP: none of the lists exists. */
 function lmpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
-  const request = parseMultiPop(argv, 1);
+  const request = parseMultiPop(argv, 1, parseEnd);
   if (request instanceof ErrorReply) return request;
   const isMissing = request.keys.every((key) => context.find(key) === undefined);
   return isMissing ? NIL_ARRAY : undefined;

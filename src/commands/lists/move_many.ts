@@ -1,17 +1,15 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { err, ErrorReply, NIL_ARRAY, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { ErrorReply, NIL_ARRAY, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import type { ListEnd } from "../../storage/collections/types.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { TWO_KEYS, writeCommand } from "../define.ts";
-import { optionName, parseAtLeast } from "../parse.ts";
+import { COUNT_NOT_POSITIVE, optionName, parseAtLeast } from "../parse.ts";
 import { blockingCommand, parseTimeout, timeoutAt } from "../waiting.ts";
 import { Waiting } from "../waiting_part.ts";
 import { notifyPop, notifyPush } from "./elements.ts";
 import { parseEnd } from "./move.ts";
 import { type Commands, POPS, textsOf } from "../rewrite.ts";
-
-const COUNT_NOT_POSITIVE = err("count should be greater than 0");
 
 /** How many elements to move, and in which order. */
 interface HowMany {

@@ -5,14 +5,11 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand } from "../define.ts";
 import { OptionParser } from "../option_parser.ts";
-import { parseAtLeast, parseOffset } from "../parse.ts";
+import { NOT_NEGATABLE, parseAtLeast, parseOffset } from "../parse.ts";
 
 const RANK_ZERO = err(
   "RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
     "or use negative to start from the end of the list",
-);
-const RANK_OUT_OF_RANGE = err(
-  "value is out of range, value must between -9223372036854775807 and 9223372036854775807",
 );
 const COUNT_NEGATIVE = err("COUNT can't be negative");
 const MAXLEN_NEGATIVE = err("MAXLEN can't be negative");
@@ -35,7 +32,7 @@ function parseSearch(argv: readonly Bytes[]): Search | ErrorReply {
       if (rank === undefined) return NOT_INTEGER;
       if (rank === 0) return RANK_ZERO;
       // -2^63 has no positive counterpart. It is checked as text because `rank` is rounded.
-      if (text === "-9223372036854775808") return RANK_OUT_OF_RANGE;
+      if (text === "-9223372036854775808") return NOT_NEGATABLE;
       search.rank = rank;
     } else if (parser.accept("count", 1)) {
       const count = parseAtLeast(0, parser.take(), COUNT_NEGATIVE);

@@ -4,8 +4,8 @@ import { SINCE } from "../../state_versions.ts";
 import { grisu } from "./grisu.ts";
 
 const DECIMAL = /^[+-]?(?:\d+\.?\d*|\.\d+)(?:e[+-]?\d+)?$/i;
-const HEXADECIMAL = /^([+-]?)0x([0-9a-f]*)(?:\.([0-9a-f]*))?(?:p([+-]?\d+))?$/i;
-const INFINITE = /^([+-]?)inf(?:inity)?$/i;
+export const HEXADECIMAL = /^([+-]?)0x([0-9a-f]*)(?:\.([0-9a-f]*))?(?:p([+-]?\d+))?$/i;
+export const INFINITE = /^([+-]?)inf(?:inity)?$/i;
 /** A double exactly half-way between two numbers of 17 digits. */
 const TIE = /^-?\d\.\d{16}50*e/;
 /** Matches a number that has a digit other than zero. */

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { HEXADECIMAL, INFINITE } from "./double.ts";
 
 /**
  * A number of the x87 80-bit format, in which Redis computes INCRBYFLOAT. Its value is
@@ -24,8 +25,6 @@ const DECIMAL_EXPONENT_MAX = 4933;
 const DECIMAL_EXPONENT_MIN = -4966;
 
 const DECIMAL = /^([+-]?)(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i;
-const HEXADECIMAL = /^([+-]?)0x([0-9a-f]*)(?:\.([0-9a-f]*))?(?:p([+-]?\d+))?$/i;
-const INFINITE = /^([+-]?)inf(?:inity)?$/i;
 
 /** Whether the number is infinite. */
 export function isInfinite({ mantissa }: LongDouble): boolean {

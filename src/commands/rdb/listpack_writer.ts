@@ -4,6 +4,7 @@ import {
   type Bytes,
   growBuffer,
   sliceBytes,
+  viewOf,
   writeBytes,
 } from "../../base/bytes.ts";
 import { type Int64, parseInt64 } from "../../base/int64.ts";
@@ -19,12 +20,10 @@ const HEADER_BYTES = 6;
 const FRAME_BYTES = 16;
 /** The buffer size that a writer retains between listpacks. */
 const KEPT_BYTES = 16 * 1024;
-/** The length of the longest string that is copied in a loop. Longer ones use `Buffer.copy`. */
-const LOOPED_BYTES_MAX = 128;
 const [MINUS, NINE, INTEGER_LENGTH_MAX] = [45, 57, 20];
 
 /** Writes listpacks, one after the other. Strings that are integers are stored as such. */
-export class ListpackWriter {
+class ListpackWriter {
   form: BackLengthForm = "long";
   #count = 0;
   #at = HEADER_BYTES;
@@ -37,24 +36,6 @@ export class ListpackWriter {
     if (number !== undefined) return this.integer(number);
     const at = this.#beginString(length);
     writeBytes(this.#buffer, item, at);
-    this.#end(at + length);
-  }
-
-  /** Like `string`, for the bytes [start, end) of a buffer. `view` has the same memory. */
-  slice(data: Buffer, view: DataView, start: number, end: number): void {
-    const length = end - start;
-    if (length < 4 || mayBeInteger(length, data[start])) {
-      return this.string(sliceBytes(data, start, end));
-    }
-    const at = this.#beginString(length);
-    const out = this.#view;
-    if (length > LOOPED_BYTES_MAX) data.copy(this.#buffer, at, start, end);
-    else {
-      for (let i = 0; i < length - 4; i += 4) {
-        out.setInt32(at + i, view.getInt32(start + i, true), true);
-      }
-      out.setInt32(at + length - 4, view.getInt32(end - 4, true), true);
-    }
     this.#end(at + length);
   }
 
@@ -139,11 +120,6 @@ export class ListpackWriter {
     this.#buffer = buffer;
     this.#view = viewOf(buffer);
   }
-}
-
-/** A view of the same memory. */
-export function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
-  return new DataView(buffer, byteOffset, length);
 }
 
 function mayBeInteger(length: number, first: number): boolean {

@@ -16,7 +16,7 @@ const MODULE_FLOAT = 3;
 const MODULE_DOUBLE = 4;
 const MODULE_STRING = 5;
 const FLOAT_BYTES = 4;
-const DOUBLE_BYTES = 8;
+export const DOUBLE_BYTES = 8;
 
 /** Skips what a module has written. */
 export function skipModuleData(reader: Reader): void {

@@ -19,7 +19,7 @@ import {
   VALKEY_HASH,
 } from "./value.ts";
 
-const PLAIN_NODE = 1;
+export const PLAIN_NODE = 1;
 export const PACKED_NODE = 2;
 /** Special values in place of the length of a score's text. */
 const NAN = 253;

@@ -1,11 +1,10 @@
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
-import { readModuleFormat, skipModuleData } from "./module.ts";
+import { DOUBLE_BYTES, readModuleFormat, skipModuleData } from "./module.ts";
 import { BadDump, type Reader } from "./reader.ts";
+import { RAW_ID_BYTES } from "./stream_read.ts";
 import { type DumpMaker, RDB_TYPE, VALKEY_HASH } from "./value.ts";
 
-const RAW_ID_BYTES = 16;
 const TIME_BYTES = 8;
-const DOUBLE_BYTES = 8;
 /** A text score of this length or more is a special value without text. */
 const SPECIAL_SCORE_MIN = 253;
 

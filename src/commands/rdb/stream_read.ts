@@ -26,7 +26,7 @@ type DumpedGroup = StreamContents["groups"][number];
 
 /** The flag of a deleted entry in a node's listpack. */
 const DELETED = 1;
-const RAW_ID_BYTES = 16;
+export const RAW_ID_BYTES = 16;
 
 /** Reads a stream in any of its formats. */
 export function readStream(reader: Reader, type: number): StreamContents {

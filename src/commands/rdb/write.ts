@@ -12,6 +12,7 @@ import { writeIntset } from "./packed.ts";
 import { moduleType } from "../module_types.ts";
 import { moduleParts } from "./module.ts";
 import { VERSION, VERSION_EXPIRIES, VERSION_PRODUCERS, VERSION_RELEASED } from "./footer.ts";
+import { PACKED_NODE, PLAIN_NODE } from "./read.ts";
 import { type StreamSource, streamType, writeStream } from "./stream_write.ts";
 import { type DumpedField, type DumpedValue, RDB_TYPE, VALUE_BYTES_MAX } from "./value.ts";
 import { putDouble, putString, writeLength, writeString } from "./writer.ts";
@@ -24,8 +25,6 @@ const COMPACT_BYTES_MAX = 64;
 const INTSET_ENTRIES_MAX = 512;
 /** The most bytes of list elements in one listpack, unless a single element is larger. */
 const NODE_BYTES_MAX = 8192;
-const PLAIN_NODE = 1;
-const PACKED_NODE = 2;
 /** The number of elements that `typedRows` writes into one part. */
 const JOINED_AT_ONCE = 1024;
 

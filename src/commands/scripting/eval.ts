@@ -18,7 +18,7 @@ import type { DataContext } from "../data_context.ts";
 import { type DataRun, readCommand, writeCommand } from "../define.ts";
 import { localContainer } from "../define_local.ts";
 import { errQuoting, helpReply, oneLine } from "../help.ts";
-import { optionName, parseOffset } from "../parse.ts";
+import { NUMKEYS_TOO_LARGE, optionName, parseOffset } from "../parse.ts";
 import { describeLimit } from "../tenants/limits.ts";
 import { type CommandTable, ScriptCalls } from "./calls.ts";
 import { adviceAfter, IDLE_TIME_ADVICE } from "./idle_time.ts";
@@ -38,7 +38,6 @@ import type { ScriptOrigin } from "../../storage/metadata/scripts.ts";
 
 const NO_SCRIPT = new ErrorReply("NOSCRIPT No matching script. Please use EVAL.");
 export const NOT_BUSY = new ErrorReply("NOTBUSY No scripts in execution right now.");
-const TOO_MANY_KEYS = err("Number of keys can't be greater than number of args");
 const NEGATIVE_KEYS = err("Number of keys can't be negative");
 export const WRITES = err("Can not execute a script with write flag using *_ro command.");
 const NO_CLUSTER = err("Can not run script on cluster, 'no-cluster' flag is set.");
@@ -51,7 +50,7 @@ export function keyCountOf(
 ): number | ErrorReply {
   const count = parseOffset(argv[2]);
   if (count === undefined) return notInteger;
-  if (count > argv.length - 3) return TOO_MANY_KEYS;
+  if (count > argv.length - 3) return NUMKEYS_TOO_LARGE;
   return count < 0 ? NEGATIVE_KEYS : count;
 }
 

@@ -21,9 +21,9 @@ const ALIASES_MAX = 256;
 const DEFINITION_BYTES_MAX = 256 * 1024;
 
 // Client libraries compare the texts of the next three errors, so they must not change.
-export const INDEX_EXISTS = new ErrorReply("Index already exists");
-export const ALIAS_EXISTS = new ErrorReply("Alias already exists");
-export const NO_ALIAS = new ErrorReply("Alias does not exist");
+const INDEX_EXISTS = new ErrorReply("Index already exists");
+const ALIAS_EXISTS = new ErrorReply("Alias already exists");
+const NO_ALIAS = new ErrorReply("Alias does not exist");
 
 export function catalogOf({ search }: DataContext): SearchCatalog {
   if (search === undefined) throw new SearchError("Indexes cannot be changed here");

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { BulkWriter } from "../../resp/bulk_writer.ts";
-import { err, ErrorReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
+import { ErrorReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import {
   type Combination,
@@ -21,14 +21,10 @@ import {
 } from "../define.ts";
 import { HyperLogLog } from "../hyperloglogs/value.ts";
 import { OptionParser } from "../option_parser.ts";
-import { parseAtLeast } from "../parse.ts";
+import { LIMIT_NEGATIVE, NUMKEYS_NOT_POSITIVE, NUMKEYS_TOO_LARGE, parseAtLeast } from "../parse.ts";
 import { setInReplyOrder } from "./members.ts";
 import { storeCombination } from "./store.ts";
 import { verbatim } from "../rewrite.ts";
-
-const NUMKEYS_NOT_POSITIVE = err("numkeys should be greater than 0");
-const NUMKEYS_TOO_LARGE = err("Number of keys can't be greater than number of args");
-const LIMIT_NEGATIVE = err("LIMIT can't be negative");
 
 /** The sets at several keys; undefined for a missing key. */
 type Sets = readonly (SetOperations | undefined)[];

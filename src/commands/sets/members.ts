@@ -4,7 +4,6 @@ import { bulkStrings } from "../../resp/bulk_array.ts";
 import { BulkWriter } from "../../resp/bulk_writer.ts";
 import {
   type BulkArray,
-  err,
   ErrorReply,
   NOT_INTEGER,
   type Reply,
@@ -25,18 +24,15 @@ import {
   writeCommand,
 } from "../define.ts";
 import { globMatches } from "../glob.ts";
-import { parseOffset, parsePositive } from "../parse.ts";
 import { elementsAt, parseCursor, parseScanOptions } from "../keys/scan.ts";
 import { elementsReply } from "../keys/scan_elements.ts";
+import { NOT_NEGATABLE, parseOffset, parsePositive } from "../parse.ts";
 import { textsOf, verbatim } from "../rewrite.ts";
+import { TOO_MANY } from "../sample.ts";
 
 const EMPTY_SET = new SetReply([]);
-const COUNT_OUT_OF_RANGE = err(
-  "value is out of range, value must between -9223372036854775807 and 9223372036854775807",
-);
 /** The most members that SRANDMEMBER returns for a negative count. More would not fit in memory. */
 const REPETITIONS_MAX = 2 ** 22;
-const TOO_MANY_REPETITIONS = err("value is out of range");
 /** The largest set of integers that Redis stores in ascending order (an intset), by default. */
 const ORDERED_SIZE_MAX = 512;
 
@@ -213,7 +209,7 @@ function srandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   if (set === undefined) return count === undefined ? null : [];
   const random = () => context.prng.next();
   if (count === undefined) return set.random(random);
-  if (-count > REPETITIONS_MAX) return TOO_MANY_REPETITIONS;
+  if (-count > REPETITIONS_MAX) return TOO_MANY;
   context.willSample(count, set.size);
   return count >= 0 ? sample(context, set, count) : draw(context, set, -count);
 }
@@ -227,7 +223,7 @@ function parseSampleSize(text: Bytes): number | ErrorReply {
   const count = parseOffset(text);
   if (count === undefined) return NOT_INTEGER;
   // -2^63 is out of range. It is checked as text because `count` is rounded.
-  return text === "-9223372036854775808" ? COUNT_OUT_OF_RANGE : count;
+  return text === "-9223372036854775808" ? NOT_NEGATABLE : count;
 }
 
 /** Returns up to `count` distinct members. All choices are equally likely. */

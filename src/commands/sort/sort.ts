@@ -25,18 +25,12 @@ import { findField } from "../hashes/living_field.ts";
 import { storeList } from "../lists/elements.ts";
 import { parseDigits, parseDouble } from "../numbers/double.ts";
 import { OptionParser } from "../option_parser.ts";
-import { parseOffset } from "../parse.ts";
+import { cString, parseOffset } from "../parse.ts";
 import { type Commands, hasWord } from "../rewrite.ts";
 import { membersOf } from "../sets/members.ts";
 
 /** Smaller doubles have reduced precision, and C's strtod reports them as out of range. */
 const NORMAL_MIN = 2 ** -1022;
-
-/** Returns the bytes before the first zero byte, as C reads a string. */
-function cString(text: Bytes): Bytes {
-  const end = text.indexOf("\0");
-  return end < 0 ? text : text.slice(0, end);
-}
 
 /**
  * Returns the value of a BY or GET pattern of SORT for an element. The element replaces the star,

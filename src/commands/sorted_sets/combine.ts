@@ -27,7 +27,7 @@ import type { DataContext } from "../data_context.ts";
 import { countedReadCommand, type DataRun, FIRST_KEY, writeCommand } from "../define.ts";
 import { parseDouble, replyFormat } from "../numbers/double.ts";
 import { OptionParser } from "../option_parser.ts";
-import { parseAtLeast, parseOffset } from "../parse.ts";
+import { LIMIT_NEGATIVE, parseAtLeast, parseOffset } from "../parse.ts";
 import { storeCombination } from "../sets/store.ts";
 import {
   type Aggregate,
@@ -42,7 +42,6 @@ import { type Commands, verbatim } from "../rewrite.ts";
 import { legacyCombine } from "./legacy.ts";
 
 const WEIGHT_NOT_FLOAT = err("weight value is not a float");
-const LIMIT_NEGATIVE = err("LIMIT can't be negative");
 
 /** The operation of a command and the form of its result. */
 interface Form {

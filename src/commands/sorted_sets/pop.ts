@@ -1,12 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import {
-  err,
-  ErrorReply,
-  NIL_ARRAY,
-  PairsReply,
-  type Reply,
-  SYNTAX_ERROR,
-} from "../../resp/reply.ts";
+import { ErrorReply, NIL_ARRAY, PairsReply, type Reply, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
@@ -18,16 +11,19 @@ import {
   writeCommand,
 } from "../define.ts";
 import { doubleReply } from "../numbers/double.ts";
-import { OptionParser } from "../option_parser.ts";
-import { optionName, parseAtLeast, parsePositive } from "../parse.ts";
+import { optionName, parsePositive } from "../parse.ts";
 import { putBackKeyedMembers, putBackMembers } from "../put_back.ts";
 import { type Commands, rewriteMultiPop, textsOf, verbatim } from "../rewrite.ts";
-import { blockingCommand, parseTimeout, popFromFirst, timeoutAt } from "../waiting.ts";
+import {
+  blockingCommand,
+  type MultiPop,
+  parseMultiPop,
+  parseTimeout,
+  popFromFirst,
+  timeoutAt,
+} from "../waiting.ts";
 import { type TryServe, Waiting } from "../waiting_part.ts";
 import { notifyRemoved } from "./store.ts";
-
-const NO_KEYS = err("numkeys should be greater than 0");
-const NO_COUNT = err("count should be greater than 0");
 
 type ZsetEnd = "min" | "max";
 
@@ -67,38 +63,22 @@ function popMembers(
   return popped;
 }
 
-/** The arguments of a command of the form `numkeys key [key ...] MIN|MAX [COUNT count]`. */
-export interface PopRequest {
-  readonly keys: readonly Bytes[];
-  readonly end: ZsetEnd;
-  readonly count: number;
-}
-
-/** Parses `numkeys key [key ...] MIN|MAX [COUNT count]` from argv[start] on. */
-function parsePopRequest(argv: readonly Bytes[], start: number): PopRequest | ErrorReply {
-  const keyCount = parseAtLeast(1, argv[start], NO_KEYS);
-  if (keyCount instanceof ErrorReply) return keyCount;
-  const endAt = start + 1 + keyCount;
-  if (endAt >= argv.length) return SYNTAX_ERROR;
-  const end = optionName(argv[endAt]);
-  if (end !== "min" && end !== "max") return SYNTAX_ERROR;
-  const parser = new OptionParser(argv, endAt + 1);
-  const count = parser.accept("count", 1) ? parseAtLeast(1, parser.take(), NO_COUNT) : 1;
-  if (count instanceof ErrorReply) return count;
-  if (!parser.isDone) return SYNTAX_ERROR;
-  return { keys: argv.slice(start + 1, endAt), end, count };
+/** Parses MIN or MAX. */
+function parseEnd(text: Bytes): ZsetEnd | ErrorReply {
+  const name = optionName(text);
+  return name === "min" || name === "max" ? name : SYNTAX_ERROR;
 }
 
 /** ZMPOP numkeys key [key ...] MIN|MAX [COUNT count] */
 function zmpop(context: DataContext, argv: readonly Bytes[]): Reply {
-  const request = parsePopRequest(argv, 1);
+  const request = parseMultiPop(argv, 1, parseEnd);
   return request instanceof ErrorReply ? request : popFirst(context, request) ?? NIL_ARRAY;
 }
 
 /**
  * Pops from the first existing key. Returns the key and the members; undefined when no key exists.
  */
-export function popFirst(context: DataContext, request: PopRequest): Reply | undefined {
+export function popFirst(context: DataContext, request: MultiPop<ZsetEnd>): Reply | undefined {
   for (const key of request.keys) {
     if (context.find(key) === undefined) continue;
     const popped = popMembers(context, key, request.end, request.count);
@@ -109,7 +89,7 @@ export function popFirst(context: DataContext, request: PopRequest): Reply | und
 
 /** The no-op check of ZMPOP: none of the sorted sets exists. */
 function zmpopNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
-  const request = parsePopRequest(argv, 1);
+  const request = parseMultiPop(argv, 1, parseEnd);
   if (request instanceof ErrorReply) return request;
   const isMissing = request.keys.every((key) => context.find(key) === undefined);
   return isMissing ? NIL_ARRAY : undefined;
@@ -132,7 +112,7 @@ function bzpop(end: ZsetEnd): TryServe {
 
 /** BZMPOP timeout numkeys key [key ...] MIN|MAX [COUNT count] */
 function bzmpop(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
-  const request = parsePopRequest(argv, 2);
+  const request = parseMultiPop(argv, 2, parseEnd);
   if (request instanceof ErrorReply) return request;
   const timeoutMs = parseTimeout(argv[1]);
   if (timeoutMs instanceof ErrorReply) return timeoutMs;

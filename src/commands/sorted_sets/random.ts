@@ -7,9 +7,9 @@ import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, readCommand } from "../define.ts";
 import { optionName } from "../parse.ts";
+import { TOO_MANY } from "../sample.ts";
 import { membersReply } from "./range.ts";
 
-const OUT_OF_RANGE = err("value is out of range");
 const OUT_OF_LONG_RANGE = err(
   `value is out of range, value must between ${-INT64_MAX} and ${INT64_MAX}`,
 );
@@ -25,11 +25,11 @@ function zrandmember(context: DataContext, argv: readonly Bytes[]): Reply {
   const withScores = argv.length === 4;
   if (argv.length > 4 || (withScores && optionName(argv[3]) !== "withscores")) return SYNTAX_ERROR;
   const most = INT64_MAX / 2n;
-  if (withScores && (count < -most || count > most)) return OUT_OF_RANGE;
+  if (withScores && (count < -most || count > most)) return TOO_MANY;
   const zset = context.read(argv[1], "zset");
   if (zset instanceof ErrorReply) return zset;
   if (zset === undefined || count === 0) return [];
-  if (count < -REPEATED_MAX) return OUT_OF_RANGE;
+  if (count < -REPEATED_MAX) return TOO_MANY;
   context.willSample(Number(count), zset.size);
   const members = count < 0
     ? randomMembers(context, zset, -Number(count))

@@ -2,9 +2,9 @@ import type { Bytes } from "../../base/bytes.ts";
 import { err, ErrorReply, NOT_INTEGER, SYNTAX_ERROR } from "../../resp/reply.ts";
 import { OptionParser } from "../option_parser.ts";
 import { parseOffset } from "../parse.ts";
+import { TIMEOUT_NEGATIVE } from "../waiting.ts";
 
 const TIMEOUT_NOT_INTEGER = err("timeout is not an integer or out of range");
-const TIMEOUT_NEGATIVE = err("timeout is negative");
 export const UNBALANCED = err(
   "Unbalanced 'xread' list of streams: for each stream key an ID, '+', or '$' must be specified.",
 );

@@ -64,7 +64,7 @@ function xnack(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** Parses the arguments after the mode. If IDS is repeated, the last one applies. */
-export function parseRelease(argv: readonly Bytes[]): ReleaseOptions | ErrorReply {
+function parseRelease(argv: readonly Bytes[]): ReleaseOptions | ErrorReply {
   let words: readonly Bytes[] | undefined;
   let deliveries: Int64 | undefined;
   let force = false;

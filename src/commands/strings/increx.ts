@@ -14,7 +14,7 @@ import { type KeyRecord, NO_EXPIRY } from "../../storage/redis_operations.ts";
 import type { Command } from "../command.ts";
 import type { DataContext } from "../data_context.ts";
 import { FIRST_KEY, writeCommand } from "../define.ts";
-import { EX, EXAT, type ExpiryUnit, parseExpiry, PX, PXAT } from "../keys/expiry_time.ts";
+import { EXPIRY_UNITS, type ExpiryUnit, parseExpiry } from "../keys/expiry_time.ts";
 import { formatLongDouble } from "../numbers/format_float.ts";
 import {
   addLongDoubles,
@@ -35,13 +35,6 @@ const INFINITE_VALUE = err("value cannot be Infinity");
 const CROSSED_BOUNDS = err("LBOUND can't be greater than UBOUND");
 const NO_EXPIRATION = err("ENX flag requires an expiration");
 const OVERFLOW = err("applied increment would overflow");
-
-const UNITS: ReadonlyMap<string, ExpiryUnit> = new Map([
-  ["ex", EX],
-  ["px", PX],
-  ["exat", EXAT],
-  ["pxat", PXAT],
-]);
 
 /** The operations in which BYINT and BYFLOAT differ, so that one implementation serves both. */
 interface Arithmetic<T> {
@@ -139,8 +132,8 @@ function parseOptions(argv: readonly Bytes[]): Options | ErrorReply {
       options.lower = parser.take();
     } else if (options.upper === undefined && parser.accept("ubound", 1)) {
       options.upper = parser.take();
-    } else if (!isTimed && UNITS.has(name) && parser.accept(name, 1)) {
-      options.unit = UNITS.get(name);
+    } else if (!isTimed && EXPIRY_UNITS.has(name) && parser.accept(name, 1)) {
+      options.unit = EXPIRY_UNITS.get(name);
       options.expiry = parser.take();
     } else return SYNTAX_ERROR;
   }

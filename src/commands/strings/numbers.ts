@@ -9,9 +9,9 @@ import { formatLongDouble } from "../numbers/format_float.ts";
 import { addLongDoubles, parseLongDouble, ZERO } from "../numbers/long_double.ts";
 import { verbatim } from "../rewrite.ts";
 
-const OVERFLOW = err("increment or decrement would overflow");
+export const OVERFLOW = err("increment or decrement would overflow");
 const DECREMENT_OVERFLOW = err("decrement would overflow");
-const NOT_FINITE = err("increment would produce NaN or Infinity");
+export const NOT_FINITE = err("increment would produce NaN or Infinity");
 
 /** INCR key */
 function incr(context: DataContext, argv: readonly Bytes[]): Reply {

@@ -3,6 +3,7 @@
  * Scalable, In-Memory Time Series Database" (Pelkonen et al., 2015), with the lowest bit first.
  */
 
+import { trailingZeros } from "../../base/bit_counts.ts";
 import { type Bytes, fromUint8Array } from "../../base/bytes.ts";
 import { type Samples, setDouble } from "../../storage/time_series/chunk.ts";
 import {
@@ -68,10 +69,6 @@ class BitReader {
     }
     return word >>> 0;
   }
-}
-
-function trailingZeros(word: number): number {
-  return 31 - Math.clz32(word & -word);
 }
 
 function bitsOf(value: number): bigint {

@@ -7,6 +7,7 @@ import type { PagedSeries } from "../../storage/time_series/series.ts";
 import type { DataContext } from "../data_context.ts";
 import { formatShortDouble, parseDouble } from "../numbers/double.ts";
 import { optionName } from "../parse.ts";
+import { namedValues } from "../sketches.ts";
 import { Options, parseBound, parseBounds, POLICIES, refuse } from "./arguments.ts";
 import { parseAggregator, type Sample } from "./bucket.ts";
 import { type Aggregation, type Range, Scanner } from "./range.ts";
@@ -134,7 +135,7 @@ export function info(context: DataContext, argv: readonly Bytes[]): Reply {
     ]] as const
   );
   const isDebug = argv.length === 3 && optionName(argv[2]) === "debug";
-  return fields({
+  return namedValues({
     totalSamples: series.sampleCount,
     memoryUsage: series.memoryBytes,
     firstTimestamp: firstTimeOf(series),
@@ -155,10 +156,6 @@ export function info(context: DataContext, argv: readonly Bytes[]): Reply {
   });
 }
 
-function fields(values: Readonly<Record<string, Reply>>): Reply {
-  return new MapReply(Object.entries(values).map(([name, value]) => [new Status(name), value]));
-}
-
 function firstTimeOf(series: PagedSeries): number {
   const start = series.chunkFor(series.oldestKept);
   if (start === undefined || start >= series.oldestKept) return start ?? 0;
@@ -175,7 +172,7 @@ function chunksOf(context: DataContext, series: PagedSeries): Reply[] {
   ) => {
     context.take(CHUNK_REPLY_BYTES);
     const bytesPerSample = new DoubleReply(formatShortDouble(size / (samples || 1)));
-    return fields({ startTimestamp, endTimestamp, samples, size, bytesPerSample });
+    return namedValues({ startTimestamp, endTimestamp, samples, size, bytesPerSample });
   };
   const chunks: Reply[] = series.isEmpty ? [describe(-1, -1, 0, 0)] : [];
   for (let start = series.chunkAfter(-1); start !== undefined; start = series.chunkAfter(start)) {

@@ -4,9 +4,10 @@
  */
 
 import type { Bytes } from "../../base/bytes.ts";
+import { uint32At, uint32Bytes } from "../../base/fixed_integers.ts";
 import type { Prng } from "../../base/prng.ts";
 import type { PagedTopK, RankedItem } from "../../storage/sketches/top_k.ts";
-import { murmurHash32, UINT32_MAX, uint32At, uint32Bytes } from "../sketches.ts";
+import { murmurHash32, UINT32_MAX } from "../sketches.ts";
 
 export const BUCKET_BYTES = 8;
 const FINGERPRINT_SEED = 1919;

@@ -1,4 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
+import { uint32At, uint32Bytes } from "../../base/fixed_integers.ts";
 import {
   BooleanReply,
   DoubleReply,
@@ -35,8 +36,6 @@ import {
   newSketch,
   sketchAt,
   UINT32_MAX,
-  uint32At,
-  uint32Bytes,
 } from "../sketches.ts";
 import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
 import { BUCKET_BYTES, fingerprintOf, HeavyKeeper } from "./heavy_keeper.ts";

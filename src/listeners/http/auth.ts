@@ -147,7 +147,7 @@ export function hasTenantToken(header: string | null, queryToken: Bytes | undefi
 }
 
 /** The token in an Authorization header. */
-export function bearerToken(header: string): string {
+function bearerToken(header: string): string {
   return BEARER.test(header) ? header.slice("Bearer ".length).trimStart() : header;
 }
 

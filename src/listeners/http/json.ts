@@ -146,7 +146,7 @@ function pipelineOfStrings(value: unknown): Bytes[][] | undefined {
  * Checks the nesting and the number of items of a JSON text before it is parsed, as engines take
  * seconds for deep nesting or millions of items. The parser finds all other errors.
  */
-export function boundsProblem(text: string): string | undefined {
+function boundsProblem(text: string): string | undefined {
   let depth = 0;
   let items = 1;
   let containers = 0;

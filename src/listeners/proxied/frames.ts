@@ -10,6 +10,7 @@
 // `single` is the format of release 0.6.0. It has one stream, and always five numbers.
 
 import { Buffer } from "node:buffer";
+import { viewOf } from "../../base/bytes.ts";
 import type { LogPlace } from "../../base/log_place.ts";
 import type { Format, Mark } from "./wire.ts";
 
@@ -29,10 +30,6 @@ export interface Frame {
   readonly flags: number;
   readonly numbers: readonly number[];
   readonly payload: Buffer;
-}
-
-export function viewOf(buffer: Buffer): DataView {
-  return new DataView(buffer.buffer, buffer.byteOffset, buffer.length);
 }
 
 /** Encodes a frame without its payload. Returns the offset where the payload begins. */

@@ -6,10 +6,10 @@
 
 import { Buffer } from "node:buffer";
 import { assert } from "../../base/assert.ts";
-import { freeMemory } from "../../base/bytes.ts";
+import { freeMemory, viewOf } from "../../base/bytes.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { writeCopy } from "../socket_writes.ts";
-import { encodeHeader, type Frame, HEADER_BYTES_MAX, NOTHING, viewOf } from "./frames.ts";
+import { encodeHeader, type Frame, HEADER_BYTES_MAX, NOTHING } from "./frames.ts";
 import { type Format, FRAME_BYTES } from "./wire.ts";
 
 /** The size of the buffer in which frames are collected for one socket write. */

@@ -4,6 +4,7 @@
 import { Buffer } from "node:buffer";
 import * as v from "valibot";
 import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
+import { CountSchema } from "../../transport/json.ts";
 
 /** The first bytes of a copy in one file, up to its header. */
 const MAGIC = "balsa backup 1\n";
@@ -11,22 +12,21 @@ const MAGIC = "balsa backup 1\n";
 export const SHARDS_MAGIC = "balsa backup of shards 1\n";
 export const HEADER_BYTES_MAX = 1024 * 1024;
 
-const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const hex = v.pipe(v.string(), v.regex(/^([0-9a-f]{2})*$/));
 
 /** The metadata of a copy of the data. Fields that a later release adds are ignored. */
 export const CopySchema = v.object({
   cluster: hex,
   /** The version of the state machine that made the data. */
-  version: count,
+  version: CountSchema,
   /** The time of day at the last entry, in Unix milliseconds. */
   timeMs: v.number(),
   /** The log time of that entry: see src/server/cluster/README.md. */
   logTimeMs: v.number(),
-  index: count,
-  term: count,
+  index: CountSchema,
+  term: CountSchema,
   configuration: hex,
-  bytes: count,
+  bytes: CountSchema,
   sha256: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/)),
 });
 export type CopyInfo = Readonly<v.InferOutput<typeof CopySchema>> & SnapshotInfo;

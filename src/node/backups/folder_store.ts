@@ -3,6 +3,7 @@ import type { Stats } from "node:fs";
 import { mkdir, open, readFile, rename, rm, rmdir, stat, statfs, unlink } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import process from "node:process";
+import { errnoOf } from "../../base/errors.ts";
 import { sortedNames } from "../../runtime/sorted_names.ts";
 import { spaceOf } from "../../storage/file_system.ts";
 import type { Mount } from "./mount.ts";
@@ -39,7 +40,7 @@ export class FolderStore implements BackupStore {
         return await write(path, bytes);
       } catch (error) {
         // `remove` has deleted the empty directory, or the disk is not mounted any more.
-        if (codeOf(error) !== "ENOENT") throw error;
+        if (errnoOf(error) !== "ENOENT") throw error;
         this.#directories.clear();
       }
     }
@@ -148,13 +149,9 @@ async function unlessMissing<T>(result: Promise<T>): Promise<T | undefined> {
   try {
     return await result;
   } catch (error) {
-    if (codeOf(error) === "ENOENT") return undefined;
+    if (errnoOf(error) === "ENOENT") return undefined;
     throw error;
   }
-}
-
-function codeOf(error: unknown): unknown {
-  return (error as { code?: unknown }).code;
 }
 
 async function syncDirectory(path: string): Promise<void> {

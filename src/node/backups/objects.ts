@@ -2,15 +2,19 @@ import { Buffer } from "node:buffer";
 import * as v from "valibot";
 import type { Entry } from "../../raft/types.ts";
 import { decodeEntries, encodeEntries } from "../../storage/log/codec.ts";
+import { CountSchema } from "../../transport/json.ts";
 import { BackupError, CopySchema } from "./copy_file.ts";
 import { hashOf, type Sealer } from "./sealer.ts";
 import type { BackupStore, StoredObject } from "./store.ts";
 
-const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 const name = v.pipe(v.string(), v.regex(/^[0-9a-z/-]+$/));
 
 /** The roster (the versioned list of a cluster's shards) at the time when an object was written. */
-const RosterSchema = v.object({ id: v.string(), version: count, shards: v.array(v.string()) });
+const RosterSchema = v.object({
+  id: v.string(),
+  version: CountSchema,
+  shards: v.array(v.string()),
+});
 export type StoredRoster = Readonly<v.InferOutput<typeof RosterSchema>>;
 
 /** A snapshot's descriptor: its metadata, and the names of the parts of its state.db in order. */
@@ -23,14 +27,14 @@ export type StoredSnapshot = Readonly<v.InferOutput<typeof SnapshotSchema>>;
 
 /** The header of a segment, which is an object with consecutive log entries. */
 const SegmentSchema = v.object({
-  first: count,
-  last: count,
-  firstTerm: count,
-  lastTerm: count,
+  first: CountSchema,
+  last: CountSchema,
+  firstTerm: CountSchema,
+  lastTerm: CountSchema,
   /** The version of the state machine that applied the entries. */
-  version: count,
+  version: CountSchema,
   /** The digest of the state after the last entry, where it was known. */
-  digest: v.optional(count),
+  digest: v.optional(CountSchema),
   roster: v.optional(RosterSchema),
 });
 

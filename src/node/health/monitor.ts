@@ -5,7 +5,7 @@ import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
 import { BACKGROUND_CHECK_MS, BALSA_VERSION } from "../../constants.ts";
 import { memberIds } from "../../raft/membership.ts";
 import type { NodeId } from "../../raft/types.ts";
-import { hostPort } from "../../runtime/listen_error.ts";
+import { hostPort } from "../../runtime/addresses.ts";
 import type { ReplicaLimit } from "../../server/admission/replica_limit.ts";
 import { isLoading } from "../../server/cluster/membership_requests.ts";
 import type { RaftGroup } from "../../server/group.ts";

@@ -1,5 +1,6 @@
 import * as v from "valibot";
 import { SLOW_NODE_MS } from "../../constants.ts";
+import { parseJson } from "../../transport/json.ts";
 
 /** A node repeats an unchanged report after this time. */
 export const REPORT_REPEAT_MS = 1000;
@@ -120,9 +121,5 @@ export type HealthReport = v.InferOutput<typeof ReportSchema>;
 
 /** Parses a report; undefined if the text is not a valid one. */
 export function parseReport(json: string): HealthReport | undefined {
-  try {
-    return v.parse(ReportSchema, JSON.parse(json));
-  } catch {
-    return undefined;
-  }
+  return parseJson(ReportSchema, json);
 }

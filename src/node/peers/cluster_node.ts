@@ -1,5 +1,6 @@
 import { sleep } from "../../base/clock.ts";
 import type { Deadlines } from "../../base/deadlines.ts";
+import { errnoOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
 import type { ClusterStatus, ClusterView } from "../../commands/server/cluster_view.ts";
@@ -287,7 +288,7 @@ export class ClusterNode {
     try {
       await this.#peers.listen();
     } catch (error) {
-      if (this.#config.isPeerPortFixed || (error as { code?: string }).code !== "EADDRINUSE") {
+      if (this.#config.isPeerPortFixed || errnoOf(error) !== "EADDRINUSE") {
         throw error;
       }
       const { peerPort } = this.#config;

@@ -6,10 +6,11 @@ import { isReplica } from "../../raft/membership.ts";
 import { decodeMessage, encodeMessage } from "../../raft/message.ts";
 import type { AppendRequest, NodeId } from "../../raft/types.ts";
 import { DecodeError } from "../../raft/wire.ts";
+import { hostPort } from "../../runtime/addresses.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { LogStore } from "../../storage/log/types.ts";
-import { joinAddress, splitAddress } from "../../transport/address.ts";
+import { splitAddress } from "../../transport/address.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import type { Snapshots } from "../snapshot_transfer/snapshots.ts";
@@ -267,7 +268,7 @@ export class Feed {
       if (knows < SINCE.peerReports || nodeId === leadership.leader) return false;
       const port = clientPorts.get(nodeId)?.port;
       return address === from ||
-        (port !== undefined && joinAddress(splitAddress(address).host, port) === from);
+        (port !== undefined && hostPort(splitAddress(address).host, port) === from);
     });
     return found?.nodeId ?? 0;
   }

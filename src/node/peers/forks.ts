@@ -1,4 +1,3 @@
-import * as v from "valibot";
 import type { NodeId } from "../../raft/types.ts";
 import { isMajority } from "../../raft/quorum.ts";
 import type { RaftGroup } from "../../server/group.ts";
@@ -7,6 +6,7 @@ import type { PeerMessages } from "../../server/peer_link.ts";
 import { ForkError } from "../../storage/errors.ts";
 import { extendHistory, forkOf, type History } from "../../storage/log/history.ts";
 import { HistorySchema } from "../../transport/handshake.ts";
+import { parseJson } from "../../transport/json.ts";
 
 const MESSAGE = "history";
 
@@ -51,7 +51,9 @@ export class Forks {
     peers.on(MESSAGE, (from, [, json]) => {
       const wasKnown = this.#forks.has(from);
       // Answer a new conflict, because the sender's entries may be newer than its last comparison.
-      if (this.refusal(from, parseHistory(json)) !== undefined && !wasKnown) send(from);
+      if (this.refusal(from, parseJson(HistorySchema, json ?? "")) !== undefined && !wasKnown) {
+        send(from);
+      }
     });
     // The history in the handshake may be older than the connection.
     peers.watch({
@@ -87,13 +89,5 @@ export class Forks {
     }
     return `the two nodes have committed different entries from index ${index} on: ` +
       "start all voters, and delete no data";
-  }
-}
-
-function parseHistory(json = ""): History | undefined {
-  try {
-    return v.parse(HistorySchema, JSON.parse(json));
-  } catch {
-    return undefined;
   }
 }

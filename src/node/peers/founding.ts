@@ -9,18 +9,17 @@ import { RepeatedLines } from "../../base/repeated_lines.ts";
 import type { Configuration } from "../../raft/types.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { writeFileDurably } from "../../storage/files.ts";
+import { AddressSchema, Hex32Schema } from "../../transport/json.ts";
 import { isAwaited, type Profile } from "../second_cluster/rules.ts";
 import { type Candidate, type Founder, FoundingPact } from "./founding_pact.ts";
 import { type JoinTargets, nodesBehind } from "./join_targets.ts";
 import type { PeerRequests } from "./requests.ts";
 
-const hex32 = v.pipe(v.string(), v.regex(/^[0-9a-f]{32}$/));
-const address = v.pipe(v.string(), v.maxLength(300));
-const FounderSchema = v.strictObject({ bootId: hex32, address });
+const FounderSchema = v.strictObject({ bootId: Hex32Schema, address: AddressSchema });
 /** The content of RECORD_FILE. */
 const RecordSchema = v.strictObject({
   /** A random id that identifies this node until it has a node id. It survives restarts. */
-  bootId: hex32,
+  bootId: Hex32Schema,
   /** The founders of the cluster, by boot id; null before the founding, empty after a recovery. */
   roster: v.nullable(v.array(FounderSchema)),
   /** The group of founders that this node has promised to join: see founding_pact.ts. */
@@ -32,7 +31,7 @@ const ConfigurationSchema = v.strictObject({
   learners: v.array(v.number()),
   learnersNext: v.array(v.number()),
   replicas: v.optional(v.array(v.number())),
-  addresses: v.record(v.string(), address),
+  addresses: v.record(v.string(), AddressSchema),
 });
 
 /**
@@ -42,10 +41,10 @@ const ConfigurationSchema = v.strictObject({
 export const StandingSchema = v.variant("state", [
   v.strictObject({
     state: v.literal("fresh"),
-    bootId: hex32,
-    address,
+    bootId: Hex32Schema,
+    address: AddressSchema,
     /** The sorted boot ids that the node has seen, including its own. */
-    seen: v.array(hex32),
+    seen: v.array(Hex32Schema),
     /** The node's bootstrap settings, which must be equal on all founders. */
     plan: v.string(),
     /**
@@ -56,7 +55,7 @@ export const StandingSchema = v.variant("state", [
   }),
   v.strictObject({
     state: v.literal("member"),
-    clusterId: hex32,
+    clusterId: Hex32Schema,
     roster: v.nullable(v.array(FounderSchema)),
   }),
 ]);
@@ -67,7 +66,7 @@ export const AdmissionSchema = v.variant("ok", [
   v.strictObject({
     ok: v.literal(true),
     id: v.number(),
-    clusterId: hex32,
+    clusterId: Hex32Schema,
     configuration: ConfigurationSchema,
   }),
   v.strictObject({ ok: v.literal(false), error: v.string() }),

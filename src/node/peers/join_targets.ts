@@ -2,7 +2,8 @@ import { isIP } from "node:net";
 import { maxOf } from "../../base/arrays.ts";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
-import { joinAddress, splitAddress } from "../../transport/address.ts";
+import { hostPort } from "../../runtime/addresses.ts";
+import { splitAddress } from "../../transport/address.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import type { Names } from "../../transport/names.ts";
 import type { Outside } from "../outside.ts";
@@ -84,7 +85,7 @@ export class JoinTargets {
     const { host, port } = splitAddress(address);
     if (isIP(host) !== 0) return false;
     const own = await this.#names.addresses(host).catch(() => []);
-    const locations = [address, ...own.map((each) => joinAddress(each, port))];
+    const locations = [address, ...own.map((each) => hostPort(each, port))];
     return known.every((location) => locations.includes(location));
   }
 
@@ -105,12 +106,12 @@ export class JoinTargets {
 
   async #locationsOf(name: string): Promise<readonly string[]> {
     if (SERVICE.test(name)) {
-      return (await this.#names.services(name)).map(({ host, port }) => joinAddress(host, port));
+      return (await this.#names.services(name)).map(({ host, port }) => hostPort(host, port));
     }
     const { host, port } = /:\d+$/.test(name)
       ? splitAddress(name)
       : { host: name, port: this.#port };
-    return (await this.#names.addresses(host)).map((address) => joinAddress(address, port));
+    return (await this.#names.addresses(host)).map((address) => hostPort(address, port));
   }
 
   #forget(): void {

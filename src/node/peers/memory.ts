@@ -4,11 +4,16 @@ import type { Message, NodeId } from "../../raft/types.ts";
 import { isDiskFull } from "../../storage/files.ts";
 import type { LogStore, PeerRecord } from "../../storage/log/types.ts";
 import type { PeerIdentity } from "../../transport/handshake.ts";
+import { CountSchema, parseJson } from "../../transport/json.ts";
 
 const REMEDY = "if the other nodes have a leader without it, wipe it and let it join again";
 
-const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-const RecordSchema = v.strictObject({ incarnation: count, run: count, term: count, match: count });
+const RecordSchema = v.strictObject({
+  incarnation: CountSchema,
+  run: CountSchema,
+  term: CountSchema,
+  match: CountSchema,
+});
 const RecordsSchema = v.record(v.string(), RecordSchema);
 
 /** The part of the log's store that keeps these records durable. */
@@ -165,10 +170,5 @@ function isLater(a: PeerRecord, b: PeerRecord): boolean {
 
 /** Returns no records if the payload is invalid, so that a peer cannot cause an error. */
 function parseRecords(payload: Buffer): Readonly<Record<string, PeerRecord>> {
-  try {
-    const parsed = v.safeParse(RecordsSchema, JSON.parse(payload.toString("utf8")));
-    return parsed.success ? parsed.output : {};
-  } catch {
-    return {};
-  }
+  return parseJson(RecordsSchema, payload) ?? {};
 }

@@ -1,8 +1,7 @@
 import * as v from "valibot";
+import { AddressSchema, CountSchema } from "../../transport/json.ts";
 import { ProfileSchema } from "../second_cluster/rules.ts";
 
-const id = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
-const address = v.pipe(v.string(), v.maxLength(300));
 const force = v.optional(v.boolean());
 
 /** The requests that one node may send to another. */
@@ -15,32 +14,37 @@ export const RequestSchema = v.variant("kind", [
   v.strictObject({ kind: v.literal("compare"), profile: ProfileSchema }),
   v.strictObject({
     kind: v.literal("join"),
-    address,
+    address: AddressSchema,
     nonce: v.optional(v.pipe(v.string(), v.maxLength(64))),
     replica: v.optional(v.boolean()),
   }),
-  v.strictObject({ kind: v.literal("add"), id, address }),
-  v.strictObject({ kind: v.literal("promote"), id, force }),
-  v.strictObject({ kind: v.literal("remove"), id, force }),
-  v.strictObject({ kind: v.literal("set_address"), id, address }),
-  v.strictObject({ kind: v.literal("transfer"), id }),
-  v.strictObject({ kind: v.literal("prefer"), id }),
-  v.strictObject({ kind: v.literal("holders"), id }),
+  v.strictObject({ kind: v.literal("add"), id: CountSchema, address: AddressSchema }),
+  v.strictObject({ kind: v.literal("promote"), id: CountSchema, force }),
+  v.strictObject({ kind: v.literal("remove"), id: CountSchema, force }),
+  v.strictObject({ kind: v.literal("set_address"), id: CountSchema, address: AddressSchema }),
+  v.strictObject({ kind: v.literal("transfer"), id: CountSchema }),
+  v.strictObject({ kind: v.literal("prefer"), id: CountSchema }),
+  v.strictObject({ kind: v.literal("holders"), id: CountSchema }),
   v.strictObject({ kind: v.literal("verify") }),
   // The remaining requests come from a member that is repairing itself (../repair/repair.ts).
-  v.strictObject({ kind: v.literal("state"), id, address, after: id }),
-  v.strictObject({ kind: v.literal("majority"), id }),
+  v.strictObject({
+    kind: v.literal("state"),
+    id: CountSchema,
+    address: AddressSchema,
+    after: CountSchema,
+  }),
+  v.strictObject({ kind: v.literal("majority"), id: CountSchema }),
   v.strictObject({
     kind: v.literal("lost"),
-    id,
-    from: id,
-    to: id,
+    id: CountSchema,
+    from: CountSchema,
+    to: CountSchema,
     folder: v.pipe(v.string(), v.maxLength(4096)),
   }),
 ]);
 
 /** The leader's answer to a request. */
 export const AnswerSchema = v.variant("ok", [
-  v.looseObject({ ok: v.literal(true), id }),
+  v.looseObject({ ok: v.literal(true), id: CountSchema }),
   v.strictObject({ ok: v.literal(false), error: v.string() }),
 ]);

@@ -1,8 +1,10 @@
 import { Buffer } from "node:buffer";
+import * as v from "valibot";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
+import { parseJson } from "../../transport/json.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import { type FrameHandler, OTHER_CLUSTER, type Peers } from "../../transport/peers.ts";
 
@@ -73,7 +75,7 @@ export class PeerRequests {
         frame: ({ type, payload }) => {
           if (type !== FRAME.response) return;
           timer.cancel();
-          resolve(parse(payload));
+          resolve(parseJson(v.unknown(), payload));
           connection?.close("");
         },
         closed: (reason) => {
@@ -102,7 +104,7 @@ export function answerRequests(
   return {
     frame: ({ type, payload }: Frame) => {
       if (type !== FRAME.request) return connection.close("it sent an invalid request");
-      answer(parse(payload)).then((value) => {
+      answer(parseJson(v.unknown(), payload)).then((value) => {
         connection.send(FRAME.response, Buffer.from(JSON.stringify(value)));
       }, (error) => {
         const reason = messageOf(error);
@@ -114,12 +116,4 @@ export function answerRequests(
     },
     closed: () => {},
   };
-}
-
-function parse(payload: Buffer): unknown {
-  try {
-    return JSON.parse(payload.toString("utf8"));
-  } catch {
-    return undefined;
-  }
 }

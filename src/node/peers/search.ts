@@ -1,4 +1,5 @@
 import * as v from "valibot";
+import { AddressSchema } from "../../transport/json.ts";
 import type { Peers } from "../../transport/peers.ts";
 import type { PeerRequests } from "./requests.ts";
 
@@ -9,12 +10,10 @@ import type { PeerRequests } from "./requests.ts";
 const PAUSE_MS_MIN = 500;
 const PAUSE_MS_MAX = 5_000;
 
-const address = v.pipe(v.string(), v.maxLength(300));
-
 /** The answer to "whereabouts": the members that a node is connected to. */
-export const WhereaboutsSchema = v.strictObject({
+const WhereaboutsSchema = v.strictObject({
   ok: v.literal(true),
-  members: v.array(v.strictObject({ id: v.number(), address })),
+  members: v.array(v.strictObject({ id: v.number(), address: AddressSchema })),
 });
 export type Whereabouts = v.InferOutput<typeof WhereaboutsSchema>;
 

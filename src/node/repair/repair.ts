@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import { toBuffer } from "../../base/bytes.ts";
 import { sleep } from "../../base/clock.ts";
+import { errnoOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { decodeConfiguration, isReplica } from "../../raft/membership.ts";
 import type { Configuration } from "../../raft/types.ts";
@@ -15,7 +16,6 @@ import {
   type LostEntries,
   StorageFormatError,
 } from "../../storage/errors.ts";
-import { errnoOf } from "../../storage/files.ts";
 import { readAppliedState } from "../../storage/flush/tables.ts";
 import { lastConfiguration } from "../../storage/log/configuration.ts";
 import { openRaftLog, type RaftLog } from "../../storage/log/raft_log.ts";

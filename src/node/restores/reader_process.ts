@@ -7,7 +7,7 @@ import type { SelfCommand } from "../../runtime/self_command.ts";
 import type { RestoreOrder, RestoreTask } from "./task.ts";
 
 /** The subcommand of the child process. It is internal, so `balsa --help` does not show it. */
-export const READER_COMMAND = "read-backup-for-node";
+const READER_COMMAND = "read-backup-for-node";
 
 /** How much of the end of the child's standard error is quoted in an error message. */
 const QUOTED_CHARS = 500;

@@ -1,6 +1,7 @@
 import { mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import type { Bytes } from "../../base/bytes.ts";
+import { errnoOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { LAST_ID } from "../../commands/tenant_admin/change.ts";
 import { DEFAULT_LIMITS } from "../../commands/tenants/limits.ts";
@@ -8,7 +9,6 @@ import type { NodeStorage } from "../../server/node_storage.ts";
 import { convertState } from "../../storage/conversion/convert.ts";
 import { databaseNumber, isInternal, tenantOf } from "../../storage/databases.ts";
 import type { Disk } from "../../storage/disk_interface.ts";
-import { errnoOf } from "../../storage/files.ts";
 import { readAppliedState } from "../../storage/flush/tables.ts";
 import { DATABASES_IN_EFFECT } from "../../storage/metadata/settings.ts";
 import { MEMBERSHIP } from "../../storage/repair_records.ts";

@@ -5,21 +5,20 @@ import { crc32 } from "node:zlib";
 import * as v from "valibot";
 import { SNAPSHOT_CHUNK_BYTES } from "../../constants.ts";
 import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
-
-const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
+import { CountSchema, parseJson } from "../../transport/json.ts";
 
 const OfferSchema = v.strictObject({
-  index: count,
-  term: count,
+  index: CountSchema,
+  term: CountSchema,
   configuration: v.pipe(v.string(), v.regex(/^([0-9a-f]{2})*$/)),
-  bytes: count,
+  bytes: CountSchema,
   sha256: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/)),
 });
 
 /** The receiver's progress: its answer to an offer and to each chunk. */
 const StateSchema = v.strictObject({
   /** Where the next chunk starts. */
-  offset: count,
+  offset: CountSchema,
   /** Whether the whole snapshot is received, verified and durable. */
   isDone: v.boolean(),
   /** Why the receiver accepts no more now; "" if it does. */
@@ -34,17 +33,13 @@ export interface Chunk {
 
 const CHUNK_HEADER_BYTES = 12;
 
-export function encodeJson(value: SnapshotInfo | TransferState): Buffer {
-  return Buffer.from(JSON.stringify(value));
-}
-
 /** The offered snapshot; undefined if the payload is invalid. */
 export function parseOffer(payload: Buffer): SnapshotInfo | undefined {
-  return parse(OfferSchema, payload);
+  return parseJson(OfferSchema, payload);
 }
 
 export function parseState(payload: Buffer): TransferState | undefined {
-  return parse(StateSchema, payload);
+  return parseJson(StateSchema, payload);
 }
 
 /** Encodes `offset f64, CRC-32 u32`, then `length` bytes, which `fill` writes. */
@@ -68,16 +63,4 @@ export function parseChunk(payload: Buffer): Chunk | undefined {
   const data = payload.subarray(CHUNK_HEADER_BYTES);
   if (crc32(data) !== payload.readUInt32BE(8)) return undefined;
   return { offset: payload.readDoubleBE(0), data };
-}
-
-function parse<TSchema extends v.GenericSchema>(
-  schema: TSchema,
-  payload: Buffer,
-): v.InferOutput<TSchema> | undefined {
-  try {
-    const result = v.safeParse(schema, JSON.parse(payload.toString("utf8")));
-    return result.success ? result.output : undefined;
-  } catch {
-    return undefined;
-  }
 }

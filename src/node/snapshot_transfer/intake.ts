@@ -9,9 +9,10 @@ import { isDiskFull } from "../../storage/files.ts";
 import { removeParts, SnapshotReceiver } from "../../storage/snapshots/receiver.ts";
 import type { SnapshotStore } from "../../storage/snapshots/store.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
+import { encodeJson } from "../../transport/json.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import type { FrameHandler } from "../../transport/peers.ts";
-import { encodeJson, parseChunk, parseOffer } from "./frames.ts";
+import { parseChunk, parseOffer } from "./frames.ts";
 
 /** The file is synced after this many bytes, so that little is left to sync at the end. */
 const SYNC_BYTES = 8 * 1024 * 1024;

@@ -3,9 +3,10 @@ import { SNAPSHOT_CHUNK_BYTES, SNAPSHOT_WINDOW_BYTES } from "../../constants.ts"
 import { crashPoint } from "../../storage/crash_point.ts";
 import { SnapshotGivenUp, type SnapshotReader } from "../../storage/snapshots/reader.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
+import { encodeJson } from "../../transport/json.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import type { FrameHandler } from "../../transport/peers.ts";
-import { encodeChunk, encodeJson, parseState } from "./frames.ts";
+import { encodeChunk, parseState } from "./frames.ts";
 
 /** Opens a connection to the peer for a snapshot transfer. */
 export type OpenConnection = (handler: FrameHandler) => Promise<PeerConnection>;

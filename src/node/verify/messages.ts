@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { MEMBER_RESULTS, VERIFICATION_RESULTS } from "../../commands/server/verification.ts";
+import { parseJson } from "../../transport/json.ts";
 
 /** The name of all messages of a verification. */
 export const VERIFY = "verify";
@@ -46,9 +47,5 @@ export function encodeMessage(message: VerifyMessage): Bytes[] {
 
 /** Undefined if the arguments are not a message that this release knows. */
 export function decodeMessage(words: readonly Bytes[]): VerifyMessage | undefined {
-  try {
-    return v.parse(MessageSchema, JSON.parse(utf8Decode(words[1])));
-  } catch {
-    return undefined;
-  }
+  return parseJson(MessageSchema, utf8Decode(words[1]));
 }

@@ -1,8 +1,7 @@
 import { parentPort, workerData } from "node:worker_threads";
 import { assert } from "../../base/assert.ts";
-import { messageOf } from "../../base/errors.ts";
+import { errnoOf, messageOf } from "../../base/errors.ts";
 import { lowerPriority } from "../../runtime/priority.ts";
-import { errnoOf } from "../../storage/files.ts";
 import { loadSqlite } from "../../storage/sqlite/load.ts";
 import { type RdbTask, type RdbTaskResult, writeRdbNow } from "./task.ts";
 import { threadCollector } from "../../runtime/thread_garbage.ts";

@@ -34,7 +34,6 @@ export function simDriver(real: SqliteDriver, machine: SqliteMachine): SqliteDri
   return {
     name: real.name,
     version: real.version,
-    textKeepsNul: real.textKeepsNul,
     open: (path, options) => {
       machine.checkAlive(machine.generation);
       const inode = machine.disk.databaseFile(path);

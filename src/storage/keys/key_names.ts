@@ -26,7 +26,7 @@ export function nameAfter(prefix: Bytes): Bytes | undefined {
  * The folder (a name prefix that ends with the delimiter) below `prefix` that contains the key, or
  * the key itself if there is none.
  */
-export function folderOf(key: Bytes, prefix: Bytes, delimiter: Bytes): Bytes {
+function folderOf(key: Bytes, prefix: Bytes, delimiter: Bytes): Bytes {
   const at = key.indexOf(delimiter, prefix.length);
   return at < 0 ? key : key.slice(0, at + delimiter.length);
 }

@@ -19,7 +19,7 @@ const COUNTER_BITS = 8;
 const TIME_MASK = 2 ** 24 - 1;
 
 /** The maximum number of reads in one report to other nodes. */
-export const REPORTED_READS_MAX = 1024;
+const REPORTED_READS_MAX = 1024;
 
 /** A key's last access time, on the cache's clock, and its logarithmic LFU counter. */
 export interface LastUse {

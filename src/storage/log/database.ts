@@ -1,6 +1,7 @@
+import { errnoOf } from "../../base/errors.ts";
 import { crashPoint } from "../crash_point.ts";
 import { LogCorruptError } from "../errors.ts";
-import { errnoOf, isDiskFull } from "../files.ts";
+import { isDiskFull } from "../files.ts";
 import { readPragma, setPragma, withoutWaiting } from "../sqlite/open.ts";
 import { checkStructure } from "../sqlite/structure.ts";
 import {

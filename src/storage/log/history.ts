@@ -16,7 +16,7 @@ export interface History {
 }
 
 /** Limits the number of terms, because a history must fit in a handshake message. */
-export const HISTORY_TERMS_MAX = 24;
+const HISTORY_TERMS_MAX = 24;
 
 /** Continues a history with the entries of `log` up to `lastIndex`. */
 export function extendHistory(known: History, log: LogReader, lastIndex: number): History {

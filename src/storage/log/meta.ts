@@ -1,4 +1,5 @@
-import type { Configuration, HardState, SnapshotMeta } from "../../raft/types.ts";
+import { EMPTY_CONFIGURATION } from "../../raft/membership.ts";
+import type { HardState, SnapshotMeta } from "../../raft/types.ts";
 import { metaChecksum } from "./codec.ts";
 import type { ClockRecord, Identity, PeerRecords } from "./types.ts";
 import { readPragma } from "../sqlite/open.ts";
@@ -28,14 +29,6 @@ CREATE TABLE meta(
   checksum INTEGER NOT NULL
 ) WITHOUT ROWID;
 `;
-
-const EMPTY_CONFIGURATION: Configuration = {
-  voters: [],
-  votersOutgoing: [],
-  learners: [],
-  learnersNext: [],
-  addresses: {},
-};
 
 /** A database that takes no more appends. Its live entries follow the previous database's. */
 export interface Sealed {

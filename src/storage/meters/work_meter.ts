@@ -207,12 +207,4 @@ export class WorkMeter {
     while (r < right.length) merged.push(right[r++]);
     return merged;
   }
-
-  /** Iterates over `items`, and counts each as a unit. */
-  *through<T>(items: Iterable<T>): Iterable<T> {
-    for (const item of items) {
-      this.spend();
-      yield item;
-    }
-  }
 }

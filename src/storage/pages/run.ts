@@ -7,7 +7,7 @@ import { ITEM_BYTES } from "../meters/memory_meter.ts";
 import type { WorkMeter } from "../meters/work_meter.ts";
 
 /** The maximum number of elements in a run. A leaf always has fewer. */
-export const RUN_ELEMENTS_MAX = 1024;
+const RUN_ELEMENTS_MAX = 1024;
 
 export type ElementParts = "names" | "values" | "both";
 

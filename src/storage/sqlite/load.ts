@@ -1,14 +1,12 @@
-import { Buffer } from "node:buffer";
+import type { Database as BunDatabase, Statement as BunStatement } from "bun:sqlite";
 import { existsSync } from "node:fs";
 import process from "node:process";
-import type { Bytes } from "../../base/bytes.ts";
-import { messageOf } from "../../base/errors.ts";
+import { errnoOf, messageOf } from "../../base/errors.ts";
 import { testSwitch } from "../../base/test_switch.ts";
 import { nodeVersionProblem } from "../../runtime/node_version.ts";
 import { isSqliteNewEnough, SQLITE_VERSION_MIN } from "../../runtime/sqlite_version.ts";
-import { openBun } from "./bun.ts";
 import { type NativeDatabase, openNative } from "./native.ts";
-import { type SqliteDriver, type SqliteDriverName, type SqlValue } from "./types.ts";
+import type { SqliteDriver, SqliteDriverName } from "./types.ts";
 import { isBunExecutable } from "../../runtime/self_command.ts";
 
 /**
@@ -25,7 +23,7 @@ export async function loadSqlite(
 }
 
 /** The best driver for the runtime: its built-in SQLite, unless that is too old. */
-export function defaultSqliteDriver(
+function defaultSqliteDriver(
   versions: Readonly<Record<string, string | undefined>> = process.versions,
 ): SqliteDriverName {
   if (versions.bun !== undefined) return "bun:sqlite";
@@ -61,21 +59,6 @@ export function checkSqliteVersion(
   );
 }
 
-/**
- * The SQL expression that selects a TEXT column which may contain a NUL. Deno's node:sqlite cuts
- * TEXT at the first NUL, so the column is selected as a BLOB there. Read the result with `textOf`.
- */
-export function textColumn(driver: SqliteDriver, expression: string): string {
-  return driver.textKeepsNul ? expression : `CAST(${expression} AS BLOB)`;
-}
-
-/** The text of a column selected with `textColumn`. */
-export function textOf(value: SqlValue): Bytes {
-  if (typeof value === "string") return value;
-  const blob = value as Uint8Array;
-  return Buffer.from(blob.buffer, blob.byteOffset, blob.byteLength).toString("utf8");
-}
-
 function load(name: SqliteDriverName): Promise<SqliteDriver> {
   if (name === "bun:sqlite") return loadBun();
   return name === "better-sqlite3" ? loadBetter() : loadNode();
@@ -85,14 +68,30 @@ async function loadBun(): Promise<SqliteDriver> {
   if (!("Bun" in globalThis)) throw new Error("Cannot load bun:sqlite: this runtime is not Bun");
   const { Database } = await import("bun:sqlite");
   takeHomebrews(Database);
-  const memory = new Database(":memory:");
-  const probe = memory.prepare(PROBE).get() as Probe;
-  memory.close();
+  const create = (path: string, readonly: boolean) =>
+    adaptBun(new Database(path, readonly ? { readonly } : { readwrite: true, create: true }));
   return {
     name: "bun:sqlite",
-    version: testSwitch("BUN_SQLITE") ?? probe.version,
-    textKeepsNul: probe.text.length === 3,
-    open: (path, options) => openBun(Database, path, options),
+    version: testSwitch("BUN_SQLITE") ?? versionOf(create(":memory:", false)),
+    open: (path, options) => openNative(create, path, options),
+  };
+}
+
+/** Gives a database of bun:sqlite the interface of the other drivers. */
+function adaptBun(raw: BunDatabase): NativeDatabase {
+  const statements: BunStatement[] = [];
+  return {
+    exec: (sql) => raw.run(sql),
+    prepare(sql) {
+      const statement = raw.prepare(sql);
+      statements.push(statement);
+      return statement;
+    },
+    close() {
+      // An open statement would keep the file and its locks open.
+      for (const statement of statements.splice(0)) statement.finalize();
+      raw.close(/* throwOnError */ true);
+    },
   };
 }
 
@@ -129,15 +128,11 @@ async function loadBetter(): Promise<SqliteDriver> {
   // otherwise include the native files of eight platforms.
   const specifier = ["better", "sqlite3"].join("-");
   const { default: Database } = await importOf(specifier) as { default: BetterClass };
+  const create = (path: string, readonly: boolean) => new Database(path, { readonly });
   return {
     name: "better-sqlite3",
-    ...probeOf(new Database(":memory:")),
-    open: (path, options) =>
-      openNative(
-        (absolutePath) => new Database(absolutePath, { readonly: options.readOnly === true }),
-        path,
-        options,
-      ),
+    version: versionOf(create(":memory:", false)),
+    open: (path, options) => openNative(create, path, options),
   };
 }
 
@@ -147,9 +142,8 @@ async function loadNode(): Promise<SqliteDriver> {
     new DatabaseSync(path, { readOnly, enableForeignKeyConstraints: false }) as NativeDatabase;
   return {
     name: "node:sqlite",
-    ...probeOf(create(":memory:", false)),
-    open: (path, options) =>
-      openNative((absolutePath) => create(absolutePath, options.readOnly === true), path, options),
+    version: versionOf(create(":memory:", false)),
+    open: (path, options) => openNative(create, path, options),
   };
 }
 
@@ -164,17 +158,11 @@ async function importNodeSqlite(): Promise<typeof import("node:sqlite")> {
   }
 }
 
-const PROBE = "SELECT sqlite_version() AS version, 'a' || char(0) || 'b' AS text";
-
-interface Probe {
-  readonly version: string;
-  readonly text: string;
-}
-
-function probeOf(memory: NativeDatabase): { version: string; textKeepsNul: boolean } {
-  const { version, text } = memory.prepare(PROBE).get() as Probe;
+/** Returns the version of SQLite, and closes the database. */
+function versionOf(memory: NativeDatabase): string {
+  const row = memory.prepare("SELECT sqlite_version() AS version").get() as { version: string };
   memory.close();
-  return { version, textKeepsNul: text.length === 3 };
+  return row.version;
 }
 
 async function importOf(specifier: string): Promise<unknown> {
@@ -191,7 +179,7 @@ async function importOf(specifier: string): Promise<unknown> {
 }
 
 function isMissing(error: unknown): boolean {
-  return isNode() && (error as { code?: string }).code === "ERR_MODULE_NOT_FOUND";
+  return isNode() && errnoOf(error) === "ERR_MODULE_NOT_FOUND";
 }
 
 function isNode(): boolean {

@@ -4,7 +4,7 @@ import { toSqliteError } from "./errors.ts";
 import { configure } from "./open.ts";
 import type { SqlDatabase, SqliteOpenOptions, SqlRow, SqlStatement, SqlValue } from "./types.ts";
 
-/** The common interface of better-sqlite3 and node:sqlite, as far as it is used here. */
+/** The common interface of the SQLite drivers, as far as it is used here. */
 export interface NativeDatabase {
   exec(sql: string): unknown;
   prepare(sql: string): NativeStatement;
@@ -16,21 +16,22 @@ export interface NativeStatement {
   get(...params: SqlValue[]): unknown;
   all(...params: SqlValue[]): unknown;
   iterate(...params: SqlValue[]): unknown;
-  columns(): readonly { readonly name: string }[];
+  /** Needed only with `setReturnArrays`. */
+  columns?(): readonly { readonly name: string }[];
   /** Only node:sqlite has this, and not in every version of Deno. */
   setReturnArrays?(isOn: boolean): void;
 }
 
-/** Opens a database with better-sqlite3 or node:sqlite. `create` makes the driver's object. */
+/** Opens and configures a database. `create` makes the driver's object. */
 export function openNative(
-  create: (absolutePath: string) => NativeDatabase,
+  create: (absolutePath: string, isReadOnly: boolean) => NativeDatabase,
   path: string,
   options: SqliteOpenOptions,
 ): SqlDatabase {
   let raw: NativeDatabase;
   if (!options.readOnly && !options.memory) createPrivate(path);
   try {
-    raw = create(options.memory ? ":memory:" : resolve(path));
+    raw = create(options.memory ? ":memory:" : resolve(path), options.readOnly === true);
   } catch (error) {
     throw toSqliteError(error, path);
   }
@@ -97,7 +98,7 @@ class Statement implements SqlStatement {
     if (!Array.isArray(values)) return values as SqlRow;
     // `SELECT *` gets more columns when its table does.
     if (this.#columns.length !== values.length) {
-      this.#columns = this.#raw.columns().map(({ name }) => name);
+      this.#columns = this.#raw.columns!().map(({ name }) => name);
     }
     const row: SqlRow = {};
     for (let at = 0; at < values.length; at++) row[this.#columns[at]] = values[at];
@@ -115,7 +116,7 @@ class Statement implements SqlStatement {
   get(...params: SqlValue[]): SqlRow | undefined {
     try {
       const found = this.#raw.get(...bindable(params));
-      return found === undefined ? undefined : this.#rowOf(found);
+      return found === undefined || found === null ? undefined : this.#rowOf(found);
     } catch (error) {
       throw toSqliteError(error, this.#path);
     }

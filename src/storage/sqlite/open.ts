@@ -1,7 +1,7 @@
 import { type SqlDatabase, SqliteError, type SqliteOpenOptions, type SqlValue } from "./types.ts";
 
 /** How long a call waits for another process's lock before it fails. */
-export const BUSY_TIMEOUT_MS = 1000;
+const BUSY_TIMEOUT_MS = 1000;
 const CACHE_BYTES_DEFAULT = 2 * 1024 * 1024;
 const WAL_AUTOCHECKPOINT_PAGES_DEFAULT = 1000;
 /** SQLite truncates a longer -wal file when it restarts the file, such as after a snapshot. */

@@ -1,6 +1,6 @@
+import { errnoOf } from "../../base/errors.ts";
 import type { Disk } from "../disk_interface.ts";
 import { type SqlDatabase, SqliteError } from "./types.ts";
-import { errnoOf } from "../files.ts";
 
 /**
  * Throws SqliteError if the trees of a database are damaged. `integrity_check` also compares the

@@ -28,8 +28,6 @@ export interface SqliteDriver {
   readonly name: SqliteDriverName;
   /** The version of the SQLite library, such as "3.54.1". */
   readonly version: string;
-  /** Whether TEXT with a NUL is read completely; see `textColumn`. */
-  readonly textKeepsNul: boolean;
   /**
    * Opens or creates a database, in WAL mode unless it is `unsafe`, sets `synchronous`, and
    * verifies each pragma. With `full`, a commit is durable. With `normal`, only the order of

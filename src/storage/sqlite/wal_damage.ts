@@ -1,5 +1,5 @@
+import { errnoOf } from "../../base/errors.ts";
 import type { Disk } from "../disk_interface.ts";
-import { errnoOf } from "../files.ts";
 import { SqliteError } from "./types.ts";
 
 /** The layout of a -wal file: https://www.sqlite.org/fileformat.html#the_write_ahead_log */

@@ -43,7 +43,7 @@ export function withEntry(
 }
 
 /** The size of a node's listpack, in bytes. */
-export function nodeBytes({ live, deleted, bytes }: StreamNode): number {
+function nodeBytes({ live, deleted, bytes }: StreamNode): number {
   const counts = listpackIntegerBytes(live) + listpackIntegerBytes(deleted);
   return LISTPACK_EMPTY_BYTES + counts + bytes;
 }

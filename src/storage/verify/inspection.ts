@@ -1,7 +1,7 @@
 import { basename, join } from "node:path";
+import { errnoOf } from "../../base/errors.ts";
 import type { DataDirectory } from "../data_directory.ts";
 import type { Disk } from "../disk_interface.ts";
-import { errnoOf } from "../files.ts";
 import { readingFile } from "../log/database.ts";
 import { openRaftLog, type RaftLog } from "../log/raft_log.ts";
 import { databasePath, DATABASES_MAX } from "../log/rotation.ts";

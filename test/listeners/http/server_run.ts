@@ -5,7 +5,7 @@ import { fromUint8Array } from "../../../src/base/bytes.ts";
 import type { HttpRequest } from "../../../src/listeners/http/protocol/request_body.ts";
 import { type BodyStream, HttpResponse } from "../../../src/listeners/http/protocol/response.ts";
 import { HttpServer } from "../../../src/listeners/http/server.ts";
-import { hostPort } from "../../../src/runtime/listen_error.ts";
+import { hostPort } from "../../../src/runtime/addresses.ts";
 import { RUNTIME_NAME } from "../../../src/runtime/runtime.ts";
 
 const HOST = "127.0.0.1";

@@ -3,12 +3,7 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import {
-  checkSqliteVersion,
-  loadSqlite,
-  textColumn,
-  textOf,
-} from "../../../src/storage/sqlite/load.ts";
+import { checkSqliteVersion, loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import type { SqliteDriverName } from "../../../src/storage/sqlite/types.ts";
 import { RUNS_ALL, SCRIPT_TURNS } from "../../machine.ts";
 
@@ -26,14 +21,6 @@ test("checkSqliteVersion refuses a version older than 3.51.3", () => {
 
 test("loadSqlite picks bun:sqlite on Bun", async () => {
   expect((await loadSqlite()).name).toBe("bun:sqlite");
-});
-
-test("textColumn and textOf read TEXT as a BLOB where the driver cuts it at a NUL", async () => {
-  const driver = await loadSqlite();
-  expect(textColumn(driver, "v")).toBe("v");
-  expect(textColumn({ ...driver, textKeepsNul: false }, "v")).toBe("CAST(v AS BLOB)");
-  expect(textOf("a\0\xff")).toBe("a\0\xff");
-  expect(textOf(new Uint8Array([97, 0, 0xc3, 0xbf]))).toBe("a\0\xff");
 });
 
 /** The drivers that Balsa can load on each runtime. */

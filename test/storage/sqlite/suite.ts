@@ -2,7 +2,6 @@ import { deepStrictEqual, ok, strictEqual, throws } from "node:assert";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { textColumn, textOf } from "../../../src/storage/sqlite/load.ts";
 import { readPragma } from "../../../src/storage/sqlite/open.ts";
 import { type SqliteDriver, SqliteError } from "../../../src/storage/sqlite/types.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
@@ -132,9 +131,11 @@ function text(driver: SqliteDriver, directory: string): void {
   const keys = ["", "\0", "\0\0", "a", "a\0", "a\0b", "\x7f", "\x80", "\xff", "\xff\0", every];
   const insert = db.prepare("INSERT INTO t VALUES (?, ?)");
   for (const key of keys) insert.run(key, key + "\0" + key);
-  const get = db.prepare(`SELECT ${textColumn(driver, "v")} AS v FROM t WHERE k = ?`);
-  for (const key of keys) strictEqual(textOf(get.get(key)?.v ?? "none"), key + "\0" + key);
-  const all = db.prepare(`SELECT ${textColumn(driver, "k")} AS k FROM t ORDER BY t.k`).all();
+  // Deno cuts TEXT at the first NUL when it reads, so read it as a BLOB.
+  const textOf = (blob: unknown) => new TextDecoder().decode(blob as Uint8Array);
+  const get = db.prepare("SELECT CAST(v AS BLOB) AS v FROM t WHERE k = ?");
+  for (const key of keys) strictEqual(textOf(get.get(key)?.v), key + "\0" + key);
+  const all = db.prepare("SELECT CAST(k AS BLOB) AS k FROM t ORDER BY t.k").all();
   deepStrictEqual(all.map((row) => textOf(row.k)), [...keys].sort());
   db.close();
 }

@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { copyFileSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { hostPort } from "../../../src/runtime/addresses.ts";
 import { SLOT_STRIDE } from "../../../src/storage/row_ids.ts";
 import {
   balsaCommand,
@@ -17,7 +18,6 @@ import {
   until,
 } from "../harness.ts";
 import { type Decoded, RespClient, RespError } from "../resp_client.ts";
-import { hostPort } from "../../../src/runtime/listen_error.ts";
 import { storedTrees } from "../../../src/simulator/stored_trees.ts";
 import type { TestClock } from "../test_clock.ts";
 import { CLUSTER_TUNING } from "../tuning.ts";

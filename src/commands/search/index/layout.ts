@@ -78,7 +78,7 @@ const ESCAPES: Readonly<Record<Bytes, Bytes>> = {
 };
 
 /** The name of a posting without its id. */
-export function postingStart(term: Bytes): Bytes {
+function postingStart(term: Bytes): Bytes {
   return escape(term) + "\0";
 }
 

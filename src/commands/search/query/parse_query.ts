@@ -514,7 +514,7 @@ function withAttribute(query: Query, name: string, value: Bytes): Query {
 }
 
 /** Options that tune the graph of RediSearch are checked, and have no effect. */
-export function withVectorOption<T extends VectorTerm>(term: T, name: string, value: Bytes): T {
+function withVectorOption<T extends VectorTerm>(term: T, name: string, value: Bytes): T {
   if (name === "yield_distance_as") return { ...term, as: value };
   const option = name.toUpperCase();
   if (VECTOR_TUNING.includes(option)) numberIn(option, value);

@@ -109,7 +109,7 @@ function numbers(field: Field, min: number, max: number): IdSource {
 }
 
 /** The postings of the terms that a pattern selects in a field. */
-export function termSources(
+function termSources(
   field: Field,
   pattern: TermPattern,
 ): (IdSource & { range: EntryRange })[] {

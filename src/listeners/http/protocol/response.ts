@@ -53,7 +53,7 @@ export class HttpResponse {
 }
 
 /** Returns the lines of headers, each with CRLF. */
-export function headerLines(headers: Readonly<Record<string, Bytes>>): Bytes {
+function headerLines(headers: Readonly<Record<string, Bytes>>): Bytes {
   let lines = "";
   for (const name in headers) lines += `${name}: ${headers[name]}\r\n`;
   return lines;
