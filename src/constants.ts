@@ -148,6 +148,8 @@ export const OUTPUT_CHUNK_BYTES = 256 * 1024;
 export const REPLY_STRING_BYTES = 56;
 /** The measured memory for a name that a client watches, waits for or is subscribed to. */
 export const LISTED_NAME_BYTES = 400;
+/** The additional memory that a subscribed pattern takes in the index of patterns. */
+export const INDEXED_PATTERN_BYTES = 320;
 /**
  * An incomplete request or body of this size is queued until memory is available. A shorter one
  * counts toward its client's memory.

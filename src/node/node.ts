@@ -410,7 +410,7 @@ export class Node implements RunningServer {
       connections: this.#descriptors.forHttp(),
       limits: this.#limits,
     });
-    this.#http.separated(this.#core.server?.admission.separationGate.separation);
+    this.#http.separated(this.#core.server?.admission.separation.separation);
     return this.#http;
   }
 

@@ -21,7 +21,7 @@ export interface SeparationOptions {
  */
 export function watchSeparation(options: SeparationOptions): void {
   const { logger, loop: { group, server, connections, shards: { table } } } = options;
-  const { separationGate: gate, gates } = server.admission;
+  const { separation: rule, rules } = server.admission;
   let heardMs = group.monotonicMs();
   // Returns the time left until this node counts as isolated. Only received messages count as
   // contact, because a connection may stay open while the machine at its other end is silent.
@@ -43,19 +43,19 @@ export function watchSeparation(options: SeparationOptions): void {
   const task = options.deadlines.add((nowMs) => {
     const leftMs = untilIsolatedMs(nowMs);
     const separation = separationOf(leftMs <= 0);
-    if (separation !== gate.separation) {
+    if (separation !== rule.separation) {
       if (separation === "isolated") logger.warn("no majority: clients are sent to other nodes");
-      if (gate.separation === "isolated" && separation === undefined) {
+      if (rule.separation === "isolated" && separation === undefined) {
         logger.info("the majority is reachable again");
       }
-      gate.separation = separation;
+      rule.separation = separation;
       group.isIsolated = isTemporary(separation) || separation === "second_cluster";
-      gates.review();
+      rules.review();
       options.onChange(separation);
     }
     if (separation === undefined) return nowMs + leftMs;
     for (const session of [...connections.sessions.values()]) {
-      if (gate.strands(session)) session.dismiss(true);
+      if (rule.strands(session)) session.dismiss(true);
     }
     // Poll while isolated, because no event tells a read replica that its leader is back.
     return group.isIsolated ? nowMs + BACKGROUND_CHECK_MS : Infinity;

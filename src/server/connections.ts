@@ -34,6 +34,7 @@ import { MOVED_NAME } from "./writes/moved_key.ts";
 import { EXEC_NAME } from "./writes/transaction_entry.ts";
 import { ScriptCounts } from "./pubsub/script_counts.ts";
 import { Deliveries } from "./clients/deliveries.ts";
+import { SubscriberMode } from "./pubsub/subscriber_mode.ts";
 import { PublishFlow } from "./pubsub/publish_flow.ts";
 import { PeerClients } from "./clients/peer_clients.ts";
 import { WaitQueue } from "./clients/wait_queue.ts";
@@ -76,8 +77,8 @@ export interface ConnectionsOptions extends
   /** Requests another turn of the loop. */
   readonly schedule: () => void;
   readonly scheduleOutput: AnswersOptions["scheduleOutput"];
-  /** Call when an admission gate may have become active or inactive. */
-  readonly gatesChanged: () => void;
+  /** Call when a rule of admission may have become active or inactive. */
+  readonly rulesChanged: () => void;
 
   // Functions and state that are read from the Raft group.
   readonly hasLease: LoginsOptions["hasLease"];
@@ -126,9 +127,8 @@ export class Connections {
   readonly migrations: Migrations;
   readonly clientMemory: ClientMemory;
   readonly budget: MemoryBudget;
-  /** Whether any client has subscribed since the start. Activates the gate for subscribers. */
-  hasHadSubscriber = false;
-  readonly #gatesChanged: () => void;
+  readonly subscriberMode: SubscriberMode = new SubscriberMode();
+  readonly #rulesChanged: () => void;
 
   /** Builds each part after its dependencies. A callback may refer to a later part. */
   constructor(options: ConnectionsOptions) {
@@ -145,7 +145,7 @@ export class Connections {
     } = options;
     const { sessions } = this;
     this.limits = options.limits;
-    this.#gatesChanged = options.gatesChanged;
+    this.#rulesChanged = options.rulesChanged;
     this.budget = options.budget;
     const accounts = this.budget.plan.limits;
 
@@ -229,11 +229,12 @@ export class Connections {
     this.#startChecks(options);
   }
 
-  #makeLogins({ clock, runStep, hasLease, metadata }: ConnectionsOptions): Logins {
+  #makeLogins({ clock, runStep, hasLease, metadata, rulesChanged }: ConnectionsOptions): Logins {
     return new Logins({
       clock,
       runStep,
       hasLease,
+      rulesChanged,
       promisesToRead: (request) => promisesToRead(metadata.scripting, request),
       resume: (session) => this.answers.touch(session),
     });
@@ -278,7 +279,7 @@ export class Connections {
     });
   }
 
-  #makeChannels({ peers, clock, logger, gatesChanged }: ConnectionsOptions): Channels {
+  #makeChannels({ peers, clock, logger, rulesChanged }: ConnectionsOptions): Channels {
     const { answers, deliveries, waiting } = this;
     return new Channels({
       peers,
@@ -286,7 +287,7 @@ export class Connections {
       deliveries,
       flow: new PublishFlow({
         waiting,
-        gatesChanged,
+        rulesChanged,
         onHeld: () => answers.metrics.delayedPublishes++,
       }),
       onMissed: (subscribers) => {
@@ -344,9 +345,9 @@ export class Connections {
 
   /** Returns the subscriptions of a session. The first call creates them. */
   subscriptionOf(session: Session): SessionSubscription {
-    if (!this.hasHadSubscriber) {
-      this.hasHadSubscriber = true;
-      this.#gatesChanged();
+    if (!this.subscriberMode.isActive) {
+      this.subscriberMode.isActive = true;
+      this.#rulesChanged();
     }
     this.channels.recent.tenants.add(session.tenantId);
     session.subscription ??= this.channels.of(session.tenantId).open({

@@ -55,7 +55,7 @@ export class GroupChecks {
   #checkRequests(nowMs: number): number {
     const { group, appliedWaiters, snapshots, requestTimeoutMs } = this.#options;
     const { writes, coldWrites, reads } = group;
-    const isIdle = writes.isIdle && coldWrites.isEmpty && reads.isIdle;
+    const isIdle = writes.isIdle && !coldWrites.isActive && reads.isIdle;
     if (isIdle && appliedWaiters.isEmpty) return Infinity;
     const overdueMs = group.loopTime.expiredMs(nowMs, requestTimeoutMs);
     const earlyMs = group.isIsolated ? Math.max(0, requestTimeoutMs - ISOLATED_TIMEOUT_MS) : 0;

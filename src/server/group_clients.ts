@@ -42,8 +42,20 @@ export class GroupClients {
 
   /** Delivers the reply of a command that was sent to the log. */
   readonly reply = (pending: Pending, reply: Reply, durationMs: number): void => {
+    if (pending.isAbandoned) return;
+    const { connections: { answers }, group: { reads }, server: { admission } } = this.#loop;
     if (reply === NOT_DONE) reply = this.#timeoutError(pending);
-    this.#loop.server.completeLogged(pending, reply, durationMs);
+    pending.session.loggedEnds();
+    admission.share.took(pending, reply, durationMs);
+    if (!reads.waitsAfterLog(pending, reply)) answers.complete(pending, reply, durationMs);
+  };
+
+  /** Answers a command on its way through the log with an error, unless it already has one. */
+  readonly giveUpLogged = (pending: Pending, error: ErrorReply): void => {
+    if (pending.isAbandoned) return;
+    pending.session.onGiveUp?.();
+    this.reply(pending, error, 0);
+    this.#loop.server.admission.separation.timedOut(pending);
   };
 
   /** Delivers the reply of a read. Returns false if there is no memory for the reply now. */
@@ -67,7 +79,7 @@ export class GroupClients {
     pending.session.onGiveUp?.();
     const reply = error === NOT_DONE ? this.#timeoutError(pending) : error;
     this.#loop.connections.answers.complete(pending, reply, 0);
-    this.timedOut(pending);
+    this.#loop.server.admission.separation.timedOut(pending);
   };
 
   /** Sends a read to the log, because it cannot be answered at its read index. */
@@ -90,15 +102,12 @@ export class GroupClients {
     this.#loop.tenants.worked(tenant, units);
 
   /** Whether a client's command waits for an eviction. */
-  readonly isEvictionAwaited = (): boolean => this.#loop.server.admission.isEvictionAwaited;
+  readonly isEvictionAwaited = (): boolean => this.#loop.maxmemory.isEvictionAwaited;
+
+  readonly rulesChanged = (): void => this.#loop.server.admission.rules.review();
 
   /** Called when more is known about a pause or partition of this node. */
   readonly absenceChanged = (): void => this.#loop.server.admission.absenceChanged();
-
-  /** A command has timed out or was lost, and its reply is about to be sent. */
-  timedOut(pending: Pending): void {
-    this.#loop.server.admission.separationGate.timedOut(pending);
-  }
 
   /** Whether any client is connected or subscribed, or has sent a request recently. */
   arePresent(): boolean {
@@ -122,12 +131,13 @@ export class GroupClients {
   entriesApplied(bytes: number): void {
     this.#loop.shards.applied();
     this.#loop.server.admission.entriesApplied(bytes);
+    this.#loop.maxmemory.retry();
   }
 
   /** A snapshot has replaced the state, so any key may have changed. */
   snapshotInstalled(): void {
     this.#loop.shards.applied();
-    this.#loop.server.admission.gates.review();
+    this.#loop.server.admission.rules.review();
     this.#loop.connections.snapshotInstalled();
   }
 

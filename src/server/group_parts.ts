@@ -11,8 +11,9 @@ import { SourceLink } from "./replication/source_link.ts";
 import { StateMachine } from "./state_machine/state_machine.ts";
 import { ColdWrites } from "./cold_data/cold_writes.ts";
 import { CommandLimit } from "./writes/command_limit.ts";
-import { Writes, type WritesOptions } from "./writes/writes.ts";
+import { Writes } from "./writes/writes.ts";
 import { loadData } from "./cold_data/needed_data.ts";
+import { shardRefusal } from "./shards/request_route.ts";
 import { Absence } from "./clients/absence.ts";
 import { tenantOf } from "../storage/databases.ts";
 import { popDeliveryOf } from "./pops/mode.ts";
@@ -98,29 +99,21 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
     hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
     isHeldBack: () => disk.state === "crowded" || (unwritten().reserveBytes < 0 && disk.takesData),
     stillWaits: (sequence, pending) => clients.blocking.waitsInSnapshot(sequence, pending),
-    giveUp: giveUpOf(options),
+    giveUp: clients.giveUpLogged,
   });
 }
 
 export function buildColdWrites({ writes }: RaftGroup, options: RaftGroupOptions): ColdWrites {
-  const { ops, clock, scheduler, requestTimeoutMs } = options;
+  const { ops, clock, scheduler, clients, requestTimeoutMs } = options;
   return new ColdWrites({
     requestTimeoutMs,
     ops,
     clock,
     schedule: () => scheduler.schedule(),
     send: (pending) => writes.take(pending),
-    giveUp: giveUpOf(options),
+    giveUp: clients.giveUpLogged,
+    rulesChanged: clients.rulesChanged,
   });
-}
-
-/** Returns the function that answers a write, or a logged read, with an error. */
-function giveUpOf({ clients }: RaftGroupOptions): WritesOptions["giveUp"] {
-  return (pending, reply) => {
-    if (!pending.isAbandoned) pending.session.onGiveUp?.();
-    clients.reply(pending, reply, 0);
-    if (!pending.isAbandoned) clients.timedOut(pending);
-  };
 }
 
 export function buildVersions({ writes }: RaftGroup, options: RaftGroupOptions): StateVersions {
@@ -231,6 +224,7 @@ export function buildReads(
     memoryBytes: () => group.commandLimit.bytes,
     leadership: () => group.leadership,
     schedule: () => scheduler.schedule(),
+    shardRefusal: ({ argv }) => shardRefusal(ops.shards, argv),
     loadData: (attempt, pending) => loadData(attempt, ops, pending, pending.command),
     readWaiting: (context, pending, command) => blocking.read(context, pending, command),
     undo: () => machine.undo,

@@ -5,6 +5,7 @@ import { requestOf } from "./clients/request.ts";
 import type { Session } from "./clients/session.ts";
 import { Touches } from "./clients/touches.ts";
 import { Connections } from "./connections.ts";
+import { MaxmemoryRule } from "./eviction/maxmemory_rule.ts";
 import { RaftGroup } from "./group.ts";
 import { GroupClients } from "./group_clients.ts";
 import type { LoopOptions } from "./options.ts";
@@ -27,6 +28,7 @@ export class Loop {
   readonly group: RaftGroup;
   readonly tenants: Tenants;
   readonly shards: Shards;
+  readonly maxmemory: MaxmemoryRule;
   readonly server: Server;
   readonly longReads: LongReads;
   readonly #clock: LoopOptions["clock"];
@@ -46,7 +48,7 @@ export class Loop {
     const waiters = new Waiters(() => touches.update(), metadata.waiters);
     touches.add(waiters);
     const schedule = () => scheduler.schedule();
-    const gatesChanged = () => this.server.admission.gates.review();
+    const rulesChanged = () => this.server.admission.rules.review();
     const submit: Submit = (...request) => this.server.submit(requestOf(...request));
     const runStep: RunStep = (command, argv) => this.server.runStep(command, argv);
     const memoryBytes = () => this.group.commandLimit.bytes;
@@ -70,7 +72,7 @@ export class Loop {
       waiters,
       schedule,
       scheduleOutput: () => scheduler.scheduleOutput(),
-      gatesChanged,
+      rulesChanged,
       observer: options.observer,
       audit: options.audit,
       isInsecure: options.isInsecure,
@@ -109,7 +111,7 @@ export class Loop {
       metadata,
       requestTimeoutMs,
       unwritten,
-      gatesChanged,
+      rulesChanged,
       connections,
       group,
       status: options.status,
@@ -129,6 +131,15 @@ export class Loop {
       shards,
       submit,
       schedule,
+      rulesChanged,
+    });
+    const maxmemory = this.maxmemory = new MaxmemoryRule({
+      deadlines,
+      requestTimeoutMs,
+      limits: group.dataLimits,
+      scripting: group.scripting,
+      writes: group.writes,
+      waiting: connections.waiting,
     });
     this.server = new Server({
       limits,
@@ -139,10 +150,10 @@ export class Loop {
       requestTimeoutMs,
       unwritten,
       scheduler,
-      gatesChanged,
+      rulesChanged,
       connections,
       group,
-      shardGate: shards.gate,
+      features: { tenants: this.tenants, shards: shards.gate, maxmemory },
       renamedCommands: options.renamedCommands,
       node: options.node,
     });
@@ -161,7 +172,7 @@ export class Loop {
     openAccounts(options, connections, { group, waiters, longReads: this.longReads });
     config.follow("notify-keyspace-events", (value) => connections.events.configure(value));
     config.onChange(() => {
-      gatesChanged();
+      rulesChanged();
       deadlines.review();
     });
   }

@@ -10,7 +10,9 @@ import { isReplica } from "../raft/membership.ts";
 import { ErrorReply, type Reply } from "../resp/reply.ts";
 import { damageOf } from "../storage/errors.ts";
 import { Admission, type AdmissionOptions } from "./admission/admission.ts";
-import { SubmitWaits } from "./admission/submit_waits.ts";
+import type { Rules } from "./admission/rule.ts";
+import { Wait } from "./clients/wait_queue.ts";
+import type { MaxmemoryRule } from "./eviction/maxmemory_rule.ts";
 import { InnerSession, type Submit } from "./clients/inner_session.ts";
 import { makePending, type Pending, type Session } from "./clients/session.ts";
 import type { Watchers } from "./clients/watches.ts";
@@ -27,23 +29,15 @@ import { type ClientRequest, requestOf, withArguments } from "./clients/request.
 import {
   type AttemptEvents,
   type AttemptStart,
+  ProxyRetryRule,
   ProxySessionAttempt,
 } from "./proxy_sessions/attempt.ts";
 
-export interface ServerOptions extends AdmissionOptions {
-  readonly group:
-    & AdmissionOptions["group"]
-    & Pick<
-      RaftGroup,
-      | "identity"
-      | "levels"
-      | "reads"
-      | "coldWrites"
-      | "position"
-      | "refusal"
-      | "seenPosition"
-      | "whenReached"
-    >;
+export interface ServerOptions extends Omit<AdmissionOptions, "features"> {
+  readonly group: RaftGroup;
+  readonly features: Omit<AdmissionOptions["features"], "proxyRetry"> & {
+    readonly maxmemory: MaxmemoryRule;
+  };
   readonly connections: Connections;
   readonly renamedCommands?: RenamedCommands;
   /** The view of this node for local commands. */
@@ -55,7 +49,7 @@ export interface ServerOptions extends AdmissionOptions {
 
 /**
  * The path of a request, and the listeners' only interface to a node. A request passes the
- * admission checks, and then runs locally, or goes to the Raft group as a read or a write.
+ * rules of admission, and then runs locally, or goes to the Raft group as a read or a write.
  */
 export class Server {
   readonly sessions: Connections["sessions"];
@@ -68,8 +62,9 @@ export class Server {
   readonly admission: Admission;
   readonly #options: ServerOptions;
   readonly #connections: Connections;
-  readonly #group: ServerOptions["group"];
-  readonly #waits: SubmitWaits;
+  readonly #group: RaftGroup;
+  readonly #rules: Rules;
+  readonly #proxyRetry = new ProxyRetryRule();
   #requestMs = -Infinity;
 
   constructor(options: ServerOptions) {
@@ -83,9 +78,9 @@ export class Server {
     this.watchers = connections.transactions.watchers;
     this.budget = connections.budget;
     this.clientMemory = connections.clientMemory;
-    this.admission = new Admission(options);
-    const { share, requestMemory } = this.admission;
-    this.#waits = new SubmitWaits({ group: options.group, share, requestMemory });
+    const features = { ...options.features, proxyRetry: this.#proxyRetry };
+    this.admission = new Admission({ ...options, features });
+    this.#rules = this.admission.rules;
   }
 
   /** The log position of the command applied last. Also valid while its reply is delivered. */
@@ -140,7 +135,7 @@ export class Server {
    * keep the session's unsent output in memory.
    */
   ended(session: Session): void {
-    this.#waits.backlog.review(session);
+    this.admission.sessionOrder.review(session);
   }
 
   /**
@@ -176,28 +171,24 @@ export class Server {
   beginAttempt(start: AttemptStart, events: AttemptEvents): ProxySessionAttempt {
     const { ownProxySessions, transactions, tracking, channels: { recent } } = this.#connections;
     const parts = { server: this, ownProxySessions, transactions, tracking, recent };
+    this.#proxyRetry.isActive = true;
+    this.#rules.review();
     return new ProxySessionAttempt(parts, start, events);
   }
 
   /** As `execute`, for a command that is not in the table of commands. */
   executeInternal(session: Session, command: RunnableCommand, argv: readonly Bytes[]): boolean {
     try {
+      this.#group.loopTime.running(this.answers.turnMs());
+      this.#options.deadlines.noteActivity();
       if (command.path === "read" && command.inSlices !== undefined) {
-        // Do not slice a tracked read, because only an ordinary read records its keys for
-        // client-side caching.
-        const isTracked = session.tracking !== undefined && command.keys !== undefined;
-        if (session.transaction === undefined && !isTracked) {
-          command = command.inSlices(this.#group.ops, session.db, argv) ?? command;
-        }
+        command = this.#inSlices(session, command, argv);
       }
-      // The command may move the session to another tenant.
-      const { tenant } = session;
-      const request = this.admission.admit(requestOf(session, command, argv));
-      let isTaken = request === true;
-      if (typeof request !== "boolean") {
-        isTaken = this.#dispatch(this.admission.gates.restricted(request));
-        if (isTaken) tenant.admitted(request);
-      }
+      const request = session.restriction === undefined
+        ? requestOf(session, command, argv)
+        : requestOf(session, ...this.access.asUser(session, command, argv));
+      const verdict = this.#rules.check(request, "arrival");
+      const isTaken = verdict === "run" ? this.#dispatch(request) : this.#decline(request, verdict);
       if (!isTaken) this.admission.reservations.waits(session);
       else if (session.waitingSinceMs !== undefined) this.admission.reservations.proceeded(session);
       return isTaken;
@@ -216,38 +207,67 @@ export class Server {
     return reply;
   }
 
+  /** Returns the form in which a long read runs in slices, or else the command itself. */
+  #inSlices(session: Session, command: DataCommand, argv: readonly Bytes[]): RunnableCommand {
+    // Only an ordinary read records its keys for client-side caching.
+    const isTracked = session.tracking !== undefined && command.keys !== undefined;
+    if (session.transaction !== undefined || isTracked) return command;
+    return command.inSlices!(this.#group.ops, session.db, argv) ?? command;
+  }
+
+  /**
+   * Handles a request that a rule does not let run. Returns false if it must wait, as `execute`
+   * does. A rejection waits too, until the session's earlier commands are answered.
+   */
+  #decline(request: ClientRequest, verdict: Wait | ErrorReply): boolean {
+    if (verdict instanceof Wait) return false;
+    if (!this.answers.reject(request.session, request.command, verdict)) return false;
+    this.#rules.rejected(request, verdict);
+    return true;
+  }
+
   /**
    * Routes an admitted request: to its transaction's queue, to a local command, or to `submit`.
    * Returns false if the request must wait, as `execute` does.
    */
-  #dispatch(request: ClientRequest): boolean {
-    const { session, command, argv } = request;
+  #dispatch(sent: ClientRequest): boolean {
+    const { session, command, argv } = sent;
     const { transactions } = this.#connections;
-    if (session.transaction !== undefined) {
-      const script = this.#withCounts(request);
-      return transactions.take(script ? requestOf(session, ...script) : request);
-    }
-    if (command.path === "local") {
-      if (command.name === "watch") return transactions.watch(session, argv);
-      return this.answers.runLocal(session, command, argv);
-    }
-    const mayRunScript = command.runsScript || command.name === "idempotent";
-    const script = mayRunScript
-      ? asReadOfScript(this.#group.scripting, request) ?? this.#withCounts(request)
+    // Read the tenant first, because the command may move the session to another one.
+    const { tenant } = session;
+    const request = command.path === "local" ? sent : this.#asItRuns(sent, command);
+    let isTaken: boolean;
+    if (session.transaction !== undefined) isTaken = transactions.take(request);
+    else if (command.path !== "local") isTaken = this.submit(request as ClientRequest<DataCommand>);
+    else if (command.name === "watch") isTaken = transactions.watch(session, argv);
+    else isTaken = this.answers.runLocal(session, command, argv);
+    if (isTaken) tenant.admitted(sent);
+    return isTaken;
+  }
+
+  /**
+   * Returns a data command in the form in which it runs. A write that only reads becomes a read. A
+   * script is restricted while writes are rejected, or gets the subscriber counts that it may read.
+   */
+  #asItRuns(sent: ClientRequest, command: DataCommand): ClientRequest {
+    const { session } = sent;
+    if (command.onlyReads !== undefined) return { ...sent, command: asReader(command, sent.argv) };
+    if (!command.runsScript && command.name !== "idempotent") return sent;
+    const request = this.admission.replicaLimit.restricted(sent) ??
+      this.#options.features.maxmemory.restricted(sent) ?? sent;
+    const read = session.transaction === undefined
+      ? asReadOfScript(this.#group.scripting, request)
       : undefined;
-    if (script !== undefined) return this.submit(requestOf(session, ...script));
-    return this.submit({ session, command: asReader(command, argv), argv, bytes: request.bytes });
+    const script = read ?? this.#withCounts(request);
+    return script === undefined ? request : requestOf(session, ...script);
   }
 
   /** Adds subscriber counts to a script that may call PUBSUB; undefined for other requests. */
   #withCounts(
     { session, command, argv }: ClientRequest,
   ): readonly [DataCommand, readonly Bytes[]] | undefined {
-    if (command.path !== "write" || (!command.runsScript && command.name !== "idempotent")) {
-      return undefined;
-    }
-    const isLogged = runsScript(command, withoutUser(argv));
-    return isLogged ? this.#connections.scriptCounts.added(session, command, argv) : undefined;
+    if (command.path !== "write" || !runsScript(command, withoutUser(argv))) return undefined;
+    return this.#connections.scriptCounts.added(session, command, argv);
   }
 
   /**
@@ -264,9 +284,8 @@ export class Server {
     const command = mayTry ? this.#group.reads.noops.tried(request) : request.command;
     const isLogged = command.path === "write" || session.pendingLog > 0 ||
       attempt?.logsReads === true;
-    const refusal = isLogged ? this.#group.refusal(request) : undefined;
-    if (refusal !== undefined) return this.answers.reject(session, command, refusal);
-    if (this.#waits.reasonFor(request, command, isLogged) !== undefined) return false;
+    const verdict = this.#rules.check(request, isLogged ? "log" : "read");
+    if (verdict !== "run") return this.#decline(request, verdict);
     this.answers.begin(session, command, argv);
     const pending = this.#pending(request, command);
     if (isLogged) this.toLog(pending);
@@ -324,7 +343,7 @@ export class Server {
   #toWrites(pending: Pending): void {
     const { writes, coldWrites } = this.#group;
     const { command, bytes } = pending;
-    if (coldWrites.isActive) coldWrites.take(pending);
+    if (coldWrites.isNeeded) coldWrites.take(pending);
     else writes.take(pending);
     if (writes.large.isLarge(bytes) && command.path === "write" && !command.isStep) {
       this.admission.reservations.largeBegins(pending);
@@ -338,15 +357,6 @@ export class Server {
     const isNamed = command.path === "write" && session.tenant.traits.hasUsers &&
       command.waiting?.mayWait(argv);
     return isNamed ? withArguments(pending, withUser(session.user, argv)) : pending;
-  }
-
-  /** Delivers the reply of a command that was sent to the log. */
-  completeLogged(pending: Pending, reply: Reply, durationMs: number): void {
-    if (pending.isAbandoned) return;
-    pending.session.loggedEnds();
-    this.admission.share.took(pending, reply, durationMs);
-    if (this.#group.reads.waitsAfterLog(pending, reply)) return;
-    this.answers.complete(pending, reply, durationMs);
   }
 
   /** A session's output buffer has drained: runs the reads that waited for that. */

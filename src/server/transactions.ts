@@ -23,7 +23,6 @@ import {
 import { memoryBytes } from "../resp/reply_slices.ts";
 import { SLOT } from "./clients/versions.ts";
 import { readWithin } from "./reads/bounded_read.ts";
-import { asReader } from "./reads/script_reads.ts";
 import type { Answers } from "./clients/answers.ts";
 import { WrittenReplies } from "./entries/written_replies.ts";
 import { TOO_LARGE } from "./errors.ts";
@@ -127,7 +126,7 @@ export class Transactions {
     }
     const queued = command.path === "local" && command.inMulti === "one step"
       ? this.#asStep(session, transaction, command)
-      : asReader(command, argv);
+      : command;
     transaction.writes ||= queued.path === "write";
     if (transaction.writes && transaction.searchBudget !== undefined) {
       return answers.reject(session, command, SEARCH_AND_WRITE);

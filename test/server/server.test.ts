@@ -226,17 +226,18 @@ test("a CLIENT PAUSE WRITE does not weaken a pause of all commands", () => {
   expect(server.admission.pause.heldCount).toBe(1);
 });
 
-test("a plain node has no active gate, and a feature has one only while it is in use", () => {
-  const { gates, pause, replicaLimit } = server.admission;
+test("the rule of a feature is active only while the feature is in use", () => {
+  const { rules, pause, replicaLimit } = server.admission;
   loop.group.ops.setApplied({ ...NOTHING_APPLIED, version: STATE_VERSION_NEWEST });
   server.admission.entriesApplied(0);
-  expect(gates.active).toEqual([]);
+  const optional = () => Object.values(rules.active).flat().filter((rule) => "isActive" in rule);
+  expect(optional()).toEqual([]);
   pause.set(server.monotonicMs() + 1000, "write");
   config.set([["min-replicas-to-write", "1"]]);
-  expect(gates.active).toEqual([replicaLimit, pause]);
+  expect(optional()).toEqual([replicaLimit, pause]);
   pause.set(0, "none");
   config.set([["min-replicas-to-write", "0"]]);
-  expect(gates.active).toEqual([]);
+  expect(optional()).toEqual([]);
 });
 
 test("a client that writes faster than state.db is flushed waits for the flush", () => {

@@ -114,7 +114,7 @@ export class Input {
     if (session.outputBlocked) {
       return budget.mayBuffer && this.decoder.heldBytes < this.#limits.queryBufferBytesMax;
     }
-    return this.held === undefined ? this.#charge() : admission.absenceGate.readsAhead(session);
+    return this.held === undefined ? this.#charge() : admission.departedClients.readsAhead(session);
   }
 
   /** Charges the buffered bytes to the memory queue. Returns whether the buffer may grow. */

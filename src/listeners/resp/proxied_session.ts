@@ -33,7 +33,7 @@ interface Begun {
  * which all requests are answered, together with any change of the connection's state. After a
  * failure, the proxy replays that state and the input after the last mark at another node.
  *
- * A session begins with `isRestoring` set. It runs the replayed requests up to the last mark, and
+ * A session begins with its attempt's `isRestoring` set. It runs the replayed requests up to the last mark, and
  * discards their replies, because the client already has them.
  */
 export class ProxiedSession extends RespSession {
@@ -80,7 +80,7 @@ export class ProxiedSession extends RespSession {
     this.#server = server;
     this.#tunnel = tunnel;
     this.attempt = tunnel.attempt;
-    this.isRestoring = true;
+    this.#tunnel.attempt.isRestoring = true;
     this.#end = this.#kept = start;
     this.#answered = {
       end: answered,
@@ -118,10 +118,14 @@ export class ProxiedSession extends RespSession {
     // SELECT and CLIENT SETNAME do not interrupt a pipeline.
     const isInLine = isOfState && command?.path === "local" &&
       (command.ignoresEarlierCommands || command.runsInTurn) &&
-      this.replyMode === "on" && !this.tracking?.isCaching && !this.isRestoring;
-    const joins = !this.isRestoring && command !== undefined && this.mayJoin(command);
+      this.replyMode === "on" && !this.tracking?.isCaching && !this.#tunnel.attempt.isRestoring;
+    const joins = !this.#tunnel.attempt.isRestoring && command !== undefined &&
+      this.mayJoin(command);
     const changes = isOfState && !isInLine && !joins;
-    if (!this.idle && !joins && (changes || this.#changing !== undefined || this.isRestoring)) {
+    if (
+      !this.idle && !joins &&
+      (changes || this.#changing !== undefined || this.#tunnel.attempt.isRestoring)
+    ) {
       return false;
     }
     if (changes) {
@@ -146,7 +150,7 @@ export class ProxiedSession extends RespSession {
     if (this.transaction === undefined) this.#kept = end;
     const flags = (this.mayWatch ? FLAG.watches : 0) |
       (this.transaction?.isBroken ? FLAG.broken : 0);
-    if (!this.isRestoring) {
+    if (!this.#tunnel.attempt.isRestoring) {
       if (isInLine) this.#changes++;
       this.#begun.push({
         end,
@@ -167,9 +171,11 @@ export class ProxiedSession extends RespSession {
       this.#changing.hasFailed = true;
       // An error during a restore means that the client's password or permissions have changed.
       // SCRIPT DEBUG is exempt, because it takes effect despite its error.
-      if (this.isRestoring && this.#changing.name !== "script|debug") this.close(true);
+      if (this.#tunnel.attempt.isRestoring && this.#changing.name !== "script|debug") {
+        this.close(true);
+      }
     }
-    if (this.isRestoring) return true;
+    if (this.#tunnel.attempt.isRestoring) return true;
     if (this.#moved === undefined || !(reply instanceof PushReply)) {
       return super.deliver(reply, onNoSpace);
     }
@@ -271,13 +277,13 @@ export class ProxiedSession extends RespSession {
       const { name, argv, hasFailed } = this.#changing;
       this.#changing = undefined;
       this.#state.noteEnded(name, argv, hasFailed);
-      if (!this.isRestoring) {
+      if (!this.#tunnel.attempt.isRestoring) {
         this.#mark(this.#withJoined(this.#state.changed(name, argv, hasFailed)));
       }
     }
     const { answered, flags } = this.#tunnel.hello;
-    if (!this.isRestoring || this.#end < answered) return;
-    this.isRestoring = false;
+    if (!this.#tunnel.attempt.isRestoring || this.#end < answered) return;
+    this.#tunnel.attempt.isRestoring = false;
     if (flags & FLAG.broken && this.transaction !== undefined) this.transaction.isBroken = true;
     if (flags & FLAG.watches) {
       this.watches = new Watches(this.#server.watchers);
@@ -289,7 +295,7 @@ export class ProxiedSession extends RespSession {
 
   /** Sets a mark after the last answered request. `change`: the state change up to that mark. */
   #mark(change?: StateChange): void {
-    if (this.isRestoring || this.#hasSilent) return;
+    if (this.#tunnel.attempt.isRestoring || this.#hasSilent) return;
     const { attempt, hello, received } = this.#tunnel;
     const count = this.#begun.length - this.unanswered;
     if (count > 0) {

@@ -20,10 +20,11 @@ import { ErrorReply, PushReply, type Reply, Status } from "../../resp/reply.ts";
 import { encodedBytes, memoryBytes } from "../../resp/reply_slices.ts";
 import {
   type ClientConnection,
+  type PopReceiver,
   Session,
   type SessionOptions,
 } from "../../server/clients/session.ts";
-import { type PopReceiver, UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
+import { UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
 import { NO_SPACE_NOW, type OnNoSpace } from "../../server/clients/unread_replies.ts";
 import type { Limits } from "../../server/limits.ts";
 import { INPUT_FACTOR } from "../../server/memory/budget.ts";

@@ -1,3 +1,4 @@
+import { Denied } from "../../server/access_control/access_control.ts";
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { SYSTEM_CLOCK, within } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
@@ -187,7 +188,8 @@ function makeHttpAudit(core: Pick<NodeCore, "server">): HttpAudit {
         tenant,
         user: typeof sender === "string" ? undefined : sender.user,
       });
-      const denial = access.refusal(session, command, argv, db)?.denial;
+      const refusal = access.refusal(session, command, argv, db);
+      const denial = refusal instanceof Denied ? refusal.denial : undefined;
       access.note(
         session,
         denial ?? { reason: "command", object: command.name, username: tenant.name || client.user },

@@ -103,6 +103,5 @@ export function senderRefusal(
   const command = access?.disabled(argv) ?? resolve(argv);
   if (command instanceof ErrorReply) return command;
   if (user === undefined) return tenant.refusal(command, argv);
-  return access?.refusal({ user, restriction: access.restrictionOf(user) }, command, argv, db)
-    ?.reply;
+  return access?.refusal({ user, restriction: access.restrictionOf(user) }, command, argv, db);
 }

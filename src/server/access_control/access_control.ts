@@ -35,8 +35,9 @@ import {
 } from "../entries/run_as.ts";
 import { DEFAULT_CLIENT_TENANT } from "../clients/client_tenant.ts";
 import type { Pending, Session } from "../clients/session.ts";
-import { type ClientRequest, requestOf } from "../clients/request.ts";
+import type { ClientRequest } from "../clients/request.ts";
 import { DEFAULT_USER_NAME } from "../../constants.ts";
+import type { Rule, Verdict } from "../admission/rule.ts";
 import type { Logins } from "./logins.ts";
 import { type RenamedCommands, withOriginalName } from "../../commands/renamed.ts";
 import { NOT_AUTHENTICATED } from "../errors.ts";
@@ -78,6 +79,16 @@ export interface AccessControlOptions {
   readonly keysRevoked: (session: Session) => void;
 }
 
+/** The error for a command that its user may not run, with the details for the ACL log. */
+export class Denied extends ErrorReply {
+  readonly denial: Denial;
+
+  constructor(denial: Denial, user: Bytes) {
+    super(denialReply(denial, user).text);
+    this.denial = denial;
+  }
+}
+
 /** Identical refusals within this time share one entry of the ACL log. */
 const GROUPED_MS = 60_000;
 /** Only this many of the latest entries are searched for an identical refusal. */
@@ -89,7 +100,7 @@ const DUMMY_HASH = hashPassword("");
  * Authentication and ACL checks on this node. Users are replicated state, but the node's own
  * password is not.
  */
-export class AccessControl {
+export class AccessControl implements Rule {
   /** Called when a user or a tenant was changed or deleted. */
   readonly listeners = new Set<() => void>();
   log: AclLogEntry[] = [];
@@ -297,25 +308,25 @@ export class AccessControl {
     return true;
   }
 
-  /**
-   * Checks a request against the rules of its user. Returns the request to run, true if it was
-   * rejected, or false if the rejection must wait for the session's commands in progress.
-   */
-  checked(request: ClientRequest): ClientRequest | boolean {
-    const { session, command, argv } = request;
-    if (command.name === "debug" && !this.#mayDebug(session)) {
-      return this.#options.answers.reject(session, command, NO_DEBUG);
+  /** Checks that the client has authenticated, and that its user may run the request. */
+  check({ session, command, argv }: ClientRequest): Verdict {
+    if (!session.authenticated && !(command.path === "local" && command.noAuth === true)) {
+      return this.unauthenticated(session);
     }
-    if (session.restriction === undefined) return request;
-    const refused = this.refusal(session, command, argv, session.transaction?.db ?? session.db);
-    if (refused === undefined) {
-      const [allowed, words] = this.asUser(session, command, argv);
-      return allowed === command && words === argv ? request : requestOf(session, allowed, words);
+    // A named tenant has its own error for DEBUG.
+    if (command.name === "debug" && session.tenant.traits.hasUsers && !this.#mayDebug(session)) {
+      return NO_DEBUG;
     }
-    if (!this.#options.answers.reject(session, command, refused.reply)) return false;
-    session.lastCommand = command.name;
-    if (refused.denial !== undefined) this.note(session, refused.denial);
-    return true;
+    if (session.restriction === undefined) return "run";
+    const db = session.transaction?.db ?? session.db;
+    const refusal = this.refusal(session, command, withoutUser(argv), db);
+    if (refusal !== undefined) session.lastCommand = command.name;
+    return refusal ?? "run";
+  }
+
+  /** Adds a denied command to the ACL log. */
+  rejected({ session }: ClientRequest, reply: ErrorReply): void {
+    if (reply instanceof Denied) this.note(session, reply.denial);
   }
 
   #mayDebug({ isRemote }: Origin): boolean {
@@ -351,21 +362,21 @@ export class AccessControl {
     // EXEC checks each of its reads.
     if (restriction === session.restriction || command.name === "exec") return undefined;
     const refused = this.refusal(session, command, withoutUser(argv), session.db);
-    if (refused?.denial !== undefined) this.note(session, refused.denial);
-    return refused?.reply;
+    if (refused instanceof Denied) this.note(session, refused.denial);
+    return refused;
   }
 
-  /** Returns the error and the ACL log details if a user may not run a command in `db`. */
+  /** Returns the error if a user may not run a command in `db`. */
   refusal(
     sender: Pick<Session, "user" | "restriction">,
     command: RunnableCommand,
     argv: readonly Bytes[],
     db: number,
-  ): { readonly reply: ErrorReply; readonly denial?: Denial } | undefined {
+  ): ErrorReply | undefined {
     const user = sender.restriction;
     if (user === undefined) return undefined;
     const catalog = catalogNow();
-    if (catalog === undefined) return { reply: NOT_LOADED };
+    if (catalog === undefined) return NOT_LOADED;
     if (command.name === "idempotent") {
       const inner = resolve(argv.slice(3));
       // IDEMPOTENT itself rejects an invalid command and a nested IDEMPOTENT.
@@ -373,12 +384,10 @@ export class AccessControl {
       return this.refusal(sender, inner, argv.slice(3), db);
     }
     const denial = denialOf(catalog, user, command, argv, db, this.databaseCount);
-    if (denial !== undefined) return { reply: denialReply(denial, sender.user), denial };
+    if (denial !== undefined) return new Denied(denial, sender.user);
     const option = command.name.startsWith("sort") ? foreignSortOption(argv) : undefined;
     if (option === undefined || readsAllKeys(catalog, user, command, argv, db)) return undefined;
-    return {
-      reply: err(`${option} option of SORT denied due to insufficient ACL permissions.`),
-    };
+    return err(`${option} option of SORT denied due to insufficient ACL permissions.`);
   }
 
   /** Whether a user may list and read all keys of a database. */
@@ -396,8 +405,8 @@ export class AccessControl {
     db: number,
   ): ErrorReply | undefined {
     const refused = this.refusal(session, command, withoutUser(argv), db);
-    const denial = refused?.denial;
-    if (denial === undefined) return refused?.reply;
+    if (!(refused instanceof Denied)) return refused;
+    const { denial } = refused;
     session.lastCommand = "exec";
     this.note(session, denial);
     return new ErrorReply(
@@ -453,7 +462,7 @@ export class AccessControl {
     if (this.#options.replay.isActive) return;
     for (const session of [...this.#options.sessions.values()]) {
       if (name !== undefined && session.user !== name) continue;
-      if (session.unconfirmedLogin?.isValid() === false) this.#revokeLogin(session);
+      if (this.#options.logins.isRevoked(session)) this.#revokeLogin(session);
       else this.#applyRules(session);
     }
     for (const listener of this.listeners) listener();
@@ -462,7 +471,7 @@ export class AccessControl {
   /** Ends a session whose password may have been revoked before it logged in. */
   #revokeLogin(session: Session): void {
     this.note(session, { reason: "auth", object: "AUTH" });
-    session.unconfirmedLogin = undefined;
+    this.#options.logins.remove(session);
     session.authenticated = false;
     session.restriction = NOTHING;
     this.#disconnect(session);

@@ -7,6 +7,8 @@ import { ErrorReply, OK } from "../../resp/reply.ts";
 import type { RunStep } from "../clients/inner_session.ts";
 import type { Call, ClientRequest } from "../clients/request.ts";
 import type { ClientConnection, Session } from "../clients/session.ts";
+import { Wait } from "../clients/wait_queue.ts";
+import type { Rule, Verdict } from "../admission/rule.ts";
 import { AWAY_MS } from "../../constants.ts";
 import { WITHDRAWN } from "../errors.ts";
 
@@ -23,6 +25,20 @@ const REFUSAL_WAIT_MS = 500;
 const CHANGES =
   /^(acl\|load|tenant\|(?!list|use|help).*|raft\.(node|shard)\|(add|promote|remove|fix|sync)|raft\.(transfer_leader|cluster\|clear)|(cluster\||sentinel\|)?failover|cluster\|migrateslots|replicaof|slaveof|migrate)$/;
 
+const CONFIRMATION = new Wait("the session's login is not yet confirmed");
+
+/** A login that was checked against user definitions that may have been outdated. */
+interface UnconfirmedLogin {
+  /** The number of the first check of the user definitions that was requested after the login. */
+  readonly round: number;
+  readonly hasPassword: boolean;
+  /** Whether the current user definitions would accept the login. */
+  readonly isValid: () => boolean;
+  /** Since when a command waits for the confirmation. */
+  awaitedMs?: number;
+  failure?: { readonly reply: ErrorReply; readonly untilMs: number };
+}
+
 export interface LoginsOptions {
   readonly clock: Clock;
   readonly runStep: RunStep;
@@ -31,6 +47,7 @@ export interface LoginsOptions {
   /** Whether a request runs a script that is declared read-only. */
   readonly promisesToRead: (request: Call) => boolean;
   readonly resume: (session: Session) => void;
+  readonly rulesChanged: () => void;
 }
 
 /**
@@ -39,9 +56,9 @@ export interface LoginsOptions {
  * Other commands do not wait, so a node without a leader still answers its operator and serves
  * stale reads.
  */
-export class Logins {
+export class Logins implements Rule {
   readonly #options: LoginsOptions;
-  readonly #unconfirmed = new Set<Session>();
+  readonly #unconfirmed = new Map<Session, UnconfirmedLogin>();
   #rounds = 0;
   #failedRound = 0;
   #asking = 0;
@@ -53,6 +70,15 @@ export class Logins {
 
   constructor(options: LoginsOptions) {
     this.#options = options;
+  }
+
+  get isActive(): boolean {
+    return this.#unconfirmed.size > 0;
+  }
+
+  /** Whether a session's login is unconfirmed, and the current users would no longer accept it. */
+  isRevoked(session: Session): boolean {
+    return this.#unconfirmed.get(session)?.isValid() === false;
   }
 
   /**
@@ -70,14 +96,14 @@ export class Logins {
 
   /** A session has logged in. */
   add(session: Session, hasPassword: boolean, isValid: () => boolean): void {
-    session.unconfirmedLogin = undefined;
+    this.#unconfirmed.delete(session);
     if (hasPassword ? this.#options.hasLease() : this.areRecent()) return;
-    session.unconfirmedLogin = { round: this.#rounds + 1, hasPassword, isValid };
-    this.#unconfirmed.add(session);
+    this.#unconfirmed.set(session, { round: this.#rounds + 1, hasPassword, isValid });
+    if (this.#unconfirmed.size === 1) this.#options.rulesChanged();
     this.#ask();
   }
 
-  /** A session has closed. */
+  /** A session has closed, or its login was revoked. */
   remove(session: Session): void {
     this.#unconfirmed.delete(session);
   }
@@ -93,20 +119,16 @@ export class Logins {
     });
   }
 
-  /**
-   * Checks a request of an unconfirmed login. Returns undefined if it may run, an error, or
-   * "undecided" if it must wait. A waiting session is resumed later.
-   */
-  refusal(request: ClientRequest): ErrorReply | "undecided" | undefined {
+  /** Makes a change wait until its session's login is confirmed. */
+  check(request: ClientRequest): Verdict {
     const { session } = request;
-    const login = session.unconfirmedLogin;
-    if (login === undefined) return undefined;
-    if (!(login.hasPassword ? this.changesCluster(request) : changesUsers(request))) {
-      return undefined;
-    }
+    const login = this.#unconfirmed.get(session);
+    if (login === undefined) return "run";
+    const isChange = login.hasPassword ? this.changesCluster(request) : changesUsers(request);
+    if (!isChange) return "run";
     const { clock, resume } = this.#options;
     if (login.failure && clock.monotonicMs() < login.failure.untilMs) return login.failure.reply;
-    if (login.awaitedMs !== undefined) return "undecided";
+    if (login.awaitedMs !== undefined) return CONFIRMATION;
     login.awaitedMs = clock.monotonicMs();
     void this.catchUp().then((reply) => {
       login.awaitedMs = undefined;
@@ -114,7 +136,7 @@ export class Logins {
       login.failure = { reply, untilMs: clock.monotonicMs() + RETRY_MS };
       resume(session);
     });
-    return "undecided";
+    return CONFIRMATION;
   }
 
   /** Whether a request makes a change that needs the leader anyway. */
@@ -150,7 +172,7 @@ export class Logins {
     writer?.attempt?.check(reply);
     this.#retry ??= clock.after(RETRY_MS, () => {
       this.#retry = undefined;
-      for (const session of this.#unconfirmed) {
+      for (const session of this.#unconfirmed.keys()) {
         if (session.closed) this.#unconfirmed.delete(session);
       }
       // Retry only if no later round has started, because that round confirms these logins too.
@@ -181,12 +203,10 @@ export class Logins {
   }
 
   #confirm(round: number): void {
-    for (const session of this.#unconfirmed) {
-      const login = session.unconfirmedLogin;
-      if (login !== undefined && login.round > round) continue;
+    for (const [session, login] of this.#unconfirmed) {
+      if (login.round > round) continue;
       this.#unconfirmed.delete(session);
-      session.unconfirmedLogin = undefined;
-      if (login?.awaitedMs === undefined) continue;
+      if (login.awaitedMs === undefined) continue;
       if (this.#hasLeft(session.connection, login.awaitedMs)) session.close(true);
       else this.#options.resume(session);
     }

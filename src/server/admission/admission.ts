@@ -5,22 +5,20 @@ import type { UnwrittenData } from "../../storage/flush/unwritten_data.ts";
 import type { RaftGroup } from "../group.ts";
 import type { Limits } from "../limits.ts";
 import type { PeerMessages } from "../peer_link.ts";
-import { FairShare } from "./fair_share.ts";
-import { ClientPause } from "./pause.ts";
-import { subscriberGate } from "./subscriber_mode.ts";
-import { MemoryLimit } from "./memory_limit.ts";
-import { DiskLimit } from "./disk_limit.ts";
-import { ReplicaLimit } from "./replica_limit.ts";
-import { WriteThrottle } from "./throttle.ts";
-import { Pacing } from "./pacing.ts";
-import { SeparationGate } from "./separation.ts";
 import type { Connections } from "../connections.ts";
-import type { ClientRequest } from "../clients/request.ts";
-import { type Gate, Gates } from "./gates.ts";
-import { AbsenceGate } from "./absence_gate.ts";
+import { DepartedClients } from "./departed_clients.ts";
+import { DiskLimit } from "./disk_limit.ts";
+import { FairShare } from "./fair_share.ts";
 import { KeyReservations } from "./key_reservations.ts";
-import { RequestMemory } from "./request_memory.ts";
-import { debuggingRefusal, noteDebugMode } from "./script_debugging.ts";
+import { Pacing } from "./pacing.ts";
+import { ClientPause } from "./pause.ts";
+import { ReplicaLimit } from "./replica_limit.ts";
+import { keptNamesRule, RequestMemory } from "./request_memory.ts";
+import { type Rule, Rules } from "./rule.ts";
+import { SCRIPT_DEBUGGING } from "./script_debugging.ts";
+import { SeparationRule } from "./separation.ts";
+import { earlierReadsRule, SessionOrder } from "./session_order.ts";
+import { WriteThrottle } from "./throttle.ts";
 
 /** More than socket buffers hold, so reading this much reaches the close of a departed client. */
 const READ_AHEAD_BYTES_MAX = 16 * 1024 * 1024;
@@ -28,7 +26,7 @@ const READ_AHEAD_BYTES_MAX = 16 * 1024 * 1024;
 export interface AdmissionOptions {
   readonly connections: Pick<
     Connections,
-    "access" | "logins" | "answers" | "waiting" | "channels" | "hasHadSubscriber" | "budget"
+    "access" | "logins" | "answers" | "waiting" | "channels" | "subscriberMode" | "budget"
   >;
   readonly group: Pick<
     RaftGroup,
@@ -37,139 +35,115 @@ export interface AdmissionOptions {
     | "scripting"
     | "source"
     | "disk"
-    | "dataLimits"
+    | "reads"
+    | "refusal"
     | "writes"
     | "absence"
     | "loopTime"
     | "hasOtherNodes"
     | "coldWrites"
   >;
-  readonly shardGate: Gate;
+  /** The rules of the features that neither `connections` nor `group` has. */
+  readonly features: Readonly<Record<"tenants" | "shards" | "maxmemory" | "proxyRetry", Rule>>;
   readonly clock: Clock;
   readonly deadlines: Deadlines;
   readonly limits: Pick<Limits, "replicasMin">;
   readonly peers: PeerMessages;
   readonly unwritten: () => UnwrittenData;
   readonly requestTimeoutMs: number;
-  /** Calls `Gates.review`. */
-  readonly gatesChanged: () => void;
+  /** Calls `Rules.review`. */
+  readonly rulesChanged: () => void;
 }
 
-/** Decides whether a client's request is rejected, waits or runs. */
+/** Builds the core's rules, and orders them together with those of the features. */
 export class Admission {
-  readonly gates: Gates;
+  readonly rules: Rules;
   /** CLIENT PAUSE. Clients resume at the end of the turn, after the reply to CLIENT UNPAUSE. */
   readonly pause: ClientPause;
-  readonly separationGate: SeparationGate;
-  readonly absenceGate: AbsenceGate;
+  readonly separation: SeparationRule = new SeparationRule();
+  readonly departedClients: DepartedClients;
   readonly replicaLimit: ReplicaLimit;
   readonly reservations: KeyReservations;
   readonly share: FairShare;
   readonly pacing: Pacing;
   readonly throttle: WriteThrottle;
+  readonly sessionOrder: SessionOrder;
   readonly requestMemory: RequestMemory;
-  readonly #memoryLimit: MemoryLimit;
-  readonly #diskLimit: DiskLimit;
   readonly #options: AdmissionOptions;
 
   constructor(options: AdmissionOptions) {
-    const { connections, group, deadlines, gatesChanged } = this.#options = options;
-    const { answers, waiting } = connections;
-    const { raft, ops, scripting, disk, writes } = group;
+    const { connections, group, features, deadlines, rulesChanged } = this.#options = options;
+    const { answers, waiting, budget } = connections;
+    const { raft, ops, scripting, disk, reads, writes, coldWrites } = group;
     const common = { ...options, raft, ops, scripting, disk, writes, waiting };
     this.pause = new ClientPause(scripting, waiting, () => {
-      group.coldWrites.pause(this.pause.isActive);
-      gatesChanged();
+      coldWrites.pause(this.pause.isActive);
+      rulesChanged();
     });
-    this.separationGate = new SeparationGate();
-    const hasOtherNodes = () => group.hasOtherNodes;
-    this.absenceGate = new AbsenceGate({
+    this.departedClients = new DepartedClients({
+      ...common,
       absence: group.absence,
-      readAheadBytes: Math.min(READ_AHEAD_BYTES_MAX, connections.budget.plan.limits.requests),
-      scripting,
-      waiting,
-      hasOtherNodes,
+      readAheadBytes: Math.min(READ_AHEAD_BYTES_MAX, budget.plan.limits.requests),
+      hasOtherNodes: () => group.hasOtherNodes,
     });
     this.replicaLimit = new ReplicaLimit(scripting, options.limits);
     this.reservations = new KeyReservations({
       ...common,
       loopTime: group.loopTime,
       large: writes.large,
-      coldWrites: group.coldWrites,
+      coldWrites,
       onChange: () => {
         deadlines.noteActivity();
-        gatesChanged();
+        rulesChanged();
       },
     });
     this.share = new FairShare(common);
     this.pacing = answers.pacing = new Pacing(common);
     this.throttle = new WriteThrottle({ ...common, takesData: () => disk.takesData });
-    this.requestMemory = new RequestMemory(
-      connections.budget,
-      connections.answers,
-      options.requestTimeoutMs,
-    );
-    this.#diskLimit = new DiskLimit(common);
-    this.#memoryLimit = new MemoryLimit({ ...common, limits: group.dataLimits });
-    this.gates = new Gates([
-      options.shardGate, // MOVED, CROSSSLOT
-      subscriberGate(connections), // RESP2 subscriber mode
-      this.absenceGate, // its client may have disconnected
-      this.separationGate, // this node is cut off from its cluster
+    this.sessionOrder = new SessionOrder(reads);
+    this.requestMemory = new RequestMemory({
+      ...common,
+      budget,
+      unread: answers.unread,
+      shortReads: reads.short,
+      outbox: writes.outbox,
+    });
+
+    // The first verdict other than "run" decides. Rules that reject come before those that only
+    // delay, so that a client need not wait for its error.
+    this.rules = new Rules([
+      // When a request arrives.
+      SCRIPT_DEBUGGING, // must see SCRIPT DEBUG even if a later rule rejects or redirects it
+      connections.access, // NOAUTH, ACL
+      features.tenants, // permissions, max-rate, the tenant's share
+      features.shards, // MOVED, CROSSSLOT, moving slots
+      connections.subscriberMode, // a RESP2 subscriber
+      this.departedClients, // the client may have left while this node was away
+      this.separation, // this node is cut off from its cluster
       this.replicaLimit, // min-replicas-to-write
       group.source, // the cluster is a replica
-      this.pause, // CLIENT PAUSE
+      keptNamesRule(budget), // too many watched keys or channels
       this.reservations, // an earlier write of the same key is delayed
-      this.share, // the client's last write delayed others
-      this.#memoryLimit, // maxmemory
+      features.maxmemory,
+      new DiskLimit(common),
+      connections.logins, // the login is not yet confirmed
+      this.pause, // CLIENT PAUSE
+      this.share.pauses, // the client's last write delayed others
       connections.channels.flow, // other nodes lag behind published messages
+      this.throttle, // state.db lags behind the client's writes
+      this.pacing, // slow scripts
+
+      // Before a data command begins.
+      { stages: ["log"], check: (request) => group.refusal(request) ?? "run" }, // the log's limits
+      this.sessionOrder, // the session's commands in progress
+      coldWrites, // the session's earlier writes wait for a slow disk
+      this.share, // the session has its share of the next entry
+      earlierReadsRule(reads),
+      features.proxyRetry, // the proxy has not confirmed earlier replies
+      this.requestMemory, // must be last, because it reserves the memory
     ], waiting);
     options.peers.watch(this.replicaLimit);
     deadlines.add((nowMs) => this.#tick(nowMs), PROMPT_CHECK_MS);
-  }
-
-  /**
-   * Checks a request. Returns the request if it may run, true if it was rejected, and false if it
-   * must wait: the session resubmits it when it is resumed. The first check that fails decides.
-   */
-  admit(sent: ClientRequest): ClientRequest | boolean {
-    const { connections: { access, answers, logins }, group, deadlines } = this.#options;
-    const { session, command } = sent;
-    group.loopTime.running(answers.turnMs());
-    deadlines.noteActivity();
-
-    if (!session.authenticated && !(command.path === "local" && command.noAuth === true)) {
-      return answers.reject(session, command, access.unauthenticated(session));
-    }
-    // Do this before redirections, or the client would send its script on a new, unmarked
-    // connection.
-    if (command.path === "local" && command.name === "script|debug") noteDebugMode(sent);
-    const notRun = session.wantsDebugger ? debuggingRefusal(sent) : undefined;
-    if (notRun !== undefined) return answers.reject(session, command, notRun);
-
-    const request = session.tenant.permitted(sent, access);
-    if (typeof request === "boolean") return request;
-
-    const mayWrite = request.command.path !== "read";
-    const refusal = this.gates.refusal(request) ?? this.requestMemory.refusal(request) ??
-      (mayWrite ? this.#diskLimit.refusal(request) ?? logins.refusal(request) : undefined);
-    if (refusal === "undecided") return false;
-    if (refusal !== undefined) {
-      if (!answers.reject(session, request.command, refusal)) return false;
-      if (refusal.text.startsWith("CLUSTERDOWN ")) this.separationGate.refused(session);
-      return true;
-    }
-
-    const mustWait = this.gates.holdsBack(request) ||
-      (mayWrite && this.throttle.holdsBack(request)) || // state.db lags behind the client's writes
-      (mayWrite && this.#diskLimit.holdsBack(request)) || // disk space is being reclaimed
-      this.pacing.holdsBack(request); // slow scripts come first
-    return mustWait ? false : request;
-  }
-
-  /** Whether a client's command waits for an eviction. */
-  get isEvictionAwaited(): boolean {
-    return this.#options.connections.waiting.count(this.#memoryLimit) > 0;
   }
 
   /**
@@ -177,8 +151,8 @@ export class Admission {
    * when it becomes known whether a client is still connected (../clients/absence.ts).
    */
   absenceChanged(): void {
-    this.gates.review();
-    this.#options.connections.waiting.release(this.absenceGate);
+    this.rules.review();
+    this.#options.connections.waiting.release(this.departedClients.wait);
   }
 
   /** The node has applied entries of this size. */
@@ -186,8 +160,7 @@ export class Admission {
     this.share.applied(bytes);
     this.#options.connections.budget.running.progressed();
     this.reservations.review();
-    this.gates.review();
-    this.#options.connections.waiting.retry(this.#memoryLimit);
+    this.rules.review();
   }
 
   /** Ends the pauses that are over. Returns the next deadline. */
@@ -197,7 +170,7 @@ export class Admission {
       this.throttle.tick(nowMs),
       this.reservations.review(),
     );
-    this.gates.review();
+    this.rules.review();
     return Math.min(dueMs, this.requestMemory.tick(nowMs));
   }
 }

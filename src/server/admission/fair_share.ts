@@ -6,8 +6,8 @@ import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import { TOO_MUCH } from "../writes/undo.ts";
 import type { ClientRequest } from "../clients/request.ts";
-import type { WaitQueue } from "../clients/wait_queue.ts";
-import type { Gate } from "./gates.ts";
+import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
+import type { Rule, Stage, Verdict } from "./rule.ts";
 
 /** The node counts as shared for this long after commands of two different sessions alternate. */
 const ACTIVE_MS = 1000;
@@ -24,23 +24,25 @@ const PAUSE_MS_MAX = 250;
 /** The longest pause after a write that exceeded a work or memory limit. */
 const REFUSED_PAUSE_MS_MAX = 5000;
 
+const SHARE_TAKEN = new Wait("the session has its share of the next entry");
+
 export interface FairShareOptions {
   readonly clock: Pick<Clock, "monotonicMs" | "stopwatchMs">;
   /** Provides a recent, cached reading of the monotonic clock. */
   readonly deadlines: Pick<Deadlines, "nowMs">;
   readonly raft: { readonly hasOtherVoters: boolean };
   readonly waiting: WaitQueue;
-  readonly gatesChanged: () => void;
+  readonly rulesChanged: () => void;
 }
 
 /**
  * Keeps one session's writes from delaying the other clients. Two rules apply, but only while
  * several sessions are active, so a lone client is never throttled.
  * 1. An entry is applied without interruption, so the bytes that a session may have in the log are
- *    limited (`isTakenBy`). The limit adapts so that these bytes take about SHARE_MS to apply. It
+ *    limited (`check`). The limit adapts so that these bytes take about SHARE_MS to apply. It
  *    follows the measured rate of the latest entries, at most doubles at each step, and stays
  *    between SHARE_BYTES_MIN and SESSION_LOG_BYTES_MAX.
- * 2. After a slow write, the session's writes pause for twice its duration (`holdsBack`), up to a
+ * 2. After a slow write, the session's writes pause for twice its duration (`pauses`), up to a
  *    cap. This applies to a write that exceeded a work or memory limit. In a cluster it also
  *    applies to a write with many arguments, because followers acknowledge nothing while they apply
  *    it.
@@ -48,13 +50,13 @@ export interface FairShareOptions {
  * Both rules use local timings, so they act only at admission, and never affect how an entry is
  * applied. The constants trade a pipeline's throughput against the latency of other clients.
  */
-export class FairShare implements Gate {
+export class FairShare implements Rule {
+  readonly stages: readonly Stage[] = ["log"];
+  readonly pauses: WritePauses;
   readonly #options: FairShareOptions;
   readonly #stopwatchMs: () => number;
   /** The share: how many bytes a session may have in the log while the node is shared. */
   #bytesMax = SESSION_LOG_BYTES_MAX;
-  /** When the last pause of any session ends. */
-  #pausesEndMs = -Infinity;
   /** The session of the last command; undefined if it is on another node, null before the first. */
   #latest: Session | undefined | null = null;
   /** Until this time, several sessions count as active, and the two rules apply. */
@@ -65,10 +67,7 @@ export class FairShare implements Gate {
   constructor(options: FairShareOptions) {
     this.#options = options;
     this.#stopwatchMs = stopwatchOf(options.clock);
-  }
-
-  get isActive(): boolean {
-    return this.#options.deadlines.nowMs < this.#pausesEndMs;
+    this.pauses = new WritePauses(options);
   }
 
   /** Call when a command arrives or is applied. `session`: its session, if that is on this node. */
@@ -78,20 +77,12 @@ export class FairShare implements Gate {
     this.#latest = session;
   }
 
-  /** Whether the session has used up its share, and must wait for replies before it sends more. */
-  isTakenBy(session: Session): boolean {
+  /** A session that has used up its share must wait for replies before it sends more. */
+  check({ session }: Pick<ClientRequest, "session">): Verdict {
     const isTaken = session.unansweredBytes >= this.#bytesMax && this.#isShared;
     // Resume at half of the share, so that the next entry is written while the last is applied.
     session.waitForLess(isTaken ? this.#bytesMax / 2 : 0);
-    return isTaken;
-  }
-
-  /** Whether the session's writes must wait. It is resumed when its pause ends. */
-  holdsBack({ session, command }: ClientRequest): boolean {
-    const { deadlines, waiting } = this.#options;
-    const isHeld = command.path === "write" && deadlines.nowMs < session.pausedUntilMs;
-    if (isHeld) waiting.add(this, session, session.pausedUntilMs);
-    return isHeld;
+    return isTaken ? SHARE_TAKEN : "run";
   }
 
   /** Call before applying entries. */
@@ -132,9 +123,38 @@ export class FairShare implements Gate {
 
   #pause(session: Session, tookMs: number, maxMs: number): void {
     if (tookMs < LONG_MS || !this.#isShared) return;
-    session.pausedUntilMs = this.#options.clock.monotonicMs() + Math.min(2 * tookMs, maxMs);
-    this.#pausesEndMs = Math.max(this.#pausesEndMs, session.pausedUntilMs);
-    this.#options.gatesChanged();
+    this.pauses.add(session, this.#options.clock.monotonicMs() + Math.min(2 * tookMs, maxMs));
+  }
+}
+
+/** Delays the writes of the sessions whose last write delayed other clients. */
+export class WritePauses implements Rule {
+  readonly wait: Wait = new Wait("the session's last write delayed other clients");
+  readonly #options: FairShareOptions;
+  /** When the pause of each session ends, on the monotonic clock. */
+  readonly #untilMs = new WeakMap<Session, number>();
+  /** When the last pause of any session ends. */
+  #lastEndMs = -Infinity;
+
+  constructor(options: FairShareOptions) {
+    this.#options = options;
+  }
+
+  get isActive(): boolean {
+    return this.#options.deadlines.nowMs < this.#lastEndMs;
+  }
+
+  add(session: Session, untilMs: number): void {
+    this.#untilMs.set(session, untilMs);
+    this.#lastEndMs = Math.max(this.#lastEndMs, untilMs);
+    this.#options.rulesChanged();
+  }
+
+  check({ session, command }: ClientRequest): Verdict {
+    const { deadlines, waiting } = this.#options;
+    const untilMs = this.#untilMs.get(session) ?? -Infinity;
+    const isPaused = command.path === "write" && deadlines.nowMs < untilMs;
+    return isPaused ? waiting.add(this.wait, session, untilMs) : "run";
   }
 }
 

@@ -5,13 +5,14 @@ import type { NodeId } from "../../raft/types.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import type { ClientConnection, Pending, Session } from "../clients/session.ts";
-import type { WaitQueue } from "../clients/wait_queue.ts";
+import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
 import type { LoopTime } from "../cluster/loop_time.ts";
 import { CLIENT_LEFT } from "../errors.ts";
 import type { PeerListener, PeerMessages, PeerRun } from "../peer_link.ts";
 import type { LargeCommands } from "../writes/large_commands.ts";
-import type { Gate, GateVerdict } from "./gates.ts";
+import type { Rule, Verdict } from "./rule.ts";
 import { KeySet } from "./key_set.ts";
+import { isQueued } from "./request_effects.ts";
 
 /** `RESERVE, id, age in ms, tenant, hasLeft, KeySet…`: a reservation of the sender. */
 const RESERVE = "reserve-keys";
@@ -102,7 +103,8 @@ export interface KeyReservationsOptions {
  *   later writes cannot extend a wait.
  * - Reservations only delay writes before the log. They are not part of the replicated state.
  */
-export class KeyReservations implements Gate, PeerListener {
+export class KeyReservations implements Rule, PeerListener {
+  readonly wait: Wait = new Wait("an earlier write has reserved one of the keys");
   readonly #options: KeyReservationsOptions;
   readonly #own = new Map<Session, OwnReservation>();
   readonly #arriving = new Map<ClientConnection | undefined, ArrivingReservation>();
@@ -187,20 +189,18 @@ export class KeyReservations implements Gate, PeerListener {
     this.#reserve(session, keys, { arrivedMs, hasLeft: true, large });
   }
 
-  /** Refuses the writes of a client that has left, if they have made no progress in time. */
-  refusal({ session, command }: ClientRequest): GateVerdict {
-    const isWrite = command.path === "write" || command.name === "exec";
-    return isWrite && this.#own.get(session)?.isOverdue ? CLIENT_LEFT : undefined;
-  }
-
-  /** Whether a write must wait for an earlier one that has reserved one of its keys. */
-  holdsBack(request: ClientRequest): boolean {
+  /**
+   * A write waits for an earlier one that has reserved one of its keys. The writes of a client that
+   * has left are rejected if they have made no progress in time.
+   */
+  check(request: ClientRequest): Verdict {
     const { session, command, argv, bytes } = request;
     const { transaction } = session;
-    if (transaction === undefined ? command.path !== "write" : command.name !== "exec") {
-      return false;
-    }
     const own = this.#own.get(session);
+    if (command.path !== "write" && command.name !== "exec") return "run";
+    if (own?.isOverdue) return CLIENT_LEFT;
+    // The commands of a transaction are checked together, at its EXEC.
+    if (transaction === undefined ? command.name === "exec" : isQueued(request)) return "run";
     const arrivedMs = own?.hasLeft ? own.arrivedMs : this.#arrivedMs(session) ?? Infinity;
     const arriving = this.#arriving.get(session.connection);
     // The large commands of one node keep their order without a wait, because they share a queue.
@@ -210,11 +210,10 @@ export class KeyReservations implements Gate, PeerListener {
       each.arrivedMs < arrivedMs &&
       !(isLarge && "large" in each && !each.hasLeft)
     );
-    if (earlier.length === 0) return false;
+    if (earlier.length === 0) return "run";
     const keys = KeySet.of(transaction?.commands.map((each) => each.argv) ?? [argv]);
-    if (!earlier.some((reservation) => conflicts(keys, reservation))) return false;
-    this.#options.waiting.add(this, session);
-    return true;
+    const mustWait = earlier.some((reservation) => conflicts(keys, reservation));
+    return mustWait ? this.#options.waiting.add(this.wait, session) : "run";
   }
 
   /** Call when a request of the session has begun. */
@@ -354,7 +353,7 @@ export class KeyReservations implements Gate, PeerListener {
   }
 
   #released(): void {
-    this.#options.waiting.release(this);
+    this.#options.waiting.release(this.wait);
     this.#options.onChange();
   }
 

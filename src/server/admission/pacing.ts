@@ -4,7 +4,8 @@ import type { RaftCore } from "../../raft/types.ts";
 import type { Session } from "../clients/session.ts";
 import { runsScript, withoutUser } from "../entries/run_as.ts";
 import type { ClientRequest } from "../clients/request.ts";
-import type { WaitQueue, WaitReason } from "../clients/wait_queue.ts";
+import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
+import type { Rule, Verdict } from "./rule.ts";
 
 /**
  * The estimated script time that a session may have in progress. A longer script counts as slow,
@@ -25,8 +26,9 @@ const TURN_MS = 50;
 /** A long script is identified by its length, and by this many bytes from each end. */
 const END_BYTES = 128;
 
-const SLOW_SCRIPT: WaitReason = {};
-const NEXT_TURN: WaitReason = {};
+const OWN_SCRIPTS = new Wait("the session's scripts in progress take long enough");
+const SLOW_SCRIPT = new Wait("another session's slow script is in progress");
+const NEXT_TURN = new Wait("commands have used up this iteration of the event loop");
 
 export interface PacingOptions {
   readonly raft: Pick<RaftCore, "status">;
@@ -38,7 +40,7 @@ export interface PacingOptions {
  * interruption, so slow scripts must not share one. The duration of each script is estimated from
  * its latest runs.
  */
-export class Pacing {
+export class Pacing implements Rule {
   readonly #options: PacingOptions;
   readonly #estimatesMs = new Map<Bytes, number>();
   /** The duration of the scripts that each session has sent since it was last idle. */
@@ -52,27 +54,24 @@ export class Pacing {
     this.#options = options;
   }
 
-  /** Whether a request must wait until its session is resumed. If not, it is counted as sent. */
-  holdsBack(request: ClientRequest): boolean {
+  /** A request that may run is counted as sent. */
+  check(request: ClientRequest): Verdict {
     const { waiting } = this.#options;
     const { session } = request;
-    if (waiting.has(NEXT_TURN, session)) return true;
+    if (waiting.has(NEXT_TURN, session)) return NEXT_TURN;
     const names = scriptsOf(request);
-    if (names.length === 0) return false;
+    if (names.length === 0) return "run";
     let durationMs = 0;
     for (const name of names) durationMs += this.#estimatesMs.get(name) ?? NEW_MS;
     const sentMs = durationMs + (session.idle ? 0 : this.#sentMs.get(session) ?? 0);
-    if (sentMs >= SLOW_MS && !session.idle) return true;
+    if (sentMs >= SLOW_MS && !session.idle) return OWN_SCRIPTS;
     if (durationMs >= SLOW_MS) {
-      if (this.#hasSlowScript) {
-        waiting.add(SLOW_SCRIPT, session);
-        return true;
-      }
+      if (this.#hasSlowScript) return waiting.add(SLOW_SCRIPT, session);
       this.#holder = session;
     }
     this.#sentMs.set(session, sentMs);
     for (const name of names) if (!this.#estimatesMs.has(name)) this.#estimate(name, SLOW_MS);
-    return false;
+    return "run";
   }
 
   /** Records the duration of a command, including a command inside a transaction. */
@@ -82,7 +81,8 @@ export class Pacing {
     argv: readonly Bytes[],
     durationMs: number,
   ): void {
-    if ((this.#turnMs += durationMs) >= TURN_MS) this.#options.waiting.add(NEXT_TURN, session);
+    this.#turnMs += durationMs;
+    if (this.#turnMs >= TURN_MS) this.#options.waiting.add(NEXT_TURN, session);
     const name = scriptOf(command, argv);
     if (name === undefined) return;
     this.#estimate(name, Math.max(durationMs, (this.#estimatesMs.get(name) ?? 0) * DECAY));

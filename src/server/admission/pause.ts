@@ -1,22 +1,23 @@
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
-import { mayWrite } from "./replica_limit.ts";
+import { mayWrite } from "./request_effects.ts";
 import type { ClientRequest } from "../clients/request.ts";
-import type { WaitQueue } from "../clients/wait_queue.ts";
-import type { Gate } from "./gates.ts";
+import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
+import type { Rule, Verdict } from "./rule.ts";
 
 /** CLIENT PAUSE: suspends the commands of all clients for a time. */
-export class ClientPause implements Gate {
+export class ClientPause implements Rule {
+  readonly wait: Wait = new Wait("CLIENT PAUSE is in force");
   readonly #scripting: ScriptSurroundings;
   readonly #waiting: WaitQueue;
-  readonly #gatesChanged: () => void;
+  readonly #rulesChanged: () => void;
   #mode: "none" | "write" | "all" = "none";
   /** When the pause ends, on the monotonic clock. */
   #untilMs = 0;
 
-  constructor(scripting: ScriptSurroundings, waiting: WaitQueue, gatesChanged: () => void) {
+  constructor(scripting: ScriptSurroundings, waiting: WaitQueue, rulesChanged: () => void) {
     this.#scripting = scripting;
     this.#waiting = waiting;
-    this.#gatesChanged = gatesChanged;
+    this.#rulesChanged = rulesChanged;
   }
 
   get isActive(): boolean {
@@ -25,7 +26,7 @@ export class ClientPause implements Gate {
 
   /** The number of clients that wait for the end of the pause. */
   get heldCount(): number {
-    return this.#waiting.count(this);
+    return this.#waiting.count(this.wait);
   }
 
   /** Which commands are suspended. */
@@ -43,8 +44,8 @@ export class ClientPause implements Gate {
     this.#untilMs = mode === "none" ? 0 : Math.max(this.#untilMs, untilMs);
     if (mode === "write" && this.#mode === "all") return;
     this.#mode = mode;
-    this.#waiting.release(this);
-    this.#gatesChanged();
+    this.#waiting.release(this.wait);
+    this.#rulesChanged();
   }
 
   /** Ends the pause when its time is over. Returns when that will be. */
@@ -53,12 +54,11 @@ export class ClientPause implements Gate {
     return this.#mode === "none" ? Infinity : this.#untilMs;
   }
 
-  /** Whether a command must wait. CLIENT commands never do, so that a pause can be ended. */
-  holdsBack(request: ClientRequest): boolean {
-    const isHeld = this.#mode === "write"
+  /** CLIENT commands never wait, so that a pause can be ended. */
+  check(request: ClientRequest): Verdict {
+    const isPaused = this.#mode === "write"
       ? mayWrite(this.#scripting, request)
       : !request.command.name.startsWith("client|");
-    if (isHeld) this.#waiting.add(this, request.session);
-    return isHeld;
+    return isPaused ? this.#waiting.add(this.wait, request.session) : "run";
   }
 }

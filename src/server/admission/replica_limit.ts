@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import { assert } from "../../base/assert.ts";
-import { countsAsWrite, type DataCommand } from "../../commands/command.ts";
+import type { DataCommand } from "../../commands/command.ts";
 import type { DataContext } from "../../commands/data_context.ts";
 import { READ_ONLY } from "../../commands/scripting/calls.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
@@ -9,9 +9,10 @@ import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { Limits } from "../limits.ts";
 import type { PeerRun } from "../peer_link.ts";
-import { isScriptWithoutFlags, promisesToRead } from "../reads/script_reads.ts";
+import { isScriptWithoutFlags } from "../reads/script_reads.ts";
 import { type ClientRequest, requestOf } from "../clients/request.ts";
-import type { Gate } from "./gates.ts";
+import { mayWrite } from "./request_effects.ts";
+import type { Rule, Verdict } from "./rule.ts";
 
 const TOO_FEW = new ErrorReply("NOREPLICAS Not enough good replicas to write.");
 
@@ -19,7 +20,7 @@ const TOO_FEW = new ErrorReply("NOREPLICAS Not enough good replicas to write.");
  * min-replicas-to-write: refuses writes while this node is connected to too few other nodes.
  * min-replicas-max-lag has no effect, because a silent connection is closed within seconds.
  */
-export class ReplicaLimit implements Gate {
+export class ReplicaLimit implements Rule {
   readonly #limits: Pick<Limits, "replicasMin">;
   readonly #scripting: ScriptSurroundings;
   readonly #connected = new Set<NodeId>();
@@ -55,10 +56,9 @@ export class ReplicaLimit implements Gate {
     this.#connected.delete(node);
   }
 
-  /** The error for a write without enough replicas; undefined if it may run. */
-  refusal(request: ClientRequest): ErrorReply | undefined {
-    if (!this.isUnmet || this.#isPlainScript(request)) return undefined;
-    return mayWrite(this.#scripting, request) ? TOO_FEW : undefined;
+  check(request: ClientRequest): Verdict {
+    if (!this.isUnmet || this.#isPlainScript(request)) return "run";
+    return mayWrite(this.#scripting, request) ? TOO_FEW : "run";
   }
 
   /**
@@ -87,22 +87,4 @@ function runAsRead(read: DataCommand, context: DataContext, argv: readonly Bytes
   const reply = read.run(context, argv);
   if (!(reply instanceof ErrorReply) || !reply.text.startsWith(READ_ONLY.text)) return reply;
   return new ErrorReply(TOO_FEW.text + reply.text.slice(READ_ONLY.text.length));
-}
-
-/**
- * Whether a request counts as a write. A script does unless it declares `no-writes`, and an EXEC
- * does if it contains a write.
- */
-export function mayWrite(
-  scripting: ScriptSurroundings,
-  request: ClientRequest,
-): boolean {
-  const { session, command } = request;
-  if (command.name === "exec") {
-    return session.transaction?.commands.some(({ command, argv }) =>
-      command.path === "write" &&
-      !promisesToRead(scripting, { session, command, argv })
-    ) ?? false;
-  }
-  return countsAsWrite(command) && !promisesToRead(scripting, request);
 }

@@ -1,5 +1,6 @@
 import { ErrorReply } from "../../resp/reply.ts";
 import {
+  INDEXED_PATTERN_BYTES,
   LISTED_NAME_BYTES,
   OUTPUT_CHUNK_BYTES,
   PROMPT_CHECK_MS,
@@ -7,18 +8,21 @@ import {
 } from "../../constants.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import type { Answers } from "../clients/answers.ts";
-import { heldBytesOf } from "../clients/client_memory.ts";
-import { INDEXED_PATTERN_BYTES } from "../pubsub/patterns.ts";
+import { heldBytesOf, waiterBytes } from "../clients/client_memory.ts";
+import { InnerSession } from "../clients/inner_session.ts";
+import { Wait } from "../clients/wait_queue.ts";
 import type { Session } from "../clients/session.ts";
 import type { MemoryBudget } from "../memory/budget.ts";
 import type { Holder } from "../memory/byte_queue.ts";
 import { LEVEL } from "../memory/gauge.ts";
-import { waiterBytes } from "../blocked_clients/waiters.ts";
+import { ESTIMATE_BYTES_MAX, type ShortReads } from "../reads/short_reads.ts";
+import type { Writes } from "../writes/writes.ts";
+import type { Rule, Stage, Verdict } from "./rule.ts";
 import { NO_MEMORY_IN_TIME } from "../errors.ts";
 
 /**
  * Requests of at least this size reserve memory. Shorter ones are bounded by their number
- * (backlog.ts).
+ * (session_order.ts).
  */
 export const QUEUED_BYTES_MIN = 4096;
 /** Commands with fewer arguments need no extra charge: the size of their input covers them. */
@@ -30,72 +34,98 @@ const TOO_MANY = new ErrorReply(
   "OOM This connection watches, waits for or subscribes to too many names for the memory of this node",
 );
 
-/** Makes requests wait for memory, in the budget's queue `running`. */
-export class RequestMemory {
+const REQUESTS_IN_PROGRESS = new Wait("the requests in progress have used up their memory");
+const LONG_REPLY = new Wait(
+  "the reply may not fit, so the read skips the log after earlier writes",
+);
+
+export interface RequestMemoryOptions {
+  readonly budget: MemoryBudget;
+  readonly unread: Answers["unread"];
+  readonly shortReads: Pick<ShortReads, "longBytes">;
+  /** Has the node's writes that are not yet applied. */
+  readonly outbox: Pick<Writes["outbox"], "bytes">;
+  readonly requestTimeoutMs: number;
+}
+
+/** Makes data commands wait for memory, in the budget's queue `running`. */
+export class RequestMemory implements Rule {
+  readonly stages: readonly Stage[] = ["read", "log"];
+  readonly #options: RequestMemoryOptions;
   readonly #budget: MemoryBudget;
-  readonly #timeoutMs: number;
   /** The reservation of each session, which lasts until the session has no request in progress. */
   readonly #holders = new Map<Session, Holder>();
   /** The part of each reservation that is for the long replies of logged reads. */
   readonly #readers = new Map<Session, number>();
   /** While memory is short, a long reply keeps its reservation until it is sent. */
   readonly #sending = new Map<Holder, Session>();
-  readonly #answers: Pick<Answers, "unread">;
   /** The session that is being resumed because its wait has timed out. */
   #overdue: Session | undefined;
 
-  constructor(
-    budget: MemoryBudget,
-    answers: Pick<Answers, "unread">,
-    timeoutMs: number,
-  ) {
-    this.#answers = answers;
-    this.#budget = budget;
-    this.#timeoutMs = timeoutMs;
-    answers.unread.isReserved = () => this.#readers.size > 0 && this.#isTight;
+  constructor(options: RequestMemoryOptions) {
+    this.#options = options;
+    this.#budget = options.budget;
+    options.unread.isReserved = () => this.#readers.size > 0 && this.#isTight;
   }
 
-  /** Announces the memory that a request will take. Returns an error if it is not available. */
-  refusal(request: ClientRequest): ErrorReply | undefined {
-    if (request.bytes >= QUEUED_BYTES_MIN) this.#budget.allocates(2 * request.bytes);
-    if (request.session !== this.#overdue) return chargeNames(this.#budget, request);
-    this.#overdue = undefined;
-    return NO_MEMORY_IN_TIME;
+  /** The memory of a command that may run is reserved, so no later rule may delay the command. */
+  check(request: ClientRequest, stage: Stage): Verdict {
+    const { session, command } = request;
+    if (session === this.#overdue) {
+      this.#overdue = undefined;
+      return NO_MEMORY_IN_TIME;
+    }
+    if (stage === "read") return this.#reserve(request, 0, 0);
+    const replyBytes = this.#longReplyBytes(request);
+    if (replyBytes > 0 && command.path === "read" && !this.#mayLogReply(session, replyBytes)) {
+      return LONG_REPLY;
+    }
+    return this.#reserve(request, this.#options.outbox.bytes, replyBytes);
   }
 
   /**
-   * Whether a request must wait. If not, its memory is reserved, and the request must begin.
    * `loggedBytes`: the size of the node's earlier writes that are not yet applied. `replyBytes`:
    * the estimated size of the request's long replies.
    */
-  holdsBack({ session, bytes }: ClientRequest, loggedBytes = 0, replyBytes = 0): boolean {
+  #reserve({ session, bytes }: ClientRequest, loggedBytes: number, replyBytes: number): Verdict {
     bytes += replyBytes;
     const { running, plan } = this.#budget;
     const isSmall = bytes < QUEUED_BYTES_MIN && loggedBytes < 2 * plan.limits.writes;
-    if (isSmall && !running.hasWaiters) return false;
+    if (isSmall && !running.hasWaiters) return "run";
     let holder = this.#holders.get(session);
     const heldBytes = holder === undefined ? 0 : running.bytesOf(holder);
     // A pipeline must drain from time to time, because only then is its reservation released.
     const readBytes = this.#readers.get(session) ?? 0;
     const mustEnd = heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX + readBytes);
-    if (mustEnd && !session.idle) return true;
-    if (isSmall) return false;
+    if (mustEnd && !session.idle) return REQUESTS_IN_PROGRESS;
+    if (isSmall) return "run";
     if (holder === undefined) this.#holders.set(session, holder = this.#holderFor(session));
     const isAdmitted = running.add(holder, bytes);
     if (replyBytes > 0) this.#readers.set(session, readBytes + (isAdmitted ? replyBytes : 0));
-    return !isAdmitted;
+    return isAdmitted ? "run" : REQUESTS_IN_PROGRESS;
   }
 
-  /** Whether memory for a reply of this size could be reserved now, without risk to others. */
-  hasSpaceForReply(bytes: number): boolean {
+  /** Estimates the long replies of a request, because a read in the log cannot wait for memory. */
+  #longReplyBytes({ session: { db, transaction }, command, argv }: ClientRequest): number {
+    const { shortReads } = this.#options;
+    return transaction?.commands.reduce((sum, each) => sum + shortReads.longBytes(each), 0) ??
+      (command.path === "read" ? shortReads.longBytes({ command, argv, db }) : 0);
+  }
+
+  /** Whether memory for a logged read's reply could be reserved now, without risk to others. */
+  #mayLogReply({ attempt }: Session, bytes: number): boolean {
+    // Such a read goes to the log in any case, so it gains nothing by waiting for earlier writes.
+    if (attempt?.logsReads) return true;
+    if (bytes === ESTIMATE_BYTES_MAX) return false;
     const { running, plan } = this.#budget;
-    const bytesMax = Math.min(plan.limits.writes, this.#answers.unread.freeBytes / 2);
+    const bytesMax = Math.min(plan.limits.writes, this.#options.unread.freeBytes / 2);
     return !this.#isTight && !running.hasWaiters && running.bytes + bytes <= bytesMax;
   }
 
   /** Releases the bytes of the requests that are answered, and resumes the waiting ones. */
   update(): void {
-    const [{ arriving, running }, { size }] = [this.#budget, this.#holders];
+    const { arriving, running } = this.#budget;
+    const { size } = this.#holders;
     if (arriving.hasWaiters) arriving.serve();
     if (size === 0) return;
     for (const [session, holder] of this.#holders) {
@@ -129,33 +159,39 @@ export class RequestMemory {
 
   /** Whether memory is short, in the process or for unread replies. */
   get #isTight(): boolean {
-    return this.#budget.isShort || this.#answers.unread.areMany;
+    return this.#budget.isShort || this.#options.unread.areMany;
   }
 
   #holderFor(session: Session): Holder {
     const proceed = (hasSpace: boolean) => {
-      if (!hasSpace) this.#overdue = session;
+      // The node's own commands keep waiting, because nobody would send them again.
+      if (!hasSpace && !(session instanceof InnerSession)) this.#overdue = session;
       if (!session.closed) session.resume();
       this.#overdue = undefined;
     };
-    return { proceed, timeoutMs: this.#timeoutMs };
+    return { proceed, timeoutMs: this.#options.requestTimeoutMs };
   }
 }
 
 /**
- * Charges a command that makes the node keep key or channel names for its client, which takes many
- * times their size. Returns an error if they do not fit.
+ * Announces the memory that an arriving request will take. Rejects a command that makes the node
+ * keep more key or channel names than fit, because they take many times their size.
  */
-function chargeNames(budget: MemoryBudget, request: ClientRequest): ErrorReply | undefined {
-  const { session, command, argv } = request;
-  const mayBlock = command.path !== "local" && command.waiting !== undefined;
-  if (!session.localRunning) {
-    // Only reads count here. Blocked writes are replicated, and have their own account.
-    session.blockedBytes = mayBlock && command.path === "read" ? waiterBytes(request) : 0;
-  }
-  if (argv.length < ARGUMENTS_MIN || !(mayBlock || LISTING.test(command.name))) return undefined;
-  const nameBytes = LISTED_NAME_BYTES + (command.name === "psubscribe" ? INDEXED_PATTERN_BYTES : 0);
-  const bytes = request.bytes + argv.length * nameBytes;
-  const fits = heldBytesOf(session) + bytes <= budget.plan.heldBytes;
-  return fits && budget.allocates(bytes, LEVEL.last) ? undefined : TOO_MANY;
+export function keptNamesRule(budget: MemoryBudget): Rule {
+  return {
+    check(request) {
+      const { session, command, argv } = request;
+      if (request.bytes >= QUEUED_BYTES_MIN) budget.allocates(2 * request.bytes);
+      const mayBlock = command.path !== "local" && command.waiting !== undefined;
+      if (!session.localRunning) {
+        // Only reads count here. Blocked writes are replicated, and have their own account.
+        session.blockedBytes = mayBlock && command.path === "read" ? waiterBytes(request) : 0;
+      }
+      if (argv.length < ARGUMENTS_MIN || !(mayBlock || LISTING.test(command.name))) return "run";
+      const indexBytes = command.name === "psubscribe" ? INDEXED_PATTERN_BYTES : 0;
+      const bytes = request.bytes + argv.length * (LISTED_NAME_BYTES + indexBytes);
+      const fits = heldBytesOf(session) + bytes <= budget.plan.heldBytes;
+      return fits && budget.allocates(bytes, LEVEL.last) ? "run" : TOO_MANY;
+    },
+  };
 }

@@ -3,23 +3,27 @@
 // request itself marks the connection, whatever its reply is, and scripts are then refused.
 
 import { optionName } from "../../commands/parse.ts";
-import { err, type ErrorReply } from "../../resp/reply.ts";
-import type { ClientRequest } from "../clients/request.ts";
-import { runsScript } from "../entries/run_as.ts";
+import { err } from "../../resp/reply.ts";
+import { runsScript, withoutUser } from "../entries/run_as.ts";
+import type { Rule } from "./rule.ts";
 
 const NOT_RUN = err(
   "The script was not run, because SCRIPT DEBUG asked for a debugger and there is none. To run it " +
     "and keep its writes, omit --ldb or send SCRIPT DEBUG NO",
 );
 
-/** Records the mode of a SCRIPT DEBUG request, even if the request is then refused or queued. */
-export function noteDebugMode({ session, argv }: ClientRequest): void {
-  const mode = optionName(argv[2]);
-  if (mode === "yes" || mode === "sync") session.wantsDebugger = true;
-  else if (mode === "no") session.wantsDebugger = false;
-}
-
-/** The error for a script that may write, on a connection that has asked for a debugger. */
-export function debuggingRefusal({ command, argv }: ClientRequest): ErrorReply | undefined {
-  return command.path === "write" && runsScript(command, argv) ? NOT_RUN : undefined;
-}
+/**
+ * Records the mode of a SCRIPT DEBUG request, even if the request is then rejected or queued. On a
+ * connection that has asked for a debugger, rejects the scripts that may write.
+ */
+export const SCRIPT_DEBUGGING: Rule = {
+  check({ session, command, argv }) {
+    if (command.path === "local" && command.name === "script|debug" && session.authenticated) {
+      const mode = optionName(argv[2]);
+      if (mode === "yes" || mode === "sync") session.wantsDebugger = true;
+      else if (mode === "no") session.wantsDebugger = false;
+    }
+    if (!session.wantsDebugger || command.path !== "write") return "run";
+    return runsScript(command, withoutUser(argv)) ? NOT_RUN : "run";
+  },
+};

@@ -3,7 +3,7 @@ import { ErrorReply } from "../../resp/reply.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import type { Session } from "../clients/session.ts";
-import type { Gate } from "./gates.ts";
+import type { Rule, Verdict } from "./rule.ts";
 
 /** Why a node is cut off from its cluster. An isolated node has not heard from a leader. */
 export type Separation =
@@ -38,17 +38,17 @@ const LOCAL_DATA =
  * messages that would reach nobody. A removed node and a second cluster refuse all commands on
  * data, because their data are outdated for good.
  */
-export class SeparationGate implements Gate {
+export class SeparationRule implements Rule {
   separation: Separation | undefined;
 
   get isActive(): boolean {
     return this.separation !== undefined;
   }
 
-  refusal(request: ClientRequest): ErrorReply | undefined {
+  check(request: ClientRequest): Verdict {
     const { session, command, argv } = request;
     const separation = this.separation!;
-    if (isTemporary(separation) && session.hasChosenStale) return undefined;
+    if (isTemporary(separation) && session.hasChosenStale) return "run";
     const { name } = command;
     const needsOthers = command.path === "local"
       ? LISTENING.test(name) || (name === "monitor" && !isTemporary(separation)) ||
@@ -57,16 +57,16 @@ export class SeparationGate implements Gate {
     const isOutdated = separation === "node_removed" ||
       (separation === "second_cluster" && !precedesCopy(request));
     const isRefused = needsOthers || (isOutdated && usesData(request));
-    return isRefused ? new ErrorReply(`CLUSTERDOWN ${SEPARATION_TEXTS[separation]}`) : undefined;
+    return isRefused ? new ErrorReply(`CLUSTERDOWN ${SEPARATION_TEXTS[separation]}`) : "run";
   }
 
-  /** Call after a CLUSTERDOWN reply. An isolated node closes the connection after that reply. */
-  refused(session: Session): void {
-    if (this.#dismisses(session)) session.dismiss(false);
+  /** An isolated node closes the connection after a CLUSTERDOWN reply. */
+  rejected({ session }: ClientRequest, reply: ErrorReply): void {
+    if (reply.text.startsWith("CLUSTERDOWN ") && this.#dismisses(session)) session.dismiss(false);
   }
 
   /**
-   * Like `refused`, for a request that has timed out. A blocking command gets no reply before the
+   * Like `rejected`, for a request that has timed out. A blocking command gets no reply before the
    * close, like one that is already blocked, because Celery's worker reconnects after a close but
    * exits after an error.
    */

@@ -6,7 +6,8 @@ import type { UnwrittenData } from "../../storage/flush/unwritten_data.ts";
 import type { Session } from "../clients/session.ts";
 import { PROMPT_CHECK_MS } from "../../constants.ts";
 import type { ClientRequest } from "../clients/request.ts";
-import type { WaitQueue } from "../clients/wait_queue.ts";
+import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
+import type { Rule, Verdict } from "./rule.ts";
 
 /** While flushes lag, a client with more unflushed data than this share of the reserve waits. */
 const SHARE_MAX = 1 / 16;
@@ -18,6 +19,8 @@ const BULK_WRITE_BYTES = 1024 * 1024;
 const ARGUMENTS_MAX = 256;
 /** The approximate size of a written element. */
 const ELEMENT_BYTES = 128;
+
+const FLUSH = new Wait("the client writes faster than state.db is flushed");
 
 export interface WriteThrottleOptions {
   readonly ops: Pick<RedisOperations, "findWithoutUse">;
@@ -32,7 +35,7 @@ export interface WriteThrottleOptions {
  * All other clients continue meanwhile. They use the _reserve_: the additional unflushed data that
  * the node allows before it stops proposing entries.
  */
-export class WriteThrottle {
+export class WriteThrottle implements Rule {
   readonly #ops: WriteThrottleOptions["ops"];
   readonly #unwritten: () => UnwrittenData;
   readonly #takesData: () => boolean;
@@ -49,7 +52,7 @@ export class WriteThrottle {
 
   /** The number of clients that wait until their writes are in state.db. */
   get heldCount(): number {
-    return this.#waiting.count(this);
+    return this.#waiting.count(FLUSH);
   }
 
   /** Charges an applied command's unflushed changes to its session, if that is on this node. */
@@ -59,27 +62,25 @@ export class WriteThrottle {
     if (session !== undefined && bytes > 0) session.unwritten.add(bytes, unwritten);
   }
 
-  /** Whether a request must wait. Its session is resumed when it may try again. */
-  holdsBack(request: ClientRequest): boolean {
+  check(request: ClientRequest): Verdict {
     const { session } = request;
     // Do not throttle on a full disk. Only deletions are accepted then, and the flush may need them
     // before it can catch up.
-    if (!writes(request) || !this.#takesData()) return false;
+    if (!writes(request) || !this.#takesData()) return "run";
     const unwritten = this.#unwritten();
-    const isHeld = this.#isLarge(request)
+    const mustWait = copiesData(request.command, request.argv) && this.#isLargeCopy(request)
       ? this.#delaysCopy(session, unwritten)
       : unwritten.isMuch &&
         (session.unwritten.bytes(unwritten) > unwritten.reserveBytes * SHARE_MAX ||
           isBulkWrite(request));
-    if (isHeld) this.#waiting.add(this, session);
-    return isHeld;
+    return mustWait ? this.#waiting.add(FLUSH, session) : "run";
   }
 
   /** Resumes the sessions that need not wait any more. Returns when to check again. */
   tick(nowMs: number): number {
     if (this.heldCount === 0) return Infinity;
     const mustWait = (this.#unwritten().isMuch || this.#isCopying) && this.#takesData();
-    if (!mustWait) this.#waiting.release(this);
+    if (!mustWait) this.#waiting.release(FLUSH);
     return nowMs + PROMPT_CHECK_MS;
   }
 
@@ -94,9 +95,8 @@ export class WriteThrottle {
     return false;
   }
 
-  /** Whether a request copies more than BULK_WRITE_BYTES of existing data. */
-  #isLarge({ session: { db }, command, argv }: ClientRequest): boolean {
-    if (!copiesData(command, argv)) return false;
+  /** Whether the keys that a copying request names have more than BULK_WRITE_BYTES. */
+  #isLargeCopy({ session: { db }, argv }: ClientRequest): boolean {
     let bytes = 0;
     for (const word of argv.slice(1, ARGUMENTS_MAX)) {
       const record = this.#ops.findWithoutUse(db, word);

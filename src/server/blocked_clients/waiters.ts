@@ -1,3 +1,4 @@
+import { waiterBytes } from "../clients/client_memory.ts";
 import { assert } from "../../base/assert.ts";
 import { type Bytes, toBuffer } from "../../base/bytes.ts";
 import { catalogNow } from "../../commands/acl/catalog.ts";
@@ -15,7 +16,6 @@ import { decodeArguments, encodeArguments, type Run, runId } from "../entries/ba
 import { splitUser, withUser } from "../entries/run_as.ts";
 import type { TouchListener } from "../clients/touches.ts";
 import { SINCE } from "../../state_versions.ts";
-import { LISTED_NAME_BYTES } from "../../constants.ts";
 
 /** A blocked command, whichever node its client is connected to. */
 export interface Waiter {
@@ -291,11 +291,6 @@ export class Waiters implements TouchListener {
     }
     this.#idleChanged();
   }
-}
-
-/** The memory of a blocked command: its arguments, its row or condition, and the ids of its keys. */
-export function waiterBytes({ argv }: Pick<Waiter, "argv">): number {
-  return argv.reduce((sum, { length }) => sum + LISTED_NAME_BYTES / 2 + 4 * length, 0);
 }
 
 /** The command table's entry for a blocked command. */

@@ -1,3 +1,4 @@
+import { waiterBytes } from "../clients/client_memory.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import { type DataCommand, READ_ONLY } from "../../commands/command.ts";
 import { Waiting } from "../../commands/waiting_part.ts";
@@ -11,7 +12,6 @@ import {
   commandOf,
   refusalOf,
   type Waiter,
-  waiterBytes,
   type Waiters,
   waitingOf,
 } from "./waiters.ts";

@@ -1,3 +1,5 @@
+import { LISTED_NAME_BYTES } from "../../constants.ts";
+import type { ClientRequest } from "./request.ts";
 import type { RepeatedLines } from "../../base/repeated_lines.ts";
 import { memoryOf } from "../../commands/connection/client_info.ts";
 import type { Session } from "./session.ts";
@@ -120,4 +122,9 @@ export function heldBytesOf(session: Session): number {
   }
   for (const prefix of tracking?.prefixes ?? []) bytes += TRACKED_PREFIX_BYTES + prefix.length;
   return bytes + session.laterBytes;
+}
+
+/** The memory of a blocked command: its arguments, its row or condition, and the ids of its keys. */
+export function waiterBytes({ argv }: Pick<ClientRequest, "argv">): number {
+  return argv.reduce((sum, { length }) => sum + LISTED_NAME_BYTES / 2 + 4 * length, 0);
 }

@@ -9,11 +9,6 @@ import type { CommandObserver } from "./answers.ts";
 import type { ClientRequest } from "./request.ts";
 import type { Session } from "./session.ts";
 
-/** The ACL check of a request: see ../access_control/access_control.ts. */
-interface UserRules {
-  checked(request: ClientRequest): ClientRequest | boolean;
-}
-
 /** The tenant of a session or an HTTP request, and how the client has entered it. */
 export interface ClientTenant extends Pick<CommandObserver, "ran"> {
   readonly id: TenantId;
@@ -28,14 +23,11 @@ export interface ClientTenant extends Pick<CommandObserver, "ran"> {
   readonly replacedAt: number;
   /** The error if the client may not run a command, whichever ACL user it is. */
   refusal(command: RunnableCommand, argv: readonly Bytes[]): ErrorReply | undefined;
-  /**
-   * Returns a request as it may run, true if it was rejected, or false if it must wait. See
-   * DEFAULT_CLIENT_TENANT below, and `NamedTenant.permitted`.
-   */
-  permitted(request: ClientRequest, users: UserRules): ClientRequest | boolean;
-  /** Call when a permitted request has passed all other checks, and has begun. */
+  /** Call when a request has passed all rules, and has begun. */
   admitted(request: ClientRequest): void;
   rejected(session: Session, command: RunnableCommand | undefined, reply: ErrorReply): void;
+  /** Removes a session from the tenant's count of connections. */
+  release(session: Session): void;
   /** What local commands see of `node`. */
   viewOf(node: NodeView): NodeView;
   /**
@@ -55,10 +47,10 @@ export const DEFAULT_CLIENT_TENANT: ClientTenant = {
   isValid: true,
   replacedAt: 0,
   refusal: () => undefined,
-  permitted: (request, users) => users.checked(request),
   admitted() {},
   ran() {},
   rejected() {},
+  release() {},
   viewOf: (node) => node,
   openStream: () => () => {},
 };

@@ -1,7 +1,7 @@
 import type { TenantId } from "../../storage/databases.ts";
 import { traitsOf } from "../../storage/tenant_traits.ts";
 import type { ClientRequest } from "./request.ts";
-import type { WaitQueue } from "./wait_queue.ts";
+import { Wait, type WaitQueue } from "./wait_queue.ts";
 
 /**
  * The steps that a tenant's deliveries may take in one turn (iteration of the event loop). Each
@@ -19,6 +19,8 @@ const ORDERED = /subscribe$|publish$|^(exec|reset|quit)$/;
 type Delivery = () => number;
 
 interface Backlog {
+  /** For the sessions whose commands wait for this backlog. */
+  readonly wait: Wait;
   stepsLeft: number;
   bytes: number;
   /** The waiting deliveries are those from `first` on. */
@@ -51,7 +53,8 @@ export class Deliveries {
     if (!traitsOf(tenant).isMetered) return void deliver();
     let backlog = this.#backlogs.get(tenant);
     if (backlog === undefined) {
-      backlog = { stepsLeft: STEPS_PER_TURN, bytes: 0, deliveries: [], first: 0 };
+      const wait = new Wait("the tenant's earlier messages are not yet delivered");
+      backlog = { wait, stepsLeft: STEPS_PER_TURN, bytes: 0, deliveries: [], first: 0 };
       this.#backlogs.set(tenant, backlog);
       this.#schedule();
     }
@@ -60,13 +63,12 @@ export class Deliveries {
     drain(backlog, this.#bytesMax);
   }
 
-  /** Whether a command must wait for its tenant's deliveries. Its session is then resumed. */
-  holdsBack({ session, command: { name } }: ClientRequest): boolean {
+  /** Makes a command wait for its tenant's deliveries; undefined if it need not wait. */
+  delay({ session, command: { name } }: ClientRequest): Wait | undefined {
     const backlog = this.#backlogs.get(session.tenantId);
-    if (backlog === undefined || backlog.bytes === 0) return false;
-    if (backlog.bytes <= this.#bytesMax * HOLDING_SHARE && !ORDERED.test(name)) return false;
-    this.#waiting.add(backlog, session);
-    return true;
+    if (backlog === undefined || backlog.bytes === 0) return undefined;
+    if (backlog.bytes <= this.#bytesMax * HOLDING_SHARE && !ORDERED.test(name)) return undefined;
+    return this.#waiting.add(backlog.wait, session);
   }
 
   /** Runs the deliveries that this turn still allows, renews the steps, and resumes sessions. */
@@ -78,8 +80,8 @@ export class Deliveries {
       if (backlog.bytes === 0) this.#backlogs.delete(tenant);
       else this.#schedule();
       if (backlog.bytes > this.#bytesMax * HOLDING_SHARE) continue;
-      for (const session of this.#waiting.sessions(backlog)) {
-        this.#waiting.resumeNow(backlog, session);
+      for (const session of this.#waiting.sessions(backlog.wait)) {
+        this.#waiting.resumeNow(backlog.wait, session);
       }
     }
   }

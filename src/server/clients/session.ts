@@ -22,24 +22,11 @@ import type { OnNoSpace } from "./unread_replies.ts";
 import type { Watches } from "./watches.ts";
 import type { DefaultLevels } from "./levels.ts";
 import type { ClientRequest } from "./request.ts";
-import type { PopReceiver } from "./unconfirmed_pops.ts";
 import type { LogPlace } from "../../base/log_place.ts";
 import type { Ticket } from "../entries/ticket.ts";
 
 const SUBSCRIPTION_COMMAND = /^[ps]?(un)?subscribe$/;
 const NO_FIELDSETS: Fieldsets = new Map();
-
-/** A login that was checked against user definitions that may have been outdated. */
-export interface UnconfirmedLogin {
-  /** The number of the first check of the user definitions that was requested after the login. */
-  readonly round: number;
-  readonly hasPassword: boolean;
-  /** Whether the current user definitions would accept the login. */
-  readonly isValid: () => boolean;
-  /** Since when a command waits for the confirmation. */
-  awaitedMs?: number;
-  failure?: { readonly reply: ErrorReply; readonly untilMs: number };
-}
 
 /** What a session needs of its subscriptions: see `Subscription` in ../pubsub/pubsub.ts. */
 export interface SessionSubscription extends SubscriptionView {
@@ -62,6 +49,8 @@ export interface SessionSubscription extends SubscriptionView {
 export interface AttemptView {
   /** Whether the attempt has ended. Its requests that have not begun never run on this node. */
   readonly isOver: boolean;
+  /** Whether the proxy replays requests only to restore their state. The client has the replies. */
+  readonly isRestoring: boolean;
   /** Whether reads must go through the log. */
   readonly logsReads: boolean;
   /** Whether a write that seems to change nothing may be tried as a read (../reads/noops.ts). */
@@ -88,6 +77,20 @@ export interface AttemptView {
   blocks(): number;
   /** The level that the proxy sets for clients that choose none. */
   readonly consistency: Consistency | undefined;
+}
+
+/** Ends the hold on the elements of a pop: releases them, or else puts them back. */
+export type SettlePop = (isDelivered: boolean) => void;
+
+/**
+ * Finds out whether replies with held elements are delivered. An at-least-once pop _holds_ its
+ * elements until then, so that they can be put back if the client has disconnected.
+ */
+export interface PopReceiver {
+  /** Call when the client's next reply has held elements. `settle` gets the outcome. */
+  add(settle: SettlePop): void;
+  /** Call when that reply was replaced by an error. Its elements are put back. */
+  replyLost(): void;
 }
 
 /** The connection on which a client waits. Over HTTP, it carries a series of sessions. */
@@ -153,14 +156,10 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   user: Bytes = "default";
   /** For an HTTP request: the sender's name in logs, which may name a token from a flag. */
   sender: Bytes | undefined;
-  /** Set until this node knows that its users were current at the login. */
-  unconfirmedLogin: UnconfirmedLogin | undefined;
   /** The rules that restrict the user; undefined if it may do everything. */
   restriction: User | undefined;
   /** The tenant that the client has entered. It permits and counts the requests. */
   tenant: ClientTenant = DEFAULT_CLIENT_TENANT;
-  /** Removes the session from its tenant's count of connections. */
-  uncount: (() => void) | undefined;
 
   // --- activity (answers.ts, client_table.ts) ----------------------------------------------------
   type: ClientView["type"] = "normal";
@@ -184,11 +183,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   /** The channels that the client is subscribed to; undefined until the first. */
   subscription: SessionSubscription | undefined;
   /** CLIENT TRACKING; undefined when it is off. */
-  tracking: TrackingState | undefined;
-  /** Whether a client has named this one in CLIENT TRACKING … REDIRECT. */
-  isRedirectTarget = false;
-  /** Ends CLIENT TRACKING. */
-  endTracking: (() => void) | undefined;
+  tracking: (TrackingState & { close(): void }) | undefined;
   /** MONITOR; undefined when it is off. */
   monitor: { close(): void } | undefined;
   /** The command by which the client became a replica. */
@@ -215,8 +210,6 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
    * reserved their keys, so they may run late: see ../admission/key_reservations.ts.
    */
   hasLeftEarly = false;
-  /** The session's writes wait until this time, because its last one delayed other clients. */
-  pausedUntilMs = 0;
   /** The client's writes that state.db does not have yet. */
   readonly unwritten = new UnwrittenShare();
   /** The memory of its latest command that may block. */
@@ -231,8 +224,6 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   // --- behind a proxy (../proxy_sessions) --------------------------------------------------------
   /** Only for a client behind a proxy. */
   attempt: AttemptView | undefined;
-  /** Whether its proxy replays requests only to restore their state. The client has the replies. */
-  isRestoring = false;
   /** Called with the arguments that would resume a blocked read, with `$` resolved to an ID. */
   blockedAs?(argv: readonly Bytes[]): void;
 
@@ -384,9 +375,8 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   release(): void {
     this.onActivity?.();
     void this.blocked?.end("gone");
-    this.endTracking?.();
-    this.uncount?.();
-    this.uncount = undefined;
+    this.tracking?.close();
+    this.tenant.release(this);
     this.monitor?.close();
     this.monitor = undefined;
     this.endTransaction();

@@ -19,6 +19,8 @@ import { TrackedPrefixes } from "./tracked_prefixes.ts";
 const CHANNEL = "__redis__:invalidate";
 /** The memory of a queued message, besides its key. */
 const DUE_BYTES = 128;
+/** The sessions that a client has named in CLIENT TRACKING … REDIRECT. */
+const REDIRECT_TARGETS = new WeakSet<Session>();
 
 export interface TrackingOfNodeOptions {
   readonly config: Pick<ConfigStore, "follow">;
@@ -106,13 +108,18 @@ export class Tracking implements TouchListener {
         this.#prefixes.add(session, each);
       }
     }
-    session.tracking = { ...options, prefixes: [...prefixes], isCaching: false, isBroken: false };
-    session.endTracking = () => this.disable(session);
+    session.tracking = {
+      ...options,
+      prefixes: [...prefixes],
+      isCaching: false,
+      isBroken: false,
+      close: () => this.disable(session),
+    };
     const target = options.redirect === 0
       ? undefined
       : this.#options.sessions.get(options.redirect);
     if (target?.tenantId === session.tenantId) {
-      target.isRedirectTarget = true;
+      REDIRECT_TARGETS.add(target);
       // Touch the target, so that its proxy learns of the redirection.
       this.#options.answers.touch(target);
     }
@@ -123,7 +130,6 @@ export class Tracking implements TouchListener {
   disable(session: Session): void {
     for (const each of session.tracking?.prefixes ?? []) this.#prefixes.delete(session, each);
     session.tracking = undefined;
-    session.endTracking = undefined;
     if (this.#clients.delete(session.id) && this.isIdle) {
       this.#readers.clear();
       this.#options.touches.update();
@@ -356,8 +362,9 @@ export class Tracking implements TouchListener {
 }
 
 /** Whether a client is at either end of a REDIRECT, or has subscribed to become a target. */
-export function usesRedirect({ tracking, isRedirectTarget, subscription }: Session): boolean {
-  if (isRedirectTarget) return true;
+export function usesRedirect(session: Session): boolean {
+  if (REDIRECT_TARGETS.has(session)) return true;
+  const { tracking, subscription } = session;
   return tracking ? tracking.redirect !== 0 : subscription?.has("channel", CHANNEL) === true;
 }
 

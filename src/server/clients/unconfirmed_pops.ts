@@ -1,25 +1,12 @@
 import type { Clock, Timer } from "../../base/clock.ts";
 import { assert } from "../../base/assert.ts";
+import type { PopReceiver, SettlePop } from "./session.ts";
 
 /**
  * Held elements are released this long after the operating system has accepted their reply, which
  * gives the reply time to leave the machine.
  */
 const LEAVE_MS = 50;
-
-/** Ends the hold on the elements of a pop: releases them, or else puts them back. */
-export type SettlePop = (isDelivered: boolean) => void;
-
-/**
- * Finds out whether replies with held elements are delivered. An at-least-once pop _holds_ its
- * elements until then, so that they can be put back if the client has disconnected.
- */
-export interface PopReceiver {
-  /** Call when the client's next reply has held elements. `settle` gets the outcome. */
-  add(settle: SettlePop): void;
-  /** Call when that reply was replaced by an error. Its elements are put back. */
-  replyLost(): void;
-}
 
 /**
  * Tracks the pops of a connection whose replies have not yet left the machine. Once a reply is

@@ -1,8 +1,14 @@
 import type { Deadlines, Task } from "../../base/deadlines.ts";
 import type { Session } from "./session.ts";
 
-/** What a session waits for: usually the object that delays its request. */
-export type WaitReason = object;
+/** Why a request cannot run yet. */
+export class Wait {
+  readonly reason: string;
+
+  constructor(reason: string) {
+    this.reason = reason;
+  }
+}
 
 /** The sessions that wait for one reason. */
 interface Waiting {
@@ -17,7 +23,7 @@ interface Waiting {
  * through admission again when it is resumed. All times are on the monotonic clock.
  */
 export class WaitQueue {
-  readonly #byReason = new Map<WaitReason, Waiting>();
+  readonly #byReason = new Map<Wait, Waiting>();
   readonly #deadlines: Deadlines;
   readonly #resume: (session: Session) => void;
   readonly #task: Task;
@@ -33,80 +39,84 @@ export class WaitQueue {
     return this.#byReason.size === 0;
   }
 
-  /** Makes a session wait, until `retryMs` at the latest. One that already waits keeps its place. */
-  add(reason: WaitReason, session: Session, retryMs: number = Infinity): void {
-    let waiting = this.#byReason.get(reason);
+  /**
+   * Makes a session wait, until `retryMs` at the latest, and returns `wait`. A session that already
+   * waits keeps its place.
+   */
+  add(wait: Wait, session: Session, retryMs: number = Infinity): Wait {
+    let waiting = this.#byReason.get(wait);
     if (waiting === undefined) {
-      this.#byReason.set(reason, waiting = { sinceMs: new Map(), retryMs: Infinity });
+      this.#byReason.set(wait, waiting = { sinceMs: new Map(), retryMs: Infinity });
     }
     if (!waiting.sinceMs.has(session)) waiting.sinceMs.set(session, this.#deadlines.nowMs);
-    this.retryAt(reason, retryMs);
+    this.retryAt(wait, retryMs);
+    return wait;
   }
 
-  remove(reason: WaitReason, session: Session): void {
-    const sinceMs = this.#find(reason)?.sinceMs;
-    if (sinceMs?.delete(session) && sinceMs.size === 0) this.#byReason.delete(reason);
+  remove(wait: Wait, session: Session): void {
+    const sinceMs = this.#find(wait)?.sinceMs;
+    if (sinceMs?.delete(session) && sinceMs.size === 0) this.#byReason.delete(wait);
   }
 
-  has(reason: WaitReason, session: Session): boolean {
-    return this.#find(reason)?.sinceMs.has(session) ?? false;
+  has(wait: Wait, session: Session): boolean {
+    return this.#find(wait)?.sinceMs.has(session) ?? false;
   }
 
-  count(reason: WaitReason): number {
-    return this.#find(reason)?.sinceMs.size ?? 0;
+  count(wait: Wait): number {
+    return this.#find(wait)?.sinceMs.size ?? 0;
   }
 
   /** The sessions that wait now, longest first. */
-  sessions(reason: WaitReason): Session[] {
-    return [...this.#find(reason)?.sinceMs.keys() ?? []];
+  sessions(wait: Wait): Session[] {
+    return [...this.#find(wait)?.sinceMs.keys() ?? []];
   }
 
   /** How long a session has waited; 0 if it does not wait. */
-  waitedMs(reason: WaitReason, session: Session): number {
-    const sinceMs = this.#find(reason)?.sinceMs.get(session);
+  waitedMs(wait: Wait, session: Session): number {
+    const sinceMs = this.#find(wait)?.sinceMs.get(session);
     return sinceMs === undefined ? 0 : this.#deadlines.nowMs - sinceMs;
   }
 
   /** Makes the sessions try again at the end of the turn. They keep their places. */
-  retry(reason: WaitReason): void {
-    this.#find(reason)?.sinceMs.forEach((_, session) => this.#resume(session));
+  retry(wait: Wait): void {
+    this.#find(wait)?.sinceMs.forEach((_, session) => this.#resume(session));
   }
 
   /** As `retry`, at the given time or earlier. */
-  retryAt(reason: WaitReason, retryMs: number): void {
-    const waiting = this.#find(reason);
+  retryAt(wait: Wait, retryMs: number): void {
+    const waiting = this.#find(wait);
     if (waiting === undefined || retryMs >= waiting.retryMs) return;
     waiting.retryMs = retryMs;
     if (retryMs < this.#task.dueMs) this.#deadlines.move(this.#task, retryMs);
   }
 
   /** Ends the wait of all sessions. They try again at the end of the turn. */
-  release(reason: WaitReason): void {
-    this.retry(reason);
-    this.#byReason.delete(reason);
+  release(wait: Wait): void {
+    this.retry(wait);
+    this.#byReason.delete(wait);
   }
 
   /** Ends the wait of one session, which tries again before this call returns. */
-  resumeNow(reason: WaitReason, session: Session): void {
-    this.remove(reason, session);
+  resumeNow(wait: Wait, session: Session): void {
+    this.remove(wait, session);
     if (!session.closed) session.resume();
   }
 
   /** Usually no session waits, and a request then pays for no lookup. */
-  #find(reason: WaitReason): Waiting | undefined {
-    return this.#byReason.size === 0 ? undefined : this.#byReason.get(reason);
+  #find(wait: Wait): Waiting | undefined {
+    return this.#byReason.size === 0 ? undefined : this.#byReason.get(wait);
   }
 
   /** Drops closed sessions, and resumes those that are due. Returns the next deadline. */
   #tick(nowMs: number): number {
     let dueMs = Infinity;
-    for (const [reason, waiting] of this.#byReason) {
+    for (const [wait, waiting] of this.#byReason) {
       for (const session of waiting.sinceMs.keys()) {
-        if (session.closed) this.remove(reason, session);
+        if (session.closed) this.remove(wait, session);
       }
       if (waiting.retryMs <= nowMs) {
         waiting.retryMs = Infinity;
-        this.retry(reason);
+        this.retry(wait);
       }
       dueMs = Math.min(dueMs, waiting.retryMs);
     }

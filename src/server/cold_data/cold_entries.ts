@@ -5,7 +5,7 @@ import { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { type Batch, decodeBatch } from "../entries/batch.ts";
 import { loadCommands, loadKeys } from "./needed_data.ts";
-import { expiryLimit } from "../state_machine/expiry.ts";
+import { expiryLimit } from "../entries/expiry_limit.ts";
 
 /**
  * While an entry waits, the data of later entries are loaded too, up to this cost: about a thousand

@@ -2,7 +2,7 @@ import { expiredThroughMs } from "../../storage/expiry_rule.ts";
 import { BackgroundReads } from "../../storage/misses/background_reads.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { Segment } from "../entries/batch.ts";
-import { expiryLimit } from "../state_machine/expiry.ts";
+import { expiryLimit } from "../entries/expiry_limit.ts";
 import { loadKeys } from "./needed_data.ts";
 
 /** The keys that expire within this time are loaded in advance. */

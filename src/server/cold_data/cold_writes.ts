@@ -5,12 +5,17 @@ import { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { InnerSession } from "../clients/inner_session.ts";
 import type { Pending, Session } from "../clients/session.ts";
+import type { ClientRequest } from "../clients/request.ts";
+import { Wait } from "../clients/wait_queue.ts";
+import type { Rule, Stage, Verdict } from "../admission/rule.ts";
 import { loadData } from "./needed_data.ts";
 import { DISK_READ_TIMEOUT } from "../errors.ts";
 import { decodeTransaction, EXEC_NAME } from "../writes/transaction_entry.ts";
 
 /** Beyond this total size of waiting commands, further ones go to the log, and wait there. */
 const WAITING_BYTES_MAX = 4 * 1024 * 1024;
+
+const EARLIER_WRITES = new Wait("the session's earlier writes wait for data from a slow disk");
 
 /** The commands of one session, of which the first waits for the disk. */
 interface Waiting {
@@ -30,13 +35,15 @@ export interface ColdWritesOptions {
   /** Takes a command for the log. */
   readonly send: (pending: Pending) => void;
   readonly giveUp: (pending: Pending, reply: ErrorReply) => void;
+  readonly rulesChanged: () => void;
 }
 
 /**
  * Makes logged commands wait for their data from a slow disk before they are proposed, in one queue
  * per session. Waiting in the log instead would delay the commands of all other clients.
  */
-export class ColdWrites {
+export class ColdWrites implements Rule {
+  readonly stages: readonly Stage[] = ["log"];
   readonly #options: ColdWritesOptions;
   readonly #waiting = new Map<Session, Waiting>();
   /** The sessions whose loads have ended. */
@@ -49,20 +56,20 @@ export class ColdWrites {
     this.#options = options;
   }
 
-  get isEmpty(): boolean {
-    return this.#waiting.size === 0;
+  /** Whether any command waits for the disk. */
+  get isActive(): boolean {
+    return this.#waiting.size > 0;
   }
 
   /** Whether commands must pass through `take`, because they may have to wait. */
-  get isActive(): boolean {
+  get isNeeded(): boolean {
     return this.#waiting.size > 0 || this.#options.ops.misses.isSlow;
   }
 
-  /** Whether a session's next command must wait until the earlier ones are answered. */
-  isFull(session: Session): boolean {
-    if (this.isEmpty) return false;
-    return this.#paused.has(session) ||
-      (this.#waiting.get(session)?.bytes ?? 0) >= SESSION_LOG_BYTES_MAX;
+  /** A session with a full or paused queue must wait until its earlier commands are answered. */
+  check({ session }: ClientRequest): Verdict {
+    const isFull = (this.#waiting.get(session)?.bytes ?? 0) >= SESSION_LOG_BYTES_MAX;
+    return isFull || this.#paused.has(session) ? EARLIER_WRITES : "run";
   }
 
   /** The commands of a session that wait for the disk. */
@@ -134,6 +141,7 @@ export class ColdWrites {
       if (!attempt.isWaiting) return send(pending);
       waiting = { commands: [], bytes: 0, attempt, sinceMs: clock.monotonicMs() };
       this.#waiting.set(session, waiting);
+      if (this.#waiting.size === 1) this.#options.rulesChanged();
     }
     waiting.commands.push(pending);
     waiting.bytes += bytes;

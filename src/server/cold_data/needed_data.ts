@@ -5,7 +5,7 @@ import { ErrorReply } from "../../resp/reply.ts";
 import type { Attempt } from "../../storage/misses/cache_misses.ts";
 import type { KeyName, RedisOperations } from "../../storage/redis_operations.ts";
 import { EVICT_NAME } from "../eviction/evict_command.ts";
-import { resolveLogged } from "../state_machine/resolve_logged.ts";
+import { resolveLogged } from "../logged_commands.ts";
 import { decodeTransaction, EXEC_NAME } from "../writes/transaction_entry.ts";
 import type { BatchCommand } from "../entries/batch.ts";
 import { ELEMENT_READS } from "./element_reads.ts";

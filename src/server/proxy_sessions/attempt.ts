@@ -22,6 +22,9 @@ import { PROXY_SESSION_CERTAIN_MS } from "../../constants.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import { isLogin, repetitionOf } from "./repetition.ts";
 import { encodeNotes, type Reader } from "./ticket_notes.ts";
+import type { Rule, Stage, Verdict } from "../admission/rule.ts";
+import type { ClientRequest } from "../clients/request.ts";
+import { Wait } from "../clients/wait_queue.ts";
 import { UnkeptReplies } from "./unkept_replies.ts";
 
 /** The errors, besides CLUSTERDOWN, that report a failure of this node and not of the command. */
@@ -95,6 +98,7 @@ export class ProxySessionAttempt implements AttemptView {
   /** The proxy session's ID in the log; "" until the first request. */
   id: Bytes = "";
   isOver = false;
+  isRestoring = false;
   logsReads = false;
   /** Whether further requests have already arrived after the current one. */
   isFollowed = false;
@@ -593,6 +597,19 @@ export class ProxySessionAttempt implements AttemptView {
   #fail(): void {
     this.end();
     this.#events.failed();
+  }
+}
+
+const UNCONFIRMED_REPLY = new Wait("the proxy may repeat a request that must not see this write");
+
+/** Delays a write behind a proxy until its session's earlier replies are confirmed or kept. */
+export class ProxyRetryRule implements Rule {
+  readonly stages: readonly Stage[] = ["log"];
+  /** Set when the first attempt begins. */
+  isActive = false;
+
+  check({ session, command }: ClientRequest): Verdict {
+    return command.path === "write" && session.attempt?.holdsWrite() ? UNCONFIRMED_REPLY : "run";
   }
 }
 

@@ -15,7 +15,7 @@ import { type LoggedMessage, RecentMessages } from "./recent_messages.ts";
 import { RemoteNames } from "./remote_names.ts";
 import { SentMessages } from "./sent_messages.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
-import { INDEXED_PATTERN_BYTES } from "./patterns.ts";
+import { INDEXED_PATTERN_BYTES } from "../../constants.ts";
 
 /** Names per frame when all subscriptions are sent over a new connection. */
 const NAMES_PER_FRAME = 10_000;

@@ -2,8 +2,6 @@ import type { Bytes } from "../../base/bytes.ts";
 import { PrefixIndex } from "../../base/prefix_index.ts";
 import { globMatches } from "../../commands/glob.ts";
 
-/** The memory that a pattern takes in the index. */
-export const INDEXED_PATTERN_BYTES = 320;
 /** The literal prefix of a pattern. The length limit bounds the index lookups for a channel. */
 const LITERAL_START = /^[^*?[\\]{0,128}/;
 

@@ -1,6 +1,7 @@
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { ClientRequest } from "../clients/request.ts";
-import type { WaitQueue } from "../clients/wait_queue.ts";
+import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
+import type { Rule, Verdict } from "../admission/rule.ts";
 
 /** Publishers wait while a node or shard has not confirmed this many bytes of messages. */
 const UNCONFIRMED_BYTES_MAX = 4 * 1024 * 1024;
@@ -9,13 +10,14 @@ export const MESSAGE_BYTES = 64;
 
 export interface PublishFlowOptions {
   readonly waiting: WaitQueue;
-  readonly gatesChanged: () => void;
+  readonly rulesChanged: () => void;
   /** Called when a session begins to wait. */
   readonly onHeld: () => void;
 }
 
 /** Slows publishers down to the speed of the slowest receiving node or shard. */
-export class PublishFlow {
+export class PublishFlow implements Rule {
+  readonly wait: Wait = new Wait("a node or shard lags behind the published messages");
   /** The receivers that are behind. */
   readonly #behind = new Set<object>();
   /** The callers of `drained` that wait. */
@@ -26,7 +28,6 @@ export class PublishFlow {
     this.#options = options;
   }
 
-  /** Whether admission must call `holdsBack`. Waiting sessions resume when this becomes false. */
   get isActive(): boolean {
     return this.#behind.size > 0;
   }
@@ -37,23 +38,21 @@ export class PublishFlow {
     if (bytes > UNCONFIRMED_BYTES_MAX) this.#behind.add(receiver);
     else this.#behind.delete(receiver);
     if (this.isActive === wasActive) return;
-    this.#options.gatesChanged();
+    this.#options.rulesChanged();
     for (const proceed of this.#draining) proceed();
     this.#draining.clear();
   }
 
-  /** Throttles a command that may publish. Returns true if its session must wait. */
-  holdsBack({ session, command }: ClientRequest): boolean {
+  /** Makes a command wait if it may publish. */
+  check({ session, command }: ClientRequest): Verdict {
     const { waiting, onHeld } = this.#options;
-    const commands = command.name === "exec"
-      ? session.transaction?.commands.map(({ command }) => command) ?? []
-      : session.transaction === undefined
-      ? [command]
-      : [];
-    if (!commands.some(mayPublish)) return false;
-    if (!waiting.has(this, session)) onHeld();
-    waiting.add(this, session);
-    return true;
+    const { transaction } = session;
+    const publishes = transaction === undefined
+      ? mayPublish(command)
+      : command.name === "exec" && transaction.commands.some((each) => mayPublish(each.command));
+    if (!publishes) return "run";
+    if (!waiting.has(this.wait, session)) onHeld();
+    return waiting.add(this.wait, session);
   }
 
   /** Resolves when no receiver is behind; undefined if none is now. */

@@ -9,7 +9,8 @@ import { PushReply } from "../../resp/reply.ts";
 import { LISTED_NAME_BYTES } from "../../constants.ts";
 import { LOG_START, type LogPlace } from "../../base/log_place.ts";
 import { LoggedPush } from "./logged_push.ts";
-import { INDEXED_PATTERN_BYTES, Patterns } from "./patterns.ts";
+import { INDEXED_PATTERN_BYTES } from "../../constants.ts";
+import { Patterns } from "./patterns.ts";
 import { memoryBytes } from "../../resp/reply_slices.ts";
 
 /** Receives messages: a connection, or a stream of server-sent events. */

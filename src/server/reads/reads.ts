@@ -18,9 +18,8 @@ import type { Metadata } from "../metadata.ts";
 import type { Leadership } from "../cluster/leadership.ts";
 import type { LogClock } from "../cluster/log_clock.ts";
 import { CallTimer } from "../metrics/call_timer.ts";
-import { HeldCalls } from "../monitoring/observed_calls.ts";
+import { HeldCalls } from "./held_calls.ts";
 import type { PeerLink } from "../peer_link.ts";
-import { shardRefusal } from "../shards/request_route.ts";
 import { ColdReads, type ColdReadsOptions } from "./cold_reads.ts";
 import { DataAge } from "./data_age.ts";
 import { ShortReads } from "./short_reads.ts";
@@ -62,6 +61,8 @@ export interface ReadsOptions
     pending: Pending,
     command: DataCommand,
   ) => Reply | undefined;
+  /** The error for a read whose keys belong to another shard. */
+  readonly shardRefusal: (pending: Pending) => ErrorReply | undefined;
   readonly loadData: ColdReadsOptions["loadData"];
   readonly schedule: () => void;
   /** Handles a read that threw. */
@@ -515,7 +516,7 @@ export class Reads {
    */
   #answer(pending: Pending, command: DataCommand): Reply | undefined {
     const context = this.#context;
-    const elsewhere = shardRefusal(context.ops.shards, pending.argv);
+    const elsewhere = this.#options.shardRefusal(pending);
     if (elsewhere !== undefined) {
       pending.session.onGiveUp?.();
       return elsewhere;

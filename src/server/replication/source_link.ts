@@ -1,4 +1,5 @@
 import { type DataCommand, isRefusedAtReplica, READ_ONLY } from "../../commands/command.ts";
+import type { Rule, Verdict } from "../admission/rule.ts";
 import type { TlsClientOptions } from "../../sockets/types.ts";
 import { type Bytes, utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { type Clock, sleep } from "../../base/clock.ts";
@@ -53,7 +54,7 @@ export interface SourceLinkOptions {
 }
 
 /** The server that REPLICAOF names. The leader keeps a connection to it, and logs what it sends. */
-export class SourceLink {
+export class SourceLink implements Rule {
   readonly #options: SourceLinkOptions;
   /** The replication state, as of this node's applied index. */
   readonly table: SourceTable;
@@ -91,24 +92,23 @@ export class SourceLink {
     return Math.floor((this.#options.clock.monotonicMs() - heardMs) / 1000);
   }
 
-  /** Whether admission must call `refusal`. */
   get isActive(): boolean {
     return this.table.isFollowing;
   }
 
-  /** Returns the error for a request that is not allowed while the cluster is a replica. */
-  refusal({ session, command, argv }: ClientRequest): ErrorReply | undefined {
+  /** Rejects the requests that are not allowed while the cluster is a replica. */
+  check({ session, command, argv }: ClientRequest): Verdict {
     const isExec = command.name === "exec";
     const isWrite = isExec
       ? session.transaction?.hasWrites === true
       : isRefusedAtReplica(command, argv);
     if (isWrite) return READ_ONLY;
     const servesStale = this.#options.config.flag("replica-serve-stale-data");
-    if (this.table.state.link === "connected" || servesStale) return undefined;
+    if (this.table.state.link === "connected" || servesStale) return "run";
     const queued = isExec ? session.transaction?.commands ?? [] : [{ command }];
     return queued.some(({ command: each }) => each.path !== "local" || each.name === "ping")
       ? MASTER_DOWN
-      : undefined;
+      : "run";
   }
 
   /** REPLICAOF host port. */

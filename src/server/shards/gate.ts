@@ -14,6 +14,8 @@ import { RedirectTargets } from "./redirects.ts";
 import { PATIENCE_MS } from "./report.ts";
 import { routeOfQueue, routeOfRequest } from "./request_route.ts";
 import type { ClientRequest } from "../clients/request.ts";
+import { Wait } from "../clients/wait_queue.ts";
+import type { Rule, Verdict } from "../admission/rule.ts";
 
 /** Throttled writers run in the last fifth of each period. */
 const THROTTLE_PERIOD_MS = 50;
@@ -31,7 +33,8 @@ const NOT_A_SHARD_YET = new ErrorReply(
  * is `shardRefusal`, which depends only on the log. The gate adds what only this node knows: its
  * flags, and what other shards have reported.
  */
-export class ShardGate {
+export class ShardGate implements Rule {
+  readonly wait: Wait = new Wait("the slot is moving, or its owner is not certain");
   readonly targets: RedirectTargets;
   /** Whether requests need a check although the cluster is not sharded. */
   #mayBeAwaited: boolean;
@@ -53,7 +56,6 @@ export class ShardGate {
     this.targets = new RedirectTargets(options, () => this.resume());
   }
 
-  /** Whether admission must call `refusal`. */
   get isActive(): boolean {
     return this.#options.ops.shards.isSharded || this.#mayBeAwaited;
   }
@@ -75,11 +77,10 @@ export class ShardGate {
   listed(): void {
     this.#mayBeAwaited = true;
     this.#listedMs = this.#options.clock.monotonicMs();
-    this.#options.gatesChanged();
+    this.#options.rulesChanged();
   }
 
-  /** The error for a request; undefined if it may run. */
-  refusal({ session, command, argv }: ClientRequest): ErrorReply | "undecided" | undefined {
+  check({ session, command, argv }: ClientRequest): Verdict {
     const { ops: { shards }, connections: { waiting } } = this.#options;
     const { transaction } = session;
     const isExec = command.name === "exec" && transaction !== undefined;
@@ -90,23 +91,22 @@ export class ShardGate {
     if (this.isAwaited && (isWrite || route !== undefined)) {
       return NOT_A_SHARD_YET;
     }
-    if (!shards.isSharded) return undefined;
+    if (!shards.isSharded) return "run";
     const isEarly = this.#claims.isAsking && (command.path !== "local" || isExec);
     if (isEarly || this.#mustWait(route, isWrite)) return this.#hold(session);
-    waiting.remove(this, session);
+    waiting.remove(this.wait, session);
     if (isExec && typeof route === "number") transaction.slot = route;
     const refusal = routeRefusal(shards, route);
-    return refusal instanceof Moved ? this.redirect(session, refusal) : refusal;
+    return refusal instanceof Moved ? this.redirect(session, refusal) : refusal ?? "run";
   }
 
   /** Makes a session wait. After a timeout, its requests fail immediately for one more timeout. */
-  #hold(session: Session): ErrorReply | "undecided" {
+  #hold(session: Session): Verdict {
     const { connections: { waiting }, deadlines, requestTimeoutMs } = this.#options;
-    const waitedMs = waiting.waitedMs(this, session);
-    if (waitedMs > 2 * requestTimeoutMs) waiting.remove(this, session);
+    const waitedMs = waiting.waitedMs(this.wait, session);
+    if (waitedMs > 2 * requestTimeoutMs) waiting.remove(this.wait, session);
     else if (waitedMs > requestTimeoutMs) return HELD_TOO_LONG;
-    waiting.add(this, session, deadlines.nowMs + PROMPT_CHECK_MS);
-    return "undecided";
+    return waiting.add(this.wait, session, deadlines.nowMs + PROMPT_CHECK_MS);
   }
 
   #mustWait(route: Route, isWrite: boolean): boolean {
@@ -123,7 +123,7 @@ export class ShardGate {
 
   /** Makes the waiting sessions try again. */
   resume(): void {
-    this.#options.connections.waiting.retry(this);
+    this.#options.connections.waiting.retry(this.wait);
   }
 
   /** Adds the address of the slot's master, as this client reaches it. */

@@ -26,8 +26,8 @@ export interface ShardOptions extends
   readonly group: RaftGroup;
   readonly connections: Connections;
   readonly calls: ShardCalls;
-  /** A gate of admission may have become active or inactive. */
-  readonly gatesChanged: () => void;
+  /** A rule of admission may have become active or inactive. */
+  readonly rulesChanged: () => void;
   /**
    * Logs and applies a _step_, an internal command of sharding (shard_command.ts), in this shard.
    */

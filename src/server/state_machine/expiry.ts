@@ -1,52 +1,17 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { SINCE } from "../../state_versions.ts";
 import { expiredThroughMs } from "../../storage/expiry_rule.ts";
 import type { ChangeRecorder } from "../../storage/metadata/change_recorder.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
-import type { Batch } from "../entries/batch.ts";
+import { EXPIRED_KEYS_MAX } from "../entries/expiry_limit.ts";
 import { expireHidden } from "../shards/target_steps.ts";
 import { holdsReplies, tenantOf } from "../../storage/databases.ts";
 import { GROUP_BYTES, limitAt } from "../../storage/groups.ts";
-
-/** The most keys and fields that one entry deletes. */
-const KEYS_MAX = 256;
-/** An entry may delete this many keys for each millisecond since the previous entry. */
-const KEYS_PER_MS = 4;
-/** An entry may delete this many additional keys for each of its commands. */
-const KEYS_PER_COMMAND = 2;
-/**
- * Replaces KEYS_PER_MS for an entry without commands. The quota is larger, because such an entry is
- * proposed in a gap between writes.
- */
-const IDLE_KEYS_PER_MS = 16;
-/** If a key is overdue by this much, keys are expiring faster than the quotas delete them. */
-const BACKLOG_MS = 5 * 60_000;
 
 /** The numbers of keys and of hash fields that were deleted. */
 export interface Expired {
   readonly keys: number;
   readonly fields: number;
-}
-
-/**
- * Returns how many expired keys an entry may delete. The quota is proportional to the time since
- * the previous entry, so frequent entries each add little latency. `logTimeMs` is this entry's
- * time, and `ops.applied` has the previous entry's.
- */
-export function expiryLimit(
-  { ops, logTimeMs, version }: Pick<DataContext, "ops" | "logTimeMs" | "version">,
-  { segments, defersExpiry }: Pick<Batch, "segments" | "defersExpiry">,
-): number {
-  if (version < SINCE.pacedExpiry) return KEYS_MAX;
-  const hasBacklog = logTimeMs - ops.nextExpiryMs() >= BACKLOG_MS;
-  let keys = 0;
-  for (const { commands } of segments) keys += KEYS_PER_COMMAND * commands.length;
-  // With a backlog, delete keys as fast as writes may add them, even if that waits for the disk.
-  if (defersExpiry) return hasBacklog ? Math.min(KEYS_MAX, keys) : 0;
-  if (hasBacklog) return KEYS_MAX;
-  keys += (keys === 0 ? IDLE_KEYS_PER_MS : KEYS_PER_MS) * (logTimeMs - ops.applied.logTimeMs);
-  return Math.max(1, Math.min(KEYS_MAX, keys));
 }
 
 /**
@@ -106,7 +71,7 @@ export function deleteExpiredBeforeWrite(
   names: readonly Bytes[],
 ): Expired {
   const { ops, db, logTimeMs } = context;
-  let [keys, fields, fieldsLeft] = [0, 0, KEYS_MAX];
+  let [keys, fields, fieldsLeft] = [0, 0, EXPIRED_KEYS_MAX];
   for (const key of names) {
     const record = ops.findWithoutUse(db, key);
     if (record === undefined) continue;

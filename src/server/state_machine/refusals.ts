@@ -9,11 +9,11 @@ import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { traitsIn } from "../../storage/tenant_traits.ts";
 import { resolveWaiting } from "../blocked_clients/waiting_commands.ts";
 import type { BatchCommand } from "../entries/batch.ts";
+import { resolveLogged } from "../logged_commands.ts";
 import type { Metadata } from "../metadata.ts";
 import { PopCommands } from "../pops/pop_commands.ts";
 import { shardRefusal } from "../shards/request_route.ts";
 import type { LocalReplies } from "./local_replies.ts";
-import { resolveLogged } from "./resolve_logged.ts";
 import { WorkLimit } from "./work_limit.ts";
 
 export interface RefusalsOptions {

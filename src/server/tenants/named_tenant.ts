@@ -11,11 +11,15 @@ import { type TenantTraits, traitsOf } from "../../storage/tenant_traits.ts";
 import type { ClientTenant } from "../clients/client_tenant.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import type { Session } from "../clients/session.ts";
+import { Wait } from "../clients/wait_queue.ts";
+import type { Verdict } from "../admission/rule.ts";
 import type { LoopOptions } from "../options.ts";
 import type { TenantActivity } from "./activity.ts";
 import { permissionRefusal } from "./permissions.ts";
 import type { TenantShare } from "./share.ts";
 import { tenantView, type TenantViewOptions } from "./view.ts";
+
+const RATE = new Wait("a proxy's repeated request exceeds the tenant's max-rate");
 
 /** How a client has entered a named tenant. Shards send this to each other. */
 export interface TenantLogin {
@@ -81,20 +85,24 @@ export class NamedTenant implements ClientTenant {
     return () => activity.streams--;
   }
 
+  release(session: Session): void {
+    this.#options.activityOf(this.id)?.connections.delete(session);
+  }
+
   refusal(command: RunnableCommand, argv: readonly Bytes[]): ErrorReply | undefined {
     return permissionRefusal(this, command, argv);
   }
 
-  permitted(request: ClientRequest): ClientRequest | boolean {
+  /** Checks a request against the tenant's permissions, its rate and its share of the node. */
+  check(request: ClientRequest): Verdict {
     const refusal = this.#refusal(request);
-    if (refusal === undefined) return this.#holdsBack(request) ? false : request;
+    if (refusal === undefined) return this.#delay(request) ?? "run";
     // Delay instead of rejecting a proxy's repeated request, which another node may have admitted.
-    const { isRestoring, attempt } = request.session;
-    if ((isRestoring || attempt?.isRepeated) && refusal.text.startsWith(RATE_EXCEEDED)) {
-      this.#options.clock.after(BACKGROUND_CHECK_MS, () => request.session.resume());
-      return false;
-    }
-    return this.#options.connections.answers.reject(request.session, request.command, refusal);
+    const { attempt } = request.session;
+    const isRepeated = attempt?.isRestoring || attempt?.isRepeated;
+    if (!isRepeated || !refusal.text.startsWith(RATE_EXCEEDED)) return refusal;
+    this.#options.clock.after(BACKGROUND_CHECK_MS, () => request.session.resume());
+    return RATE;
   }
 
   #refusal({ session, command, argv }: ClientRequest): ErrorReply | undefined {
@@ -113,14 +121,15 @@ export class NamedTenant implements ClientTenant {
     return limitError(RATE_EXCEEDED, tenant, "max-rate");
   }
 
-  /** Whether a request must wait for its tenant's share. If so, its session is resumed later. */
-  #holdsBack(request: ClientRequest): boolean {
-    if (this.#options.connections.deliveries.holdsBack(request)) return true;
+  /** Makes a request wait for its tenant's deliveries or share; undefined if it need not wait. */
+  #delay(request: ClientRequest): Wait | undefined {
+    const wait = this.#options.connections.deliveries.delay(request);
+    if (wait !== undefined) return wait;
     const { session, command: { path, name } } = request;
     const { share } = this.#options.activityOf(this.id)!;
     const isLocal = name !== "exec" && (path === "local" || session.transaction !== undefined);
     this.#options.busy.add(share);
-    return share.holdsBack(session, isLocal, this.#options.deadlines.nowMs);
+    return share.delay(session, isLocal, this.#options.deadlines.nowMs);
   }
 
   admitted({ session, command, argv, bytes }: ClientRequest): void {
@@ -177,7 +186,7 @@ const OF_CONNECTION = /^(client\|(?!list|kill).*|[ps]?subscribe|monitor|readonly
 /** Whether `max-rate` applies. It never does to an administrator. */
 function isRated(
   { credential }: ClientTenant,
-  { isRestoring, attempt }: Session,
+  { attempt }: Session,
   command: RunnableCommand,
   argv: readonly Bytes[],
 ): boolean {
@@ -186,6 +195,6 @@ function isRated(
   if (attempt?.isRepeated && command.path !== "local" && command.waiting?.mayWait(argv)) {
     return false;
   }
-  if (isRestoring && OF_CONNECTION.test(name)) return false;
+  if (attempt?.isRestoring && OF_CONNECTION.test(name)) return false;
   return credential !== undefined && (path !== "local" || !UNRATED.test(name));
 }

@@ -1,5 +1,5 @@
 import type { Session } from "../clients/session.ts";
-import type { WaitQueue } from "../clients/wait_queue.ts";
+import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
 
 /** A tenant has commands of about this duration in progress at a time, and at least one. */
 const SHARE_MS = 5;
@@ -29,6 +29,7 @@ export class TenantShare {
   /** The sessions that may have commands in progress. */
   readonly #active = new Set<Session>();
   readonly #waiting: WaitQueue;
+  readonly #wait = new Wait("the tenant has its share of the event loop");
 
   constructor(waiting: WaitQueue) {
     this.#waiting = waiting;
@@ -36,19 +37,18 @@ export class TenantShare {
 
   /** Whether `endTurn` has nothing to do. */
   get isIdle(): boolean {
-    return this.#active.size + this.#waiting.count(this) === 0;
+    return this.#active.size + this.#waiting.count(this.#wait) === 0;
   }
 
   /**
-   * Whether a request must wait. If so, its session is resumed later. Local commands do not wait
+   * Makes a request wait for the share; undefined if it need not wait. Local commands do not wait
    * for the commands of earlier iterations, because PING and SENTINEL must answer without a leader.
    */
-  holdsBack(session: Session, isLocal: boolean, nowMs: number): boolean {
+  delay(session: Session, isLocal: boolean, nowMs: number): Wait | undefined {
     const takenMs = this.#admittedMs + (isLocal ? 0 : this.#earlierMs);
     const isPaused = nowMs < this.#pausedUntilMs;
-    if (takenMs < SHARE_MS && !isPaused) return false;
-    this.#waiting.add(this, session, isPaused ? this.#pausedUntilMs : Infinity);
-    return true;
+    if (takenMs < SHARE_MS && !isPaused) return undefined;
+    return this.#waiting.add(this.#wait, session, isPaused ? this.#pausedUntilMs : Infinity);
   }
 
   /** `isIndexed`: the command writes a key of a search index. */
@@ -83,12 +83,12 @@ export class TenantShare {
         Math.min(session.unansweredBytes * BYTE_MS, SHARE_MS / 2);
     }
     if (nowMs < this.#pausedUntilMs) {
-      this.#waiting.retryAt(this, this.#pausedUntilMs);
+      this.#waiting.retryAt(this.#wait, this.#pausedUntilMs);
       return false;
     }
-    for (const session of this.#waiting.sessions(this)) {
+    for (const session of this.#waiting.sessions(this.#wait)) {
       if (this.#earlierMs + this.#admittedMs >= SHARE_MS && this.#admittedMs > 0) break;
-      this.#waiting.resumeNow(this, session);
+      this.#waiting.resumeNow(this.#wait, session);
     }
     return this.#admittedMs > 0;
   }

@@ -11,6 +11,8 @@ import type { TenantId } from "../../storage/databases.ts";
 import type { TenantDefinition, TenantsTable } from "../../storage/metadata/tenants.ts";
 import { hashPassword } from "../../storage/metadata/users.ts";
 import type { ClientTenant } from "../clients/client_tenant.ts";
+import type { Rule, Verdict } from "../admission/rule.ts";
+import type { ClientRequest } from "../clients/request.ts";
 import { InnerSession, type Submit } from "../clients/inner_session.ts";
 import type { Session } from "../clients/session.ts";
 import type { Shards } from "../shards/shards.ts";
@@ -27,10 +29,13 @@ export interface TenantsOptions extends Omit<NamedTenantOptions, "activityOf" | 
   readonly submit: Submit;
   /** Schedules another iteration of the event loop. */
   readonly schedule: () => void;
+  readonly rulesChanged: () => void;
 }
 
 /** The clients of tenants on this node: their logins, limits and metrics. See README.md. */
-export class Tenants implements TenantsView {
+export class Tenants implements TenantsView, Rule {
+  /** Set when the first client enters a named tenant. */
+  isActive = false;
   readonly table: TenantsTable;
   readonly #options: TenantsOptions & NamedTenantOptions;
   readonly #activities = new Map<TenantId, TenantActivity>();
@@ -51,7 +56,16 @@ export class Tenants implements TenantsView {
 
   /** The tenant of a login, which need not be valid. */
   withLogin(login: TenantLogin): ClientTenant {
+    if (!this.isActive) {
+      this.isActive = true;
+      this.#options.rulesChanged();
+    }
     return new NamedTenant(login, this.#options);
+  }
+
+  check(request: ClientRequest): Verdict {
+    const { tenant } = request.session;
+    return tenant instanceof NamedTenant ? tenant.check(request) : "run";
   }
 
   /** The tenant with this password or token; undefined if this node knows no such password. */
@@ -116,7 +130,7 @@ export class Tenants implements TenantsView {
     const { connections } = activity;
     const refusal = connections.has(session)
       ? undefined
-      : activity.admitConnection(session.isRestoring);
+      : activity.admitConnection(session.attempt?.isRestoring);
     if (refusal !== undefined) {
       session.close();
       return refusal;
@@ -126,7 +140,6 @@ export class Tenants implements TenantsView {
     session.authenticated = true;
     session.user = "default";
     connections.add(session);
-    session.uncount = () => connections.delete(session);
     return undefined;
   }
 

@@ -5,6 +5,7 @@ import { resolve } from "../../../src/commands/table.ts";
 import { AWAY_MS } from "../../../src/constants.ts";
 import { InnerSession } from "../../../src/server/clients/inner_session.ts";
 import { Logins } from "../../../src/server/access_control/logins.ts";
+import { Wait } from "../../../src/server/clients/wait_queue.ts";
 import { requestOf } from "../../../src/server/clients/request.ts";
 import type { ClientConnection } from "../../../src/server/clients/session.ts";
 
@@ -17,6 +18,7 @@ test.each([[AWAY_MS, true, false], [AWAY_MS, false, true], [1, true, true]])(
       clock: { ...SYSTEM_CLOCK, monotonicMs: () => nowMs },
       runStep: (command, argv) =>
         caughtUp.promise.then(() => command.run(undefined as never, argv)),
+      rulesChanged() {},
       hasLease: () => false,
       promisesToRead: () => false,
       resume: () => isResumed = true,
@@ -27,8 +29,8 @@ test.each([[AWAY_MS, true, false], [AWAY_MS, false, true], [1, true, true]])(
     });
     const argv = ["SET", "a", "1"];
     logins.add(session, true, () => true);
-    expect(logins.refusal(requestOf(session, resolve(argv) as RunnableCommand, argv))).toBe(
-      "undecided",
+    expect(logins.check(requestOf(session, resolve(argv) as RunnableCommand, argv))).toBeInstanceOf(
+      Wait,
     );
     const overHttp = logins.catchUp(connection);
     nowMs += waitMs;

@@ -19,10 +19,10 @@ function pauseMs(
     raft: { hasOtherVoters },
     deadlines,
     waiting: waiting.queue,
-    gatesChanged() {},
+    rulesChanged() {},
   });
   const isHeld = (session: Session) =>
-    writes.isActive && writes.holdsBack(pendingOf(session, ["SET", "key", "value"]));
+    writes.pauses.isActive && writes.pauses.check(pendingOf(session, ["SET", "k", "v"])) !== "run";
   const [session, other] = [new FakeSession(1), new FakeSession(2)];
   writes.seen(other);
   writes.seen(session);
@@ -66,7 +66,7 @@ beforeEach(() => {
     raft: { hasOtherVoters: false },
     deadlines,
     waiting: new FakeWaiting().queue,
-    gatesChanged() {},
+    rulesChanged() {},
   });
   deadlines.nowMs = NOW_MS;
   [many, few] = [new FakeSession(1), new FakeSession(2)];
@@ -79,10 +79,14 @@ function apply(bytes: number, durationMs: number): void {
   share.applied(bytes);
 }
 
+function isTakenBy(session: Session): boolean {
+  return share.check({ session }) !== "run";
+}
+
 /** Sends commands of 1000 bytes until one must wait. Returns their number. */
 function fill(session: FakeSession): number {
   let count = 0;
-  for (; count < 2000 && !share.isTakenBy(session); count++) {
+  for (; count < 2000 && !isTakenBy(session); count++) {
     session.loggedBegins(false);
     session.loggedTakes(1000, false);
   }
@@ -102,9 +106,9 @@ test("while others are active, a client may have 5 ms of work in the log", () =>
   expect(fill(many)).toBe(50);
   // The others were active a moment ago, and then not any more.
   deadlines.nowMs = NOW_MS + 900;
-  expect(share.isTakenBy(many)).toBe(true);
+  expect(isTakenBy(many)).toBe(true);
   deadlines.nowMs = NOW_MS + 1100;
-  expect(share.isTakenBy(many)).toBe(false);
+  expect(isTakenBy(many)).toBe(false);
 });
 
 test("a client resumes when half of its share is answered", () => {
@@ -127,7 +131,7 @@ test("the share grows again with fast entries, and has a minimum", () => {
   expect(fill(many)).toBe(17);
   // Small entries tell nothing.
   apply(100, 0.1);
-  expect(share.isTakenBy(many)).toBe(true);
+  expect(isTakenBy(many)).toBe(true);
   for (let i = 0; i < 10; i++) apply(SESSION_LOG_BYTES_MAX, 1);
   expect(fill(many)).toBe(Math.ceil(SESSION_LOG_BYTES_MAX / 1000) - 17);
 });

@@ -51,7 +51,7 @@ function flush(step: "begins" | "ends"): void {
 }
 
 function isHeld(session: Session, ...argv: string[]): boolean {
-  return throttle.holdsBack(requestOf(session, resolve(argv) as RunnableCommand, argv));
+  return throttle.check(requestOf(session, resolve(argv) as RunnableCommand, argv)) !== "run";
 }
 
 test("only a client with much unflushed data waits for the flush", () => {

@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
+import { Wait } from "../../../src/server/clients/wait_queue.ts";
 import { FakeSession, FakeWaiting } from "../fakes.ts";
 
-const [DISK, PAUSE] = [{}, {}];
+const [DISK, PAUSE] = [new Wait("disk"), new Wait("pause")];
 
 test("a session that tries again keeps its place and its waiting time", () => {
   const waiting = new FakeWaiting();

@@ -9,9 +9,18 @@ test("when memory is short, a long reply keeps its reservation while its client 
   const { clock, pass } = steppedClock();
   const budget = new MemoryBudget(AMPLE_MEMORY, clock);
   budget.isShort = true;
-  const memory = new RequestMemory(budget, { unread: new UnreadReplies() }, 5000);
+  const memory = new RequestMemory({
+    budget,
+    unread: new UnreadReplies(),
+    shortReads: { longBytes: () => 5e6 },
+    outbox: { bytes: 0 },
+    requestTimeoutMs: 5000,
+  });
   const session = { pendingLog: 0, pendingReads: 0, deferredReads: [], outputBufferBytes: 5e6 };
-  expect(memory.holdsBack({ session, bytes: 0 } as never, 0, 5e6)).toBe(false);
+  Object.assign(session, { attempt: { logsReads: true } });
+  expect(memory.check({ session, command: { path: "read" }, bytes: 0 } as never, "log")).toBe(
+    "run",
+  );
   for (let nowMs = 0; nowMs <= 3000; nowMs += 500) {
     session.outputBufferBytes -= 100_000;
     pass(500);

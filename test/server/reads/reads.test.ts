@@ -66,6 +66,7 @@ beforeEach(() => {
     leadership: () => leadership,
     complete: ({ session }, reply) => session.deliver(reply) !== false,
     giveUp: ({ session }, reply) => session.deliver(reply),
+    shardRefusal: () => undefined,
     loadData() {},
     readWaiting: () => null,
     toLog: (pending) => {

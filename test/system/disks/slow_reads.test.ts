@@ -2,7 +2,7 @@ import { afterAll, afterEach, expect } from "bun:test";
 import { cpSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import process from "node:process";
-import { BACKLOG_MAX } from "../../../src/server/admission/backlog.ts";
+import { BACKLOG_MAX } from "../../../src/server/admission/session_order.ts";
 import { testWhere, TURNS } from "../../machine.ts";
 import { TestCluster } from "../cluster/cluster.ts";
 import { edit } from "../damage/support.ts";

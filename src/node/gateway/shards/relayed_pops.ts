@@ -1,7 +1,7 @@
 import type { Bytes } from "../../../base/bytes.ts";
 import { SYSTEM_CLOCK, type Timer } from "../../../base/clock.ts";
 import { OK, type Reply } from "../../../resp/reply.ts";
-import type { PopReceiver, SettlePop } from "../../../server/clients/unconfirmed_pops.ts";
+import type { PopReceiver, SettlePop } from "../../../server/clients/session.ts";
 
 /**
  * The call that tells a shard whether the replies of a batch have reached the HTTP client. Its

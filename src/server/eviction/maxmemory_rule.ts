@@ -4,22 +4,21 @@ import type { ScriptSurroundings } from "../../commands/scripting/surroundings.t
 import { ErrorReply } from "../../resp/reply.ts";
 import { tenantOf } from "../../storage/databases.ts";
 import { isScriptWithoutFlags, needsSpace } from "../reads/script_reads.ts";
-import type { Session } from "../clients/session.ts";
-import { addsData } from "./adds_data.ts";
+import { addsData, isQueued } from "../admission/request_effects.ts";
 import { asFull } from "../entries/run_as.ts";
 import type { Writes } from "../writes/writes.ts";
-import type { DataLimits } from "../eviction/data_limits.ts";
+import type { DataLimits } from "./data_limits.ts";
 import type { Deadlines } from "../../base/deadlines.ts";
 import { PROMPT_CHECK_MS } from "../../constants.ts";
 import { type ClientRequest, requestOf } from "../clients/request.ts";
-import type { WaitQueue } from "../clients/wait_queue.ts";
-import type { Gate } from "./gates.ts";
+import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
+import type { Rule, Verdict } from "../admission/rule.ts";
 
 const SCRIPT_OUT_OF_MEMORY = new ErrorReply(
   "OOM allow-oom flag is not set on the script, can not run it when used memory > 'maxmemory'",
 );
 
-export interface MemoryLimitOptions {
+export interface MaxmemoryRuleOptions {
   readonly limits: DataLimits;
   readonly scripting: ScriptSurroundings;
   readonly writes: Pick<Writes, "waitingBytesOf">;
@@ -38,10 +37,11 @@ export interface MemoryLimitOptions {
  * must decide alike. Its calls that add data are then rejected, unless the script has already
  * written something.
  */
-export class MemoryLimit implements Gate {
-  readonly #options: MemoryLimitOptions;
+export class MaxmemoryRule implements Rule {
+  readonly wait: Wait = new Wait("keys must be evicted, or earlier writes may reach maxmemory");
+  readonly #options: MaxmemoryRuleOptions;
 
-  constructor(options: MemoryLimitOptions) {
+  constructor(options: MaxmemoryRuleOptions) {
     this.#options = options;
   }
 
@@ -49,56 +49,45 @@ export class MemoryLimit implements Gate {
     return this.#options.limits.isInUse;
   }
 
-  /** The error for a command that adds data beyond the limit; undefined if it may run or wait. */
-  refusal(request: ClientRequest): ErrorReply | undefined {
-    const { limits, scripting, waiting } = this.#options;
-    const { session } = request;
-    if (limits.of(session.tenantId).length === 0) return undefined;
-    const isScript = needsSpace(scripting, request);
-    if (!isScript && !addsData(request)) return undefined;
-    const state = this.#stateOf(session.db);
-    if (state !== "full" && !(state === "evicting" && this.#isOverdue(session))) return undefined;
-    waiting.remove(this, session);
-    return limits.explained(session.tenantId, isScript ? SCRIPT_OUT_OF_MEMORY : OUT_OF_MEMORY);
+  /** Whether a client's command waits for an eviction. */
+  get isEvictionAwaited(): boolean {
+    return this.#options.waiting.count(this.wait) > 0;
   }
 
-  /** Whether a command must wait for an eviction. Its session is resumed to retry. */
-  holdsBack(request: ClientRequest): boolean {
-    const { limits, scripting, waiting, deadlines } = this.#options;
-    const { session, command } = request;
-    if (limits.of(session.tenantId).length === 0) return false;
-    // Commands after MULTI run with EXEC.
-    if (session.transaction !== undefined && command.name !== "exec") return false;
-    const mayAdd = addsData(request) ||
-      needsSpace(scripting, request) ||
-      isScriptWithoutFlags(scripting, request);
+  /** Makes the waiting commands try again. Call when entries have been applied. */
+  retry(): void {
+    this.#options.waiting.retry(this.wait);
+  }
+
+  check(request: ClientRequest): Verdict {
+    const { limits, scripting, waiting, deadlines, requestTimeoutMs } = this.#options;
+    const { session } = request;
+    if (limits.of(session.tenantId).length === 0) return "run";
+    const isScriptWithFlags = needsSpace(scripting, request);
+    const willAdd = isScriptWithFlags || addsData(request);
+    const mayAdd = willAdd || isScriptWithoutFlags(scripting, request);
     const state = mayAdd ? this.#stateOf(session.db) : "free";
-    if (state === "free" || state === "full" || this.#isOverdue(session)) {
-      waiting.remove(this, session);
-      return false;
+    const isOverdue = waiting.waitedMs(this.wait, session) >= requestTimeoutMs;
+    if ((state === "settling" || state === "evicting") && !isOverdue && !isQueued(request)) {
+      return waiting.add(this.wait, session, deadlines.nowMs + PROMPT_CHECK_MS);
     }
-    waiting.add(this, session, deadlines.nowMs + PROMPT_CHECK_MS);
-    return true;
+    waiting.remove(this.wait, session);
+    const isFull = state === "full" || (state === "evicting" && isOverdue);
+    if (!willAdd || !isFull) return "run";
+    const error = isScriptWithFlags ? SCRIPT_OUT_OF_MEMORY : OUT_OF_MEMORY;
+    return limits.explained(session.tenantId, error);
   }
 
   /** Returns a script without flags with the out-of-memory mark; undefined if it needs no mark. */
   restricted(request: ClientRequest): ClientRequest | undefined {
     const { session, command, argv } = request;
     const { limits, scripting } = this.#options;
-    if (
-      limits.of(session.tenantId).length === 0 ||
-      !isScriptWithoutFlags(scripting, request)
-    ) {
-      return undefined;
-    }
+    const hasLimit = limits.of(session.tenantId).length > 0;
+    if (!hasLimit || !isScriptWithoutFlags(scripting, request)) return undefined;
     const state = this.#stateOf(session.db);
     return state === "full" || state === "evicting"
       ? requestOf(session, ...asFull(command as DataCommand, argv))
       : undefined;
-  }
-
-  #isOverdue(session: Session): boolean {
-    return this.#options.waiting.waitedMs(this, session) >= this.#options.requestTimeoutMs;
   }
 
   /**

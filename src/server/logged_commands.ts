@@ -1,19 +1,19 @@
-import { REPLACE_USERS, USERS_NAME } from "../../commands/acl/replace.ts";
-import { SET_TOKEN_KEY, TOKEN_KEY_NAME } from "../../commands/acl/rest_token.ts";
-import type { DataCommand } from "../../commands/command.ts";
-import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
-import { CHANGE_TENANT, TENANT_NAME } from "../../commands/tenant_admin/change.ts";
-import { err, ErrorReply } from "../../resp/reply.ts";
-import { resolveWaiting } from "../blocked_clients/waiting_commands.ts";
-import { RAISE, RAISE_NAME } from "../cluster/state_versions.ts";
-import { EVICT, EVICT_NAME } from "../eviction/evict_command.ts";
-import { SOURCE, SOURCE_NAME } from "../replication/source_command.ts";
-import { STREAM, STREAM_NAME } from "../replication/stream_command.ts";
-import { SHARD_NAME, SHARD_STEP } from "../shards/shard_command.ts";
-import { RETIME, RETIME_NAME } from "../writes/late_keys.ts";
-import { DELETE_MOVED, MOVED_NAME } from "../writes/moved_key.ts";
-import { AS_NAME, COUNTS_NAME, FULL_NAME, resolveScript } from "../entries/run_as.ts";
-import { EXEC_NAME, resolveTransaction } from "../writes/transaction_entry.ts";
+import { REPLACE_USERS, USERS_NAME } from "../commands/acl/replace.ts";
+import { SET_TOKEN_KEY, TOKEN_KEY_NAME } from "../commands/acl/rest_token.ts";
+import type { DataCommand } from "../commands/command.ts";
+import { CHANGE_SETTINGS, SETTINGS_NAME } from "../commands/config/change.ts";
+import { CHANGE_TENANT, TENANT_NAME } from "../commands/tenant_admin/change.ts";
+import { err, ErrorReply } from "../resp/reply.ts";
+import { resolveWaiting } from "./blocked_clients/waiting_commands.ts";
+import { RAISE, RAISE_NAME } from "./cluster/state_versions.ts";
+import { EVICT, EVICT_NAME } from "./eviction/evict_command.ts";
+import { SOURCE, SOURCE_NAME } from "./replication/source_command.ts";
+import { STREAM, STREAM_NAME } from "./replication/stream_command.ts";
+import { SHARD_NAME, SHARD_STEP } from "./shards/shard_command.ts";
+import { RETIME, RETIME_NAME } from "./writes/late_keys.ts";
+import { DELETE_MOVED, MOVED_NAME } from "./writes/moved_key.ts";
+import { AS_NAME, COUNTS_NAME, FULL_NAME, resolveScript } from "./entries/run_as.ts";
+import { EXEC_NAME, resolveTransaction } from "./writes/transaction_entry.ts";
 
 const NOT_A_DATA_COMMAND = err("not a data command");
 

@@ -1,10 +1,10 @@
 import type { ClientRequest } from "../clients/request.ts";
 import { WITHDRAWN } from "../errors.ts";
 import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
-import { mayWrite } from "./replica_limit.ts";
+import { mayWrite } from "./request_effects.ts";
 import type { Session } from "../clients/session.ts";
-import type { Gate, GateVerdict } from "./gates.ts";
-import type { WaitQueue } from "../clients/wait_queue.ts";
+import type { Rule, Verdict } from "./rule.ts";
+import { Wait, type WaitQueue } from "../clients/wait_queue.ts";
 import type { Absence } from "../clients/absence.ts";
 
 /** Local commands that affect more than their own connection, but are not classified as writes. */
@@ -14,7 +14,7 @@ const ADMINISTRATIVE: ReadonlySet<string> = new Set([
   "failover sentinel|failover raft.transfer_leader",
 ].flatMap((names) => names.split(" ")));
 
-export interface AbsenceGateOptions {
+export interface DepartedClientsOptions {
   readonly absence: Pick<Absence, "isRecent" | "presenceOf">;
   readonly scripting: ScriptSurroundings;
   readonly waiting: WaitQueue;
@@ -29,10 +29,11 @@ export interface AbsenceGateOptions {
  * client is still connected. A client that has left may already have retried the write at another
  * node, and written newer values since (protocol.md, A4).
  */
-export class AbsenceGate implements Gate {
-  readonly #options: AbsenceGateOptions;
+export class DepartedClients implements Rule {
+  readonly wait: Wait = new Wait("it is not yet known whether the client is still connected");
+  readonly #options: DepartedClientsOptions;
 
-  constructor(options: AbsenceGateOptions) {
+  constructor(options: DepartedClientsOptions) {
     this.#options = options;
   }
 
@@ -40,21 +41,19 @@ export class AbsenceGate implements Gate {
     return this.#options.absence.isRecent;
   }
 
-  refusal(request: ClientRequest): GateVerdict {
+  check(request: ClientRequest): Verdict {
     const { absence, waiting } = this.#options;
     const { session } = request;
     const presence = session.connection ? absence.presenceOf(session.connection) : "waits";
-    if (presence === "waits" || !this.#mayHarm(request)) return undefined;
-    if (presence === "left") return WITHDRAWN;
-    waiting.add(this, session);
-    return "undecided";
+    if (presence === "waits" || !this.#mayHarm(request)) return "run";
+    return presence === "left" ? WITHDRAWN : waiting.add(this.wait, session);
   }
 
   /** Whether a waiting session should keep reading from its socket, to see whether it is closed. */
   readsAhead(session: Session): boolean {
     const { waiting } = this.#options;
-    return waiting.has(this, session) &&
-      waiting.sessions(this).reduce((sum, each) => sum + each.queryBufferBytes, 0) <
+    return waiting.has(this.wait, session) &&
+      waiting.sessions(this.wait).reduce((sum, each) => sum + each.queryBufferBytes, 0) <
         this.#options.readAheadBytes;
   }
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { expiryLimit } from "../../../src/server/state_machine/expiry.ts";
+import { expiryLimit } from "../../../src/server/entries/expiry_limit.ts";
 import { SINCE } from "../../../src/state_versions.ts";
 
 const NOW_MS = 1_000_000;

@@ -1,0 +1,43 @@
+import type { Bytes } from "../../base/bytes.ts";
+import { countsAsWrite, type RunnableCommand } from "../../commands/command.ts";
+import type { ScriptSurroundings } from "../../commands/scripting/surroundings.ts";
+import { findCommand } from "../../commands/table.ts";
+import type { ClientRequest } from "../clients/request.ts";
+import { promisesToRead } from "../reads/script_reads.ts";
+
+/**
+ * Whether a request adds data: directly, through a command queued for EXEC, or through the command
+ * that IDEMPOTENT wraps. Returns false for scripts, whose effect is unknown.
+ */
+export function addsData({ session: { transaction }, command, argv }: ClientRequest): boolean {
+  if (command.name !== "exec") return adds(command, argv);
+  return transaction?.commands.some((each) => adds(each.command, each.argv)) ?? false;
+}
+
+function adds(command: RunnableCommand, argv: readonly Bytes[]): boolean {
+  const inner = command.name === "idempotent" ? findCommand(argv[3] ?? "") : command;
+  return inner?.denyOom === true;
+}
+
+/**
+ * Whether a request counts as a write. A script does unless it declares `no-writes`, and an EXEC
+ * does if it contains a write.
+ */
+export function mayWrite(
+  scripting: ScriptSurroundings,
+  request: ClientRequest,
+): boolean {
+  const { session, command } = request;
+  if (command.name === "exec") {
+    return session.transaction?.commands.some(({ command, argv }) =>
+      command.path === "write" &&
+      !promisesToRead(scripting, { session, command, argv })
+    ) ?? false;
+  }
+  return countsAsWrite(command) && !promisesToRead(scripting, request);
+}
+
+/** Whether a request is only queued, because commands after MULTI run with EXEC. */
+export function isQueued({ session, command }: ClientRequest): boolean {
+  return session.transaction !== undefined && command.name !== "exec";
+}
