@@ -11,6 +11,8 @@ const NOTICED_MS = 30;
 /** An election on slow disks may take this long, and this many terms: a split vote or two. */
 const ELECTION_MS = 90_000;
 const TERMS_MAX = 4;
+/** The start of a node takes no longer than this many of the slowest disk operations. */
+const RESTART_OPERATIONS_MAX = 100;
 /** How long starved nodes have to adapt, and how long they are watched then. */
 const ADAPTED_MS = 10_000;
 const STARVED_MS = 15_000;
@@ -47,7 +49,10 @@ export class Elections {
     return false;
   }
 
-  /** Each write takes several election timeouts, and the leader is lost: another one is elected. */
+  /**
+   * Each write takes several election timeouts, and the leader loses power. Another one is elected,
+   * and the former leader restarts on its slow disk.
+   */
   async electOnSlowDisks(): Promise<boolean> {
     const { world, random, within, stuck } = this.#options;
     const leader = this.#leader;
@@ -56,14 +61,18 @@ export class Elections {
     world.note(`all disks take up to ${slowMsMax.toFixed(0)} ms`);
     world.count("election on slow disks");
     const before = this.#term;
-    // Not the leader's disk: its restart has so many writes that it would outlast the run.
-    for (const node of this.#voters) if (node !== leader) node.machine.rules.slowMsMax = slowMsMax;
+    for (const { machine } of this.#voters) machine.rules.slowMsMax = slowMsMax;
     leader.crash(true, "to be replaced on slow disks");
     const hasLeader = () => this.#leader?.group?.ops.applied.term === this.#term;
     const isElected = await within(ELECTION_MS, hasLeader);
     for (const { machine } of this.#voters) machine.rules.slowMsMax = 0;
-    if (isElected && this.#term - before <= TERMS_MAX) return true;
-    stuck("a leader is elected on slow disks", `${this.#term - before} terms`);
+    if (!isElected || this.#term - before > TERMS_MAX) {
+      stuck("a leader is elected on slow disks", `${this.#term - before} terms`);
+      return false;
+    }
+    const isBack = () => leader.server !== undefined && leader.process?.isBehind === false;
+    if (await within(RESTART_OPERATIONS_MAX * slowMsMax, isBack)) return true;
+    stuck("a node restarts on a slow disk", leader.name);
     return false;
   }
 

@@ -64,9 +64,8 @@ export class Process {
   readonly #startMs: number;
   /** Until then the process does nothing: it is stopped, or waits for its disk. */
   #blockedUntilMs = 0;
-  #blockedSinceMs = 0;
-  /** The longest time for which the process was stopped. Overlapping stops count as one. */
-  longestStopMs = 0;
+  /** The total time of all stops, up to `#blockedUntilMs`. Overlapping stops count once. */
+  #stopsMs = 0;
   /** The length of all suspensions of the machine, and the end of the last one. */
   #suspendedMs = 0;
   #wakesMs = 0;
@@ -99,6 +98,11 @@ export class Process {
     return this.#blockedUntilMs > this.#options.scheduler.nowMs;
   }
 
+  /** How long the process has been stopped so far, by true time. */
+  get stoppedMs(): number {
+    return this.#stopsMs - Math.max(0, this.#blockedUntilMs - this.#options.scheduler.nowMs);
+  }
+
   /** Whether the process is blocked, or has queued events. */
   get isBehind(): boolean {
     return this.isBlocked || this.#waiting.length > 0 || this.#waitingTimers.length > 0;
@@ -106,9 +110,9 @@ export class Process {
 
   /** Stops the process until the true time `untilMs`, like SIGSTOP and SIGCONT. */
   block(untilMs: number): void {
-    if (!this.isBlocked) this.#blockedSinceMs = this.#options.scheduler.nowMs;
+    const fromMs = Math.max(this.#blockedUntilMs, this.#options.scheduler.nowMs);
+    this.#stopsMs += Math.max(0, untilMs - fromMs);
     this.#blockedUntilMs = Math.max(this.#blockedUntilMs, untilMs);
-    this.longestStopMs = Math.max(this.longestStopMs, this.#blockedUntilMs - this.#blockedSinceMs);
     this.#options.scheduler.at(this.#blockedUntilMs, () => this.#proceed());
   }
 
@@ -129,6 +133,7 @@ export class Process {
   unblock(): void {
     this.#suspendedMs = this.#sleptMs;
     this.#wakesMs = 0;
+    this.#stopsMs = this.stoppedMs;
     this.#blockedUntilMs = 0;
     this.#proceed();
   }

@@ -8,11 +8,12 @@ import { SimBackups } from "./backups.ts";
 import { type Drain, drainLater, loadDrain } from "./drain.ts";
 import { FREE_DBS } from "./oracle/free_databases.ts";
 import { Nemesis } from "./nemesis.ts";
-import { type NodeRules, nodeRules, PIECE_MS } from "./invariants/node_rules.ts";
+import { type NodeRules, nodeRules } from "./invariants/node_rules.ts";
 import type { Waiter } from "./oracle/reference_waiters.ts";
 import { DRIFT_MAX } from "./process.ts";
 import { purgedRows, unfinished } from "./idle_checks.ts";
 import type { SimulationOptions, SimulationResult } from "./options.ts";
+import { RequestDeadlines } from "./request_deadlines.ts";
 import { Scheduler } from "./scheduler.ts";
 import { type ClientRules, SimClient } from "./clients/client.ts";
 import { Sequences } from "./clients/sequences.ts";
@@ -24,7 +25,7 @@ import { Trace } from "./trace.ts";
 import { Oracle } from "./oracle/oracle.ts";
 import { Workload } from "./clients/workload.ts";
 import { verifyUntilSound } from "./verification.ts";
-import { World } from "./world.ts";
+import { type OpenSession, World } from "./world.ts";
 import {
   crashMajority,
   type LossOptions,
@@ -69,11 +70,6 @@ const FREE_DEPTH = 24;
 /** After all faults have healed, a leader, equal data and answers must come within these limits. */
 const LEADER_TIMEOUTS = 20;
 const CONVERGE_MS = 60_000;
-/**
- * The extra time that requests may take when their process was paused for up to 3 s, because they
- * get as much time again.
- */
-const STALLED_MS = 6500;
 /** The TTL of a key that must expire, and the time for a node's background work. */
 const LIFE_MS = 50;
 const SETTLE_MS = 20_000;
@@ -97,6 +93,7 @@ class Simulation {
   readonly #oracle = new Oracle();
   readonly #world: World;
   readonly #workload: Workload;
+  readonly #deadlines: RequestDeadlines;
   readonly #rules: NodeRules;
   readonly #electionTimeoutMs: number;
   readonly #clients: SimClient[] = [];
@@ -130,6 +127,7 @@ class Simulation {
       drawNetRules(random, this.#rules.regionMs),
     );
     this.#world = new World(this.#scheduler, network, this.#oracle, trace);
+    this.#deadlines = new RequestDeadlines(this.#world, this.#rules.requestTimeoutMs);
     const checks = new Prng(random.nextUint32());
     this.#world.memoryShare = MEMORY_SHARES[seed % MEMORY_SHARES.length];
     this.#world.popDelivery = seed % AT_LEAST_ONCE_EVERY < 4 ? "at-least-once" : "at-most-once";
@@ -158,11 +156,8 @@ class Simulation {
     const { ticks } = this.#options;
     this.#drain = await loadDrain();
     this.#found();
-    await this.#runUntil(() => false, ticks - this.#answerMs);
-    const earlierCommit = this.#oracle.commit;
     await this.#runUntil(() => this.#scheduler.nowMs >= ticks, ticks);
     if (this.#options.selection !== undefined) await this.#completeSelection();
-    this.#findOverdue(earlierCommit);
     if (this.#isStrict) await this.#recover();
     if (this.#oracle.violation === undefined && this.#oracle.hasLost) await this.#recoverFromLoss();
     else if (this.#isStrict) await this.#endWithLoss();
@@ -348,34 +343,10 @@ class Simulation {
       if (drainNow !== undefined) drainNow();
       else await drainLater();
       this.#world.check();
+      this.#deadlines.check();
       if (isReached()) return true;
     }
     return false;
-  }
-
-  /** The longest time that a request may wait for its reply. */
-  get #answerMs(): number {
-    return 2 * this.#rules.requestTimeoutMs + STALLED_MS;
-  }
-
-  /**
-   * Even during faults, each request must be answered when its time is up, if only by an error.
-   * `earlierCommit` is the commit index of `#answerMs` ago.
-   */
-  #findOverdue(earlierCommit: number): void {
-    const limitMs = this.#scheduler.nowMs - this.#answerMs;
-    for (const { isLive, oldest, node } of this.#world.unanswered) {
-      if (!isLive || oldest === undefined || oldest.sinceMs > limitMs) continue;
-      const { argv, sinceMs } = oldest;
-      const text = argv.join(" ");
-      // This command blocks until it is served.
-      if (/^BLPOP .* 9\d+$/.test(text)) continue;
-      // Each applied chunk restarts the timeout of the large commands that its node has queued.
-      if ((this.#oracle.reference.lastChunkIndex.get(node.id) ?? 0) > earlierCommit) continue;
-      const { isBlocked = false, longestStopMs = 0 } = node.process ?? {};
-      if (isBlocked || sinceMs > limitMs - Math.max(0, longestStopMs - STALLED_MS / 2)) continue;
-      this.#stuck("every request is answered in its time", `${text}, sent at ${sinceMs}`);
-    }
   }
 
   /** Heals all faults: then there must be progress. */
@@ -486,27 +457,7 @@ class Simulation {
 
   /** Each member must accept a write, and answer it. */
   async #serveAll(): Promise<void> {
-    const { requestTimeoutMs } = this.#rules;
-    const byClockMs = requestTimeoutMs / (1 - DRIFT_MAX);
-    if (!await this.#serveWaiters()) return;
-    await this.#runUntil(() => false, this.#scheduler.nowMs + 1);
-    for (const client of this.#clients) {
-      if (this.#isOutOfReach(client)) continue;
-      // Reads, writes and pops of one connection take turns, and each may take its full time.
-      const limitMs = this.#scheduler.nowMs + (byClockMs + STALLED_MS) * (2 + client.waiting) +
-        Math.ceil(client.waitingBytes / this.#rules.pieceBytes) * PIECE_MS;
-      // Its node may be removed in the meantime.
-      const isOver = () => client.waiting === 0 || this.#isOutOfReach(client);
-      if (!await this.#runUntilAnswered(isOver, limitMs)) {
-        return this.#stuck("every request is answered", client.standing);
-      }
-    }
-    const isOpen = () => this.#openCount > 0;
-    // A blocked command may be the last of many on its connection.
-    const answeredByMs = this.#scheduler.nowMs + this.#answerMs;
-    if (isOpen() && !await this.#runUntilAnswered(() => !isOpen(), answeredByMs)) {
-      return this.#stuck("every request is answered", `${this.#openCount} connections wait`);
-    }
+    if (!await this.#serveWaiters() || !await this.#answerAll()) return;
     const limitMs = this.#scheduler.nowMs + CONVERGE_MS;
     const open = new Set(this.#world.nodes.filter((node) => this.#isMember(node)));
     for (const node of open) {
@@ -527,19 +478,22 @@ class Simulation {
   }
 
   /**
-   * Like `#runUntil`, but continues after `limitMs` while chunks are being committed, because each
-   * one restarts the timeout of the large commands that are queued behind it.
+   * Waits until all requests are answered; false if one is not. `#deadlines` bounds the wait, except
+   * for commands that block until they are served.
    */
-  async #runUntilAnswered(isAnswered: () => boolean, limitMs: number): Promise<boolean> {
-    if (await this.#runUntil(isAnswered, limitMs)) return true;
-    while (this.#scheduler.nowMs < limitMs + CONVERGE_MS) {
-      const { commit } = this.#oracle;
-      const untilMs = this.#scheduler.nowMs + this.#rules.requestTimeoutMs;
-      const isOver = await this.#runUntil(isAnswered, untilMs);
-      if (Math.max(...this.#oracle.reference.lastChunkIndex.values()) <= commit) return false;
-      if (isOver) return true;
+  async #answerAll(): Promise<boolean> {
+    await this.#runUntil(() => false, this.#scheduler.nowMs + 1);
+    const blocked = () =>
+      this.#open.filter((each) => each.blocked).map((each) => each.operations[0]);
+    while (this.#isStrict && this.#open.length > 0) {
+      const before = blocked();
+      await this.#runUntil(() => this.#open.length === 0, this.#scheduler.nowMs + CONVERGE_MS);
+      const stuck = blocked().find((operation) => before.includes(operation));
+      if (stuck !== undefined && this.#isStrict) {
+        this.#stuck("blocked clients are served", stuck.argv.join(" "));
+      }
     }
-    return false;
+    return this.#isStrict;
   }
 
   /** No client that is gone may stay blocked, and all others must be served; else false. */
@@ -560,10 +514,10 @@ class Simulation {
     const isServed = () => reference.waiting.length === 0 && !this.#clients.some(mayBeServed);
     const push = () => {
       // More blocked commands may follow on the same connection.
-      const isOpen = (client: SimClient) => client.waiting > 0 && !this.#isOutOfReach(client);
-      if (isServed() && !this.#clients.some(isOpen) && this.#openCount === 0) return;
+      if (isServed() && this.#open.length === 0) return;
       const leader = this.#leader();
-      if (leader !== undefined) {
+      // Push only for a blocked client. A slow cluster would never catch up with constant pushes.
+      if (leader !== undefined && !isServed()) {
         SimClient.once(this.#world, this.#workload, leader, this.#workload.waited("push"));
       }
       this.#scheduler.after(100 + 6 * this.#rules.regionMs, push);
@@ -574,11 +528,11 @@ class Simulation {
     return false;
   }
 
-  /** The number of connections that wait for an answer that may still come. */
-  get #openCount(): number {
+  /** The connections that wait for an answer that may still come. */
+  get #open(): OpenSession[] {
     return [...this.#world.unanswered].filter(({ isLive, node, blocked }) =>
       isLive && (blocked === undefined || this.#isMember(node))
-    ).length;
+    );
   }
 
   /** Whether the client is blocked on a node that is no longer a member: no data comes there. */

@@ -3,6 +3,7 @@ import { NO_NAMES } from "./nodes/names.ts";
 import type { ClusterRequest } from "../commands/server/cluster_view.ts";
 import type { Configuration, Message } from "../raft/types.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
+import type { Session } from "../server/clients/session.ts";
 import type { Change } from "../storage/metadata/changes.ts";
 import type { SimBackups } from "./backups.ts";
 import { disorder } from "./state_db_checks.ts";
@@ -16,19 +17,20 @@ import type { Trace } from "./trace.ts";
 import type { Oracle } from "./oracle/oracle.ts";
 import { PositionClients } from "./clients/positions.ts";
 import { Subscribers } from "./clients/subscribers.ts";
+import type { Operation } from "./clients/workload.ts";
 import { TimeInvariants } from "./invariants/time.ts";
 import type { Process } from "./process.ts";
 
 const CLUSTER_ID = "5".repeat(32);
 
-/** A client's connection, as far as it matters at the end. */
-export interface OpenSession {
+/** A client's connection, as far as the checks of its unanswered requests need it. */
+export interface OpenSession
+  extends Pick<Session, "id" | "db" | "blocked" | "largeInProgress" | "pendingLog"> {
   readonly isLive: boolean;
   readonly node: SimNode;
-  readonly db: number;
-  readonly blocked: object | undefined;
-  /** The next request to be answered, and since when it has been the next. */
-  readonly oldest: { readonly argv: readonly string[]; readonly sinceMs: number } | undefined;
+  readonly process: Process;
+  /** The unanswered requests, oldest first. */
+  readonly operations: readonly Operation[];
   /** The name of the blocked command, if there is one. */
   readonly waitsAs: string | undefined;
 }

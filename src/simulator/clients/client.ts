@@ -141,23 +141,6 @@ export class SimClient {
     this.#isStopped = true;
   }
 
-  /** The number of sent requests without an answer, on a live connection. */
-  get waiting(): number {
-    return this.#session?.isLive ? this.#session.operations.length : 0;
-  }
-
-  /** The size of these requests. */
-  get waitingBytes(): number {
-    return (this.#session?.operations ?? []).flatMap(({ argv }) => argv).join("").length;
-  }
-
-  /** Describes what the client waits for. */
-  get standing(): string {
-    const { id, node, oldest } = this.#session ?? {};
-    const first = oldest?.argv.join(" ");
-    return `client ${id} at ${node?.name} waits for ${this.waiting}: ${first} first`;
-  }
-
   /** The node on which the client is blocked; undefined if it is not. */
   get blockedAt(): SimNode | undefined {
     const session = this.#session;
@@ -265,8 +248,6 @@ class SimSession extends Session implements ClientConnection {
   /** By key, the text that the client read last; and the number of invalidations. */
   readonly #kept = new Map<Bytes, Kept>();
   #invalidations = 0;
-  /** When the oldest request became the oldest. */
-  #oldestMs = 0;
   /** A stale read may not be older than this position in the log. */
   #staleFloor = 0;
   /** The client has closed the connection, whether or not its node knows. */
@@ -328,11 +309,6 @@ class SimSession extends Session implements ClientConnection {
     return this.isLive && !this.process.isBlocked && this.node.server !== undefined;
   }
 
-  get oldest(): { readonly argv: readonly string[]; readonly sinceMs: number } | undefined {
-    const argv = this.operations[0]?.argv;
-    return argv && { argv, sinceMs: this.#oldestMs };
-  }
-
   get waitsAs(): string | undefined {
     const argv = this.operations[0]?.argv ?? [];
     return argv[0] === "BLPOP" ? waitName(argv) : undefined;
@@ -340,7 +316,6 @@ class SimSession extends Session implements ClientConnection {
 
   send(operations: readonly Operation[]): void {
     this.#world.unanswered.add(this);
-    if (this.operations.length === 0) this.#oldestMs = this.#world.scheduler.nowMs;
     for (const operation of operations) {
       this.#workload.invoked(operation, this.#world.scheduler.nowMs);
       this.#world.note(`client ${this.id} at ${this.node.name}: ${operation.argv.join(" ")}`);
@@ -438,7 +413,6 @@ class SimSession extends Session implements ClientConnection {
   #deliver(reply: Reply): void {
     if (reply instanceof PushReply) return this.#forget(reply.items[1]);
     const operation = this.operations.shift();
-    this.#oldestMs = this.#world.scheduler.nowMs;
     if (this.operations.length === 0) this.#world.unanswered.delete(this);
     if (operation === undefined) {
       this.#world.oracle.violate("a reply for a request", `${replyText(reply)} answers nothing`);
@@ -566,7 +540,13 @@ class SimSession extends Session implements ClientConnection {
     for (let next; (next = this.#untaken[0]) !== undefined;) {
       next.takenAt = group.ops.applied.index;
       next.needsDisks = this.#needsDisks;
+      const queued = next.argv[0] === "EXEC" ? this.transaction?.commands : undefined;
+      next.arrival ??= {
+        atMs: this.process.sendMs,
+        commands: (queued ?? [next]).map(({ argv }) => argv),
+      };
       if (!server.execute(this, next.argv as Bytes[])) return;
+      next.isTaken = true;
       this.#untaken.shift();
     }
   }

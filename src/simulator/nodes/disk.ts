@@ -19,7 +19,10 @@ export interface DiskFaults {
   random(): number;
 }
 
+/** The reported size of the disk. It is small, because the size of the reserve is a share of it. */
 const SPACE_BYTES = 1024 * 1024;
+/** The reported free space. It is far more than any workload needs, so only a fault fills a disk. */
+const FREE_BYTES = 2 ** 30;
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -241,7 +244,7 @@ export class SimDisk implements Disk {
   }
 
   freeBytes(): number {
-    return this.#faults.isFull ? 0 : this.spaceBytes;
+    return this.#faults.isFull ? 0 : FREE_BYTES;
   }
 
   totalBytes(): number {

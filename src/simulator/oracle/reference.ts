@@ -87,8 +87,8 @@ export class Reference {
   readonly #watchings = new Map<number, Parameters<Reference["watches"]>[]>();
   /** Idempotency key -> the reply, and until when it is remembered. */
   readonly #remembered = new Map<Bytes, Remembered>();
-  /** By node: the index of the latest entry with a chunk of one of its large commands. */
-  readonly lastChunkIndex: Map<number, number> = new Map();
+  /** By node: the indexes of the entries with a chunk of one of its large commands, in order. */
+  readonly chunkIndexes: Map<number, number[]> = new Map();
   /** The keys that have expired since the last entry that did not defer expiry. */
   readonly #undeleted = new Set<string>();
   /** By index: `#undeleted` at the start of that entry's commands, unless it was empty. */
@@ -167,7 +167,8 @@ export class Reference {
         seen.sequence = firstSequence + i;
         this.#at += 1 / COMMANDS_MAX;
         const isChunk = argv[0] === PIECE_NAME;
-        if (isChunk) this.lastChunkIndex.set(node, entry.index);
+        if (isChunk && !this.chunkIndexes.has(node)) this.chunkIndexes.set(node, []);
+        if (isChunk) this.chunkIndexes.get(node)!.push(entry.index);
         const whole = isChunk ? this.#assembled(seen, argv) : argv;
         if (whole.length === 0) continue;
         this.#run({ node, incarnation, sequence: firstSequence + i }, db, whole);

@@ -109,7 +109,7 @@ export function unread(
   sessions: Iterable<OpenSession>,
 ): string | undefined {
   const { logTimeMs } = ops.applied;
-  for (const { isLive, blocked, oldest, db } of sessions) {
+  for (const { isLive, blocked, operations: [oldest], db } of sessions) {
     const words = oldest?.argv ?? [];
     if (!isLive || blocked === undefined || words[0] !== "XREAD") continue;
     const key = words[words.length - 2] as Bytes;
