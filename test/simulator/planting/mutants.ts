@@ -1,26 +1,25 @@
 import { spawn } from "node:child_process";
+import { appendFileSync, mkdirSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism } from "node:os";
+import { dirname, join } from "node:path";
 import process from "node:process";
 import { parseArgs } from "node:util";
 import { patchesIn, ROOT, ScratchCopy } from "./scratch_copy.ts";
-import { search } from "./search.ts";
-import {
-  MUTANTS_FOLDER,
-  readSeeds,
-  readTests,
-  shardsFor,
-  storeSeed,
-  TICKS,
-} from "./stored_seeds.ts";
+import { search, seedsToTry } from "./search.ts";
+import { MUTANTS_FOLDER, readSeeds, readTests, shardsFor, storeSeed } from "./stored_seeds.ts";
 import { inconclusive, type Run, testVerdict, type Verdict, Verdicts } from "./verdicts.ts";
 
 // Applies each patch of mutants/ to a scratch copy of the program and shows the seed or test that
 // finds it, as many at a time as there are processors.
-// Usage: bun run mutants [--seeds N] [--update] [NAME…].
+// Usage: bun run mutants [--seeds N] [--update] [--resume] [NAME…].
 // Exit code 1 unless a named invariant fails for each of them.
 
 /** Limit for a mutant that keeps the simulator from ending. */
 const TIME_OUT_MS = 1_200_000;
+/** The names of the bugs that were found, one on each line. `--resume` skips them. */
+const FOUND_PATH = join(ROOT, "dist/mutants_found.txt");
+/** A seed that finds a bug in the same folder counts as much as this many other findings. */
+const NEIGHBOR_WEIGHT = 10;
 
 async function runBun(cwd: string, args: readonly string[]): Promise<Run> {
   const child = spawn(process.execPath, args, {
@@ -38,15 +37,18 @@ async function runBun(cwd: string, args: readonly string[]): Promise<Run> {
   return { stdout, stderr, status };
 }
 
-function simulate(
-  path: string,
-  shards: number | undefined,
-  firstSeed: number,
-  seeds: number,
-): Promise<Run> {
-  const args = ["--seed", firstSeed, "--seeds", seeds, "--ticks", TICKS].map(String);
-  if (shards !== undefined) args.push("--shards", String(shards));
-  return runBun(path, ["cli/main.ts", "sim", "--jobs", "1", ...args]);
+function simulate(path: string, name: string, seeds: readonly number[]): Promise<Run> {
+  return runBun(path, ["test/simulator/planting/run_seeds.ts", name, ...seeds.map(String)]);
+}
+
+/** The stored seeds of the bugs with the same number of shards, each as often as it counts. */
+function findersFor(name: string, patch: string): number[] {
+  const seeds = readSeeds();
+  return patchesIn(MUTANTS_FOLDER, []).flatMap(([other, path]) => {
+    const seed = seeds.get(other);
+    if (seed === undefined || shardsFor(other) !== shardsFor(name)) return [];
+    return Array(dirname(path) === dirname(patch) ? NEIGHBOR_WEIGHT : 1).fill(seed);
+  });
 }
 
 /** Whether a run without a patch passes. Bugs with the same `key` share it. */
@@ -68,12 +70,12 @@ async function judge(name: string, patch: string, copy: ScratchCopy): Promise<Ve
   if (problem !== undefined) return inconclusive(`the patch does not apply: ${problem}`);
   const test = tests.get(name);
   if (test !== undefined) return judgeByTest(copy.path, ...test);
-  const shards = shardsFor(name);
-  const verdict = await search(simulate.bind(null, copy.path, shards), stored.get(name), lastSeed);
+  const seeds = seedsToTry(stored.get(name), findersFor(name, patch), lastSeed);
+  const verdict = await search(simulate.bind(null, copy.path, name), seeds);
   if (verdict.kind !== "found") return verdict;
   // A seed that fails without a bug would seem to find each of them.
   const seed = verdict.seed!;
-  if (!await passes(`${seed} ${shards}`, () => simulate(ROOT, shards, seed, 1))) {
+  if (!await passes(`${seed} ${shardsFor(name)}`, () => simulate(ROOT, name, [seed]))) {
     return inconclusive(`seed ${seed} also fails without the patch`);
   }
   if (seed === stored.get(name)) return verdict;
@@ -83,13 +85,22 @@ async function judge(name: string, patch: string, copy: ScratchCopy): Promise<Ve
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { seeds: { type: "string", default: "200" }, update: { type: "boolean" } },
+  options: {
+    seeds: { type: "string", default: "200" },
+    update: { type: "boolean" },
+    resume: { type: "boolean" },
+  },
 });
 if (!/^\d+$/.test(values.seeds)) throw new Error(`--seeds takes a count: ${values.seeds}`);
 const lastSeed = Number(values.seeds);
 const stored = readSeeds();
 const tests = readTests();
-const left = patchesIn(MUTANTS_FOLDER, positionals);
+mkdirSync(dirname(FOUND_PATH), { recursive: true });
+if (!values.resume && positionals.length === 0) rmSync(FOUND_PATH, { force: true });
+const earlier = values.resume ? readFileSync(FOUND_PATH, { encoding: "utf8", flag: "a+" }) : "";
+const skipped = new Set(earlier.split("\n").filter((name) => name !== ""));
+if (skipped.size > 0) console.log(`${skipped.size} bugs were found before, and are skipped`);
+const left = patchesIn(MUTANTS_FOLDER, positionals).filter(([name]) => !skipped.has(name));
 /** The runs without a patch. */
 const controls = new Map<string, Promise<Run>>();
 const verdicts = new Verdicts();
@@ -100,7 +111,9 @@ async function work(): Promise<void> {
   try {
     for (let next = left.shift(); next !== undefined; next = left.shift()) {
       const [name, patch] = next;
-      verdicts.add(name, await judge(name, patch, copy));
+      const verdict = await judge(name, patch, copy);
+      verdicts.add(name, verdict);
+      if (verdict.kind === "found") appendFileSync(FOUND_PATH, `${name}\n`);
     }
   } finally {
     copy.remove();

@@ -1,5 +1,5 @@
 import { spawnSync } from "node:child_process";
-import { cpSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from "node:fs";
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -10,6 +10,8 @@ export const ROOT = fileURLToPath(new URL("../../..", import.meta.url).href);
 /** A copy of the program for planted bugs. It is removed at the end of the process. */
 export class ScratchCopy {
   readonly path = mkdtempSync(join(tmpdir(), "balsa-mutants-"));
+  /** The files that the last patch has changed. */
+  #patched: string[] = [];
 
   /** `folders`: the folders needed besides src/. */
   constructor(folders: readonly string[]) {
@@ -24,10 +26,11 @@ export class ScratchCopy {
 
   /** Plants one bug, and no other. Returns why it does not apply, or undefined. */
   plant(patch: string): string | undefined {
-    const src = join(this.path, "src");
-    rmSync(src, { recursive: true, force: true });
-    cpSync(join(ROOT, "src"), src, { recursive: true });
+    for (const file of this.#patched) cpSync(join(ROOT, file), join(this.path, file));
+    const files = readFileSync(patch, "utf8").matchAll(/^--- a\/(\S+)/gm);
+    this.#patched = [...files].map(([, file]) => file);
     const applied = spawnSync("git", ["apply", patch], { cwd: this.path, encoding: "utf8" });
+    if (applied.status !== 0) this.#patched = [];
     return applied.status === 0 ? undefined : applied.stderr;
   }
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { search } from "./search.ts";
+import { search, seedsToTry } from "./search.ts";
 
 const FAILURES = new Map([
   [3, "no unexpected error\n  n1: TypeError: x is not a function"],
@@ -18,8 +18,8 @@ test.each(
   ] as const,
 )("search: stored seed %p and %p more give %s", async (stored, lastSeed, kind, expected) => {
   const tried: number[] = [];
-  const simulate = (firstSeed: number, seeds: number) => {
-    for (let seed = firstSeed; seed < firstSeed + seeds; seed++) {
+  const simulate = (seeds: readonly number[]) => {
+    for (const seed of seeds) {
       tried.push(seed);
       if (!FAILURES.has(seed)) continue;
       const stdout = `seed ${seed}: ${FAILURES.get(seed)}`;
@@ -27,7 +27,11 @@ test.each(
     }
     return Promise.resolve({ stdout: "no violation", stderr: "", status: 0 });
   };
-  const finding = await search(simulate, stored, lastSeed);
+  const finding = await search(simulate, seedsToTry(stored, [], lastSeed));
   expect([finding.kind, tried]).toEqual([kind, [...expected]]);
   if (kind === "found") expect(finding.seed).toBe(tried.at(-1)!);
+});
+
+test("after the stored seed come those that find the most bugs, and each only once", () => {
+  expect(seedsToTry(2, [5, 3, 2, 5, 90], 6)).toEqual([2, 5, 3, 1, 4, 6]);
 });

@@ -18,7 +18,6 @@ test.each(
     ],
     ["inconclusive", "seed 3: no unexpected error\n  a: TypeError: x is not a function", 1],
     ["inconclusive", "seed 3: no command throws\n  a: ReferenceError: x is not defined", 1],
-    ["inconclusive", "seed 3: undefined\n  undefined", 1],
     ["inconclusive", "seeds 1..200", 1],
     ["inconclusive", "seeds 1..200", 0],
     ["inconclusive", "seeds 1..200", null],

@@ -24,7 +24,6 @@ export function simulatorVerdict(run: Run): Verdict {
   const violation = /^seed (\d+): (.*)\n {2}(.*)$/m.exec(run.stdout);
   if (violation === null) return withoutViolation(run, /^no violation/m.test(run.stdout));
   const [, seed, invariant, detail] = violation;
-  if (invariant === "undefined") return inconclusive(`seed ${seed} failed, but not when repeated`);
   if (!ANY_EXCEPTION.includes(invariant)) return found(`seed ${seed}: ${invariant}`);
   const assertion = /^[^:]*: AssertionError: (.*)/.exec(detail)?.[1] ??
     /^[^:]*: DamagedStateError: [^"]*"([^"]*)"/.exec(detail)?.[1];
