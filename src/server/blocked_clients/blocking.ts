@@ -130,12 +130,13 @@ export class Blocking implements LocalBlocking {
   waits(sequence: number, pending: Pending, waiting: Waiting): void {
     const client = new BlockedClient(pending, sequence);
     this.#inLog.set(sequence, client);
+    // Count this for a closed session too, which otherwise keeps its reserved keys and memory.
+    if (!pending.isAbandoned) pending.session.loggedEnds();
     if (pending.isAbandoned || pending.session.closed) {
       client.isOver = true;
       this.#cancel(client, "gone");
       return this.idleWorkers.applied(pending.session);
     }
-    pending.session.loggedEnds();
     this.#block(client, waiting.timeoutMs, (kind) => this.#cancel(client, kind));
     if (waiting.retryMs !== undefined) this.#planRetry(client, waiting.retryMs);
     else if (waiting.timeoutMs >= TIMEOUT_INTERVAL_MS) client.keys = waiting.keys;

@@ -2,13 +2,14 @@
 // first write must run, and must not overwrite the second (protocol.md, K1 to K4).
 
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { writeFileSync } from "node:fs";
+import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describeWhere } from "../../machine.ts";
 import { cleanupAll, hasProgram, sleep, startBalsa, until } from "../harness.ts";
 import { type Decoded, encodeCommand, RespClient, RespError } from "../resp_client.ts";
 import { Listeners, WAYS_IN } from "../ways_in.ts";
 import { type ClusterNode, TestCluster } from "./cluster.ts";
+import { popUnread, untilField } from "./pops.ts";
 import { release, stallable } from "./stalled_log.ts";
 
 afterAll(cleanupAll);
@@ -197,6 +198,21 @@ describeWhere(hasProgram("cc"), "cc")("a write whose client has left", () => {
       await sleep(10);
     }
     expect(await leader.command("APPEND", "slow", "!")).toBe(4 * LARGE.length + 1);
+  });
+
+  test("frees its keys when it blocks after its connection was reset", async () => {
+    const args = ["--log-writer=worker"];
+    const server = await startBalsa({ args, env: await stallable() });
+    const other = await RespClient.open(server.port);
+    await other.command("SET", "started", "1");
+    writeFileSync(join(server.data, "stall"), "");
+    const reset = await popUnread(server.port, ["BLPOP", "jobs", LARGE, "0"]);
+    await until(() => existsSync(join(server.data, "stalled")), "the first chunk");
+    reset();
+    // `other`, and the connection that asks.
+    await untilField(server.port, "connected_clients", 2);
+    release([server]);
+    expect(await other.command("RPUSH", "jobs", "first")).toBe(1);
   });
 
   test("frees its keys when its node freezes, and is then withdrawn", async () => {
