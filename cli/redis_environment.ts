@@ -42,7 +42,8 @@ export function disabledCommands(environment: Environment): readonly string[] {
  */
 function variablesNamed(environment: Environment, name: string): (readonly [string, string])[] {
   return [`REDIS_${name}`, `VALKEY_${name}`].flatMap((variable) => {
-    const [value, file] = [environment[variable], `${variable}_FILE`];
+    const value = environment[variable];
+    const file = `${variable}_FILE`;
     const path = environment[file];
     if (path) return [[file, readSecretFile(file, path).secret] as const];
     return value ? [[variable, value.trim()] as const] : [];

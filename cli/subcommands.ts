@@ -14,10 +14,10 @@ interface Subcommand {
 }
 
 const REDIS_SERVER: Subcommand = {
-  run: async (args) => (await import("./serve/serve.ts")).serve(args, true),
+  run: async (args) => (await import("./serve/serve.ts")).serve(args, /* isRedisServer */ true),
 };
 const REDIS_CLI: Subcommand = {
-  run: async (args) => (await import("./client/cli.ts")).cli(args, true),
+  run: async (args) => (await import("./client/cli.ts")).cli(args, /* isRedisCli */ true),
 };
 
 /** The programs that Balsa replaces, when it is called by their name or with it as the command. */
@@ -140,7 +140,11 @@ const SUBCOMMANDS: Readonly<Record<string, Subcommand>> = {
   "image-command": {
     run: async (args) => {
       const { meansRedisServer } = await import("./serve/image_command.ts");
-      return (await import("./serve/serve.ts")).serve(args, meansRedisServer(args), true);
+      return (await import("./serve/serve.ts")).serve(
+        args,
+        meansRedisServer(args),
+        /* isVolume */ true,
+      );
     },
   },
   "read-backup-for-node": {

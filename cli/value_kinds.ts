@@ -102,7 +102,8 @@ export function portOrAuto(): ValueKind<number | "auto"> {
 export function joinTargets(): ValueKind<readonly string[]> {
   const message = "must be HOST:PORT or dns:NAME, or several separated by commas, such as " +
     "10.0.0.1:16379";
-  const normal = (item: string) => nameInDns(item) ?? normalAddress(item, false);
+  const normal = (item: string) =>
+    nameInDns(item) ?? normalAddress(item, /* isPortOptional */ false);
   return {
     placeholder: "HOST:PEERPORT[,…]|dns:NAME",
     separator: ",",
@@ -131,7 +132,7 @@ export function hostAndPort(): ValueKind<readonly [host: string, port: number]> 
       v.transform((value) => {
         if (/^(no one)?$/i.test(value)) return ["", 0] as const;
         const [, host, port] = /^\s*(\S+)\s+(\d+)\s*$/.exec(value) ?? [];
-        const address = parseAddress(value.trim(), false);
+        const address = parseAddress(value.trim(), /* isPortOptional */ false);
         const parsed = [host ?? address?.host, Number(port ?? address?.port)] as const;
         return parsed[0] !== undefined && parsed[1] > 0 && parsed[1] < 65_536 ? parsed : undefined;
       }),
@@ -152,7 +153,7 @@ export function addresses(
   const message = "must be HOST:PORT, or several separated by commas, such as 127.0.0.1:6379";
   const withPort = (text: string): string | undefined => {
     const start = text.startsWith(prefix) ? prefix : "";
-    const address = parseAddress(text.slice(start.length), true);
+    const address = parseAddress(text.slice(start.length), /* isPortOptional */ true);
     return address && start + hostPort(address.host, address.port === 0 ? port : address.port);
   };
   return {
@@ -181,7 +182,7 @@ export function advertisedAddress(): ValueKind<string> {
         (value) => !/^\[?::\]?$/.test(value),
         "is not an address that other nodes can connect to",
       ),
-      v.transform((value) => normalAddress(value, true)),
+      v.transform((value) => normalAddress(value, /* isPortOptional */ true)),
       v.string(message),
     ),
   };

@@ -35,8 +35,8 @@ export async function restoreIndexes(
       if (refusal === undefined) report.lines.push(`${what} is missing: --key '*' restores it too`);
       continue;
     }
-    for (const words of refusal === undefined ? commandsOf(definition) : []) {
-      const reply = await retryIfBusy(client, [words]);
+    for (const args of refusal === undefined ? commandsOf(definition) : []) {
+      const reply = await retryIfBusy(client, [args]);
       if (reply instanceof ErrorReply) refusal = reply;
       if (refusal !== undefined) break;
     }

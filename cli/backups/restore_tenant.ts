@@ -175,11 +175,11 @@ export class TenantRestore {
     // An interruption does not cancel TENANT ADD above, so the cleanup always finds the tenant.
     const loader = this.#loader = await routed(client, this.#options.address, this.#temporary);
     if (this.#isInterrupted) loader.close();
-    const restorer = await Restorer.open(loader, this.#tally, true);
+    const restorer = await Restorer.open(loader, this.#tally, /* replaces */ true);
     await enterTenant(client, this.#options.address.password, this.#temporary);
     if (isFirst) {
       // Create the indexes first, so that they are complete as soon as the last key is loaded.
-      const { lines, isRefused } = await restoreIndexes(client, indexes, true);
+      const { lines, isRefused } = await restoreIndexes(client, indexes, /* creates */ true);
       if (isRefused) throw new Error(lines.join("; "));
       this.#indexLines = lines;
       await client.call("SELECT", "0");

@@ -93,8 +93,8 @@ async function connect(options: EndpointOptions): Promise<RespClient> {
   const requests: string[][] = [];
   if (password) requests.push(["AUTH", ...[user || [], password].flat().map(utf8Encode)]);
   if (durability !== undefined) requests.push(["CLIENT", "DURABILITY", durability]);
-  for (const words of requests) {
-    const reply = await callWithin(client, words, SIGN_IN_TIMEOUT_MS);
+  for (const args of requests) {
+    const reply = await callWithin(client, args, SIGN_IN_TIMEOUT_MS);
     if (reply === undefined) throw new ConnectionError(`No answer from ${listenerName(options)}`);
     if (!(reply instanceof ErrorReply)) continue;
     client.close();

@@ -38,16 +38,16 @@ function scanPages(
 }
 
 /** Returns the `EVAL` command for a script file. A comma separates keys from arguments. */
-export function evalCommand(path: string, words: readonly Bytes[]): Bytes[] {
+export function evalCommand(path: string, args: readonly Bytes[]): Bytes[] {
   let script: Bytes;
   try {
     script = fromUint8Array(asUtf8(readFileSync(path)));
   } catch (error) {
     throw new UsageError(`--eval: cannot read ${path}: ${messageOf(error)}`);
   }
-  const comma = words.indexOf(",");
-  const keys = comma < 0 ? words : words.slice(0, comma);
-  return ["EVAL", script, String(keys.length), ...keys, ...words.slice(keys.length + 1)];
+  const comma = args.indexOf(",");
+  const keys = comma < 0 ? args : args.slice(0, comma);
+  return ["EVAL", script, String(keys.length), ...keys, ...args.slice(keys.length + 1)];
 }
 
 /** For each type, the command that returns a key's size, and the unit. */

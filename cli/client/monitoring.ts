@@ -64,7 +64,9 @@ export async function latency(
     minMs = Math.min(minMs, tookMs);
     maxMs = Math.max(maxMs, tookMs);
     totalMs += tookMs;
-    const [min, max, avg] = [Math.floor(minMs), Math.ceil(maxMs), (totalMs / count).toFixed(2)];
+    const min = Math.floor(minMs);
+    const max = Math.ceil(maxMs);
+    const avg = (totalMs / count).toFixed(2);
     if (format === "formatted") {
       session.write(`\r\x1b[2Kmin: ${min}, max: ${max}, avg: ${avg} (${count} samples)`);
     } else if (performance.now() >= endMs) {

@@ -6,13 +6,13 @@ import { UsageError } from "../usage_error.ts";
 const REPLACEMENT = "\ufffd";
 
 /**
- * Returns the bytes of `words`, the last arguments of this process. Runtimes decode arguments as
+ * Returns the bytes of `args`, the last arguments of this process. Runtimes decode arguments as
  * UTF-8 and lose other bytes, but Linux provides the original. Throws UsageError on other systems.
  */
-export function rawArguments(words: readonly string[]): Bytes[] {
-  if (!words.some((word) => word.includes(REPLACEMENT))) return words.map(utf8Encode);
-  const raw = commandLine().slice(-words.length);
-  if (raw.length === words.length && raw.every((bytes, at) => utf8Decode(bytes) === words[at])) {
+export function rawArguments(args: readonly string[]): Bytes[] {
+  if (!args.some((word) => word.includes(REPLACEMENT))) return args.map(utf8Encode);
+  const raw = commandLine().slice(-args.length);
+  if (raw.length === args.length && raw.every((bytes, at) => utf8Decode(bytes) === args[at])) {
     return raw;
   }
   throw new UsageError(
@@ -24,10 +24,10 @@ export function rawArguments(words: readonly string[]): Bytes[] {
 /** Returns the bytes of the value of `--flag`. Throws UsageError where they are not known. */
 export function rawValue(flag: string, value: string): Bytes {
   if (!value.includes(REPLACEMENT)) return utf8Encode(value);
-  const words = commandLine();
+  const args = commandLine();
   const start = `--${flag}=`;
-  for (const [at, word] of words.entries()) {
-    const raw = word.startsWith(start) ? word.slice(start.length) : words[at + 1] ?? "";
+  for (const [at, word] of args.entries()) {
+    const raw = word.startsWith(start) ? word.slice(start.length) : args[at + 1] ?? "";
     const isFlag = word.startsWith(start) || word === `--${flag}`;
     if (isFlag && utf8Decode(raw) === value) return raw;
   }

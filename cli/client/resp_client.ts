@@ -64,7 +64,7 @@ export class RespClient {
 
   /** Connects to a Unix socket. Throws ConnectionError. */
   static async connectToSocket(path: string): Promise<RespClient> {
-    return await new RespClient({ path }).#connected(path, false);
+    return await new RespClient({ path }).#connected(path, /* isTls */ false);
   }
 
   async #connected(address: string, isTls: boolean): Promise<this> {

@@ -123,7 +123,8 @@ export class CliSession {
     if (!options.coversShards) return undefined;
     return ShardClients.of(
       client,
-      ({ host, port }) => this.#open(false, { ...options, host: host || options.host, port }),
+      ({ host, port }) =>
+        this.#open(/* isLogin */ false, { ...options, host: host || options.host, port }),
     );
   }
 
@@ -185,7 +186,8 @@ export class CliSession {
       client = await this.connect();
       if (redirect.isAsk) await client.call("ASKING");
       if (wasInTransaction) {
-        this.#follow(["MULTI"], reply = await client.call("MULTI"));
+        reply = await client.call("MULTI");
+        this.#follow(["MULTI"], reply);
         if (reply instanceof ErrorReply) throw new ConnectionError(`MULTI failed: ${reply.text}`);
       }
       [reply] = await client.callAll([args]);

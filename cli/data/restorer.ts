@@ -180,7 +180,7 @@ export class Restorer implements Destination {
     const temporary = this.#client.inSlotOf?.(key, key + PARTS_SUFFIX) ?? key + PARTS_SUFFIX;
     // An interrupted import may have left the temporary key behind.
     const reply = await this.#call(["DEL", temporary]);
-    if (reply instanceof ErrorReply) this.#count({ name, type: "" }, reply, false);
+    if (reply instanceof ErrorReply) this.#count({ name, type: "" }, reply, /* mayRetry */ false);
     else this.#incomplete = temporary;
   }
 
@@ -195,7 +195,11 @@ export class Restorer implements Destination {
     }
     const isExpired = reply instanceof ErrorReply && (expireAtMs ?? Infinity) <= Date.now();
     if (isExpired) this.#tally.expired++;
-    else this.#count({ name: keyName(key, db), type }, reply === 0 ? EXISTS : reply, false);
+    else {this.#count(
+        { name: keyName(key, db), type },
+        reply === 0 ? EXISTS : reply,
+        /* mayRetry */ false,
+      );}
     await this.#dropIncomplete();
   }
 

@@ -190,7 +190,7 @@ export class Import {
       },
     });
     if (source.laterDump !== undefined) await refuseStaleLog(source.laterDump, path);
-    return ofFiles([path], false);
+    return ofFiles([path], /* isLog */ false);
   }
 
   /** Returns the exit code. */
@@ -266,7 +266,7 @@ async function digestOf(path: string, nowMs: number): Promise<number> {
     }
   };
   try {
-    for await (const chunk of ofFiles([path], false).files[0].chunks) {
+    for await (const chunk of ofFiles([path], /* isLog */ false).files[0].chunks) {
       add(reader.pushBuffer(asBuffer(chunk)));
     }
     add(reader.end());

@@ -174,8 +174,8 @@ function ofDirectory(path: string): Source {
 
 /** The source for the log and the dump of a redis-server, of which at least one is given. */
 export function ofRedisFiles(log: string | undefined, dump: string | undefined): Source {
-  if (log === undefined) return ofFiles([dump!], false, dump);
-  const source = log.endsWith(".manifest") ? ofManifest(log) : ofFiles([log], true);
+  if (log === undefined) return ofFiles([dump!], /* isLog */ false, dump);
+  const source = log.endsWith(".manifest") ? ofManifest(log) : ofFiles([log], /* isLog */ true);
   if (dump === undefined) return { ...source, note: log };
   const note = `${log}, as Redis does with appendonly yes; to import ${dump}, name that file`;
   const changedAtMs = maxOf(source.files.map(({ name }) => statsOf(name).mtimeMs));
@@ -205,7 +205,7 @@ function ofManifest(path: string): Source {
   const files = filesOf(path);
   const missing = files.find((file) => !existsSync(file));
   if (missing !== undefined) throw new UsageError(`${path} names ${missing}, which is not there`);
-  return ofFiles(files, true);
+  return ofFiles(files, /* isLog */ true);
 }
 
 interface ManifestLine {
@@ -227,8 +227,8 @@ function filesOf(manifest: string): string[] {
 }
 
 function lineOf(line: string, manifest: string): ManifestLine {
-  const words = splitInline(line) ?? [];
-  const fields = new Map(words.flatMap((word, i) => i % 2 === 0 ? [[word, words[i + 1]]] : []));
+  const args = splitInline(line) ?? [];
+  const fields = new Map(args.flatMap((word, i) => i % 2 === 0 ? [[word, args[i + 1]]] : []));
   const file = fields.get("file");
   // The files are in the manifest's directory.
   if (file === undefined || basename(file) !== file || !/^[bih]$/.test(fields.get("type") ?? "")) {
@@ -291,12 +291,12 @@ function unpacked(
   open: (isPacked: boolean) => Readable | AsyncIterable<Uint8Array>,
 ): { readonly isPacked: boolean; readonly chunks: AsyncIterable<Uint8Array> } {
   const packer = PACKERS.find((each) => start.toString("hex").startsWith(each.start));
-  if (packer === undefined) return { isPacked: false, chunks: open(false) };
+  if (packer === undefined) return { isPacked: false, chunks: open(/* isPacked */ false) };
   const unpacker = "unpacker" in packer ? packer.unpacker() : undefined;
   if (unpacker === undefined) {
     throw new UsageError(`${name} is compressed with ${packer.name}: decompress it first`);
   }
-  const chunks = open(true);
+  const chunks = open(/* isPacked */ true);
   const stream = chunks instanceof Readable ? chunks : Readable.from(chunks);
   stream.on("error", (error) => unpacker.destroy(error));
   return { isPacked: true, chunks: stream.pipe(unpacker) };

@@ -35,7 +35,7 @@ export function meansRedisServer(args: readonly string[]): boolean {
   if (/^(-v|--version)$/.test(args[0] ?? "")) return true;
   if (variablesOf(FLAGS).some(isSetByUser)) return false;
   try {
-    const { args: flags, file } = redisArguments(args, false);
+    const { args: flags, file } = redisArguments(args, /* isRedisServer */ false);
     if (file?.endsWith(".json")) return false;
     const { values } = parseTokens(FLAGS, file === undefined ? flags : flags.slice(1));
     const inFile = file === undefined || file === "-"

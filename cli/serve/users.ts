@@ -124,8 +124,8 @@ function parseUsers(text: Bytes, channels: Bytes, path?: string): ReadonlyMap<By
   return users;
 }
 
-function userOf(words: readonly Bytes[]): User {
-  const rules = mergeSelectors(words, STATE_VERSION_NEWEST);
+function userOf(args: readonly Bytes[]): User {
+  const rules = mergeSelectors(args, STATE_VERSION_NEWEST);
   if (typeof rules === "number") throw new RuleError("a parenthesis is not closed");
   const vocabulary = vocabularyAt(commands, STATE_VERSION_NEWEST);
   return rules.reduce((user, rule) => {

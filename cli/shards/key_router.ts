@@ -76,7 +76,10 @@ class KeyRouter implements RestorePipeline {
   async #select(request: Request): Promise<Reply> {
     const client = await this.#clients.to(this.#clients.shards[0].name);
     const [reply] = await client.callAll([request]);
-    if (!(reply instanceof ErrorReply)) this.#selected.set(client, this.#db = request[1]);
+    if (!(reply instanceof ErrorReply)) {
+      this.#db = request[1];
+      this.#selected.set(client, this.#db);
+    }
     return reply;
   }
 

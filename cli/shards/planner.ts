@@ -183,7 +183,10 @@ function split(
   const parts = [part];
   for (const slot of slots) {
     const isFull = part.bytes > 0 && bytes[slot] > 0 && part.bytes + bytes[slot] > MOVE_BYTES_MAX;
-    if (isFull) parts.push(part = { slots: [], bytes: 0 });
+    if (isFull) {
+      part = { slots: [], bytes: 0 };
+      parts.push(part);
+    }
     part.slots.push(slot);
     part.bytes += bytes[slot];
   }

@@ -164,8 +164,8 @@ export class Rebalancer {
   ): Promise<void> {
     const status = shards.find(({ id }) => id === target)?.status;
     if (status === undefined) throw new AnswerError(`Shard ${shortShardId(target)} was removed`);
-    const words = ["SLOTSRANGE", ...slots.flat().map(String), "NODE", idOf(status, status.leader)];
-    await this.#admin.callShard(source, ["CLUSTER", "MIGRATESLOTS", ...words]).catch((error) => {
+    const args = ["SLOTSRANGE", ...slots.flat().map(String), "NODE", idOf(status, status.leader)];
+    await this.#admin.callShard(source, ["CLUSTER", "MIGRATESLOTS", ...args]).catch((error) => {
       // Retry, because the source learns of a new node only from the target's next report.
       throw /^ERR Unknown node/.test(error.message) ? new TransientError(error.message) : error;
     });

@@ -17,9 +17,9 @@ const REMEDIES: Readonly<Record<string, string>> = {
 };
 
 /** Runs a subcommand of TENANT. Throws AnswerError or ConnectionError. */
-export async function callTenant(client: RespClient, words: readonly string[]): Promise<Reply> {
-  const [reply] = await client.callAll([["TENANT", ...words.map(utf8Encode)]]).catch((error) => {
-    if (!(error instanceof ConnectionError) || words[0] === "LIST") throw error;
+export async function callTenant(client: RespClient, args: readonly string[]): Promise<Reply> {
+  const [reply] = await client.callAll([["TENANT", ...args.map(utf8Encode)]]).catch((error) => {
+    if (!(error instanceof ConnectionError) || args[0] === "LIST") throw error;
     return [new ErrorReply(`UNKNOWN ${error.message}`)];
   });
   if (!(reply instanceof ErrorReply)) return reply;
@@ -28,7 +28,7 @@ export async function callTenant(client: RespClient, words: readonly string[]): 
     throw new AnswerError("This server has no tenants: upgrade all nodes to this release of Balsa");
   }
   if (!text.startsWith("UNKNOWN ")) throw new AnswerError(text);
-  const remedy = REMEDIES[words[0]] ?? "run the command again";
+  const remedy = REMEDIES[args[0]] ?? "run the command again";
   throw new AnswerError(`${text}. The change may have been made: ${remedy}`);
 }
 

@@ -23,7 +23,7 @@ export interface Credentials {
 export async function issueCredentials(
   client: RespClient,
   address: ServerAddress,
-  words: readonly string[],
+  args: readonly string[],
 ): Promise<Credentials> {
   // The password is returned only once, so nothing may fail after it.
   const info = await readInfo(client, "server");
@@ -37,7 +37,7 @@ export async function issueCredentials(
     : address.host;
   const scheme = (address.tls ? ["https", "http"] : ["http", "https"])
     .find((each) => !isProxied && Number(info[`${each}_port`]) > 0);
-  const fields = fieldsOf(await callTenant(client, words));
+  const fields = fieldsOf(await callTenant(client, args));
   const password = String(fields.get("password"));
   return {
     name: String(fields.get("name")),

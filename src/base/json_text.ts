@@ -21,7 +21,7 @@ const OTHER_QUOTE = /^[\u2018-\u201f\u00ab\u00bb'`]/;
  * JSONC libraries do not support `#` comments, and their errors suggest no fix.
  */
 export function parseJsonText(text: string): unknown {
-  return new JsonTextReader(text, true).read();
+  return new JsonTextReader(text, /* isLoose */ true).read();
 }
 
 /** A key of an object and the position of its value. */
@@ -34,7 +34,7 @@ export interface JsonMember {
 
 /** Returns the members of the outermost object, in order. Throws as `parseJsonText` does. */
 export function membersOf(text: string): readonly JsonMember[] {
-  const reader = new JsonTextReader(text, true);
+  const reader = new JsonTextReader(text, /* isLoose */ true);
   reader.read();
   return reader.members;
 }
@@ -48,7 +48,7 @@ export function skipBlanks(text: string, at: number): number {
 /** Describes the error and its position in a text that JSON.parse refuses. */
 export function jsonProblem(text: string): string {
   try {
-    new JsonTextReader(text, false).read();
+    new JsonTextReader(text, /* isLoose */ false).read();
   } catch (error) {
     if (error instanceof JsonTextError) return error.message;
     throw error;

@@ -21,7 +21,10 @@ const stemmers = new Map<string, Stemmer>();
 /** The Snowball stemmer of a language. */
 export function stemmerOf(language: string): Stemmer {
   let stemmer = stemmers.get(language);
-  if (stemmer === undefined) stemmers.set(language, stemmer = newStemmer(language));
+  if (stemmer === undefined) {
+    stemmer = newStemmer(language);
+    stemmers.set(language, stemmer);
+  }
   return stemmer;
 }
 
@@ -37,7 +40,8 @@ function newStemmer(language: string): Stemmer {
     const copy = utf8Encode(decoded);
     if (copy !== word) return word;
     if (known.size === KNOWN_STEMS_MAX) known.clear();
-    known.set(copy, stem = utf8Encode(algorithm.stem(decoded)));
+    stem = utf8Encode(algorithm.stem(decoded));
+    known.set(copy, stem);
     return stem;
   };
   // The English algorithm removes a leading apostrophe, and otherwise keeps the first letter.

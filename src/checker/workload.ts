@@ -72,8 +72,8 @@ export class Workload {
     this.#hashTags = options.hashTags ?? false;
     const models: ModelName[] = ["register", "register", "register", "counter", "append"];
     if (options.lists) models.push("list");
-    for (const model of models) this.#add(model, false);
-    this.#add("register", true);
+    for (const model of models) this.#add(model, /* isGroup */ false);
+    this.#add("register", /* isGroup */ true);
   }
 
   /** The next command. */

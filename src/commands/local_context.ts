@@ -162,12 +162,12 @@ export interface NodeView {
   readonly tenants: TenantsView;
   /** How many databases the client can select. */
   readonly databaseCount: number;
-  /** Authenticates a client as a user, or returns the error. `word` is the command's name. */
+  /** Authenticates a client as a user, or returns the error. `arg` is the command's name. */
   authenticate(
     client: ClientView,
     user: Bytes,
     password: Bytes,
-    word: Bytes,
+    arg: Bytes,
   ): ErrorReply | undefined | Promise<ErrorReply | undefined>;
   /** Every open connection, ascending by id. */
   clients(): Iterable<ClientView>;
@@ -234,7 +234,7 @@ export interface NodeView {
   /** PSYNC id offset, or SYNC without a position: the client gets all data and then each change. */
   replicate(client: ClientView, position?: readonly [id: Bytes, offset: number]): void;
   /** REPLCONF name value … */
-  configureReplica(client: ClientView, words: readonly Bytes[]): void;
+  configureReplica(client: ClientView, args: readonly Bytes[]): void;
   /** REPLICAOF host port; without an address REPLICAOF NO ONE. */
   follow(address?: readonly [host: Bytes, port: number]): Promise<Reply>;
   /** MIGRATE: moves keys of a database to another server. */

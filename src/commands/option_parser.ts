@@ -75,9 +75,9 @@ export class OptionParser {
 
   /** Consumes and returns `count` arguments, or all that remain if there are fewer. */
   takeMany(count: number): Bytes[] {
-    const words = this.#argv.slice(this.#at, this.#at + count);
+    const args = this.#argv.slice(this.#at, this.#at + count);
     this.skip(count);
-    return words;
+    return args;
   }
 
   /** Skips `count` arguments, or all that remain if there are fewer. */

@@ -61,7 +61,7 @@ export function rewriteMultiPop(numkeysAt: number): Rewrite {
 
 /** Whether an argument at index `from` or later matches. */
 export function hasWord(argv: readonly Bytes[], from: number, pattern: RegExp): boolean {
-  return argv.some((word, at) => at >= from && pattern.test(word));
+  return argv.some((arg, at) => at >= from && pattern.test(arg));
 }
 
 /** Returns the bulk strings of a reply. */

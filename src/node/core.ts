@@ -446,7 +446,7 @@ export class NodeCore {
         // leadership to the next node.
         const stalledMs = Math.min(lastedMs, nowMs - loopTime.servedMs);
         if (stalledMs >= STALL_MS) router.broadcast([STALLED, loopTime.cause], "immediate");
-        link.send(raft.signsOfLife(), true);
+        link.send(raft.signsOfLife(), /* isAmidTurn */ true);
         this.onBusy(stalledMs);
       }
       this.group?.working();
@@ -473,7 +473,10 @@ export class NodeCore {
       status: () => this.clusterView!.status(),
       deadlines: this.deadlines,
       clientPorts: clientPorts.byNode,
-      rdb: { write: (request) => storage.rdb.write(false, request), disk: storage.disk },
+      rdb: {
+        write: (request) => storage.rdb.write(/* isKept */ false, request),
+        disk: storage.disk,
+      },
       budget: this.budget,
       schedule: (turn, sliceMs) => outside.schedule(turn, sliceMs),
       isStopped: () => this.#isStopped,

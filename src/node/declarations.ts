@@ -114,7 +114,7 @@ export class Declarations {
         await logins.catchUp() ??
           await settings.storePreferred(group, (name) => this.#audit("settings changed", [name]));
       if (!await this.#repeat("settings", store)) return;
-      access.preferNodePassword(false);
+      access.preferNodePassword(/* isPreferred */ false);
     }
     if (hasNewPassword) this.#record.passwordIndex = storage.ops.applied.index;
     const values = new Map([...former.keys()].map((name) => [name, undefined]));

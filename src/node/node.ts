@@ -534,10 +534,10 @@ export class Node implements RunningServer {
     // Repeat until done, because a pending TLS handshake may still add a connection.
     const finish = (withSubscribers: boolean) =>
       until(() => listeners.map((each) => each.finish(withSubscribers)).every(Boolean));
-    await finish(false);
+    await finish(/* withSubscribers */ false);
     await httpStopped;
     // Subscribers are closed last, so that they get the messages of the last commands.
-    await finish(true);
+    await finish(/* withSubscribers */ true);
     await sleep(clock, group?.ops.shards.isSharded ? OTHER_SHARDS_MS : 5);
     for (const listener of listeners) listener.closeAll();
     if (group === undefined || connections === undefined) return;

@@ -19,7 +19,9 @@ export function watchRole({ group, connections }: Loop, deadlines: Deadlines): v
   let closeMs = Infinity;
   deadlines.add((nowMs) => {
     if (nowMs >= closeMs) {
-      for (const session of closing) if (connections.sessions.has(session.id)) session.close(true);
+      for (const session of closing) {
+        if (connections.sessions.has(session.id)) session.close(/* now */ true);
+      }
       closing = [];
       closeMs = Infinity;
     }

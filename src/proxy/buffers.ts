@@ -89,14 +89,14 @@ export class Buffers<T extends Holder> {
       if (bytes < 0) this.#passTurn();
     }
     if (bytes < 0 || this.heldBytes <= limitBytes / 2) return;
-    if (!this.#isShort) this.#setShort(true);
+    if (!this.#isShort) this.#setShort(/* isShort */ true);
     if (this.heldBytes <= limitBytes + Math.max(IN_TRANSIT_BYTES, limitBytes / 2)) return;
     drop([...holders].reduce((a, b) => b.heldBytes > a.heldBytes ? b : a));
   }
 
   tick(intervalMs: number): void {
     if (!this.#isShort) return;
-    if (this.heldBytes <= this.limitBytes / 4) this.#setShort(false);
+    if (this.heldBytes <= this.limitBytes / 4) this.#setShort(/* isShort */ false);
     else if ((this.#turnIdleMs += intervalMs) >= TURN_IDLE_MS) this.#passTurn();
   }
 

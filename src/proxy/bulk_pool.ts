@@ -129,7 +129,8 @@ export class BulkPool {
   /** Sets `#redialMs`, and tells the node whether bulk connections are available. */
   #offer(redialMs: number | undefined): void {
     const { shared, token } = this.#options;
-    const isOffered = (this.#redialMs = redialMs) === undefined;
+    this.#redialMs = redialMs;
+    const isOffered = this.#redialMs === undefined;
     shared.control({ type: BULK.offer, flags: Number(isOffered), payload: Buffer.from(token) });
     this.connections.offer(isOffered);
   }

@@ -38,9 +38,13 @@ export class Client {
   }
 
   write(bytes: Buffer): void {
-    if (this.isClosed) return void (this.lostBytes += bytes.length);
+    if (this.isClosed) {
+      this.lostBytes += bytes.length;
+      return;
+    }
     if (!this.isBehind) return writeCopy(this.socket, bytes, 0, bytes.length);
-    (this.#queue ??= []).push(detached(bytes));
+    this.#queue ??= [];
+    this.#queue.push(detached(bytes));
     this.#queuedBytes += bytes.length;
   }
 
@@ -70,7 +74,7 @@ export class Client {
     if (this.isClosed) return;
     const timer = clock.after(LINGER_MS, () => this.socket.destroy());
     this.socket.on("close", () => timer.cancel());
-    this.drained(true);
+    this.drained(/* isLast */ true);
     this.socket.end();
   }
 }

@@ -94,7 +94,7 @@ export class NodeConnection {
     socket.on("error", (error) => ended(failureOfError(error)));
     socket.on("close", () => ended(UNANSWERED));
     socket.write(MAGIC.shared, "latin1");
-    this.probe(true, Buffer.from(name));
+    this.probe(/* withMembers */ true, Buffer.from(name));
   }
 
   get hasStreams(): boolean {

@@ -162,9 +162,10 @@ export class Node implements ConnectionEvents {
     if (connection === undefined) {
       return this.verify(isNeeded && !this.failure?.isLasting ? 0 : REDIAL_MS);
     }
-    if ((this.#sinceProbeMs += intervalMs) >= PROBE_MS) {
+    this.#sinceProbeMs += intervalMs;
+    if (this.#sinceProbeMs >= PROBE_MS) {
       this.#sinceProbeMs = 0;
-      connection.probe(true);
+      connection.probe(/* withMembers */ true);
     } else if (
       (isAwaited && connection.quietMs > 0) || this.#roundTripsMs.length < ROUND_TRIPS.first
     ) {
@@ -214,7 +215,7 @@ export class Node implements ConnectionEvents {
   heard(_connection: NodeConnection, silentMs: number): void {
     const { patienceMs } = this;
     this.#delayMs = Math.max(this.#delayMs, Math.min(silentMs, patienceMs));
-    if (this.rank === RANK.unused) this.#options.onChange(this, false);
+    if (this.rank === RANK.unused) this.#options.onChange(this, /* resumes */ false);
   }
 
   closed(connection: NodeConnection, failure: Failure): void {
@@ -228,7 +229,7 @@ export class Node implements ConnectionEvents {
       ? { reason: found.reason }
       : found;
     if (failure === UNANSWERED && connection.report === undefined) void this.#checkForTls();
-    this.#options.onChange(this, false);
+    this.#options.onChange(this, /* resumes */ false);
   }
 
   /**

@@ -148,7 +148,7 @@ export class Nodes {
     for (const node of this.all) node.tick(intervalMs, this.isNeeded || !isServing);
     this.isNeeded = false;
     this.#cluster.tick(intervalMs, isServing);
-    this.#review(false);
+    this.#review(/* resumes */ false);
   }
 
   stop(): void {

@@ -103,7 +103,8 @@ function metricsOf(sources: PageSources): string {
     ["dropped_clients_total", counts.dropped, "Clients closed at --buffer-mb"],
   ];
   return rows.filter(([, value]) => value < Infinity).map(([suffix, value, help]) => {
-    const [name, type] = [`balsa_proxy_${suffix}`, suffix.endsWith("_total") ? "counter" : "gauge"];
+    const name = `balsa_proxy_${suffix}`;
+    const type = suffix.endsWith("_total") ? "counter" : "gauge";
     return `# HELP ${name} ${help}\n# TYPE ${name} ${type}\n${name} ${value}\n`;
   }).join("");
 }

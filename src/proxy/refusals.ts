@@ -47,7 +47,9 @@ export function refuseResp(
   { sentBytes, reasons, mayWait, flags, isFirstOnly }: Circumstances,
 ): Refusals {
   const decoder = new RequestDecoder();
-  let [text, count, bytes] = ["", 0, 0];
+  let text = "";
+  let count = 0;
+  let bytes = 0;
   let next: Refusals["next"] = "request";
   decoder.push(input);
   try {

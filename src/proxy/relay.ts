@@ -537,7 +537,8 @@ export class Relay implements LinkEvents, Holder {
       return undefined;
     }
     if (!(this.#flags & FLAG.subscribed) && !nodes.admit()) return undefined;
-    if ((this.#clusterId ||= clusterId) !== clusterId) return undefined;
+    this.#clusterId ||= clusterId;
+    if (this.#clusterId !== clusterId) return undefined;
     // At most two attempts begin between two ticks.
     this.#mayReconnect = !this.#hasFailed;
     const link = this.#link = this.#attempt(best);
@@ -735,7 +736,8 @@ export class Relay implements LinkEvents, Holder {
     this.#mayReconnect ||= isFirstOnly;
     this.#unlink();
     counts.refusals += count;
-    this.#input.take(this.#answered += bytes);
+    this.#answered += bytes;
+    this.#input.take(this.#answered);
     this.#waitingMs = this.#options.outside.clock.monotonicMs();
     // Client libraries retry a login or a transaction after a close, but not if an error precedes
     // the close.

@@ -45,11 +45,11 @@ function eachOtherVoter(state: RaftState, visit: (id: NodeId) => void): void {
 
 /** Starts an election, with a pre-vote if enabled (thesis, 9.6). A pre-vote keeps the term. */
 export function startElection(state: RaftState): void {
-  if (!state.options.preVote) return startVote(state, false);
+  if (!state.options.preVote) return startVote(state, /* transfer */ false);
   state.role = "pre_candidate";
   state.leader = 0;
   state.votes.clear();
-  countVote(state, state.id, true, state.recovery !== undefined);
+  countVote(state, state.id, /* isGranted */ true, state.recovery !== undefined);
   state.resetTimer();
   state.isTransfer = false;
   if (!electionDecided(state)) requestVotes(state);
@@ -124,6 +124,6 @@ export function ownVotePersisted(state: RaftState): void {
   const { log } = state;
   if (state.role !== "candidate" || state.votes.has(state.id)) return;
   if (log.durableTerm !== state.term || log.durableVote !== state.id) return;
-  countVote(state, state.id, true, state.recovery !== undefined);
+  countVote(state, state.id, /* isGranted */ true, state.recovery !== undefined);
   electionDecided(state);
 }

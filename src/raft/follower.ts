@@ -108,7 +108,7 @@ export function stepAppend(state: RaftState, message: AppendRequest): void {
   // Every leader's log has this node's committed entries, so only later ones are compared.
   const skip = Math.max(0, log.commit - message.prevIndex);
   if (skip > 0 && skip >= message.entries.length) {
-    respondAppend(state, message, true, log.commit, 0, 0);
+    respondAppend(state, message, /* success */ true, log.commit, 0, 0);
     return;
   }
   const prevIndex = message.prevIndex + skip;
@@ -116,7 +116,14 @@ export function stepAppend(state: RaftState, message: AppendRequest): void {
   if (!log.matches(prevIndex, prevTerm)) {
     if (skip > 0) return;
     const hintIndex = log.lastIndexOfTerm(Math.min(prevIndex, log.lastIndex), prevTerm);
-    respondAppend(state, message, false, prevIndex, hintIndex, log.term(hintIndex) ?? 0);
+    respondAppend(
+      state,
+      message,
+      /* success */ false,
+      prevIndex,
+      hintIndex,
+      log.term(hintIndex) ?? 0,
+    );
     return;
   }
   const lastNew = message.prevIndex + message.entries.length;

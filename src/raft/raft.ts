@@ -198,7 +198,7 @@ export class Raft implements RaftCore {
   #answerEarlierTerm(message: Message): void {
     const state = this.#state;
     if (message.type === "vote") {
-      respondVote(state, message, false);
+      respondVote(state, message, /* granted */ false);
     } else if (
       message.type === "append" || message.type === "heartbeat" ||
       message.type === "install_snapshot"
@@ -244,7 +244,9 @@ export class Raft implements RaftCore {
         if (this.#acceptLeader(message.from)) stepInstallSnapshot(state, message);
         return;
       case "timeout_now":
-        if (state.leading === undefined && isPromotable(state)) startVote(state, true);
+        if (state.leading === undefined && isPromotable(state)) {
+          startVote(state, /* transfer */ true);
+        }
         return;
     }
     const { leading } = state;

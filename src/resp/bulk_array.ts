@@ -13,7 +13,11 @@ import {
   SetReply,
 } from "./reply.ts";
 
-const [CR, LF, STAR, COMMA, ZERO] = [13, 10, 42, 44, 48];
+const CR = 13;
+const LF = 10;
+const STAR = 42;
+const COMMA = 44;
+const ZERO = 48;
 
 /** A chunk ends after the element with which it reaches this size. */
 export const CHUNK_BYTES: number = 64 * 1024;

@@ -7,7 +7,10 @@ import { writeHead, writeLineEnd } from "./encoder.ts";
 import { BulkArray, type BulkChunk, type BulkShape } from "./reply.ts";
 import { digitsOf, REFERENCE_BYTES } from "./reply_slices.ts";
 
-const [DOLLAR, STAR, MINUS, ZERO] = [36, 42, 45, 48];
+const DOLLAR = 36;
+const STAR = 42;
+const MINUS = 45;
+const ZERO = 48;
 
 /** A string of this length or more is not copied into a chunk. */
 const LONG_BYTES = 8192;

@@ -21,7 +21,13 @@ export type { Protocol } from "./contents.ts";
 /** What the write functions return instead of an end offset if the bytes do not fit. */
 export const NO_SPACE = -1;
 
-const [CR, LF, DOLLAR, STAR, PLUS, COLON, ZERO] = [13, 10, 36, 42, 43, 58, 48];
+const CR = 13;
+const LF = 10;
+const DOLLAR = 36;
+const STAR = 42;
+const PLUS = 43;
+const COLON = 58;
+const ZERO = 48;
 /** The maximum size of a header plus the line end after a string. */
 const FRAME_BYTES_MAX = 15;
 /** The minimum size of a reply. */

@@ -11,7 +11,7 @@ const ARG_START_FIELD = 45;
  * Changes the command line that the process list shows, but not `process.argv`. `rewrite` must keep
  * the length of each argument. Returns false where the runtime cannot do that.
  */
-export function rewriteCommandLine(rewrite: (words: readonly string[]) => string[]): boolean {
+export function rewriteCommandLine(rewrite: (args: readonly string[]) => string[]): boolean {
   if (process.platform !== "linux") {
     if (RUNTIME_NAME !== "node" || process.platform === "win32") return false;
     process.title = rewrite(process.argv).join(" ");

@@ -142,7 +142,8 @@ function mappedCode(): { start: number; length: number; residentKb: number }[] {
     ([, from, to, fields]) => {
       const kbOf = (name: string) =>
         Number(new RegExp(`^${name}: +(\\d+) kB`, "m").exec(fields)?.[1]);
-      const [start, residentKb] = [parseInt(from, 16), kbOf("Rss")];
+      const start = parseInt(from, 16);
+      const residentKb = kbOf("Rss");
       const isOfFile = kbOf("Anonymous") === 0 && kbOf("Private_Dirty") === 0;
       if (!isOfFile || !(residentKb >= MAPPED_KB_MIN)) return [];
       return [{ start, length: parseInt(to, 16) - start, residentKb }];

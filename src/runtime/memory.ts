@@ -22,7 +22,8 @@ let groups: readonly LimitedGroup[] | undefined;
  */
 export function availableBytes(): number {
   const kb = Number(/^MemAvailable: +(\d+)/m.exec(readOrEmpty("/proc/meminfo"))?.[1] ?? Infinity);
-  return minOf((groups ??= limitedGroups()).map((group) => group.availableBytes()), kb * 1024);
+  groups ??= limitedGroups();
+  return minOf(groups.map((group) => group.availableBytes()), kb * 1024);
 }
 
 /** The lower one of `ulimit -d` and `ulimit -v`, as Linux reports them; Infinity without either. */
@@ -45,7 +46,7 @@ export function runtimeBytes(): number {
  */
 export function collectGarbage(): void {
   const { Bun } = globalThis as { Bun?: { gc(force: boolean): void } };
-  Bun?.gc(true);
+  Bun?.gc(/* force */ true);
 }
 
 /** The runtime's heap limit. V8 has one, however large the machine. */

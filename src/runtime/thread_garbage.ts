@@ -23,7 +23,8 @@ export function threadCollector(): (bytes: number) => boolean {
   const totalBytes = Math.min(memoryBytes(), privateBytesOnce() + availableBytes());
   let readBytes = 0;
   return (bytes) => {
-    if ((readBytes += bytes) < STEP_BYTES) return true;
+    readBytes += bytes;
+    if (readBytes < STEP_BYTES) return true;
     readBytes = 0;
     if (process.memoryUsage.rss() + bytes <= totalBytes - FREE_BYTES_MIN) return true;
     collectAll(Infinity);

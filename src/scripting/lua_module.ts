@@ -25,7 +25,8 @@ export function nameOfScript(text: string): string {
   let name = names.get(text);
   if (name !== undefined) return name;
   if (names.size === NAMES_MAX) names.clear();
-  names.set(text, name = sha1Hex(text));
+  name = sha1Hex(text);
+  names.set(text, name);
   return name;
 }
 

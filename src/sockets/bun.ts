@@ -207,7 +207,7 @@ const HANDLERS = {
 
 function setTcpOptions(socket: BunSocket, keepAliveMs: number): void {
   socket.setNoDelay(true);
-  socket.setKeepAlive(true, keepAliveMs);
+  socket.setKeepAlive(/* isOn */ true, keepAliveMs);
 }
 
 /**
@@ -282,7 +282,7 @@ class BunServer implements SocketListener {
 
   close(onClosed?: () => void): void {
     this.#onClosed = onClosed;
-    this.#listener?.stop(false);
+    this.#listener?.stop(/* closesAll */ false);
     this.#listener = undefined;
     queueMicrotask(() => this.#reportIfClosed());
   }

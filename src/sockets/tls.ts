@@ -125,7 +125,8 @@ export class TlsServer {
     socket.on("error", () => {});
     const secured = this.#options.begin(socket);
     if (secured === undefined) return void socket.destroy();
-    const [handshakes, ends] = [this.#handshakes, endsOf(socket)];
+    const handshakes = this.#handshakes;
+    const ends = endsOf(socket);
     handshakes.set(ends, secured);
     socket.on("close", () => handshakes.get(ends) === secured && handshakes.delete(ends));
   }

@@ -94,6 +94,7 @@ export class StorageFaults {
   #fail(path: string | undefined, cause: unknown): void {
     const reason = messageOf(cause);
     const message = `Cannot sync ${path}: ${reason}. Check the disk before you restart`;
-    this.#onSyncFailure(this.#failure ??= new SyncError(message, { cause }));
+    this.#failure ??= new SyncError(message, { cause });
+    this.#onSyncFailure(this.#failure);
   }
 }

@@ -52,8 +52,8 @@ function unitOf(path: string, { type, bsize, frsize }: BlockCounts): number {
 /** Gets `frsize` from the program `stat`. 0 if it cannot run, as in a minimal container. */
 function askUnitBytes(path: string): number {
   try {
-    const words = ["-f", "-c", "%S", "--", path];
-    return Number(spawnSync("stat", words, { encoding: "utf8" }).stdout) || 0;
+    const args = ["-f", "-c", "%S", "--", path];
+    return Number(spawnSync("stat", args, { encoding: "utf8" }).stdout) || 0;
   } catch {
     return 0;
   }

@@ -49,7 +49,8 @@ export function firstGroup<T>(
   const group: T[] = [];
   for (const item of items) {
     group.push(item);
-    if ((bytesMax -= sizeOf(item)) <= 0) break;
+    bytesMax -= sizeOf(item);
+    if (bytesMax <= 0) break;
   }
   return group;
 }

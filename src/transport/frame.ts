@@ -149,7 +149,7 @@ export class FrameReader {
     if (rest < need || rest < HEADER_BYTES) return this.#hold(chunk, chunk.length);
     const start = this.#at;
     this.#at += need;
-    return toFrame(chunk, start, this.#at, false);
+    return toFrame(chunk, start, this.#at, /* isOwn */ false);
   }
 
   #frameBytes(buffer: Buffer, at: number): number {
@@ -190,7 +190,7 @@ export class FrameReader {
     const need = this.#frameBytes(this.#held!, 0);
     this.#hold(chunk, Math.min(chunk.length, this.#at + need - this.#heldBytes));
     if (this.#heldBytes < need) return undefined;
-    const frame = toFrame(this.#held!, 0, need, true);
+    const frame = toFrame(this.#held!, 0, need, /* isOwn */ true);
     this.#held = undefined;
     this.#heldBytes = 0;
     return frame;

@@ -70,7 +70,10 @@ export class MemberLink {
         this.#reportTimer = undefined;
         this.#report();
         // Earlier releases do not report their backlog, so any transfer may be one.
-        this.#progressed(true, messages.remote.knows < SINCE.slowLeaders ? Infinity : 0);
+        this.#progressed(
+          /* isInbound */ true,
+          messages.remote.knows < SINCE.slowLeaders ? Infinity : 0,
+        );
       });
     };
   }
@@ -100,8 +103,9 @@ export class MemberLink {
     if (!hadBacklog && this.#hasBacklog) this.#movedMs = this.#clock.monotonicMs();
     const { sentBytes } = this.messages;
     if (sentBytes - this.#markedBytes >= BACKLOG_BYTES && this.control !== undefined) {
+      this.#markedBytes = sentBytes;
       this.#marks.push({
-        sentBytes: this.#markedBytes = sentBytes,
+        sentBytes: this.#markedBytes,
         atMs: this.#clock.monotonicMs(),
       });
     }
@@ -113,8 +117,9 @@ export class MemberLink {
     if (type === FRAME.busy) this.messages.pingsUnheard = 0;
     else if (payload.length < 8) return false;
     else if (type === FRAME.delivered) this.#delivered(payload.readDoubleBE(0));
-    else if (type === FRAME.backlog) this.#progressed(true, payload.readDoubleBE(0));
-    else return false;
+    else if (type === FRAME.backlog) {
+      this.#progressed(/* isInbound */ true, payload.readDoubleBE(0));
+    } else return false;
     return true;
   }
 
@@ -151,7 +156,8 @@ export class MemberLink {
   }
 
   #report(): void {
-    this.#sendNumber(FRAME.delivered, this.#reportedBytes = this.messages.receivedBytes);
+    this.#reportedBytes = this.messages.receivedBytes;
+    this.#sendNumber(FRAME.delivered, this.#reportedBytes);
   }
 
   /**
@@ -164,7 +170,7 @@ export class MemberLink {
     while (this.#marks[0]?.sentBytes <= bytes) this.#marks.shift();
     const ageMs = this.#hasBacklog ? nowMs - (this.#marks[0]?.atMs ?? nowMs) : 0;
     if (ageMs >= BACKLOG_MS_MIN) this.#sendNumber(FRAME.backlog, ageMs);
-    this.#progressed(false, ageMs >= BACKLOG_MS_MIN ? ageMs : 0);
+    this.#progressed(/* isInbound */ false, ageMs >= BACKLOG_MS_MIN ? ageMs : 0);
   }
 
   #sendNumber(type: number, value: number): void {

@@ -140,7 +140,7 @@ export class PeerConnection {
 
   /** Accepts a connection that a peer has opened. */
   static accept(socket: PeerSocket, options: ConnectionOptions): PeerConnection {
-    return new PeerConnection(socket, false, options);
+    return new PeerConnection(socket, /* dialed */ false, options);
   }
 
   /** Introduces this node on a connection that it has opened. `to.nodeId` 0: to any node. */
@@ -149,7 +149,7 @@ export class PeerConnection {
     to: { readonly nodeId: number; readonly purpose: Purpose; readonly address?: string },
     options: ConnectionOptions & { readonly secret: string },
   ): PeerConnection {
-    const connection = new PeerConnection(socket, true, options);
+    const connection = new PeerConnection(socket, /* dialed */ true, options);
     connection.#secret = options.secret;
     connection.purpose = to.purpose;
     connection.dialedAddress = to.address;

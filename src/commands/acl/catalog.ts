@@ -127,7 +127,8 @@ class CommandSet {
     if (command !== undefined) return this.#change(command, allows);
     const bar = name.lastIndexOf("|");
     if (bar < 0) return;
-    const [of, argument] = [name.slice(0, bar), name.slice(bar + 1)];
+    const of = name.slice(0, bar);
+    const argument = name.slice(bar + 1);
     this.#firstArguments ??= new Map();
     const known = this.#firstArguments.get(of) ?? [];
     if (!known.includes(argument)) this.#firstArguments.set(of, [...known, argument]);

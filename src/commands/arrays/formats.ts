@@ -80,9 +80,11 @@ export function readRdb(reader: Reader): ArrayContents {
   if (count === 0 || hasCursor > 1 || (insertedAt ?? 0) > INDEX_MAX) throw new BadDump();
   const elements: Element[] = [];
   for (let bytes = 0; elements.length < count;) {
-    const [index, text] = [reader.wideLength(), readElement(reader)];
+    const index = reader.wideLength();
+    const text = readElement(reader);
     if (index > INDEX_MAX) throw new BadDump();
-    reader.need(bytes += ITEM_BYTES + text.length);
+    bytes += ITEM_BYTES + text.length;
+    reader.need(bytes);
     elements.push([index, text]);
   }
   return { count, insertedAt, elements: () => elements };

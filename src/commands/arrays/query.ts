@@ -203,7 +203,10 @@ function parseBound(text: Bytes): Uint64 | "+" {
 export function argrep(context: DataContext, argv: readonly Bytes[]): Reply {
   const bounds = [parseBound(argv[2]), parseBound(argv[3])];
   const predicates: (readonly [kind: string, text: Bytes])[] = [];
-  let [needsAll, withValues, ignoresCase, limit] = [false, false, false, Infinity];
+  let needsAll = false;
+  let withValues = false;
+  let ignoresCase = false;
+  let limit = Infinity;
   for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
     const { name } = parser;
     if (parser.accept("and")) needsAll = true;

@@ -113,9 +113,9 @@ function parseOperations(argv: readonly Bytes[]): Operation[] | ErrorReply {
   let overflow: Overflow = "wrap";
   for (const parser = new OptionParser(argv, 2); !parser.isDone;) {
     if (parser.accept("overflow", 1)) {
-      const word = parser.takeName();
-      if (word !== "wrap" && word !== "sat" && word !== "fail") return INVALID_OVERFLOW;
-      overflow = word;
+      const arg = parser.takeName();
+      if (arg !== "wrap" && arg !== "sat" && arg !== "fail") return INVALID_OVERFLOW;
+      overflow = arg;
       continue;
     }
     const { name } = parser;

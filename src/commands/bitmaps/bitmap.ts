@@ -174,7 +174,8 @@ function bitpos(context: DataContext, argv: readonly Bytes[]): Reply {
   const record = context.find(argv[1]);
   if (record === undefined) return bit === 1 ? -1 : 0;
   if (record.type !== "string") return WRONG_TYPE;
-  const [start, end] = [parseOffset(argv[3] ?? "0")!, parseOffset(argv[4] ?? "-1")!];
+  const start = parseOffset(argv[3] ?? "0")!;
+  const end = parseOffset(argv[4] ?? "-1")!;
   const unit = bitsOfUnit(argv[5])!;
   const bits = lengthOf(record) * 8;
   const [first, last] = clampRange(start, end, bits / unit);

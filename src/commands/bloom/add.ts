@@ -70,11 +70,11 @@ function reserveOptions(argv: readonly Bytes[]): BloomOptions | ErrorReply {
   if (!isWithin(capacity, 1, CAPACITY_MAX)) {
     return err(`capacity must be in the range [1, ${CAPACITY_MAX}]`);
   }
-  const words = argv.slice(4).map(optionName);
-  const options = { ...DEFAULTS, errorRate, capacity, isNonScaling: words.includes("nonscaling") };
-  const at = words.indexOf("expansion");
+  const args = argv.slice(4).map(optionName);
+  const options = { ...DEFAULTS, errorRate, capacity, isNonScaling: args.includes("nonscaling") };
+  const at = args.indexOf("expansion");
   if (at < 0) return options;
-  if (at === words.length - 1) return err("no expansion");
+  if (at === args.length - 1) return err("no expansion");
   const expansion = parseOffset(argv[5 + at]);
   if (expansion === undefined) return err("bad expansion");
   if (expansion !== 0 && options.isNonScaling) {
@@ -128,14 +128,14 @@ function insert(context: DataContext, argv: readonly Bytes[]): Reply {
   let mayCreate = true;
   let at = 2;
   for (; at < argv.length && !/^i/i.test(argv[at]); at++) {
-    const word = argv[at].slice(0, 3).toLowerCase();
-    if (word[0] === "n") {
-      if (word[2] === "c") mayCreate = false;
+    const arg = argv[at].slice(0, 3).toLowerCase();
+    if (arg[0] === "n") {
+      if (arg[2] === "c") mayCreate = false;
       else options.isNonScaling = true;
-    } else if (word[0] !== "c" && word[0] !== "e") {
+    } else if (arg[0] !== "c" && arg[0] !== "e") {
       return new ErrorReply("Unknown argument received");
     } else if (++at < argv.length) {
-      const refusal = setNumber(options, word, argv[at]);
+      const refusal = setNumber(options, arg, argv[at]);
       if (refusal !== undefined) return new ErrorReply(refusal);
     }
   }
@@ -144,12 +144,12 @@ function insert(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** Sets CAPACITY, ERROR or EXPANSION. Returns the text of the error for a bad value. */
-function setNumber(options: BloomOptions, word: Bytes, text: Bytes): Bytes | undefined {
-  if (word.startsWith("er")) {
+function setNumber(options: BloomOptions, arg: Bytes, text: Bytes): Bytes | undefined {
+  if (arg.startsWith("er")) {
     const errorRate = parseDouble(text);
     if (!isErrorRate(errorRate)) return "Bad error rate";
     options.errorRate = errorRate;
-  } else if (word[0] === "c") {
+  } else if (arg[0] === "c") {
     const capacity = parseOffset(text);
     if (!isWithin(capacity, 1, CAPACITY_MAX)) return "Bad capacity";
     options.capacity = capacity;

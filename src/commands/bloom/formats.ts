@@ -56,8 +56,13 @@ export function readRdb(reader: Reader, version: number): BloomContents {
   const expansion = version === RDB_VERSION ? unsigned() : EARLIER_EXPANSION;
   const arrays: Bytes[] = [];
   const filters = readFilters(count, () => {
-    const [capacity, errorRate, hashes, bitsPerItem] = [unsigned(), double(), unsigned(), double()];
-    const [bits, log2Bits, array] = [unsigned(), unsigned(), readStringField(reader)];
+    const capacity = unsigned();
+    const errorRate = double();
+    const hashes = unsigned();
+    const bitsPerItem = double();
+    const bits = unsigned();
+    const log2Bits = unsigned();
+    const array = readStringField(reader);
     const bytes = array.length;
     if (bits !== bytes * 8) throw new BadDump();
     arrays.push(array);
@@ -85,11 +90,16 @@ export function readHeaderChunk(chunk: Bytes): BloomHeader | undefined {
   const int = () => reader.little(4);
   const long = () => int() + int() * 2 ** 32;
   try {
-    const [items, count, flags, expansion] = [long(), int(), int(), int()];
+    const items = long();
+    const count = int();
+    const flags = int();
+    const expansion = int();
     const filters = readFilters(count, () => {
       const [bytes, bits, items] = [long(), long(), long()];
       const [errorRate, bitsPerItem] = [reader.double(), reader.double()];
-      const [hashes, capacity, log2Bits] = [int(), long(), reader.byte()];
+      const hashes = int();
+      const capacity = long();
+      const log2Bits = reader.byte();
       if (bits !== bytes * 8) throw new BadDump();
       return { capacity, errorRate, bitsPerItem, hashes, bytes, log2Bits, items };
     });

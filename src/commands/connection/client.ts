@@ -75,7 +75,7 @@ function listed(context: LocalContext, argv: readonly Bytes[]): ClientView[] | E
   if (isById && ids.every((id) => id !== undefined)) {
     return ids.flatMap((id) => node.client(id) ?? []);
   }
-  const filter = parseClientFilter(context, argv, false);
+  const filter = parseClientFilter(context, argv, /* skipsMe */ false);
   if (!(filter instanceof ErrorReply)) return [...node.clients()].filter(filter);
   const isBadId = isById && (filter === SYNTAX_ERROR || ids[0] === undefined);
   return isBadId ? err("Invalid client ID") : filter;
@@ -83,14 +83,14 @@ function listed(context: LocalContext, argv: readonly Bytes[]): ClientView[] | E
 
 /** CLIENT CAPA capability [capability …], of Valkey. Any node serves any key, so none redirects. */
 function capa({ client }: LocalContext, argv: readonly Bytes[]): Reply {
-  if (argv.slice(2).some((word) => optionName(word) === "redirect")) client.acceptsRedirects = true;
+  if (argv.slice(2).some((arg) => optionName(arg) === "redirect")) client.acceptsRedirects = true;
   return OK;
 }
 
 /** Parses ON or OFF in any case; undefined for other words. */
 function parseSwitch(text: Bytes): boolean | undefined {
-  const word = optionName(text);
-  return word === "on" ? true : word === "off" ? false : undefined;
+  const arg = optionName(text);
+  return arg === "on" ? true : arg === "off" ? false : undefined;
 }
 
 /** CLIENT NO-EVICT <ON | OFF> */

@@ -119,8 +119,8 @@ function takeIntegers(parser: OptionParser): number[] {
 /** CLIENT KILL addr:port; CLIENT KILL option value [option value …] */
 export function clientKill(context: LocalContext, argv: readonly Bytes[]): Reply {
   const isOldForm = argv.length === 3;
-  const words = isOldForm ? [argv[0], argv[1], "addr", argv[2]] : argv;
-  const filter = parseClientFilter(context, words, !isOldForm);
+  const args = isOldForm ? [argv[0], argv[1], "addr", argv[2]] : argv;
+  const filter = parseClientFilter(context, args, !isOldForm);
   if (filter instanceof ErrorReply) return filter;
   const victims = [...context.node.clients()].filter(filter);
   // The calling client still receives the reply.

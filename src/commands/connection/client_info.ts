@@ -81,7 +81,7 @@ export function memoryOf(client: ClientView): number {
 export function clientInfoLine(client: ClientView, nowMs: number, request?: Request): Bytes {
   const argv = request?.client === client ? request.argv : [];
   const requestBytes = argv.length > 0 ? bytesOf(argv) : 0;
-  const argvBytes = argv.reduce((sum, word) => sum + word.length, 0);
+  const argvBytes = argv.reduce((sum, arg) => sum + arg.length, 0);
   const queryBytes = client.queryBufferBytes + requestBytes;
   const ageSeconds = ageSecondsOf(client, nowMs);
   const idleSeconds = idleSecondsOf(client, nowMs);

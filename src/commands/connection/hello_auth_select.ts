@@ -70,12 +70,12 @@ type Login = readonly [user: Bytes, password: Bytes];
 function authenticate(
   { client, node }: LocalContext,
   [user, password]: Login,
-  word: Bytes,
+  arg: Bytes,
   proceed: () => Reply,
 ): Reply | Promise<Reply> {
   const done = isTenantPassword(password)
     ? node.tenants.login(client, user, password)
-    : node.authenticate(client, user, password, word);
+    : node.authenticate(client, user, password, arg);
   return done instanceof Promise ? done.then((error) => error ?? proceed()) : done ?? proceed();
 }
 

@@ -141,7 +141,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
   const target = existing(context, argv[1]);
   const keyCount = parseOffset(argv[2]) ?? fail("CMS: invalid numkeys");
   if (keyCount <= 0) fail("CMS: Number of keys must be positive");
-  const weightsAt = argv.findIndex((word, at) => at > 2 && optionName(word) === "weights");
+  const weightsAt = argv.findIndex((arg, at) => at > 2 && optionName(arg) === "weights");
   if (weightsAt < 0 && keyCount !== argv.length - 3) fail("CMS: wrong number of keys");
   if (weightsAt >= 0 && (weightsAt !== 3 + keyCount || argv.length !== 4 + 2 * keyCount)) {
     fail("CMS: wrong number of keys/weights");
@@ -234,7 +234,10 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
   fill(sketch, { header, counters }) {
     sketch.create(header, bytesOf(header));
     let offset = 0;
-    for (const part of counters()) sketch.write((offset += part.length) - part.length, part);
+    for (const part of counters()) {
+      sketch.write(offset, part);
+      offset += part.length;
+    }
   },
   read(reader, version) {
     const header = [0, 1, 2].map(() =>
@@ -253,7 +256,8 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
   },
   addPart(sketch, reader) {
     const [total, offset] = [readUnsignedField(reader), readUnsignedField(reader)];
-    const [chunk, { header }] = [readStringField(reader), sketch];
+    const chunk = readStringField(reader);
+    const { header } = sketch;
     if (!Number.isSafeInteger(total) || offset + chunk.length > bytesOf(header)) {
       throw new BadDump();
     }

@@ -156,7 +156,7 @@ export class CuckooFilter {
     shape.items = Math.max(0, shape.items - 1);
     shape.deletions++;
     const isDue = shape.filters > 1 && shape.deletions > shape.items * 0.1;
-    if (isDue && this.bytes <= COMPACTED_BYTES_MAX) this.compact(false, version);
+    if (isDue && this.bytes <= COMPACTED_BYTES_MAX) this.compact(/* isThorough */ false, version);
     return true;
   }
 
@@ -249,7 +249,8 @@ export class CuckooFilter {
     let offset = this.#offsetOf(filters - 1, entry);
     for (let step = 0; step < iterations; step++) {
       this.sketch.work.spend(4);
-      const [bucket, slot] = [bucketAt(offset), step % bucketSize];
+      const bucket = bucketAt(offset);
+      const slot = step % bucketSize;
       changed.set(offset, bucket.slice(0, slot) + entry.fingerprint + bucket.slice(slot + 1));
       entry = alternate({ ...entry, fingerprint: bucket[slot] });
       offset = this.#offsetOf(filters - 1, entry);

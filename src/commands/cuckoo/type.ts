@@ -98,7 +98,7 @@ function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
   if (argv.length % 2 === 0) return wrongArity("cf.reserve");
   const capacity = parseOffset(argv[2]) ?? fail("Bad capacity");
   const option = (name: string, least: number, most: number) => {
-    const at = argv.findIndex((word, at) => at > 2 && optionName(word) === name.toLowerCase());
+    const at = argv.findIndex((arg, at) => at > 2 && optionName(arg) === name.toLowerCase());
     if (at < 0) return undefined;
     if (parseOffset(argv[at + 1] ?? "") === undefined) fail(`Couldn't parse ${name}`);
     return integerIn(
@@ -151,17 +151,19 @@ function add(isUnique: boolean): DataRun {
 }
 
 /** RedisBloom looks only at the first letter of these keywords. */
-function insertOption({ version }: DataContext, word: Bytes): string | undefined {
-  const name = optionName(word);
+function insertOption({ version }: DataContext, arg: Bytes): string | undefined {
+  const name = optionName(arg);
   if (version < SINCE.moduleArguments) return name;
-  return ["capacity", "nocreate", "items"].find(([letter]) => letter === word[0]?.toLowerCase());
+  return ["capacity", "nocreate", "items"].find(([letter]) => letter === arg[0]?.toLowerCase());
 }
 
 /** CF.INSERT and CF.INSERTNX key [CAPACITY capacity] [NOCREATE] ITEMS item [item ...] */
 function insert(isUnique: boolean): DataRun {
   return (context, argv) => {
     const tooFew = wrongArity(argv[0].toLowerCase());
-    let [capacity, creates, at] = [DEFAULTS.capacity, true, 2];
+    let capacity = DEFAULTS.capacity;
+    let creates = true;
+    let at = 2;
     for (let name; (name = insertOption(context, argv[at++] ?? fail(tooFew))) !== "items";) {
       if (name === "nocreate") creates = false;
       else if (name !== "capacity") fail("Unknown argument received");
@@ -196,7 +198,7 @@ function del(context: DataContext, argv: readonly Bytes[]): Reply {
 /** CF.COMPACT key */
 function compact(context: DataContext, argv: readonly Bytes[]): Reply {
   const filter = ifPresent(context, argv[1]) ?? fail("Cuckoo filter was not found");
-  filter.compact(true, context.version);
+  filter.compact(/* isThorough */ true, context.version);
   filter.save();
   announce(context, argv);
   return OK;
@@ -305,10 +307,18 @@ export const cuckooType: ModuleType<typeof TYPE, Contents> = {
       "Creates an empty cuckoo filter.",
       FAST_IN_MODULE,
     ],
-    [writes("cf.add", 3, add(false)), "key@ item", "Adds an item."],
-    [writes("cf.addnx", 3, add(true)), "key@ item", "Adds an item unless it may be present."],
-    [writes("cf.insert", -4, insert(false)), INSERT, "Adds items."],
-    [writes("cf.insertnx", -4, insert(true)), INSERT, "Adds items unless they may be present."],
+    [writes("cf.add", 3, add(/* isUnique */ false)), "key@ item", "Adds an item."],
+    [
+      writes("cf.addnx", 3, add(/* isUnique */ true)),
+      "key@ item",
+      "Adds an item unless it may be present.",
+    ],
+    [writes("cf.insert", -4, insert(/* isUnique */ false)), INSERT, "Adds items."],
+    [
+      writes("cf.insertnx", -4, insert(/* isUnique */ true)),
+      INSERT,
+      "Adds items unless they may be present.",
+    ],
     [writes("cf.del", 3, del, FREES), "key@ item", "Deletes one copy of an item."],
     [writes("cf.compact", 2, compact, FREES), "key@", "Drops the sub-filters that are not needed."],
     [
@@ -346,7 +356,10 @@ export const cuckooType: ModuleType<typeof TYPE, Contents> = {
   fill(sketch, { shape, bytes }) {
     createIn(sketch, shape);
     for (let [filter, offset] = [0, 0]; filter < shape.filters; filter++) {
-      for (const part of bytes(filter)) sketch.write((offset += part.length) - part.length, part);
+      for (const part of bytes(filter)) {
+        sketch.write(offset, part);
+        offset += part.length;
+      }
     }
   },
   read,

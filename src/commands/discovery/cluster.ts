@@ -31,14 +31,14 @@ function migrateSlots(context: LocalContext, argv: readonly Bytes[]): Reply | Pr
   const shards = listShards(context);
   const requests: MoveRequest[] = [];
   for (let at = 2; at < argv.length;) {
-    const end = argv.findIndex((word, i) => i > at && optionName(word) === "node");
+    const end = argv.findIndex((arg, i) => i > at && optionName(arg) === "node");
     if (optionName(argv[at]) !== "slotsrange" || end < 0 || end + 1 === argv.length) {
       return SYNTAX_ERROR;
     }
-    const words = argv.slice(at + 1, end);
-    if (words.length === 0) return err("No slot ranges specified");
-    if (words.length % 2 !== 0) return err("No end slot for final slot range");
-    const ranges = parseRanges(words);
+    const args = argv.slice(at + 1, end);
+    if (args.length === 0) return err("No slot ranges specified");
+    if (args.length % 2 !== 0) return err("No end slot for final slot range");
+    const ranges = parseRanges(args);
     if (ranges instanceof ErrorReply) return ranges;
     const slots = rangesOf(slotMask(ranges));
     if (countSlots(slots) !== countSlots(ranges)) return err("Slot ranges in migrations overlap");
@@ -369,8 +369,8 @@ export const clusterCommands: readonly Command[] = [
     ["slot-stats", onKeys("cluster|slot-stats", -4, slotStats)],
   ]),
   // Reads are linearizable on every node, unless CLIENT CONSISTENCY says otherwise.
-  localCommand("readonly", 1, markReadOnly(true), { noHttp: true }),
-  localCommand("readwrite", 1, markReadOnly(false), { noHttp: true }),
+  localCommand("readonly", 1, markReadOnly(/* isReadOnly */ true), { noHttp: true }),
+  localCommand("readwrite", 1, markReadOnly(/* isReadOnly */ false), { noHttp: true }),
   localCommand("asking", 1, () => OK, { noHttp: true }),
 ];
 

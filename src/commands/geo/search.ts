@@ -209,12 +209,12 @@ function parseOptions(
       request.storeDistance = name === "storedist";
     } else if (form.stores === "first" && parser.accept("storedist")) request.storeDistance = true;
     else {
-      const words = form.fixed === undefined
+      const args = form.fixed === undefined
         ? parseShapeOption(argv, parser.at, zset, request, version)
         : 0;
-      if (words instanceof ErrorReply) return words;
-      if (words === 0) return SYNTAX_ERROR;
-      parser.skip(words);
+      if (args instanceof ErrorReply) return args;
+      if (args === 0) return SYNTAX_ERROR;
+      parser.skip(args);
     }
   }
   return undefined;
@@ -318,7 +318,10 @@ function pointsInside(
   };
   let points: Point[] = [];
   for (const { from, to } of polygon ? spansOfPolygon(shape, polygon) : spansOf(shape)) {
-    const [start, end] = [zset.countBelow(from, false), zset.countBelow(to, false)];
+    const [start, end] = [
+      zset.countBelow(from, /* inclusive */ false),
+      zset.countBelow(to, /* inclusive */ false),
+    ];
     for (const run of zset.rangeRuns(start, end - 1)) {
       for (let at = 0; at < run.count; at++) {
         run.meter(ops.work, at);

@@ -80,8 +80,8 @@ export function fieldExpiry(
 }
 
 /** The error for an unknown option. */
-export function unknownArgument(word: Bytes): ErrorReply {
-  return errQuoting(`unknown argument: ${quoted(word)}`);
+export function unknownArgument(arg: Bytes): ErrorReply {
+  return errQuoting(`unknown argument: ${quoted(arg)}`);
 }
 
 /** The arguments of HEXPIRE after the time. */

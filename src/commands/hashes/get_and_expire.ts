@@ -123,7 +123,7 @@ export function parseOptions(
 function hgetex(context: DataContext, argv: readonly Bytes[]): Reply {
   const existing = context.read(argv[1], "hash");
   if (existing instanceof ErrorReply) return existing;
-  const options = parseOptions(context, argv, "hgetex", false);
+  const options = parseOptions(context, argv, "hgetex", /* pairs */ false);
   if (options instanceof ErrorReply) return options;
   const { fields = [], expireAtMs, keep } = options;
   if (existing === undefined) return fields.map(() => null);
@@ -151,7 +151,7 @@ function hgetex(context: DataContext, argv: readonly Bytes[]): Reply {
  * FIELDS numfields field value [field value ...]
  */
 function hsetex(context: DataContext, argv: readonly Bytes[]): Reply {
-  const options = parseOptions(context, argv, "hsetex", true);
+  const options = parseOptions(context, argv, "hsetex", /* pairs */ true);
   if (options instanceof ErrorReply) return options;
   const hash = context.edit(argv[1], "hash");
   if (hash instanceof ErrorReply) return hash;

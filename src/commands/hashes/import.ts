@@ -68,12 +68,12 @@ function fieldsOf(
   name: Bytes,
 ): readonly Bytes[] | undefined {
   let fields = fieldsets.get(name);
-  for (const { argv: [command, step, ...words] } of transaction?.commands ?? []) {
+  for (const { argv: [command, step, ...args] } of transaction?.commands ?? []) {
     if (command.toLowerCase() !== "himport") continue;
     const kind = step.toLowerCase();
-    const isMeant = words[0] === name;
+    const isMeant = args[0] === name;
     if (kind === "prepare" && isMeant) {
-      const prepared = words.slice(1);
+      const prepared = args.slice(1);
       if (new Set(prepared).size === prepared.length) fields = prepared;
     } else if (kind === "discardall" || (kind === "discard" && isMeant)) fields = undefined;
   }

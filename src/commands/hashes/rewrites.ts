@@ -20,7 +20,12 @@ export function rewriteExpiries(
   _: Reply,
   context: DataContext,
 ): Commands {
-  const { present, removal } = fieldsNow(context, argv[1], namedFields(argv, 1), false);
+  const { present, removal } = fieldsNow(
+    context,
+    argv[1],
+    namedFields(argv, 1),
+    /* withValues */ false,
+  );
   const lasting = present.filter(({ expireAtMs }) => expireAtMs === NO_EXPIRY).map(({ name }) =>
     name
   );
@@ -52,13 +57,13 @@ function rewriteFields(
   key: Bytes,
   names: readonly Bytes[],
 ): Commands {
-  const { present, removal } = fieldsNow(context, key, names, true);
+  const { present, removal } = fieldsNow(context, key, names, /* withValues */ true);
   return [...assignments(key, present), ...removal];
 }
 
 /** The names in `FIELDS count …` of a valid request. `width`: the arguments per field. */
 function namedFields(argv: readonly Bytes[], width: number): readonly Bytes[] {
-  const at = argv.findIndex((word, i) => i >= 2 && optionName(word) === "fields");
+  const at = argv.findIndex((arg, i) => i >= 2 && optionName(arg) === "fields");
   return Array.from({ length: Number(argv[at + 1]) }, (_, i) => argv[at + 2 + i * width]);
 }
 

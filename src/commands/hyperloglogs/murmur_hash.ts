@@ -78,7 +78,8 @@ class Uint64 {
   /** Multiplies by the constant, modulo 2^64. */
   multiply(): void {
     const [a0, a1] = [this.low & 0xffff, this.low >>> 16];
-    const [b0, b1] = [MULTIPLIER_LOW & 0xffff, MULTIPLIER_LOW >>> 16];
+    const b0 = MULTIPLIER_LOW & 0xffff;
+    const b1 = MULTIPLIER_LOW >>> 16;
     const low = a0 * b0;
     const middleA = a0 * b1;
     const middleB = a1 * b0;

@@ -60,7 +60,8 @@ class Budget {
 
   /** Throws TooMuchMemory. */
   take(bytes: number): void {
-    this.#reader.need(this.#bytes += bytes);
+    this.#bytes += bytes;
+    this.#reader.need(this.#bytes);
   }
 
   /** Counts an array or object that is inside `depth` others. */

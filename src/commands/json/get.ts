@@ -106,7 +106,10 @@ function valueOf(matches: readonly Match[], isLegacy: boolean): JsonValue | unde
  */
 function needValues({ ops, version }: DataContext, matches: readonly Match[], bytes = 0): number {
   const share = estimate("jsonValueByte", version);
-  for (const { value } of matches) ops.work.memory.need(bytes += heldBytesOf(value) * share);
+  for (const { value } of matches) {
+    bytes += heldBytesOf(value) * share;
+    ops.work.memory.need(bytes);
+  }
   return bytes;
 }
 

@@ -190,7 +190,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
     if (path.segments.length > 0) return NOT_AT_ROOT;
     assignRoot(context, assignment);
   } else {
-    const targets = targetsOf(context, root, path, true);
+    const targets = targetsOf(context, root, path, /* all */ true);
     const json = newDocument(context, key);
     if (targets.existing.length === 0) {
       if (!put(context, json, targets, value)) return null;

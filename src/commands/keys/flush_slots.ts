@@ -16,9 +16,9 @@ export const INVALID_SLOT: ErrorReply = err("Invalid or out of range slot");
  */
 function sflush(context: DataContext, argv: readonly Bytes[]): Reply {
   const mode = optionName(argv[argv.length - 1]);
-  const words = argv.slice(1, mode === "async" || mode === "sync" ? -1 : undefined);
-  if (words.length % 2 !== 0 || words.length === 0) return wrongArity("sflush");
-  const ranges = parseRanges(words);
+  const args = argv.slice(1, mode === "async" || mode === "sync" ? -1 : undefined);
+  if (args.length % 2 !== 0 || args.length === 0) return wrongArity("sflush");
+  const ranges = parseRanges(args);
   if (ranges instanceof ErrorReply) return ranges;
   const isMeant = slotMask(ranges).map((one, slot) => context.ops.shards.owns(slot) ? one : 0);
   if (isMeant.every((one) => one === 1)) {
@@ -39,10 +39,11 @@ function sflush(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** Parses `first last [first last ...]`. */
-export function parseRanges(words: readonly Bytes[]): readonly SlotRange[] | ErrorReply {
+export function parseRanges(args: readonly Bytes[]): readonly SlotRange[] | ErrorReply {
   const ranges: SlotRange[] = [];
-  for (let i = 0; i < words.length; i += 2) {
-    const [first, last] = [parseOffset(words[i]), parseOffset(words[i + 1])];
+  for (let i = 0; i < args.length; i += 2) {
+    const first = parseOffset(args[i]);
+    const last = parseOffset(args[i + 1]);
     if (first === undefined || last === undefined) return INVALID_SLOT;
     if (first < 0 || last < 0 || first >= SLOTS || last >= SLOTS) return INVALID_SLOT;
     if (first > last) {

@@ -30,7 +30,7 @@ function scanNames(context: DataContext, argv: readonly Bytes[]): Reply {
   const [, cursor] = argv;
   if (cursor !== "0" && !cursor.startsWith(">")) return INVALID_CURSOR;
   const rest = argv.slice(2);
-  const at = rest.findIndex((word, i) => i % 2 === 0 && optionName(word) === "delimiter");
+  const at = rest.findIndex((arg, i) => i % 2 === 0 && optionName(arg) === "delimiter");
   const [, delimiter] = at < 0 ? [] : rest.splice(at, 2);
   if (at >= 0 && !delimiter) return SYNTAX_ERROR;
   const options = parseScanOptions(rest, 0, "keys");

@@ -208,7 +208,7 @@ function ltrimNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefi
  */
 function replaceList(context: DataContext, key: Bytes, values: readonly Bytes[]): void {
   const expireAtMs = context.find(key)?.expireAtMs ?? NO_EXPIRY;
-  storeList(context, key, values, true);
+  storeList(context, key, values, /* existed */ true);
   if (expireAtMs !== NO_EXPIRY) context.ops.setExpiry(context.db, key, expireAtMs);
 }
 
@@ -230,7 +230,7 @@ function linsert(context: DataContext, argv: readonly Bytes[]): Reply {
   const list = context.edit(argv[1], "list");
   if (list instanceof ErrorReply) return list;
   if (list.length === 0) return 0;
-  const [index] = list.offsetsOf(argv[3], false);
+  const [index] = list.offsetsOf(argv[3], /* reverse */ false);
   if (index === undefined) return -1;
   list.insert(where === "before" ? index : index + 1, argv[4]);
   context.notify("list", "linsert", argv[1]);
@@ -264,23 +264,23 @@ function lremNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefin
 
 /** The commands on lists, except those of search.ts, move.ts and blocking.ts. */
 export const listCommands: readonly Command[] = [
-  writeCommand("lpush", -3, push("head", false), {
+  writeCommand("lpush", -3, push("head", /* onlyExisting */ false), {
     keys: FIRST_KEY,
     denyOom: true,
     rewrite: verbatim,
   }),
-  writeCommand("rpush", -3, push("tail", false), {
+  writeCommand("rpush", -3, push("tail", /* onlyExisting */ false), {
     keys: FIRST_KEY,
     denyOom: true,
     rewrite: verbatim,
   }),
-  writeCommand("lpushx", -3, push("head", true), {
+  writeCommand("lpushx", -3, push("head", /* onlyExisting */ true), {
     keys: FIRST_KEY,
     denyOom: true,
     rewrite: verbatim,
     noopReply: ifMissing(0),
   }),
-  writeCommand("rpushx", -3, push("tail", true), {
+  writeCommand("rpushx", -3, push("tail", /* onlyExisting */ true), {
     keys: FIRST_KEY,
     denyOom: true,
     rewrite: verbatim,
@@ -319,7 +319,8 @@ function valuesToRebuild(
   const values: Bytes[] = [];
   let bytesLeft = memoryBytes / 4;
   for (const value of list.values(start)) {
-    if ((bytesLeft -= ITEM_BYTES + value.length) < 0) return undefined;
+    bytesLeft -= ITEM_BYTES + value.length;
+    if (bytesLeft < 0) return undefined;
     if (values.push(value) === count) break;
   }
   return values;

@@ -21,13 +21,13 @@ interface HowMany {
 }
 
 /** Parses `[COUNT count|EXACTLY count OBO|BULK]`. */
-function parseHowMany(words: readonly Bytes[]): HowMany | ErrorReply {
-  if (words.length === 0) return { count: 1, isExact: false, isBulk: false };
-  if (words.length !== 3) return SYNTAX_ERROR;
-  const [selector, order] = [optionName(words[0]), optionName(words[2])];
+function parseHowMany(args: readonly Bytes[]): HowMany | ErrorReply {
+  if (args.length === 0) return { count: 1, isExact: false, isBulk: false };
+  if (args.length !== 3) return SYNTAX_ERROR;
+  const [selector, order] = [optionName(args[0]), optionName(args[2])];
   if (selector !== "count" && selector !== "exactly") return SYNTAX_ERROR;
   if (order !== "obo" && order !== "bulk") return SYNTAX_ERROR;
-  const count = parseAtLeast(1, words[1], COUNT_NOT_POSITIVE);
+  const count = parseAtLeast(1, args[1], COUNT_NOT_POSITIVE);
   if (count instanceof ErrorReply) return count;
   return { count, isExact: selector === "exactly", isBulk: order === "bulk" };
 }

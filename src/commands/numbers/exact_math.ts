@@ -70,7 +70,8 @@ function toDouble(integer: bigint, exponent: number): number {
   const shift = BigInt(last - exponent);
   let kept = integer >> shift;
   if (shift > 0n) {
-    const [rest, half] = [integer - (kept << shift), 1n << (shift - 1n)];
+    const rest = integer - (kept << shift);
+    const half = 1n << (shift - 1n);
     if (rest > half || (rest === half && kept % 2n === 1n)) kept++;
   }
   // The leading bit of `kept` adds 1 to the exponent field.

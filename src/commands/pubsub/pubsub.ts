@@ -14,13 +14,13 @@ import type { ChannelSpace, SubscriberCounts, SubscriptionView } from "./view.ts
  * SUBSCRIBE, PSUBSCRIBE, SSUBSCRIBE: replies with a message for each name once every node knows the
  * subscription.
  */
-function subscribe(word: Bytes, space: ChannelSpace): LocalRun {
+function subscribe(arg: Bytes, space: ChannelSpace): LocalRun {
   return ({ client, node }, argv) => {
     const subscription = node.pubsub.subscription(client);
     const reply = new SequenceReply(
       argv.slice(1).map((name) => {
         subscription.add(space, name);
-        return new PushReply([word, name, subscriptionCount(subscription, space)]);
+        return new PushReply([arg, name, subscriptionCount(subscription, space)]);
       }),
     );
     const announced = subscription.announced();
@@ -32,16 +32,16 @@ function subscribe(word: Bytes, space: ChannelSpace): LocalRun {
  * UNSUBSCRIBE, PUNSUBSCRIBE, SUNSUBSCRIBE: replies with a message for each name, or with one nil
  * message if there were none.
  */
-function unsubscribe(word: Bytes, space: ChannelSpace): LocalRun {
+function unsubscribe(arg: Bytes, space: ChannelSpace): LocalRun {
   return ({ client, node }, argv) => {
     const subscription = node.pubsub.subscription(client);
     const names = argv.length > 1 ? argv.slice(1) : subscription.names(space);
     const replies = names.map((name) => {
       subscription.remove(space, name);
-      return new PushReply([word, name, subscriptionCount(subscription, space)]);
+      return new PushReply([arg, name, subscriptionCount(subscription, space)]);
     });
     if (replies.length > 0) return new SequenceReply(replies);
-    return new SequenceReply([new PushReply([word, null, subscriptionCount(subscription, space)])]);
+    return new SequenceReply([new PushReply([arg, null, subscriptionCount(subscription, space)])]);
   };
 }
 

@@ -41,7 +41,9 @@ class ListpackWriter {
 
   integer(value: Int64): void {
     this.#makeSpace(0);
-    const [number, at, out] = [Number(value), this.#at, this.#view];
+    const number = Number(value);
+    const at = this.#at;
+    const out = this.#view;
     if (number >= 0 && number < 128) {
       out.setUint8(at, number);
       return this.#end(at + 1);

@@ -66,7 +66,8 @@ export class Reader {
     const packed = this.string();
     this.need(packed.length * UNPACKED_FACTOR);
     const items = unpack(packed);
-    this.need((this.#items += items.length) * ITEM_BYTES / 2);
+    this.#items += items.length;
+    this.need(this.#items * ITEM_BYTES / 2);
     return items;
   }
 

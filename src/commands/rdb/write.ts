@@ -57,7 +57,7 @@ export function valueParts(value: WrittenValue, work?: WorkMeter): Bytes[] {
     case "list":
       return "values" in value
         ? writeList(value.values, value.packsAll, work)
-        : writeList(value.items, false, work);
+        : writeList(value.items, /* packsAll */ false, work);
     case "set":
       return writeSet(value.items, work);
     case "zset": {

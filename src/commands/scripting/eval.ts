@@ -240,20 +240,20 @@ function evaluate(find: Find, isRead: boolean, commands: CommandTable): DataRun 
 
 /** SCRIPT LOAD script */
 function load(context: DataContext, argv: readonly Bytes[]): Reply {
-  const found = ofText(context, argv[2], false, "loaded");
+  const found = ofText(context, argv[2], /* isRead */ false, "loaded");
   return found instanceof ErrorReply ? found : found.sha1;
 }
 
 /** SCRIPT EXISTS sha1 [sha1 …] */
 function exists(context: DataContext, argv: readonly Bytes[]): Reply {
   return argv.slice(2).map((sha1) =>
-    textOf(context, sha1.toLowerCase(), false) === undefined ? 0 : 1
+    textOf(context, sha1.toLowerCase(), /* isRead */ false) === undefined ? 0 : 1
   );
 }
 
 /** SCRIPT SHOW sha1, of Valkey */
 function show(context: DataContext, argv: readonly Bytes[]): Reply {
-  return textOf(context, argv[2].toLowerCase(), true) ?? NO_SCRIPT;
+  return textOf(context, argv[2].toLowerCase(), /* isRead */ true) ?? NO_SCRIPT;
 }
 
 /** SCRIPT FLUSH [ASYNC|SYNC] */
@@ -295,21 +295,21 @@ const HELP_LINES = [
 /** EVAL and its variants. A script is one command in the log, or a read with the _RO variants. */
 export function scriptCommands(commands: CommandTable): readonly Command[] {
   return [
-    writeCommand("eval", -3, evaluate(ofText, false, commands), {
+    writeCommand("eval", -3, evaluate(ofText, /* isRead */ false, commands), {
       refusedOnReplica: false,
       runsScript: true,
       noScript: true,
     }),
-    writeCommand("evalsha", -3, evaluate(ofSha1, false, commands), {
+    writeCommand("evalsha", -3, evaluate(ofSha1, /* isRead */ false, commands), {
       refusedOnReplica: false,
       runsScript: true,
       noScript: true,
     }),
-    readCommand("eval_ro", -3, evaluate(ofText, true, commands), {
+    readCommand("eval_ro", -3, evaluate(ofText, /* isRead */ true, commands), {
       runsScript: true,
       noScript: true,
     }),
-    readCommand("evalsha_ro", -3, evaluate(ofSha1, true, commands), {
+    readCommand("evalsha_ro", -3, evaluate(ofSha1, /* isRead */ true, commands), {
       runsScript: true,
       noScript: true,
     }),

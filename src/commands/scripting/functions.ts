@@ -214,12 +214,15 @@ const HELP_LINES = [
 /** FUNCTION and FCALL. The libraries of functions are a part of the replicated state. */
 export function functionCommands(commands: CommandTable): readonly Command[] {
   return [
-    writeCommand("fcall", -3, call(false, commands), {
+    writeCommand("fcall", -3, call(/* isRead */ false, commands), {
       refusedOnReplica: false,
       runsScript: true,
       noScript: true,
     }),
-    readCommand("fcall_ro", -3, call(true, commands), { runsScript: true, noScript: true }),
+    readCommand("fcall_ro", -3, call(/* isRead */ true, commands), {
+      runsScript: true,
+      noScript: true,
+    }),
     localContainer("function", [
       ["kill", 2, () => NOT_BUSY],
       ["help", 2, () => helpReply("FUNCTION", HELP_LINES)],

@@ -168,7 +168,7 @@ export function ftAliasupdate(context: DataContext, [, alias, name]: readonly By
   }
   const altered = checked(context, { ...definition, aliases: [...definition.aliases, alias] });
   ftAliasdel(context, ["", alias]);
-  catalog.alter(indexOf(context, definition.name), altered, false);
+  catalog.alter(indexOf(context, definition.name), altered, /* scans */ false);
   return OK;
 }
 
@@ -177,6 +177,6 @@ export function ftAliasdel(context: DataContext, [, alias]: readonly Bytes[]): R
   const index = catalogOf(context).find(context.db, alias);
   if (index === undefined || index.definition.name === alias) return NO_ALIAS;
   const aliases = index.definition.aliases.filter((each) => each !== alias);
-  catalogOf(context).alter(index, { ...index.definition, aliases }, false);
+  catalogOf(context).alter(index, { ...index.definition, aliases }, /* scans */ false);
   return OK;
 }

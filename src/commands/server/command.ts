@@ -31,8 +31,8 @@ export function introspectionCommands(table: () => Table): readonly Command[] {
   const subcommands: readonly (readonly [string, number, LocalRun])[] = [
     ["count", 2, () => table().size],
     ["docs", -2, async (_context, argv) => docsReply(table(), await loadMetadata(table()), argv)],
-    ["getkeys", -3, getKeys(false)],
-    ["getkeysandflags", -3, getKeys(true)],
+    ["getkeys", -3, getKeys(/* withFlags */ false)],
+    ["getkeysandflags", -3, getKeys(/* withFlags */ true)],
     ["help", 2, help],
     ["info", -2, info],
     ["list", -2, async (_context, argv) => listReply(table(), await loadMetadata(table()), argv)],

@@ -40,9 +40,9 @@ function parseOptions(argv: readonly Bytes[]): HotKeysOptions | ErrorReply {
   if (argv.length < 4 || optionName(argv[2]) !== "metrics") return NO_METRICS;
   const count = Number(parseInt64(argv[3]) ?? 0);
   if (count < 1 || count > 2) return WRONG_NUMBER;
-  const words = argv.slice(4, 4 + count).map(optionName);
-  if (words.length < count) return TOO_FEW;
-  const metrics = words.filter((word): word is HotKeysMetric => word === "cpu" || word === "net");
+  const args = argv.slice(4, 4 + count).map(optionName);
+  if (args.length < count) return TOO_FEW;
+  const metrics = args.filter((arg): arg is HotKeysMetric => arg === "cpu" || arg === "net");
   if (metrics.length === 0) return NONE_VALID;
   if (metrics.length === 2 && metrics[0] === metrics[1]) {
     return err(`METRICS ${metrics[0].toUpperCase()} defined more than once!`);

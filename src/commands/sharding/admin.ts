@@ -24,15 +24,15 @@ const HELP = [
   "    Give all shards the users, functions and settings of this one.",
 ];
 
-async function add({ node }: LocalContext, [, , ...words]: readonly Bytes[]): Promise<Reply> {
+async function add({ node }: LocalContext, [, , ...args]: readonly Bytes[]): Promise<Reply> {
   // The first token creates the key of ACL RESTTOKEN, which the new shard must inherit.
   const token = await node.acl.restToken("default", "");
   if (token instanceof ErrorReply) return token;
   const { shards } = node;
-  if (words.length === 1) return shards.add(utf8Decode(words[0]));
+  if (args.length === 1) return shards.add(utf8Decode(args[0]));
   const wanted: Replacement[] = [];
-  for (let at = 0; at < words.length; at += 3) {
-    const [address, option, lost] = words.slice(at, at + 3);
+  for (let at = 0; at < args.length; at += 3) {
+    const [address, option, lost] = args.slice(at, at + 3);
     if (!lost || option.toLowerCase() !== "replace") return SYNTAX_ERROR;
     wanted.push({ address: utf8Decode(address), lost });
   }

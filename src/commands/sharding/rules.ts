@@ -119,7 +119,10 @@ const routers = new Map<string, Router>([
 /** The route of one request, as a client or a script sends it. */
 export function routeOf(command: RunnableCommand, argv: readonly Bytes[]): Route {
   let router = routers.get(command.name);
-  if (router === undefined) routers.set(command.name, router = routerOf(command));
+  if (router === undefined) {
+    router = routerOf(command);
+    routers.set(command.name, router);
+  }
   return router(argv);
 }
 

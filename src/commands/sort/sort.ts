@@ -323,7 +323,7 @@ function sortWith(canStore: boolean) {
 
 /** Whether a SORT has no STORE option, or is invalid. */
 function storesNothing(argv: readonly Bytes[]): boolean {
-  const options = parseOptions(argv, true);
+  const options = parseOptions(argv, /* canStore */ true);
   return options instanceof ErrorReply || options.store === undefined;
 }
 
@@ -350,7 +350,7 @@ function rewriteSort(argv: readonly Bytes[]): Commands | undefined {
 
 /** The commands SORT and SORT_RO. */
 export const sortCommands: readonly Command[] = [
-  writeCommand("sort", -2, sortWith(true), {
+  writeCommand("sort", -2, sortWith(/* canStore */ true), {
     keys: FIRST_KEY,
     denyOom: true,
     copiesData: "with STORE",
@@ -358,7 +358,7 @@ export const sortCommands: readonly Command[] = [
     onlyReads: storesNothing,
     keysAndFlags: sortKeys,
   }),
-  readCommand("sort_ro", -2, sortWith(false), {
+  readCommand("sort_ro", -2, sortWith(/* canStore */ false), {
     keys: FIRST_KEY,
     keysAndFlags: (argv) => sourceAndTarget(argv[1], undefined),
   }),

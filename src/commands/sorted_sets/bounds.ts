@@ -97,7 +97,7 @@ export function* membersByString(
   const first = offset < 0 ? -1 : firstInRange(zset, range, reverse);
   if (first < 0) return;
   const runs = reverse
-    ? zset.rangeRuns(0, first - offset, true)
+    ? zset.rangeRuns(0, first - offset, /* reverse */ true)
     : zset.rangeRuns(first + offset, zset.size - 1);
   const end = reverse ? range.min : range.max;
   const endText = toBuffer(end.text);

@@ -172,9 +172,9 @@ function parseOptions(
         options.weights.push(weight);
       }
     } else if (isWeighted && parser.accept("aggregate", 1)) {
-      const word = parser.takeName();
-      options.ignoresScores = word === "count";
-      const aggregate = options.ignoresScores ? "sum" : word;
+      const arg = parser.takeName();
+      options.ignoresScores = arg === "count";
+      const aggregate = options.ignoresScores ? "sum" : arg;
       if (!Object.hasOwn(AGGREGATES, aggregate)) return SYNTAX_ERROR;
       options.aggregate = AGGREGATES[aggregate];
     } else if (result === "reply" && parser.accept("withscores")) options.withScores = true;
@@ -193,7 +193,7 @@ function parseOptions(
  */
 function rewriteStore(argv: readonly Bytes[]): Commands | undefined {
   const count = Number(argv[2]);
-  const aggregate = argv.slice(3 + count).findLast((word) => /^(sum|min|max|count)$/i.test(word));
+  const aggregate = argv.slice(3 + count).findLast((arg) => /^(sum|min|max|count)$/i.test(arg));
   const kind = aggregate?.toLowerCase() ?? "sum";
   return !aggregatesByCount(argv) && (kind !== "sum" || count <= 2) ? [argv] : undefined;
 }

@@ -273,7 +273,7 @@ export const zsetCommands: readonly Command[] = [
   readCommand("zcard", 2, zcard, { keys: FIRST_KEY }),
   readCommand("zscore", 3, zscore, { keys: FIRST_KEY }),
   readCommand("zmscore", -3, zmscore, { keys: FIRST_KEY }),
-  readCommand("zrank", -3, zrank(false), { keys: FIRST_KEY }),
-  readCommand("zrevrank", -3, zrank(true), { keys: FIRST_KEY }),
+  readCommand("zrank", -3, zrank(/* reverse */ false), { keys: FIRST_KEY }),
+  readCommand("zrevrank", -3, zrank(/* reverse */ true), { keys: FIRST_KEY }),
   readCommand("zscan", -3, zscan, { keys: FIRST_KEY }),
 ];

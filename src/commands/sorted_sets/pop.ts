@@ -51,7 +51,7 @@ function popMembers(
   const members = [
     ...end === "min"
       ? zset.range(0, count - 1)
-      : zset.range(Math.max(0, zset.size - count), zset.size - 1, true),
+      : zset.range(Math.max(0, zset.size - count), zset.size - 1, /* reverse */ true),
   ];
   const popped = members.map(({ name, score }) =>
     [name, doubleReply(score, context.version)] as const

@@ -67,7 +67,7 @@ function distinctMembers(
   count: number,
 ): Iterable<Run> {
   const { size } = zset;
-  if (count >= size) return zset.rangeRuns(0, size - 1, true);
+  if (count >= size) return zset.rangeRuns(0, size - 1, /* reverse */ true);
   // Floyd's sampling algorithm: each set of `count` ranks is equally likely.
   const ranks = new Set<number>();
   for (let limit = size - count; limit < size; limit++) {

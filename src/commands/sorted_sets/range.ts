@@ -162,7 +162,7 @@ function parseSelection(
       if (offset < 0) return [];
       const last = limit < 0 ? Infinity : limit - 1;
       return reverse
-        ? zset.rangeRuns(Math.max(start, stop - offset - last), stop - offset, true)
+        ? zset.rangeRuns(Math.max(start, stop - offset - last), stop - offset, /* reverse */ true)
         : zset.rangeRuns(start + offset, Math.min(stop, start + offset + last));
     };
   }
@@ -179,7 +179,7 @@ function membersByRank(
 ): Iterable<Run> {
   const { start, stop } = rankRange(zset.size, from, to);
   if (!reverse) return zset.rangeRuns(start, stop);
-  return zset.rangeRuns(zset.size - 1 - stop, zset.size - 1 - start, true);
+  return zset.rangeRuns(zset.size - 1 - stop, zset.size - 1 - start, /* reverse */ true);
 }
 
 /** ZCOUNT key min max */

@@ -197,7 +197,7 @@ function take(
 ): Reply | undefined {
   const { context, key, stream, group, consumer, deliveredAtMs, justId } = claim;
   if (pending !== undefined && !isClaimable(context, pending, claim.minIdleMs)) return undefined;
-  if (!claim.isSeen) seeConsumer(context, key, group, consumer, true);
+  if (!claim.isSeen) seeConsumer(context, key, group, consumer, /* isActive */ true);
   claim.isSeen = true;
   const before = pending?.deliveries ?? 1;
   const deliveries = claim.deliveries ?? (justId ? before : oneMore(before, context.version));

@@ -61,7 +61,7 @@ const BELOW_LENGTH = err(
  * [MAXLEN|MINID [=|~] threshold [LIMIT count]] *|id field value [field …]
  */
 function xadd(context: DataContext, argv: readonly Bytes[]): Reply {
-  const options = parseAddOrTrim(argv, true, context.version, context.isFromSource);
+  const options = parseAddOrTrim(argv, /* isAdd */ true, context.version, context.isFromSource);
   if (options instanceof ErrorReply) return options;
   const words = argv.slice(options.idAt + 1);
   if (words.length < 2 || words.length % 2 === 1) return wrongArity("xadd");
@@ -130,12 +130,12 @@ function xlen(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** XRANGE key start end [COUNT count] */
 function xrange(context: DataContext, argv: readonly Bytes[]): Reply {
-  return range(context, argv, argv[2], argv[3], false);
+  return range(context, argv, argv[2], argv[3], /* reverse */ false);
 }
 
 /** XREVRANGE key end start [COUNT count] */
 function xrevrange(context: DataContext, argv: readonly Bytes[]): Reply {
-  return range(context, argv, argv[3], argv[2], true);
+  return range(context, argv, argv[3], argv[2], /* reverse */ true);
 }
 
 function range(
@@ -195,7 +195,7 @@ function xdelNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefin
 
 /** XTRIM key MAXLEN|MINID [=|~] threshold [LIMIT count] [KEEPREF|DELREF|ACKED] */
 function xtrim(context: DataContext, argv: readonly Bytes[]): Reply {
-  const options = parseAddOrTrim(argv, false, context.version, context.isFromSource);
+  const options = parseAddOrTrim(argv, /* isAdd */ false, context.version, context.isFromSource);
   if (options instanceof ErrorReply) return options;
   const [, key] = argv;
   if (context.find(key) === undefined) return 0;
@@ -208,7 +208,7 @@ function xtrim(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The no-op check of XTRIM: it would keep the oldest entry, and therefore all entries. */
 function xtrimNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
-  const options = parseAddOrTrim(argv, false, context.version);
+  const options = parseAddOrTrim(argv, /* isAdd */ false, context.version);
   if (options instanceof ErrorReply) return options;
   const stream = context.read(argv[1], "stream");
   if (stream instanceof ErrorReply) return stream;
@@ -269,7 +269,7 @@ function rewriteAdd(
 ): Commands | undefined {
   // An earlier request with the same IDMP has added the entry.
   if (isOfGroups) return [];
-  const options = parseAddOrTrim(argv, true, context.version, context.isFromSource);
+  const options = parseAddOrTrim(argv, /* isAdd */ true, context.version, context.isFromSource);
   if (options instanceof ErrorReply || typeof reply !== "string") return undefined;
   const trim = trimCommands(context, argv[1], options, trimmed);
   const add = ["XADD", argv[1], reply, ...argv.slice(options.idAt + 1)];
@@ -286,7 +286,7 @@ function rewriteTrim(
   context: DataContext,
   { trimmed }: Changes,
 ): Commands | undefined {
-  const options = parseAddOrTrim(argv, false, context.version, context.isFromSource);
+  const options = parseAddOrTrim(argv, /* isAdd */ false, context.version, context.isFromSource);
   return options instanceof ErrorReply
     ? undefined
     : trimCommands(context, argv[1], options, trimmed);

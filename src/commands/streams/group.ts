@@ -76,7 +76,7 @@ function readAtMost(
 
 /** XGROUP CREATE key group id|$ [MKSTREAM] [ENTRIESREAD entries-read] */
 function create(context: DataContext, argv: readonly Bytes[]): Reply {
-  const options = parseOptions(argv, true);
+  const options = parseOptions(argv, /* isCreate */ true);
   if (options instanceof ErrorReply) return options;
   const [, , key, name, idText] = argv;
   const found = context.read(key, "stream");
@@ -99,7 +99,7 @@ function create(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** XGROUP SETID key group id|$ [ENTRIESREAD entries-read] */
 function setId(context: DataContext, argv: readonly Bytes[]): Reply {
-  const options = parseOptions(argv, false);
+  const options = parseOptions(argv, /* isCreate */ false);
   if (options instanceof ErrorReply) return options;
   const found = editGroup(context, argv);
   if (found instanceof ErrorReply) return found;

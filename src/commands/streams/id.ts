@@ -29,7 +29,7 @@ export interface NewId {
  * Parses an ID "ms-seq", or "ms" with the sequence number `missingSeq`; Redis's error otherwise.
  */
 export function parseId(text: Bytes, missingSeq: Uint64 = 0): StreamId | ErrorReply {
-  const parsed = parseParts(text, false);
+  const parsed = parseParts(text, /* takesStar */ false);
   if (parsed === undefined) return INVALID_ID;
   return { ms: parsed.ms, seq: parsed.seq ?? missingSeq };
 }
@@ -46,7 +46,7 @@ export function parseIdOrEnd(text: Bytes, missingSeq: Uint64 = 0): StreamId | Er
 
 /** `parseId` for XADD, which also accepts "ms-*". */
 export function parseNewId(text: Bytes): NewId | ErrorReply {
-  return parseParts(text, true) ?? INVALID_ID;
+  return parseParts(text, /* takesStar */ true) ?? INVALID_ID;
 }
 
 /** Parses the start of a range. "(" excludes the ID itself. */

@@ -38,7 +38,7 @@ export const WAITING_COUNT = 1000;
  * id [id ...]
  */
 function xread(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
-  const request = parseRead(argv, false);
+  const request = parseRead(argv, /* ofGroup */ false);
   if (request === UNBALANCED && context.version < SINCE.redis88Arguments) return UNBALANCED_BEFORE;
   if (request instanceof ErrorReply) return request;
   const { keys, keysAt, blockMs } = request;
@@ -94,7 +94,7 @@ function entriesAfter(
   bounds: ReplyBounds,
 ): BulkArray {
   const entries = new EntriesReply(context);
-  stream.visitRange(following(id), ID_MAX, false, (entry) => {
+  stream.visitRange(following(id), ID_MAX, /* reverse */ false, (entry) => {
     if (bounds.isReached) return false;
     bounds.addEncoded(entries.add(entry));
     return entries.length !== count;
@@ -126,7 +126,7 @@ export function conditionOf(argv: readonly Bytes[], ofGroup: boolean): readonly 
 }
 
 function findKeys(argv: readonly Bytes[]): readonly Bytes[] {
-  const request = parseRead(argv, false);
+  const request = parseRead(argv, /* ofGroup */ false);
   return request instanceof ErrorReply ? [] : request.keys;
 }
 
@@ -137,9 +137,9 @@ export const streamReadCommands: readonly Command[] = [
     findKeys,
     type: "stream",
     nil: NIL_ARRAY,
-    mayWait: (argv) => readMayWait(argv, false),
-    timeoutMs: (argv) => blockMsOf(argv, false) ?? 0,
-    condition: (argv) => conditionOf(argv, false),
+    mayWait: (argv) => readMayWait(argv, /* ofGroup */ false),
+    timeoutMs: (argv) => blockMsOf(argv, /* ofGroup */ false) ?? 0,
+    condition: (argv) => conditionOf(argv, /* ofGroup */ false),
     noHttp: hasBlockOption,
   }),
 ];

@@ -47,7 +47,7 @@ interface Source {
  * [BLOCK milliseconds] [CLAIM min-idle-time] [NOACK] STREAMS key [key ...] id [id ...]
  */
 function xreadgroup(context: DataContext, argv: readonly Bytes[]): Reply | Waiting {
-  const request = parseRead(argv, true);
+  const request = parseRead(argv, /* ofGroup */ true);
   if (request instanceof ErrorReply) return request;
   const { keys, blockMs } = request;
   const { wokenBy } = context;
@@ -80,7 +80,7 @@ function xreadgroup(context: DataContext, argv: readonly Bytes[]): Reply | Waiti
  * With CLAIM: the milliseconds until the oldest pending entry can be claimed. Otherwise undefined.
  */
 function untilIdle(context: DataContext, argv: readonly Bytes[]): number | undefined {
-  const request = parseRead(argv, true);
+  const request = parseRead(argv, /* ofGroup */ true);
   if (request instanceof ErrorReply || request.claimMs === undefined) return undefined;
   const { keys, group, claimMs } = request;
   let deliveredAtMs = context.nowMs;
@@ -98,7 +98,7 @@ function untilIdle(context: DataContext, argv: readonly Bytes[]): number | undef
 
 /** The no-op check of XREADGROUP without BLOCK: it would find no new, idle or pending entry. */
 function xreadgroupNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
-  const request = parseRead(argv, true);
+  const request = parseRead(argv, /* ofGroup */ true);
   if (request instanceof ErrorReply) return request;
   const { keys, ids, consumer, claimMs } = request;
   if (request.blockMs !== undefined) return undefined;
@@ -294,7 +294,7 @@ export function noteAttempt(
   if (known === undefined || !mustNote(context, known, consumer)) return;
   const stream = context.edit(key, "stream");
   const group = stream instanceof ErrorReply ? undefined : stream.group(groupName);
-  if (group !== undefined) seeConsumer(context, key, group, consumer, false);
+  if (group !== undefined) seeConsumer(context, key, group, consumer, /* isActive */ false);
 }
 
 /**
@@ -372,7 +372,7 @@ function rewriteReadGroup(
   reply: Reply,
   context: DataContext,
 ): Commands | undefined {
-  const request = parseRead(argv, true);
+  const request = parseRead(argv, /* ofGroup */ true);
   if (request instanceof ErrorReply) return undefined;
   const { group: name, consumer, keys } = request;
   const commands: (readonly Bytes[])[] = [];
@@ -401,10 +401,10 @@ export const streamReadGroupCommands: readonly Command[] = [
     changesOnlyKeys: true,
     type: "stream",
     nil: NIL_ARRAY,
-    mayWait: (argv) => readMayWait(argv, true),
-    timeoutMs: (argv) => blockMsOf(argv, true) ?? 0,
+    mayWait: (argv) => readMayWait(argv, /* ofGroup */ true),
+    timeoutMs: (argv) => blockMsOf(argv, /* ofGroup */ true) ?? 0,
     retryMs: untilIdle,
-    condition: (argv) => conditionOf(argv, true),
+    condition: (argv) => conditionOf(argv, /* ofGroup */ true),
     rewrite: rewriteReadGroup,
     noHttp: hasBlockOption,
     noopReply: xreadgroupNoop,

@@ -29,7 +29,9 @@ const NOT_POSITIVE = err("Number of IDs must be a positive integer");
 const TOO_FEW_IDS = err("The `numids` parameter must match the number of arguments");
 
 /** The reply codes of XDELEX and XACKDEL for each id. */
-const [NOT_FOUND, DELETED, STILL_NEEDED] = [-1, 1, 2];
+const NOT_FOUND = -1;
+const DELETED = 1;
+const STILL_NEEDED = 2;
 
 /**
  * How a deletion treats the groups in which the entry is pending. "keepref" leaves it pending,

@@ -65,7 +65,7 @@ function xnack(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** Parses the arguments after the mode. If IDS is repeated, the last one applies. */
 function parseRelease(argv: readonly Bytes[]): ReleaseOptions | ErrorReply {
-  let words: readonly Bytes[] | undefined;
+  let args: readonly Bytes[] | undefined;
   let deliveries: Int64 | undefined;
   let force = false;
   for (const parser = new OptionParser(argv, 4); !parser.isDone;) {
@@ -73,7 +73,7 @@ function parseRelease(argv: readonly Bytes[]): ReleaseOptions | ErrorReply {
       const count = parseInt64(parser.take());
       if (count === undefined || count < 1 || count > NUMIDS_MAX) return NUMIDS_NOT_POSITIVE;
       if (count > parser.left) return TOO_FEW_IDS;
-      words = parser.takeMany(Number(count));
+      args = parser.takeMany(Number(count));
     } else if (parser.accept("retrycount", 1)) {
       deliveries = parseInt64(parser.take());
       if (deliveries === undefined) return NOT_INTEGER;
@@ -81,8 +81,8 @@ function parseRelease(argv: readonly Bytes[]): ReleaseOptions | ErrorReply {
     } else if (parser.accept("force")) force = true;
     else return errQuoting(`Unrecognized XNACK option '${quoted(parser.word)}'`);
   }
-  if (words === undefined) return NO_IDS;
-  const ids = parseIds(words, 0);
+  if (args === undefined) return NO_IDS;
+  const ids = parseIds(args, 0);
   return ids instanceof ErrorReply ? ids : { ids, deliveries, force };
 }
 

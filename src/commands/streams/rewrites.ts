@@ -12,10 +12,10 @@ export function withIds(command: readonly Bytes[], ids: readonly StreamId[]): Co
   return ids.length === 0 ? [] : [[...command, ...ids.map(idText)]];
 }
 
-/** The ids that `words` begins with. */
-export function leadingIds(words: readonly Bytes[]): StreamId[] {
+/** The ids that `args` begins with. */
+export function leadingIds(args: readonly Bytes[]): StreamId[] {
   const ids: StreamId[] = [];
-  for (const word of words) {
+  for (const word of args) {
     const id = parseId(word);
     if (id instanceof ErrorReply) break;
     ids.push(id);

@@ -55,7 +55,7 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
     context.notify("string", "set", argv[1]);
     return OK;
   }
-  const options = parseOptions(argv, 3, false);
+  const options = parseOptions(argv, 3, /* getex */ false);
   if (options instanceof ErrorReply) return options;
   let expireAtMs = NO_EXPIRY;
   if (options.unit !== undefined) {
@@ -81,8 +81,8 @@ function set(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** The no-op check of SET: its condition is not met, as when another client holds a lock. */
 function setNoop(context: DataContext, argv: readonly Bytes[]): Reply | undefined {
-  if (!argv.some((word, at) => at > 2 && EXISTENCE.test(word))) return undefined;
-  const options = parseOptions(argv, 3, false);
+  if (!argv.some((arg, at) => at > 2 && EXISTENCE.test(arg))) return undefined;
+  const options = parseOptions(argv, 3, /* getex */ false);
   if (options instanceof ErrorReply) return options;
   const { condition, get, unit, expiry } = options;
   if (condition !== "nx" && condition !== "xx") return undefined;
@@ -110,7 +110,7 @@ function meets(
 export function compares(argv: readonly Bytes[]): boolean {
   for (let index = 3; index + 1 < argv.length; index++) {
     if (comparisonOf(optionName(argv[index])) === undefined) continue;
-    const options = parseOptions(argv, 3, false);
+    const options = parseOptions(argv, 3, /* getex */ false);
     return !(options instanceof ErrorReply) && options.operand !== undefined;
   }
   return false;
@@ -300,7 +300,7 @@ function getdel(context: DataContext, argv: readonly Bytes[]): Reply {
 
 /** GETEX key [EX s|PX ms|EXAT s|PXAT ms|PERSIST] */
 function getex(context: DataContext, argv: readonly Bytes[]): Reply {
-  const options = parseOptions(argv, 2, true);
+  const options = parseOptions(argv, 2, /* getex */ true);
   if (options instanceof ErrorReply) return options;
   const record = context.find(argv[1]);
   if (record === undefined) return null;

@@ -19,7 +19,7 @@ function msetex(context: DataContext, argv: readonly Bytes[]): Reply {
   const end = 2 + count * 2;
   if (end > argv.length) return TOO_FEW_PAIRS;
   const isRewritten = context.isFromSource && context.version >= SINCE.redis88Replication;
-  const options = parseOptions(isRewritten ? lastExpiry(argv, end) : argv, end, false);
+  const options = parseOptions(isRewritten ? lastExpiry(argv, end) : argv, end, /* getex */ false);
   if (options instanceof ErrorReply) return options;
   const { condition, unit, keepTtl } = options;
   if (options.get || options.operand !== undefined) return SYNTAX_ERROR;

@@ -35,7 +35,8 @@ export function compressed(sorted: readonly Centroid[], compression: number): Ce
     const last = merged.at(-1);
     if (last !== undefined) {
       const joined = last.weight + weight;
-      const [low, high] = [before / total, (before + joined) / total];
+      const low = before / total;
+      const high = (before + joined) / total;
       if (joined * scale <= Math.min(low * (1 - low), high * (1 - high))) {
         const moved = last.mean + (mean - last.mean) * weight / joined;
         last.mean = Number.isFinite(moved) ? moved : between(last.mean, last.weight, mean, weight);
@@ -71,7 +72,8 @@ export function quantile({ centroids, total, min, max }: Distribution, fraction:
   }
   let reached = first.weight / 2;
   for (let at = 1; at < centroids.length; at++) {
-    const [left, right] = [centroids[at - 1], centroids[at]];
+    const left = centroids[at - 1];
+    const right = centroids[at];
     const span = (left.weight + right.weight) / 2;
     if (reached + span > index) {
       const fromLeft = index - reached - (left.weight === 1 ? 0.5 : 0);
@@ -96,7 +98,8 @@ export function cumulative({ centroids, total, min, max }: Distribution, value: 
   if (value > last.mean) return 1 - tail((max - value) / (max - last.mean), last);
   let reached = 0;
   for (let at = 0; at + 1 < centroids.length; at++) {
-    const [left, right] = [centroids[at], centroids[at + 1]];
+    const left = centroids[at];
+    const right = centroids[at + 1];
     if (left.mean === value) {
       let equal = 0;
       for (; centroids[at]?.mean === value; at++) equal += centroids[at].weight;

@@ -113,7 +113,7 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
   let overrides = false;
   // RedisBloom ignores unknown arguments if a valid option is present.
   const isLenient = context.version >= SINCE.moduleArguments &&
-    argv.slice(3 + keyCount).some((word) => /^(compression|override)$/i.test(word));
+    argv.slice(3 + keyCount).some((arg) => /^(compression|override)$/i.test(arg));
   for (const parser = new OptionParser(argv, 3 + keyCount); !parser.isDone;) {
     if (parser.accept("override")) overrides = true;
     else if (parser.accept("compression")) {
@@ -203,10 +203,8 @@ function extreme(name: "min" | "max"): DataRun {
 /** TDIGEST.TRIMMED_MEAN key low high */
 function mean(context: DataContext, argv: readonly Bytes[]): Reply {
   const digest = existing(context, argv[1]);
-  const [low, high] = [
-    numberOf(argv[2], "low_cut_percentile"),
-    numberOf(argv[3], "high_cut_percentile"),
-  ];
+  const low = numberOf(argv[2], "low_cut_percentile");
+  const high = numberOf(argv[3], "high_cut_percentile");
   if (Math.min(low, high) < 0 || Math.max(low, high) > 1) {
     refuse("low_cut_percentile and high_cut_percentile should be in [0,1]");
   }
@@ -313,19 +311,23 @@ export const tDigestType: ModuleType<typeof TYPE, Contents> = {
       "key@ value%...",
       "Estimates the fractions below values.",
     ],
-    [reads("tdigest.rank", -3, ranks(false)), "key@ value%...", "Estimates the ranks of values."],
     [
-      reads("tdigest.revrank", -3, ranks(true)),
+      reads("tdigest.rank", -3, ranks(/* isReverse */ false)),
+      "key@ value%...",
+      "Estimates the ranks of values.",
+    ],
+    [
+      reads("tdigest.revrank", -3, ranks(/* isReverse */ true)),
       "key@ value%...",
       "Estimates the ranks of values from the top.",
     ],
     [
-      reads("tdigest.byrank", -3, byRanks(false)),
+      reads("tdigest.byrank", -3, byRanks(/* isReverse */ false)),
       "key@ rank#...",
       "Estimates the values at ranks.",
     ],
     [
-      reads("tdigest.byrevrank", -3, byRanks(true)),
+      reads("tdigest.byrevrank", -3, byRanks(/* isReverse */ true)),
       "key@ reverse_rank#...",
       "Estimates the values at ranks from the top.",
     ],

@@ -18,7 +18,7 @@ export const LAST_ID = "\0last-tenant";
 /** The maximum number of passwords that a tenant may have at a time. */
 const CREDENTIALS_MAX = 16;
 
-type Step = (context: DataContext, tenant: TenantDefinition, words: readonly Bytes[]) => Reply;
+type Step = (context: DataContext, tenant: TenantDefinition, args: readonly Bytes[]) => Reply;
 
 /** The steps that change an existing tenant. */
 const STEPS: Readonly<Record<string, Step>> = { set, rotate, revoke, remove, replace };
@@ -30,11 +30,11 @@ export const CHANGE_TENANT: DataCommand = since(SINCE.tenants, {
   path: "write",
   refusedOnReplica: false,
   isStep: true,
-  run(context, [, step, name, ...words]) {
+  run(context, [, step, name, ...args]) {
     const { tenants } = context;
-    if (step === "add") return add(context, name, words);
+    if (step === "add") return add(context, name, args);
     const tenant = name[0] === "#" ? tenants.withId(Number(name.slice(1))) : tenants.find(name);
-    return tenant === undefined ? noSuchTenant(name) : STEPS[step](context, tenant, words);
+    return tenant === undefined ? noSuchTenant(name) : STEPS[step](context, tenant, args);
   },
 });
 
@@ -44,7 +44,8 @@ export function noSuchTenant(name: Bytes): ErrorReply {
 
 /** `add name hash (parameter value) …` */
 function add(context: DataContext, name: Bytes, [hash, ...pairs]: readonly Bytes[]): Reply {
-  const [tenants, settings] = [context.tenants, context.settings!];
+  const tenants = context.tenants;
+  const settings = context.settings!;
   if (context.isReplica) {
     return err("A cluster that follows another server has no tenants: run REPLICAOF NO ONE first");
   }

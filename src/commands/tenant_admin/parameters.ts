@@ -96,24 +96,24 @@ export function maySet(parameter: ConfigParameter, value: Bytes): boolean {
 }
 
 /** Parses an administrator's `parameter value …` for a tenant. Returns the canonical forms. */
-export function parseTenantParameters(words: readonly Bytes[]): Bytes[] | ErrorReply {
+export function parseTenantParameters(args: readonly Bytes[]): Bytes[] | ErrorReply {
   const types = new Map([
     ...Object.entries(LIMIT_TYPES),
     ...[...SETTINGS, ...LEVELS].map((name) => [name, BY_NAME.get(name)!.type] as const),
   ]);
   const pairs: Bytes[] = [];
-  for (let at = 0; at < words.length; at += 2) {
-    const name = words[at].toLowerCase();
+  for (let at = 0; at < args.length; at += 2) {
+    const name = args[at].toLowerCase();
     const type = types.get(name);
     if (type === undefined) {
       const known = [...types.keys()].join(", ");
-      return errQuoting(`A tenant has no parameter '${quoted(words[at], 128)}': use ${known}`);
+      return errQuoting(`A tenant has no parameter '${quoted(args[at], 128)}': use ${known}`);
     }
-    if (resetsLevel(name, words[at + 1])) {
+    if (resetsLevel(name, args[at + 1])) {
       pairs.push(name, OF_CLUSTER);
       continue;
     }
-    const parsed = at + 1 < words.length ? type.parse(words[at + 1]) : { error: "it has no value" };
+    const parsed = at + 1 < args.length ? type.parse(args[at + 1]) : { error: "it has no value" };
     if ("error" in parsed) return errQuoting(`Invalid ${name}: ${parsed.error}`);
     pairs.push(name, parsed.value);
   }

@@ -20,8 +20,8 @@ const INVALID_NAME = err(
 );
 
 /** TENANT ADD name [parameter value …] */
-function add({ node }: LocalContext, [, , name, ...words]: readonly Bytes[]): ReturnType<LocalRun> {
-  const pairs = parseTenantParameters(words);
+function add({ node }: LocalContext, [, , name, ...args]: readonly Bytes[]): ReturnType<LocalRun> {
+  const pairs = parseTenantParameters(args);
   if (pairs instanceof ErrorReply) return pairs;
   // The log entry includes the default limits, so that a later release can change the defaults.
   const defaults = Object.entries(DEFAULT_LIMITS).flat().map(String);
@@ -29,8 +29,8 @@ function add({ node }: LocalContext, [, , name, ...words]: readonly Bytes[]): Re
 }
 
 /** TENANT SET name parameter value [parameter value …] */
-function set({ node }: LocalContext, [, , name, ...words]: readonly Bytes[]): ReturnType<LocalRun> {
-  const pairs = parseTenantParameters(words);
+function set({ node }: LocalContext, [, , name, ...args]: readonly Bytes[]): ReturnType<LocalRun> {
+  const pairs = parseTenantParameters(args);
   return pairs instanceof ErrorReply ? pairs : node.tenants.change(["set", name, ...pairs]);
 }
 
@@ -53,10 +53,10 @@ async function withNewPassword(
   node: NodeView,
   step: Bytes,
   name: Bytes,
-  words: readonly Bytes[],
+  args: readonly Bytes[],
 ): Promise<Reply> {
   const password = newTenantPassword(node.acl.randomHex);
-  const reply = await node.tenants.change([step, name, hashPassword(password), ...words]);
+  const reply = await node.tenants.change([step, name, hashPassword(password), ...args]);
   if (reply instanceof ErrorReply) return reply;
   return new MapReply([["name", name], ["password", password], ["token", password]]);
 }

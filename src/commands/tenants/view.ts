@@ -29,5 +29,5 @@ export interface TenantsView {
   list(client: ClientView): Promise<readonly TenantDefinition[] | ErrorReply>;
   usage(tenant: TenantDefinition): TenantUsage;
   /** Runs a step of CHANGE_TENANT. */
-  change(words: readonly Bytes[]): Promise<Reply>;
+  change(args: readonly Bytes[]): Promise<Reply>;
 }

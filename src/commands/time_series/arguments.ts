@@ -71,8 +71,8 @@ export class Options {
 
   /** The integer after a keyword; undefined without it. */
   integer(name: string, invalid: Bytes): number | undefined {
-    const words = this.after(name, 1, invalid);
-    return words && (parseOffset(words[0]) ?? refuse(invalid));
+    const args = this.after(name, 1, invalid);
+    return args && (parseOffset(args[0]) ?? refuse(invalid));
   }
 
   get wrongArity(): ErrorReply {
@@ -117,9 +117,9 @@ export function parseBounds(from: Bytes, to: Bytes): [from: number, to: number] 
 
 /** The number of the policy after a keyword; undefined without it. */
 export function parsePolicy(options: Options, keyword: string): number | undefined {
-  const words = options.after(keyword, 1, "Couldn't parse DUPLICATE_POLICY");
-  if (words === undefined) return undefined;
-  const policy = POLICIES.indexOf(optionName(words[0]) as Policy);
+  const args = options.after(keyword, 1, "Couldn't parse DUPLICATE_POLICY");
+  if (args === undefined) return undefined;
+  const policy = POLICIES.indexOf(optionName(args[0]) as Policy);
   return policy > 0 ? policy : refuse("Unknown DUPLICATE_POLICY");
 }
 

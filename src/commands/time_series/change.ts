@@ -128,7 +128,8 @@ export function madd(context: DataContext, argv: readonly Bytes[]): Reply {
   /** Adds the samples from `at` on, as long as they are for the same key. */
   const addRun = (series: PagedSeries | undefined, at: number) => {
     for (const key = argv[at]; argv[at] === key; at += 3) {
-      const [time, value] = [parseTime(argv[at + 1], wallMs), parseValue(argv[at + 2])];
+      const time = parseTime(argv[at + 1], wallMs);
+      const value = parseValue(argv[at + 2]);
       let reply: Reply = value === undefined ? INVALID_VALUE : time;
       if (typeof time === "number" && value !== undefined) {
         reply = series === undefined ? NOT_SERIES : addSample(context, series, time, value);
@@ -194,7 +195,7 @@ export function del(context: DataContext, argv: readonly Bytes[]): Reply {
 export const rewriteAdd: Rewrite = (argv, _reply, { wallMs }) => {
   const isMany = argv[0].toLowerCase() === "ts.madd";
   const isTime = (at: number) => isMany ? at % 3 === 2 : at === 2;
-  return [argv.map((word, at) => word === "*" && isTime(at) ? String(Math.floor(wallMs)) : word)];
+  return [argv.map((arg, at) => arg === "*" && isTime(at) ? String(Math.floor(wallMs)) : arg)];
 };
 
 export const rewriteChangeBy: Rewrite = (argv, _reply, { wallMs }) => {

@@ -32,19 +32,19 @@ interface Condition {
 export type Filter = (reading: Reading) => readonly Condition[];
 
 /** Parses a filter. A long filter is parsed lazily, once the query can count its memory. */
-export function parseFilter(words: readonly Bytes[]): Filter {
-  const values = words.reduce((sum, word) => sum + 1 + countChars(word, ","), 0);
-  const parsed = values > UNCOUNTED_VALUES ? undefined : parseConditions(words);
+export function parseFilter(args: readonly Bytes[]): Filter {
+  const values = args.reduce((sum, word) => sum + 1 + countChars(word, ","), 0);
+  const parsed = values > UNCOUNTED_VALUES ? undefined : parseConditions(args);
   return (reading) => {
     if (parsed !== undefined) return parsed;
     const bytes = estimate("seriesFilterValue", reading.ops.applied.version);
     if (bytes > 0) reading.hold(values * bytes);
-    return parseConditions(words);
+    return parseConditions(args);
   };
 }
 
-function parseConditions(words: readonly Bytes[]): Condition[] {
-  const conditions = words.map(parseCondition);
+function parseConditions(args: readonly Bytes[]): Condition[] {
+  const conditions = args.map(parseCondition);
   if (!conditions.some(isMatcher)) refuse("please provide at least one matcher");
   return conditions;
 }
@@ -60,7 +60,8 @@ function parseCondition(word: Bytes): Condition {
   const at = word.indexOf("=");
   if (at < 0) refuse("failed parsing labels");
   const isNegated = word[at - 1] === "!";
-  const [name, text] = [word.slice(0, isNegated ? at - 1 : at), word.slice(at + 1)];
+  const name = word.slice(0, isNegated ? at - 1 : at);
+  const text = word.slice(at + 1);
   if (text === "" || name === "") return { name, values: undefined, isWanted: isNegated };
   if (text[0] !== "(") return { name, values: [text], isWanted: !isNegated };
   const values = text === "()" ? [] : text.slice(1, -1).split(",");

@@ -111,7 +111,8 @@ export function addPart(series: PagedSeries, reader: Reader): void {
   const chunks: Samples[] = [];
   for (let [before, count] = [series.isEmpty ? -1 : series.lastTime, 0]; !reader.isAtEnd;) {
     const samples = readCompressed(reader)();
-    reader.need((count += samples.times.length) * SAMPLE_BYTES);
+    count += samples.times.length;
+    reader.need(count * SAMPLE_BYTES);
     checkTimes(samples.times, before);
     before = samples.times.at(-1) ?? before;
     chunks.push(samples);
@@ -137,7 +138,8 @@ export function* writeRdb(contents: SeriesContents): Generator<Bytes> {
   for (const samples of contents.chunks()) {
     const chunk = write(samples, 0);
     // This form takes several times the space of the stored one.
-    contents.need(bytes += chunk.length);
+    bytes += chunk.length;
+    contents.need(bytes);
     yield chunk;
   }
 }
@@ -203,7 +205,8 @@ function readRuleFields(reader: Reader, version: number, position: number): Rule
   const [unsigned, double] = [() => readUnsignedField(reader), () => readDoubleField(reader)];
   const destination = readStringField(reader);
   const grid = { durationMs: unsigned(), alignment: version >= VERSION.alignment ? unsigned() : 0 };
-  const [aggregator, start] = [AGGREGATORS[unsigned()], unsigned()];
+  const aggregator = AGGREGATORS[unsigned()];
+  const start = unsigned();
   if (!aggregator || grid.durationMs === 0) throw new BadDump();
   const isOpen = start <= TIME_MAX;
   const bucket = new Bucket(isOpen ? bucketStart(grid, start) : 0);

@@ -115,7 +115,8 @@ export function writeCompressed({ times, values }: Samples, sizeMin: number): By
     out.writeWide(highBits, lowBits, trailing, 64 - leading);
   }
   const size = Math.max(sizeMin, (Math.floor(out.at / 64) + 1) * 8);
-  const [last, lastTime] = [bitsOf(values.at(-1) ?? 0), times.at(-1) ?? 0];
+  const last = bitsOf(values.at(-1) ?? 0);
+  const lastTime = times.at(-1) ?? 0;
   return [size, times.length, out.at, first, times[0] ?? 0, lastTime, step, last, leading, trailing]
     .map(unsignedField).join("") +
     stringFieldHead(size) + fromUint8Array(out.bytes.subarray(0, size));
@@ -124,7 +125,8 @@ export function writeCompressed({ times, values }: Samples, sizeMin: number): By
 /** Reads the fields of a chunk, and returns a function that decodes it. Both throw BadDump. */
 export function readCompressed(reader: Reader): () => Samples {
   const [, count] = [0, 1, 2].map(() => readUnsignedField(reader));
-  const [first, start] = [BigInt(readWideField(reader)), readUnsignedField(reader)];
+  const first = BigInt(readWideField(reader));
+  const start = readUnsignedField(reader);
   // The state for appending follows from the samples.
   for (let field = 0; field < 5; field++) readWideField(reader);
   const bytes = readStringField(reader);
@@ -149,7 +151,10 @@ function decode(bits: BitReader, count: number, time: number, first: bigint): Sa
       time += step;
     }
     if (at > 0 && bits.read(1) === 1) {
-      if (bits.read(1) === 1) trailing = 63 - (leading = bits.read(5)) - bits.read(6);
+      if (bits.read(1) === 1) {
+        leading = bits.read(5);
+        trailing = 63 - leading - bits.read(6);
+      }
       if (trailing < 0) throw new BadDump();
       const end = 64 - leading;
       const low = trailing < 32 ? bits.read(Math.min(end, 32) - trailing) << trailing : 0;

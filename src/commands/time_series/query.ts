@@ -37,18 +37,18 @@ export function parseRange(options: Options, at: number, isReverse: boolean): Ra
 }
 
 function parseAggregation(options: Options, boundsAt: number): Aggregation | undefined {
-  const words = options.after("aggregation", 2, "Couldn't parse AGGREGATION");
-  if (words === undefined) {
+  const args = options.after("aggregation", 2, "Couldn't parse AGGREGATION");
+  if (args === undefined) {
     if (options.has("align")) refuse("ALIGN parameter can only be used with AGGREGATION");
     return undefined;
   }
-  const names = words[0].split(",", AGGREGATORS_MAX + 1);
+  const names = args[0].split(",", AGGREGATORS_MAX + 1);
   if (names.length > AGGREGATORS_MAX) refuse("Too many aggregation types");
   const aggregators = names.map((name) =>
     parseAggregator(name) ??
       refuse(name === "" ? "Empty aggregation type in list" : "Unknown aggregation type")
   );
-  const durationMs = parseDuration(words[1]);
+  const durationMs = parseDuration(args[1]);
   const [reported] = options.after("buckettimestamp", 1, options.wrongArity) ?? ["-"];
   const share = REPORTED.get(optionName(reported)) ?? refuse("unknown BUCKETTIMESTAMP parameter");
   return {

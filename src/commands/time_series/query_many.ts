@@ -38,7 +38,7 @@ function parseShown(options: Options): Shown {
   if (start < 0) return options.has("withlabels") ? "all" : [];
   if (options.has("withlabels")) refuse("cannot accept WITHLABELS and SELECT_LABELS together");
   const rest = options.argv.slice(start + 1);
-  const names = rest.slice(0, rest.findIndex((word) => AFTER_LABELS.test(optionName(word))));
+  const names = rest.slice(0, rest.findIndex((arg) => AFTER_LABELS.test(optionName(arg))));
   return names.length > 0 ? names : refuse("SELECT_LABELS should have at least 1 parameter");
 }
 

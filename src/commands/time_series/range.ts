@@ -74,7 +74,8 @@ export class Scanner {
       latest === undefined || latest.time < from || latest.time > to ||
       visit({ times: [latest.time], values: [latest.value] }, 0, 1);
     if (isReverse && !visitLatest()) return false;
-    let [low, high] = [Math.max(from, this.#series.oldestKept), Math.min(to, this.#lastTime)];
+    let low = Math.max(from, this.#series.oldestKept);
+    let high = Math.min(to, this.#lastTime);
     while (low <= high) {
       const series = this.#series;
       const start = isReverse ? series.chunkUpTo(high) : series.chunkFor(low);
@@ -161,7 +162,8 @@ export class Scanner {
           const isRow = bucket !== undefined && (reportsEmpty || hasRow(bucket, aggregators));
           if (isRow && --left === 0) return false;
           this.#reading.hold(BUCKET_BYTES);
-          buckets.push(bucket = new Bucket(bucketStart(aggregation, time)));
+          bucket = new Bucket(bucketStart(aggregation, time));
+          buckets.push(bucket);
         }
         bucket.add(time, values[at]);
       }
@@ -180,7 +182,8 @@ export class Scanner {
     const needsNeighbours = isWeighted || (reportsEmpty && aggregators.includes("last"));
     const neighbours = needsNeighbours ? yield* this.#neighbours(range, buckets, durationMs) : [];
     const step = isReverse ? -durationMs : durationMs;
-    let [start, end] = [buckets[0]?.start, buckets.at(-1)?.start];
+    let start = buckets[0]?.start;
+    let end = buckets.at(-1)?.start;
     if (reportsEmpty && isWeighted) {
       // An average can be interpolated up to the ends of the range.
       const outer = [neighbours[0].near, neighbours[buckets.length].far];
@@ -226,10 +229,8 @@ export class Scanner {
       if (isReverse) from = Math.max(from, start);
       else to = Math.min(to, start + durationMs - 1);
     }
-    const [before, after] = [
-      yield* this.nearest(from - 1, true),
-      yield* this.nearest(to + 1, false),
-    ];
+    const before = yield* this.nearest(from - 1, /* isBefore */ true);
+    const after = yield* this.nearest(to + 1, /* isBefore */ false);
     const firstOf = ({ firstTime, first }: Bucket) => ({ time: firstTime, value: first });
     const lastOf = ({ lastTime, last }: Bucket) => ({ time: lastTime, value: last });
     const gaps: Gap[] = [{ near: isReverse ? after : before, far: undefined }];

@@ -159,11 +159,11 @@ export function compactAgain(
     let [from, to] = changed;
     if (aggregator === "twa") {
       // The interpolation to the neighbouring samples has changed too.
-      const before = finish(scanner.nearest(from - 1, true));
+      const before = finish(scanner.nearest(from - 1, /* isBefore */ true));
       if (before !== undefined && bucketStart(rule, before.time) >= series.oldestKept) {
         from = before.time;
       }
-      to = finish(scanner.nearest(to + 1, false))?.time ?? to;
+      to = finish(scanner.nearest(to + 1, /* isBefore */ false))?.time ?? to;
     }
     const newest = series.isEmpty ? -Infinity : bucketStart(rule, series.lastTime);
     const wasOpen = rule.open?.start ?? newest;
@@ -176,7 +176,7 @@ export function compactAgain(
         : finish(scanner.buckets({ ...range, from: newest, to: TIME_MAX }, grid));
       rule.open = open;
       rule.before = open && aggregator === "twa"
-        ? finish(scanner.nearest(newest - 1, true))
+        ? finish(scanner.nearest(newest - 1, /* isBefore */ true))
         : undefined;
       extend(rule);
       // A deletion may have opened an earlier bucket again.

@@ -123,23 +123,23 @@ export const timeSeriesType: ModuleType<typeof TIME_SERIES, SeriesContents> = {
       FAST_IN_MODULE,
     ],
     [
-      queryCommand("ts.range", -4, rangeQuery(false), isLong),
+      queryCommand("ts.range", -4, rangeQuery(/* isReverse */ false), isLong),
       `key@ ${RANGE} ${AGGREGATION}`,
       "Returns a range.",
     ],
     [
-      queryCommand("ts.revrange", -4, rangeQuery(true), isLong),
+      queryCommand("ts.revrange", -4, rangeQuery(/* isReverse */ true), isLong),
       `key@ ${RANGE} ${AGGREGATION}`,
       "Returns a range, newest first.",
       { since: "1.4.0" },
     ],
     [
-      byLabel("ts.mrange", -4, manyRanges(false)),
+      byLabel("ts.mrange", -4, manyRanges(/* isReverse */ false)),
       RANGES,
       "Returns a range of each matching series.",
     ],
     [
-      byLabel("ts.mrevrange", -4, manyRanges(true)),
+      byLabel("ts.mrevrange", -4, manyRanges(/* isReverse */ true)),
       RANGES,
       "Returns a range of each matching series, newest first.",
       { since: "1.4.0" },

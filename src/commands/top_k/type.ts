@@ -258,7 +258,10 @@ export const topKType: ModuleType<typeof TYPE, Contents> = {
   fill(sketch, { header, buckets, itemAt }) {
     sketch.create(header, bytesOf(header));
     let [offset, itemBytes] = [0, 0];
-    for (const part of buckets()) sketch.write((offset += part.length) - part.length, part);
+    for (const part of buckets()) {
+      sketch.write(offset, part);
+      offset += part.length;
+    }
     for (let position = 0; position < header[0]; position++) {
       sketch.place(position, itemAt(position));
       itemBytes += 2 * (itemAt(position)?.item.length ?? 0);

@@ -194,13 +194,13 @@ function read(name: string, arity: number, run: DataRun): DataCommand {
 
 /** The commands on vector sets, except searches. */
 export const vectorElementCommands: readonly Command[] = [
-  write("vadd", -5, vadd, true),
+  write("vadd", -5, vadd, /* denyOom */ true),
   write("vrem", 3, onSet(FALSE, (set, argv) => new BooleanReply(set.remove(argv[2])))),
   write(
     "vsetattr",
     4,
     onSet(FALSE, (set, argv) => new BooleanReply(set.setAttribute(argv[2], argv[3]))),
-    true,
+    /* denyOom */ true,
   ),
   read("vcard", 2, onSet(0, (set) => set.size)),
   read("vdim", 2, onSet(err("key does not exist"), (set) => set.header().dimensions)),

@@ -90,9 +90,10 @@ function* nearest(
     distanceMax: limit,
   });
   if (set.record!.version !== version) {
-    const [before, hasOthers] = [top.first()!, top.bound !== undefined];
+    const before = top.first()!;
+    const hasOthers = top.bound !== undefined;
     top = new Top(count, 0, inOrder);
-    yield* takeAll(scanner, before.map(({ id }) => id), true);
+    yield* takeAll(scanner, before.map(({ id }) => id), /* isStale */ true);
     const lost = before.length - top.first()!.length;
     if (hasOthers && top.first()!.length < count) {
       context.hold(4 * lost * NEIGHBOR_BYTES);
@@ -134,13 +135,11 @@ function scoreOf({ distance }: Neighbor): Reply {
 function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const args = new Arguments(argv, 2);
   const origin = args.accept("ELE") ? args.text("ELE") : vectorOf(args);
-  let [count, distanceMax, isExact, withScores, withAttributes] = [
-    10,
-    Infinity,
-    false,
-    false,
-    false,
-  ];
+  let count = 10;
+  let distanceMax = Infinity;
+  let isExact = false;
+  let withScores = false;
+  let withAttributes = false;
   let filter: Filter | undefined;
   while (!args.isEnd) {
     const option = args.keyword("");

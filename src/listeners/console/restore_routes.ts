@@ -117,10 +117,10 @@ function parametersOf(text: Bytes, known: readonly string[]): Map<string, Bytes>
   }
   const given = new Map<string, Bytes>();
   for (const pair of text.split("&")) {
-    const words = queryArguments(pair);
-    if (words instanceof HttpProblem) return words;
-    if (words.length === 0) continue;
-    const [name, value = ""] = words;
+    const args = queryArguments(pair);
+    if (args instanceof HttpProblem) return args;
+    if (args.length === 0) continue;
+    const [name, value = ""] = args;
     if (!known.includes(name)) {
       const shown = JSON.stringify(utf8Decode(name));
       return new HttpProblem(400, `ERR unknown parameter ${shown}: ${known.join(", ")}`);

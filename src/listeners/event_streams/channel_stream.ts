@@ -66,7 +66,7 @@ function messageLine(message: PushReply, messages: SharedMessages): Line | null 
   const [word, ...names] = message.items as readonly Bytes[];
   const payload = names.pop() as Bytes;
   const bytes = conversionBytes(payload, word === "pmessage") +
-    conversionBytes(names.at(-1)!, false);
+    conversionBytes(names.at(-1)!, /* isParsed */ false);
   const fits = messages.onAllocate(LINE_BYTES + bytes) || bytes === 0;
   const made: Line | null = !fits ? null : [
     payloadText(payload, word === "pmessage"),

@@ -92,7 +92,8 @@ function subscribe(c: HttpContext, options: EventRoutesOptions): Response {
   const isAllowed = () =>
     senders.refusal(accessNow(), argv, ROUTE_ACCESS[c.req.path]) === undefined;
   const tenant = senderTenant(access).id;
-  const [pubsub, monitors] = [executor.pubsub(tenant), executor.monitors];
+  const pubsub = executor.pubsub(tenant);
+  const monitors = executor.monitors;
   if (pubsub === undefined || monitors === undefined) throw new Refused(NOT_STARTED);
   const name = argv[0].toLowerCase();
   if (name === "monitor") {

@@ -61,9 +61,9 @@ export function backupRoutes(options: BackupRoutesOptions): Hono<HttpEnv> {
 
 /** What `?format=` asks for. */
 function formatOf(query: Bytes): CopyFormat | HttpProblem {
-  const words = queryArguments(query);
-  const at = words instanceof HttpProblem ? -1 : words.indexOf("format");
-  const format = words instanceof HttpProblem || at < 0 ? "backup" : words[at + 1];
+  const args = queryArguments(query);
+  const at = args instanceof HttpProblem ? -1 : args.indexOf("format");
+  const format = args instanceof HttpProblem || at < 0 ? "backup" : args[at + 1];
   return format === "backup" || format === "rdb" ? format : UNKNOWN_FORMAT;
 }
 

@@ -87,7 +87,7 @@ export class BodyReader {
       await budget.arriving.grow(holder, bytes) && budget.receives(bytes, LEVEL.ceiling);
     // Stop waiting if the socket closes. The request would retain the socket's buffers, which no
     // memory account counts.
-    body.abandoned?.then(() => holder.proceed?.(false));
+    body.abandoned?.then(() => holder.proceed?.(/* hasSpace */ false));
     try {
       if (declared >= QUEUED_INPUT_BYTES && !await add(declared)) return await run(NO_MEMORY);
       const whole = await this.#receive(body, declared, holder, onProgress);

@@ -225,7 +225,7 @@ export class HttpConnection implements ClientConnection {
     const form = { isHead: false, isOld: false, staysOpen: false };
     this.#isLast = true;
     this.#output.send(response, this.#surroundings.date(), form, () => {
-      this.#proxied?.responded(0, true);
+      this.#proxied?.responded(0, /* isLast */ true);
       this.#end();
     });
   }
@@ -324,7 +324,12 @@ class ProxiedRequests {
     const attempt = session.attempt = this.#tunnel.attempt;
     attempt.logsReads = attempt.isFollowed = keepsReads;
     return (argv) => {
-      const isTaken = attempt.execute(session, argv, this.#start + this.#begun + 1, false);
+      const isTaken = attempt.execute(
+        session,
+        argv,
+        this.#start + this.#begun + 1,
+        /* takesNewNames */ false,
+      );
       if (isTaken) this.#begun++;
       return isTaken;
     };

@@ -83,7 +83,7 @@ function objectJson(reply: Reply, base64: boolean): string {
 function bulkJson(reply: BulkArray, base64: boolean): string {
   const items = bulkItems(reply);
   // Quotes and escapes are ASCII, so decoding the whole text equals decoding each string.
-  return base64 ? arrayJson(items, true) : utf8Decode(JSON.stringify(items));
+  return base64 ? arrayJson(items, /* base64 */ true) : utf8Decode(JSON.stringify(items));
 }
 
 function arrayJson(items: readonly Reply[], base64: boolean): string {

@@ -79,7 +79,9 @@ export class HttpResponses {
     const status = reply instanceof ErrorReply ? errorStatus(reply) : 200;
     let lines = this.#lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
     if (status !== 200) lines += STATUS_LINES[status] ?? "";
-    if (isLong(reply)) return new HttpResponse(status, lines, this.#long([reply], format, false));
+    if (isLong(reply)) {
+      return new HttpResponse(status, lines, this.#long([reply], format, /* isBatch */ false));
+    }
     if (format === "resp2") return new HttpResponse(status, lines, encodeReply(reply, 2));
     return new HttpResponse(status, lines, replyBytes(reply, format === "base64"));
   }
@@ -87,7 +89,9 @@ export class HttpResponses {
   /** Returns the response to a pipeline: always 200, with a result or error for each command. */
   batch(replies: readonly Reply[], format: ReplyFormat, position?: Position): HttpResponse {
     const lines = this.#lines(position, format === "resp2" ? BINARY_TYPE : JSON_TYPE);
-    if (areLong(replies)) return new HttpResponse(200, lines, this.#long(replies, format, true));
+    if (areLong(replies)) {
+      return new HttpResponse(200, lines, this.#long(replies, format, /* isBatch */ true));
+    }
     let bytes = "";
     if (format === "resp2") {
       for (const reply of replies) bytes += encodeReply(reply, 2);

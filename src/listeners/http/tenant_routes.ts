@@ -39,9 +39,9 @@ export function tenantRouteOf(path: string): string | undefined {
 export function tenantRoutes(options: TenantRoutesOptions): Hono<HttpEnv> {
   const { executor, commands, senders, bodies } = options;
 
-  async function run(c: HttpContext, words: readonly Bytes[]): Promise<Reply> {
+  async function run(c: HttpContext, args: readonly Bytes[]): Promise<Reply> {
     const sender = orRefuse(senders.renew(c.get("sender")));
-    const reply = await commands.run(["TENANT", ...words], sender);
+    const reply = await commands.run(["TENANT", ...args], sender);
     if (reply instanceof ErrorReply) throw new Refused(withStatus(reply));
     return reply;
   }
@@ -59,8 +59,8 @@ export function tenantRoutes(options: TenantRoutesOptions): Hono<HttpEnv> {
     throw new Refused(new HttpProblem(400, `ERR the body must be JSON such as ${example}`));
   }
 
-  async function issue(c: HttpContext, words: readonly Bytes[]): Promise<TenantCredentials> {
-    const { name, password, token } = Object.fromEntries((await run(c, words) as MapReply).entries);
+  async function issue(c: HttpContext, args: readonly Bytes[]): Promise<TenantCredentials> {
+    const { name, password, token } = Object.fromEntries((await run(c, args) as MapReply).entries);
     const url = redisUrl(password, c.get("incoming").headers.get("host"), executor.cluster());
     return { name, password, url, token };
   }

@@ -157,7 +157,8 @@ export class BulkConnections implements BulkOutput {
       return this.#finishIfDone(connection);
     }
     connection.early.push(encoded);
-    if ((connection.earlyBytes += encoded.length) > EARLY_BYTES_MAX) connection.socket.pause();
+    connection.earlyBytes += encoded.length;
+    if (connection.earlyBytes > EARLY_BYTES_MAX) connection.socket.pause();
   }
 
   /** A stream keeps its connection, or takes the least recently used one that is not full. */

@@ -213,7 +213,7 @@ export class ProxyConnection {
     this.name ??= payload.toString("latin1", 0, NAME_BYTES_MAX);
     if (flags === 1) this.#members = proxies.node.members(viewpoint);
     else if (!this.isShared) this.#members = undefined;
-    this.report(this.#standing, true);
+    this.report(this.#standing, /* isAnswer */ true);
     const nowMs = server.monotonicMs();
     if (nowMs - this.#aliveMs < ALIVE_MS) return;
     this.#aliveMs = nowMs;

@@ -180,7 +180,8 @@ export class StreamOutput {
     while (
       this.#queue === undefined && this.#connection.takes(payload.length) && this.#mayWrite(frame)
     ) {
-      if ((frame = this.#writeSlice(frame)) === undefined) return;
+      frame = this.#writeSlice(frame);
+      if (frame === undefined) return;
     }
     const copy = Buffer.from(frame.payload);
     (this.#queue ??= []).push({ ...frame, payload: copy, copy });

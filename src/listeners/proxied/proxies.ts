@@ -44,7 +44,10 @@ export class Proxies {
   review(nowMs: number): number {
     let now: NodeStanding | undefined;
     for (const each of this.connections) {
-      if (each.isShared && each.name !== undefined) each.report(now ??= this.node.standing());
+      if (each.isShared && each.name !== undefined) {
+        now ??= this.node.standing();
+        each.report(now);
+      }
     }
     if (now?.standing === "waits") return nowMs + PROMPT_CHECK_MS;
     return now?.standing === "isolated" ? nowMs + BACKGROUND_CHECK_MS : Infinity;

@@ -111,8 +111,8 @@ export class ConnectionState {
     const session = this.#session;
     const { name, protocol, libName, libVersion, tracking, chosenLevels: levels } = session;
     const requests = [...this.#login];
-    const client = (isSet: unknown, words: readonly Bytes[]) =>
-      isSet && requests.push(["CLIENT", ...words]);
+    const client = (isSet: unknown, args: readonly Bytes[]) =>
+      isSet && requests.push(["CLIENT", ...args]);
     const isPlain = protocol === 2 && name === "" && requests[0]?.[0].toLowerCase() === "auth";
     // Without a login, HELLO fails if a password is needed by now.
     if (session.authenticated && !isPlain) requests.push(["HELLO", `${protocol}`, "SETNAME", name]);

@@ -138,6 +138,6 @@ export class Input {
 
   #evict(): void {
     this.#server.clientMemory.countEvicted();
-    this.#session.close(true);
+    this.#session.close(/* now */ true);
   }
 }

@@ -124,7 +124,7 @@ export class RespListener {
 
   /** Closes every connection immediately. */
   closeAll(): void {
-    for (const session of this.#sessions) session.dismiss(true);
+    for (const session of this.#sessions) session.dismiss(/* now */ true);
     for (const proxy of this.#proxies) proxy.destroy();
   }
 }
@@ -147,7 +147,7 @@ function checkTimeouts(session: RespSession, { idleTimeoutMs }: Limits): void {
   const nowMs = SYSTEM_CLOCK.monotonicMs();
   const mayTimeOut = idleTimeoutMs > 0 && session.type === "normal" && session.idle &&
     session.monitor === undefined;
-  if (mayTimeOut && nowMs - session.lastActiveMs > idleTimeoutMs) session.close(true);
+  if (mayTimeOut && nowMs - session.lastActiveMs > idleTimeoutMs) session.close(/* now */ true);
   else session.checkProgress(nowMs);
 }
 
@@ -242,7 +242,7 @@ export function register(
   server.access.connected(session);
   socket.on("drain", () => session.drained());
   socket.on("end", () => session.endReceived());
-  socket.on("error", () => session.close(true));
+  socket.on("error", () => session.close(/* now */ true));
   socket.on("close", forget);
   return forget;
 }

@@ -205,7 +205,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   endReceived(): void {
     this.inputEnded = true;
     // A blocked client can't be served any more.
-    if (this.blocked !== undefined) return this.close(true);
+    if (this.blocked !== undefined) return this.close(/* now */ true);
     this.#work();
   }
 
@@ -371,7 +371,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
 
   /** Runs a request. Returns false if it must wait. */
   protected execute(argv: readonly Bytes[]): boolean {
-    return this.#server.execute(this, argv, true);
+    return this.#server.execute(this, argv, /* takesNewNames */ true);
   }
 
   /** The size of all output so far, sent or not. */
@@ -389,7 +389,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
       if (!this.authenticated && this.localRunning) break;
       const argv = input.held ?? this.#next();
       if (argv === undefined) break;
-      if (isHttp(argv[0])) return this.close(true);
+      if (isHttp(argv[0])) return this.close(/* now */ true);
       input.held = undefined;
       const isTaken = this.isSentinel && !isSentinelCommand(argv[0])
         ? this.#server.answers.unresolved(this, argv, unknownCommand(argv))
@@ -540,7 +540,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
   /** Drops the output and closes the connection, because the client left too much unread. */
   #cutOff(): void {
     if (!this.#isAborted) this.#server.metrics.largeOutputs++;
-    this.close(true);
+    this.close(/* now */ true);
   }
 }
 
@@ -577,7 +577,10 @@ function messageBytes(message: Message, bytesMax: number): number {
 function messageParts(push: Message, protocol: Protocol): readonly Bytes[] {
   if (push instanceof Status) return ["+", push.text, "\r\n"];
   let parts = ENCODED[protocol].get(push);
-  if (parts === undefined) ENCODED[protocol].set(push, parts = encode(push, protocol));
+  if (parts === undefined) {
+    parts = encode(push, protocol);
+    ENCODED[protocol].set(push, parts);
+  }
   return parts;
 }
 

@@ -69,7 +69,8 @@ export class TurnOutput {
 
   #addPart(part: OutputPart, bytes: number): void {
     this.#setAside();
-    (this.#parts ??= []).push(part);
+    this.#parts ??= [];
+    this.#parts.push(part);
     this.bytes += bytes;
   }
 
@@ -104,7 +105,8 @@ export class TurnOutput {
   /** Moves this client's bytes out of the shared buffer into a string. */
   #setAside(): void {
     if (this.#end === 0) return;
-    (this.#parts ??= []).push(sliceBytes(shared.memory, this.#start, this.#end));
+    this.#parts ??= [];
+    this.#parts.push(sliceBytes(shared.memory, this.#start, this.#end));
     this.#release();
   }
 

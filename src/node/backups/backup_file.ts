@@ -77,7 +77,8 @@ export async function* readBackupFile(
     let at = start;
     for await (const chunk of plainChunks(input, start, makeSealer(keys))) {
       yield chunk.subarray(0, end - at);
-      if ((at += chunk.length) >= end) return;
+      at += chunk.length;
+      if (at >= end) return;
     }
   } finally {
     await handle.close();

@@ -85,7 +85,7 @@ export class Copies implements CopiesView {
 
   async #openRdb(target: RdbTarget | undefined, tenant?: Bytes): Promise<CopyView> {
     const { disk, rdb } = this.#options.storage;
-    const file = await rdb.write(false, { target, tenant });
+    const file = await rdb.write(/* isKept */ false, { target, tenant });
     const reader = new RdbReader(disk, file);
     const id = this.#add({ header: Buffer.alloc(0), reader, snapshot: undefined });
     return { id, bytes: file.bytes, index: file.index, counts: file };

@@ -55,7 +55,8 @@ export class Pruner {
   }
 
   uploadBegins(directory: string): void {
-    this.#spared.add(this.#upload = directory);
+    this.#upload = directory;
+    this.#spared.add(this.#upload);
   }
 
   /** Records that a snapshot has its descriptor, whatever later listings show. */

@@ -58,7 +58,10 @@ export class SameLocation {
     this.#sample = sample;
     this.#ofLeader.assumeFound();
     const others = this.#source.roster?.()?.shards.filter((id) => id !== this.#source.cluster());
-    if (!others?.length) return void (this.#missingShards = []);
+    if (!others?.length) {
+      this.#missingShards = [];
+      return;
+    }
     this.#ofShards.run(`${term} ${others}`, async () => {
       const stored = new Set((await listChains(this.#store)).map(({ cluster }) => cluster));
       this.#missingShards = others.filter((id) => !stored.has(id));

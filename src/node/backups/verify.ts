@@ -42,7 +42,8 @@ export async function verify(
       const read = async (each: StoredObject) => ({ each, damage: await damageOf(objects, each) });
       for await (const { each, damage } of inOrder(listed, read, ({ bytes }) => bytes)) {
         if (damage !== undefined) findings.errors.push(damage);
-        progress(bytes += each.bytes, total);
+        bytes += each.bytes;
+        progress(bytes, total);
       }
     };
     for (const [at, { index, parts }] of archive.snapshots.entries()) {

@@ -247,7 +247,8 @@ export class BackupWriter {
     for (const entry of source.log.entries(from, index + 1, SEARCH_BYTES) ?? []) {
       this.#searched = entry.index;
       if (entry.kind === "normal") {
-        return void (this.#oldestMissingMs = batchTime(entry.data).timeMs);
+        this.#oldestMissingMs = batchTime(entry.data).timeMs;
+        return;
       }
     }
   }

@@ -39,7 +39,8 @@ export function makeHttpUsers(
     const count = access()!.databaseCount;
     let known = listed.get(rules);
     if (known?.count !== count) {
-      listed.set(rules, known = { count, all: databasesOf(rules, count) });
+      known = { count, all: databasesOf(rules, count) };
+      listed.set(rules, known);
     }
     return { tenant: DEFAULT_CLIENT_TENANT, user: name, databases: known.all };
   };

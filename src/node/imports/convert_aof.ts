@@ -109,7 +109,8 @@ class Filling {
         for await (const chunk of chunks) {
           const items = named(name, reader.push(fromUint8Array(chunk)));
           for (const item of items) await this.#take(item, name);
-          progress(readBytes += chunk.length, this.#commands);
+          readBytes += chunk.length;
+          progress(readBytes, this.#commands);
         }
         const end = named(name, reader.end());
         let next = end.next();

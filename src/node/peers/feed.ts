@@ -254,8 +254,8 @@ export class Feed {
   /** Tells another node, which may be the leader, that this node needs no entries for `forMs`. */
   #report(to: NodeId, forMs: number, { raft }: Group): void {
     const { commit, persistedIndex } = raft.status();
-    const words = numbers(Math.min(commit, persistedIndex), forMs);
-    this.#options.peers().send(to, FRAME.fed, words, "urgent");
+    const args = numbers(Math.min(commit, persistedIndex), forMs);
+    this.#options.peers().send(to, FRAME.fed, args, "urgent");
   }
 
   /**

@@ -63,13 +63,15 @@ export class Members {
   accepted(self: NodeId): void {
     // A peer may have refused this node for a removal that was never committed.
     this.#isRefusedAsRemoved = false;
-    if (this.#configuration?.addresses[self]) this.#options.config.onMembership?.(true);
+    if (this.#configuration?.addresses[self]) {
+      this.#options.config.onMembership?.(/* isMember */ true);
+    }
   }
 
   /** A member has refused this node as removed. */
   refused(): void {
     this.#isRefusedAsRemoved = true;
-    this.#options.config.onMembership?.(false);
+    this.#options.config.onMembership?.(/* isMember */ false);
   }
 
   stop(): void {

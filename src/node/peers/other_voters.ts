@@ -33,8 +33,8 @@ export class OtherVoters {
   constructor(options: OtherVotersOptions) {
     const { group, peers, clock } = this.#options = options;
     peers.on(ASK, (from) => {
-      const words = [group.raft.durableIndex, Number(group.isReceivingSnapshot)].map(String);
-      peers.send(from, [POSITION].concat(words), "urgent");
+      const args = [group.raft.durableIndex, Number(group.isReceivingSnapshot)].map(String);
+      peers.send(from, [POSITION].concat(args), "urgent");
     });
     peers.on(POSITION, (from, [, index, isReceiving]) => {
       if (this.#positions.get(from)?.index === Number(index) && isReceiving !== "1") return;

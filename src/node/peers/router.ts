@@ -34,8 +34,8 @@ export class PeerRouter implements PeerMessages {
     this.#peers = peers;
     this.#repeated = repeated;
     this.onFrame(FRAME.named, (from, payload) => {
-      const words = decodeArguments(payload);
-      this.#handlers.get(words[0])?.(from, words);
+      const args = decodeArguments(payload);
+      this.#handlers.get(args[0])?.(from, args);
     });
   }
 
@@ -54,12 +54,12 @@ export class PeerRouter implements PeerMessages {
     for (const peer of this.#peers().connected()) listener.connected(peer);
   }
 
-  send(to: NodeId, words: readonly Bytes[], priority?: "urgent" | "immediate"): boolean {
-    return this.#peers().send(to, FRAME.named, toBuffer(encodeArguments(words)), priority);
+  send(to: NodeId, args: readonly Bytes[], priority?: "urgent" | "immediate"): boolean {
+    return this.#peers().send(to, FRAME.named, toBuffer(encodeArguments(args)), priority);
   }
 
-  broadcast(words: readonly Bytes[], priority?: "urgent" | "immediate"): void {
-    for (const { nodeId } of this.#peers().connected()) this.send(nodeId, words, priority);
+  broadcast(args: readonly Bytes[], priority?: "urgent" | "immediate"): void {
+    for (const { nodeId } of this.#peers().connected()) this.send(nodeId, args, priority);
   }
 
   /** Dispatches a frame from a member. An invalid frame is logged, and throws nothing. */

@@ -140,7 +140,8 @@ function mayAddNodes(user: User): boolean {
   if (!user.isOn || isUnrestricted(user) || catalog === undefined) {
     return user.isOn && isUnrestricted(user);
   }
-  const [add, scan] = [["raft.node", "add", "0", ""], ["scan", "0"]];
+  const add = ["raft.node", "add", "0", ""];
+  const scan = ["scan", "0"];
   return denialOf(catalog, user, resolve(add) as RunnableCommand, add, 0, 1) === undefined &&
     readsAllKeys(catalog, user, resolve(scan) as RunnableCommand, scan, 0);
 }

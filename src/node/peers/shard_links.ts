@@ -104,14 +104,14 @@ export class PeerShardLinks implements ShardLinks {
     if (bytes > this.#options.payloadBytesMax) {
       return packReply(err("a request or a single element is too large for another shard"));
     }
-    if (this.#isStopped) throw new LinkError("this node is stopping", false);
+    if (this.#isStopped) throw new LinkError("this node is stopping", /* isSent */ false);
     const link = this.#links.get(address) ?? this.#open(address);
     if (link.waitingBytes > WAITING_BYTES_MAX) return packReply(OVERLOADED);
     link.waitingBytes += bytes;
     try {
       const connection = await link.opened;
       if (shard !== "" && connection.remote.clusterId !== shard) {
-        throw new LinkError("it belongs to another shard", false);
+        throw new LinkError("it belongs to another shard", /* isSent */ false);
       }
       this.#options.onPayload(bytes);
       return await this.#exchange(link, connection, { words, timeoutMs });
@@ -127,12 +127,12 @@ export class PeerShardLinks implements ShardLinks {
   ): Promise<Bytes> {
     const id = String(++this.#lastId);
     if (!connection.send(FRAME.request, toBuffer(encodeArguments([id].concat(words))))) {
-      throw new LinkError("the connection was closed", false);
+      throw new LinkError("the connection was closed", /* isSent */ false);
     }
     const { answers } = link;
     return new Promise((resolve, reject) => {
       const timer = this.#options.clock.after(timeoutMs, () => {
-        link.waiting.get(id)?.(new LinkError("no answer in time", true));
+        link.waiting.get(id)?.(new LinkError("no answer in time", /* isSent */ true));
         if (link.answers !== answers) return;
         // The node has sent no response at all. Use a new connection from now on, because TCP may
         // need minutes to recover. The other pending requests keep their timeout.
@@ -162,7 +162,7 @@ export class PeerShardLinks implements ShardLinks {
       },
       closed: (reason) => {
         this.#forget(link);
-        const error = new LinkError(reason || "the connection was closed", true);
+        const error = new LinkError(reason || "the connection was closed", /* isSent */ true);
         for (const settle of link.waiting.values()) settle(error);
       },
     };
@@ -170,7 +170,7 @@ export class PeerShardLinks implements ShardLinks {
       // After this timeout, requests try other nodes until this connection attempt has a result.
       const timer: Timer = clock.after(
         CONNECT_MS,
-        () => reject(new LinkError("no connection in time", false)),
+        () => reject(new LinkError("no connection in time", /* isSent */ false)),
       );
       peers().open(address, { nodeId: 0, purpose: "shard" }, handler).then((connection) => {
         // Send a ping, because the accepting node waits for a first frame.
@@ -184,7 +184,7 @@ export class PeerShardLinks implements ShardLinks {
         reject(
           new LinkError(
             isOld ? "it runs an earlier release: upgrade it first" : error.message,
-            false,
+            /* isSent */ false,
           ),
         );
       }).finally(() => timer.cancel());

@@ -166,7 +166,7 @@ export class KeyWriter {
 
   /** Carries out a step of a value that is restored in parts: see task.ts. */
   async writePart(
-    [database, key, seen, step, ...words]: readonly Bytes[],
+    [database, key, seen, step, ...args]: readonly Bytes[],
     existing: Existing,
     access: Access,
     isActive: () => boolean,
@@ -184,14 +184,14 @@ export class KeyWriter {
     };
     let reply: Reply = null;
     if (!this.#mayWrite(access, db, key)) reply = new ErrorReply("this user may not write it");
-    else if (step === "add") reply = await run(words);
+    else if (step === "add") reply = await run(args);
     else if (step === "begin") {
       this.#incomplete = { db, key: temporary };
       reply = !replaces && await run(["EXISTS", key]) === 1
         ? CHANGED
         : await run(["DEL", temporary]);
     } else {
-      if (words[0] !== "0") reply = await run(["PEXPIREAT", temporary, words[0]]);
+      if (args[0] !== "0") reply = await run(["PEXPIREAT", temporary, args[0]]);
       if (!(reply instanceof ErrorReply)) {
         reply = await run([replaces ? "RENAME" : "RENAMENX", temporary, key], version) || CHANGED;
       }
@@ -200,7 +200,8 @@ export class KeyWriter {
     await this.dropIncomplete();
     const done = { ...NOTHING, answer: [1] };
     if (!(reply instanceof ErrorReply)) return { ...done, keys: 1 };
-    const [name, text] = [utf8Decode(key), utf8Decode(reply.text)];
+    const name = utf8Decode(key);
+    const text = utf8Decode(reply.text);
     if (reply === CHANGED) {
       const problems = existing === "unchanged" ? [`${name}: changed since the preview`] : [];
       return { ...done, kept: 1, problems };

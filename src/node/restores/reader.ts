@@ -268,7 +268,7 @@ function checkSpace(path: string, neededBytes: number): void {
 /** Lowers this process's CPU priority, and makes it the OOM killer's choice before the node. */
 function letNodeGoFirst(): void {
   try {
-    lowerPriority(true);
+    lowerPriority(/* isWholeProcess */ true);
     writeFileSync("/proc/self/oom_score_adj", OOM_SCORE);
   } catch {
     // This system has no such file.

@@ -220,7 +220,7 @@ function restoreAccess({ ops, metadata }: NodeStorage, losses: StateLosses): voi
 function rebuildIndexes({ ops, metadata: { search } }: NodeStorage): void {
   for (const index of search.all) {
     search.drop(index);
-    search.create(index.definition, true);
+    search.create(index.definition, /* scans */ true);
   }
   for (const db of ops.databases()) if (!isInternal(db)) ops.labels.rebuild(db);
   ops.setApplied(ops.applied);

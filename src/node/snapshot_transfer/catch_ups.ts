@@ -73,7 +73,10 @@ export class CatchUps {
     if (peer === undefined) return;
     peer.heardMs = Math.max(peer.heardMs, heardMs);
     // The installation of the snapshot is not part of a round.
-    if (index < peer.index) return void (peer.beganMs = peer.heardMs);
+    if (index < peer.index) {
+      peer.beganMs = peer.heardMs;
+      return;
+    }
     peer.index = index;
     const roundMs = peer.heardMs - peer.beganMs;
     const isLonger = roundMs > Math.max(peer.previousMs, PATIENCE_MS);

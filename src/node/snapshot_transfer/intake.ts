@@ -127,7 +127,7 @@ export class SnapshotIntake {
     const { store, clock, logger } = this.#options;
     if (store.current?.sha256 === info.sha256 && store.holds(info)) {
       this.refused = undefined;
-      return this.#answer(connection, info.bytes, true);
+      return this.#answer(connection, info.bytes, /* isDone */ true);
     }
     if (this.#receiver?.info.sha256 !== info.sha256) {
       this.#receiver?.close();
@@ -145,12 +145,17 @@ export class SnapshotIntake {
         logger.warn("too little free disk space for a snapshot", fields);
       }
       this.refused = { index, neededBytes };
-      return this.#answer(connection, offset, false, "no space on the disk for the snapshot");
+      return this.#answer(
+        connection,
+        offset,
+        /* isDone */ false,
+        "no space on the disk for the snapshot",
+      );
     }
     this.refused = undefined;
     logger.info("receiving a snapshot", { index, bytes, offset, from: connection.remote.nodeId });
     if (offset === bytes) await this.#finish(connection, this.#receiver);
-    else this.#answer(connection, offset, false);
+    else this.#answer(connection, offset, /* isDone */ false);
   }
 
   async #received(
@@ -168,7 +173,7 @@ export class SnapshotIntake {
       this.#unsyncedBytes = 0;
       await receiver.sync();
     }
-    this.#answer(connection, receiver.offset, false);
+    this.#answer(connection, receiver.offset, /* isDone */ false);
   }
 
   async #finish(connection: PeerConnection, receiver: SnapshotReceiver): Promise<void> {
@@ -176,13 +181,13 @@ export class SnapshotIntake {
     const { info } = receiver;
     if (!await receiver.finish()) {
       logger.warn("received snapshot is damaged: its transfer starts again", { index: info.index });
-      return this.#answer(connection, 0, false);
+      return this.#answer(connection, 0, /* isDone */ false);
     }
     this.#receiver = undefined;
     store.adopt(info);
     crashPoint("receive_done");
     logger.info("snapshot received", { index: info.index, bytes: info.bytes });
-    this.#answer(connection, info.bytes, true);
+    this.#answer(connection, info.bytes, /* isDone */ true);
   }
 
   #answer(connection: PeerConnection, offset: number, isDone: boolean, error = ""): void {
@@ -194,6 +199,6 @@ export class SnapshotIntake {
     this.#options.logger.error("disk full: a snapshot cannot be received");
     // The received part would take the space that the log needs.
     this.discard();
-    this.#answer(connection, 0, false, "disk full");
+    this.#answer(connection, 0, /* isDone */ false, "disk full");
   }
 }

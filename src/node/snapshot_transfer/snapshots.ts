@@ -373,7 +373,7 @@ export class Snapshots implements SnapshotService {
       this.#transfers.delete(peer);
       if (isFed && received === undefined) return "failed";
     }
-    this.#begin(peer, true);
+    this.#begin(peer, /* isFed */ true);
     return "sending";
   }
 
@@ -408,7 +408,7 @@ export class Snapshots implements SnapshotService {
       const running = this.#transfers.get(peer);
       if (running !== undefined && !running.isOver && !running.isFed) continue;
       running?.sender?.stop();
-      this.#begin(peer, false);
+      this.#begin(peer, /* isFed */ false);
     }
   }
 

@@ -107,7 +107,8 @@ export class LocalScan {
       const { last, dataBytes } = log.verifyRow(next);
       ops.work.pressure.grows(dataBytes);
       next = last + 1;
-      if ((bytes += Math.max(dataBytes, LOG_ROW_BYTES)) < LOG_STEP_BYTES) continue;
+      bytes += Math.max(dataBytes, LOG_ROW_BYTES);
+      if (bytes < LOG_STEP_BYTES) continue;
       await pause(bytes);
       bytes = 0;
     }

@@ -46,6 +46,6 @@ export function encodeMessage(message: VerifyMessage): Bytes[] {
 }
 
 /** Undefined if the arguments are not a message that this release knows. */
-export function decodeMessage(words: readonly Bytes[]): VerifyMessage | undefined {
-  return parseJson(MessageSchema, utf8Decode(words[1]));
+export function decodeMessage(args: readonly Bytes[]): VerifyMessage | undefined {
+  return parseJson(MessageSchema, utf8Decode(args[1]));
 }

@@ -92,7 +92,7 @@ export class Verifier {
     this.#requestMs = hasOthers && options.storage.ops.applied.index > 0 ? REQUEST_MS : Infinity;
     this.#record = VERIFY_RECORD.read(disk, directory.path) ?? { sinceMs: clock.wallMs() };
     VERIFY_RECORD.write(disk, directory.path, this.#record);
-    peers.on(VERIFY, (from, words) => this.#receive(from, decodeMessage(words)));
+    peers.on(VERIFY, (from, args) => this.#receive(from, decodeMessage(args)));
     peers.watch({
       connected: ({ nodeId }) => {
         const { last } = this.#record;

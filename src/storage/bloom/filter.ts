@@ -101,7 +101,10 @@ export class PagedBloom extends PagedValue implements BloomOperations {
     return (position) => {
       this.work.spend(ENTRY_UNITS);
       const wanted = Math.floor(position / PART_BITS);
-      if (wanted !== number) part = this.#part(number = wanted);
+      if (wanted !== number) {
+        number = wanted;
+        part = this.#part(number);
+      }
       const bit = position - number * PART_BITS;
       return bit >> 3 < part.length && (part.charCodeAt(bit >> 3) & 1 << (bit & 7)) !== 0;
     };
@@ -109,7 +112,8 @@ export class PagedBloom extends PagedValue implements BloomOperations {
 
   setBits(positions: readonly number[], index: number, filter: SubFilter): void {
     for (const position of positions) {
-      const [number, bit] = [Math.floor(position / PART_BITS), position % PART_BITS];
+      const number = Math.floor(position / PART_BITS);
+      const bit = position % PART_BITS;
       const at = bit >> 3;
       const part = this.#part(number).padEnd(at + 1, "\0");
       const byte = String.fromCharCode(part.charCodeAt(at) | 1 << (bit & 7));

@@ -253,7 +253,8 @@ export class Cache {
     to.segment.generation = Math.max(to.segment.generation, to.generation);
     if (attachment !== undefined) {
       segment.attachments?.delete(at);
-      (to.segment.attachments ??= new Map()).set(to.at, attachment);
+      to.segment.attachments ??= new Map();
+      to.segment.attachments.set(to.at, attachment);
     }
     this.#table.replace(to.hash, addressOf(record), addressOf(to));
     this.#slabs.free(record);
@@ -276,7 +277,8 @@ export class Cache {
       record.segment.attachments?.delete(record.at);
       record.flags &= ~ATTACHED;
     } else {
-      (record.segment.attachments ??= new Map()).set(record.at, attachment);
+      record.segment.attachments ??= new Map();
+      record.segment.attachments.set(record.at, attachment);
       record.flags |= ATTACHED;
       if (!record.has(TREE)) this.#addedBytes += attachment.bytes;
     }
@@ -388,7 +390,7 @@ export class Cache {
     let bytes = 2 * this.#addedBytes;
     this.#addedBytes = 0;
     for (let steps = 0; (steps < stepsMax || bytes > 0) && this.#needsTrim; steps++) {
-      bytes -= this.#pass(false);
+      bytes -= this.#pass(/* evictsAll */ false);
     }
   }
 
@@ -415,7 +417,7 @@ export class Cache {
   /** Evicts all clean records. */
   evictAll(): void {
     this.#segmentsToPass = this.#slabs.queue.length;
-    while (this.#segmentsToPass > 0) this.#pass(true);
+    while (this.#segmentsToPass > 0) this.#pass(/* evictsAll */ true);
   }
 
   /** Schedules a full round of the clock hand. Call it when many records become evictable. */

@@ -67,7 +67,7 @@ export class PagedList extends PagedValue implements ListOperations {
     const count = Math.max(0, stop - start + 1);
     this.work.spend(count / 2);
     this.#spendOn(start);
-    return this.#read(start, count, false, this.willCollect(count));
+    return this.#read(start, count, /* reverse */ false, this.willCollect(count));
   }
 
   /** `heldBytes` is the memory that the command has already been charged for the elements. */
@@ -78,7 +78,8 @@ export class PagedList extends PagedValue implements ListOperations {
     const available = reverse ? start + 1 : this.size - start;
     for (const run of this.runsFrom(start, Math.min(count, available), reverse)) {
       for (let at = 0; at < run.count; at++) {
-        if ((bytesLeft -= run.valueLength(at)) < 0) memory.need(copies * -bytesLeft);
+        bytesLeft -= run.valueLength(at);
+        if (bytesLeft < 0) memory.need(copies * -bytesLeft);
       }
       if (run.count === 1) pressure.grows(run.valueLength(0));
       yield run;
@@ -86,7 +87,7 @@ export class PagedList extends PagedValue implements ListOperations {
   }
 
   runs(start: number, count: number): Iterable<Run> {
-    return this.runsFrom(start, count, false, 1);
+    return this.runsFrom(start, count, /* reverse */ false, 1);
   }
 
   *values(start: number, reverse = false): Iterable<Bytes> {
@@ -235,7 +236,7 @@ export class PagedList extends PagedValue implements ListOperations {
       const high = to < size ? this.#positionAt(to) : low + span;
       const gap = Math.floor((high - low) / (to - from + 1));
       if (gap < SPREAD_GAP) continue;
-      const values = valuesIn(this.#read(from, to - from, false));
+      const values = valuesIn(this.#read(from, to - from, /* reverse */ false));
       this.deleteRanks(from, to - from);
       for (const [at, value] of values.entries()) {
         this.put(LIST_ELEMENTS, low + (at + 1) * gap, "", 0, value);

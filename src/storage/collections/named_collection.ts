@@ -111,7 +111,7 @@ export abstract class NamedCollection extends PagedValue {
     if (size > INSERTION_ORDER_MAX) {
       return this.#isByInsertion
         ? this.#singlyByInsertion(units)
-        : this.runsFrom(0, size, false, units);
+        : this.runsFrom(0, size, /* reverse */ false, units);
     }
     this.work.spend(size * units);
     return this.countedBytes > GROUP_BYTES ? this.#singlyByInsertion(0) : [this.#allByInsertion()];
@@ -120,7 +120,7 @@ export abstract class NamedCollection extends PagedValue {
   /** All elements of a small collection, as one run. */
   #allByInsertion(): Run {
     const { size, cursor } = this;
-    UNSORTED.clear(0, false);
+    UNSORTED.clear(0, /* isHeld */ false);
     while (UNSORTED.count < size) {
       UNSORTED.detach();
       assertStored(this.seekRank(UNSORTED.count), "a collection has as many elements as it counts");
@@ -129,7 +129,10 @@ export abstract class NamedCollection extends PagedValue {
       if (!isFirst) UNSORTED.detach();
     }
     this.work.step(size);
-    return RUN.clear(0, false).takeInOrder(UNSORTED, orderByKeys(UNSORTED.tags, UNSORTED.count));
+    return RUN.clear(0, /* isHeld */ false).takeInOrder(
+      UNSORTED,
+      orderByKeys(UNSORTED.tags, UNSORTED.count),
+    );
   }
 
   /** Sorts the ranks of the elements by insertion, and then reads one element at a time. */
@@ -142,14 +145,14 @@ export abstract class NamedCollection extends PagedValue {
     }
     const step = (count: number) => this.work.step(count);
     for (const rank of orderByKeys(insertions, insertions.length, { step })) {
-      yield* this.runsFrom(rank, 1, false, units);
+      yield* this.runsFrom(rank, 1, /* reverse */ false, units);
     }
   }
 
   *runsOf(names: readonly Bytes[]): Iterable<Run> {
     for (const name of names) {
       if (!this.seekName(name)) continue;
-      this.cursor.leaf.read(RUN.clear(0, false), this.cursor.index, 1, 1);
+      this.cursor.leaf.read(RUN.clear(0, /* isHeld */ false), this.cursor.index, 1, 1);
       yield RUN;
     }
   }
@@ -191,7 +194,7 @@ export abstract class NamedCollection extends PagedValue {
     }
     const last = this.rankOf(BY_NAME, request.before) - 1;
     const { length, next } = this.#measurePage(last, request.count);
-    return { next, found: { length, runs: this.runsFrom(last, length, true) } };
+    return { next, found: { length, runs: this.runsFrom(last, length, /* reverse */ true) } };
   }
 
   /**
@@ -244,7 +247,7 @@ export abstract class NamedCollection extends PagedValue {
     this.work.spend(length * STORED_UNITS);
     const keepsPlaces = this.context.stateVersion >= SINCE.copiesKeepPositions;
     if (this.#mayBuild(length, result.nameBytesMax)) {
-      this.countBuilt(result, result.nameBytes, true);
+      this.countBuilt(result, result.nameBytes, /* keepsNames */ true);
       return build();
     }
     const order = keepsPlaces ? undefined : orderByKeys(insertions, length);

@@ -106,7 +106,8 @@ export function packedRows(type: KeyType, size: number, packed: Bytes): SqlRow[]
   assertStored(places.length === 1 || places.length === size, "all elements are packed");
   return Array.from({ length: size }, (_, at): SqlRow => {
     const n = places[at] ?? places[0] + at * (type === "list" ? GAP : 1);
-    const [name, value] = [strings[width * at], strings[width * at + 1]];
+    const name = strings[width * at];
+    const value = strings[width * at + 1];
     if (type === "list") return { position: n, value: name };
     if (type === "hash") return { field: name, n, value, expire_at_ms: null };
     return type === "set" ? { member: name, n } : { member: name, n, score: value };

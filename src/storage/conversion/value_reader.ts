@@ -61,7 +61,8 @@ export class ValueReader {
         return this.#named(bytesFromSql(row.member), Number(row.n), "");
       case "zset": {
         // An imported score may be -0.
-        const [name, score] = [bytesFromSql(row.member), Number(row.score) || 0];
+        const name = bytesFromSql(row.member);
+        const score = Number(row.score) || 0;
         this.#named(name, Number(row.n), score);
         return this.#add(BY_SCORE, score, name);
       }
@@ -79,7 +80,8 @@ export class ValueReader {
         return this.#add(layout.COUNTERS, 0, "", 0, value);
       }
       case "stream_entry": {
-        const [id, words] = [idOf(row), bytesFromSql(row.fields)];
+        const id = idOf(row);
+        const words = bytesFromSql(row.fields);
         return this.#element(layout.ENTRIES, layout.idKey(id), layout.idRest(id), words);
       }
       case "stream_block":
@@ -96,17 +98,13 @@ export class ValueReader {
       case "stream_consumer": {
         // Redis does the same for data from before 7.2.
         const value = packWide([row.seen_at_ms, row.active_at_ms ?? row.seen_at_ms]);
-        const [group, number] = [
-          this.#number(row.group_name),
-          this.#number(row.group_name, row.name),
-        ];
+        const group = this.#number(row.group_name);
+        const number = this.#number(row.group_name, row.name);
         return this.#groupItem(layout.CONSUMERS, group, bytesFromSql(row.name), number, value);
       }
       case "stream_group": {
-        const [name, value] = [
-          bytesFromSql(row.name),
-          packWide([row.last_ms, row.last_seq, row.read]),
-        ];
+        const name = bytesFromSql(row.name);
+        const value = packWide([row.last_ms, row.last_seq, row.read]);
         return this.#groupItem(layout.GROUPS, 0, name, this.#number(row.name), value);
       }
       case "stream_producer":
@@ -200,7 +198,8 @@ export class ValueReader {
       deliveredAtMs: Number(row.delivered_at_ms),
       deliveries: wideOf(row.deliveries),
     };
-    const [group, name] = [this.#number(row.group_name), layout.idName(entry)];
+    const group = this.#number(row.group_name);
+    const name = layout.idName(entry);
     this.#add(layout.PENDING, group, name, 0, layout.packPending(entry));
     this.#add(layout.DELIVERIES, group, layout.deliveryName(entry));
     this.#totals.elementBytes += GROUP_ITEM_BYTES;
@@ -224,7 +223,8 @@ export class ValueReader {
       const value = packWide([limits.ms, limits.seq, counts.ms, counts.seq]);
       return this.#add(layout.PRODUCER_LIMITS, 0, "", 0, value);
     }
-    const [prefix, place] = [prefixOf(producer), Number(row.place)];
+    const prefix = prefixOf(producer);
+    const place = Number(row.place);
     this.#add(layout.PRODUCED, 0, prefix + iid, place, packWide([row.ms, row.seq]));
     this.#add(layout.PRODUCED_IN_TURN, 0, prefix + packNumbers([place]), 0, iid);
     if (!isFirst) return;

@@ -24,7 +24,7 @@ const PAGE_CACHE_BYTES = 4 * 1024 * 1024;
 
 async function run(port: MessagePort, { path, driver, memory }: StateWorkerData): Promise<void> {
   // When several nodes share few cores, flushes would otherwise delay their event loops.
-  lowerPriority(false, SLIGHTLY_NICE);
+  lowerPriority(/* isWholeProcess */ false, SLIGHTLY_NICE);
   const received: unknown[] = [];
   const early = (message: unknown) => received.push(message);
   port.on("message", early);

@@ -491,7 +491,10 @@ class ReadAhead<T extends Row> {
       before >= (rows.at(-1)?.id ?? 0) && (at === 0 || rows[at - 1].id >= before);
     if (isNext) {
       while (at < rows.length && rows[at].id >= before) at++;
-      if (at + limit <= rows.length || this.#isEnd) return rows.slice(this.#at = at, at + limit);
+      if (at + limit <= rows.length || this.#isEnd) {
+        this.#at = at;
+        return rows.slice(this.#at, at + limit);
+      }
     }
     if (limit > AHEAD_MAX) return this.#read(slot, before, limit);
     const count = limit + (isNext ? Math.min(2 * rows.length, AHEAD_MAX) : 0);

@@ -88,7 +88,8 @@ function entries(type: KeyType, section: number): string {
 
 /** Decodes a stream ID from a name of two numbers, each prefixed by a letter for its length. */
 function idOf(name: string): string {
-  const [text, length] = [`CAST(${name} AS TEXT)`, `(unicode(${name}) - 64)`];
+  const text = `CAST(${name} AS TEXT)`;
+  const length = `(unicode(${name}) - 64)`;
   return `substr(${text}, 2, ${length}) || '-' || substr(${text}, ${length} + 3)`;
 }
 

@@ -170,7 +170,8 @@ export class JsonReader {
         return parts === undefined ? last : before + parts.join("") + last;
       }
       if (code === BACKSLASH) {
-        (parts ??= []).push(text.slice(start, this.at++), this.#escape());
+        parts ??= [];
+        parts.push(text.slice(start, this.at++), this.#escape());
         if (parts.length >= PARTS_MAX) before += parts.splice(0).join("");
         start = this.at;
       } else if (code >= SPACE) {

@@ -73,7 +73,9 @@ export class ExpiryQueue {
   #pop(): void {
     const entries = this.#entries;
     const size = --this.#size;
-    const [dueAtMs, id, hash] = [entries[3 * size], entries[3 * size + 1], entries[3 * size + 2]];
+    const dueAtMs = entries[3 * size];
+    const id = entries[3 * size + 1];
+    const hash = entries[3 * size + 2];
     let at = 0;
     for (let first = 1; first < size; first = (at << CHILD_BITS) + 1) {
       const end = Math.min(size, first + (1 << CHILD_BITS));

@@ -180,7 +180,8 @@ export class KeyPages {
       const key = this.#created.at(id)?.name;
       if (key === undefined) continue;
       keys.push(key);
-      if ((bytesLeft -= key.length) <= 0) return { cursor: id, keys };
+      bytesLeft -= key.length;
+      if (bytesLeft <= 0) return { cursor: id, keys };
     }
     return { cursor: last >= lastId ? 0 : last, keys };
   }

@@ -284,7 +284,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   #replace(key: Bytes, flags: number, valueBytes: number, expireAtMs: number): CacheRecord {
     const cache = this.#cache;
     const record = this.peek(key) ?? this.#load(key) ?? this.#add(key, valueBytes);
-    this.context.willChange?.(this.db, record, true);
+    this.context.willChange?.(this.db, record, /* isReplaced */ true);
     // The time for which `#expiries` already has an entry for this key, if it has one.
     let queuedAtMs = NO_EXPIRY;
     const wasDirty = !cache.change(record);
@@ -337,7 +337,7 @@ export class Keyspace implements ValueHost, CachedKeys {
   remove(key: Bytes, purges = true): boolean {
     const record = this.recordOf(key);
     if (record === undefined) return false;
-    this.context.willChange?.(this.db, record, true);
+    this.context.willChange?.(this.db, record, /* isReplaced */ true);
     this.#cache.change(record);
     this.#release(record, purges);
     this.keys--;
@@ -357,7 +357,7 @@ export class Keyspace implements ValueHost, CachedKeys {
     const copy = new Uint8Array(
       record.segment.bytes.subarray(detailsAt, record.at + record.length),
     );
-    this.remove(key, false);
+    this.remove(key, /* purges */ false);
     between();
     const renamed = this.#replace(toKey, TREE, copy.length, expireAtMs);
     renamed.segment.bytes.set(copy, renamed.detailsAt);
@@ -400,7 +400,7 @@ export class Keyspace implements ValueHost, CachedKeys {
 
   /** Makes an existing key dirty. */
   #change(record: CacheRecord): void {
-    this.context.willChange?.(this.db, record, false);
+    this.context.willChange?.(this.db, record, /* isReplaced */ false);
     if (!this.#cache.change(record) || record.dueAtMs === NO_EXPIRY) return;
     this.#expiries.push(record.dueAtMs, record.id, record.hash);
   }

@@ -68,7 +68,8 @@ export class LabelIndex {
 
   /** About how many series have a label. */
   count(db: number, label: Label): number {
-    const [tree, prefix] = [this.#tree(db), prefixOf(label)];
+    const tree = this.#tree(db);
+    const prefix = prefixOf(label);
     return tree.rankOf(BY_LABEL, 0, `${prefix}1`) - tree.rankOf(BY_LABEL, 0, prefix);
   }
 
@@ -102,7 +103,8 @@ export class LabelIndex {
     const isSeries = keyspace?.recordOf(key)?.type === TIME_SERIES;
     const labels = isSeries ? new PagedSeries(keyspace, key).labels() : [];
     const tree = this.#tree(db);
-    const [before, after] = [tree.valueAt(BY_KEY, 0, key) ?? "[]", JSON.stringify(labels)];
+    const before = tree.valueAt(BY_KEY, 0, key) ?? "[]";
+    const after = JSON.stringify(labels);
     if (before === after) return;
     for (const label of JSON.parse(before)) tree.delete(BY_LABEL, 0, `${prefixOf(label)}0${key}`);
     for (const label of labels) tree.put(BY_LABEL, 0, `${prefixOf(label)}0${key}`, 0, "");

@@ -19,7 +19,9 @@ export function randomKeyOf(
   random: number,
   keyspace: Keyspace,
 ): Bytes | undefined {
-  const [{ version }, { lastId }, size] = [ops.applied, keyspace.created, ops.size(db)];
+  const { version } = ops.applied;
+  const { lastId } = keyspace.created;
+  const size = ops.size(db);
   if (version < SINCE.randomKeyByPosition) return legacyRandomKey(ops, db, random, lastId);
   if (version >= SINCE.sparseIds && size > RANDOM_PAGE) {
     const prng = new Prng(random * 2 ** 32);

@@ -106,7 +106,8 @@ export class SqlRedisOperations extends StateStore implements StateStorage {
       long.write(offset, patch);
       return long.length;
     }
-    const [text, expireAtMs] = [record?.text ?? "", record?.expireAtMs ?? NO_EXPIRY];
+    const text = record?.text ?? "";
+    const expireAtMs = record?.expireAtMs ?? NO_EXPIRY;
     const end = offset + patch.length;
     const length = Math.max(text.length, end);
     this.work.copyBytes(length);

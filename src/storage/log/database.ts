@@ -211,7 +211,10 @@ export class LogDatabase {
 
   #statement(text: string): SqlStatement {
     let statement = this.#statements.get(text);
-    if (statement === undefined) this.#statements.set(text, statement = this.#sql.prepare(text));
+    if (statement === undefined) {
+      statement = this.#sql.prepare(text);
+      this.#statements.set(text, statement);
+    }
     return statement;
   }
 }

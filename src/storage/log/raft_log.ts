@@ -426,7 +426,8 @@ export class RaftLog implements LogStore {
   #syncRecord(lastIndex = this.#lastIndex, lastTerm = this.#lastTerm): LogWitness {
     const { term, votedFor } = this.#hardState;
     const { clusterId = "", nodeId = 0, incarnation = 0 } = this.#identity ?? {};
-    const [knows, hasUnsynced] = [STATE_VERSION_NEWEST, this.#hasUnsynced];
+    const knows = STATE_VERSION_NEWEST;
+    const hasUnsynced = this.#hasUnsynced;
     return {
       lastIndex,
       lastTerm,

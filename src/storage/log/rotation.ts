@@ -191,7 +191,8 @@ export class LogRotation {
       (this.#isNextCreated ? this.#add() : undefined);
     if (next !== undefined) {
       next.share();
-      return { empties: this.#emptied = next };
+      this.#emptied = next;
+      return { empties: this.#emptied };
     }
     const path = this.#clearNextPath();
     if (path === undefined) return undefined;

@@ -87,7 +87,8 @@ export class ChangeRecorder {
     this.#kinds[at] = kind;
     this.#dbs[at] = db;
     this.#keys[at] = key;
-    if ((this.#bytesLeft -= TOUCH_BYTES + key.length) < 0) this.#dropReplaced();
+    this.#bytesLeft -= TOUCH_BYTES + key.length;
+    if (this.#bytesLeft < 0) this.#dropReplaced();
   }
 
   /**

@@ -219,7 +219,8 @@ export function withClaims(
           [slot, end, owner, epoch],
           [end + 1, to, ...before],
         ];
-        (changed ??= [...runs]).splice(at, 1);
+        changed ??= [...runs];
+        changed.splice(at, 1);
         for (const part of parts.reverse()) if (part[0] <= part[1]) changed.splice(at, 0, part);
       }
       slot = end + 1;

@@ -57,7 +57,7 @@ function makeTenant(id: TenantId, exists: boolean, row: Partial<TenantDefinition
 }
 
 /** The default tenant has no name, and only the cluster's limits and settings. */
-export const THE_DEFAULT_TENANT: Tenant = makeTenant(DEFAULT_TENANT, true);
+export const THE_DEFAULT_TENANT: Tenant = makeTenant(DEFAULT_TENANT, /* exists */ true);
 
 /** The tenants by id, and the definitions of the named ones by name. */
 export class TenantsTable extends NamedTable<TenantDefinition> {
@@ -79,7 +79,9 @@ export class TenantsTable extends NamedTable<TenantDefinition> {
   }
 
   of(id: TenantId): Tenant {
-    if (id !== this.#latest.id) this.#latest = this.#tenants.get(id) ?? makeTenant(id, false);
+    if (id !== this.#latest.id) {
+      this.#latest = this.#tenants.get(id) ?? makeTenant(id, /* exists */ false);
+    }
     return this.#latest;
   }
 
@@ -117,7 +119,7 @@ export class TenantsTable extends NamedTable<TenantDefinition> {
   }
 
   #index(tenant: TenantDefinition): void {
-    this.#latest = makeTenant(tenant.id, true, tenant);
+    this.#latest = makeTenant(tenant.id, /* exists */ true, tenant);
     this.#tenants.set(tenant.id, this.#latest);
     this.#byId.set(tenant.id, tenant);
     for (const { hash } of tenant.credentials) this.#byHash.set(hash, tenant);

@@ -102,7 +102,7 @@ export class MemoryMeter {
     const { isWriting, kept, held, peak } = this;
     const [isCounting, max, scriptBytes] = [this.#isCounting, this.#max, this.#scriptBytes];
     const { readBytes } = this.#pressure;
-    this.begin(maxBytes, false);
+    this.begin(maxBytes, /* isWriting */ false);
     try {
       return run();
     } finally {

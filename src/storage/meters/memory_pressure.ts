@@ -37,7 +37,8 @@ export class MemoryPressure {
   copies(bytes: number): void {
     const fits = this.grows(bytes);
     if (this.readBytes === undefined) return;
-    if ((this.readBytes += bytes) >= this.stepBytes && !fits) throw new ShortOfMemory();
+    this.readBytes += bytes;
+    if (this.readBytes >= this.stepBytes && !fits) throw new ShortOfMemory();
   }
 
   /** Shrinks the cache if memory is short. The caller must hold no pointer to a cache record. */

@@ -33,7 +33,11 @@ export class BackgroundReads {
       reads(undefined);
       return true;
     }
-    const attempt = this.#attempt ??= new Attempt(this.#misses, false, this.#onLoaded);
+    const attempt = this.#attempt ??= new Attempt(
+      this.#misses,
+      /* isUrgent */ false,
+      this.#onLoaded,
+    );
     attempt.run(() => reads(attempt));
     if (!attempt.isWaiting) this.#attempt = undefined;
     return !attempt.isWaiting;

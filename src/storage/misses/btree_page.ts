@@ -134,7 +134,10 @@ export class BtreePage {
     const bytes = this.#recordBytes = isTable && !isLeaf ? 0 : Number(this.#varint());
     if (isTable) this.#rowId = this.#varint();
     const localMax = isTable ? length - 35 : ((length - 12) * 64 / 255 | 0) - 23;
-    if (bytes <= localMax) return void (this.#end = this.#at + bytes);
+    if (bytes <= localMax) {
+      this.#end = this.#at + bytes;
+      return;
+    }
     const localMin = ((length - 12) * 32 / 255 | 0) - 23;
     const local = localMin + (bytes - localMin) % (length - 4);
     this.#end = this.#at + (local <= localMax ? local : localMin);

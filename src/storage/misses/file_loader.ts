@@ -53,7 +53,8 @@ export class FileLoader implements PageLoader {
   #refreshed(): Trees | undefined {
     if (this.#stopped !== undefined) return undefined;
     try {
-      (this.#trees ??= treesOf(this.#sql())).pages.refresh(performance.now());
+      this.#trees ??= treesOf(this.#sql());
+      this.#trees.pages.refresh(performance.now());
       return this.#trees;
     } catch {
       return undefined;

@@ -98,7 +98,10 @@ export class FilePages {
   /** Caches an inner page if there is space. `release` then does not recycle its buffer. */
   keep(number: number, page: BtreePage): void {
     const kept = this.#inner.get(number);
-    if (kept !== undefined) return void (kept.usedMs = this.#nowMs);
+    if (kept !== undefined) {
+      kept.usedMs = this.#nowMs;
+      return;
+    }
     page.isShared = this.#inner.size < INNER_PAGES_MAX;
     if (page.isShared) this.#inner.set(number, { page, usedMs: this.#nowMs });
   }
@@ -132,7 +135,7 @@ export class FilePages {
         this.#ended(page, isRead, isUrgent, onPage);
       });
     } catch {
-      queueMicrotask(() => this.#ended(page, false, isUrgent, onPage));
+      queueMicrotask(() => this.#ended(page, /* isRead */ false, isUrgent, onPage));
     }
   }
 
@@ -142,8 +145,8 @@ export class FilePages {
     else this.#backgroundReads--;
     // Let the current walk continue before any queued read starts.
     onPage(page);
-    this.#beginWaiting(this.#urgent, true);
-    this.#beginWaiting(this.#background, false);
+    this.#beginWaiting(this.#urgent, /* isUrgent */ true);
+    this.#beginWaiting(this.#background, /* isUrgent */ false);
   }
 
   #beginWaiting(queue: (readonly [number, OnPage])[], isUrgent: boolean): void {

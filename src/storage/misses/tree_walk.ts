@@ -51,7 +51,7 @@ export function walk(
   done: () => void,
 ): boolean {
   const load = { pages, roots, isUrgent, done, left: 1, cachedLeft: CACHED_PAGES_MAX };
-  new TreeWalk(load, seek, true).begin();
+  new TreeWalk(load, seek, /* withRows */ true).begin();
   return --load.left === 0;
 }
 
@@ -188,10 +188,17 @@ class TreeWalk {
 
   /** Reads the index entries of a row of `keys`. */
   #followRow(row: (column: number) => Column, rowId: SeekValue): void {
-    const [slot, key, dueAtMs] = [row(SLOT) ?? 0, row(KEY), row(DUE_AT_MS)];
-    if (key !== null) this.#follow({ tree: "keys_by_name", from: [slot, key], count: 1 }, false);
+    const slot = row(SLOT) ?? 0;
+    const key = row(KEY);
+    const dueAtMs = row(DUE_AT_MS);
+    if (key !== null) {
+      this.#follow({ tree: "keys_by_name", from: [slot, key], count: 1 }, /* withRows */ false);
+    }
     if (dueAtMs === null) return;
-    this.#follow({ tree: "keys_by_due", from: [slot, dueAtMs, rowId], count: 1 }, false);
+    this.#follow(
+      { tree: "keys_by_due", from: [slot, dueAtMs, rowId], count: 1 },
+      /* withRows */ false,
+    );
   }
 
   #follow(seek: Seek, withRows = true): void {

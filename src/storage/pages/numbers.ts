@@ -33,7 +33,8 @@ export function writeNumbers(view: DataView, at: number, numbers: readonly Uint6
     if (typeof number === "number") view.setFloat64(at, number);
     else {
       view.setBigInt64(at, -1n);
-      view.setBigUint64(at += 8, number);
+      at += 8;
+      view.setBigUint64(at, number);
     }
   }
   return at;

@@ -198,7 +198,8 @@ export class PackedPage {
 
   /** Copies as much of a value as fits in `target`, skipping its first `skipped` bytes. */
   copyValue(index: number, skipped: number, target: Buffer, at: number): void {
-    const [start, end] = [this.valueAt(index) + skipped, this.#startOf(index + 1)];
+    const start = this.valueAt(index) + skipped;
+    const end = this.#startOf(index + 1);
     if (start < end) this.#bytes.copy(target, at, start, end);
   }
 

@@ -127,7 +127,8 @@ export abstract class PagedValue {
     if (this.context.stateVersion < SINCE.groupsByBytes) return [...items];
     let bytes = 0;
     return Array.from(items, (item) => {
-      this.work.memory.need(bytes += ITEM_BYTES + item.name.length);
+      bytes += ITEM_BYTES + item.name.length;
+      this.work.memory.need(bytes);
       return item;
     });
   }
@@ -250,7 +251,7 @@ export abstract class PagedValue {
 
   /** The entries of a section from a position on. */
   walkFrom(section: number, key = -Infinity, name: Bytes = ""): Walk {
-    return this.#walkAt(section, key, name, false);
+    return this.#walkAt(section, key, name, /* reverse */ false);
   }
 
   /**
@@ -258,7 +259,7 @@ export abstract class PagedValue {
    * less than Infinity.
    */
   walkBefore(section: number, key = Infinity, name: Bytes = ""): Walk {
-    return this.#walkAt(section, key, name, true);
+    return this.#walkAt(section, key, name, /* reverse */ true);
   }
 
   #walkAt(section: number, key: number, name: Bytes, reverse: boolean): Walk {

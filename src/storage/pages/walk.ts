@@ -53,7 +53,8 @@ export class Walk {
     ) {
       if (!this.#seekNext()) return false;
       const { segment, at } = cursor.leaf.record;
-      page = (this.#page ??= new PackedPage()).open(new CacheRecord(segment, at));
+      this.#page ??= new PackedPage();
+      page = this.#page.open(new CacheRecord(segment, at));
       this.#index = cursor.index;
       this.#moves = cache.moves;
       this.#changes = cursor.changes;

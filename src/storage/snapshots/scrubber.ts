@@ -128,7 +128,8 @@ export class Scrubber {
     let first = last;
     let entry = this.#entryOf(first);
     for (let left = this.#pageCount; entry.use === USE.laterOverflow && left > 0; left--) {
-      entry = this.#entryOf(first = entry.parent);
+      first = entry.parent;
+      entry = this.#entryOf(first);
     }
     const cell = overflowsOf(this.#read(entry.parent)).find(({ firstPage }) => firstPage === first);
     assertStored(cell !== undefined, "an overflow page belongs to a cell");
@@ -162,7 +163,8 @@ function clearFreeSpace(page: Buffer, start: number): void {
   for (let block = page.readUInt16BE(start + 1); block !== 0; block = page.readUInt16BE(block)) {
     const bytes = page.readUInt16BE(block + 2);
     assertStored(block >= end && bytes >= 4, "the free blocks of a page are in order");
-    page.fill(0, block + 4, end = block + bytes);
+    end = block + bytes;
+    page.fill(0, block + 4, end);
   }
 }
 

@@ -72,7 +72,7 @@ async function loadBun(): Promise<SqliteDriver> {
     adaptBun(new Database(path, readonly ? { readonly } : { readwrite: true, create: true }));
   return {
     name: "bun:sqlite",
-    version: testSwitch("BUN_SQLITE") ?? versionOf(create(":memory:", false)),
+    version: testSwitch("BUN_SQLITE") ?? versionOf(create(":memory:", /* readonly */ false)),
     open: (path, options) => openNative(create, path, options),
   };
 }
@@ -131,7 +131,7 @@ async function loadBetter(): Promise<SqliteDriver> {
   const create = (path: string, readonly: boolean) => new Database(path, { readonly });
   return {
     name: "better-sqlite3",
-    version: versionOf(create(":memory:", false)),
+    version: versionOf(create(":memory:", /* readonly */ false)),
     open: (path, options) => openNative(create, path, options),
   };
 }
@@ -142,7 +142,7 @@ async function loadNode(): Promise<SqliteDriver> {
     new DatabaseSync(path, { readOnly, enableForeignKeyConstraints: false }) as NativeDatabase;
   return {
     name: "node:sqlite",
-    version: versionOf(create(":memory:", false)),
+    version: versionOf(create(":memory:", /* readOnly */ false)),
     open: (path, options) => openNative(create, path, options),
   };
 }

@@ -111,7 +111,13 @@ export function sampleWal(
       if (!fill(frame, HEADER_BYTES + at * frame.byteLength)) return undefined;
       if (numbers.includes(frame.getUint32(0))) continue;
       numbers.push(frame.getUint32(0));
-      checksum = sum(frame, FRAME_HEADER_BYTES, frame.byteLength, checksum, true);
+      checksum = sum(
+        frame,
+        FRAME_HEADER_BYTES,
+        frame.byteLength,
+        checksum,
+        /* isLittleEndian */ true,
+      );
     }
     return { pageBytes, numbers, checksum };
   });
@@ -128,7 +134,7 @@ export function hasSample(disk: Disk, databasePath: string, sample: PageSample):
     let checksum: Checksum = [0, 0];
     for (const number of numbers) {
       if (!fill(page, (number - 1) * pageBytes)) return false;
-      checksum = sum(page, 0, pageBytes, checksum, true);
+      checksum = sum(page, 0, pageBytes, checksum, /* isLittleEndian */ true);
     }
     return isSame(checksum, sample.checksum);
   }) ?? false;

@@ -118,7 +118,11 @@ export function decodeChunk(start: number, bytes: Bytes): Samples {
   const times: number[] = [];
   const values: number[] = [];
   const reader = new ChunkReader(bytes);
-  let [time, value, step, power, units] = [start, 0, 0, 1, 0];
+  let time = start;
+  let value = 0;
+  let step = 0;
+  let power = 1;
+  let units = 0;
   while (reader.at < bytes.length) {
     const head = reader.varint();
     const change = Math.floor(head / 2);

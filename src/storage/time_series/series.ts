@@ -353,7 +353,8 @@ export class PagedSeries extends PagedValue {
         this.#putChunk(head.tailStart, head.tailCount, head.tail);
         head.secondStart = Math.min(head.secondStart, time);
       }
-      beginChunk(head, head.tailStart = time);
+      head.tailStart = time;
+      beginChunk(head, head.tailStart);
       head.tail = "";
       head.tailCount = 0;
       bytes = encodeSample(head, time, value);
@@ -374,7 +375,9 @@ export class PagedSeries extends PagedValue {
 
   #remove(from: number, to: number): number {
     const head = this.#head;
-    const [first, last, before] = [this.chunkFor(from), this.chunkUpTo(to), head.count];
+    const first = this.chunkFor(from);
+    const last = this.chunkUpTo(to);
+    const before = head.count;
     if (from > to || first === undefined || last === undefined) return 0;
     this.#removeChunks(first + 1, last);
     for (const start of first === last ? [first] : [first, last]) {
@@ -422,7 +425,7 @@ export class PagedSeries extends PagedValue {
     this.work.spend((to - from) / 2);
     if (bytes.length > CHUNK_BYTES_MAX) {
       const middle = (from + to) >> 1;
-      this.#write(samples, from, middle, false);
+      this.#write(samples, from, middle, /* isTail */ false);
       this.#write(samples, middle, to, isTail);
     } else if (isTail) {
       Object.assign(this.#head, end, { tailStart: times[from], tailCount: to - from, tail: bytes });
@@ -438,7 +441,7 @@ export class PagedSeries extends PagedValue {
       const last = this.walkBefore(CHUNKS);
       assertStored(last.next(), "a series has as many samples as it counts");
       const samples = decodeChunk(last.key, this.#takeChunk(last.key));
-      this.#write(samples, 0, samples.times.length, true);
+      this.#write(samples, 0, samples.times.length, /* isTail */ true);
     }
     head.secondStart = this.chunkAfter(this.chunkAfter(-1) ?? Infinity) ?? Infinity;
   }

@@ -120,7 +120,10 @@ export class Probe {
   #preciseDistanceAt(at: number): number {
     const { view } = this.#kernels;
     const vector = this.#vector;
-    let [product, squares, storedSquares, differences] = [0, 0, 0, 0];
+    let product = 0;
+    let squares = 0;
+    let storedSquares = 0;
+    let differences = 0;
     for (let index = 0; index < vector.length; index++) {
       const own = vector[index];
       const stored = view.getFloat32(at + NORM_BYTES + 4 * index, true);

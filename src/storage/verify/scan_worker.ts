@@ -9,7 +9,7 @@ import { threadCollector } from "../../runtime/thread_garbage.ts";
 // The thread of scanInWorker. It verifies state.db once, answers and ends.
 assert(parentPort !== null, "the scan worker is started as a worker");
 const port = parentPort;
-lowerPriority(false, SLIGHTLY_NICE);
+lowerPriority(/* isWholeProcess */ false, SLIGHTLY_NICE);
 // There is no top-level await, as Bun's bytecode does not support it.
 run(workerData as ScanTask).then((result) => port.postMessage(result));
 

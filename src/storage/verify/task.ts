@@ -91,7 +91,9 @@ export function scanNow(
     const total = Number(readPragma(sql, "page_count")) * Number(readPragma(sql, "page_size"));
     control.advance(0);
     if (bytesPerSecond === Infinity) checkStructure(sql, "quick_check");
-    let [read, reported, stepStartMs] = [0, 0, performance.now()];
+    let read = 0;
+    let reported = 0;
+    let stepStartMs = performance.now();
     const onRead = (bytes: number): void => {
       read += bytes;
       collect?.(bytes);

@@ -19,7 +19,10 @@ function treeOf(matches: readonly Match[], repeats?: Map<number, number>): Branc
     for (const step of locationOf(match)) {
       branch.inner ??= new Map();
       let next = branch.inner.get(step);
-      if (next === undefined) branch.inner.set(step, next = { inner: undefined, match: undefined });
+      if (next === undefined) {
+        next = { inner: undefined, match: undefined };
+        branch.inner.set(step, next);
+      }
       branch = next;
     }
     if (branch.match === undefined) branch.match = index;

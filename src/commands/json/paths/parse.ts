@@ -181,8 +181,8 @@ class PathParser {
 
   #operand(): Operand {
     this.#match(SPACES);
-    if (this.#take("@")) return this.#query(false);
-    if (this.#take("$")) return this.#query(true);
+    if (this.#take("@")) return this.#query(/* isFromRoot */ false);
+    if (this.#take("$")) return this.#query(/* isFromRoot */ true);
     const quote = this.#text[this.#at];
     const value = quote === "'" ? this.#quoted(quote) : this.#literal();
     return { kind: "value", value };

@@ -242,7 +242,8 @@ export class Pattern {
     this.#take("?");
     return this.#repeated(this.#automaton.repeated(part, [least, most], () => {
       // Count the copies, because the step limit does not bound parts that have no steps.
-      if ((this.#copies += least) > PATTERN_STEPS_MAX) throw new BadPattern();
+      this.#copies += least;
+      if (this.#copies > PATTERN_STEPS_MAX) throw new BadPattern();
     }));
   }
 

@@ -42,7 +42,7 @@ export function matchesOf(
         ? yield* scorerOf(context, index, selection, pipeline.scorer)
         : undefined;
       const request = { ...selection, offset: 0, count: 0, load: () => null };
-      const { ids } = yield* search(context, index, request, true);
+      const { ids } = yield* search(context, index, request, /* listsAll */ true);
       const rowOf = (candidate: Candidate): Row => {
         const row: Row = new Map();
         for (const [name, term] of distances) row.set(name, candidate.distance(term));

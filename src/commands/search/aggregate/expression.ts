@@ -104,7 +104,8 @@ export function parseExpression(text: Bytes, uses: (property: Bytes) => void): E
     }
     return (row, context) => {
       const value = run(args.map((each) => each(row, context)));
-      if ((madeBytes += bytesOf(value)) > SMALL_BYTES) need(context, madeBytes);
+      madeBytes += bytesOf(value);
+      if (madeBytes > SMALL_BYTES) need(context, madeBytes);
       return value;
     };
   }

@@ -96,7 +96,10 @@ export class Pipeline extends CommonOptions {
   #load(outer: Arguments): void {
     if (this.#isGrouped) throw new SearchError("LOAD must come before GROUPBY");
     this.hasLoad = true;
-    if (outer.accept("*")) return void (this.loadsAll = true);
+    if (outer.accept("*")) {
+      this.loadsAll = true;
+      return;
+    }
     for (const args = this.#list(outer, "LOAD"); !args.isEnd;) {
       const property = args.text("LOAD").replace(/^@/, "");
       this.loaded.set(args.accept("AS") ? args.text("AS") : property, property);

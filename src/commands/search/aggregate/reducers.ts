@@ -93,7 +93,10 @@ function folding(
 
 /** The mean or the sample standard deviation, by Welford's method. */
 function moments(of: Bytes, isMean: boolean): Accumulator {
-  let [count, sum, mean, squares] = [0, 0, 0, 0];
+  let count = 0;
+  let sum = 0;
+  let mean = 0;
+  let squares = 0;
   return {
     add: (row) =>
       withNumber(row, of, (number) => {

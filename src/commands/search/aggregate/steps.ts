@@ -88,7 +88,8 @@ export function groupStep(
         let group = groups.get(key);
         if (group === undefined) {
           context.hold(GROUP_BYTES * (1 + reducers.length) + key.length + bytesOf(values));
-          groups.set(key, group = { values, accumulators: reducers.map(([, make]) => make()) });
+          group = { values, accumulators: reducers.map(([, make]) => make()) };
+          groups.set(key, group);
         }
         for (const accumulator of group.accumulators) context.hold(accumulator.add(row));
         if (context.shouldYield(COST.small)) yield;

@@ -242,7 +242,7 @@ export class SearchCatalog implements KeyObserver {
   swapped(dbA: number, dbB: number): void {
     for (const index of [...this.of(dbA), ...this.of(dbB)]) {
       this.drop(index);
-      this.create(index.definition, true);
+      this.create(index.definition, /* scans */ true);
     }
   }
 

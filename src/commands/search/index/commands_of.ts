@@ -26,19 +26,19 @@ export function commandsOf(definition: Definition): Bytes[][] {
   return [["FT.CREATE", ...head, ...options, "SCHEMA", ...plain], ...aliases];
 }
 
-function counted(option: string, words: readonly Bytes[]): Bytes[] {
-  return [option, String(words.length), ...words];
+function counted(option: string, args: readonly Bytes[]): Bytes[] {
+  return [option, String(args.length), ...args];
 }
 
 function fieldWords(field: Field): Bytes[] {
-  const words = [field.identifier, "AS", field.name, field.type];
-  if (field.type === "TEXT") words.push("WEIGHT", String(field.weight));
-  if (field.type === "TAG" && field.separator !== "") words.push("SEPARATOR", field.separator);
+  const args = [field.identifier, "AS", field.name, field.type];
+  if (field.type === "TEXT") args.push("WEIGHT", String(field.weight));
+  if (field.type === "TAG" && field.separator !== "") args.push("SEPARATOR", field.separator);
   if (field.type === "VECTOR") {
-    words.push(field.algorithm, "6", "TYPE", field.components ?? "FLOAT32");
-    words.push("DIM", String(field.dimensions), "DISTANCE_METRIC", field.metric);
+    args.push(field.algorithm, "6", "TYPE", field.components ?? "FLOAT32");
+    args.push("DIM", String(field.dimensions), "DISTANCE_METRIC", field.metric);
   }
-  return [...words, ...field.flags];
+  return [...args, ...field.flags];
 }
 
 function typedWords({ name, valueType, flags, from }: Field): Bytes[] {

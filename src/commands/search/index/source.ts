@@ -98,10 +98,12 @@ function objectIn(ops: RedisOperations, db: number, key: Bytes): JsonObject | un
 function pathOf(text: Bytes): JsonPath {
   let path = paths.get(text);
   if (path !== undefined) return path;
-  if ((pathsBytes += text.length) > PATHS_BYTES_MAX) {
+  pathsBytes += text.length;
+  if (pathsBytes > PATHS_BYTES_MAX) {
     paths.clear();
     pathsBytes = text.length;
   }
-  paths.set(text, path = parsePath(text));
+  path = parsePath(text);
+  paths.set(text, path);
   return path;
 }

@@ -213,7 +213,7 @@ class SearchRun<Row> implements Scanner {
     yield* this.#scan(plan);
     this.#isExact = false;
     for (;;) {
-      yield* takeAll(this, drained(this.#changed), false);
+      yield* takeAll(this, drained(this.#changed), /* isStale */ false);
       const first = this.#top.first();
       if (first === undefined) return undefined;
       const hits = nearest === undefined ? first : yield* this.#reorder(first);
@@ -279,7 +279,12 @@ class SearchRun<Row> implements Scanner {
     if (nearest !== undefined && size * SEEK_COST >= this.#index.progress.documents) {
       this.#isExact = query.kind === "all";
       const distanceMax = () => this.#top.bound?.distance ?? Infinity;
-      return yield* this.#scanVectors(nearest, nearest.count, distanceMax, true);
+      return yield* this.#scanVectors(
+        nearest,
+        nearest.count,
+        distanceMax,
+        /* mayApproximate */ true,
+      );
     }
     this.#isExact = isExact;
     for (const source of sources) yield* this.#scanSource(source);
@@ -287,7 +292,12 @@ class SearchRun<Row> implements Scanner {
 
   *#scanSource(source: IdSource): Task<void> {
     if ("near" in source) {
-      return yield* this.#scanVectors(source.near, 0, () => source.near.radius, false);
+      return yield* this.#scanVectors(
+        source.near,
+        0,
+        () => source.near.radius,
+        /* mayApproximate */ false,
+      );
     }
     const { range, test } = source;
     if (test === undefined) return yield* scanRange(this, range);

@@ -37,7 +37,8 @@ export class Candidate {
 
   /** Whether the document exists. All other members may be used only if it does. */
   get exists(): boolean {
-    return (this.#document ??= this.index.document(this.id)) !== undefined;
+    this.#document ??= this.index.document(this.id);
+    return this.#document !== undefined;
   }
 
   get document(): Document {
@@ -97,7 +98,8 @@ export class Candidate {
   }
 
   #count(comparisons: number): void {
-    if ((this.#comparisons += comparisons) <= COMPARISONS_MAX) return;
+    this.#comparisons += comparisons;
+    if (this.#comparisons <= COMPARISONS_MAX) return;
     throw new SearchError(
       `The query needs more than ${COMPARISONS_MAX} comparisons for the key ${shown(this.key)}: ` +
         "use fewer or shorter phrases, and fewer prefixes, fuzzy words, tags or ranges",

@@ -281,7 +281,8 @@ class QueryParser {
   #parameter(name: Bytes): Bytes {
     const value = this.#options.params.get(name);
     if (value === undefined) throw new SearchError(`No such parameter ${shown(name)}`);
-    if ((this.#parameterBytes += value.length) > PARAMETER_BYTES_MAX) {
+    this.#parameterBytes += value.length;
+    if (this.#parameterBytes > PARAMETER_BYTES_MAX) {
       throw new SearchError(`A query may use ${PARAMETER_BYTES_MAX} bytes of parameters`);
     }
     return value;
@@ -509,7 +510,7 @@ function withAttribute(query: Query, name: string, value: Bytes): Query {
     ? { slop: value === "-1" ? Infinity : numberIn("$slop", value) }
     : { inOrder: value.toLowerCase() === "true" };
   const apply = (part: Query): Query => part.kind === "phrase" ? { ...part, ...option } : part;
-  const phrase = asPhrase(query, Infinity, false);
+  const phrase = asPhrase(query, Infinity, /* inOrder */ false);
   return phrase.kind === "and" ? joined("and", phrase.parts.map(apply)) : apply(phrase);
 }
 

@@ -63,11 +63,11 @@ export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Pl
   switch (query.kind) {
     case "all":
     case "optional":
-      return of([{ range: ALL_DOCUMENTS }], true, true);
+      return of([{ range: ALL_DOCUMENTS }], /* isExact */ true, /* isUnique */ true);
     case "not":
     case "missing":
     case "keys":
-      return of([{ range: ALL_DOCUMENTS }], false);
+      return of([{ range: ALL_DOCUMENTS }], /* isExact */ false);
     case "weighted":
     case "constant":
       return yield* planOf(index, query.part, pacer);
@@ -90,17 +90,27 @@ export function* planOf(index: SearchIndex, query: Query, pacer: Pacer): Task<Pl
       };
     }
     case "word":
-      return of(query.fields.flatMap((field) => termSources(field, query.pattern)), true);
+      return of(
+        query.fields.flatMap((field) => termSources(field, query.pattern)),
+        /* isExact */ true,
+      );
     case "tag":
-      return of(termSources(query.field, query.pattern), true, query.pattern.kind === "exact");
+      return of(
+        termSources(query.field, query.pattern),
+        /* isExact */ true,
+        query.pattern.kind === "exact",
+      );
     case "range": {
       const ranges = query.min > query.max ? [] : [numbers(query.field, query.min, query.max)];
-      return of(ranges, true, isSingle(query.field));
+      return of(ranges, /* isExact */ true, isSingle(query.field));
     }
     case "geo":
-      return of(spansOf(query.shape).map(({ from, to }) => numbers(query.field, from, to)), false);
+      return of(
+        spansOf(query.shape).map(({ from, to }) => numbers(query.field, from, to)),
+        /* isExact */ false,
+      );
     case "near":
-      return of([{ near: query }], true);
+      return of([{ near: query }], /* isExact */ true);
   }
 }
 

@@ -39,7 +39,7 @@ export function* scanRange(
   for (let from: Bytes | undefined = range.from; from !== undefined; tags.length = 0) {
     if (scanner.shouldYield(LEAF_STEPS)) yield* scanner.pause();
     from = scanner.tree.visitLeaves({ ...range, from }, LEAVES_PER_STEP, visit);
-    yield* takeAll(scanner, tags, false);
+    yield* takeAll(scanner, tags, /* isStale */ false);
   }
 }
 
@@ -126,7 +126,7 @@ function* takeUpTo(
         others.add(block[at], bound);
         continue;
       }
-      scanner.take(block[at], true);
+      scanner.take(block[at], /* isStale */ true);
       if (scanner.shouldYield()) yield* scanner.pause();
     }
     if (scanner.shouldYield(LEAF_STEPS)) yield* scanner.pause();

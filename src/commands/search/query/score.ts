@@ -134,10 +134,10 @@ export class Scorer {
       }
     }
     let sum = isStemmed && inflected > 0
-      ? this.#ofTerm(candidate, inflected, this.#rarity(pattern.stem, true))
+      ? this.#ofTerm(candidate, inflected, this.#rarity(pattern.stem, /* isStem */ true))
       : 0;
     for (const [word, frequency] of frequencies) {
-      const score = this.#ofTerm(candidate, frequency, this.#rarity(word, false));
+      const score = this.#ofTerm(candidate, frequency, this.#rarity(word, /* isStem */ false));
       sum = this.#name === "DISMAX" ? Math.max(sum, score) : sum + score;
     }
     return sum;

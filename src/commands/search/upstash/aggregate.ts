@@ -30,9 +30,11 @@ export function searchAggregate(
     const { context } = regexes;
     const { query } = parseFilter(index, regexes, argv[2]);
     const shared = { index, regexes, aggregations: 0, buckets: 0 };
-    const all = new Bucket(parseAggregations(shared, new Members(what, given), true));
+    const all = new Bucket(
+      parseAggregations(shared, new Members(what, given), /* isOutermost */ true),
+    );
     const request = { query, offset: 0, count: 0, load: () => null };
-    for (const id of (yield* search(context, index, request, true)).ids!) {
+    for (const id of (yield* search(context, index, request, /* listsAll */ true)).ids!) {
       if (context.shouldYield(COST.medium)) yield;
       if (index.isClosed) throw new Outdated();
       const document = index.document(id);
@@ -65,7 +67,10 @@ function parseAggregations(shared: Shared, members: Members, isOutermost: boolea
       throw new SearchError(`${what} cannot use $facet within $aggs`);
     }
     const operand = new Operand(shared, new Members(what, options));
-    const aggregator = parse(operand, inner ? parseAggregations(shared, inner, false) : []);
+    const aggregator = parse(
+      operand,
+      inner ? parseAggregations(shared, inner, /* isOutermost */ false) : [],
+    );
     operand.options.end();
     return { name, operator, aggregator };
   });

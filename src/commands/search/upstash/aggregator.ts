@@ -95,7 +95,7 @@ export class Operand {
 
   /** A value in the options, as the field stores it. A date may also be given in milliseconds. */
   scalar(value: JsonValue): Scalar {
-    const number = typedNumber("F64", value, false);
+    const number = typedNumber("F64", value, /* readsText */ false);
     if (this.field.type === "NUMERIC") return number ?? numberIn(this.field, value);
     if (typeof value === "string" || number !== undefined) return String(number ?? value);
     throw new SearchError(`${this.options.what} takes strings for a KEYWORD field`);
@@ -108,7 +108,8 @@ export class Operand {
 
   /** Counts buckets of the reply. */
   returnBuckets(count: number): void {
-    if ((this.#shared.buckets += count) <= BUCKETS_MAX) return;
+    this.#shared.buckets += count;
+    if (this.#shared.buckets <= BUCKETS_MAX) return;
     throw new SearchError(
       `The aggregations have more than ${BUCKETS_MAX} buckets: use a larger interval, a smaller ` +
         "size or a narrower filter",

@@ -42,7 +42,8 @@ class Buckets<Key extends Scalar> {
     let bucket = this.byKey.get(key);
     if (bucket !== undefined) return bucket;
     this.#operand.holdItems(1 + this.#inner.length, typeof key === "string" ? key.length : 0);
-    this.byKey.set(key, bucket = new Bucket(this.#inner));
+    bucket = new Bucket(this.#inner);
+    this.byKey.set(key, bucket);
     return bucket;
   }
 
@@ -145,7 +146,7 @@ function termTest(operand: Operand, name: Bytes): ((value: Scalar) => boolean) |
   const given = operand.options.take(name);
   if (given === undefined) return undefined;
   if (typeof given === "string") {
-    const test = operand.regexes.compile(given, false);
+    const test = operand.regexes.compile(given, /* ignoresCase */ false);
     return (value) => test(String(value));
   }
   if (!Array.isArray(given)) throw operand.options.invalid(name, "a string or an array");

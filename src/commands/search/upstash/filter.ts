@@ -32,7 +32,8 @@ type Bound = readonly [operator: Bytes, value: JsonValue];
 export function parseFilter(index: SearchIndex, regexes: Regexes, text: Bytes): Filter {
   let terms = 0;
   const count = (more: number) => {
-    if ((terms += more) <= TERMS_MAX) return;
+    terms += more;
+    if (terms <= TERMS_MAX) return;
     throw new SearchError(`The filter has more than ${TERMS_MAX} terms`);
   };
   const query = filterOf({ index, regexes, count }, parseArgument("The filter", text));
@@ -177,7 +178,7 @@ function tagIn(field: TagField, value: JsonValue): Bytes {
 export function numberIn(field: Field, value: JsonValue): number {
   const type = typeOf(field) as ValueType;
   const isInteger = type === "U64" || type === "I64";
-  const number = typedNumber(isInteger ? "F64" : type, value, true);
+  const number = typedNumber(isInteger ? "F64" : type, value, /* readsText */ true);
   if (number === undefined) {
     const date = "a date such as 2025-01-31T12:00:00Z";
     throw invalidValue(field, type === "DATE" ? date : type === "BOOL" ? "a boolean" : "a number");

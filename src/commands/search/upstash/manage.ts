@@ -70,7 +70,7 @@ export function reindex(context: DataContext, [, name]: readonly Bytes[]): Reply
   const index = catalog.find(context.db, name);
   if (index === undefined) return 0;
   catalog.drop(index);
-  catalog.create(index.definition, true);
+  catalog.create(index.definition, /* scans */ true);
   return 1;
 }
 
@@ -125,7 +125,9 @@ export function listAliases(local: LocalContext): Reply | Promise<Reply> {
 /** SEARCH.LISTINDEXES [MATCH pattern] [LIMIT count] [OFFSET offset] */
 export function listIndexes(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Reply> {
   const { client: { db }, node: { search: { catalog } } } = local;
-  let [pattern, count, offset] = ["*", Infinity, 0];
+  let pattern = "*";
+  let count = Infinity;
+  let offset = 0;
   for (const args = new Arguments(argv, 1); !args.isEnd;) {
     if (args.accept("MATCH")) pattern = args.text("MATCH");
     else if (args.accept("LIMIT")) count = args.integer("LIMIT") || Infinity;

@@ -56,7 +56,8 @@ export class Regexes {
     return (term) => {
       let matches = known.get(term);
       if (matches !== undefined) return matches;
-      if ((this.#steps += 1 + term.length * stepsPerByte) > STEPS_MAX) {
+      this.#steps += 1 + term.length * stepsPerByte;
+      if (this.#steps > STEPS_MAX) {
         throw new SearchError(
           `The regular expression ${shown(source)} takes too long for the text of one key: ` +
             "simplify it, or begin it with literal characters",

@@ -65,7 +65,8 @@ export class TextConditions {
     if (typeof value === "string") return this.equal(value);
     const options = new Members("$phrase", value);
     const words = this.#words(options.text("value") ?? options.missing("value"));
-    const [slop, isPrefix] = [options.integer("slop", 0), options.boolean("prefix")];
+    const slop = options.integer("slop", 0);
+    const isPrefix = options.boolean("prefix");
     options.end();
     return this.#phrase(words, slop ?? 0, isPrefix);
   }
@@ -83,7 +84,7 @@ export class TextConditions {
 
   regex(value: JsonValue): Query {
     const source = this.#text(value);
-    const test = this.#context.regexes.compile(source, true);
+    const test = this.#context.regexes.compile(source, /* ignoresCase */ true);
     return constant(this.#word({ kind: "expanded", prefix: literalPrefix(source), test }));
   }
 

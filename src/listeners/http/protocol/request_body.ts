@@ -45,7 +45,7 @@ export class HeldBody implements RequestBody {
 
   receive(receiver: BodyReceiver): void {
     receiver.take(this.whole);
-    receiver.end(true);
+    receiver.end(/* isComplete */ true);
   }
 }
 

@@ -78,7 +78,7 @@ export interface Answer {
 /** A page of SCAN with a cursor that the nodes of every release can read. */
 function withLongCursor(reply: Reply): Reply {
   if (!Array.isArray(reply)) return reply;
-  return [cursorOf(beforeOf(Number(reply[0])), 0, 0, true), reply[1]];
+  return [cursorOf(beforeOf(Number(reply[0])), 0, 0, /* isLong */ true), reply[1]];
 }
 
 /** Runs a batch on this node. */
@@ -113,12 +113,12 @@ export function encodeBatch(
   return [BATCH_CALL, toJson(head)].concat(commands.flat());
 }
 
-function decodeBatch(core: NodeCore, words: Argv, pops: BatchPops): Batch {
+function decodeBatch(core: NodeCore, args: Argv, pops: BatchPops): Batch {
   const { lengths, settlesPops, options: { login, ...options }, ...rest } = fromJson<BatchHead>(
-    words[1],
+    args[1],
   );
   let at = 2;
-  const commands = lengths.map((length) => words.slice(at, at += length));
+  const commands = lengths.map((length) => args.slice(at, at += length));
   const tenant = login === undefined ? DEFAULT_CLIENT_TENANT : core.tenants!.withLogin(login);
   const { absence } = core.group!;
   const createdAtMs = core.group!.monotonicMs();
@@ -137,11 +137,11 @@ function decodeBatch(core: NodeCore, words: Argv, pops: BatchPops): Batch {
 /** Answers the call of another shard. */
 export async function answerBatch(
   core: NodeCore,
-  words: Argv,
+  args: Argv,
   relayed: RelayedPops,
 ): Promise<Reply> {
   const pops = new BatchPops();
-  const batch = decodeBatch(core, words, pops);
+  const batch = decodeBatch(core, args, pops);
   const { tenant, user } = batch.options;
   const { access } = core.connections!;
   if (batch.users !== undefined && batch.users !== core.shards!.usersDigest) return REMOVED;
@@ -207,7 +207,8 @@ async function admitAnswer(
   const bytes = memoryBytes(replies);
   if (bytes <= SHORT_BYTES) return undefined;
   if (bytes > HTTP_BODY_BYTES_MAX) return TOO_LONG;
-  const [holder, copiedBytes] = [{}, COPIES * (bytes + escapesIn(replies))];
+  const holder = {};
+  const copiedBytes = COPIES * (bytes + escapesIn(replies));
   connections!.answers.unread.hold(bytes);
   await budget.running.grow(holder, copiedBytes);
   connections!.answers.unread.hold(-bytes);

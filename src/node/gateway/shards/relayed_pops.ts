@@ -38,7 +38,10 @@ export class RelayedPops {
     if (batch.pops.length === 0) return undefined;
     // A random ticket, because the call may reach another node, or a later run of this one.
     const ticket = crypto.randomUUID();
-    const timer = SYSTEM_CLOCK.after(SETTLE_MS, () => this.#settle(ticket, false));
+    const timer = SYSTEM_CLOCK.after(
+      SETTLE_MS,
+      () => this.#settle(ticket, /* isDelivered */ false),
+    );
     this.#batches.set(ticket, { batch, timer });
     return ticket;
   }

@@ -109,9 +109,9 @@ export class ShardedRequest {
   #followPops(shard: ShardId, commands: readonly Argv[], answer: Answer): Answer {
     const { calls } = this.#core.shards!;
     const settle = (isDelivered: boolean): void => {
-      const words = [SETTLE_CALL, answer.ticket!, isDelivered ? "1" : "0"];
+      const args = [SETTLE_CALL, answer.ticket!, isDelivered ? "1" : "0"];
       // Notify all nodes of the shard, because the one that answered may no longer be tried first.
-      for (const address of calls.addressesOf(shard)) void calls.notify(shard, address, words);
+      for (const address of calls.addressesOf(shard)) void calls.notify(shard, address, args);
     };
     const connection = this.#options.connection!;
     if (!connection.hasEnded) {

@@ -65,9 +65,9 @@ export class ShardRouter {
     const relayed = new RelayedPops();
     calls.on(
       BATCH_CALL,
-      (words) => this.isStopping ? STOPPING : answerBatch(this.#core, words, relayed),
+      (args) => this.isStopping ? STOPPING : answerBatch(this.#core, args, relayed),
     );
-    calls.on(SETTLE_CALL, (words) => relayed.answer(words));
+    calls.on(SETTLE_CALL, (args) => relayed.answer(args));
   }
 
   readonly execute: HttpExecutor["execute"] = (commands, options) => {

@@ -86,7 +86,8 @@ async function settle(made: NewDirectory, { state }: Cut, place: Place): Promise
   let unflushed = 0;
   for (const [db, keys] of isExact ? [] : foreignKeys(ops)) {
     made.edit((context) => COPY_STEPS.drop(context, { self, db }, keys));
-    if ((unflushed += keys.length) < FLUSH_KEYS) continue;
+    unflushed += keys.length;
+    if (unflushed < FLUSH_KEYS) continue;
     unflushed = 0;
     ops.flushAll();
     ops.reload();
