@@ -29,13 +29,6 @@ const WAIT_MS = 4000;
 /** A node that has not answered after this long hangs, or is unreachable. */
 const TIMEOUT_MS = WAIT_MS + 3000;
 
-const NOT_REPORTED: Problem = {
-  code: "health_unknown",
-  severity: "warning",
-  message: "the node that answered runs an earlier release, which reports no problems",
-  remedy: "Upgrade it, or open the console of another node.",
-};
-
 const cluster = new Shared<Polled<ClusterStatus>>({ value: undefined, error: "", again() {} });
 
 /** Long-polls the cluster's state for all pages, which also detects a node that stops answering. */
@@ -47,8 +40,7 @@ export function useClusterWatch(): void {
     const limited = AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT_MS)]);
     const status = await askJson<ClusterStatus>(path, limited);
     state.current = status.state;
-    // A proxy may pass the request to a node of an earlier release.
-    return { ...status, problems: status.problems ?? [NOT_REPORTED] };
+    return status;
   }, PAUSE_MS);
   useLayoutEffect(() => {
     const atOnce = () => {

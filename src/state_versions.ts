@@ -24,6 +24,12 @@ export const STATE_VERSION_FIRST: number = 1;
 export const STATE_VERSION_NEWEST: number = 14;
 /** The newest version of the previous release. Up to this version, a node can return to it. */
 export const STATE_VERSION_PREVIOUS: number = STATE_VERSION_NEWEST - 1;
+/** The name of that release, which is the oldest that a node runs beside. */
+export const PREVIOUS_RELEASE = "0.9.0";
+/** The remedy for a cluster that has nodes of this release, and of one before the previous. */
+export const UPGRADE_PATHS: string =
+  `Upgrade all nodes to ${PREVIOUS_RELEASE} first, or stop them all and upgrade them together. ` +
+  "Until then, an upgraded node can return to its old release.";
 
 /**
  * Whether data are new, or older than those of the previous release. A node replays entries on such
@@ -45,8 +51,6 @@ export const SINCE = {
   replicatedSettings: 2,
   /** Redis's replication protocol, as a replica and as a master. */
   redisReplication: 2,
-  /** Peers exchange their client ports, delays and free space. */
-  peerReports: 2,
   /** A write that changes nothing has no side effects, so it needs no log entry. */
   noopWrites: 2,
   /** The JSON type. */
@@ -96,8 +100,6 @@ export const SINCE = {
 
   // Version 6, in release 0.2.0.
 
-  /** state.db holds trees of pages. Releases that know only earlier versions cannot open it. */
-  pagedStorage: 6,
   /** Large collections are listed and sampled in the order of hashes, not of insertion. */
   hashOrder: 6,
   /** BITFIELD extends a long string without building its zeros. */
@@ -273,8 +275,6 @@ export const SINCE = {
    * A set operation that stores into one of its large sources writes and counts only the changes.
    */
   combinedInPlace: 12,
-  /** Nodes have control connections, and leaders report the batches that they drop. */
-  controlConnections: 12,
   /** cjson and cmsgpack stop at 1,000 levels, instead of at the runtime's stack overflow. */
   luaNesting: 12,
   /** A new TTL or name does not count a long string as memory, and deletions count less. */
@@ -282,8 +282,6 @@ export const SINCE = {
   /** Once an entry has changed much data, its remaining commands are deferred to a later entry. */
   deferredCommands: 12,
   // Version 13, in release 0.9.0.
-  /** Nodes report their stalls and the backlogs of their links, and replace a slow leader. */
-  slowLeaders: 13,
   /** In a logged script, OBJECT IDLETIME is no longer always 0, and FREQ has its own error. */
   unknownKeyUse: 13,
   /** ACL user names and patterns may contain the byte 0xA0. */

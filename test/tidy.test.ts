@@ -78,7 +78,16 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     "server",
     "listeners",
   ],
-  proxy: ["base", "constants", "runtime", "sockets", "resp", "transport", "listeners"],
+  proxy: [
+    "base",
+    "constants",
+    "state_versions",
+    "runtime",
+    "sockets",
+    "resp",
+    "transport",
+    "listeners",
+  ],
   checker: ["base", "resp"],
   simulator: [
     "base",

@@ -87,8 +87,7 @@ export function statusOf(reply: Reply): ClusterStatus {
     lastIndex: number(map, "last_index"),
     snapshotIndex: number(map, "snapshot_index"),
     digest: text(map, "digest"),
-    // The first release does not return a version.
-    version: Math.max(1, number(map, "version")),
+    version: number(map, "version"),
     members: Array.isArray(members) ? members.map(memberOf) : [],
     ...(map.get("backup") === undefined ? {} : { backup: backupOf(map.get("backup")!) }),
     ...(map.has("durability") && { durability: durabilityOf(map.get("durability")!) }),

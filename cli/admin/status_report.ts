@@ -5,7 +5,6 @@ import type {
   Problem,
 } from "../../src/commands/server/cluster_view.ts";
 import { formatTable } from "../format_table.ts";
-import { legacyProblems } from "./legacy.ts";
 
 /** A member, with the applied index and digest that it has reported, if it was queried. */
 export interface MemberReport extends MemberView {
@@ -38,11 +37,8 @@ export function reportOf(statuses: readonly ClusterStatus[]): StatusReport {
   });
   const backup = leader?.backup ?? asked.backup;
   const status = { ...asked, members: merged, ...(backup === undefined ? {} : { backup }) };
-  const reported = asked.problems ?? leader?.problems ?? [];
-  const isEarlierRelease = (leader ?? asked).problems === undefined;
-  const added = (isEarlierRelease ? legacyProblems(status, statuses) : [])
-    .filter(({ code, node }) => !reported.some((each) => each.code === code && each.node === node));
-  const problems = [...added, ...reported];
+  const { problems } = asked;
+  if (problems === undefined) throw new Error("The node's release is too old: use its own balsa");
   return { ...status, problems, warnings: problems.map(({ message }) => message) };
 }
 

@@ -60,7 +60,7 @@ export function exportData(args: readonly string[]): Promise<number> {
 }
 
 function report(
-  { counts, target, isOfEarlierRelease, tenantsLeftOut }: Summary,
+  { counts, target, tenantsLeftOut }: Summary,
   path: string,
   seconds: string,
 ): void {
@@ -73,9 +73,6 @@ function report(
         tenantCount(tenantsLeftOut)
       }: --tenant NAME exports one, and balsa backup copies all`,
     );
-  }
-  if (isOfEarlierRelease) {
-    console.error("The node runs an earlier release, which does not report what streams need");
   }
 }
 
@@ -96,7 +93,6 @@ function exportHelp(): string {
 interface Summary {
   readonly counts: WrittenCounts;
   readonly target: RdbTarget;
-  readonly isOfEarlierRelease?: boolean;
   readonly tenantsLeftOut?: number;
 }
 
@@ -191,7 +187,7 @@ async function writeData(
     const counts = await writeValues(client, file, progress);
     return { counts, target, tenantsLeftOut };
   }
-  const { id, bytes, counts, hasStreamCounts } = decodeRdbCopy(made);
+  const { id, bytes, counts } = decodeRdbCopy(made);
   let written = 0;
   for await (const piece of copyPieces(client, id, bytes)) {
     await file.write(toBuffer(piece));
@@ -199,7 +195,7 @@ async function writeData(
     const keys = Math.round(counts.keys * written / bytes);
     progress.update(written / bytes, `${keyCount(keys)} received`);
   }
-  return { counts, target, isOfEarlierRelease: !hasStreamCounts, tenantsLeftOut };
+  return { counts, target, tenantsLeftOut };
 }
 
 /** Shows the node's progress until `making` settles, by polling INFO on a second connection. */

@@ -98,11 +98,6 @@ export function dumpPlace({ path: directory, dataDirectory, files }: Volume): Du
       const known = readRecord(dataDirectory);
       writeRecord(dataDirectory, { ...known, dump: stampOf(path), isDumpOwn: true, index });
       fs.rmSync(`${path}.outdated`, { force: true });
-      // Release 0.2.0 wrote the dump to this path. Leave a symlink for backup jobs that copy it.
-      const former = join(dataDirectory, basename(path));
-      if (former === path || !fs.lstatSync(former, { throwIfNoEntry: false })?.isFile()) return;
-      fs.rmSync(former);
-      fs.symlinkSync(join("..", basename(path)), former);
     },
   };
 }

@@ -79,7 +79,7 @@ export async function sync({ admin, print }: ShardRequest): Promise<object> {
     `all shards have the users and functions of shard ${shortShardId(self)}`,
   );
   print(
-    "those of release 0.4.0 or later also have its durability, its consistency level, " +
+    "they also have its durability, its consistency level, " +
       "and its settings for eviction and notifications",
   );
   const { problems } = await admin.status();

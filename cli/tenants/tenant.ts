@@ -160,7 +160,6 @@ async function add({ client, address, name, options }: Request): Promise<Outcome
 
 async function list({ client, address, name }: Request): Promise<Outcome> {
   const tenants = await listTenantsOfShards(client, address, name || undefined);
-  // A server of 0.3.0 reports no levels.
   const rows = tenants.map((each) => COLUMNS.map((column) => String(each[column] ?? "-")));
   const text = rows.length === 0
     ? "there are no tenants: balsa tenant add NAME creates one"

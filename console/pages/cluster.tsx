@@ -346,7 +346,6 @@ function Members(
                   {row === undefined ? "–" : sizeText(row.dataBytes)}
                 </td>
                 <td class="number" data-label="Free disk">
-                  {/* Releases that report no free space give 0. */}
                   {row === undefined || row.freeBytes === 0 ? "–" : sizeText(row.freeBytes)}
                 </td>
                 <td data-label="Version">{member.release ?? "–"}</td>

@@ -392,7 +392,7 @@ export class NodeCore {
           return [];
         }
       },
-      outdatedPeers: () => this.cluster.snapshots.outdatedPeers,
+      olderPeers: () => this.cluster.olderPeers.names,
       slowPeers: () => this.cluster.snapshots.catchUps.slowPeers,
       wrongAddresses: () => this.cluster.wrongAddresses,
       finding: () => this.#verifier?.finding,

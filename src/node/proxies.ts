@@ -29,6 +29,7 @@ export function serveProxies(
       endpointsOf(core.clusterView!.status(), "sentinel", viewpoint)
         .map(({ member: { id }, host, port }) => ({ id, host, port })),
     acceptHttp,
+    refusedAsTooOld: (host) => core.cluster.olderPeers.refusedProxy(host),
   });
   core.deadlines.add((nowMs) => proxies.review(nowMs));
   core.onBusy = (stalledMs) => proxies.busy(core.group?.reads.running?.attempt, stalledMs);

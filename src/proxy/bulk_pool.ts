@@ -156,13 +156,13 @@ export class BulkPool {
       socket,
       new FrameOutput(socket, shared.options),
     );
-    const frames = new FrameInput("shared", Infinity);
+    const frames = new FrameInput(Infinity);
     all.set(connection.id, connection);
     this.#heardMs.set(connection, this.#nowMs);
     socket.on("data", (chunk: Buffer) => this.#receive(connection, frames, chunk));
     socket.on("error", () => this.#lost(connection));
     socket.on("close", () => this.#lost(connection));
-    socket.write(MAGIC.shared, "latin1");
+    socket.write(MAGIC, "latin1");
     connection.output.control({
       type: BULK.join,
       flags: connection.id,

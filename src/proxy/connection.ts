@@ -13,13 +13,14 @@ import {
   failureOfReply,
   NO_NODE,
   NOT_ACCEPTED,
+  TOO_OLD,
   UNANSWERED,
 } from "./failures.ts";
 import type { ProxyOutside } from "./outside.ts";
 
 /**
  * How long a node may be silent after a keepalive that it cannot repeat. This applies with TLS, to
- * nodes of 0.7.0 and nodes on Node.js.
+ * nodes on Node.js.
  */
 const BUSY_MS = 15_000;
 /** The timeouts of bulk connections pause while a probe is unanswered for this long. */
@@ -68,7 +69,7 @@ export class NodeConnection {
   readonly #socket: StreamSocket;
   readonly #outside: ProxyOutside;
   readonly #events: ConnectionEvents;
-  readonly #input = new FrameInput("shared", Infinity);
+  readonly #input = new FrameInput(Infinity);
   readonly #output: FrameOutput;
   readonly #streams = new Map<number, StreamReader>();
   #bulk: BulkPool | undefined;
@@ -84,7 +85,7 @@ export class NodeConnection {
     this.#outside = outside;
     this.#events = events;
     const { defer } = outside;
-    this.#output = new FrameOutput(socket, { format: "shared", dataType: TO_NODE.data, defer });
+    this.#output = new FrameOutput(socket, { dataType: TO_NODE.data, defer });
     const ended = (failure: Failure): void => {
       if (failure !== UNANSWERED) this.close(failure);
       else if (this.report !== undefined) this.close({ reason: "it has closed the connection" });
@@ -93,7 +94,7 @@ export class NodeConnection {
     socket.on("data", (chunk: Buffer) => this.#receive(chunk));
     socket.on("error", (error) => ended(failureOfError(error)));
     socket.on("close", () => ended(UNANSWERED));
-    socket.write(MAGIC.shared, "latin1");
+    socket.write(MAGIC, "latin1");
     this.probe(/* withMembers */ true, Buffer.from(name));
   }
 
@@ -110,10 +111,10 @@ export class NodeConnection {
     return this.#bulk?.connections.all.size ?? 0;
   }
 
-  /** Sets whether long frames use further connections to this address, if the node accepts them. */
+  /** Sets whether long frames use further connections to this address. */
   useBulkConnections(isWanted: boolean, address: HostPort): void {
     if (this.#bulk !== undefined) return this.#bulk.setWanted(isWanted);
-    if (!isWanted || !this.report?.acceptsBulk) return;
+    if (!isWanted || this.report === undefined) return;
     this.#bulk = new BulkPool({
       shared: this.#output,
       token: this.#outside.randomName(),
@@ -213,6 +214,8 @@ export class NodeConnection {
     const { payload, flags } = frame;
     if (payload.length > 0) this.report = reportOf(payload);
     if (this.report === undefined) return this.close(NO_NODE);
+    // Each node from 0.9.0 on reports this field.
+    if (this.report.idleTimeoutMs === undefined) return this.close(TOO_OLD);
     this.logTimeMs = frame.number(0);
     const askedMs = flags === 1 ? this.#askedMs : undefined;
     if (flags === 1) this.#askedMs = undefined;

@@ -2,6 +2,7 @@
 
 import type { Buffer } from "node:buffer";
 import { MAXCLIENTS_REACHED } from "../resp/errors.ts";
+import { PREVIOUS_RELEASE } from "../state_versions.ts";
 
 export interface Failure {
   readonly reason: string;
@@ -23,8 +24,9 @@ export const NOT_ACCEPTED: Failure = {
   isLasting: true,
 };
 export const FULL: Failure = { reason: "max number of clients reached", isLasting: true };
-const TOO_OLD: Failure = {
-  reason: "it does not run Balsa 0.7.0 or later: upgrade the nodes first, and then the proxies",
+export const TOO_OLD: Failure = {
+  reason: `it does not run Balsa ${PREVIOUS_RELEASE} or later: ` +
+    "upgrade the nodes first, and then the proxies",
   isLasting: true,
 };
 const TLS_ALERT = 0x15;

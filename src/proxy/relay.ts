@@ -18,17 +18,18 @@ import { assert } from "../base/assert.ts";
 import { type Bytes, toBuffer } from "../base/bytes.ts";
 import { HTTP_IDLE_TIMEOUT_MS, PROXY_SESSION_CERTAIN_MS } from "../constants.ts";
 import {
+  beginsWith,
   FLAG,
-  formatOf,
   type Hello,
   jsonPayload,
+  MAGIC,
   type Mark,
   type StateChange,
   TO_NODE,
   WINDOW_BYTES,
 } from "../listeners/proxied/wire.ts";
 import { MAXCLIENTS_REACHED } from "../resp/errors.ts";
-import { endOfEntry, laterOf, LOG_START } from "../base/log_place.ts";
+import { laterOf, LOG_START } from "../base/log_place.ts";
 import type { StreamSocket } from "../sockets/types.ts";
 import type { Buffers, Holder } from "./buffers.ts";
 import { StreamBuffer } from "./stream_buffer.ts";
@@ -318,11 +319,7 @@ export class Relay implements LinkEvents, Holder {
     if (output.length > 0) this.#untrackedMs = 0;
     this.#sinceMs = Math.max(this.#sinceMs, mark.sinceMs);
     if (output.length > 0) this.#position = Math.max(this.#position, mark.position);
-    if (mark.flags & FLAG.subscribed) {
-      // A node before 0.9.0 reports only the position of its output.
-      const delivered = mark.delivered ?? endOfEntry(output.length > 0 ? mark.position : 0);
-      this.#delivered = laterOf(delivered, this.#delivered);
-    }
+    if (mark.delivered !== undefined) this.#delivered = laterOf(mark.delivered, this.#delivered);
     for (const bytes of output) this.#client.write(bytes);
   }
 
@@ -472,7 +469,7 @@ export class Relay implements LinkEvents, Holder {
       return;
     }
     // Refuse connections from proxies: --nodes may point at a proxy, even at this one.
-    const own = this.#input.end === 0 && formatOf(chunk) !== undefined
+    const own = this.#input.end === 0 && beginsWith(chunk, MAGIC)
       ? "-it is a proxy, and not a node\r\n"
       : this.#about.protocol === "http" && this.isIdle
       ? this.#options.ownResponse(chunk)

@@ -9,7 +9,7 @@ import { ByteReader, DecodeError, Encoder, writeText, writeUints } from "./wire.
 const FORMAT_VERSION = 1;
 /**
  * The format of a configuration with replicas. A configuration without replicas keeps the first
- * format, because the first release cannot decode this one.
+ * format, because all nodes must encode a configuration alike.
  */
 const FORMAT_VERSION_REPLICAS = 2;
 

@@ -216,7 +216,7 @@ export class Transactions {
     const conditions = slot === undefined
       ? watched
       : [...watched, { db: SLOT, key: `${slot}`, version: 0 }];
-    session.attempt?.executes(session, queue);
+    session.attempt?.executes(queue);
     if (!submit(session, exec, encodeTransaction(path, conditions, writes))) return false;
     session.endTransaction();
     run.submitted();

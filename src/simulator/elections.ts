@@ -1,6 +1,5 @@
 import type { AcceptanceOptions } from "./acceptance.ts";
 import { SLOW_NODE_MS } from "../constants.ts";
-import { SINCE } from "../state_versions.ts";
 import { ThinLinks } from "./nodes/thin_links.ts";
 import type { SimNode } from "./nodes/node.ts";
 
@@ -102,10 +101,7 @@ export class Elections {
   async keepLeaderWhileBusy(): Promise<boolean> {
     const { world: { network, electionTimeoutMs }, world, random, stuck } = this.#options;
     await this.#pass(MEASURED_MS);
-    if (
-      this.#leader === undefined ||
-      this.#voters.some(({ knows }) => knows < SINCE.controlConnections)
-    ) return true;
+    if (this.#leader === undefined) return true;
     world.count("busy links and processors");
     const before = this.#term;
     network.thinLinks = new ThinLinks(THIN_BYTES_PER_MS, random.next() * electionTimeoutMs / 8);

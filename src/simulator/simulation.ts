@@ -100,7 +100,7 @@ class Simulation {
   readonly #isOnFiles: boolean;
   readonly #hasTenants: boolean;
   readonly #areClocksFair: boolean;
-  /** Whether some nodes begin with the first release, and are upgraded one by one. */
+  /** Whether some nodes begin with the previous release, and are upgraded one by one. */
   readonly #isMixed: boolean;
   readonly #upgrades: Prng;
   #nemesis: Nemesis | undefined;
@@ -303,7 +303,6 @@ class Simulation {
   #upgradeLater(node: SimNode): void {
     const scheduler = this.#scheduler;
     node.upgradedAtMs = this.#upgrades.next() * this.#options.ticks * 0.8;
-    node.knewBefore = 1 + this.#options.seed % (STATE_VERSION_NEWEST - 1);
     const upgrade = (isFirst: boolean) => {
       if (node.knows === STATE_VERSION_NEWEST) return;
       if (isFirst && node.group !== undefined) node.process!.enter(() => node.stop());

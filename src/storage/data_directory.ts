@@ -16,7 +16,7 @@ import {
 import { dirname, join, resolve } from "node:path";
 import process from "node:process";
 import { errnoOf } from "../base/errors.ts";
-import { STATE_VERSION_NEWEST, STATE_VERSION_PREVIOUS } from "../state_versions.ts";
+import { isOutdated, STATE_VERSION_NEWEST, STATE_VERSION_PREVIOUS } from "../state_versions.ts";
 import { SYSTEM_DISK } from "./disk.ts";
 import { readLogWitness } from "./log/witness.ts";
 import { isOfKnownRelease, MEMBERSHIP } from "./repair_records.ts";
@@ -49,7 +49,8 @@ export interface DataDirectory {
   readonly snapshotsPath: string;
   /**
    * Makes the releases before a state machine version refuse the directory. Call it before state.db
-   * gets that version, because they would apply the rest of the log by outdated rules.
+   * gets that version, because they would apply the rest of the log by outdated rules. The
+   * replay of older versions marks nothing, because the release that logged them knows them.
    */
   mark(version: number): void;
   /** Makes the names of the directory's files durable. */
@@ -123,8 +124,8 @@ export function openDataDirectory(
     prepare(real, path, isOnlyRead);
     const lock = takeLock(driver, real, path);
     try {
-      // This release writes its files as the previous one does, whatever the version of the data.
-      if (!isOnlyRead) mark(real, STATE_VERSION_PREVIOUS);
+      // Keep a valid mark, so that an older release can still use the directory.
+      if (!isOnlyRead && !hasValidMarker(real)) mark(real, STATE_VERSION_PREVIOUS);
     } catch (error) {
       lock.close();
       throw error;
@@ -144,7 +145,9 @@ function directoryOf(path: string, real: string, lock: SqlDatabase): DataDirecto
     logPath: join(path, LOG),
     statePath: join(path, STATE),
     snapshotsPath: join(path, "snapshots"),
-    mark: (version) => mark(real, version),
+    mark: (version) => {
+      if (!isOutdated({ version })) mark(real, version);
+    },
     sync: () => SYSTEM_DISK.syncDirectory(path),
     close: () => {
       if (held.delete(real)) lock.close();

@@ -17,10 +17,7 @@ export const FRAME = {
    * leader to answer from its lease.
    */
   readRequest: 8,
-  /**
-   * `id f64, index f64, term f64`: the read index; index -1 if the sender is not the leader.
-   * Releases before 0.4.0 send no term, and ignore it.
-   */
+  /** `id f64, index f64, term f64`: the read index; index -1 if the sender is not the leader. */
   readPoint: 9,
   /** JSON: a request to another node. */
   request: 10,
@@ -66,7 +63,7 @@ export const FRAME = {
   fed: 24,
   /**
    * `lagMs f64, term f64, timeoutMs f64`: the sender's lag, and the term in which it leads with a
-   * short lease (0: none). Earlier releases ignore it.
+   * short lease (0: none).
    */
   timing: 25,
   /** As `forward`, for commands of `memory` durability. */
@@ -75,7 +72,7 @@ export const FRAME = {
   delivered: 41,
   /** On a control connection: the sender's event loop is too busy to send pings. */
   busy: 42,
-  /** `ageMs f64`, on a control connection: the age of the sender's backlog. Since 0.9.0. */
+  /** `ageMs f64`, on a control connection: the age of the sender's backlog. */
   backlog: 43,
 } as const;
 

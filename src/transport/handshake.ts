@@ -13,7 +13,6 @@ import * as v from "valibot";
 import type { Clock, Timer } from "../base/clock.ts";
 import { type Entropy, randomHex } from "../base/entropy.ts";
 import { AddressSchema, CountSchema, encodeJson, Hex32Schema } from "./json.ts";
-import { legacyClaims } from "./legacy.ts";
 
 /** A node refuses peers with another protocol version. */
 export const PEER_PROTOCOL = 2;
@@ -58,10 +57,8 @@ const IDENTITY = {
   lastIndex: CountSchema,
   /** Where other nodes reach this one, "host:port". */
   address: AddressSchema,
-  /** Absent before 0.4.0. */
+  /** Absent if the node is in no cluster yet, or repairs its log. */
   history: v.optional(HistorySchema),
-  /** Whether the node may have lost unsynced entries. Votes to and from 0.4.0 cannot carry this. */
-  mayHaveForgotten: v.optional(v.boolean()),
   /** Whether the node has --hold-upgrade. */
   holdsUpgrade: v.optional(v.boolean()),
 };
@@ -113,7 +110,7 @@ export const parseRefusal = (payload: Buffer) => parse(RefusalSchema, payload);
 
 /**
  * Encodes a hello or welcome: JSON, followed by one space for each state machine version after the
- * first that the sender supports. The first release refuses unknown fields, but ignores spaces.
+ * first that the sender supports. Every release reads it there, so each can name the other's.
  */
 export function encodeIntroduction({ knows, ...words }: Hello | Welcome): Buffer {
   return Buffer.concat([encodeJson(words), Buffer.alloc(knows - 1, BLANK)]);
@@ -131,14 +128,18 @@ function knownIn(payload: Buffer): number {
 /** Number of bytes in a nonce, which is sent in hex. */
 export const NONCE_BYTES = 16;
 /**
- * The nonces of 0.5.0 and later begin with this mark, which asks for full proofs. Every proof
- * covers both nonces, so the handshake fails if an attacker removes the mark. TLS 1.3 prevents
- * downgrades in the same way (RFC 8446, section 4.1.3).
+ * Each nonce begins with this mark. Without it, 0.9.0 would expect the shorter proof of the
+ * releases up to 0.4.0.
  */
-const FULL_PROOF_MARK = "ba15a005";
+const NONCE_MARK = "ba15a005";
 
 export function makeNonce(entropy: Entropy): string {
-  return FULL_PROOF_MARK + randomHex(entropy, NONCE_BYTES).slice(FULL_PROOF_MARK.length);
+  return NONCE_MARK + randomHex(entropy, NONCE_BYTES).slice(NONCE_MARK.length);
+}
+
+/** Whether a challenge comes from a release up to 0.4.0, which would call any proof wrong. */
+export function lacksMark({ nonce }: Challenge): boolean {
+  return !nonce.startsWith(NONCE_MARK);
 }
 
 /** The handshake up to the proofs, as one side has seen it. */
@@ -185,9 +186,7 @@ function makeProof(
   welcome: string,
 ): string {
   const { challenge, fingerprint = "" } = transcript;
-  const hello = parseHello(transcript.hello);
-  const isFull = [hello, challenge].every(({ nonce }) => nonce.startsWith(FULL_PROOF_MARK));
-  const claims = isFull ? [transcript.hello.toString("latin1"), welcome] : legacyClaims(hello);
+  const claims = [transcript.hello.toString("latin1"), welcome];
   const shown = fingerprint === "" ? [] : [fingerprint];
   const text = JSON.stringify(["balsa-peer", role, challenge.nonce, ...claims, ...shown]);
   return createHmac("sha256", secret).update(text).digest("hex");

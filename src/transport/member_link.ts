@@ -1,6 +1,5 @@
 import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../base/clock.ts";
-import { SINCE } from "../state_versions.ts";
 import { FRAME, type Frame } from "./frame.ts";
 import type { PeerConnection } from "./peer_connection.ts";
 
@@ -69,16 +68,12 @@ export class MemberLink {
       this.#reportTimer ??= clock.after(REPORT_MS, () => {
         this.#reportTimer = undefined;
         this.#report();
-        // Earlier releases do not report their backlog, so any transfer may be one.
-        this.#progressed(
-          /* isInbound */ true,
-          messages.remote.knows < SINCE.slowLeaders ? Infinity : 0,
-        );
+        this.#progressed(/* isInbound */ true, 0);
       });
     };
   }
 
-  /** The control connection. Undefined if none is established, as with releases before 0.8.0. */
+  /** The control connection. Undefined if none is established. */
   get control(): PeerConnection | undefined {
     return this.#control?.isEstablished ? this.#control : undefined;
   }

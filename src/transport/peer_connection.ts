@@ -2,6 +2,7 @@ import { Buffer } from "node:buffer";
 import type { Clock, Timer } from "../base/clock.ts";
 import type { Entropy } from "../base/entropy.ts";
 import { sendImmediately } from "../sockets/immediate.ts";
+import { PREVIOUS_RELEASE, STATE_VERSION_PREVIOUS, UPGRADE_PATHS } from "../state_versions.ts";
 import { originOf } from "./address.ts";
 import {
   encodeFrame,
@@ -19,6 +20,7 @@ import {
   encodeIntroduction,
   encodeWelcome,
   HandshakeError,
+  lacksMark,
   makeNonce,
   parseChallenge,
   parseHello,
@@ -45,6 +47,8 @@ export interface ConnectionOptions {
   readonly isTlsRequired: boolean;
   /** Why a peer that has proven the secret is refused; undefined if it is accepted. */
   readonly refuse: (remote: PeerIdentity, purpose: Purpose) => string | undefined;
+  /** Called when a peer is refused because its release is too old. Its identity is not proven. */
+  readonly tooOld?: (connection: PeerConnection) => void;
   readonly established: (connection: PeerConnection) => void;
   readonly frame: (connection: PeerConnection, frame: Frame) => void;
   /** `reason` is "" if the connection ended normally. */
@@ -64,11 +68,13 @@ const OUTBOX_BYTES_MAX = 256 * 1024 * 1024;
 /** A peer that speaks TLS has connected to a node that does not. It may try again without TLS. */
 export const SPEAKS_TLS = "it speaks TLS, and this node does not (--tls-peers)";
 const NEEDS_TLS = "this node speaks only TLS with others (--tls-peers required)";
+/** Both sides log this reason, so it must read correctly on either. */
+const TOO_OLD = `one of the two nodes runs a release before ${PREVIOUS_RELEASE}. ${UPGRADE_PATHS}`;
 const TOO_SLOW = "the handshake took too long";
 
 /** The peer has proven none of the secrets that the other side accepts. */
 export const WRONG_SECRET = "it does not know the cluster's secret";
-/** The peer has the cluster's ID and secret, but was removed. Earlier releases send this text too. */
+/** The peer has the cluster's ID and secret, but was removed. Nodes compare this text. */
 export const NOT_A_MEMBER = "it is no member of this cluster";
 /** The same refusal, as the refused node reports it. */
 export const REMOVED =
@@ -264,7 +270,7 @@ export class PeerConnection {
     this.#hello = Buffer.from(payload);
     this.#toNodeId = toNodeId;
     this.purpose = purpose;
-    this.remote = remote;
+    this.#identify(remote);
     this.#challenge = { nonce: makeNonce(this.#options.entropy) };
     this.#state = "proof";
     this.#write(FRAME.challenge, encodeJson(this.#challenge));
@@ -272,6 +278,7 @@ export class PeerConnection {
 
   #takeChallenge(payload: Buffer): void {
     this.#challenge = parseChallenge(payload);
+    if (lacksMark(this.#challenge)) throw new HandshakeError(TOO_OLD);
     const proof = dialerProof(this.#secret, this.#transcript);
     this.#state = "welcome";
     this.#write(FRAME.proof, encodeJson({ proof }));
@@ -298,7 +305,7 @@ export class PeerConnection {
   #takeWelcome(payload: Buffer): void {
     const remote = provenIdentity(this.#secret, this.#transcript, payload);
     if (remote === undefined) throw new HandshakeError(WRONG_SECRET);
-    this.remote = remote;
+    this.#identify(remote);
     const reason = this.#options.refuse(remote, this.purpose);
     if (reason !== undefined) throw new HandshakeError(reason);
     this.#reader.payloadBytesMax = this.#options.payloadBytesMax;
@@ -306,6 +313,14 @@ export class PeerConnection {
     // immediately anyway.
     if (this.purpose === "messages") this.#write(FRAME.ping, new Uint8Array(0));
     this.#establish();
+  }
+
+  /** Adopts the peer's identity. Throws HandshakeError if its release is too old. */
+  #identify(remote: PeerIdentity): void {
+    this.remote = remote;
+    if (remote.knows >= STATE_VERSION_PREVIOUS) return;
+    this.#options.tooOld?.(this);
+    throw new HandshakeError(TOO_OLD);
   }
 
   get #transcript(): Transcript {

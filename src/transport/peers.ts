@@ -4,7 +4,6 @@ import { type Entropy, randomFraction, randomHex } from "../base/entropy.ts";
 import { messageOf } from "../base/errors.ts";
 import type { LogFields, Logger } from "../base/log.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
-import { SINCE } from "../state_versions.ts";
 import { NONCE_BYTES, type PeerIdentity, type Purpose, WrongSecrets } from "./handshake.ts";
 import { MemberLink, type Priority, type Transfer } from "./member_link.ts";
 import { FRAME, type Frame } from "./frame.ts";
@@ -37,6 +36,7 @@ export interface PeersOptions {
   readonly local: () => PeerIdentity;
   /** Why a peer is refused; undefined if it is accepted. */
   readonly refuse: (remote: PeerIdentity, purpose: Purpose) => string | undefined;
+  readonly tooOld?: ConnectionOptions["tooOld"];
   /** Whether an unknown node may be a member that this node has not heard of yet. */
   readonly mayBeNew: (nodeId: number) => boolean;
   /** A message connection to `remote` is established. */
@@ -371,11 +371,12 @@ export class Peers {
   }
 
   #connectionOptions(): ConnectionOptions {
-    const { clock, entropy, local, secrets, payloadBytesMax, net } = this.#options;
+    const { clock, entropy, local, secrets, payloadBytesMax, net, tooOld } = this.#options;
     return {
       clock,
       entropy,
       local,
+      tooOld,
       accepts: (remote, purpose) => secrets.accepted(remote, purpose),
       payloadBytesMax,
       isTlsRequired: net.tls === "required",
@@ -459,9 +460,8 @@ export class Peers {
    * same address.
    */
   #dialControl(link: MemberLink): void {
-    const { remote: { nodeId, knows }, dialedAddress, isSecure, isEstablished } = link.messages;
+    const { remote: { nodeId }, dialedAddress, isSecure, isEstablished } = link.messages;
     if (dialedAddress === undefined || !isEstablished || link.hasDialed) return;
-    if (Math.min(knows, this.#options.local().knows) < SINCE.controlConnections) return;
     link.hasDialed = true;
     this.#dial(dialedAddress, { nodeId, purpose: "control" }, {
       ...this.#connectionOptions(),

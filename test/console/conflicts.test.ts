@@ -1,14 +1,12 @@
 import { afterAll, beforeAll, expect, test } from "bun:test";
-import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { is } from "../../console/keys/edit.ts";
 import { parseReplies, type Reply, ReplyError, Status } from "../../console/reply.ts";
 import { defaultUser } from "../../src/commands/acl/user.ts";
 import { KEY_VERSION } from "../../src/listeners/console/api_types.ts";
 import { settingVersion, userVersion } from "../../src/server/clients/versions.ts";
-import { checkOut, testWithRelease } from "../released/release.ts";
 import { type ClusterNode, TestCluster } from "../system/cluster/cluster.ts";
-import { bunPath, cleanupAll, scratchDirectory, until } from "../system/harness.ts";
+import { cleanupAll, scratchDirectory, until } from "../system/harness.ts";
 import { httpPortOf } from "./browser.ts";
 
 let cluster: TestCluster;
@@ -194,30 +192,6 @@ test("a restore of unchanged keys keeps those that clients wrote since the previ
     "saved",
   ]);
 }, 120_000);
-
-testWithRelease(
-  "beside nodes of the release, keys are edited, but no users or settings",
-  async () => {
-    const program = [bunPath(), join(checkOut(), "cli/main.ts")];
-    const mixed = await TestCluster.start({ program, args: ["--http-port", "auto"] });
-    const [upgraded] = await mixed.followers();
-    await upgraded.stop();
-    upgraded.program = undefined;
-    await restart(upgraded);
-    for (const line of ["ACL SETUSER ann", "CONFIG SET slowlog-max-len 5"]) {
-      const reply = await post("configure", { command: line.split(" "), version: 0 }, upgraded);
-      expect(String(reply)).toContain("upgrade all nodes");
-    }
-    await upgraded.command("SET", "k", "v");
-    const [version] = await post("versions", { kind: "key", names: ["k"] }, upgraded) as number[];
-    const conditions = [is([KEY_VERSION, "k"], version)];
-    const edit = { conditions, writes: [["UNLINK", "k"]], before: [], after: [[KEY_VERSION, "k"]] };
-    expect(await post("edit", edit, upgraded)).toEqual([[], [1], [0]]);
-    expect(await (await mixed.leader()).command("EXISTS", "k")).toBe(0);
-    await mixed.stop();
-  },
-  180_000,
-);
 
 test("the hashes of users and settings stay the same, as logs contain them", () => {
   expect([userVersion(defaultUser("secret")), settingVersion("100")]).toEqual([

@@ -3,22 +3,21 @@ import { connect } from "node:net";
 import fc from "fast-check";
 import { viewOf } from "../../src/base/bytes.ts";
 import { encodeHeader, type Frame, FrameInput } from "../../src/listeners/proxied/frames.ts";
-import { type Format, MAGIC, TO_NODE } from "../../src/listeners/proxied/wire.ts";
+import { MAGIC, TO_NODE } from "../../src/listeners/proxied/wire.ts";
 import { cleanupAll, startBalsa, until } from "../system/harness.ts";
 import { RespClient } from "../system/resp_client.ts";
 import { anyBytes, holds, holdsAsync } from "./fuzz.ts";
 
 afterAll(cleanupAll);
 
-function encode(format: Format, frames: readonly Frame[]): Buffer {
+function encode(frames: readonly Frame[]): Buffer {
   return Buffer.concat(frames.flatMap((frame) => {
     const header = Buffer.alloc(128);
-    return [header.subarray(0, encodeHeader(viewOf(header), 0, format, frame)), frame.payload];
+    return [header.subarray(0, encodeHeader(viewOf(header), 0, frame)), frame.payload];
   }));
 }
 
 const HTTP = Buffer.from("GET /set/key/lost HTTP/1.1\r\nHost: localhost\r\n\r\n");
-const formats = fc.constantFrom<Format>("shared", "shared", "single");
 const offset = fc.oneof(
   fc.constant(0),
   fc.constant(0),
@@ -45,11 +44,11 @@ const anyFrame = fc.record({
 
 test("frames are found wherever the chunks are cut", () => {
   holds(
-    fc.tuple(formats, fc.array(anyFrame), fc.integer({ min: 1, max: 300 })),
-    ([format, frames, size]) => {
+    fc.tuple(fc.array(anyFrame), fc.integer({ min: 1, max: 300 })),
+    ([frames, size]) => {
       const [input, bytes, found] = [
-        new FrameInput(format, Infinity),
-        encode(format, frames),
+        new FrameInput(Infinity),
+        encode(frames),
         [] as unknown[],
       ];
       for (let at = 0; at < bytes.length; at += size) {
@@ -107,13 +106,12 @@ test("no frames end a node, pass its access control, or leave a client behind", 
     )
   );
   const conversation = fc.tuple(
-    formats,
     fc.array(hello, { minLength: 1, maxLength: 3 }),
     fc.array(anyFrame, { minLength: 5 }),
   );
   let answers = "";
   await holdsAsync(fc.array(conversation, { minLength: 10, maxLength: 10 }), async (all) => {
-    await Promise.all(all.map(([format, hellos, frames]) =>
+    await Promise.all(all.map(([hellos, frames]) =>
       new Promise((resolve) => {
         const opening = hellos.map((payload, stream) => ({
           stream,
@@ -125,7 +123,7 @@ test("no frames end a node, pass its access control, or leave a client behind", 
         const socket = connect(node.port, "127.0.0.1").on("error", () => {}).on("close", resolve);
         socket.on("data", (chunk) => answers += chunk).setTimeout(120, () => socket.destroy());
         socket.write(
-          Buffer.concat([Buffer.from(MAGIC[format]), encode(format, [...opening, ...frames])]),
+          Buffer.concat([Buffer.from(MAGIC), encode([...opening, ...frames])]),
         );
       })
     ));

@@ -13,6 +13,7 @@ import { Scheduler } from "../../src/simulator/scheduler.ts";
 
 const STANDING = {
   standing: "serves",
+  idleTimeoutMs: 0,
   clusterId: "c",
   isLeader: true,
   term: 1,
@@ -32,7 +33,6 @@ function start(seed: number, distanceMs = 40) {
   const nothing = () => {};
   const attempt = { id: "", confirm: nothing, settleSoon: nothing, end: nothing };
   const options = {
-    format: "shared",
     proxies: new Proxies({ standing: () => STANDING, members: () => [] } as never),
     server: {
       monotonicMs,
@@ -66,7 +66,7 @@ function start(seed: number, distanceMs = 40) {
     let bytes = 0;
     near.peer.on(
       "data",
-      (chunk: Buffer) => (bytes += chunk.length) > MAGIC.shared.length && connection.receive(chunk),
+      (chunk: Buffer) => (bytes += chunk.length) > MAGIC.length && connection.receive(chunk),
     );
     if (network.sockets.push(near) === 1) {
       for (const end of [near, near.peer]) {

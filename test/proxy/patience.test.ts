@@ -34,8 +34,8 @@ function start(ports = [1]) {
   const defer = (run: () => void) => void scheduler.after(0, run);
   const connect = ({ port }: { port: number }) => {
     const near = SimStream.open(scheduler, random);
-    const input = new FrameInput("shared", Infinity);
-    const output = new FrameOutput(near.peer, { format: "shared", dataType: TO_PROXY.data, defer });
+    const input = new FrameInput(Infinity);
+    const output = new FrameOutput(near.peer, { dataType: TO_PROXY.data, defer });
     const payload = () =>
       Buffer.from(JSON.stringify({
         ...REPORT,
@@ -50,7 +50,7 @@ function start(ports = [1]) {
     node.outputs.push(output);
     node.sockets.push(near.peer);
     near.peer.on("data", (chunk: Buffer) => {
-      if ((bytes += chunk.length) > MAGIC.shared.length) input.push(chunk);
+      if ((bytes += chunk.length) > MAGIC.length) input.push(chunk);
       while (input.next()) {
         if (input.type === TO_NODE.data) node.agesMs.push(nowMs() - input.number(1));
         if (input.type === TO_NODE.hello) node.attempts.push(port);

@@ -1,58 +1,38 @@
 import { afterAll, expect } from "bun:test";
-import { consuming, copying, counting, producing } from "../../src/simulator/workload/exchanges.ts";
 import { TestCluster } from "../system/cluster/cluster.ts";
 import { cleanupAll, freePort, launch, until } from "../system/harness.ts";
-import { metricOf, startProxy, StrictClients } from "../system/proxy/harness.ts";
+import { metricOf, startProxy } from "../system/proxy/harness.ts";
 import { NumberedMessages } from "../system/proxy/numbered_messages.ts";
 import { RespClient, textOf } from "../system/resp_client.ts";
 import { programOf, testWithRelease } from "./release.ts";
-import { RELEASES, releaseWith } from "./table.ts";
+import { LAST_RELEASE, RELEASES } from "./table.ts";
 
 afterAll(cleanupAll);
 
 testWithRelease(
-  "a proxy of 0.6.0 serves through an upgrade, and a new one from its first node on",
+  "a node reports a proxy of 0.6.0, and a proxy reports a node of 0.8.0",
   async () => {
-    const program = programOf(releaseWith(10));
-    const cluster = await TestCluster.start({ program });
-    const [port, nodes] = [await freePort(), cluster.nodes.map(({ port }) => `127.0.0.1:${port}`)];
-    await launch(
-      [...program, "proxy", `--port=${port}`, `--nodes=${nodes}`, "--request-timeout=60s"],
-      "",
-      {},
-    )
-      .waitFor(/ready to accept/);
-    const current = await startProxy(nodes, ["--request-timeout=60s"]);
-    const visitor = await RespClient.open(current.port);
+    const named = (wanted: string) => programOf(RELEASES.find(({ name }) => name === wanted)!);
+    const current = await TestCluster.start({ nodes: 1 });
+    const [node] = current.nodes;
+    const flags = [`--port=${await freePort()}`, `--nodes=127.0.0.1:${node.port}`];
+    launch([...named("0.6.0"), "proxy", ...flags], "", {});
+    const status = async () => JSON.stringify(await node.command("RAFT.CLUSTER", "STATUS"));
+    await until(async () => /upgrade_required.*a proxy at/.test(await status()), "the problem");
+    expect(node.output).toMatch(/proxy refused.*upgrade it/);
+
+    const old = await TestCluster.start({ nodes: 1, program: named("0.8.0") });
+    const proxy = await startProxy([`127.0.0.1:${old.nodes[0].port}`]);
+    const visitor = await RespClient.open(proxy.port);
     expect(textOf(await visitor.command("PING"))).toContain("upgrade the nodes first");
-    const clients = new StrictClients(500);
-    for (const each of [counting("a"), copying("b"), producing("q"), consuming("q")]) {
-      await clients
-        .converse(port, each);
-    }
-    for (const node of await cluster.leaderFirst()) {
-      await clients.goOn();
-      expect(await node.stop()).toBe(0);
-      node.program = undefined;
-      node.start();
-      await node.ready();
-      await until(async () => await visitor.command("PING") === "PONG", "an upgraded node");
-      await clients.converse(current.port, counting(`n${node.port}`));
-    }
-    await clients.goOn();
-    await (await cluster.leader()).kill9();
-    await clients.goOn();
-    clients.stop();
-    const [large, value] = [await RespClient.open(port), "v".repeat(8_000_000)];
-    expect((await large.pipeline([["SET", "k", value], ["GET", "k"]]))[1] === value).toBe(true);
   },
-  300_000,
+  120_000,
 );
 
 testWithRelease(
-  "subscribers behind a proxy of 0.8.0 and a new one miss no script message in an upgrade",
+  "subscribers behind the last proxy and a new one miss no script message in an upgrade",
   async () => {
-    const program = programOf(RELEASES.find(({ name }) => name === "0.8.0")!);
+    const program = programOf(LAST_RELEASE);
     const cluster = await TestCluster.start({ program });
     const [port, nodes] = [await freePort(), cluster.nodes.map(({ port }) => `127.0.0.1:${port}`)];
     const flags = [`--port=${port}`, `--nodes=${nodes}`, "--request-timeout=60s"];

@@ -1,4 +1,4 @@
-// The releases. Each row has stored data, a replay of random commands, and a rolling upgrade.
+// The releases. Each row has stored data, a replay of random commands, and an upgrade.
 
 export interface Release {
   /** As in the changelog. */
@@ -25,7 +25,7 @@ export const RELEASES: readonly Release[] = [
 /** The only release that stored elements in rows. */
 export const FIRST_RELEASE: Release = RELEASES[0];
 export const LAST_RELEASE: Release = RELEASES.at(-1)!;
-/** Upgrades from these are tested at a small scale, as they store values as the last one does. */
+/** These are tested at a small scale, as they store values as the last one does. */
 export const RELEASES_BETWEEN: readonly Release[] = RELEASES.slice(1, -1);
 
 /** The first release that knows a version of the state machine. */

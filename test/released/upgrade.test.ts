@@ -3,7 +3,6 @@ import { join } from "node:path";
 import { maxOf } from "../../src/base/arrays.ts";
 import { SINCE, STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 import { Generator } from "../compat/generator.ts";
-import { MAKERS } from "../compat/makers.ts";
 import {
   type ClusterNode,
   type ClusterOptions,
@@ -27,7 +26,7 @@ import {
 import { type Decoded, RespClient, RespError } from "../system/resp_client.ts";
 import { TestShards } from "../system/shards/sharded.ts";
 import { programOf, testWithRelease } from "./release.ts";
-import { FIRST_RELEASE, LAST_RELEASE, type Release, RELEASES, RELEASES_BETWEEN } from "./table.ts";
+import { LAST_RELEASE, type Release, RELEASES } from "./table.ts";
 import { everyForm, ON_EVERY_FORM, readsOf } from "./workload.ts";
 import { IS_EXHAUSTIVE, sample } from "../sample.ts";
 
@@ -84,13 +83,11 @@ async function expectRestored(
   await restored.stop();
 }
 
-async function upgrade(node: ClusterNode, from: Release): Promise<void> {
+async function upgrade(node: ClusterNode): Promise<void> {
   if (node.isRunning) expect(await node.stop()).toBe(0);
   node.program = undefined;
   node.start();
   await node.ready();
-  const isConverted = /cannot go back[^]*state.db is converted/.test(node.output);
-  expect(isConverted, node.output).toBe(from.stateVersion < SINCE.rowChecksums);
 }
 
 /** The data of the first database, with all times of day by one offset of the wall clock. */
@@ -191,7 +188,7 @@ class Load {
   async more(writes: number): Promise<void> {
     const { written } = this.counts;
     this.#pauseMs = 2;
-    // Each wait is for the next write, as 0.1.0 takes long for all of them on a busy machine.
+    // Each wait is for the next write, as all of them take long on a busy machine.
     for (let seen = written; seen <= written + writes; seen = this.counts.written) {
       await Promise.race([this.#done, until(() => this.counts.written > seen, "a write")]);
     }
@@ -236,20 +233,18 @@ class Load {
 /** Upgrades a node, which then follows and leads for this many writes each. */
 async function upgradeUnderLoad(
   node: ClusterNode,
-  from: Release,
   { cluster, load, writes }: { cluster: TestCluster; load: Load; writes: number },
 ): Promise<void> {
   await load.avoid(node);
-  await upgrade(node, from);
+  await upgrade(node);
   await load.avoid(undefined);
   await load.more(writes);
   await cluster.lead(node);
   await load.more(writes);
 }
 
-const testAtFullSize = testWithRelease.each(sample([LAST_RELEASE, FIRST_RELEASE], 2));
-
-testAtFullSize("$name is upgraded node by node under writes and backups", async (release) => {
+testWithRelease("the last release is upgraded node by node under writes and backups", async () => {
+  const release = LAST_RELEASE;
   const backups = `file://${scratchDirectory()}`;
   const cluster = await releasedCluster(release, { args: ["--backup-to", backups] });
   const generator = new Generator(1, ON_EVERY_FORM, 0);
@@ -257,7 +252,7 @@ testAtFullSize("$name is upgraded node by node under writes and backups", async 
   let [committed, aborted] = [0, 0];
   for (const node of cluster.nodes) {
     await load.more(150);
-    await upgradeUnderLoad(node, release, { cluster, load, writes: 150 });
+    await upgradeUnderLoad(node, { cluster, load, writes: 150 });
     await load.stop();
     expect(load.failures).toEqual([]);
     committed += load.counts.committed;
@@ -279,28 +274,73 @@ testAtFullSize("$name is upgraded node by node under writes and backups", async 
     if (!isLast) load = new Load(cluster.nodes, generator);
   }
   expect(Math.min(committed, aborted)).toBeGreaterThan(0);
-  // Each node has converted its data at another index.
   const verified = await balsa("verify", "-p", cluster.nodes[0].port);
   expect(verified.output).toContain("all members are intact and equal");
   await cluster.stop();
 }, TIMEOUT_MS);
 
-const testAtSmallSize = testWithRelease.each(sample(RELEASES_BETWEEN, 5));
+const BEFORE_LAST = RELEASES.slice(0, -1).toReversed();
+const SMALL_VALUES = everyForm(5).filter((argv) => !argv.some((w) => /^long:|^[a-z]+:1$/.test(w)));
 
-testAtSmallSize("$name is upgraded under writes", async (release) => {
-  const small = everyForm(5).filter((argv) => !argv.some((word) => /^long:|^[a-z]+:1$/.test(word)));
-  const cluster = await releasedCluster(release, {}, small);
-  const load = new Load(cluster.nodes, new Generator(1, MAKERS.set, 0));
-  for (const node of cluster.nodes) {
-    await upgradeUnderLoad(node, release, { cluster, load, writes: 50 });
-  }
-  await load.stop();
-  expect(load.failures).toEqual([]);
-  await untilVersion(cluster.nodes[0], STATE_VERSION_NEWEST);
-  await expectAgreement(cluster);
-  expect(await cluster.nodes[0].command("GET", "committed")).toBe(`${load.counts.committed}`);
-  await cluster.kill();
-}, TIMEOUT_MS);
+testWithRelease.each(sample(BEFORE_LAST, 7))(
+  "a killed cluster of $name is upgraded, with entries that it has not applied",
+  async (release) => {
+    const cluster = await releasedCluster(release, {}, SMALL_VALUES);
+    const [leader, second, third] = await cluster.leaderFirst();
+    const view = await viewOf(leader.port);
+    await third.kill9();
+    orThrow(await leader.command("SET", "acknowledged", "1"));
+    await second.kill9();
+    // Without a majority, this entry stays in the leader's log.
+    const lastIndex = async () => Number((await leader.info())!.raft_last_index);
+    const before = await lastIndex();
+    leader.command("INCR", "acknowledged").catch(() => {});
+    await until(async () => await lastIndex() > before, "the entry");
+    await leader.kill9();
+    for (const node of cluster.nodes) node.program = undefined;
+    // The third node's log is behind, so only the former leader can be elected.
+    for (const node of [leader, third]) node.start();
+    await third.ready();
+    await untilVersion(third, LAST_RELEASE.stateVersion);
+    expect(await third.command("GETDEL", "acknowledged")).toBe("2");
+    second.start();
+    await second.ready();
+    await untilVersion(second, STATE_VERSION_NEWEST);
+    await expectAgreement(cluster);
+    expect(Object.keys(await viewOf(second.port)).sort()).toEqual(Object.keys(view).sort());
+    await cluster.kill();
+  },
+  TIMEOUT_MS,
+);
+
+const UNCONVERTED = BEFORE_LAST.filter(({ stateVersion }) => stateVersion >= SINCE.rowChecksums);
+
+testWithRelease.each(sample(UNCONVERTED, 5))(
+  "upgraded nodes report a member of $name, and return to that release",
+  async (release) => {
+    const cluster = await releasedCluster(release, {}, SMALL_VALUES);
+    const [leader, ...followers] = await cluster.leaderFirst();
+    orThrow(await leader.command("INCR", "count"));
+    for (const node of followers) {
+      expect(await node.stop()).toBe(0);
+      node.program = undefined;
+      node.start();
+      const status = () => statusOf(node).then(JSON.stringify, () => "");
+      await until(async () => (await status()).includes("upgrade_required"), "the problem");
+      expect(await status()).toContain("stop them all and upgrade them together");
+      expect(node.output).toMatch(/runs a release before \S+ Upgrade all nodes/);
+    }
+    // The two are a majority, but leave the data as they are.
+    await until(() => cluster.output.includes("the data are not upgraded while"), "the refusal");
+    expect(await followers[0].command("GET", "count")).toBeInstanceOf(RespError);
+    for (const node of followers) await restartAs(node, release);
+    await cluster.lead(followers[0]);
+    expect(await followers[0].command("INCR", "count")).toBe(2);
+    await expectAgreement(cluster);
+    await cluster.kill();
+  },
+  TIMEOUT_MS,
+);
 
 /** Stops a node, and purges the entries that it lacks from the logs of the others. */
 async function leaveBehind(cluster: TestCluster, node: ClusterNode): Promise<void> {
@@ -315,36 +355,6 @@ async function leaveBehind(cluster: TestCluster, node: ClusterNode): Promise<voi
   };
   await until(isPurged, "the log to be purged", undefined, SLOW_PAUSE_MS);
 }
-
-testWithRelease("snapshots go from 0.1.0 to this release, and never back", async () => {
-  const cluster = await releasedCluster(FIRST_RELEASE, { env: SMALL_LOG });
-  const [oldLeader, upgraded, behind] = await cluster.leaderFirst();
-  await leaveBehind(cluster, upgraded);
-  await upgrade(upgraded, FIRST_RELEASE);
-  await until(() => /converted[^]*converted[^]*snapshot installed/.test(upgraded.output), "it");
-  await expectAgreement(cluster);
-
-  await leaveBehind(cluster, behind);
-  await cluster.converged();
-  // A leader on the release would send its own snapshot, so only the upgraded node can be elected.
-  await oldLeader.stop();
-  behind.start();
-  const isReported = async () => /upgrade_required/.test(JSON.stringify(await statusOf(upgraded)));
-  await until(isReported, "the problem");
-  expect(upgraded.output).toMatch(/snapshot not sent.*Upgrade it/);
-  expect(await behind.stop()).toBe(0);
-  oldLeader.start();
-  expect(behind.output).not.toMatch(/snapshot (received|installed)/);
-  await upgrade(behind, FIRST_RELEASE);
-  await until(async () => !await isReported(), "the end of the problem");
-  await expectAgreement(cluster);
-
-  // The data of this backup are still at the version of the release.
-  const backup = join(scratchDirectory(), "backup");
-  await run("backup", backup, "-p", `${upgraded.port}`);
-  await expectRestored([backup], await viewOf(oldLeader.port));
-  await cluster.stop();
-}, TIMEOUT_MS);
 
 /** Restarts a node with the previous release, or else with this one. */
 async function restartAs(node: ClusterNode, release?: Release, ...flags: string[]): Promise<void> {
@@ -420,7 +430,7 @@ testWithRelease("a single node returns from a held upgrade, and then finishes it
 const WITH_SHARDS = RELEASES.filter(({ stateVersion }) => stateVersion >= SINCE.shards);
 
 testWithRelease.each(sample(WITH_SHARDS.toReversed(), 5))(
-  "killed shards of $name are upgraded in turn",
+  "killed shards of $name are upgraded, in turn only from the last release",
   async (release) => {
     const shards = await TestShards.separate(2, { program: programOf(release) });
     const keys = Array.from({ length: 100 }, (_, at) => `k${at}`);
@@ -431,10 +441,12 @@ testWithRelease.each(sample(WITH_SHARDS.toReversed(), 5))(
     orThrow(await shards.node(0).command("MSET", ...keys.flatMap((key) => [key, key])));
     await shards.join();
     await shards.spread();
+    if (release !== LAST_RELEASE) { for (const node of shards.nodes) await node.kill9(); }
     for (const node of shards.nodes) {
-      await node.kill9();
-      await upgrade(node, release);
+      if (node.isRunning) await node.kill9();
+      await upgrade(node);
       await untilVersion(node, STATE_VERSION_NEWEST);
+      if (release !== LAST_RELEASE && node !== shards.nodes.at(-1)) continue;
       await shards.announced(node);
       await expectKeys();
     }

@@ -59,7 +59,7 @@ const OUTCOMES = [
   "backup restored",
   "fixed sequences",
   "cluster founded",
-  "all members support a newer state machine version",
+  "raising the state machine version",
   "learner has caught up and becomes a voter",
   "repair: state.db is replaced",
   "repair: joining as a new member",

@@ -163,7 +163,7 @@ describe("what is not a data directory is refused and left as it is", () => {
   });
 });
 
-test("a directory of an earlier release is marked for it to refuse, unless it is only read", () => {
+test("a directory of an earlier release keeps its format until its data are upgraded", () => {
   const file = join(path, "format");
   const running = openDataDirectory(driver, path);
   writeFileSync(file, marker(1));
@@ -172,7 +172,11 @@ test("a directory of an earlier release is marked for it to refuse, unless it is
   openDataDirectory(driver, path, { isOnlyRead: true }).close();
   expect(hasValidMarker(path)).toBe(true);
   expect(readFileSync(file, "utf8")).toBe(marker(1));
-  openDataDirectory(driver, path).close();
+  const directory = openDataDirectory(driver, path);
+  directory.mark(STATE_VERSION_PREVIOUS - 1);
+  expect(readFileSync(file, "utf8")).toBe(marker(1));
+  directory.mark(STATE_VERSION_PREVIOUS);
+  directory.close();
   expect(readFileSync(file, "utf8")).toBe(marker(STATE_VERSION_PREVIOUS));
 });
 

@@ -8,11 +8,14 @@ import {
 } from "node:net";
 import { randomHex, SYSTEM_ENTROPY } from "../../src/base/entropy.ts";
 import { SYSTEM } from "../../src/node/outside.ts";
+import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 import { encodeFrame, FRAME, type Frame, FrameReader } from "../../src/transport/frame.ts";
 import {
   type Challenge,
   dialerProof,
+  encodeIntroduction,
   type Hello,
+  makeNonce,
   NONCE_BYTES,
   PEER_PROTOCOL,
 } from "../../src/transport/handshake.ts";
@@ -235,7 +238,8 @@ class RawPeer {
   }
 
   send(type: number, value: unknown): void {
-    this.socket.write(encodeFrame(type, encodeJson(value)));
+    const payload = type === FRAME.hello ? encodeIntroduction(value as Hello) : encodeJson(value);
+    this.socket.write(encodeFrame(type, payload));
   }
 
   async answer(type: number): Promise<Frame> {
@@ -246,7 +250,7 @@ class RawPeer {
 }
 
 const proofOf = (hello: Hello, challenge: Challenge) =>
-  dialerProof("secret", { hello: encodeJson(hello), challenge });
+  dialerProof("secret", { hello: encodeIntroduction(hello), challenge });
 
 function helloOf(toNodeId: number): Hello {
   return {
@@ -261,7 +265,7 @@ function helloOf(toNodeId: number): Hello {
     toNodeId,
     address: "127.0.0.1:1",
     nonce: randomHex(SYSTEM_ENTROPY, NONCE_BYTES),
-    knows: 1,
+    knows: STATE_VERSION_NEWEST,
   };
 }
 
@@ -391,7 +395,7 @@ test("an acceptor that does not know the secret gets no connection either", asyn
           socket.write(
             encodeFrame(
               FRAME.challenge,
-              encodeJson({ nonce: randomHex(SYSTEM_ENTROPY, NONCE_BYTES) }),
+              encodeJson({ nonce: makeNonce(SYSTEM_ENTROPY) }),
             ),
           );
         } else if (type === FRAME.proof) {

@@ -1,17 +1,24 @@
 import { expect, test } from "bun:test";
 import { SYSTEM } from "../../src/node/outside.ts";
+import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 import { encodeFrame, FrameReader } from "../../src/transport/frame.ts";
-import { dialerProof, makeNonce, type PeerIdentity } from "../../src/transport/handshake.ts";
-import { encodeJson } from "../../src/transport/json.ts";
+import type { PeerIdentity } from "../../src/transport/handshake.ts";
 import type { PeerSocket } from "../../src/transport/net.ts";
 import { PeerConnection, WRONG_SECRET } from "../../src/transport/peer_connection.ts";
 
 type Change = (payload: string, sender: number) => string;
 
 function identityOf(nodeId: number): PeerIdentity {
-  const past = { incarnation: 1, runs: [1], term: 1, lastIndex: 7, mayHaveForgotten: true };
+  const past = { incarnation: 1, runs: [1], term: 1, lastIndex: 7 };
   const history = { starts: [[1, 1] as const], lastIndex: 5 };
-  return { clusterId: "", nodeId, address: `host:${nodeId}`, knows: 9, history, ...past };
+  return {
+    clusterId: "",
+    nodeId,
+    address: `host:${nodeId}`,
+    knows: STATE_VERSION_NEWEST,
+    history,
+    ...past,
+  };
 }
 
 /** Node 1 dials node 2 in memory, and each payload passes through `change`. */
@@ -72,7 +79,6 @@ test("an unchanged handshake gives each side the other's identity", () => {
 const CHANGES: [string, string | RegExp, string][] = [
   ["knows", / $/, ""],
   ["history", '"lastIndex":5', '"lastIndex":4'],
-  ["mayHaveForgotten", '"mayHaveForgotten":true', '"mayHaveForgotten":false'],
   ["the log position", '"lastIndex":7', '"lastIndex":8'],
   ["a name of a later release", '"term"', '"more":1,"term"'],
 ];
@@ -83,25 +89,14 @@ test.each(CHANGES)("the proofs of both sides cover %s", (_, from, to) => {
   }
 });
 
-test("two nodes do not fall back to the proof of 0.4.0 if their nonces lose the mark", () => {
-  for (const ids of [[1], [2], [1, 2]]) {
-    expectRefusal((payload, sender) =>
-      ids.includes(sender) ? payload.replace(/"nonce":"..../, '"nonce":"0000') : payload
-    );
-  }
-});
-
-test("a peer on 0.4.0 gets the proof that it computes itself", () => {
-  const [unmarked, marked] = [
-    "0".repeat(32),
-    makeNonce(SYSTEM.entropy).slice(0, 8).padEnd(32, "1"),
-  ];
-  const proofs = [[unmarked, marked], [marked, unmarked]].map(([nonce, other]) => {
-    const hello = { protocol: 2, purpose: "messages", toNodeId: 2, nonce, ...identityOf(1) };
-    return dialerProof("secret", { hello: encodeJson(hello), challenge: { nonce: other } });
-  });
-  expect(proofs).toEqual([
-    "f4c4b47947bff5108b82cd99f7fff16e3880b4f96725f0e775cb682778fd209f",
-    "0a00fe9f7a1b34b1e1a1840def91dda8895b48d1db6767ede31ad827741856ab",
-  ]);
+test.each([
+  ["a dialer of an older release", 1, / +$/, ""],
+  ["an acceptor up to 0.4.0", 2, /"nonce":"..../, '"nonce":"0000'],
+])("%s is refused, with the ways to upgrade it", (_, id, from, to) => {
+  const { connections, reasons } = handshake((payload, sender) =>
+    sender === id ? payload.replace(from, to) : payload
+  );
+  expect(connections.map((each) => each.isEstablished)).toEqual([false, false]);
+  expect(reasons[0]).toContain("Upgrade all nodes to");
+  for (const each of connections) each.close("");
 });

@@ -1,5 +1,6 @@
 import type { Logger } from "../../src/base/log.ts";
 import { SYSTEM } from "../../src/node/outside.ts";
+import { STATE_VERSION_NEWEST } from "../../src/state_versions.ts";
 import type { PeerIdentity } from "../../src/transport/handshake.ts";
 import type { Net } from "../../src/transport/net.ts";
 import { Peers } from "../../src/transport/peers.ts";
@@ -55,7 +56,7 @@ export class TestNode {
       term: 1,
       lastIndex: 0,
       address,
-      knows: 1,
+      knows: STATE_VERSION_NEWEST,
     };
   }
 

@@ -307,8 +307,6 @@ function dumpName(): ConfigType {
       if (/[/\\\0]/.test(text) || text === "." || text === "..") {
         return { error: "dbfilename can't be a path, just a filename" };
       }
-      // "state.db" is the only value that the first release accepted.
-      if (text === "state.db") return { value: "dump.rdb" };
       const isTaken = /^(state|log|lock)\.db|^(format|reserve|restoring|snapshots|\w+\.json)/i;
       return text === "" || isTaken.test(text)
         ? { error: `dbfilename can't be "${text}": a file of the node has such a name` }

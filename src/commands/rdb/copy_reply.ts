@@ -33,11 +33,9 @@ export function encodeRdbCopy({ id, bytes, index, counts }: RdbCopy): (Bytes | n
   return [id, ...FIELDS.map((name) => numbers[name] ?? 0)];
 }
 
-/** Reads that reply. A count that an earlier release does not report is 0. */
-export function decodeRdbCopy(
-  [id, ...numbers]: readonly unknown[],
-): RdbCopy & { readonly hasStreamCounts: boolean } {
-  const field = (name: string): number => Number(numbers[FIELDS.indexOf(name)] ?? 0);
+/** Reads that reply. */
+export function decodeRdbCopy([id, ...numbers]: readonly unknown[]): RdbCopy {
+  const field = (name: string): number => Number(numbers[FIELDS.indexOf(name)]);
   return {
     id: id as Bytes,
     bytes: field("bytes"),
@@ -50,6 +48,5 @@ export function decodeRdbCopy(
       streams88: field("streams88"),
       ambiguous: field("ambiguous"),
     },
-    hasStreamCounts: numbers.length > FIELDS.indexOf("streams86"),
   };
 }

@@ -55,7 +55,7 @@ export interface MemberView {
   readonly clientPort?: number;
   /** The same for TLS clients; 0 if the member accepts none. */
   readonly clientTlsPort?: number;
-  /** Absent until the member has reported it, which earlier releases do not. */
+  /** Absent until the member has reported it. */
   readonly announcement?: Announcement;
   /** Whether the member has reported that its disk is nearly full. */
   readonly isDiskFull?: boolean;
@@ -129,14 +129,13 @@ export interface ClusterStatus {
   /** The version of the state machine. It rises when all members know the next version. */
   readonly version: number;
   readonly members: readonly MemberView[];
-  /** Absent in the answers of earlier releases. */
   readonly durability?: DurabilityStatus;
   /** Absent without --backup-to. */
   readonly backup?: BackupStatus;
   /** The last verification that has ended, and the one in progress. */
   readonly verification?: Verification;
   readonly verifying?: Verification;
-  /** Empty if the cluster is healthy. Absent only in the answers of earlier releases. */
+  /** Empty if the cluster is healthy. */
   readonly problems?: readonly Problem[];
 }
 

@@ -212,7 +212,7 @@ export class BulkConnections implements BulkOutput {
       const next = slots.shift()!.bytes!;
       if (slots.length === 0) this.#slots.delete(slot.stream);
       this.heldBytes -= FRAME_BYTES + next.length;
-      const frame = new FrameInput("shared", Infinity);
+      const frame = new FrameInput(Infinity);
       frame.push(next);
       frame.next();
       this.#events.handle(frame);

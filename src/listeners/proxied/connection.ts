@@ -8,7 +8,6 @@ import { MOVED_CLIENTS_FACTOR } from "../../constants.ts";
 import { isLoopback } from "../../runtime/addresses.ts";
 import type { AttemptView } from "../../server/clients/session.ts";
 import { PROXY_SESSION_ID_BYTES } from "../../server/entries/ticket.ts";
-import { legacyStanding } from "../../server/proxy_sessions/legacy.ts";
 import type { NodeStanding } from "../../server/proxy_sessions/standing.ts";
 import type { Server } from "../../server/server.ts";
 import { sendImmediately } from "../../sockets/immediate.ts";
@@ -19,15 +18,7 @@ import { FrameInput } from "./frames.ts";
 import { FrameOutput, StreamOutput } from "./output.ts";
 import type { Proxies } from "./proxies.ts";
 import { Tunnel } from "./tunnel.ts";
-import {
-  BULK,
-  type Format,
-  type Hello,
-  type Report,
-  TO_NODE,
-  TO_PROXY,
-  WINDOW_BYTES,
-} from "./wire.ts";
+import { BULK, type Hello, type Report, TO_NODE, TO_PROXY, WINDOW_BYTES } from "./wire.ts";
 
 /**
  * A proxy always reads, so a connection with this many bytes of unread control frames is closed.
@@ -40,7 +31,6 @@ const ALIVE_MS = 1500;
 const NAME_BYTES_MAX = 64;
 
 export interface ProxyConnectionOptions {
-  readonly format: Format;
   readonly proxies: Proxies;
   readonly server: Server;
   readonly clock: Pick<Clock, "after">;
@@ -61,8 +51,6 @@ export interface ProxyConnectionOptions {
  */
 export class ProxyConnection {
   readonly tunnels: Map<number, Tunnel> = new Map();
-  /** Whether the connection carries many clients. False for a proxy of release 0.6.0. */
-  readonly isShared: boolean;
   /** The same for all connections of a proxy to this node; undefined until its first probe. */
   name: string | undefined;
   readonly #socket: StreamSocket;
@@ -84,13 +72,12 @@ export class ProxyConnection {
   #phase: "unused" | "used" | "closed" = "unused";
 
   constructor(socket: StreamSocket, options: ProxyConnectionOptions) {
-    const { format, defer, proxies } = this.#options = options;
+    const { defer, proxies } = this.#options = options;
     const { remoteAddress, remotePort, localAddress, localPort } = this.#socket = socket;
     this.#ends = { remoteAddress, remotePort, localAddress, localPort };
     this.#sendsImmediately = sendImmediately(socket);
-    this.isShared = format === "shared";
-    this.#input = new FrameInput(format, WINDOW_BYTES);
-    this.#output = new FrameOutput(socket, { format, defer, dataType: TO_PROXY.data });
+    this.#input = new FrameInput(WINDOW_BYTES);
+    this.#output = new FrameOutput(socket, { defer, dataType: TO_PROXY.data });
     proxies.connections.add(this);
     for (const event of ["end", "close"] as const) socket.on(event, () => this.destroy());
     socket.on("error", () => this.destroy());
@@ -129,8 +116,8 @@ export class ProxyConnection {
       acceptsBulk: true,
       members: this.#members,
     };
-    const json = JSON.stringify(this.isShared ? report : { ...report, logTimeMs });
-    const payload = this.isShared && json === this.#reported ? undefined : Buffer.from(json);
+    const json = JSON.stringify(report);
+    const payload = json === this.#reported ? undefined : Buffer.from(json);
     if (payload === undefined && !isAnswer) return;
     this.#reported = json;
     const flags = Number(isAnswer);
@@ -175,7 +162,6 @@ export class ProxyConnection {
   }
 
   #offered({ flags, payload }: FrameInput): void {
-    if (!this.isShared) return this.destroy();
     this.#token = payload.toString("latin1", 0, NAME_BYTES_MAX);
     this.#bulk ??= new BulkConnections(this.#output, {
       handle: (frame) => this.#handle(frame),
@@ -188,7 +174,7 @@ export class ProxyConnection {
   #join({ flags: id, payload }: FrameInput): void {
     const token = payload.toString("latin1", 0, NAME_BYTES_MAX);
     const shared = [...this.#options.proxies.connections].find((each) => each.#token === token);
-    if (shared === undefined || !this.isShared || this.#bulk !== undefined) return this.destroy();
+    if (shared === undefined || this.#bulk !== undefined) return this.destroy();
     const bulk = shared.#bulk!;
     if (bulk.all.has(id) || bulk.all.size >= BULK_CONNECTIONS_MAX) return this.destroy();
     const own = new BulkConnection(id, this.#socket, this.#output);
@@ -203,17 +189,11 @@ export class ProxyConnection {
     if (this.#bulk !== undefined && this.#bulk.heldBytes > bytesMax) this.destroy();
   }
 
-  get #standing(): NodeStanding {
-    const standing = this.#options.proxies.node.standing();
-    return this.isShared ? standing : legacyStanding(standing);
-  }
-
   #probed({ flags, payload }: FrameInput): void {
     const { proxies, viewpoint, server } = this.#options;
     this.name ??= payload.toString("latin1", 0, NAME_BYTES_MAX);
     if (flags === 1) this.#members = proxies.node.members(viewpoint);
-    else if (!this.isShared) this.#members = undefined;
-    this.report(this.#standing, /* isAnswer */ true);
+    this.report(proxies.node.standing(), /* isAnswer */ true);
     const nowMs = server.monotonicMs();
     if (nowMs - this.#aliveMs < ALIVE_MS) return;
     this.#aliveMs = nowMs;
@@ -241,12 +221,9 @@ export class ProxyConnection {
   #open(stream: number, hello: Hello | undefined): void {
     const { proxies, server, limit } = this.#options;
     if (hello === undefined || this.tunnels.has(stream)) return this.destroy();
-    const now = this.#standing;
+    const now = proxies.node.standing();
     const isDown = hello.clusterId !== now.clusterId || now.standing === "down" ||
       now.standing === "unsupported" || proxies.isClosing;
-    if (!this.isShared) {
-      return isDown || this.#phase === "used" ? this.destroy() : this.#accept(stream, hello);
-    }
     if (this.#phase === "unused") proxies.replaceBy(this);
     const isFull = limit.reaches(hello.sent > 0 ? MOVED_CLIENTS_FACTOR : 1);
     if (!isDown && !isFull) {
@@ -265,7 +242,7 @@ export class ProxyConnection {
     // address is trusted more than loopback.
     const client = isLoopback(own.remoteAddress ?? "::1") ? hello.client : undefined;
     const remoteAddress = client?.host ?? own.remoteAddress;
-    const wanted = client?.port ?? hello.port ?? (this.isShared ? stream : own.remotePort ?? 0);
+    const wanted = client?.port ?? hello.port ?? stream;
     const remotePort = proxies.takePort(remoteAddress, wanted);
     const onRelease: (() => void)[] = [];
     const tunnel = new Tunnel(hello, {
@@ -277,17 +254,13 @@ export class ProxyConnection {
         this.tunnels.delete(stream);
         proxies.freePort(remoteAddress, remotePort);
         for (const listener of onRelease) listener();
-        if (this.#phase === "closed") return;
-        if (this.isShared) this.#output.control({ stream, type: TO_PROXY.reset });
-        else this.#socket.end();
+        if (this.#phase !== "closed") this.#output.control({ stream, type: TO_PROXY.reset });
       },
     });
     this.#phase = "used";
     this.tunnels.set(stream, tunnel);
-    if (this.isShared) {
-      const on = (_close: string, listener: () => void) => onRelease.push(listener);
-      limit.add({ on, destroy: () => tunnel.destroy() }, CONNECTION_BYTES.plain);
-    }
+    const on = (_close: string, listener: () => void) => onRelease.push(listener);
+    limit.add({ on, destroy: () => tunnel.destroy() }, CONNECTION_BYTES.plain);
     if (hello.protocol === "resp") acceptResp(tunnel);
     else proxies.node.acceptHttp(tunnel);
   }

@@ -2,23 +2,17 @@
 // numbered stream. This file encodes and splits frames; wire.ts defines their types and meaning.
 //
 // A frame is a header, a list of numbers (f64, such as stream offsets) and a payload, big-endian.
-// The header depends on the connection's format:
-//
-//   shared   type u8, count of numbers u8, payload length u32, flags u16, stream u32
-//   single   type u8, flags u8, payload length u32
-//
-// `single` is the format of release 0.6.0. It has one stream, and always five numbers.
+// The header is: type u8, count of numbers u8, payload length u32, flags u16, stream u32.
 
 import { Buffer } from "node:buffer";
 import { viewOf } from "../../base/bytes.ts";
 import type { LogPlace } from "../../base/log_place.ts";
-import type { Format, Mark } from "./wire.ts";
+import type { Mark } from "./wire.ts";
 
 /** The size of the header, and so the offset of the numbers. */
-const NUMBERS_AT = { shared: 12, single: 6 } as const;
-const SINGLE_NUMBERS = 5;
+const NUMBERS_AT = 12;
 /** The size of the header and the numbers of a subscriber's mark, which has the most numbers. */
-export const HEADER_BYTES_MAX: number = NUMBERS_AT.shared + 8 * 8;
+export const HEADER_BYTES_MAX: number = NUMBERS_AT + 8 * 8;
 /** The estimated memory overhead of a chunk. */
 const CHUNK_BYTES = 256;
 export const NOTHING: Buffer = Buffer.alloc(0);
@@ -33,20 +27,16 @@ export interface Frame {
 }
 
 /** Encodes a frame without its payload. Returns the offset where the payload begins. */
-export function encodeHeader(view: DataView, at: number, format: Format, frame: Frame): number {
+export function encodeHeader(view: DataView, at: number, frame: Frame): number {
   const { numbers } = frame;
-  const isShared = format === "shared";
-  const count = isShared ? numbers.length : SINGLE_NUMBERS;
   view.setUint8(at, frame.type);
-  view.setUint8(at + 1, isShared ? count : frame.flags);
+  view.setUint8(at + 1, numbers.length);
   view.setUint32(at + 2, frame.payload.length);
-  if (isShared) {
-    view.setUint16(at + 6, frame.flags);
-    view.setUint32(at + 8, frame.stream);
-  }
-  at += isShared ? NUMBERS_AT.shared : NUMBERS_AT.single;
-  for (let i = 0; i < count; i++) view.setFloat64(at + 8 * i, i < numbers.length ? numbers[i] : 0);
-  return at + 8 * count;
+  view.setUint16(at + 6, frame.flags);
+  view.setUint32(at + 8, frame.stream);
+  at += NUMBERS_AT;
+  for (let i = 0; i < numbers.length; i++) view.setFloat64(at + 8 * i, numbers[i]);
+  return at + 8 * numbers.length;
 }
 
 /**
@@ -61,8 +51,6 @@ export function encodeHeader(view: DataView, at: number, format: Format, frame: 
 export class FrameInput {
   /** Whether `next` has met a payload above the limit. No further frame can be read. */
   isTooLong = false;
-  readonly #isShared: boolean;
-  readonly #numbersAt: number;
   readonly #payloadBytesMax: number;
   #buffer: Buffer = NOTHING;
   #view = NO_VIEW;
@@ -74,9 +62,7 @@ export class FrameInput {
   #chunks: Buffer[] = [];
   #chunksBytes = 0;
 
-  constructor(format: Format, payloadBytesMax: number) {
-    this.#isShared = format === "shared";
-    this.#numbersAt = NUMBERS_AT[format];
+  constructor(payloadBytesMax: number) {
     this.#payloadBytesMax = payloadBytesMax;
   }
 
@@ -104,9 +90,9 @@ export class FrameInput {
       this.#setBuffer(this.#chunks.shift() ?? NOTHING);
       this.#chunksBytes -= this.#buffer.length;
     }
-    if (!this.#gather(this.#numbersAt)) return false;
-    const count = this.#isShared ? this.#buffer[this.#frameEnd + 1] : SINGLE_NUMBERS;
-    const headerBytes = this.#numbersAt + 8 * count;
+    if (!this.#gather(NUMBERS_AT)) return false;
+    const count = this.#buffer[this.#frameEnd + 1];
+    const headerBytes = NUMBERS_AT + 8 * count;
     const payloadBytes = this.#view.getUint32(this.#frameEnd + 2);
     this.isTooLong = payloadBytes > this.#payloadBytesMax;
     if (this.isTooLong || !this.#gather(headerBytes + payloadBytes)) return false;
@@ -121,13 +107,11 @@ export class FrameInput {
   }
 
   get flags(): number {
-    return this.#isShared
-      ? this.#view.getUint16(this.#frameAt + 6)
-      : this.#buffer[this.#frameAt + 1];
+    return this.#view.getUint16(this.#frameAt + 6);
   }
 
   get stream(): number {
-    return this.#isShared ? this.#view.getUint32(this.#frameAt + 8) : 1;
+    return this.#view.getUint32(this.#frameAt + 8);
   }
 
   /** A view of the received chunk. Keeping it keeps the whole chunk in memory. */
@@ -158,13 +142,13 @@ export class FrameInput {
 
   /** The LogPlace in two numbers from this index on; undefined if the frame has fewer numbers. */
   place(index: number): LogPlace | undefined {
-    if (this.#frameAt + this.#numbersAt + 8 * (index + 1) >= this.#payloadAt) return undefined;
+    if (this.#frameAt + NUMBERS_AT + 8 * (index + 1) >= this.#payloadAt) return undefined;
     return { position: this.number(index), ordinal: this.number(index + 1) };
   }
 
   /** 0 if the frame has fewer numbers. */
   number(index: number): number {
-    const at = this.#frameAt + this.#numbersAt + 8 * index;
+    const at = this.#frameAt + NUMBERS_AT + 8 * index;
     return at < this.#payloadAt ? this.#view.getFloat64(at) : 0;
   }
 

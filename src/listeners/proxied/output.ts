@@ -10,7 +10,7 @@ import { freeMemory, viewOf } from "../../base/bytes.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { writeCopy } from "../socket_writes.ts";
 import { encodeHeader, type Frame, HEADER_BYTES_MAX, NOTHING } from "./frames.ts";
-import { type Format, FRAME_BYTES } from "./wire.ts";
+import { FRAME_BYTES } from "./wire.ts";
 
 /** The size of the buffer in which frames are collected for one socket write. */
 const BATCH_BYTES = 128 * 1024;
@@ -39,7 +39,6 @@ const spareBatches: Batch[] = [];
 const SPARE_BATCHES_MAX = 16;
 
 export interface FrameOutputOptions {
-  readonly format: Format;
   /** The type of the frames whose payload may be cut into slices. */
   readonly dataType: number;
   /** Calls back at the end of this event loop iteration. */
@@ -94,17 +93,16 @@ export class FrameOutput {
   /** The payload may change afterwards. */
   write(frame: Frame): void {
     const { payload } = frame;
-    const { format, defer } = this.options;
+    const { defer } = this.options;
     if (this.#bytes + HEADER_BYTES_MAX + payload.length > BATCH_BYTES) this.flush();
     const { buffer, view } = this.#batch ??= spareBatches.pop() ?? newBatch();
-    this.#bytes = encodeHeader(view, this.#bytes, format, frame);
+    this.#bytes = encodeHeader(view, this.#bytes, frame);
     if (this.#bytes + payload.length > BATCH_BYTES) {
       this.flush();
       return void this.#socket.write(Buffer.from(payload));
     }
     buffer.set(payload, this.#bytes);
     this.#bytes += payload.length;
-    if (format === "single") return this.flush();
     if (!this.#isDeferred) defer(this.#endTurn);
     this.#isDeferred = true;
   }
@@ -163,10 +161,6 @@ export class StreamOutput {
   constructor(connection: FrameOutput, stream: number) {
     this.#connection = connection;
     this.stream = stream;
-  }
-
-  get isShared(): boolean {
-    return this.#connection.options.format === "shared";
   }
 
   /** The payload may change afterwards. */

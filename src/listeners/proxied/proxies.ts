@@ -10,6 +10,8 @@ const PORT_MAX = 65_535;
 
 /** What a node offers to proxies. */
 export interface ProxiedNode {
+  /** Reports a proxy at this host that was refused for its old release. */
+  refusedAsTooOld?(host: string): void;
   standing(): NodeStanding;
   members(viewpoint: Viewpoint): Report["members"];
   /** Serves HTTP in a tunnel. */
@@ -31,7 +33,7 @@ export class Proxies {
 
   /** The number of subscribers that their proxies can move without a gap. */
   get subscribers(): number {
-    return [...this.connections].filter(({ isShared }) => isShared)
+    return [...this.connections]
       .flatMap(({ tunnels }) => [...tunnels.values()])
       .filter(({ progress: { flags } }) => flags & FLAG.subscribed && !(flags & FLAG.pinned))
       .length;
@@ -44,10 +46,9 @@ export class Proxies {
   review(nowMs: number): number {
     let now: NodeStanding | undefined;
     for (const each of this.connections) {
-      if (each.isShared && each.name !== undefined) {
-        now ??= this.node.standing();
-        each.report(now);
-      }
+      if (each.name === undefined) continue;
+      now ??= this.node.standing();
+      each.report(now);
     }
     if (now?.standing === "waits") return nowMs + PROMPT_CHECK_MS;
     return now?.standing === "isolated" ? nowMs + BACKGROUND_CHECK_MS : Infinity;

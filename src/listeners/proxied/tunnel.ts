@@ -193,7 +193,7 @@ export class Tunnel implements StreamSocket {
 
   /** Tells the proxy that every message from now on is delivered. */
   subscribed(): void {
-    if (!this.isClosed && this.output.isShared) this.output.send(TO_PROXY.subscribed);
+    if (!this.isClosed) this.output.send(TO_PROXY.subscribed);
   }
 
   write(data: string | Uint8Array): void {

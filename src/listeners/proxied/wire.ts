@@ -6,14 +6,10 @@ import type { AttemptStart } from "../../server/proxy_sessions/attempt.ts";
 import type { LogPlace } from "../../base/log_place.ts";
 import type { NodeStanding } from "../../server/proxy_sessions/standing.ts";
 
-/** The first bytes of a proxy's connection. To an earlier node, they are an unknown command. */
-export const MAGIC = {
-  /** Its frames have a stream number. Stream 0 is the connection itself. */
-  shared: "@proxy2\r\n",
-  /** Release 0.6.0: it has one stream, whose output has no window. */
-  single: "@proxy\r\n",
-} as const;
-export type Format = keyof typeof MAGIC;
+/** The first bytes of a proxy's connection. Frames follow. Stream 0 is the connection itself. */
+export const MAGIC = "@proxy2\r\n";
+/** The first bytes from a proxy of 0.6.0, which a node refuses. */
+export const MAGIC_TOO_OLD = "@proxy\r\n";
 
 /** The input window: how far a proxy may send beyond the input that the node has accepted. */
 export const WINDOW_BYTES = 256 * 1024;
@@ -35,18 +31,14 @@ export const TO_NODE = {
   probe: 6,
   /**
    * As `data`: the stream should end between two commands, and after the messages published so far.
-   * A fourth number of 1 says that the node need not wait for the log or for silent nodes (since
-   * 0.9.0).
+   * A fourth number of 1 says that the node need not wait for the log or for silent nodes.
    */
   finish: 7,
   /** Ends the attempt. The client may still be connected. */
   reset: 8,
   /** `bytes`: the output window, by which each stream may run ahead of its `taken`. */
   window: 9,
-  /**
-   * As `data`, and a LogPlace: the former attempt has ended after the messages up to that place.
-   * Nodes before 0.9.0 treat it as an empty `data`.
-   */
+  /** As `data`, and a LogPlace: the former attempt has ended after the messages up to there. */
   takeOver: 10,
 } as const;
 
@@ -63,8 +55,7 @@ export const TO_PROXY = {
   report: 5,
   /**
    * `reader, stalledMs`: a keepalive during a long command. With flags of 1, the node cannot send
-   * another before the command ends. `reader` is the stream whose read is running, or 0. Before
-   * 0.9.0 both numbers are 0.
+   * another before the command ends. `reader` is the stream whose read is running, or 0.
    */
   busy: 6,
   /** Ends the attempt. */
@@ -75,7 +66,7 @@ export const TO_PROXY = {
   subscribed: 9,
 } as const;
 
-/** The frames for bulk connections, in both directions (since 0.8.0). The flags are a connection's ID. */
+/** The frames for bulk connections, in both directions. The flags are a connection's ID. */
 export const BULK = {
   /** A token. With flags of 1, the proxy opens bulk connections when it sees long frames. */
   offer: 16,
@@ -149,7 +140,7 @@ export interface Mark {
   readonly sinceMs: number;
   /** The client has seen nothing after this position of the log. */
   readonly position: number;
-  /** Only for a subscriber: the output has its messages of the log up to here. Since 0.9.0. */
+  /** Only for a subscriber: the output has its messages of the log up to here. */
   readonly delivered?: LogPlace;
 }
 
@@ -184,19 +175,19 @@ export interface Hello extends AttemptStart {
   readonly client?: { readonly host: string; readonly port: number };
   /** The port of a client on the proxy's machine. */
   readonly port?: number;
-  /** Whether it is a subscriber whose former node may not deliver all messages. Since 0.8.0. */
+  /** Whether it is a subscriber whose former node may not deliver all messages. */
   readonly hasGap?: boolean;
-  /** The place in the log up to which a subscriber has received messages. Since 0.9.0. */
+  /** The place in the log up to which a subscriber has received messages. */
   readonly delivered?: LogPlace;
-  /** Whether the former attempt still delivers messages, until `takeOver`. Since 0.9.0. */
+  /** Whether the former attempt still delivers messages, until `takeOver`. */
   readonly overlaps?: boolean;
 }
 
 export interface Report extends Omit<NodeStanding, "logTimeMs"> {
   /** Whether the node has reached its `maxclients`. */
   readonly isFull: boolean;
-  /** Whether it accepts bulk connections. */
-  readonly acceptsBulk?: boolean;
+  /** A proxy of 0.9.0 opens bulk connections only if it sees this. */
+  readonly acceptsBulk?: true;
   readonly members?: readonly {
     readonly id: number;
     readonly host: string;
@@ -208,9 +199,6 @@ export function jsonPayload(value: Hello | StateChange | Report): Buffer {
   return Buffer.from(JSON.stringify(value));
 }
 
-/** The format of a connection that begins with these bytes; undefined if it is not a proxy's. */
-export function formatOf(chunk: Buffer): Format | undefined {
-  if (chunk[0] !== MAGIC.shared.charCodeAt(0)) return undefined;
-  const start = chunk.toString("latin1", 0, MAGIC.shared.length);
-  return start === MAGIC.shared ? "shared" : start.startsWith(MAGIC.single) ? "single" : undefined;
+export function beginsWith(chunk: Buffer, magic: string): boolean {
+  return chunk[0] === magic.charCodeAt(0) && chunk.toString("latin1", 0, magic.length) === magic;
 }

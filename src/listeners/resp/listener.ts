@@ -12,7 +12,7 @@ import { OpenConnections } from "../open_connections.ts";
 import { OutputScheduler } from "../output_scheduler.ts";
 import { RespSession } from "./session.ts";
 import { addressOf, isLoopback } from "../../runtime/addresses.ts";
-import { formatOf, MAGIC } from "../proxied/wire.ts";
+import { beginsWith, MAGIC, MAGIC_TOO_OLD } from "../proxied/wire.ts";
 import type { SessionOptions } from "../../server/clients/session.ts";
 import type { Tunnel } from "../proxied/tunnel.ts";
 import { ProxyConnection } from "../proxied/connection.ts";
@@ -178,11 +178,14 @@ function accept(
   let proxy: ProxyConnection | undefined;
   socket.on("data", (chunk: Buffer) => {
     if (proxy !== undefined) return proxy.receive(chunk);
-    const format = session.traffic.reads > 0 ? undefined : formatOf(chunk);
-    if (format === undefined || options.proxies === undefined) return session.receive(chunk);
+    if (session.traffic.reads > 0 || options.proxies === undefined) return session.receive(chunk);
+    if (beginsWith(chunk, MAGIC_TOO_OLD)) {
+      options.proxies.node.refusedAsTooOld?.(socket.remoteAddress ?? "this machine");
+      return void socket.destroy();
+    }
+    if (!beginsWith(chunk, MAGIC)) return session.receive(chunk);
     forget();
     proxy = new ProxyConnection(socket, {
-      format,
       proxies: options.proxies,
       server,
       clock: SYSTEM_CLOCK,
@@ -195,7 +198,7 @@ function accept(
     });
     proxies.add(proxy);
     socket.on("close", () => proxies.delete(proxy!));
-    proxy.receive(chunk.subarray(MAGIC[format].length));
+    proxy.receive(chunk.subarray(MAGIC.length));
   });
 }
 

@@ -216,7 +216,7 @@ export class ProxiedSession extends RespSession {
   /** Resumes the messages of a restored subscriber after the last one from its former node. */
   #resumeMessages(): void {
     const { attempt, hello: { delivered, position, hasGap, overlaps } } = this.#tunnel;
-    // A proxy before 0.9.0 knows only the position of the client's last output.
+    // Without a place from the former node, continue after the client's last output.
     const start = delivered ?? endOfEntry(position || this.#server.seenPosition);
     const moved = this.#moved = new MovedSubscriber(start, {
       receive: (message) => super.deliver(message),

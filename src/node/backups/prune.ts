@@ -98,8 +98,7 @@ export async function prune(options: PruneOptions): Promise<SnapshotRef | undefi
       else if (chain.number > 0) break;
     }
     if (chain.number > 0 || chain === base?.chain) continue;
-    // Chain 0 has the layout of earlier releases. Delete its catalog too: this release ignores the
-    // catalog, but a leader of an earlier release would append to it.
+    // Chain 0 has the layout of earlier releases. Delete its catalog too.
     for await (const { name } of store.list(`${chainDirectory(chain)}pages/`)) await remove(name);
     for await (const { name } of store.list("manifests/")) {
       if (name.startsWith(`manifests/${chain.cluster}-`)) await remove(name);

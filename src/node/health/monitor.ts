@@ -80,7 +80,7 @@ export interface HealthMonitorOptions {
   /** Damage that this node has, and could not repair. */
   readonly finding: () => string | undefined;
   readonly repairs: DamageHistory["repairs"];
-  readonly outdatedPeers: () => NodeId[];
+  readonly olderPeers: () => string[];
   readonly slowPeers: () => NodeId[];
   readonly wrongAddresses: () => NodeFacts["wrongAddresses"];
   readonly certificate: () => CertificateFacts | undefined;
@@ -305,7 +305,7 @@ export class HealthMonitor {
       damage: this.#options.finding(),
       repairs:
         this.#options.repairs.filter(({ atMs }) => group.wallMs() - atMs < REPAIRS_MS).length,
-      outdatedPeers: this.#options.outdatedPeers(),
+      olderPeers: this.#options.olderPeers(),
       slowPeers: slowPeers.length > 0 ? slowPeers : undefined,
       wrongAddresses: this.#options.wrongAddresses(),
       exceededLimits: dataLimits.of(DEFAULT_TENANT).filter((limit) =>
@@ -337,8 +337,7 @@ export class HealthMonitor {
     const factsOf = (id: NodeId): MemberFacts => {
       if (id === status.nodeId) return { own: this.#ownFacts() };
       const own = this.#recent(id)?.facts;
-      // Only the leader has `peers`, which also cover nodes of earlier releases that send no
-      // reports.
+      // Only the leader has `peers`.
       const peer = peers.find((each) => each.id === id);
       // During a long command a node sends no reports, and only its leader or its followers get its
       // keepalives.

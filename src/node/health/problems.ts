@@ -7,7 +7,7 @@ import { CERTIFICATE_NOTICE_MS } from "../../sockets/certificates.ts";
 import { maxOf } from "../../base/arrays.ts";
 import type { ClusterStatus, MemberView, Problem } from "../../commands/server/cluster_view.ts";
 import type { SlowCause } from "../../server/cluster/loop_time.ts";
-import { STATE_VERSION_PREVIOUS } from "../../state_versions.ts";
+import { PREVIOUS_RELEASE, STATE_VERSION_PREVIOUS, UPGRADE_PATHS } from "../../state_versions.ts";
 import type { NodeFacts } from "./report.ts";
 import type { LostWrites } from "../../storage/metadata/lost_writes.ts";
 
@@ -355,13 +355,11 @@ function* losses({ lostWrites = [] }: HealthFacts): Problems {
 
 function* versions(facts: HealthFacts): Problems {
   const { members, version } = facts.status;
-  const outdated = reports(facts).flatMap(([, own]) => own.outdatedPeers ?? []);
-  for (const member of members.filter(({ id }) => outdated.includes(id))) {
+  for (const name of new Set(reports(facts).flatMap(([, own]) => own.olderPeers ?? []))) {
     yield problem(
       "upgrade_required",
-      `${nameOf(member)} cannot catch up: it needs a snapshot that its release cannot read`,
-      "Upgrade this node next, with the same data directory.",
-      member.id,
+      `${name} is refused: it runs a release before ${PREVIOUS_RELEASE}`,
+      name.startsWith("a proxy") ? "Upgrade the proxy." : UPGRADE_PATHS,
     );
   }
   const newest = maxOf(members.map(({ knows = 0 }) => knows));
@@ -668,12 +666,11 @@ function* access(facts: HealthFacts): Problems {
 /** Missing reports are a problem too, so that an empty list means that everything was checked. */
 function* unknowns(facts: HealthFacts): Problems {
   const { nodeId, leader, members, backup } = facts.status;
-  // `balsa status` has no facts of a leader that runs an earlier release.
-  if (leader !== nodeId || facts.members.get(nodeId)?.own === undefined) {
+  if (leader !== nodeId) {
     yield problem(
       "health_unknown",
       `node ${nodeId} has no recent health report from a leader: there may be more problems`,
-      "Ask again after a long command has ended. If the leader runs an earlier release, upgrade it.",
+      "Ask again after a long command has ended.",
       nodeId,
     );
     return;
@@ -684,8 +681,7 @@ function* unknowns(facts: HealthFacts): Problems {
     yield problem(
       "health_unknown",
       `${nameOf(member)} sends no health report: it may have problems`,
-      "Ask again after a long command has ended. If it runs an earlier release, upgrade it. " +
-        "Otherwise read its log.",
+      "Ask again after a long command has ended. If the report is still missing, read its log.",
       member.id,
     );
   }

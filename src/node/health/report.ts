@@ -40,8 +40,8 @@ const NodeFactsSchema = v.object({
   blockedSnapshot: optionalSpace,
   /** The databases whose -wal files grow because another program reads them; absent if none. */
   blockedCheckpoints: v.optional(v.array(v.object({ path: v.string(), walBytes: number }))),
-  /** The nodes that need a snapshot from this one, and whose release cannot read it. */
-  outdatedPeers: v.optional(v.array(number)),
+  /** The nodes and proxies that this node refuses for their old release. */
+  olderPeers: v.optional(v.array(v.string())),
   /** The nodes that have received a snapshot from this one, and fall further behind. */
   slowPeers: v.optional(v.array(number)),
   /** The connected members that this node does not reach at their address. */
@@ -56,7 +56,7 @@ const NodeFactsSchema = v.object({
   unmetReplicasMin: optionalNumber,
   /** The most urgent expiry among the node's certificates, as Unix time; absent without TLS. */
   certificateExpiresMs: v.optional(v.pipe(number, v.minValue(0), v.maxValue(8.64e15))),
-  /** How long before the expiry it is reported as a problem. Absent before 0.8.0. */
+  /** How long before the expiry it is reported as a problem. */
   certificateNoticeMs: optionalNumber,
   /** The name of the CA, if that certificate is not the node's own. */
   certificateAuthority: v.optional(v.string()),

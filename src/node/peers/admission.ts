@@ -1,17 +1,22 @@
 import { JOINED_ID_BASE } from "../../server/cluster/membership_requests.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import { SINCE } from "../../state_versions.ts";
+import { isOutdated, SINCE } from "../../state_versions.ts";
 import type { PeerIdentity, Purpose } from "../../transport/handshake.ts";
+import type { PeerConnection } from "../../transport/peer_connection.ts";
 import { IN_NO_CLUSTER, OTHER_CLUSTER } from "../../transport/peers.ts";
 import { Forks } from "./forks.ts";
 import { PeerMemory } from "./memory.ts";
+import type { OlderPeers } from "./older_peers.ts";
 import { PeerShardLinks } from "./shard_links.ts";
 
 export interface PeerAdmissionOptions {
   readonly storage: NodeStorage;
   readonly forks: Forks;
   readonly memory: PeerMemory;
+  readonly olderPeers: OlderPeers;
+  /** Whether a node is another member of this cluster. */
+  readonly isMember: (nodeId: number) => boolean;
   readonly shardLinks: Pick<PeerShardLinks, "isServing">;
   /** The newest state machine version that this node supports. */
   readonly stateVersion: number;
@@ -47,15 +52,8 @@ export class PeerAdmission {
       return { clusterId: "", nodeId: 0, incarnation: 0, runs: [], term: 0, lastIndex: 0, ...here };
     }
     const { hardState, lastIndex } = this.#options.storage.log;
-    // Send the history fields only once all members support them, because the first release refuses
-    // unknown fields.
-    const isKnown = this.#options.storage.ops.applied.version >= SINCE.rowChecksums;
-    const past = isKnown && {
-      history: this.#options.forks.history,
-      mayHaveForgotten: this.#options.group()?.raft.mayHaveForgotten ??
-        this.#options.storage.log.hasUnsynced,
-    };
-    return { ...identity, term: hardState.term, lastIndex, ...past, ...here };
+    const { history } = this.#options.forks;
+    return { ...identity, term: hardState.term, lastIndex, history, ...here };
   }
 
   /** Why a node may not connect; undefined if it may. */
@@ -72,6 +70,14 @@ export class PeerAdmission {
     if (remote.nodeId === own.nodeId) {
       return "it has this node's identity: its data directory is a copy of this one's";
     }
+    const { olderPeers, storage } = this.#options;
+    olderPeers.upgraded(`node ${remote.nodeId}`);
+    // A majority of upgraded nodes would raise the version, and could then not go back.
+    if (isOutdated(storage.ops.applied) && olderPeers.hasMember) {
+      return `the data are not upgraded while ${
+        olderPeers.names.join(" and ")
+      } runs an old release`;
+    }
     const unfit = this.#isTooOld(remote) ??
       this.#options.forks.refusal(remote.nodeId, remote.history);
     if (unfit !== undefined) return unfit;
@@ -80,6 +86,16 @@ export class PeerAdmission {
     const reason = this.#options.memory.refusal(remote, applied);
     if (reason === undefined) this.#options.guard(() => this.#options.memory.met(remote));
     return reason;
+  }
+
+  /** Records a member or a shard that the handshake has refused for its old release. */
+  refusedAsTooOld({ remote, purpose, remoteAddress }: PeerConnection): void {
+    const { olderPeers, isMember, storage: { log, ops } } = this.#options;
+    if (remote.clusterId === log.identity?.clusterId && isMember(remote.nodeId)) {
+      olderPeers.refused(`node ${remote.nodeId}`, true);
+    } else if (purpose === "shard" && ops.shards.isSharded) {
+      olderPeers.refused(`a shard at ${remoteAddress.replace(/:\d+$/, "")}`);
+    }
   }
 
   /**

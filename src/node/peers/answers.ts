@@ -71,8 +71,7 @@ export class RequestAnswers {
     }
     const answer = await cluster.request(request);
     if (!answer.ok) {
-      // Earlier releases accept no additional fields in an answer, so the error text signals an
-      // unknown outcome. A joining node asks again anyway.
+      // The error text signals an unknown outcome. A joining node asks again anyway.
       const isOpen = answer.isUnknown && request.kind !== "join";
       return { ok: false, error: isOpen ? UNCONFIRMED : answer.error };
     }
@@ -99,14 +98,5 @@ export async function askLeader(
   const parsed = v.safeParse(AnswerSchema, await requests.ask(target, request));
   if (!parsed.success) throw new Error("no answer");
   const answer = parsed.output;
-  if (answer.ok) return { ok: true, id: answer.id };
-  if (request.kind === "verify" && answer.error.includes('"verify"')) {
-    return { ok: false, error: "the leader runs an earlier release: upgrade it first" };
-  }
-  // Earlier releases refuse the unknown field `force`. Retry without it, because they make the
-  // change without a check anyway.
-  const isForceUnknown = "force" in request && answer.error.includes('"force"');
-  return isForceUnknown
-    ? await askLeader(requests, target, { kind: request.kind, id: request.id })
-    : answer;
+  return answer.ok ? { ok: true, id: answer.id } : answer;
 }

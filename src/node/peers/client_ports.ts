@@ -3,15 +3,13 @@ import * as v from "valibot";
 import type { NodeId } from "../../raft/types.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { NodePorts } from "../../server/options.ts";
-import type { PeerRun } from "../../server/peer_link.ts";
-import { SINCE } from "../../state_versions.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
 
 /**
  * The size of the two ports at the start of a frame. The rest of the frame is the node's
- * announcement as JSON, which earlier releases ignore.
+ * announcement as JSON.
  */
 const PORTS_BYTES = 2 * NUMBER_BYTES;
 const HOST = v.optional(v.string());
@@ -52,7 +50,7 @@ export class ClientPorts {
   listensAt(ports: NodePorts): void {
     this.#own = ports;
     this.noteOwn();
-    for (const peer of this.#peers().connected()) this.sendTo(peer);
+    for (const peer of this.#peers().connected()) this.sendTo(peer.nodeId);
   }
 
   /**
@@ -66,9 +64,8 @@ export class ClientPorts {
     }
   }
 
-  sendTo({ nodeId, knows }: PeerRun): void {
-    // The first release does not know this frame.
-    if (this.#own === undefined || knows < SINCE.peerReports) return;
+  sendTo(nodeId: NodeId): void {
+    if (this.#own === undefined) return;
     const { port, tlsPort, announcement = {} } = this.#own;
     const json = Buffer.from(JSON.stringify(announcement));
     this.#peers().send(nodeId, FRAME.clientPort, Buffer.concat([numbers(port, tlsPort), json]));

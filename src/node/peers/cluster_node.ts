@@ -45,6 +45,7 @@ import { answerRequests, PeerRequests } from "./requests.ts";
 import { PeerRouter } from "./router.ts";
 import { MemberSearch } from "./search.ts";
 import { PeerSecrets } from "./secrets.ts";
+import { OlderPeers } from "./older_peers.ts";
 import { PeerShardLinks } from "./shard_links.ts";
 import { INPUT_FACTOR, type MemoryBudget, OUTPUT_FACTOR } from "../../server/memory/budget.ts";
 
@@ -94,6 +95,7 @@ export interface ClusterNodeOptions {
 export class ClusterNode {
   readonly link: ClusterLink;
   readonly router: PeerRouter;
+  readonly olderPeers: OlderPeers;
   readonly shardLinks: PeerShardLinks;
   readonly #config: ServeConfig;
   readonly #logger: Logger;
@@ -195,7 +197,10 @@ export class ClusterNode {
     const address = () => this.address;
     const group = () => this.#group;
     const guard = (write: () => void) => this.#writeOrFail(write);
+    this.olderPeers = new OlderPeers(outside.clock, logger);
     this.#admission = new PeerAdmission({
+      olderPeers: this.olderPeers,
+      isMember: (nodeId) => this.#members.others.has(nodeId),
       storage,
       forks: this.#forks,
       memory: this.#memory,
@@ -252,7 +257,7 @@ export class ClusterNode {
         if (this.#members.others.has(peer.nodeId)) {
           this.#peers.send(peer.nodeId, FRAME.records, this.#memory.encode());
         }
-        this.clientPorts.sendTo(peer);
+        this.clientPorts.sendTo(peer.nodeId);
         this.#deadlines.review();
       },
       disconnected: (nodeId) => {
@@ -495,6 +500,7 @@ export class ClusterNode {
       payloadBytesMax: FRAME_PAYLOAD_BYTES_MAX,
       logger: this.#logger,
       local: () => this.#admission.identity(),
+      tooOld: (connection) => this.#admission.refusedAsTooOld(connection),
       refuse: (remote, purpose) => this.#admission.refuse(remote, purpose),
       mayBeNew: (nodeId) => this.#admission.mayBeNew(nodeId),
       connected: (peer) => {

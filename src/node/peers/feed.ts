@@ -8,7 +8,6 @@ import type { AppendRequest, NodeId } from "../../raft/types.ts";
 import { DecodeError } from "../../raft/wire.ts";
 import { hostPort } from "../../runtime/addresses.ts";
 import type { RaftGroup } from "../../server/group.ts";
-import { SINCE } from "../../state_versions.ts";
 import type { LogStore } from "../../storage/log/types.ts";
 import { splitAddress } from "../../transport/address.ts";
 import { FRAME } from "../../transport/frame.ts";
@@ -264,8 +263,8 @@ export class Feed {
    */
   #find({ clientPorts, leadership }: Group): NodeId {
     const { from, peers } = this.#options;
-    const found = peers().connected().find(({ nodeId, address, knows }) => {
-      if (knows < SINCE.peerReports || nodeId === leadership.leader) return false;
+    const found = peers().connected().find(({ nodeId, address }) => {
+      if (nodeId === leadership.leader) return false;
       const port = clientPorts.get(nodeId)?.port;
       return address === from ||
         (port !== undefined && hostPort(splitAddress(address).host, port) === from);

@@ -379,8 +379,7 @@ export class Founding {
   async #join(target: string): Promise<boolean> {
     const { requests, address, entropy, logger, replica } = this.#options;
     const nonce = this.#nonce ??= randomHex(entropy, 16);
-    // The first release refuses a request with a field that it does not know.
-    const request = { kind: "join", address, nonce, ...(replica ? { replica } : {}) };
+    const request = { kind: "join", address, nonce, replica };
     const answer = await requests.ask(target, request);
     const parsed = v.safeParse(AdmissionSchema, answer);
     if (!parsed.success || !parsed.output.ok) {

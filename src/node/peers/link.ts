@@ -52,7 +52,7 @@ export class ClusterLink implements PeerLink {
       group.peers.receiveReadRequest(from, payload.readDoubleBE(0), byLease);
     });
     router.onFrame(FRAME.readPoint, (_from, payload) => {
-      const term = payload.length > 2 * NUMBER_BYTES ? payload.readDoubleBE(2 * NUMBER_BYTES) : 0;
+      const term = payload.readDoubleBE(2 * NUMBER_BYTES);
       group.peers.receiveReadIndex(
         payload.readDoubleBE(0),
         payload.readDoubleBE(NUMBER_BYTES),
@@ -101,7 +101,6 @@ export class ClusterLink implements PeerLink {
   }
 
   requestReadIndex(leader: NodeId, id: number, byLease = false): boolean {
-    // A leader before 0.7.0 ignores the second number, and confirms the read with a majority.
     const payload = byLease ? numbers(id, 1) : numbers(id);
     return this.#peers?.send(leader, FRAME.readRequest, payload, "urgent") ?? false;
   }

@@ -90,8 +90,7 @@ export class OtherVoters {
     if (missing <= 0 || others.length === voters.length) return { lagging: [], canCatchUp: true };
     const moving = lagging.filter((id) => {
       const known = this.#positions.get(id);
-      // Wait only briefly for a first answer, because a frozen node or a release before 0.8.0 sends
-      // none.
+      // Wait only briefly for a first answer, because a frozen node sends none.
       const untilMs = known === undefined ? startMs + CAUGHT_UP_MS : known.movedMs + STALLED_MS;
       return nowMs < untilMs && peers.send(id, [ASK], "urgent");
     });

@@ -2,7 +2,6 @@ import type { Buffer } from "node:buffer";
 import { maxOf, minOf } from "../../base/arrays.ts";
 import type { NodeId } from "../../raft/types.ts";
 import type { RaftGroup } from "../../server/group.ts";
-import { SINCE } from "../../state_versions.ts";
 import { FRAME } from "../../transport/frame.ts";
 import type { Peers } from "../../transport/peers.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
@@ -71,9 +70,8 @@ export class PeerDelays {
     const hasMajority = measured.length > voters.length / 2;
     const lease = raft.shortenLease(hasMajority ? toMajority(roundTripsMs, voters) : Infinity);
     const report = numbers(lag.ms, lease?.term ?? 0, lease?.timeoutMs ?? 0);
-    for (const { nodeId, knows } of peers.connected()) {
-      // The first release does not know these frames.
-      if (knows < SINCE.peerReports || !voters.includes(nodeId)) continue;
+    for (const { nodeId } of peers.connected()) {
+      if (!voters.includes(nodeId)) continue;
       peers.send(nodeId, FRAME.echo, numbers(group.monotonicMs()), "urgent");
       peers.send(nodeId, FRAME.timing, report, "urgent");
     }

@@ -55,12 +55,10 @@ export class PeerTimes {
 
   /** Records the log time in the payload of a peer's ping. */
   heard(from: NodeId, word: Buffer): void {
-    if (word.length < NUMBER_BYTES) return;
-    // Earlier releases do not report whether their time is a guess.
-    const guessedIn = word.length < 2 * NUMBER_BYTES ? 0 : word.readDoubleBE(NUMBER_BYTES);
+    if (word.length < 2 * NUMBER_BYTES) return;
     this.#received.set(from, {
       aheadMs: word.readDoubleBE(0) - this.#clock.monotonicMs(),
-      guessedIn,
+      guessedIn: word.readDoubleBE(NUMBER_BYTES),
     });
     this.#pass(from);
   }

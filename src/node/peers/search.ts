@@ -60,7 +60,7 @@ export class MemberSearch {
     if (this.#asked.has(location)) return;
     this.#asked.add(location);
     const { peers, requests } = this.#options;
-    // A node of an earlier release does not answer, but the handshake reveals its identity.
+    // The handshake reveals the identity of the node at that location.
     const met = (id: number) => peers().found(id, location);
     const answer = await requests.ask(location, { kind: "whereabouts" }, { met });
     this.#asked.delete(location);

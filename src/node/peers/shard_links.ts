@@ -180,13 +180,7 @@ export class PeerShardLinks implements ShardLinks {
         link.opened = Promise.resolve(connection);
       }, (error: Error) => {
         this.#forget(link);
-        const isOld = error.message.includes('"shard"');
-        reject(
-          new LinkError(
-            isOld ? "it runs an earlier release: upgrade it first" : error.message,
-            /* isSent */ false,
-          ),
-        );
+        reject(new LinkError(error.message, /* isSent */ false));
       }).finally(() => timer.cancel());
     });
     const link: Link = { opened, waiting: new Map(), waitingBytes: 0, answers: 0 };

@@ -183,8 +183,7 @@ async function planFrom(
 
 /**
  * Throws BackupError if chain 0, which has the layout of older releases, has later entries than the
- * newest chain. That happens during a rolling upgrade, because a leader of an older release writes
- * to chain 0.
+ * newest chain. That happened in upgrades from those releases, whose leaders wrote to chain 0.
  */
 async function checkLatest(
   store: BackupStore,

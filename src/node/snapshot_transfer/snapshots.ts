@@ -12,7 +12,6 @@ import type { LogPurger } from "../../server/cluster/log_purger.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { MissingSpace, SnapshotService } from "../../server/cluster/snapshot_service.ts";
-import { SINCE } from "../../state_versions.ts";
 import { crashPoint } from "../../storage/crash_point.ts";
 import type { SnapshotInfo } from "../../storage/snapshots/snapshot.ts";
 import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
@@ -88,9 +87,6 @@ const RETRY_MS_MAX = 10_000;
 const RETRY_PAUSE_FACTOR = 4;
 /** An interrupted transfer keeps its snapshot open for this long, so that it can resume. */
 const RESUME_MS = 30_000;
-/** A peer counts as waiting for its upgrade for this long after it last needed a snapshot. */
-const WITHHELD_MS = 3 * RETRY_MS_MAX;
-const TOO_OLD = "its release cannot read the snapshots of this one. Upgrade it: it then catches up";
 /** How often that pause checks whether the peer has free space again. */
 const PAUSE_STEP_MS = 100;
 const DISK_FULL_RETRY_MS = 250;
@@ -122,8 +118,6 @@ export class Snapshots implements SnapshotService {
   readonly #interrupted = new Map<NodeId, { reader: SnapshotReader; untilMs: number }>();
   readonly #transfers = new Map<NodeId, Transfer>();
   readonly #retryMs = new Map<NodeId, number>();
-  /** When a snapshot was last withheld from a peer of an earlier release. */
-  readonly #withheldMs = new Map<NodeId, number>();
   #group: Group | undefined;
   /** When a received snapshot was last in use. It is deleted after `snapshotIdleMs` without use. */
   #usedMs = 0;
@@ -166,11 +160,6 @@ export class Snapshots implements SnapshotService {
     return hold;
   }
 
-  /** The peers that need a snapshot from this node, and must be upgraded to read it. */
-  get outdatedPeers(): NodeId[] {
-    return [...this.#withheldMs.keys()];
-  }
-
   tick(nowMs: number): void {
     const group = this.#group;
     if (group === undefined) return;
@@ -188,10 +177,6 @@ export class Snapshots implements SnapshotService {
       if (transfer.isOver && !isWanted) this.#transfers.delete(id);
     }
     for (const [id, { untilMs }] of this.#interrupted) if (nowMs >= untilMs) this.#release(id);
-    for (const [id, atMs] of this.#withheldMs) {
-      const isOutdated = this.#isTooOld(group.versions.knownBy(id));
-      if (!isOutdated || nowMs - atMs >= WITHHELD_MS) this.#withheldMs.delete(id);
-    }
     this.#source.tick(nowMs);
     this.missingSpace = this.#findMissingSpace();
     // Refused offers do not count as use, because an earlier snapshot may be what occupies the
@@ -503,10 +488,6 @@ export class Snapshots implements SnapshotService {
 
   async #send(peer: NodeId, transfer: Transfer): Promise<SnapshotInfo> {
     const { storage: { log }, clock } = this.#options;
-    if (this.#isTooOld(this.#group!.versions.knownBy(peer))) {
-      this.#withheldMs.set(peer, this.#group!.monotonicMs());
-      throw new PeerRefusal(TOO_OLD);
-    }
     // The log must continue from the snapshot.
     const reader = await this.#source.open(({ index, term }) => log.term(index) === term);
     const { info } = reader;
@@ -520,7 +501,7 @@ export class Snapshots implements SnapshotService {
       transfer.index = index;
       this.#repeated.log("info", "sending a snapshot", { node: peer, index, bytes });
       transfer.sender = new SnapshotSender(
-        (handler) => this.#connect(peer, handler),
+        (handler) => this.#options.open(peer, handler),
         reader,
         clock,
       );
@@ -536,28 +517,6 @@ export class Snapshots implements SnapshotService {
         this.#interrupted.set(peer, { reader, untilMs: clock.monotonicMs() + RESUME_MS });
       } else reader.close();
     }
-  }
-
-  /**
-   * Checks the peer's release again, because the peer may have restarted, or may not have been
-   * connected before.
-   */
-  async #connect(peer: NodeId, handler: FrameHandler): Promise<PeerConnection> {
-    const connection = await this.#options.open(peer, handler);
-    if (!this.#isTooOld(connection.remote.knows)) return connection;
-    connection.close(TOO_OLD);
-    throw new PeerRefusal(TOO_OLD);
-  }
-
-  /**
-   * Whether a peer that supports state machine versions up to `knows` would install a snapshot of
-   * this release, and then fail to open it.
-   */
-  #isTooOld(knows = Infinity): boolean {
-    const { newest } = this.#group!.versions;
-    return [SINCE.pagedStorage, SINCE.rowChecksums].some((since) =>
-      knows < since && newest >= since
-    );
   }
 
   /** Closes the snapshot of an interrupted transfer to this peer. */

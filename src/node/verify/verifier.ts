@@ -9,7 +9,6 @@ import { majorityDigest } from "../../server/cluster/digest_check.ts";
 import type { RaftGroup } from "../../server/group.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { PeerMessages } from "../../server/peer_link.ts";
-import { SINCE } from "../../state_versions.ts";
 import { damageOf, DivergenceError } from "../../storage/errors.ts";
 import { RecordFile } from "../../storage/record_file.ts";
 import { LocalScan } from "./local_scan.ts";
@@ -123,9 +122,7 @@ export class Verifier {
     const tally = new Tally({ index, timeMs }, configuration, clock.monotonicMs());
     this.#coordinated = { tally, isPaced: bytesPerSecond !== undefined };
     for (const id of memberIds(configuration)) {
-      if (id !== this.#self && (group.versions.knownBy(id) ?? Infinity) < SINCE.rowChecksums) {
-        tally.skip(id, "it runs an earlier release");
-      } else if (!this.#send(id, { kind: "begin", index, bytesPerSecond })) {
+      if (!this.#send(id, { kind: "begin", index, bytesPerSecond })) {
         tally.skip(id, "it is not connected");
       }
     }

@@ -62,7 +62,7 @@ export interface AttemptView {
   /** A request has its reply. Without `pending`, it is the latest request. */
   answered(reply: Reply, pending?: Pending): void;
   /** The current request is an EXEC of these commands. */
-  executes(session: Session, queue: readonly QueuedCommand[]): void;
+  executes(queue: readonly QueuedCommand[]): void;
   /** The ticket of the current request, by which the state machine recognizes a repetition. */
   ticket(): Ticket;
   /** A command goes to the log. */

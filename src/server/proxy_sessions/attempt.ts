@@ -284,7 +284,7 @@ export class ProxySessionAttempt implements AttemptView {
     this.#unkept.answered(number, reply, bytesMax);
   }
 
-  executes(_session: Session, queue: readonly QueuedCommand[]): void {
+  executes(queue: readonly QueuedCommand[]): void {
     this.#others = encodeOthers(queue);
   }
 

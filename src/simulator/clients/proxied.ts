@@ -127,7 +127,6 @@ export class SimProxy {
       serveProxies(core!, storage!.metadata, (each) => each.destroy());
     this.#proxies.set(core!, proxies);
     const connection = new ProxyConnection(near.peer, {
-      format: "shared",
       proxies,
       server,
       clock: process!.clock,
@@ -155,7 +154,7 @@ export class SimProxy {
     let bytes = 0;
     near.peer.on("data", (chunk: Buffer) => {
       if (core!.server === undefined) near.peer.destroy();
-      else if ((bytes += chunk.length) > MAGIC.shared.length) connection.receive(chunk);
+      else if ((bytes += chunk.length) > MAGIC.length) connection.receive(chunk);
     });
     return near;
   }

@@ -72,7 +72,6 @@ export class SimNode {
   mayRollBack: boolean = false;
   /** Processes that start before this time are of the previous release. */
   upgradedAtMs = 0;
-  knewBefore = STATE_VERSION_PREVIOUS;
   /** The newest state machine version that its process supports. */
   knows = STATE_VERSION_NEWEST;
   /** The node is not restarted by itself. */

@@ -40,10 +40,6 @@ const TWO_VOTERS: Problem = {
   remedy: "Add a third voter.",
 };
 
-function withFull(...ids: number[]): MemberView[] {
-  return MEMBERS.map((member) => ({ ...member, isDiskFull: ids.includes(member.id) }));
-}
-
 function statusFrom(nodeId: number, more: Partial<ClusterStatus> = {}): ClusterStatus {
   return {
     clusterId: "c1",
@@ -98,36 +94,9 @@ describe("reportOf", () => {
     expect(report).toMatchObject({ problems: [TWO_VOTERS], warnings: [TWO_VOTERS.message] });
   });
 
-  test("adds what a leader of an earlier release says of its backup", () => {
-    const backup = { place: "s3://b", index: 9, snapshotIndex: 1, failures: 2, error: "403" };
-    const unknown = { ...TWO_VOTERS, code: "health_unknown", node: 2 };
-    const leader = statusFrom(1, { problems: undefined, backup });
-    const { problems } = reportOf([statusFrom(2, { problems: [unknown] }), leader]);
-    expect(problems.map(({ code }) => code)).toEqual(["backup_failing", "health_unknown"]);
+  test("never calls a node healthy that reports no problems", () => {
+    expect(() => reportOf([statusFrom(1, { problems: undefined })])).toThrow("too old");
   });
-
-  const EARLIER: [string, ClusterStatus[], string[]][] = [
-    ["nothing", [statusFrom(1)], []],
-    ["no leader", [statusFrom(2, { leader: 0 })], ["no_leader"]],
-    ["a full disk", [statusFrom(2, { members: withFull(3) })], ["disk_full"]],
-    ["full disks of most voters", [statusFrom(2, { members: withFull(2, 3) })], [
-      "cluster_disk_full",
-      "disk_full",
-      "disk_full",
-    ]],
-    ["other digests", [statusFrom(2), statusFrom(1, { digest: "0" })], ["digest_mismatch"]],
-    [
-      "other digests at another index",
-      [statusFrom(2), statusFrom(1, { digest: "0", applied: 11 })],
-      [],
-    ],
-  ];
-  for (const [name, statuses, codes] of EARLIER) {
-    test(`of an earlier release, never healthy: ${name}`, () => {
-      const { problems } = reportOf(statuses.map((each) => ({ ...each, problems: undefined })));
-      expect(problems.map(({ code }) => code)).toEqual([...codes, "health_unknown"]);
-    });
-  }
 });
 
 test("reportText", () => {

@@ -144,9 +144,9 @@ const CASES: readonly (readonly [string, HealthFacts, string])[] = [
   ["one node is upgraded", third({ knows: 5 }), "upgrade_incomplete"],
   ["a hold", factsOf(THREE.map(() => ({ knows: 5, holdsUpgrade: true }))), "upgrade_held"],
   [
-    "a node of an earlier release needs a snapshot",
-    factsOf([{ knows: 6, own: { outdatedPeers: [3] } }, {}, {}]),
-    "upgrade_required@3 upgrade_incomplete",
+    "a node of an older release is refused",
+    factsOf([{ knows: 6, own: { olderPeers: ["node 3"] } }, {}, {}]),
+    "upgrade_required upgrade_incomplete",
   ],
   [
     "maxmemory on all nodes",

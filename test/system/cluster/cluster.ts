@@ -269,7 +269,7 @@ export class TestCluster {
 
   /** Waits until the first leader has raised the version. */
   async formed(): Promise<void> {
-    // Until the leader has heard from all members, commands behave as in the first release.
+    // Until the leader has heard from all members, commands behave as in the previous release.
     const isRaised = async () => {
       const info = await (await this.findLeader())?.info();
       return info !== undefined && info.raft_state_version !== "1";

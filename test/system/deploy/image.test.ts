@@ -212,15 +212,14 @@ describeWith("redis-server")("a volume of Redis", () => {
 
   test("gets the dump of SAVE, and keeps the imported one", async () => {
     const volume = await redisVolume();
-    const [dump, former] = [join(volume, "dump.rdb"), join(volume, "balsa-data/dump.rdb")];
+    const dump = join(volume, "dump.rdb");
     const imported = fs.readFileSync(dump, "latin1");
     const { start, cli } = await container(volume, withPassword);
     const server = await start(["redis-server"]);
-    fs.writeFileSync(former, "of release 0.2.0");
     expect(cli("config", "get", "dir")).toBe(`dir\n${volume}\n`);
     for (const value of ["second", "third"]) {
       expect(cli("set", "a", value) + cli("save")).toBe("OK\nOK\n");
-      for (const path of [dump, former]) expect(fs.readFileSync(path, "latin1")).toContain(value);
+      expect(fs.readFileSync(dump, "latin1")).toContain(value);
       expect(fs.readFileSync(`${dump}.replaced`, "latin1")).toBe(imported);
     }
     await server.stop();

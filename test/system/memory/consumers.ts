@@ -164,7 +164,7 @@ export const CONSUMERS: Readonly<
   "incomplete frames": (visitor) => {
     const frame = Buffer.alloc(WINDOW_BYTES, TO_NODE.hello);
     frame.writeUInt32BE(WINDOW_BYTES, 2);
-    const bytes = Buffer.concat([Buffer.from(MAGIC.shared), frame]);
+    const bytes = Buffer.concat([Buffer.from(MAGIC), frame]);
     return gradually(30, 30, () => visitor.send(bytes));
   },
   "long replies": async (visitor) => {
