@@ -45,13 +45,13 @@ export async function verify(args: readonly string[]): Promise<number> {
   try {
     const verifyAt = ({ host, port, socket }: Listener) =>
       verifyCluster({ ...node, host: host || node.host, port, socket }).then(describe);
-    const { fields, lines } = await ShardAdmin.ifSharded(node, (admin) =>
-      verifyShards(admin, verifyAt)) ?? await verifyAt(node);
+    const ofShards = await ShardAdmin.ifSharded(node, (admin) => verifyShards(admin, verifyAt));
+    const { fields, lines } = ofShards ?? await verifyAt(node);
     const ok = fields.result === "ok";
     console.log(json ? JSON.stringify({ ok, ...fields }) : lines.join("\n"));
     return ok ? 0 : 1;
   } catch (error) {
-    if (!isOfNode(error)) throw error;
+    if (!isNodeError(error)) throw error;
     if (json) console.log(JSON.stringify({ ok: false, error: error.message }));
     else console.error(error.message);
     return 1;
@@ -67,10 +67,11 @@ function describe(verification: Verification): Verified {
   return { fields: { ...verification }, lines };
 }
 
-function isOfNode(error: unknown): error is Error {
+function isNodeError(error: unknown): error is Error {
   return error instanceof ConnectionError || error instanceof AnswerError;
 }
 
+/** Starts a verification and polls for its result. Reconnects if the node restarts meanwhile. */
 async function verifyCluster(address: ServerAddress): Promise<Verification> {
   const progress = new Progress({ isLogged: true });
   let client: ClusterClient | undefined = await ClusterClient.connect(address);
@@ -88,7 +89,7 @@ async function verifyCluster(address: ServerAddress): Promise<Verification> {
         const percent = minOf(running.map(({ percent }) => percent));
         progress.update(percent / 100, `verifying node ${running.map(({ id }) => id).join(", ")}`);
       } catch (error) {
-        if (!isOfNode(error)) throw error;
+        if (!isNodeError(error)) throw error;
         client?.close();
         client = undefined;
       }
@@ -100,16 +101,17 @@ async function verifyCluster(address: ServerAddress): Promise<Verification> {
   }
 }
 
+/** Verifies the directory of a stopped node. Returns the exit code. */
 async function verifyFiles(
   path: string,
-  name: ServeConfig["sqliteDriver"],
+  driver: ServeConfig["sqliteDriver"],
   json: boolean,
 ): Promise<number> {
   const { verifyDirectory } = await import("../src/node/verify/directory.ts");
   const { remedies } = await import("../src/node/repair/repair.ts");
   const progress = new Progress({ isLogged: true });
   const report = await verifyDirectory(
-    name,
+    driver,
     dataDirectoryIn(path),
     (share) => progress.update(share, "state.db"),
   );

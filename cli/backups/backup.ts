@@ -90,9 +90,9 @@ async function copy(
   if (!Array.isArray(opened)) throw copyRefusal(opened);
   const [id, bytes, index] = opened as [Bytes, number, number];
   let written = 0;
-  for await (const piece of copyPieces(client, id, bytes)) {
-    await file.write(toBuffer(piece));
-    written += piece.length;
+  for await (const chunk of copyPieces(client, id, bytes)) {
+    await file.write(toBuffer(chunk));
+    written += chunk.length;
     progress.update(written / bytes, sizeText(written));
   }
   return { what: `up to index ${index}`, bytes };

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import process from "node:process";
 import { type Bytes, fromUint8Array } from "../../src/base/bytes.ts";
 import { SYSTEM_CLOCK, within } from "../../src/base/clock.ts";
+import { errnoOf } from "../../src/base/errors.ts";
 import { bigKeys, evalCommand, scanKeys } from "./bulk.ts";
 import { CLI_FLAGS } from "./flags.ts";
 import { flagHelp, type Settings } from "../flags.ts";
@@ -22,6 +23,8 @@ import { CliSession, type OutputFormat, type SessionOptions } from "./session.ts
 import { streamAsUtf8 } from "../../src/base/decode_text.ts";
 import { splitInline } from "../../src/resp/inline.ts";
 import { parseClientCommandLine } from "../client_command_line.ts";
+
+const FULL_PIPE_WAIT_MS = 5;
 
 /** redis-cli exits with 0 after an error reply, unless it is given -e, and redirects only with -c. */
 const REDIS_CLI_FLAGS = {
@@ -84,7 +87,7 @@ type CliSettings = Settings<typeof CLI_FLAGS>;
 async function runAsked(
   session: CliSession,
   settings: CliSettings,
-  words: readonly string[],
+  positionals: readonly string[],
 ): Promise<boolean> {
   const { count, interval, memkeys } = settings;
   const pattern = () => rawValue("pattern", settings.pattern);
@@ -92,13 +95,15 @@ async function runAsked(
   if (settings.bigkeys || memkeys) {
     return await bigKeys(session, { pattern: pattern(), count, isByMemory: memkeys });
   }
-  if (settings.stat) await session.noteOneShard("--stat");
-  if (settings.stat) return await stat(session, interval);
+  if (settings.stat) {
+    await session.noteOneShard("--stat");
+    return await stat(session, interval);
+  }
   if (settings.latency) return await latency(session, outputFormat(settings), interval);
   if (settings.pipe) return await pipeRequests(session, streamAsUtf8(process.stdin));
-  const raw = rawArguments(words);
+  const raw = rawArguments(positionals);
   const args = settings["quoted-input"] ? raw.map(unquoted) : raw;
-  if (settings.stdin && words.length > 0) args.push(readFileSync(0).toString("latin1"));
+  if (settings.stdin && positionals.length > 0) args.push(readFileSync(0).toString("latin1"));
   const command = settings.eval === undefined ? args : evalCommand(settings.eval, args);
   if (command.length > 0) {
     return await session.repeat(command, settings.repeat < 0 ? Infinity : settings.repeat);
@@ -184,11 +189,11 @@ function writeStdout(bytes: Bytes): void {
     try {
       at += writeSync(1, buffer, at);
     } catch (error) {
-      const code = error instanceof Error && "code" in error ? error.code : undefined;
+      const code = errnoOf(error);
       if (code === "EPIPE") process.exit(0);
       // The terminal or pipe is in non-blocking mode and full: wait for its reader.
       if (code !== "EAGAIN") throw error;
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, FULL_PIPE_WAIT_MS);
     }
   }
 }

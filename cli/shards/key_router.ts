@@ -34,6 +34,7 @@ export async function routed(
  */
 class KeyRouter implements RestorePipeline {
   readonly #clients: ShardClients;
+  /** The database that each connection has selected. */
   readonly #selected = new WeakMap<RespClient, Bytes>();
   #db: Bytes = "0";
 
@@ -43,20 +44,20 @@ class KeyRouter implements RestorePipeline {
 
   async callAll(requests: readonly Request[]): Promise<Reply[]> {
     const replies: Reply[] = [];
-    let left: number[] = [];
+    let unanswered: number[] = [];
     for (const [at, request] of requests.entries()) {
       if (request[0] === "FUNCTION") replies[at] = await this.#restoreLibrary(request);
       else if (request[0] === "SELECT") replies[at] = await this.#select(request);
-      else left.push(at);
+      else unanswered.push(at);
     }
-    for (let hops = 0; left.length > 0 && hops < REDIRECTS_MAX; hops++) {
+    for (let hops = 0; unanswered.length > 0 && hops < REDIRECTS_MAX; hops++) {
       if (hops > 0) await sleep(hops * REDIRECT_BACKOFF_MS);
-      const groups = Map.groupBy(left, (at) => this.#ownerOf(requests[at][1]));
+      const groups = Map.groupBy(unanswered, (at) => this.#ownerOf(requests[at][1]));
       await Promise.all(Array.from(groups, async ([name, positions]) => {
         const answers = await this.#send(name, positions.map((at) => requests[at]));
         positions.forEach((at, i) => replies[at] = answers[i]);
       }));
-      left = left.filter((at) => redirectOf(replies[at]) !== undefined);
+      unanswered = unanswered.filter((at) => redirectOf(replies[at]) !== undefined);
     }
     return replies;
   }
@@ -73,6 +74,7 @@ class KeyRouter implements RestorePipeline {
     return (shards.find(({ slots }) => hasSlot(slots, slot)) ?? shards[0]).name;
   }
 
+  /** Tries a SELECT on the first shard. The other connections repeat it when they are used. */
   async #select(request: Request): Promise<Reply> {
     const client = await this.#clients.to(this.#clients.shards[0].name);
     const [reply] = await client.callAll([request]);
@@ -83,6 +85,7 @@ class KeyRouter implements RestorePipeline {
     return reply;
   }
 
+  /** Sends requests to a shard, and refreshes the slot table after a redirection. */
   async #send(name: string, requests: readonly Request[]): Promise<Reply[]> {
     const client = await this.#clients.to(name);
     if ((this.#selected.get(client) ?? "0") !== this.#db) {
@@ -102,6 +105,7 @@ class KeyRouter implements RestorePipeline {
       if (!(reply instanceof ErrorReply && reply.text.endsWith("already exists"))) return reply;
       const [libraries] = await this.#send(name, [["FUNCTION", "LIST", "WITHCODE"]]);
       if (!Array.isArray(libraries)) return libraries;
+      // The dump has one byte for its type, and then the library's code.
       const code = new Reader(request[2], 1).string();
       return libraries.some((each) => fieldsOf(each).get("library_code") === code) ? OK : reply;
     }));

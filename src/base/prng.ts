@@ -23,7 +23,7 @@ export class Prng {
   next(): number {
     const high = this.nextUint32() >>> 5;
     const low = this.nextUint32() >>> 6;
-    return (high * 67108864 + low) / 9007199254740992;
+    return (high * 2 ** 26 + low) / 2 ** 53;
   }
 
   /** An integer in [0, limit), `limit` 1..2^53. */

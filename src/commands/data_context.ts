@@ -522,7 +522,7 @@ export class DataContext {
     return !this.isFromSource && isExpiredAt(this, expireAtMs, this.nowMs);
   }
 
-  /** Whether a new expiry deletes its key at once. As in Redis, the current millisecond does. */
+  /** Whether a new expiry deletes its key now. As in Redis, the current millisecond does. */
   isPast(expireAtMs: number): boolean {
     return !this.isFromSource && dueMs(this.wall, expireAtMs) <= this.nowMs;
   }

@@ -262,7 +262,8 @@ function encodeScalar(reply: Reply, protocol: Protocol): Bytes {
     return isOld ? encodeScalar(reply.text, 2) : "," + reply.text + "\r\n";
   }
   if (reply instanceof BooleanReply) {
-    return isOld ? (reply.value ? ":1\r\n" : ":0\r\n") : reply.value ? "#t\r\n" : "#f\r\n";
+    if (isOld) return reply.value ? ":1\r\n" : ":0\r\n";
+    return reply.value ? "#t\r\n" : "#f\r\n";
   }
   if (reply instanceof BigNumberReply) {
     return isOld ? encodeScalar(reply.digits, 2) : "(" + reply.digits + "\r\n";

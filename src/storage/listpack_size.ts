@@ -6,10 +6,11 @@ export const LISTPACK_EMPTY_BYTES = 7;
 
 /** The size of the length field after an element of `size` bytes in a listpack. */
 export function backLengthBytes(size: number): number {
+  // A byte holds 7 bits. The limits from two bytes on are one too low, as they are in Redis.
   if (size <= 127) return 1;
-  if (size < 16383) return 2;
-  if (size < 2097151) return 3;
-  return size < 268435455 ? 4 : 5;
+  if (size < 2 ** 14 - 1) return 2;
+  if (size < 2 ** 21 - 1) return 3;
+  return size < 2 ** 28 - 1 ? 4 : 5;
 }
 
 /** The size of an element in a listpack, in bytes. Integers are not stored as text. */
@@ -17,11 +18,12 @@ export function listpackBytes(text: Bytes): number {
   const number = parseInt64(text);
   if (number !== undefined) return listpackIntegerBytes(number);
   const { length } = text;
-  const size = length + (length < 64 ? 1 : length < 4096 ? 2 : 5);
+  const headerBytes = length < 64 ? 1 : length < 4096 ? 2 : 5;
+  const size = headerBytes + length;
   return size + backLengthBytes(size);
 }
 
-/** The size of an integer in a listpack, in bytes. */
+/** The size of an integer in a listpack, in bytes, including its header and its length field. */
 export function listpackIntegerBytes(value: Int64): number {
   if (value >= 0 && value < 128) return 2;
   if (value >= -4096 && value < 4096) return 3;

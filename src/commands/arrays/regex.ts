@@ -85,12 +85,14 @@ export class Regex {
     return match ?? undefined;
   }
 
+  /** Parses sequences that are separated by `|`. */
   #alternatives(): Part {
     const choices = [this.#sequence()];
     while (this.#take(/^\|/)) choices.push(this.#sequence());
     return this.#automaton.oneOf(choices);
   }
 
+  /** Parses atoms with their repetitions, up to the next `|` or the end of the group. */
   #sequence(): Part {
     const parts: Part[] = [];
     const ends = this.#depth > 0 ? "|)" : "|";
@@ -112,6 +114,7 @@ export class Regex {
     };
   }
 
+  /** Parses a repetition such as `*` or `{2,5}`. Undefined if none follows. */
   #bounds(): Bounds | undefined {
     let bounds: Bounds;
     const sign = this.#take(/^[*+?{]/)?.[0];
@@ -120,12 +123,11 @@ export class Regex {
       const [text, least, comma, most] = this.#take(/^(\d*)(,?)(\d*)/)!;
       if (this.#at === this.#source.length) invalid("Missing '}'");
       if (text === "" || !this.#take(/^\}/)) invalid("Invalid contents of {}");
-      bounds = [
-        Number(least),
-        comma === "" ? Number(least) : most === "" ? Infinity : Number(most),
-      ];
-      if (bounds[0] > bounds[1]) invalid("Invalid contents of {}");
-      if (Math.max(Number(least), Number(most)) > REPETITIONS_MAX) {
+      const min = Number(least);
+      const max = comma === "" ? min : most === "" ? Infinity : Number(most);
+      bounds = [min, max];
+      if (min > max) invalid("Invalid contents of {}");
+      if (Math.max(min, Number(most)) > REPETITIONS_MAX) {
         invalid(`Maximum repetition in {} larger than ${REPETITIONS_MAX}`);
       }
     } else bounds = [sign === "+" ? 1 : 0, sign === "?" ? 1 : Infinity];
@@ -135,6 +137,7 @@ export class Regex {
     return bounds;
   }
 
+  /** Parses an assertion, a group, a class or a single character. */
   #atom(): Part {
     const assertion = ASSERTIONS[this.#take(/^(?:[$^]|\\[bB<>])/)?.[0] ?? ""];
     if (assertion !== undefined) return this.#automaton.asserting(assertion);

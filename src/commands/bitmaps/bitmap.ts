@@ -159,7 +159,11 @@ function* stretchesOf({ long }: KeyRecord, first: number, last: number): Generat
 }
 
 /** The bytes with the bits from first to last, and the offset of their first bit. */
-function bytesWith(record: KeyRecord, first: number, last: number): readonly [Bytes, number] {
+function bytesWith(
+  record: KeyRecord,
+  first: number,
+  last: number,
+): readonly [part: Bytes, at: number] {
   const start = Math.floor(first / 8);
   return [readPart(record, start, Math.floor(last / 8) + 1), start * 8];
 }
@@ -197,7 +201,7 @@ function bitsOfUnit(word: Bytes | undefined): number | undefined {
 }
 
 /** Resolves negative ends from `length`, and limits the range to the string. */
-function clampRange(start: number, end: number, length: number): [number, number] {
+function clampRange(start: number, end: number, length: number): [first: number, last: number] {
   const first = Math.max(0, start < 0 ? length + start : start);
   const last = Math.max(0, end < 0 ? length + end : end);
   return [first, Math.min(last, length - 1)];

@@ -132,8 +132,13 @@ const BAD_DATA = err("received bad data");
 
 /** The end of the bit array that contains this offset; undefined if none does. */
 function arrayEnd({ filters }: BloomHeader, offset: number): number | undefined {
+  if (offset < 0) return undefined;
   let end = 0;
-  return offset >= 0 && filters.some(({ bytes }) => (end += bytes) > offset) ? end : undefined;
+  for (const { bytes } of filters) {
+    end += bytes;
+    if (end > offset) return end;
+  }
+  return undefined;
 }
 
 /** BF.SCANDUMP key iterator */

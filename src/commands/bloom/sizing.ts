@@ -39,7 +39,8 @@ export function totalOf({ filters }: BloomHeader, field: keyof SubFilter): numbe
 
 /** The size that RedisBloom reports: the bit arrays, and its structures in memory. */
 export function memoryBytesOf(header: BloomHeader): number {
-  return 32 + 64 * header.filters.length + totalOf(header, "bytes");
+  const structBytes = 32 + 64 * header.filters.length;
+  return structBytes + totalOf(header, "bytes");
 }
 
 /** The header of a new filter; undefined if the filter would be too large. */
@@ -57,6 +58,7 @@ export function expanded(header: BloomHeader): BloomHeader | undefined {
   return withFilter(header, capacity * header.expansion, errorRate / 2);
 }
 
+/** Appends a sub-filter that is sized as in RedisBloom. Undefined if that exceeds a limit. */
 function withFilter(
   header: BloomHeader,
   capacity: number,
@@ -81,9 +83,11 @@ function withFilter(
 /** Whether a header is consistent, and within the limits. */
 export function isValid(header: BloomHeader): boolean {
   const { flags, expansion, filters } = header;
-  return flags < 16 && (flags & ~(EXACT_SIZE | NON_SCALING)) === HASH_64 && expansion < 2 ** 32 &&
-    filters.length > 0 && filters.length <= FILTERS_MAX && filters.every(isValidFilter) &&
-    totalOf(header, "bytes") <= BYTES_MAX && Number.isSafeInteger(totalOf(header, "capacity")) &&
+  const hasKnownFlags = flags < 16 && (flags & ~(EXACT_SIZE | NON_SCALING)) === HASH_64;
+  if (!hasKnownFlags || !(expansion < 2 ** 32)) return false;
+  if (filters.length === 0 || filters.length > FILTERS_MAX) return false;
+  return filters.every(isValidFilter) && totalOf(header, "bytes") <= BYTES_MAX &&
+    Number.isSafeInteger(totalOf(header, "capacity")) &&
     Number.isSafeInteger(totalOf(header, "items"));
 }
 

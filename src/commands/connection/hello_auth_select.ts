@@ -149,8 +149,10 @@ function redactHello(argv: readonly Bytes[]): readonly Bytes[] {
   let shown = argv;
   for (let at = 1; at < argv.length; at++) {
     const option = argv[at].toLowerCase();
-    if (option === "auth") shown = redactRange(shown, at + 1, at += 2);
-    else if (option === "setname") at++;
+    if (option === "auth") {
+      shown = redactRange(shown, at + 1, at + 2);
+      at += 2;
+    } else if (option === "setname") at++;
     // After an unknown option, any argument may be the password.
     else if (at > 1) return redactRange(shown, at);
   }

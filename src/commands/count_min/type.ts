@@ -41,7 +41,11 @@ import {
 import { commandsOfType, FAST_IN_MODULE, reads, writes } from "../type_commands.ts";
 
 const TYPE = "CMSk-TYPE";
+const COUNTER_BYTES = 4;
 const OVERFLOW = new ErrorReply("CMS: INCRBY overflow");
+
+/** The positions of the numbers in a sketch's header. */
+const FIELD = { width: 0, depth: 1, total: 2 } as const;
 
 interface Contents {
   /** The width, the depth, and the sum of all increments. */
@@ -50,17 +54,19 @@ interface Contents {
 }
 
 function bytesOf([width, depth]: readonly number[]): number {
-  return width * depth * 4;
+  return width * depth * COUNTER_BYTES;
 }
 
 function fits(header: readonly number[]): boolean {
-  return bytesOf(header) > 0 && bytesOf(header) <= SKETCH_BYTES_MAX && header[1] <= DEPTH_MAX;
+  return bytesOf(header) > 0 && bytesOf(header) <= SKETCH_BYTES_MAX &&
+    header[FIELD.depth] <= DEPTH_MAX;
 }
 
 function existing(context: DataContext, key: Bytes): PagedCountMin {
   return sketchAt(context, key, TYPE) ?? fail("CMS: key does not exist");
 }
 
+/** Creates a sketch. `size` parses the width and the depth, after the key has been checked. */
 function init(context: DataContext, argv: readonly Bytes[], size: () => number[]): Reply {
   if (context.find(argv[1]) !== undefined) fail("CMS: key already exists");
   const header = [...size(), 0];
@@ -102,8 +108,8 @@ function count(
   let least = UINT32_MAX;
   for (let row = 0; row < depth; row++) {
     sketch.work.visitBytes(item.length);
-    const offset = (row * width + murmurHash32(item, row) % width) * 4;
-    const value = Math.min(UINT32_MAX, uint32At(sketch.read(offset, 4), 0) + amount);
+    const offset = (row * width + murmurHash32(item, row) % width) * COUNTER_BYTES;
+    const value = Math.min(UINT32_MAX, uint32At(sketch.read(offset, COUNTER_BYTES), 0) + amount);
     if (amount > 0) sketch.write(offset, uint32Bytes(value));
     least = Math.min(least, value);
   }
@@ -120,7 +126,7 @@ function incrby(context: DataContext, argv: readonly Bytes[]): Reply {
   });
   const { header } = sketch;
   const replies = amounts.map((amount, at) => {
-    header[2] = Math.min(header[2] + amount, Number.MAX_SAFE_INTEGER);
+    header[FIELD.total] = Math.min(header[FIELD.total] + amount, Number.MAX_SAFE_INTEGER);
     const least = count(sketch, header, argv[2 + 2 * at], amount);
     return least === UINT32_MAX ? OVERFLOW : least;
   });
@@ -153,8 +159,10 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
       : parseOffset(argv[weightsAt + 1 + at]) ?? fail("CMS: invalid weight value");
     const sketch = existing(context, key);
     const { header } = sketch;
-    if (header[0] !== width || header[1] !== depth) fail("CMS: width/depth is not equal");
-    return { sketch, weight, total: header[2] };
+    if (header[FIELD.width] !== width || header[FIELD.depth] !== depth) {
+      fail("CMS: width/depth is not equal");
+    }
+    return { sketch, weight, total: header[FIELD.total] };
   });
   // Use BigInt for large weights, because they may cancel each other, and doubles would round.
   const exact = context.version >= SINCE.moduleArguments &&
@@ -173,8 +181,8 @@ function merge(context: DataContext, argv: readonly Bytes[]): Reply {
   const parts = offsets.map((offset) => {
     const read = sources.map(({ sketch }) => sketch.read(offset, SKETCH_PART_BYTES));
     const sums = Array.from(
-      { length: SKETCH_PART_BYTES / 4 },
-      (_, at) => sumOf((source) => uint32At(read[source], at * 4)),
+      { length: SKETCH_PART_BYTES / COUNTER_BYTES },
+      (_, at) => sumOf((source) => uint32At(read[source], at * COUNTER_BYTES)),
     );
     if (sums.some((sum) => sum < 0 || sum > UINT32_MAX)) fail("CMS: MERGE overflow");
     context.ops.work.spend(sums.length);
@@ -262,7 +270,7 @@ export const countMinType: ModuleType<typeof TYPE, Contents> = {
       throw new BadDump();
     }
     sketch.write(offset, chunk);
-    sketch.save(header.with(2, total));
+    sketch.save(header.with(FIELD.total, total));
   },
   *write({ header, counters }) {
     yield header.map(unsignedField).join("") + stringFieldHead(bytesOf(header));

@@ -164,10 +164,13 @@ function insert(isUnique: boolean): DataRun {
     let capacity = DEFAULTS.capacity;
     let creates = true;
     let at = 2;
-    for (let name; (name = insertOption(context, argv[at++] ?? fail(tooFew))) !== "items";) {
+    const next = () => argv[at++] ?? fail(tooFew);
+    for (;;) {
+      const name = insertOption(context, next());
+      if (name === "items") break;
       if (name === "nocreate") creates = false;
       else if (name !== "capacity") fail("Unknown argument received");
-      else capacity = parseOffset(argv[at++] ?? fail(tooFew)) ?? fail("Bad capacity");
+      else capacity = parseOffset(next()) ?? fail("Bad capacity");
       if (capacity < 2 * DEFAULTS.bucketSize || capacity > CAPACITY_MAX) {
         fail(`Capacity must be in the range [cf-bucket-size * 2, ${CAPACITY_MAX}]`);
       }

@@ -64,7 +64,7 @@ function areaOf({ x, y, step }: Cell): Area {
 
 /** The score of a position. */
 export function scoreOf(position: Position): number {
-  return weave(cellOf(position, STEP_MAX));
+  return interleave(cellOf(position, STEP_MAX));
 }
 
 /** The center of the cell that a score encodes. Any score encodes a cell. */
@@ -80,8 +80,8 @@ export function positionOf(score: number): Position {
 /** The center of the cell whose interleaved bits are in two 32-bit words. */
 function positionOfWords(high: number, low: number): Position {
   return {
-    longitude: middleOf(gather(high >> 1) * 65536 + gather(low >> 1), LONGITUDE_MAX),
-    latitude: middleOf(gather(high) * 65536 + gather(low), LATITUDE_MAX),
+    longitude: middleOf(gather(high >> 1) * 2 ** 16 + gather(low >> 1), LONGITUDE_MAX),
+    latitude: middleOf(gather(high) * 2 ** 16 + gather(low), LATITUDE_MAX),
   };
 }
 
@@ -96,16 +96,17 @@ const ALPHABET = "0123456789bcdefghjkmnpqrstuvwxyz";
 
 /** The standard geohash of a position in 11 characters. Its latitudes go up to 90. */
 export function geohashText(position: Position): string {
-  const cell = BigInt(weave(cellOf(position, STEP_MAX, 90)));
+  const cell = BigInt(interleave(cellOf(position, STEP_MAX, 90)));
   let text = "";
+  // Ten characters take 50 of the 52 bits. As in Redis, the eleventh is always 0.
   for (let shift = 47n; shift > 0n; shift -= 5n) text += ALPHABET[Number((cell >> shift) & 31n)];
   return text + "0";
 }
 
 /** Interleaves the bits of x and y, x first. */
-function weave({ x, y }: Cell): number {
-  const high = spread(Math.floor(x / 65536)) * 2 + spread(Math.floor(y / 65536));
-  return high * 2 ** 32 + (spread(x % 65536) * 2 + spread(y % 65536));
+function interleave({ x, y }: Cell): number {
+  const high = spread(Math.floor(x / 2 ** 16)) * 2 + spread(Math.floor(y / 2 ** 16));
+  return high * 2 ** 32 + (spread(x % 2 ** 16) * 2 + spread(y % 2 ** 16));
 }
 
 /** Inserts a 0 before each of 16 bits. */
@@ -191,6 +192,7 @@ export function spansOfPolygon(center: Position, vertices: readonly Position[]):
   }
 }
 
+/** The score ranges of a cell and of its neighbours within the bounds, in Redis's order. */
 function spansAround(cell: Cell, bounds: Area): ScoreSpan[] {
   const spans: ScoreSpan[] = [];
   let last: Cell | undefined;
@@ -199,8 +201,8 @@ function spansAround(cell: Cell, bounds: Area): ScoreSpan[] {
     // For huge shapes, several neighbours are the same cell.
     if (last !== undefined && near.x === last.x && near.y === last.y) continue;
     const size = 2 ** (2 * (STEP_MAX - near.step));
-    const woven = weave(near);
-    spans.push({ from: woven * size, to: (woven + 1) * size });
+    const number = interleave(near);
+    spans.push({ from: number * size, to: (number + 1) * size });
     if (i > 0) last = near;
   }
   return spans;
@@ -211,11 +213,13 @@ function stepOf(reachMeters: number, latitude: number): number {
   if (reachMeters === 0) return STEP_MAX;
   let step = -1;
   for (let reach = reachMeters; reach < MERCATOR_MAX; reach *= 2) step++;
+  // Cells are narrower near the poles, so take larger ones there.
   if (Math.abs(latitude) > 66) step--;
   if (Math.abs(latitude) > 80) step--;
   return Math.max(1, Math.min(STEP_MAX, step));
 }
 
+/** The range of longitudes and latitudes that contains a shape. */
 function boundsOf({ longitude, latitude, unitMeters, radius, width, height }: Shape): Area {
   const reachY = unitMeters * (radius ?? height / 2);
   const reachX = unitMeters * (radius ?? width / 2);
@@ -230,6 +234,7 @@ function boundsOf({ longitude, latitude, unitMeters, radius, width, height }: Sh
   };
 }
 
+/** Whether a cell and its eight neighbours contain the bounds. */
 function neighboursCover(cell: Cell, bounds: Area): boolean {
   return !(areaOf(neighbour(cell, 0, 1)).maxLatitude < bounds.maxLatitude ||
     areaOf(neighbour(cell, 0, -1)).minLatitude > bounds.minLatitude ||
@@ -237,6 +242,7 @@ function neighboursCover(cell: Cell, bounds: Area): boolean {
     areaOf(neighbour(cell, -1, 0)).minLongitude > bounds.minLongitude);
 }
 
+/** The cell that is `right` columns and `up` rows away. The grid wraps around. */
 function neighbour({ x, y, step }: Cell, right: number, up: number): Cell {
   const parts = 2 ** step;
   const moved = (part: number, by: number) => by === 0 ? part : (part + by + parts) % parts;
@@ -246,9 +252,9 @@ function neighbour({ x, y, step }: Cell, right: number, up: number): Cell {
 /** The cell and its neighbours; undefined for neighbours outside the bounds. */
 function cellsAround(cell: Cell, bounds: Area): (Cell | undefined)[] {
   const area = areaOf(cell);
-  const all = cell.step < 2;
+  const wantsAll = cell.step < 2;
   const isWanted = (right: number, up: number) =>
-    all || !((up < 0 && area.minLatitude < bounds.minLatitude) ||
+    wantsAll || !((up < 0 && area.minLatitude < bounds.minLatitude) ||
       (up > 0 && area.maxLatitude > bounds.maxLatitude) ||
       (right < 0 && area.minLongitude < bounds.minLongitude) ||
       (right > 0 && area.maxLongitude > bounds.maxLongitude));

@@ -84,7 +84,8 @@ function fieldsNow(
       continue;
     }
     const value = withValues ? field.value : "";
-    if (context.effects?.admits(bytes += value.length) === false) break;
+    bytes += value.length;
+    if (context.effects?.admits(bytes) === false) break;
     present.push({ name, value, expireAtMs: context.wallTimeOf(field.expireAtMs) });
   }
   return { present, removal: absent.length === 0 ? [] : [["HDEL", key, ...absent]] };

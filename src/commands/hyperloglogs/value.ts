@@ -11,9 +11,16 @@ const PATTERN_BITS = 50;
 const HASH_SEED = 0xadc83b19;
 const MAGIC = "HYLL";
 const HEADER_BYTES = 16;
+// The offsets of the header's fields. The cached cardinality is little-endian.
+const ENCODING_AT = 4;
+const CACHE_AT = 8;
+/** The flag of a stale cache, in the header's last byte. */
+const STALE = 0x80;
+const REGISTER_BITS = 6;
+const REGISTER_MASK = 63;
 const DENSE = 0;
 const SPARSE = 1;
-const DENSE_BYTES = HEADER_BYTES + (REGISTERS * 6) / 8;
+const DENSE_BYTES = HEADER_BYTES + (REGISTERS * REGISTER_BITS) / 8;
 /** The default of hll-sparse-max-bytes. */
 export const SPARSE_BYTES_DEFAULT = 3000;
 /** A sparse value has at most one byte for each register. */
@@ -53,7 +60,7 @@ function registerOf(element: Bytes): { readonly index: number; readonly count: n
 
 function isHyperLogLog(value: Bytes): boolean {
   if (value.length < HEADER_BYTES || !value.startsWith(MAGIC)) return false;
-  const encoding = value.charCodeAt(4);
+  const encoding = value.charCodeAt(ENCODING_AT);
   return encoding === SPARSE || (encoding === DENSE && value.length === DENSE_BYTES);
 }
 
@@ -64,8 +71,8 @@ function isHyperLogLog(value: Bytes): boolean {
 export function isCounted(value: Bytes, element: Bytes): boolean {
   if (!isHyperLogLog(value)) return false;
   const { index, count } = registerOf(element);
-  if (value.charCodeAt(4) === DENSE) {
-    const at = HEADER_BYTES + ((index * 6) >> 3);
+  if (value.charCodeAt(ENCODING_AT) === DENSE) {
+    const at = HEADER_BYTES + ((index * REGISTER_BITS) >> 3);
     const next = at + 1 < value.length ? value.charCodeAt(at + 1) : 0;
     return denseCount(index, value.charCodeAt(at), next) >= count;
   }
@@ -80,10 +87,10 @@ export function isCounted(value: Bytes, element: Bytes): boolean {
 
 /** A dense register from the byte in which it begins, and the next one. */
 function denseCount(index: number, byte: number, next: number): number {
-  return ((byte | (next << 8)) >> ((index * 6) & 7)) & 63;
+  return ((byte | (next << 8)) >> ((index * REGISTER_BITS) & 7)) & REGISTER_MASK;
 }
 
-/** The run that begins with these bytes. */
+/** The run that begins with these bytes. The comment of `HyperLogLog` gives the encoding. */
 function runOf(byte: number, next: number): Run {
   const isLong = byte >= 0x40 && byte < 0x80;
   const count = byte >= 0x80 ? ((byte >> 2) & 31) + 1 : 0;
@@ -121,6 +128,7 @@ export class HyperLogLog {
 
   /** Returns an empty HyperLogLog. */
   static empty(sparseBytes = SPARSE_BYTES_DEFAULT): HyperLogLog {
+    // The sparse encoding, a stale cache of 0, and one run of zeros for all registers.
     return new HyperLogLog(MAGIC + "\x01" + "\0".repeat(10) + "\x80" + "\x7f\xff", sparseBytes);
   }
 
@@ -135,7 +143,7 @@ export class HyperLogLog {
   }
 
   get isDense(): boolean {
-    return this.#bytes[4] === DENSE;
+    return this.#bytes[ENCODING_AT] === DENSE;
   }
 
   /** Adds an element. Returns whether a register changed. */
@@ -150,13 +158,13 @@ export class HyperLogLog {
    */
   #raise(index: number, count: number): boolean {
     const raised = this.isDense ? this.#raiseDense(index, count) : this.#raiseSparse(index, count);
-    if (raised) this.#bytes[HEADER_BYTES - 1] |= 0x80;
+    if (raised) this.#bytes[HEADER_BYTES - 1] |= STALE;
     return raised;
   }
 
   /** Raises each register to its value in `registers`, and marks the cache as stale. */
   raiseAll(registers: Uint8Array): void {
-    this.#bytes[HEADER_BYTES - 1] |= 0x80;
+    this.#bytes[HEADER_BYTES - 1] |= STALE;
     let index = 0;
     for (; index < REGISTERS && !this.isDense; index++) {
       if (registers[index] > 0) this.#raiseSparse(index, registers[index]);
@@ -173,9 +181,9 @@ export class HyperLogLog {
     if (this.isDense) {
       for (let index = 0, at = HEADER_BYTES; index < REGISTERS; index += 4, at += 3) {
         const bits = this.#bytes[at] | (this.#bytes[at + 1] << 8) | (this.#bytes[at + 2] << 16);
-        registers[index] = bits & 63;
-        registers[index + 1] = (bits >> 6) & 63;
-        registers[index + 2] = (bits >> 12) & 63;
+        registers[index] = bits & REGISTER_MASK;
+        registers[index + 1] = (bits >> 6) & REGISTER_MASK;
+        registers[index + 2] = (bits >> 12) & REGISTER_MASK;
         registers[index + 3] = bits >> 18;
       }
       return registers;
@@ -194,9 +202,9 @@ export class HyperLogLog {
 
   /** The estimated number of elements. Uses the cached value unless it is stale. */
   cardinality(): number | bigint {
-    if ((this.#bytes[HEADER_BYTES - 1] & 0x80) === 0) {
+    if ((this.#bytes[HEADER_BYTES - 1] & STALE) === 0) {
       let cached = 0n;
-      for (let index = HEADER_BYTES - 1; index >= 8; index--) {
+      for (let index = HEADER_BYTES - 1; index >= CACHE_AT; index--) {
         cached = (cached << 8n) | BigInt(this.#bytes[index]);
       }
       return cached;
@@ -222,12 +230,13 @@ export class HyperLogLog {
     const registers = this.registers();
     const bytes = new Uint8Array(DENSE_BYTES);
     bytes.set(this.#bytes.subarray(0, HEADER_BYTES));
-    bytes[4] = DENSE;
+    bytes[ENCODING_AT] = DENSE;
     this.#bytes = bytes;
     this.#length = DENSE_BYTES;
     this.#packDense(registers);
   }
 
+  /** Writes all registers in the dense encoding, four in every three bytes. */
   #packDense(registers: Uint8Array): void {
     for (let index = 0, at = HEADER_BYTES; index < REGISTERS; index += 4, at += 3) {
       const low = registers[index] | (registers[index + 1] << 6);
@@ -239,23 +248,24 @@ export class HyperLogLog {
   }
 
   #denseRegister(index: number): number {
-    const at = HEADER_BYTES + ((index * 6) >> 3);
+    const at = HEADER_BYTES + ((index * REGISTER_BITS) >> 3);
     return denseCount(index, this.#bytes[at], at + 1 < this.#length ? this.#bytes[at + 1] : 0);
   }
 
   #raiseDense(index: number, count: number): boolean {
     if (this.#denseRegister(index) >= count) return false;
-    const bit = index * 6;
+    const bit = index * REGISTER_BITS;
     const at = HEADER_BYTES + (bit >> 3);
     const shift = bit & 7;
-    this.#bytes[at] = (this.#bytes[at] & ~(63 << shift)) | (count << shift);
+    this.#bytes[at] = (this.#bytes[at] & ~(REGISTER_MASK << shift)) | (count << shift);
     if (shift > 2) {
-      const next = this.#bytes[at + 1] & ~(63 >> (8 - shift));
+      const next = this.#bytes[at + 1] & ~(REGISTER_MASK >> (8 - shift));
       this.#bytes[at + 1] = next | (count >> (8 - shift));
     }
     return true;
   }
 
+  /** Raises a register by splitting its run into up to three. May make the value dense. */
   #raiseSparse(index: number, count: number): boolean {
     if (count > SPARSE_COUNT_MAX) return this.#raiseAsDense(index, count);
     let before = HEADER_BYTES;
@@ -340,6 +350,7 @@ function estimate(histogram: Uint32Array): number {
   return Math.round((ALPHA * REGISTERS * REGISTERS) / z);
 }
 
+/** The series σ of Ertl's paper, which corrects for registers that are zero. */
 function sigma(share: number): number {
   if (share === 1) return Infinity;
   let x = share;
@@ -355,6 +366,7 @@ function sigma(share: number): number {
   return z;
 }
 
+/** The series τ of Ertl's paper, which corrects for registers that are saturated. */
 function tau(share: number): number {
   if (share === 0 || share === 1) return 0;
   let x = share;

@@ -92,6 +92,7 @@ const NODE = {
   member: 128,
 } as const;
 
+/** Reads a value in the format of RedisJSON 1. It is inside `depth` arrays and objects. */
 function readNode(reader: Reader, budget: Budget, depth: number): JsonValue {
   budget.take(COUNTED_VALUE_BYTES);
   switch (readUnsignedField(reader)) {
@@ -174,12 +175,13 @@ const TYPED_ARRAYS = new Map<number, Packing>([
 ]);
 
 /** By their first byte, the items that have none of the types in `MAJOR`. */
-const WORDS = new Map<number, JsonValue>([[0xf4, false], [0xf5, true], [0xf6, null]]);
+const LITERALS = new Map<number, JsonValue>([[0xf4, false], [0xf5, true], [0xf6, null]]);
 const BIG_ENDIAN_FLOATS = new Map([[0xf9, FLOAT16], [0xfa, FLOAT32], [0xfb, FLOAT64]]);
 
 /** The number in the head of an item. RedisJSON writes no indefinite lengths. */
 function argumentOf(reader: Reader, first: number): number | bigint {
   const size = first & 31;
+  // A small number is in the first byte. 24 to 27 mean that it follows in 1, 2, 4 or 8 bytes.
   if (size < 24) return size;
   if (size < 27) return reader.big(2 ** (size - 24));
   if (size > 27) throw new BadDump();
@@ -192,11 +194,12 @@ function readCborString(reader: Reader, major: number): Bytes {
   return reader.take(Number(argumentOf(reader, first)));
 }
 
+/** Reads a value in CBOR. The upper 3 bits of its first byte are the major type. */
 function readCbor(reader: Reader, budget: Budget, depth: number): JsonValue {
   budget.take(COUNTED_VALUE_BYTES);
   const first = reader.byte();
-  const word = WORDS.get(first);
-  if (word !== undefined) return word;
+  const literal = LITERALS.get(first);
+  if (literal !== undefined) return literal;
   const float = BIG_ENDIAN_FLOATS.get(first);
   if (float !== undefined) return float.decode([...reader.take(float.bytes)].reverse().join(""))[0];
   const argument = argumentOf(reader, first);

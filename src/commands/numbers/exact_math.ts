@@ -6,6 +6,9 @@
 /** A fixed-point number is a bigint with this many bits after the point. */
 const POINT = 192n;
 const ONE = 1n << POINT;
+/** The exponents of the last bit of the smallest and of the largest double. */
+const EXPONENT_MIN = -1074;
+const EXPONENT_MAX = 971;
 const VIEW = new DataView(new ArrayBuffer(8));
 const LN_2 = lnOfSignificand(2n * ONE);
 
@@ -42,11 +45,12 @@ function split(value: number): { integer: bigint; exponent: number } {
   const bits = VIEW.getBigUint64(0);
   const biased = Number(bits >> 52n);
   const fraction = BigInt.asUintN(52, bits);
-  if (biased > 0) return { integer: fraction | 1n << 52n, exponent: biased - 1075 };
+  if (biased > 0) return { integer: fraction | 1n << 52n, exponent: biased - 1 + EXPONENT_MIN };
   const shift = 53 - fraction.toString(2).length;
-  return { integer: fraction << BigInt(shift), exponent: -1074 - shift };
+  return { integer: fraction << BigInt(shift), exponent: EXPONENT_MIN - shift };
 }
 
+/** The natural logarithm as a fixed-point number. */
 function fixedLog(value: number): bigint {
   const { integer, exponent } = split(value);
   return lnOfSignificand(integer << (POINT - 52n)) + BigInt(exponent + 52) * LN_2;
@@ -65,8 +69,8 @@ function lnOfSignificand(x: bigint): bigint {
 function toDouble(integer: bigint, exponent: number): number {
   if (integer === 0n) return 0;
   // The exponent of the result's last bit.
-  const last = Math.max(-1074, exponent + integer.toString(2).length - 53);
-  if (last > 971) return Infinity;
+  const last = Math.max(EXPONENT_MIN, exponent + integer.toString(2).length - 53);
+  if (last > EXPONENT_MAX) return Infinity;
   const shift = BigInt(last - exponent);
   let kept = integer >> shift;
   if (shift > 0n) {
@@ -75,6 +79,6 @@ function toDouble(integer: bigint, exponent: number): number {
     if (rest > half || (rest === half && kept % 2n === 1n)) kept++;
   }
   // The leading bit of `kept` adds 1 to the exponent field.
-  VIEW.setBigUint64(0, (BigInt(last + 1074) << 52n) + kept);
+  VIEW.setBigUint64(0, (BigInt(last - EXPONENT_MIN) << 52n) + kept);
   return VIEW.getFloat64(0);
 }

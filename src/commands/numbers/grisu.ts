@@ -47,10 +47,11 @@ export function grisu(value: number): Decimal {
   const high = words[1];
   const exponentBits = high >>> 20;
   if (exponentBits === 0) return shortest(value);
+  // 1075 is the bias for an integer mantissa of 53 bits, which is shifted left by 11 bits below.
   const exponent = exponentBits - 1075 - 11;
   const power = powerFor(exponent);
   const fractionBits = -(exponent + power.exponent + 64);
-  // The mantissa, shifted left to 64 bits.
+  // The mantissa with its implicit leading bit, shifted left to 64 bits, in three limbs.
   const top = (high & 0xf_ffff) + 0x10_0000;
   const first = (low & 0x7ff) * 2 ** 11;
   const second = (low >>> 11) + (top & 1) * 2 ** 21;
@@ -97,6 +98,7 @@ function digitsBelow(
   let distanceHigh = 0;
   let distanceLow = distance;
   for (let scale = -1;; scale--) {
+    // Multiply the remainder, the width and the distance by 10, which yields the next digit.
     let carry = Math.floor(restLow * 10 / WORD);
     restLow = restLow * 10 - carry * WORD;
     restHigh = restHigh * 10 + carry;
@@ -133,6 +135,7 @@ function isPositive(high: number, low: number): boolean {
 
 /** Returns the upper 64 bits of the product of three limbs and a power of ten, rounded. */
 function times(first: number, second: number, third: number, by: Power): Wide {
+  // Each name gives the position of the partial product's lowest bit.
   const bits22 = first * by.second + second * by.first + Math.floor(first * by.first / LIMB);
   const bits44 = first * by.third + second * by.second + third * by.first +
     Math.floor(bits22 / LIMB);
@@ -162,6 +165,7 @@ function powerFor(exponent: number): Power {
   return POWERS[at];
 }
 
+/** Computes 10^`ten`, rounded to 64 bits. */
 function powerOf(ten: number): Power {
   const size = 10n ** BigInt(Math.abs(ten));
   // 65 bits at least: the last one is for rounding.

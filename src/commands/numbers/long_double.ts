@@ -138,29 +138,28 @@ function round(
   const bits = bitLength(numerator) - bitLength(denominator);
   // The quotient is between 2^(bits-1) and 2^(bits+1), so this shift keeps 64 or 65 of its bits.
   let shift = Math.max(bits - MANTISSA_BITS, EXPONENT_MIN - exponent);
-  let [quotient, twiceRest, divisor] = divide(numerator, denominator, shift);
+  let { quotient, roundsUp } = divide(numerator, denominator, shift);
   if (quotient >> 64n !== 0n) {
     shift += 1;
-    [quotient, twiceRest, divisor] = divide(numerator, denominator, shift);
+    ({ quotient, roundsUp } = divide(numerator, denominator, shift));
   }
-  if (twiceRest > divisor || (twiceRest === divisor && (quotient & 1n) === 1n)) quotient += 1n;
+  if (roundsUp) quotient += 1n;
   if (bitLength(quotient) + exponent + shift > BITS_MAX) return infinity(negative);
   return { negative, mantissa: quotient, exponent: exponent + shift };
 }
 
-/**
- * Returns the quotient of numerator / (denominator * 2^shift), twice the remainder, and the
- * divisor.
- */
+/** Computes numerator / (denominator * 2^shift), and whether rounding to nearest even adds 1. */
 function divide(
   numerator: bigint,
   denominator: bigint,
   shift: number,
-): [bigint, bigint, bigint] {
+): { readonly quotient: bigint; readonly roundsUp: boolean } {
   const dividend = shift < 0 ? numerator << BigInt(-shift) : numerator;
   const divisor = shift > 0 ? denominator << BigInt(shift) : denominator;
   const quotient = dividend / divisor;
-  return [quotient, (dividend - quotient * divisor) * 2n, divisor];
+  const twiceRest = (dividend - quotient * divisor) * 2n;
+  const roundsUp = twiceRest > divisor || (twiceRest === divisor && (quotient & 1n) === 1n);
+  return { quotient, roundsUp };
 }
 
 /** Converts a finite double exactly. */

@@ -23,7 +23,7 @@ class CommandCut extends Error {
 
 /** Reads the commands of an append-only file of Redis in chunks. */
 class AofReader {
-  #pieces: Bytes[] = [];
+  #chunks: Bytes[] = [];
   #heldBytes = 0;
   /** Parsing resumes when this many bytes are buffered. */
   #neededBytes = 0;
@@ -47,12 +47,12 @@ class AofReader {
     return this.#heldBytes;
   }
 
-  /** The commands that `piece` completes. Throws RdbFileError, after those before the damage. */
-  *push(piece: Bytes): Generator<readonly Bytes[]> {
-    this.#pieces.push(piece);
-    this.#heldBytes += piece.length;
+  /** The commands that `chunk` completes. Throws RdbFileError, after those before the damage. */
+  *push(chunk: Bytes): Generator<readonly Bytes[]> {
+    this.#chunks.push(chunk);
+    this.#heldBytes += chunk.length;
     if (this.#heldBytes < this.#neededBytes) return;
-    this.#bytes = this.#pieces.join("");
+    this.#bytes = this.#chunks.join("");
     this.#at = 0;
     this.#neededBytes = 0;
     for (let start = 0; start < this.#bytes.length; start = this.#at) {
@@ -70,7 +70,7 @@ class AofReader {
     }
     const rest = this.#bytes.slice(this.#at);
     this.#bytes = "";
-    this.#pieces = [rest];
+    this.#chunks = [rest];
     this.#heldBytes = rest.length;
   }
 
@@ -122,16 +122,16 @@ export class AofFileReader {
   #data: RdbFileReader | undefined;
   #commands: AofReader | undefined;
 
-  /** The items that `piece` completes. Throws RdbFileError, after the items before the damage. */
-  *push(piece: Bytes): Generator<RdbItem | AofCommand> {
-    if (piece === "") return;
+  /** The items that `chunk` completes. Throws RdbFileError, after the items before the damage. */
+  *push(chunk: Bytes): Generator<RdbItem | AofCommand> {
+    if (chunk === "") return;
     if (this.#data === undefined && this.#commands === undefined) {
-      if (/^[*#]/.test(piece)) this.#commands = new AofReader();
+      if (/^[*#]/.test(chunk)) this.#commands = new AofReader();
       else this.#data = new RdbFileReader({ mayContinue: true });
     }
-    let rest = piece;
+    let rest = chunk;
     if (this.#commands === undefined) {
-      yield* this.#data!.push(piece);
+      yield* this.#data!.push(chunk);
       if (this.#data!.endsAt === undefined) return;
       rest = this.#data!.takeRest();
       this.#commands = new AofReader(this.#data!.endsAt);

@@ -1,4 +1,5 @@
 import { asBuffer, type Bytes, writeBytes } from "../../base/bytes.ts";
+import { uint32Bytes } from "../../base/fixed_integers.ts";
 import type { WorkMeter } from "../../storage/meters/work_meter.ts";
 
 /** The Jones polynomial with reversed bits, in two words. */
@@ -9,9 +10,8 @@ const POLYNOMIAL_LOW = 0xac4bc9b5;
  * Slicing-by-8 tables: table n holds the CRC of a byte that is followed by n other bytes, so eight
  * bytes are processed in one step. The first 256 words are the table for the last byte.
  */
-const FAR_HIGH = new Int32Array(8 * 256);
-const FAR_LOW = new Int32Array(8 * 256);
-const [HIGH, LOW] = [FAR_HIGH, FAR_LOW];
+const HIGH = new Int32Array(8 * 256);
+const LOW = new Int32Array(8 * 256);
 
 /** Fills the tables. This is deferred to their first use, to keep startup fast. */
 function fillTables(): void {
@@ -30,9 +30,9 @@ function fillTables(): void {
     LOW[byte] = low;
   }
   for (let at = 256; at < 8 * 256; at++) {
-    const [high, low] = [FAR_HIGH[at - 256], FAR_LOW[at - 256]];
-    FAR_HIGH[at] = (high >>> 8) ^ HIGH[low & 0xff];
-    FAR_LOW[at] = ((low >>> 8) | (high << 24)) ^ LOW[low & 0xff];
+    const [high, low] = [HIGH[at - 256], LOW[at - 256]];
+    HIGH[at] = (high >>> 8) ^ HIGH[low & 0xff];
+    LOW[at] = ((low >>> 8) | (high << 24)) ^ LOW[low & 0xff];
   }
 }
 
@@ -65,6 +65,7 @@ export class Crc64 {
     const whole = bytes.length - bytes.length % 8;
     let at = 0;
     for (; at < whole; at += 8) {
+      // The index of a byte in table n is n * 0x100 plus the byte.
       const a = (low ^ bytes[at]) & 0xff | 0x700;
       const b = ((low >>> 8) ^ bytes[at + 1]) & 0xff | 0x600;
       const c = ((low >>> 16) ^ bytes[at + 2]) & 0xff | 0x500;
@@ -73,10 +74,10 @@ export class Crc64 {
       const f = ((high >>> 8) ^ bytes[at + 5]) & 0xff | 0x200;
       const g = ((high >>> 16) ^ bytes[at + 6]) & 0xff | 0x100;
       const h = (high >>> 24) ^ bytes[at + 7];
-      low = FAR_LOW[a] ^ FAR_LOW[b] ^ FAR_LOW[c] ^ FAR_LOW[d] ^ FAR_LOW[e] ^ FAR_LOW[f] ^
-        FAR_LOW[g] ^ FAR_LOW[h];
-      high = FAR_HIGH[a] ^ FAR_HIGH[b] ^ FAR_HIGH[c] ^ FAR_HIGH[d] ^ FAR_HIGH[e] ^ FAR_HIGH[f] ^
-        FAR_HIGH[g] ^ FAR_HIGH[h];
+      low = LOW[a] ^ LOW[b] ^ LOW[c] ^ LOW[d] ^ LOW[e] ^ LOW[f] ^
+        LOW[g] ^ LOW[h];
+      high = HIGH[a] ^ HIGH[b] ^ HIGH[c] ^ HIGH[d] ^ HIGH[e] ^ HIGH[f] ^
+        HIGH[g] ^ HIGH[h];
     }
     for (; at < bytes.length; at++) {
       const index = (low ^ bytes[at]) & 0xff;
@@ -89,13 +90,7 @@ export class Crc64 {
 
   /** The checksum of all added bytes: 8 bytes, little-endian. */
   get digest(): Bytes {
-    let text = "";
-    for (const word of [this.#low, this.#high]) {
-      for (let shift = 0; shift < 32; shift += 8) {
-        text += String.fromCharCode((word >>> shift) & 0xff);
-      }
-    }
-    return text;
+    return uint32Bytes(this.#low) + uint32Bytes(this.#high);
   }
 }
 
@@ -103,9 +98,9 @@ export class Crc64 {
  * The buffer into which `crc64` copies strings, chunk by chunk. With the copy, a checksum takes a
  * quarter of the time that it takes directly on the string.
  */
-const piece = asBuffer(new Uint8Array(16 * 1024));
+const chunk = asBuffer(new Uint8Array(16 * 1024));
 /** The work steps counted for one chunk. */
-const STEPS_PER_PIECE = 256;
+const STEPS_PER_CHUNK = 256;
 
 /** The CRC-64 of bytes, or of their parts: 8 bytes, little-endian. `work` counts the steps. */
 export function crc64(bytes: Bytes | readonly Bytes[], work?: WorkMeter): Bytes {
@@ -113,15 +108,16 @@ export function crc64(bytes: Bytes | readonly Bytes[], work?: WorkMeter): Bytes 
   let used = 0;
   for (const part of typeof bytes === "string" ? [bytes] : bytes) {
     for (let at = 0; at < part.length;) {
-      const some = part.slice(at, at += piece.length - used);
-      writeBytes(piece, some, used);
+      const some = part.slice(at, at + chunk.length - used);
+      at += some.length;
+      writeBytes(chunk, some, used);
       used += some.length;
-      if (used < piece.length) continue;
-      sum.addArray(piece);
+      if (used < chunk.length) continue;
+      sum.addArray(chunk);
       used = 0;
-      work?.step(STEPS_PER_PIECE);
+      work?.step(STEPS_PER_CHUNK);
     }
   }
-  sum.addArray(piece.subarray(0, used));
+  sum.addArray(chunk.subarray(0, used));
   return sum.digest;
 }

@@ -106,7 +106,7 @@ const MODULE_OF_CANDIDATE = 6;
 export class RdbFileReader {
   readonly #checksum = new Crc64();
   /** Chunks that are buffered until there are enough bytes to continue. */
-  #pieces: Buffer[] = [];
+  #chunks: Buffer[] = [];
   #joined: Buffer | undefined;
   #heldBytes = 0;
   /** Parsing resumes when this many bytes are buffered. */
@@ -152,17 +152,17 @@ export class RdbFileReader {
     return rest;
   }
 
-  /** The items that `piece` completes. Throws RdbFileError, after the items before the damage. */
-  push(piece: Bytes): Generator<RdbItem> {
-    return this.pushBuffer(toBuffer(piece));
+  /** The items that `chunk` completes. Throws RdbFileError, after the items before the damage. */
+  push(chunk: Bytes): Generator<RdbItem> {
+    return this.pushBuffer(toBuffer(chunk));
   }
 
   /** Like `push`. The caller may reuse the buffer once it has consumed the items. */
-  *pushBuffer(piece: Buffer): Generator<RdbItem> {
-    if (this.#isEnded) return this.#refuseMore(sliceBytes(piece, 0, piece.length));
-    this.#heldBytes += piece.length;
+  *pushBuffer(chunk: Buffer): Generator<RdbItem> {
+    if (this.#isEnded) return this.#refuseMore(sliceBytes(chunk, 0, chunk.length));
+    this.#heldBytes += chunk.length;
     const isEnough = this.#heldBytes >= this.#neededBytes;
-    this.#pieces.push(isEnough ? piece : joinBuffers([piece]));
+    this.#chunks.push(isEnough ? chunk : joinBuffers([chunk]));
     if (isEnough) yield* this.#read();
   }
 
@@ -225,13 +225,13 @@ export class RdbFileReader {
 
   /** Concatenates the buffered chunks. The result is valid until the next call. */
   #join(): Buffer {
-    const pieces = this.#pieces;
-    if (pieces.length === 1) return pieces[0];
-    if (this.#heldBytes > JOINED_BYTES) return joinBuffers(pieces);
+    const chunks = this.#chunks;
+    if (chunks.length === 1) return chunks[0];
+    if (this.#heldBytes > JOINED_BYTES) return joinBuffers(chunks);
     // Reuse the buffer, because allocating one for each chunk would take longer than the copy.
     this.#joined = growBuffer(this.#joined, 0, JOINED_BYTES, JOINED_BYTES);
     let at = 0;
-    for (const piece of pieces) at += piece.copy(this.#joined, at);
+    for (const chunk of chunks) at += chunk.copy(this.#joined, at);
     return this.#joined.subarray(0, at);
   }
 
@@ -239,7 +239,7 @@ export class RdbFileReader {
   #keep(rest: Buffer, readBytes: number, neededBytes: number): void {
     this.#offset += readBytes;
     // Copy a single chunk, because it is still the caller's buffer.
-    this.#pieces = [this.#pieces.length === 1 ? joinBuffers([rest]) : rest];
+    this.#chunks = [this.#chunks.length === 1 ? joinBuffers([rest]) : rest];
     this.#heldBytes = rest.length;
     const usefulBytes = Math.max(this.#valueBytesMax, rest.length + JOINED_BYTES);
     const retryBytes = Math.min(2 * rest.length, usefulBytes, VALUE_BYTES_MAX);

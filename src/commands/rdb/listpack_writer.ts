@@ -20,9 +20,15 @@ const HEADER_BYTES = 6;
 const FRAME_BYTES = 16;
 /** The buffer size that a writer retains between listpacks. */
 const KEPT_BYTES = 16 * 1024;
-const [MINUS, NINE, INTEGER_LENGTH_MAX] = [45, 57, 20];
+const MINUS = 45;
+const NINE = 57;
+/** The length of "-9223372036854775808". */
+const INTEGER_LENGTH_MAX = 20;
 
-/** Writes listpacks, one after the other. Strings that are integers are stored as such. */
+/**
+ * Writes listpacks, one after the other. Strings that are integers are stored as such. The first
+ * byte of each element gives its encoding: see `readListpackElement` in packed.ts.
+ */
 class ListpackWriter {
   form: BackLengthForm = "long";
   #count = 0;
@@ -39,6 +45,7 @@ class ListpackWriter {
     this.#end(at + length);
   }
 
+  /** Writes an integer in the shortest encoding that holds it. */
   integer(value: Int64): void {
     this.#makeSpace(0);
     const number = Number(value);
@@ -124,6 +131,7 @@ class ListpackWriter {
   }
 }
 
+/** A quick test of a string's length and first byte, which rules out most texts. */
 function mayBeInteger(length: number, first: number): boolean {
   return length <= INTEGER_LENGTH_MAX && first >= MINUS && first <= NINE;
 }

@@ -11,6 +11,17 @@ import { BadDump, Reader } from "./reader.ts";
  * an integer if its text has the usual form.
  */
 
+/** In a ziplist or a zipmap, this byte says that a length follows in four bytes. */
+const LONG_LENGTH = 0xfe;
+/** The size of a ziplist's integer, by the byte before it. */
+const ZIPLIST_INTEGER_BYTES: Readonly<Partial<Record<number, number>>> = {
+  0xfe: 1,
+  0xc0: 2,
+  0xf0: 3,
+  0xd0: 4,
+  0xe0: 8,
+};
+
 /** Reads the elements of a listpack. `readsShortForm`: see back_length.ts. */
 export function readListpack(packed: Bytes, readsShortForm = true): Bytes[] {
   const reader = new Reader(packed);
@@ -28,6 +39,13 @@ export function readListpack(packed: Bytes, readsShortForm = true): Bytes[] {
   return items;
 }
 
+/**
+ * Reads an element whose first byte has been read. The bits of that byte give the encoding:
+ *
+ *     0xxxxxxx  an unsigned integer of 7 bits    1110xxxx  a string with a length of 12 bits
+ *     10xxxxxx  a string with a length of 6 bits 0xf0      a string with a length of 32 bits
+ *     110xxxxx  a signed integer of 13 bits      0xf1-0xf4 a signed integer of 2, 3, 4 or 8 bytes
+ */
 function readListpackElement(reader: Reader, first: number): Bytes {
   if (first < 0x80) return String(first);
   if (first < 0xc0) return reader.take(first & 0x3f);
@@ -46,30 +64,28 @@ function readListpackElement(reader: Reader, first: number): Bytes {
 export function readZiplist(packed: Bytes): Bytes[] {
   const reader = new Reader(packed);
   if (reader.little(4) !== packed.length) throw new BadDump();
-  reader.little(4);
+  reader.little(4); // The offset of the last element.
   const count = reader.little(2);
   const items: Bytes[] = [];
+  // Each element begins with the length of the one before it.
   for (let before = reader.byte(); before !== END; before = reader.byte()) {
-    if (before === 0xfe) reader.little(4);
+    if (before === LONG_LENGTH) reader.little(4);
     items.push(readZiplistElement(reader, reader.byte()));
   }
   if (count !== COUNT_UNKNOWN && count !== items.length) throw new BadDump();
   return items;
 }
 
+/**
+ * Reads an element whose first byte has been read. That byte begins with 00, 01 or 10 for a string
+ * with a length of 6, 14 or 32 bits. 0xf1 to 0xfd are the integers 0 to 12.
+ */
 function readZiplistElement(reader: Reader, first: number): Bytes {
   if (first < 0x40) return reader.take(first);
   if (first < 0x80) return reader.take((first & 0x3f) * 256 + reader.byte());
   if (first < 0xc0) return reader.take(reader.big(4));
   if (first >= 0xf1 && first <= 0xfd) return String(first - 0xf1);
-  const sizes: ReadonlyMap<number, number> = new Map([
-    [0xc0, 2],
-    [0xd0, 4],
-    [0xe0, 8],
-    [0xf0, 3],
-    [0xfe, 1],
-  ]);
-  const size = sizes.get(first);
+  const size = ZIPLIST_INTEGER_BYTES[first];
   if (size === undefined) throw new BadDump();
   return String(reader.signed(size));
 }
@@ -77,12 +93,12 @@ function readZiplistElement(reader: Reader, first: number): Bytes {
 /** Reads alternating fields and values of a zipmap, the format before Redis 2.6. */
 export function readZipmap(packed: Bytes): Bytes[] {
   const reader = new Reader(packed);
-  reader.byte();
+  reader.byte(); // The number of fields.
   const items: Bytes[] = [];
   for (let first = reader.byte(); first !== END; first = reader.byte()) {
-    items.push(reader.take(first === 0xfe ? reader.little(4) : first));
+    items.push(reader.take(first === LONG_LENGTH ? reader.little(4) : first));
     const valueFirst = reader.byte();
-    const length = valueFirst === 0xfe ? reader.little(4) : valueFirst;
+    const length = valueFirst === LONG_LENGTH ? reader.little(4) : valueFirst;
     const unused = reader.byte();
     items.push(reader.take(length));
     reader.take(unused);
@@ -108,8 +124,8 @@ export function writeIntset(items: readonly Bytes[]): Bytes | undefined {
     numbers.push(BigInt(number));
   }
   numbers.sort((a, b) => a < b ? -1 : 1);
-  const fits = (bits: bigint) => numbers.every((n) => BigInt.asIntN(Number(bits), n) === n);
-  const size = fits(16n) ? 2 : fits(32n) ? 4 : 8;
+  const fits = (bits: number) => numbers.every((n) => BigInt.asIntN(bits, n) === n);
+  const size = fits(16) ? 2 : fits(32) ? 4 : 8;
   const parts = numbers.map((number) => signed(number, size));
   return littleEndian(size, 4) + littleEndian(numbers.length, 4) + parts.join("");
 }

@@ -100,7 +100,8 @@ export class Arguments {
     if (count > this.#argv.length - this.#at) {
       throw new SearchError(`Bad arguments for ${option}: expected ${count} arguments`);
     }
-    return this.#argv.slice(this.#at, this.#at += count);
+    this.#at += count;
+    return this.#argv.slice(this.#at - count, this.#at);
   }
 
   /** The error for the next argument, which the command does not know. */

@@ -1,5 +1,10 @@
 type Part = readonly [start: number, end: number];
 
+/** A shorter part is sorted by insertion. */
+const QUICKSORT_SIZE_MIN = 7;
+/** The pivot of a longer part is the median of three medians. */
+const MEDIAN_OF_THREE_SIZE_MAX = 40;
+
 /** Returns a negative number if a comes first, and 0 if they are equal. */
 type Compare<T> = (a: T, b: T) => number;
 
@@ -13,15 +18,15 @@ export function partialSort<T>(items: T[], count: number, compare: Compare<T>): 
   // long.
   const parts: Part[] = [[0, items.length]];
   for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
-    for (const rest of partition(items, part, compare)) {
-      if (rest[1] - rest[0] > 1 && rest[0] < count) parts.push(rest);
+    for (const [start, end] of partition(items, part, compare)) {
+      if (end - start > 1 && start < count) parts.push([start, end]);
     }
   }
 }
 
 /** Sorts a short part, or splits it at a pivot. Returns the unsorted parts, the last one first. */
 function partition<T>(items: T[], [start, end]: Part, compare: Compare<T>): readonly Part[] {
-  if (end - start < 7) {
+  if (end - start < QUICKSORT_SIZE_MIN) {
     for (let i = start + 1; i < end; i++) {
       for (let at = i; at > start && compare(items[at - 1], items[at]) > 0; at--) {
         swap(items, at, at - 1);
@@ -37,10 +42,14 @@ function partition<T>(items: T[], [start, end]: Part, compare: Compare<T>): read
   let right = last;
   let equalRight = last;
   for (;;) {
-    for (let order; left <= right && (order = compare(items[left], items[start])) <= 0; left++) {
+    for (; left <= right; left++) {
+      const order = compare(items[left], items[start]);
+      if (!(order <= 0)) break;
       if (order === 0) swap(items, equalLeft++, left);
     }
-    for (let order; left <= right && (order = compare(items[right], items[start])) >= 0; right--) {
+    for (; left <= right; right--) {
+      const order = compare(items[right], items[start]);
+      if (!(order >= 0)) break;
       if (order === 0) swap(items, right, equalRight--);
     }
     if (left > right) break;
@@ -53,6 +62,7 @@ function partition<T>(items: T[], [start, end]: Part, compare: Compare<T>): read
   return [[end - larger, end], [start, start + smaller]];
 }
 
+/** Returns the index of the pivot for a part. */
 function pivotOf<T>(items: T[], start: number, end: number, compare: Compare<T>): number {
   const size = end - start;
   const median = (a: number, b: number, c: number): number => {
@@ -64,9 +74,9 @@ function pivotOf<T>(items: T[], start: number, end: number, compare: Compare<T>)
     return compare(items[a], items[c]) < 0 ? a : c;
   };
   let middle = start + (size >> 1);
-  if (size === 7) return middle;
+  if (size === QUICKSORT_SIZE_MIN) return middle;
   let [first, last] = [start, end - 1];
-  if (size > 40) {
+  if (size > MEDIAN_OF_THREE_SIZE_MAX) {
     const step = size >> 3;
     first = median(first, first + step, first + 2 * step);
     middle = median(middle - step, middle, middle + step);

@@ -88,7 +88,8 @@ export class Digest {
     for (let at = 0; at < centroids.length;) {
       const free = () => capacityOf(this.compression) - 1 - this.mergedCount - this.unmergedCount;
       if (free() <= 0) this.assign(this.#merged(), this.compressions + 1);
-      const some = centroids.slice(at, at += Math.max(1, free()));
+      const some = centroids.slice(at, at + Math.max(1, free()));
+      at += some.length;
       this.#write(this.mergedCount + this.unmergedCount, some);
       this.unmergedCount += some.length;
       this.unmergedWeight += totalWeight(some);

@@ -68,7 +68,8 @@ function merged(policy: Policy, before: number, value: number): number | undefin
   if (policy === "last") return isNan ? before : value;
   if (policy === "block" || wasNan !== isNan) return undefined;
   if (policy === "sum") return before + value;
-  return (policy === "min" ? value < before : value > before) ? value : before;
+  const replaces = policy === "min" ? value < before : value > before;
+  return replaces ? value : before;
 }
 
 /**

@@ -17,6 +17,14 @@ import { BadDump, type Reader } from "../rdb/reader.ts";
 
 /** The width of a delta-of-delta timestamp, by the number of one bits that precede it. */
 const CHANGE_BITS = [0, 5, 8, 11, 15, 32, 64];
+/** The longest run of one bits before a delta-of-delta. No zero bit ends this run. */
+const RUN_MAX = CHANGE_BITS.length - 1;
+/**
+ * A value is stored as its XOR with the previous value, without the zero bits outside a window. A
+ * new window is described by its leading zeros, and by its length minus 1, in this many bits.
+ */
+const LEADING_BITS = 5;
+const LENGTH_BITS = 6;
 /** The maximum encoded size of a sample. */
 const SAMPLE_BYTES_MAX = 19;
 const WORD = 2 ** 32;
@@ -71,6 +79,7 @@ class BitReader {
   }
 }
 
+/** The bits of a double, which also stay in DOUBLE. */
 function bitsOf(value: number): bigint {
   setDouble(DOUBLE, 0, value);
   return DOUBLE.getBigUint64(0);
@@ -82,18 +91,20 @@ function bitsOf(value: number): bigint {
  */
 export function writeCompressed({ times, values }: Samples, sizeMin: number): Bytes {
   const out = new BitWriter(Math.max(sizeMin, (times.length + 1) * SAMPLE_BYTES_MAX));
-  let [step, leading, trailing] = [0, 32, 32];
+  let step = 0;
+  // The zero bits before and after the window. At first it is empty.
+  let [leading, trailing] = [32, 32];
   const first = bitsOf(values[0] ?? 0);
   let [high, low] = [DOUBLE.getInt32(0), DOUBLE.getInt32(4)];
   for (let at = 1; at < times.length; at++) {
     const change = times[at] - times[at - 1] - step;
     step += change;
     let size = change === 0 ? 0 : 1;
-    for (; size > 0 && size < 6; size++) {
+    for (; size > 0 && size < RUN_MAX; size++) {
       const limit = 2 ** (CHANGE_BITS[size] - 1);
       if (change >= -limit && change < limit) break;
     }
-    out.write((1 << size) - 1, Math.min(size + 1, 6));
+    out.write((1 << size) - 1, Math.min(size + 1, RUN_MAX));
     out.writeWide(Math.floor(change / WORD), change % WORD, 0, CHANGE_BITS[size]);
 
     setDouble(DOUBLE, 0, values[at]);
@@ -107,10 +118,14 @@ export function writeCompressed({ times, values }: Samples, sizeMin: number): By
     const before = Math.min(31, Math.clz32(highBits));
     const after = lowBits === 0 ? 32 + trailingZeros(highBits) : trailingZeros(lowBits);
     const waste = before - leading + after - trailing;
-    if (before >= leading && after >= trailing && waste <= 11) out.write(1, 2);
-    else {
+    const fitsWindow = before >= leading && after >= trailing &&
+      waste <= LEADING_BITS + LENGTH_BITS;
+    out.write(1, 1); // The value has changed.
+    out.write(fitsWindow ? 0 : 1, 1);
+    if (!fitsWindow) {
       [leading, trailing] = [before, after];
-      out.write(3 | leading << 2 | (63 - leading - trailing) << 7, 13);
+      out.write(leading, LEADING_BITS);
+      out.write(63 - leading - trailing, LENGTH_BITS);
     }
     out.writeWide(highBits, lowBits, trailing, 64 - leading);
   }
@@ -124,12 +139,15 @@ export function writeCompressed({ times, values }: Samples, sizeMin: number): By
 
 /** Reads the fields of a chunk, and returns a function that decodes it. Both throw BadDump. */
 export function readCompressed(reader: Reader): () => Samples {
-  const [, count] = [0, 1, 2].map(() => readUnsignedField(reader));
+  readUnsignedField(reader); // The size of the buffer.
+  const count = readUnsignedField(reader);
+  readUnsignedField(reader); // The number of used bits.
   const first = BigInt(readWideField(reader));
   const start = readUnsignedField(reader);
   // The state for appending follows from the samples.
   for (let field = 0; field < 5; field++) readWideField(reader);
   const bytes = readStringField(reader);
+  // Each sample after the first takes at least two bits.
   if (count > 1 + bytes.length * 4) throw new BadDump();
   return () => {
     reader.need(count * 16);
@@ -137,14 +155,17 @@ export function readCompressed(reader: Reader): () => Samples {
   };
 }
 
+/** Decodes `count` samples. The first is not among the bits: it has `time` and the bits `first`. */
 function decode(bits: BitReader, count: number, time: number, first: bigint): Samples {
   DOUBLE.setBigUint64(0, first);
   const samples: Samples = { times: [], values: [] };
-  let [step, leading, trailing] = [0, 32, 32];
+  let step = 0;
+  // The zero bits before and after the window. At first it is empty.
+  let [leading, trailing] = [32, 32];
   for (let at = 0; at < count; at++) {
     if (at > 0) {
       let size = 0;
-      while (size < 6 && bits.read(1) === 1) size++;
+      while (size < RUN_MAX && bits.read(1) === 1) size++;
       const width = CHANGE_BITS[size];
       if (width === 64) step += bits.read(32) + (bits.read(32) | 0) * WORD;
       else if (width > 0) step += bits.read(width) << (32 - width) >> (32 - width);
@@ -152,8 +173,8 @@ function decode(bits: BitReader, count: number, time: number, first: bigint): Sa
     }
     if (at > 0 && bits.read(1) === 1) {
       if (bits.read(1) === 1) {
-        leading = bits.read(5);
-        trailing = 63 - leading - bits.read(6);
+        leading = bits.read(LEADING_BITS);
+        trailing = 63 - leading - bits.read(LENGTH_BITS);
       }
       if (trailing < 0) throw new BadDump();
       const end = 64 - leading;

@@ -9,6 +9,7 @@ import type { Prng } from "../../base/prng.ts";
 import type { PagedTopK, RankedItem } from "../../storage/sketches/top_k.ts";
 import { murmurHash32, UINT32_MAX } from "../sketches.ts";
 
+/** A bucket is a fingerprint and a count, of 32 bits each. */
 export const BUCKET_BYTES = 8;
 const FINGERPRINT_SEED = 1919;
 
@@ -23,6 +24,7 @@ function powerOf(base: number, exponent: number): number {
   return result;
 }
 
+/** The algorithm, on the stored sketch of one key. */
 export class HeavyKeeper {
   readonly sketch: PagedTopK;
   readonly k: number;
@@ -36,6 +38,7 @@ export class HeavyKeeper {
     [this.k, this.width, this.depth, this.decay] = sketch.header;
   }
 
+  /** The bucket of an item in each row. */
   *#buckets(item: Bytes): Generator<[offset: number, fingerprint: number, count: number]> {
     for (let row = 0; row < this.depth; row++) {
       this.sketch.work.visitBytes(item.length);
@@ -65,6 +68,7 @@ export class HeavyKeeper {
     for (let [offset, fingerprint, count] of this.#buckets(item)) {
       let left = amount;
       if (fingerprint !== own && count > 0) {
+        // Each unit of the amount may decay the count of the bucket's other item by one.
         for (let chance = powerOf(this.decay, count); left > 0; left--) {
           if (prng.next() >= chance) continue;
           if (--count === 0) break;
@@ -73,7 +77,8 @@ export class HeavyKeeper {
         sketch.work.spend((amount - left) / 8);
       }
       if (fingerprint === own || count === 0) {
-        [fingerprint, count] = [own, Math.min(UINT32_MAX, count + left)];
+        fingerprint = own;
+        count = Math.min(UINT32_MAX, count + left);
         most = Math.max(most, count);
       }
       sketch.write(offset, uint32Bytes(fingerprint) + uint32Bytes(count));

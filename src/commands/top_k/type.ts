@@ -43,11 +43,15 @@ import { BUCKET_BYTES, fingerprintOf, HeavyKeeper } from "./heavy_keeper.ts";
 const TYPE = "TopK-TYPE";
 /** A position of the heap in a dump: fingerprint, length, a pointer, the count, and padding. */
 const POSITION_BYTES = 24;
+const COUNT_OFFSET = 16;
 const AMOUNT_MAX = 100_000;
 const BAD_AMOUNT = new ErrorReply(
   `TopK: increment must be an integer greater or equal to 0${" ".repeat(28)}` +
     "and smaller or equal to 100,000",
 );
+
+/** The positions of the numbers in a sketch's header. */
+const FIELD = { k: 0, width: 1, depth: 2, decay: 3 } as const;
 
 interface Contents {
   /** k, the width, the depth and the decay. */
@@ -63,11 +67,11 @@ function bucketBytes([, width, depth]: readonly number[]): number {
 }
 
 function bytesOf(header: readonly number[]): number {
-  return bucketBytes(header) + header[0] * POSITION_BYTES;
+  return bucketBytes(header) + header[FIELD.k] * POSITION_BYTES;
 }
 
 function fits(header: readonly number[]): boolean {
-  return bytesOf(header) <= SKETCH_BYTES_MAX && header[2] <= DEPTH_MAX;
+  return bytesOf(header) <= SKETCH_BYTES_MAX && header[FIELD.depth] <= DEPTH_MAX;
 }
 
 function existing(context: DataContext, key: Bytes): HeavyKeeper {
@@ -85,7 +89,9 @@ function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
     integerIn(depth, 1, UINT32_MAX, "TopK: invalid depth"),
     parseDouble(decay) ?? 0,
   ];
-  if (header[3] <= 0 || header[3] > 1) fail("TopK: invalid decay value. must be '<= 1' & '> 0'");
+  if (header[FIELD.decay] <= 0 || header[FIELD.decay] > 1) {
+    fail("TopK: invalid decay value. must be '<= 1' & '> 0'");
+  }
   if (!fits(header)) {
     fail(`TopK: a sketch may have at most 16 GiB (8 bytes a bucket) and a depth of ${DEPTH_MAX}`);
   }
@@ -95,13 +101,13 @@ function reserve(context: DataContext, argv: readonly Bytes[]): Reply {
 }
 
 /** TOPK.ADD key item [item ...] and TOPK.INCRBY key item increment [item increment ...] */
-function add(step: 1 | 2): (context: DataContext, argv: readonly Bytes[]) => Reply {
+function add(argsPerItem: 1 | 2): (context: DataContext, argv: readonly Bytes[]) => Reply {
   return (context, argv) => {
-    if (argv.length % step !== 0) return wrongArity("topk.incrby");
+    if (argv.length % argsPerItem !== 0) return wrongArity("topk.incrby");
     const keeper = existing(context, argv[1]);
     const replies: Reply[] = [];
-    for (let at = 2; at < argv.length && replies.at(-1) !== BAD_AMOUNT; at += step) {
-      const amount = step === 1 ? 1 : parseOffset(argv[at + 1]) ?? -1;
+    for (let at = 2; at < argv.length && replies.at(-1) !== BAD_AMOUNT; at += argsPerItem) {
+      const amount = argsPerItem === 1 ? 1 : parseOffset(argv[at + 1]) ?? -1;
       if (amount < 0 || amount > AMOUNT_MAX) replies.push(BAD_AMOUNT);
       else replies.push(keeper.add(argv[at], amount, context.prng) ?? null);
     }
@@ -144,6 +150,7 @@ function info(context: DataContext, argv: readonly Bytes[]): Reply {
   return namedValues({ k, width, depth, decay: new DoubleReply(formatShortDouble(decay)) });
 }
 
+/** Writes RedisBloom's format: the header, the buckets, the heap, and the heap's items. */
 function* write({ header, buckets, itemAt }: Contents): Generator<Bytes> {
   const [k, width, depth, decay] = header;
   yield [k, width, depth].map(unsignedField).join("") + doubleField(decay) +
@@ -152,6 +159,7 @@ function* write({ header, buckets, itemAt }: Contents): Generator<Bytes> {
   yield stringFieldHead(k * POSITION_BYTES);
   for (let position = 0; position < k; position++) {
     const { item, count = 0 } = itemAt(position) ?? {};
+    // The fingerprint, the length, a pointer of two words, the count, and padding.
     const head = item === undefined ? [0, 0] : [fingerprintOf(item), item.length];
     yield [...head, 0, 0, count, 0].map(uint32Bytes).join("");
   }
@@ -160,16 +168,17 @@ function* write({ header, buckets, itemAt }: Contents): Generator<Bytes> {
   }
 }
 
+/** Reads the output of `write`. Throws BadDump. */
 function read(reader: Reader, version: number): Contents {
   const [k, width, depth] = [0, 1, 2].map(() => readUnsignedField(reader));
   const header = [k, width, depth, readDoubleField(reader)];
   const [buckets, heap] = [readStringField(reader), readStringField(reader)];
-  const isValid = version === 0 && header.every((value) => value > 0) && header[3] <= 1 &&
+  const isValid = version === 0 && header.every((value) => value > 0) && header[FIELD.decay] <= 1 &&
     fits(header) && buckets.length === bucketBytes(header) && heap.length === k * POSITION_BYTES;
   if (!isValid) throw new BadDump();
   const items = Array.from({ length: k }, (_, position) => {
     const item = readStringField(reader).slice(0, -1);
-    const count = uint32At(heap, position * POSITION_BYTES + 16);
+    const count = uint32At(heap, position * POSITION_BYTES + COUNT_OFFSET);
     return item === "" && count === 0 ? undefined : { item, count };
   });
   // Redis saves an item only up to its first zero byte, so several may have the same name.
@@ -201,6 +210,7 @@ function* rebuild(
   }
 }
 
+/** Stores a part that `rebuild` has made. Throws BadDump. */
 function addPart(sketch: PagedTopK, reader: Reader): void {
   const { header } = sketch;
   const [offset, chunk] = [readUnsignedField(reader), readStringField(reader)];
@@ -208,7 +218,9 @@ function addPart(sketch: PagedTopK, reader: Reader): void {
   const items = new Map<number, RankedItem>();
   while (!reader.isAtEnd) {
     const [position, count] = [readUnsignedField(reader), readUnsignedField(reader)];
-    if (position >= header[0] || count > UINT32_MAX || sketch.itemAt(position)) throw new BadDump();
+    if (position >= header[FIELD.k] || count > UINT32_MAX || sketch.itemAt(position)) {
+      throw new BadDump();
+    }
     items.set(position, { item: readStringField(reader), count });
   }
   sketch.write(offset, chunk);
@@ -262,7 +274,7 @@ export const topKType: ModuleType<typeof TYPE, Contents> = {
       sketch.write(offset, part);
       offset += part.length;
     }
-    for (let position = 0; position < header[0]; position++) {
+    for (let position = 0; position < header[FIELD.k]; position++) {
       sketch.place(position, itemAt(position));
       itemBytes += 2 * (itemAt(position)?.item.length ?? 0);
     }

@@ -152,10 +152,10 @@ function vsim(local: LocalContext, argv: readonly Bytes[]): Reply | Promise<Repl
     else if (option === "EF") integerOf(args, "invalid EF", 1, 1_000_000);
     else if (option === "FILTER-EF") integerOf(args, "invalid FILTER-EF", 0);
     else if (option === "FILTER") filter = parseFilter(args.text(""));
-    else if (option !== "EPSILON") throw new SearchError("syntax error in VSIM command");
-    else if (!((distanceMax = 2 * (parseDouble(args.text("")) ?? 0)) > 0)) {
-      throw new SearchError("invalid EPSILON");
-    }
+    else if (option === "EPSILON") {
+      distanceMax = 2 * (parseDouble(args.text("")) ?? 0);
+      if (!(distanceMax > 0)) throw new SearchError("invalid EPSILON");
+    } else throw new SearchError("syntax error in VSIM command");
   }
   return readSet(local, argv[1], [], function* (context, set) {
     if (Math.min(count, set.size) > RESULTS_MAX) {

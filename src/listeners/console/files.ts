@@ -69,13 +69,13 @@ export class ConsoleFiles {
       "Vary": "Accept-Encoding",
     };
     if (c.req.header("if-none-match") === etag) return c.body(null, 304, common);
-    const packed = Buffer.from(gzip, "base64");
-    const isPacked = /\bgzip\b/.test(c.req.header("accept-encoding") ?? "");
-    const body = isPacked ? packed : gunzipSync(packed);
+    const compressed = Buffer.from(gzip, "base64");
+    const acceptsGzip = /\bgzip\b/.test(c.req.header("accept-encoding") ?? "");
+    const body = acceptsGzip ? compressed : gunzipSync(compressed);
     return c.body(new Uint8Array(body), 200, {
       ...common,
       "Content-Type": type,
-      ...(isPacked ? { "Content-Encoding": "gzip" } : {}),
+      ...(acceptsGzip ? { "Content-Encoding": "gzip" } : {}),
     });
   }
 }

@@ -149,7 +149,8 @@ export class ChangeStream implements EventSource {
         break;
       }
       const isShared = at < SHARED.events && key.length <= SHARED.keyBytes;
-      text += isShared ? shared[at] ??= eventOf(entry, index, at) : eventOf(entry, index, at);
+      if (isShared) shared[at] ??= eventOf(entry, index, at);
+      text += isShared ? shared[at] : eventOf(entry, index, at);
     }
     this.#cursor = { index, seen: at < changes.length ? at : Infinity };
     return text;

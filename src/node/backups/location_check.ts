@@ -60,10 +60,9 @@ export class LocationCheck {
     // One failure proves nothing, because the object may just have been pruned.
     if (this.#failures !== 1) this.#finding = finding;
     const { billsRequests } = this.#store;
-    const retryMs = RETRY_MS * 2 ** (this.#failures - 1);
-    this.#dueMs = this.#clock.monotonicMs() +
-      (this.#failures === 0
-        ? billsRequests ? BILLED_REPEAT_MS : REPEAT_MS
-        : Math.min(retryMs, billsRequests ? BILLED_RETRY_MS_MAX : REPEAT_MS));
+    const repeatMs = billsRequests ? BILLED_REPEAT_MS : REPEAT_MS;
+    const retryMsMax = billsRequests ? BILLED_RETRY_MS_MAX : REPEAT_MS;
+    const retryMs = Math.min(RETRY_MS * 2 ** (this.#failures - 1), retryMsMax);
+    this.#dueMs = this.#clock.monotonicMs() + (this.#failures === 0 ? repeatMs : retryMs);
   }
 }

@@ -1,5 +1,5 @@
 import type { Bytes } from "../../base/bytes.ts";
-import { type Clock, sleep } from "../../base/clock.ts";
+import { sleep, within } from "../../base/clock.ts";
 import { PUBLISH_BYTES_MAX } from "../../constants.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { TenantId } from "../../storage/databases.ts";
@@ -105,15 +105,8 @@ export class ShardPublisher {
       channels.deliver(tenant, "channel", words[at + 1], words[at + 2]);
     }
     const drained = channels.flow.drained();
-    return drained === undefined ? 0 : within(clock, drained).then(() => 0);
+    return drained === undefined ? 0 : within(clock, RELAY_MS_MAX, drained, () => {}).then(() => 0);
   }
-}
-
-function within(clock: Clock, work: Promise<void>): Promise<void> {
-  return new Promise((done) => {
-    const timer = clock.after(RELAY_MS_MAX, done);
-    void work.then(() => timer.cancel()).then(done);
-  });
 }
 
 function bytesOf([, channel, payload]: Message): number {

@@ -135,12 +135,12 @@ export class PagedBloom extends PagedValue implements BloomOperations {
     for (let done = 0; done < bytes.length;) {
       const number = Math.floor((offset + done) / PART_BYTES);
       const from = (offset + done) % PART_BYTES;
-      const piece = bytes.slice(done, done + PART_BYTES - from);
+      const chunk = bytes.slice(done, done + PART_BYTES - from);
       const before = this.#part(number);
       const head = before.slice(0, from).padEnd(from, "\0");
-      const part = storedPart(head + piece + before.slice(from + piece.length));
+      const part = storedPart(head + chunk + before.slice(from + chunk.length));
       if (part !== before) this.#putPart(number, part);
-      done += piece.length;
+      done += chunk.length;
     }
     this.changed(0, 0);
   }

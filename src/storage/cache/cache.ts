@@ -334,8 +334,10 @@ export class Cache {
       this.heldBytes += attachedBytes;
       this.#attachedBytes += attachedBytes;
       // The attachment of a tree is derived from its pages, and is never written.
-      if ((flags & TREE) === 0) bytes += spillableBytes = attachedBytes;
-      else this.derivedBytes += attachedBytes;
+      if ((flags & TREE) === 0) {
+        spillableBytes = attachedBytes;
+        bytes += attachedBytes;
+      } else this.derivedBytes += attachedBytes;
     }
     if (generation === this.generation) {
       this.dirtyBytes += bytes;

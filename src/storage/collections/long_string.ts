@@ -96,12 +96,12 @@ export class PagedString extends PagedValue implements LongString {
     for (let done = 0; done < patch.length;) {
       const number = Math.floor((offset + done) / PART_BYTES);
       const from = offset + done - number * PART_BYTES;
-      const piece = patch.slice(done, done + PART_BYTES - from);
+      const chunk = patch.slice(done, done + PART_BYTES - from);
       const before = this.valueAt(STRING_PARTS, number, "") ?? "";
       this.work.memory.keepValue(`${owner}:${number}`, PART_BYTES);
       const head = before.slice(0, from).padEnd(from, "\0");
-      bytes += this.#setPart(number, head + piece + before.slice(from + piece.length));
-      done += piece.length;
+      bytes += this.#setPart(number, head + chunk + before.slice(from + chunk.length));
+      done += chunk.length;
     }
     return bytes;
   }

@@ -80,7 +80,7 @@ export class StateFlusher {
   readonly purges: Set<number>;
   /** The applied state of the last flush that has committed. */
   durable: Readonly<AppliedState>;
-  /** Whether the file has so many free pages that `shrink` is due. */
+  /** Whether the file has enough free pages for `shrink` to be due. */
   isSparse: boolean;
   /** Whether the last flush has failed. The next one includes its changes. */
   hasFailed = false;

@@ -25,6 +25,7 @@ const PAGE_CACHE_BYTES = 4 * 1024 * 1024;
 async function run(port: MessagePort, { path, driver, memory }: StateWorkerData): Promise<void> {
   // When several nodes share few cores, flushes would otherwise delay their event loops.
   lowerPriority(/* isWholeProcess */ false, SLIGHTLY_NICE);
+  // Keep the messages that arrive while the driver loads.
   const received: unknown[] = [];
   const early = (message: unknown) => received.push(message);
   port.on("message", early);

@@ -167,6 +167,6 @@ function ranksOf(
   tree: PagedValue,
   from: Position,
   [section, key, name]: Position,
-): [number, number] {
+): [first: number, end: number] {
   return [tree.rankOf(...from), tree.rankOf(section, key, `${name}\0`)];
 }

@@ -6,6 +6,13 @@ import type { SeekValue } from "./types.ts";
 const INDEX = 0x02;
 const TABLE = 0x05;
 const IS_LEAF = 0x08;
+// The offsets of fields in a page's header, and the sizes of the header.
+const CELL_COUNT_AT = 3;
+const LAST_CHILD_AT = 8;
+const LEAF_HEADER_BYTES = 8;
+const INNER_HEADER_BYTES = 12;
+/** The size of a page number, with which an overflow page and a cell of an inner page begin. */
+const POINTER_BYTES = 4;
 /** The sizes of the values with the serial types up to 11. */
 const VALUE_BYTES: readonly number[] = [0, 1, 2, 3, 4, 6, 8, 8, 0, 0, 0, 0];
 /** The serial type of a float. */
@@ -54,7 +61,7 @@ export class BtreePage {
 
   /** The number of cells. An inner page has one child more. */
   get count(): number {
-    return this.#view.getUint16(3);
+    return this.#view.getUint16(CELL_COUNT_AT);
   }
 
   /** For an overflow page: the next one, or 0. */
@@ -64,7 +71,7 @@ export class BtreePage {
 
   /** The page before a cell, or the last child for `count`. */
   child(cell: number): number {
-    return this.#view.getUint32(cell === this.count ? 8 : this.#cellAt(cell));
+    return this.#view.getUint32(cell === this.count ? LAST_CHILD_AT : this.#cellAt(cell));
   }
 
   /** The first cell that is not before `key`, or `count`. */
@@ -119,30 +126,32 @@ export class BtreePage {
     this.#open(cell);
     const bytes = this.#recordBytes - (this.#end - this.#at);
     if (bytes === 0) return undefined;
-    const count = Math.ceil(bytes / (this.bytes.length - 4));
+    const count = Math.ceil(bytes / (this.bytes.length - POINTER_BYTES));
     return { first: this.#view.getUint32(this.#end), count };
   }
 
   #cellAt(cell: number): number {
-    return this.#view.getUint16((this.isLeaf ? 8 : 12) + 2 * cell);
+    return this.#view.getUint16((this.isLeaf ? LEAF_HEADER_BYTES : INNER_HEADER_BYTES) + 2 * cell);
   }
 
   /** Reads the head of a cell, up to its record. */
   #open(cell: number): void {
     const { isLeaf, isTable, bytes: { length } } = this;
-    this.#at = this.#cellAt(cell) + (isLeaf ? 0 : 4);
+    this.#at = this.#cellAt(cell) + (isLeaf ? 0 : POINTER_BYTES);
     const bytes = this.#recordBytes = isTable && !isLeaf ? 0 : Number(this.#varint());
     if (isTable) this.#rowId = this.#varint();
+    // SQLite's formulas for the part of a record that stays on the page (section 1.6: X, M and K).
     const localMax = isTable ? length - 35 : ((length - 12) * 64 / 255 | 0) - 23;
     if (bytes <= localMax) {
       this.#end = this.#at + bytes;
       return;
     }
     const localMin = ((length - 12) * 32 / 255 | 0) - 23;
-    const local = localMin + (bytes - localMin) % (length - 4);
+    const local = localMin + (bytes - localMin) % (length - POINTER_BYTES);
     this.#end = this.#at + (local <= localMax ? local : localMin);
   }
 
+  /** Reads a big-endian varint: up to eight bytes of 7 bits, and a ninth of 8 bits. */
   #varint(): number | bigint {
     let value = 0;
     for (let count = 0; count < 7; count++) {
@@ -155,7 +164,9 @@ export class BtreePage {
     return eighth < 0x80 ? high : high << 8n | BigInt(this.bytes[this.#at++]);
   }
 
+  /** Reads the value of a numeric serial type. */
   #number(type: number, at: number): number | bigint {
+    // The serial types 8 and 9 are the constants 0 and 1.
     if (type > REAL) return type - 8;
     if (type === REAL) return this.#view.getFloat64(at);
     if (VALUE_BYTES[type] === 8) return this.#view.getBigInt64(at);
@@ -185,6 +196,7 @@ export class BtreePage {
   }
 }
 
+/** The size of a value with this serial type, in bytes. */
 function sizeOf(type: number): number {
   return type < FIRST_BLOB ? VALUE_BYTES[type] : Math.floor((type - FIRST_BLOB) / 2);
 }

@@ -47,9 +47,13 @@ export function unpackNumbers(value: Bytes, count: number): { numbers: Uint64[];
   let at = 0;
   for (; numbers.length < count; at += 8) {
     const number = VIEW.getFloat64(at);
-    if (Number.isNaN(number)) numbers.push(VIEW.getBigUint64(at += 8));
-    // Convert to int32 if possible, because the runtime handles those faster than doubles.
-    else numbers.push((number | 0) === number ? number | 0 : number);
+    if (Number.isNaN(number)) {
+      at += 8;
+      numbers.push(VIEW.getBigUint64(at));
+    } else {
+      // Convert to int32 if possible, because the runtime handles those faster than doubles.
+      numbers.push((number | 0) === number ? number | 0 : number);
+    }
   }
   return { numbers, rest: value.slice(at) };
 }

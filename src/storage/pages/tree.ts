@@ -125,6 +125,7 @@ export class TreeCursor {
     let total = Infinity;
     while (page.level > 0) {
       let child = 0;
+      // Count through the children from the nearer end.
       if (2 * rank < total) {
         for (let count; child < page.count - 1 && rank >= (count = page.number(child)); child++) {
           rank -= count;

@@ -23,7 +23,7 @@ interface StoredTable {
 
 const HEADER_BYTES = 100;
 const TABLE_LEAF = 13;
-/** The first byte of each kind of page of a tree. */
+/** The first byte of each kind of B-tree page: interior and leaf, of an index and a table. */
 const TREE_PAGES: readonly number[] = [2, 5, 10, TABLE_LEAF];
 /** SQLite keeps the roots of state.db's tables among its first pages. */
 const ROOT_MAX = 64;
@@ -38,7 +38,8 @@ export function rebuildSchema(driver: SqliteDriver, path: string, model: SqlData
     applicationId: Number(readPragma(model, "application_id")),
     userVersion: Number(readPragma(model, "user_version")),
   };
-  const using = <T>(
+  /** Runs `use` on the file as if it had only these tables. Undefined if that finds damage. */
+  const withTables = <T>(
     tables: readonly StoredTable[],
     use: (sql: SqlDatabase) => T,
   ): T | undefined => {
@@ -54,8 +55,9 @@ export function rebuildSchema(driver: SqliteDriver, path: string, model: SqlData
   const empty = [definitionOf(model, "backfill")];
   for (const name of tablesIn(model)) {
     const sql = definitionOf(model, name);
-    const table = numbers(2, ROOT_MAX).map((root) => ({ name, root, sql })).find((table) =>
-      using([table], (sql) => {
+    // Try each page as the table's root, until rows with the table's checksums are found.
+    const table = range(2, ROOT_MAX).map((root) => ({ name, root, sql })).find((table) =>
+      withTables([table], (sql) => {
         const rows = new CheckedTable(sql, name);
         return sql.prepare(`SELECT ${rows.columns} FROM ${name} LIMIT 4`).all()
           .some((row) => row.checksum === rows.checksumOf(rows.valuesOf(row)));
@@ -65,7 +67,7 @@ export function rebuildSchema(driver: SqliteDriver, path: string, model: SqlData
     else found.push(table);
   }
   const lastRoot = Number(model.prepare("SELECT max(rootpage) AS n FROM sqlite_schema").get()?.n);
-  const isWhole = numbers(3, lastRoot).every((root) => isTreePage(path, root, page.pageBytes));
+  const isWhole = range(3, lastRoot).every((root) => isTreePage(path, root, page.pageBytes));
   writeFirstPage(path, { ...page, tables: found });
   unlessDamaged(() => {
     const sql = driver.open(path, { synchronous: "normal" });
@@ -91,18 +93,22 @@ export function writeFirstPage(path: string, { pageBytes, tables, ...ids }: Firs
   page.writeUInt32BE(ids.applicationId, 68);
   let start = pageBytes;
   for (const [at, { name, root, sql }] of tables.entries()) {
+    // A row of sqlite_schema has the columns type, name, tbl_name, rootpage and sql. Its record
+    // lists their serial types: 13 + 2n for a text of n bytes, and 1 for an integer of one byte.
     const text = (value: string): number[] => varint(13 + 2 * value.length);
     const types = [text("table"), text(name), text(name), [1], text(sql)].flat();
     const values = Buffer.from(`table${name}${name}${String.fromCharCode(root)}${sql}`);
-    const head = [varint(1 + types.length + values.length), at + 1, 1 + types.length, types].flat();
+    const typesBytes = 1 + types.length;
+    const rowId = at + 1;
+    const head = [varint(typesBytes + values.length), rowId, typesBytes, types].flat();
     start -= head.length + values.length;
     page.set(head, start);
     page.set(values, start + head.length);
-    page.writeUInt16BE(start, HEADER_BYTES + 8 + 2 * at);
+    page.writeUInt16BE(start, HEADER_BYTES + 8 + 2 * at); // The pointer to the cell.
   }
   page[HEADER_BYTES] = TABLE_LEAF;
-  page.writeUInt16BE(tables.length, HEADER_BYTES + 3);
-  page.writeUInt16BE(start, HEADER_BYTES + 5);
+  page.writeUInt16BE(tables.length, HEADER_BYTES + 3); // The number of cells.
+  page.writeUInt16BE(start, HEADER_BYTES + 5); // The start of the cells.
   const fd = SYSTEM_DISK.open(path, "r+");
   try {
     SYSTEM_DISK.write(fd, page, 0, pageBytes, 0);
@@ -138,6 +144,6 @@ function varint(value: number): number[] {
   return value < 0x80 ? [value] : [0x80 | value >> 7, value & 0x7f];
 }
 
-function numbers(first: number, last: number): number[] {
+function range(first: number, last: number): number[] {
   return Array.from({ length: last - first + 1 }, (_, at) => first + at);
 }

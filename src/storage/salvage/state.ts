@@ -232,9 +232,12 @@ function* readableRows(
       continue;
     }
     yield undefined;
+    // Find the end of the unreadable rows: first in doubling steps, and then in halving ones.
     let step = 1;
     for (; from + step <= to && at(from + step) === undefined; step *= 2) from += step;
-    while ((step /= 2) >= 1) if (from + step <= to && at(from + step) === undefined) from += step;
+    for (step /= 2; step >= 1; step /= 2) {
+      if (from + step <= to && at(from + step) === undefined) from += step;
+    }
     from++;
   }
 }

@@ -81,11 +81,11 @@ export abstract class PagedSketch extends PagedValue {
     for (let done = 0; done < bytes.length;) {
       const number = Math.floor((offset + done) / SKETCH_PART_BYTES);
       const from = (offset + done) % SKETCH_PART_BYTES;
-      const piece = bytes.slice(done, done + SKETCH_PART_BYTES - from);
+      const chunk = bytes.slice(done, done + SKETCH_PART_BYTES - from);
       const before = this.#part(number);
       const head = before.slice(0, from).padEnd(from, "\0");
-      const part = storedPart(head + piece + before.slice(from + piece.length));
-      done += piece.length;
+      const part = storedPart(head + chunk + before.slice(from + chunk.length));
+      done += chunk.length;
       if (part === before) continue;
       this.work.memory.keepValue(`${this.edit().owner}:${number}`, part.length);
       if (part === "") this.delete(PARTS, number, "");

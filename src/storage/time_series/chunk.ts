@@ -30,6 +30,9 @@ export interface ChunkEnd {
   units: number;
 }
 
+/** The `change` of a value that follows in full, and of one that equals the previous value. */
+const WHOLE = 0;
+const UNCHANGED = 1;
 /** The `scale` after a value that was stored as an f64, because no decimal form is exact. */
 const NO_SCALE = -1;
 /** Marks a value that is stored as an f64: see the format above. */
@@ -42,11 +45,10 @@ const DOUBLE = new DataView(new ArrayBuffer(8));
 /** Prepares `end` for the first sample of a chunk, which is at `time`. */
 export function beginChunk(end: ChunkEnd, time: number): void {
   end.time = time;
-  end.value =
-    end.step =
-    end.scale =
-    end.units =
-      0;
+  end.value = 0;
+  end.step = 0;
+  end.scale = 0;
+  end.units = 0;
 }
 
 /** Returns the bytes of the next sample, and moves `end` to it. */
@@ -58,14 +60,20 @@ export function encodeSample(end: ChunkEnd, time: number, value: number): Bytes 
   end.time = time;
   end.step = step;
   end.value = value;
-  if (isSame) return varint(2 + hasStep) + stepBytes;
+  if (isSame) return firstVarint(UNCHANGED, hasStep) + stepBytes;
   const units = end.scale === NO_SCALE ? undefined : unitsOf(value, end.scale);
-  if (units === undefined) return varint(hasStep) + stepBytes + encodeWhole(end, value);
-  const change = units - end.units;
+  if (units === undefined) return firstVarint(WHOLE, hasStep) + stepBytes + encodeWhole(end, value);
+  const difference = units - end.units;
   end.units = units;
-  return varint((change < 0 ? -2 * change : 2 * change + 1) * 2 + hasStep) + stepBytes;
+  const change = difference < 0 ? -2 * difference : 2 * difference + 1;
+  return firstVarint(change, hasStep) + stepBytes;
 }
 
+function firstVarint(change: number, hasStep: 0 | 1): Bytes {
+  return varint(change * 2 + hasStep);
+}
+
+/** Encodes a value in full: as a decimal number if that is exact, and otherwise as an f64. */
 function encodeWhole(end: ChunkEnd, value: number): Bytes {
   for (let scale = 0; scale < POWERS.length; scale++) {
     const units = unitsOf(value, scale);
@@ -128,14 +136,18 @@ export function decodeChunk(start: number, bytes: Bytes): Samples {
     const change = Math.floor(head / 2);
     if (head !== change * 2) step += reader.signed();
     time += step;
-    if (change > 1) {
+    if (change > UNCHANGED) {
       const half = Math.floor(change / 2);
       units += change === half * 2 ? -half : half;
       value = units / power;
-    } else if (change === 0) {
+    } else if (change === WHOLE) {
       const form = bytes.charCodeAt(reader.at++);
       if (form >= RAW) value = reader.double(form - RAW);
-      else value = (units = reader.signed()) / (power = POWERS[form]);
+      else {
+        units = reader.signed();
+        power = POWERS[form];
+        value = units / power;
+      }
     }
     times.push(time);
     values.push(value);

@@ -69,7 +69,8 @@ export class SearchCatalog implements KeyObserver {
     if (!this.#byDatabase.has(db)) return [];
     let byPrefix = this.#byPrefix.get(db);
     if (byPrefix === undefined) {
-      this.#byPrefix.set(db, byPrefix = new PrefixIndex());
+      byPrefix = new PrefixIndex();
+      this.#byPrefix.set(db, byPrefix);
       for (const index of this.of(db)) {
         for (const prefix of index.definition.prefixes) byPrefix.add(prefix, index);
       }

@@ -28,7 +28,7 @@ export interface RequestBody {
 
 /** Receives a body in chunks. */
 export interface BodyReceiver {
-  take(piece: Buffer): void;
+  take(chunk: Buffer): void;
   /** The body is complete, or the client disconnected. */
   end(isComplete: boolean): void;
 }
@@ -92,12 +92,12 @@ export class IncomingBody implements RequestBody {
     const receiver = this.#receiver!;
     let used: number;
     if (this.#chunks === undefined) {
-      const piece = bytes.subarray(0, this.#missingBytes);
-      used = piece.length;
+      const chunk = bytes.subarray(0, this.#missingBytes);
+      used = chunk.length;
       this.#missingBytes -= used;
-      if (used > 0) receiver.take(piece);
+      if (used > 0) receiver.take(chunk);
     } else {
-      used = this.#chunks.push(bytes, (piece) => receiver.take(piece));
+      used = this.#chunks.push(bytes, (chunk) => receiver.take(chunk));
     }
     return used;
   }
@@ -131,15 +131,15 @@ class ChunkedDecoder {
    * Passes the decoded data to `take` incrementally. Returns the number of bytes that belong to
    * this body; fewer than given only if the body is complete. Throws HttpSyntaxError.
    */
-  push(bytes: Buffer, take: (piece: Buffer) => void): number {
+  push(bytes: Buffer, take: (chunk: Buffer) => void): number {
     let at = 0;
     while (at < bytes.length && this.#next !== "nothing") {
       if (this.#next === "data") {
-        const piece = bytes.subarray(at, at + this.#missing);
-        this.#missing -= piece.length;
-        at += piece.length;
+        const chunk = bytes.subarray(at, at + this.#missing);
+        this.#missing -= chunk.length;
+        at += chunk.length;
         if (this.#missing === 0) this.#next = "data's end";
-        take(piece);
+        take(chunk);
         continue;
       }
       const end = bytes.indexOf(LF, at);

@@ -117,8 +117,12 @@ function decodeBatch(core: NodeCore, args: Argv, pops: BatchPops): Batch {
   const { lengths, settlesPops, options: { login, ...options }, ...rest } = fromJson<BatchHead>(
     args[1],
   );
-  let at = 2;
-  const commands = lengths.map((length) => args.slice(at, at += length));
+  // The commands follow the call's name and its head.
+  let end = 2;
+  const commands = lengths.map((length) => {
+    end += length;
+    return args.slice(end - length, end);
+  });
   const tenant = login === undefined ? DEFAULT_CLIENT_TENANT : core.tenants!.withLogin(login);
   const { absence } = core.group!;
   const createdAtMs = core.group!.monotonicMs();

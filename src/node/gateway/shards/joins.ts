@@ -33,7 +33,11 @@ export function sum(replies: readonly Reply[]): number {
 export function joinRandomKeys(_replies: readonly Reply[], answers: readonly Answer[]): Reply {
   const filled = answers.filter(({ replies }) => replies[0] !== null);
   let rest = Math.random() * sum(filled.map(({ keys }) => keys));
-  return filled.find(({ keys }) => (rest -= keys) <= 0)?.replies[0] ?? null;
+  for (const { keys, replies } of filled) {
+    rest -= keys;
+    if (rest <= 0) return replies[0] ?? null;
+  }
+  return null;
 }
 
 /** SCANNAMES: the names up to the lowest cursor of all shards. */
