@@ -123,10 +123,10 @@ export class Admission {
       this.replicaLimit, // min-replicas-to-write
       group.source, // the cluster is a replica
       keptNamesRule(budget), // too many watched keys or channels
-      this.reservations, // an earlier write of the same key is delayed
+      new DiskLimit(common), // before maxmemory, because a full disk may stop the eviction
       features.maxmemory,
-      new DiskLimit(common),
       connections.logins, // the login is not yet confirmed
+      this.reservations, // an earlier write of the same key is delayed
       this.pause, // CLIENT PAUSE
       this.share.pauses, // the client's last write delayed others
       connections.channels.flow, // other nodes lag behind published messages
