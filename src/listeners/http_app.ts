@@ -1,7 +1,7 @@
 import { Hono } from "hono";
 import { OUTPUT_LIMIT_BYTES } from "../constants.ts";
 import { isTemporary, type Separation } from "../server/admission/separation.ts";
-import type { HttpCounts } from "../server/metrics/http_counts.ts";
+import type { HttpCounts } from "../server/metrics/metrics.ts";
 import { consoleApiRoutes } from "./console/api.ts";
 import { restoreRoutes } from "./console/restore_routes.ts";
 import { eventRoutes, streamRouteOf } from "./event_streams/routes.ts";

@@ -1,4 +1,5 @@
 import { HTTP_BODY_TIMEOUT_MS, HTTP_HEARTBEAT_MS, HTTP_STREAMS_MAX } from "../constants.ts";
+import { HttpCounts } from "../server/metrics/metrics.ts";
 import { type ConsoleServices } from "./console/api.ts";
 import type { ConsoleFiles } from "./console/files.ts";
 import type { KeyRestores } from "./console/restore_state.ts";
@@ -9,7 +10,6 @@ import { ClusterWatch } from "./http/cluster_watch.ts";
 import { CommandRequests } from "./http/command_routes.ts";
 import { HttpCommands } from "./http/commands.ts";
 import { CorsPolicy } from "./http/cors.ts";
-import { HttpCounts } from "../server/metrics/http_counts.ts";
 import { HttpResponses } from "./http/response.ts";
 import { Senders } from "./http/senders.ts";
 import { type HttpExecutor } from "./http/types.ts";

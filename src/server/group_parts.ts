@@ -11,6 +11,7 @@ import { SourceLink } from "./replication/source_link.ts";
 import { StateMachine } from "./state_machine/state_machine.ts";
 import { ColdWrites } from "./cold_data/cold_writes.ts";
 import { CommandLimit } from "./writes/command_limit.ts";
+import { PieceTurns } from "./writes/large_commands.ts";
 import { Writes } from "./writes/writes.ts";
 import { loadData } from "./cold_data/needed_data.ts";
 import { shardRefusal } from "./shards/request_route.ts";
@@ -18,7 +19,6 @@ import { Absence } from "./clients/absence.ts";
 import { tenantOf } from "../storage/databases.ts";
 import { popDeliveryOf } from "./pops/mode.ts";
 import { ForwardNotices } from "./writes/forward_notices.ts";
-import { PieceTurns } from "./writes/piece_turns.ts";
 import { stopwatchOf } from "../base/clock.ts";
 
 // These functions build the parts of a Raft group. A part may hold the parts that `RaftGroup`

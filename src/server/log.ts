@@ -1,6 +1,7 @@
-import { writeSync } from "node:fs";
 import { configureSync, getLogger, type LogRecord } from "@logtape/logtape";
+import { writeSync } from "node:fs";
 import type { LogFields, Logger } from "../base/log.ts";
+import type { ConfigStore } from "../commands/config/store.ts";
 import type { LogFormat, LogLevel } from "./config.ts";
 
 const LEVELS: readonly LogLevel[] = ["debug", "info", "warn", "error", "none"];
@@ -113,4 +114,31 @@ function fieldText(value: string | number | boolean | null): string {
 function oneLine(text: string): string {
   // deno-lint-ignore no-control-regex -- control characters are what is replaced.
   return text.replace(/[\x00-\x1f\x7f]/g, (char) => JSON.stringify(char).slice(1, -1));
+}
+
+/** Redis's names for the levels. */
+export const LOGLEVELS: Readonly<Record<LogLevel, string>> = {
+  debug: "debug",
+  info: "notice",
+  warn: "warning",
+  error: "warning",
+  none: "nothing",
+};
+
+/** The level for each of Redis's names. */
+const LEVEL_OF_LOGLEVEL: Readonly<Record<string, LogLevel>> = {
+  debug: "debug",
+  verbose: "info",
+  notice: "info",
+  warning: "warn",
+  nothing: "none",
+};
+
+/** Makes the log follow the parameter `loglevel`. The log is at level `started` now. */
+export function followLogLevel(config: ConfigStore, started: LogLevel, logger: Logger): void {
+  const follow = () => logger.setLevel?.(LEVEL_OF_LOGLEVEL[config.text("loglevel")]);
+  if (config.text("loglevel") !== LOGLEVELS[started]) follow();
+  config.onChange((name) => {
+    if (name === "loglevel") follow();
+  });
 }

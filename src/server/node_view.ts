@@ -34,10 +34,9 @@ import type { LatencyMonitor } from "./monitoring/latency_monitor.ts";
 import type { Limits } from "./limits.ts";
 import { waitForDisks, waitForReplicas } from "./blocked_clients/replica_wait.ts";
 import { proxiedRoleOf, roleOf } from "./cluster/role.ts";
+import type { LargeCommandLogs, SlowLog } from "./monitoring/slow_log.ts";
 import type { Settings } from "./settings.ts";
 import type { Session } from "./clients/session.ts";
-import type { SlowLog } from "./monitoring/slow_log.ts";
-import type { LargeCommandLogs } from "./monitoring/large_commands.ts";
 
 export interface NodeViewOptions {
   readonly group: RaftGroup;

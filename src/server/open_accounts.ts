@@ -1,12 +1,13 @@
-import type { LoopOptions } from "./options.ts";
-import type { RaftGroup } from "./group.ts";
+import type { Clock } from "../base/clock.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
+import type { PiecesTable } from "../storage/metadata/pieces.ts";
+import type { Waiters } from "./blocked_clients/waiters.ts";
 import type { Connections } from "./connections.ts";
+import type { RaftGroup } from "./group.ts";
+import { LEVEL } from "./memory/gauge.ts";
+import type { LoopOptions } from "./options.ts";
 import { PROXY_SESSION_BYTES } from "./proxy_sessions/session_commands.ts";
 import type { LongReads } from "./search/long_reads.ts";
-import type { Waiters } from "./blocked_clients/waiters.ts";
-import { pieceReserve } from "./memory/piece_reserve.ts";
-import { LEVEL } from "./memory/gauge.ts";
 
 /** Registers the parts of the loop that hold memory as accounts of the memory budget. */
 export function openAccounts(
@@ -69,4 +70,20 @@ export function openAccounts(
     budget.check();
     return Infinity;
   }, BACKGROUND_CHECK_MS);
+}
+
+/** The reserve lapses if no chunk has arrived for this long, because the sender may have failed. */
+const STALLED_MS = 30_000;
+
+/** Returns a function that gives the memory still needed by incomplete commands in the log. */
+export function pieceReserve(
+  pieces: Pick<PiecesTable, "bytes" | "neededBytes">,
+  clock: Pick<Clock, "monotonicMs">,
+): () => number {
+  let seen = { bytes: 0, atMs: 0 };
+  return () => {
+    const { bytes } = pieces;
+    if (bytes !== seen.bytes) seen = { bytes, atMs: clock.monotonicMs() };
+    return bytes > 0 && clock.monotonicMs() - seen.atMs < STALLED_MS ? pieces.neededBytes : 0;
+  };
 }

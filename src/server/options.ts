@@ -20,7 +20,7 @@ import type { PeerLink, PeerMessages } from "./peer_link.ts";
 import type { LogClock } from "./cluster/log_clock.ts";
 import type { LoopTime } from "./cluster/loop_time.ts";
 import type { Metadata } from "./metadata.ts";
-import type { ShardLinks } from "./shards/links.ts";
+import type { ShardLinks } from "./shards/calls.ts";
 import type { ShardFlags } from "./shards/settings.ts";
 import type { AuditLog } from "./clients/audit_log.ts";
 import type { MemoryBudget } from "./memory/budget.ts";

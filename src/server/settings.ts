@@ -1,7 +1,9 @@
+import { join } from "node:path";
 import { type Bytes, utf8Encode } from "../base/bytes.ts";
 import { messageOf } from "../base/errors.ts";
 import type { Logger } from "../base/log.ts";
 import { CHANGE_SETTINGS, PASSWORD, SETTINGS_NAME } from "../commands/config/change.ts";
+import { POP_DELIVERY } from "../commands/config/pop_delivery.ts";
 import type { ConfigChange, ConfigStore } from "../commands/config/store.ts";
 import { type IneffectiveSetting, noEffectWarning } from "../commands/config/types.ts";
 import { errQuoting } from "../commands/help.ts";
@@ -14,15 +16,15 @@ import {
   TransactionReply,
   unknownOutcome,
 } from "../resp/reply.ts";
+import type { Disk } from "../storage/disk_interface.ts";
+import { writeFileDurably } from "../storage/files.ts";
 import { hashPassword } from "../storage/metadata/users.ts";
 import { SETTINGS, settingVersion, USERS, userVersion } from "./clients/versions.ts";
 import type { GivenSettings } from "./config.ts";
 import type { RaftGroup } from "./group.ts";
 import type { NodeStorage } from "./node_storage.ts";
-import { OwnSettings } from "./own_settings.ts";
-import { encodeTransaction, EXEC_STEP } from "./writes/transaction_entry.ts";
-import { POP_DELIVERY } from "../commands/config/pop_delivery.ts";
 import { whyNotInForce } from "./pops/mode.ts";
+import { encodeTransaction, EXEC_STEP } from "./writes/transaction_entry.ts";
 
 type Group = Pick<RaftGroup, "runStep">;
 
@@ -393,4 +395,41 @@ function ownValues(changes: readonly ConfigChange[]): (readonly [Bytes, Bytes])[
 function loggedWords({ parameter: { name }, value }: ConfigChange): Bytes[] {
   if (name !== PASSWORD || value === "") return [name, value];
   return [name, HASHED.test(value) ? value.slice(1) : hashPassword(value)];
+}
+
+const FILE = "settings.json";
+
+/** The values of CONFIG SET for this node alone, in a file of its data directory. */
+class OwnSettings {
+  readonly #disk: Disk;
+  readonly #path: string;
+  #values: ReadonlyMap<string, Bytes>;
+
+  constructor(disk: Disk, directory: string, logger: Logger) {
+    this.#disk = disk;
+    this.#path = join(directory, FILE);
+    try {
+      const values = Object.entries(JSON.parse(disk.readText(this.#path) ?? "{}"));
+      this.#values = new Map(values.map(([name, value]) => [name, String(value)]));
+    } catch (error) {
+      // This must not keep the node from serving its data.
+      logger.error("settings that CONFIG SET made for this node cannot be read", {
+        path: this.#path,
+        error: String(error),
+      });
+      this.#values = new Map();
+    }
+  }
+
+  /** The values by parameter. */
+  get values(): ReadonlyMap<string, Bytes> {
+    return this.#values;
+  }
+
+  /** Replaces all values. They are durable when this returns. Throws I/O errors. */
+  replace(values: ReadonlyMap<string, Bytes>): void {
+    const text = JSON.stringify(Object.fromEntries(values), undefined, 2) + "\n";
+    writeFileDurably(this.#disk, this.#path, new TextEncoder().encode(text));
+    this.#values = values;
+  }
 }

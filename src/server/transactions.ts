@@ -21,10 +21,9 @@ import {
   TransactionReply,
 } from "../resp/reply.ts";
 import { memoryBytes } from "../resp/reply_slices.ts";
+import { readWithin } from "./clients/unread_replies.ts";
 import { SLOT } from "./clients/versions.ts";
-import { readWithin } from "./reads/bounded_read.ts";
 import type { Answers } from "./clients/answers.ts";
-import { WrittenReplies } from "./entries/written_replies.ts";
 import { TOO_LARGE } from "./errors.ts";
 import { isUndecided } from "./reads/reads.ts";
 import type { Session } from "./clients/session.ts";
@@ -37,9 +36,9 @@ import {
   type Transaction,
 } from "./clients/transaction.ts";
 import { queueRefusal, shardRefusal } from "./shards/request_route.ts";
-import { encodeTransaction, EXEC_NAME } from "./writes/transaction_entry.ts";
 import { areUnchanged, type WatchedKey, watchedKey, Watchers, Watches } from "./clients/watches.ts";
 import type { ClientRequest } from "./clients/request.ts";
+import { encodeTransaction, EXEC_NAME, WrittenReplies } from "./writes/transaction_entry.ts";
 
 const EXEC_ABORTED = new ErrorReply("EXECABORT Transaction discarded because of previous errors.");
 const NOT_IN_TRANSACTION = err("Command not allowed inside a transaction");

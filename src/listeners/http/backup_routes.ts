@@ -2,15 +2,15 @@ import { Hono } from "hono";
 import type { Bytes } from "../../base/bytes.ts";
 import type { CopyFormat } from "../../commands/server/cluster_view.ts";
 import { ErrorReply } from "../../resp/reply.ts";
+import { DATA_DOWNLOADED } from "../../server/clients/audit_log.ts";
+import type { HttpCounts } from "../../server/metrics/metrics.ts";
 import { queryArguments } from "./arguments.ts";
 import { type HttpEnv, orRefuse, Refused, send, sendJson } from "./context.ts";
-import type { HttpCounts } from "../../server/metrics/http_counts.ts";
 import { backupBody } from "./reply_body.ts";
 import { BINARY_TYPE, type HttpResponses } from "./response.ts";
 import type { Senders } from "./senders.ts";
 import { type HttpExecutor, HttpProblem, NO_BACKUPS, NOT_STARTED, notWithShards } from "./types.ts";
 import { BACKUP_COMMAND } from "./route_access.ts";
-import { DATA_DOWNLOADED } from "../../server/clients/audited_commands.ts";
 
 export interface BackupRoutesOptions {
   readonly executor: Pick<HttpExecutor, "audit" | "execute" | "state" | "copies" | "backups">;

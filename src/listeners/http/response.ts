@@ -1,9 +1,9 @@
 import { type Bytes, utf8Encode } from "../../base/bytes.ts";
 import { RATE_EXCEEDED, TENANT_REMOVED } from "../../commands/tenants/limits.ts";
+import type { HttpCounts } from "../../server/metrics/metrics.ts";
 import { type BodyStream, HttpResponse } from "./protocol/response.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { HttpCounts } from "../../server/metrics/http_counts.ts";
 import { errorJson, replyBytes } from "./reply.ts";
 import { type ReplyFormat, syncToken } from "./request_options.ts";
 import type { HttpExecutor, HttpRefusal, HttpStatus, NodeState, Position } from "./types.ts";

@@ -1,7 +1,7 @@
 import { sleep } from "../../base/clock.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
 import type { BackupStatus } from "../../commands/server/cluster_view.ts";
-import type { Leadership } from "../../server/cluster/leadership.ts";
+import type { Leadership } from "../../server/cluster/role.ts";
 import { batchTime } from "../../server/entries/batch.ts";
 import type { ChainOptions } from "./chain_writer.ts";
 import type { Finding } from "./location_check.ts";

@@ -3,6 +3,7 @@ import { Prng } from "../../base/prng.ts";
 import { DataContext } from "../../commands/data_context.ts";
 import { decodeConfiguration } from "../../raft/membership.ts";
 import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
+import { putBack } from "../../server/pops/pop_commands.ts";
 import { dropLoaded } from "../../server/replication/source_command.ts";
 import { COPY_STEPS } from "../../server/shards/copy_steps.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
@@ -17,7 +18,6 @@ import { BackupError } from "../backups/copy_file.ts";
 import { metaOf } from "../snapshot_transfer/snapshots.ts";
 import { SYSTEM_CLOCK } from "../../base/clock.ts";
 import { lostWritesNames } from "../../storage/metadata/lost_writes.ts";
-import { putBack } from "../../server/pops/put_back.ts";
 
 const CACHE_BYTES = 64 * 1024 * 1024;
 /** An upper bound on any cluster's commit rate. */

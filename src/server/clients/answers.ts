@@ -1,19 +1,18 @@
-import { TENANT_REMOVED } from "../../commands/tenants/limits.ts";
-import type { Clock } from "../../base/clock.ts";
 import type { Bytes } from "../../base/bytes.ts";
+import type { Clock } from "../../base/clock.ts";
 import type { Deadlines } from "../../base/deadlines.ts";
 import type { LocalCommand, RunnableCommand } from "../../commands/command.ts";
+import type { NodeView } from "../../commands/local_context.ts";
 import { Moved } from "../../commands/sharding/rules.ts";
 import { findCommand } from "../../commands/table.ts";
-import type { NodeView } from "../../commands/local_context.ts";
-import { ErrorReply, type Reply, SequenceReply } from "../../resp/reply.ts";
-import { Metrics } from "../metrics/metrics.ts";
+import { TENANT_REMOVED } from "../../commands/tenants/limits.ts";
+import { ErrorReply, type PushReply, type Reply, SequenceReply } from "../../resp/reply.ts";
 import { withoutUser } from "../entries/run_as.ts";
+import { POP_UNDONE, WITHDRAWN } from "../errors.ts";
+import { Metrics } from "../metrics/metrics.ts";
+import type { AuditLog } from "./audit_log.ts";
 import type { Pending, Session } from "./session.ts";
 import { type OnNoSpace, UnreadReplies } from "./unread_replies.ts";
-import { OwnMessages } from "./own_messages.ts";
-import { POP_UNDONE, WITHDRAWN } from "../errors.ts";
-import type { AuditLog } from "./audit_log.ts";
 
 /** How many calls of `turnMs` share one reading of the clock. */
 const CALLS_PER_CLOCK_READ = 16;
@@ -398,4 +397,34 @@ function refusalReply(
   if (/^(MOVED|CROSSSLOT) /.test(reply.text)) return reply;
   const reason = reply.text.replace(/^ERR /, "");
   return new ErrorReply(`EXECABORT Transaction discarded because of: ${reason}`);
+}
+
+/** Delays the pub/sub messages that a command causes for its own client until after its reply. */
+export class OwnMessages {
+  #running: Session | undefined;
+  #messages: PushReply[] = [];
+
+  /** A command of this session begins. */
+  begin(session: Session): void {
+    this.end();
+    this.#running = session;
+  }
+
+  /** Delivers a message. If a command of the session is running, the message waits for `end`. */
+  deliver(session: Session, message: PushReply): void {
+    if (session === this.#running) this.#messages.push(message);
+    else session.deliver(message);
+  }
+
+  /**
+   * Delivers the delayed messages. Call when the command is answered, or will be answered later.
+   */
+  end(): void {
+    const session = this.#running;
+    this.#running = undefined;
+    if (this.#messages.length === 0) return;
+    const messages = this.#messages;
+    this.#messages = [];
+    for (const message of messages) session?.deliver(message);
+  }
 }

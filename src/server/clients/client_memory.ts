@@ -3,12 +3,13 @@ import type { ClientRequest } from "./request.ts";
 import type { RepeatedLines } from "../../base/repeated_lines.ts";
 import { memoryOf } from "../../commands/connection/client_info.ts";
 import type { Session } from "./session.ts";
-import { TRACKED_PREFIX_BYTES } from "./tracked_prefixes.ts";
 import { fieldsetsBytes } from "../../commands/hashes/import.ts";
 import { dropLargest } from "../memory/budget.ts";
 import { OUTPUT_CHUNK_BYTES } from "../../constants.ts";
 import { ARGUMENT_OVERHEAD_BYTES } from "../../resp/decoder.ts";
 
+/** The memory of a prefix of CLIENT TRACKING, besides its bytes. */
+const TRACKED_PREFIX_BYTES = 640;
 /** Clients are measured at least this often. */
 const CHECK_MS = 100;
 /** Growth of less than this per client does not trigger an early measurement. */

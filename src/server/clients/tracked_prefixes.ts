@@ -3,9 +3,6 @@ import { PrefixIndex } from "../../base/prefix_index.ts";
 import { scopedName } from "../../storage/databases.ts";
 import type { Session } from "./session.ts";
 
-/** The memory that a client's prefix takes besides its bytes. */
-export const TRACKED_PREFIX_BYTES = 640;
-
 /** A prefix of a client, and the keys that begin with it. */
 export interface PrefixMatch<Key> {
   readonly session: Session;

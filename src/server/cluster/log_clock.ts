@@ -6,7 +6,7 @@ import type { LogStore } from "../../storage/log/types.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { isDiskFull } from "../../storage/files.ts";
 import { takeOffset, timeOfDayUs, type WallOffsets } from "../../storage/wall_offsets.ts";
-import type { Leadership } from "./leadership.ts";
+import type { Leadership } from "./role.ts";
 
 export interface LogClockOptions {
   readonly clock: Clock;

@@ -2,8 +2,8 @@ import type { RaftCore } from "../../raft/types.ts";
 import { isOutdated } from "../../state_versions.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import type { DiskSpace } from "../disk/disk_space.ts";
-import type { Leadership } from "./leadership.ts";
 import type { DiskStall } from "../disk/disk_stall.ts";
+import type { Leadership } from "./role.ts";
 
 /** Whether a node can serve writes, and if not, why. */
 export interface Readiness {

@@ -5,6 +5,14 @@ import type { NodeId } from "../../raft/types.ts";
 import type { RaftGroup } from "../group.ts";
 import { isLoading } from "./membership_requests.ts";
 
+/** The current leader, as far as this node knows. */
+export interface Leadership {
+  readonly isLeader: boolean;
+  readonly term: number;
+  /** 0 when unknown. */
+  readonly leader: NodeId;
+}
+
 /** A member that has been silent this long is not listed as a replica. */
 const SILENT_SECONDS_MAX = 2;
 

@@ -7,8 +7,8 @@ import type { ErrorReply } from "../../resp/reply.ts";
 import { DEFAULT_TENANT, type TenantId, tenantOf } from "../../storage/databases.ts";
 import type { TenantsTable } from "../../storage/metadata/tenants.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import { type EvictionPolicy, parsePolicy } from "./policy.ts";
 import type { HeldPops } from "../pops/held_pops.ts";
+import { type EvictionPolicy, parsePolicy } from "./victims.ts";
 
 /**
  * The memory of an empty redis-server. It is counted here too, so that a limit holds as many keys

@@ -1,7 +1,7 @@
+import type { Bytes } from "../../base/bytes.ts";
 import type { Prng } from "../../base/prng.ts";
-import type { KeySample, KeySampler } from "../../storage/keys/key_sampler.ts";
-import type { EvictionPolicy } from "./policy.ts";
 import { GROUP_BYTES, SHORT_NAME_BYTES } from "../../storage/groups.ts";
+import type { KeySample, KeySampler } from "../../storage/keys/key_sampler.ts";
 
 /** Redis's EVPOOL_SIZE. */
 const POOL_SIZE = 16;
@@ -87,4 +87,22 @@ function scoreOf({ idleS, uses, version }: KeySample, by: EvictionPolicy["by"]):
 function isBetter(a: Candidate, b: Candidate): boolean {
   if (a.score !== b.score || a.sample.isKnown || b.sample.isKnown) return a.score > b.score;
   return a.sample.version < b.sample.version;
+}
+
+/** How keys are chosen for eviction. */
+export interface EvictionPolicy {
+  /**
+   * Evicts the key that is least recently used (lru), least recently modified (lrm), least
+   * frequently used (lfu), or expires first (ttl).
+   */
+  readonly by: "lru" | "lrm" | "lfu" | "random" | "ttl";
+  /** Whether only keys with an expiry are evicted. */
+  readonly expires: boolean;
+}
+
+/** A value of maxmemory-policy; undefined for noeviction. */
+export function parsePolicy(name: Bytes): EvictionPolicy | undefined {
+  const [scope, by] = name.split("-");
+  if (by === undefined) return undefined;
+  return { by: by as EvictionPolicy["by"], expires: scope === "volatile" };
 }

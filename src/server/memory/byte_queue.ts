@@ -1,6 +1,5 @@
 import { assert } from "../../base/assert.ts";
 import type { Clock } from "../../base/clock.ts";
-import { STALL, StallTimer } from "./stall_timer.ts";
 
 /**
  * The interval at which holders are checked. Timeouts count checks, so a stall of the event loop
@@ -46,7 +45,7 @@ interface Place {
  *   large ones.
  * - One holder at a time is exempt from the limit, and never waits. So a holder of any size is
  *   eventually admitted, and growing holders cannot deadlock.
- * - A holder whose client is stalled (stall_timer.ts) loses its reservation, so that it does not
+ * - A holder whose client is stalled (see STALL) loses its reservation, so that it does not
  *   block the others.
  */
 export class ByteQueue {
@@ -247,5 +246,38 @@ export class ByteQueue {
     place.stalledAt = movedBytes;
     this.#enter(place, "stalled", 0);
     if (this.hasWaiters) this.onStall();
+  }
+}
+
+/**
+ * Defines when a client that holds memory is stalled, whether it sends a request or reads a reply.
+ * A stall lasts from when the node begins to wait for the client until the client has transferred
+ * `bytes`.
+ */
+export const STALL = {
+  bytes: 64 * 1024,
+  /** After a stall of this length, the client only loses its reservation in a queue. */
+  turnMs: 1000,
+  /** After a stall of this length, the client is disconnected if the node needs its memory. */
+  closeMs: 10_000,
+} as const;
+
+/** Measures how long one client has been stalled. */
+export class StallTimer {
+  #movedBytes: number | undefined;
+  #sinceMs = 0;
+
+  /**
+   * Returns the duration of the stall so far. `movedBytes` changes with each byte that the client
+   * transfers, and is undefined while the node is not waiting for the client.
+   */
+  read(movedBytes: number | undefined, nowMs: number): number {
+    const before = this.#movedBytes;
+    const isStalled = movedBytes !== undefined && before !== undefined &&
+      Math.abs(movedBytes - before) < STALL.bytes;
+    if (isStalled) return nowMs - this.#sinceMs;
+    this.#movedBytes = movedBytes;
+    this.#sinceMs = nowMs;
+    return 0;
   }
 }

@@ -4,11 +4,9 @@ import { countSlots } from "../../base/slots.ts";
 import type { ClusterStatus } from "../../commands/server/cluster_view.ts";
 import { shortShardId } from "../../commands/shards_view.ts";
 import { BALSA_VERSION } from "../../constants.ts";
-import type { HttpCounts } from "./http_counts.ts";
 import type { RaftStatus } from "../../raft/types.ts";
 import { RUNTIME_NAME, RUNTIME_VERSION } from "../../runtime/runtime.ts";
 import type { RaftGroup } from "../group.ts";
-import type { CommandMetrics, SnapshotCounts } from "./metrics.ts";
 import type { NodeStorage } from "../node_storage.ts";
 import type { Server } from "../server.ts";
 import { DEFAULT_TENANT } from "../../storage/databases.ts";
@@ -19,6 +17,7 @@ import {
   slotsOf,
 } from "../../storage/metadata/shard_state.ts";
 import type { TenantSeries } from "./metric_tenants.ts";
+import type { CommandMetrics, HttpCounts, SnapshotCounts } from "./metrics.ts";
 import type { Stalls } from "./stalls.ts";
 
 export interface MetricSources {

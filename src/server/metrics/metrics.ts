@@ -1,9 +1,9 @@
 import { Histogram, RecentMax, TIME_BOUNDS_MS } from "../../base/histogram.ts";
-import type { Command, RunnableCommand } from "../../commands/command.ts";
-import type { KeyMetrics } from "./key_metrics.ts";
-import { CalledErrorReply, ErrorReply, type Reply } from "../../resp/reply.ts";
-import type { ClientTraffic } from "../../commands/client_view.ts";
 import { headOf } from "../../base/joined_bytes.ts";
+import type { ClientTraffic } from "../../commands/client_view.ts";
+import type { Command, RunnableCommand } from "../../commands/command.ts";
+import { CalledErrorReply, ErrorReply, type Reply } from "../../resp/reply.ts";
+import type { KeyMetrics } from "./key_metrics.ts";
 
 /** The metrics of one command, as in INFO commandstats. */
 export interface CommandMetrics {
@@ -259,4 +259,47 @@ export interface SnapshotCounts {
   made: number;
   sent: number;
   installed: number;
+}
+
+/** Times the commands of a series, with one read of the clock for each. */
+export class CallTimer {
+  readonly #nowMs: () => number;
+  #startMs = 0;
+
+  /** `nowMs`: milliseconds of a monotonic clock. */
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
+
+  /** A series of commands begins. */
+  start(): void {
+    this.#startMs = this.#nowMs();
+  }
+
+  /** A command has ended. Returns the milliseconds since the previous one, or since `start`. */
+  lap(): number {
+    const startMs = this.#startMs;
+    this.start();
+    return this.#startMs - startMs;
+  }
+}
+
+/** Counters of an HTTP listener since its start. */
+export class HttpCounts {
+  /** Responses by status code. */
+  readonly answers = new Map<number, number>();
+  /** Requests without a response yet. */
+  inProgress = 0;
+  /** Received bytes of request bodies. */
+  bytesIn = 0;
+  /** Sent bytes of response bodies, including streams. */
+  bytesOut = 0;
+  /** Open event streams. */
+  streams = 0;
+  /** Event streams that were ended because the client was too slow. */
+  streamsDropped = 0;
+
+  count(status: number): void {
+    this.answers.set(status, (this.answers.get(status) ?? 0) + 1);
+  }
 }

@@ -8,10 +8,9 @@ import { ErrorReply, OK, type Reply, Status, unknownOutcome } from "../../resp/r
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { STOPPING } from "../errors.ts";
 import { type InnerCall, InnerSession, type Submit } from "../clients/inner_session.ts";
-import type { Exchange, MigrationConnection } from "./connection.ts";
-import { MigrationConnections } from "./connections.ts";
 import { DELETE_MOVED, type DumpedKey, dumpKey, encodeMoved } from "../writes/moved_key.ts";
 import { encodeTransaction } from "../writes/transaction_entry.ts";
+import { type Exchange, type MigrationConnection, MigrationConnections } from "./connection.ts";
 
 /** The most MIGRATEs that run concurrently. Others wait in a queue. */
 const RUNNING_MAX = 32;

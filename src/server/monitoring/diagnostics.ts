@@ -9,10 +9,9 @@ import type { Limits } from "../limits.ts";
 import { MOVED_NAME } from "../writes/moved_key.ts";
 import { EXEC_NAME } from "../writes/transaction_entry.ts";
 import { HotKeys } from "./hot_keys.ts";
-import { LargeCommandLogs } from "./large_commands.ts";
 import { latencyEventOf, LatencyMonitor } from "./latency_monitor.ts";
-import { SlowLog } from "./slow_log.ts";
 import type { StallCause } from "../metrics/stalls.ts";
+import { LargeCommandLogs, SlowLog } from "./slow_log.ts";
 
 /** What SLOWLOG, COMMANDLOG, LATENCY and HOTKEYS record of the commands that run. */
 export class Diagnostics implements CommandObserver {

@@ -1,12 +1,17 @@
-import { type Bytes, sliceBytes } from "../../base/bytes.ts";
-import type { RunnableCommand } from "../../commands/command.ts";
-import { databaseNumber, type TenantId, tenantOf } from "../../storage/databases.ts";
-import { joinedIn } from "../../base/joined_bytes.ts";
-import { trim } from "./slow_log.ts";
-import { redacted } from "./redacted.ts";
-import type { Session } from "../clients/session.ts";
-import type { Deliveries } from "../clients/deliveries.ts";
 import { Buffer } from "node:buffer";
+import { type Bytes, sliceBytes } from "../../base/bytes.ts";
+import { joinedIn } from "../../base/joined_bytes.ts";
+import type { ClientView } from "../../commands/client_view.ts";
+import type { Command, RunnableCommand } from "../../commands/command.ts";
+import type { CallOutlet } from "../../commands/scripting/surroundings.ts";
+import type { ErrorReply, Reply } from "../../resp/reply.ts";
+import { databaseNumber, type TenantId, tenantOf } from "../../storage/databases.ts";
+import type { Answers } from "../clients/answers.ts";
+import type { Deliveries } from "../clients/deliveries.ts";
+import type { Session } from "../clients/session.ts";
+import { CallTimer } from "../metrics/metrics.ts";
+import { redacted } from "./redacted.ts";
+import { trim } from "./slow_log.ts";
 
 /** Gets the commands of clients: a connection after MONITOR, or a stream of server-sent events. */
 export interface Monitor {
@@ -121,4 +126,45 @@ function represent(bytes: Bytes): Bytes {
     for (let i = 0; i < text.length; i++) out[length++] = text.charCodeAt(i);
   }
   return `"${sliceBytes(out, 0, length)}"`;
+}
+
+/** Counts the commands that scripts call for this node's clients, and reports them to monitors. */
+export class ObservedCalls implements CallOutlet {
+  caller: ClientView | undefined;
+  readonly #answers: Answers;
+  readonly #monitors: Monitors;
+  readonly #timer: CallTimer;
+
+  /** `nowMs`: milliseconds of a monotonic clock. */
+  constructor(answers: Answers, monitors: Monitors, nowMs: () => number) {
+    this.#answers = answers;
+    this.#monitors = monitors;
+    this.#timer = new CallTimer(nowMs);
+  }
+
+  begins(): void {
+    this.#timer.start();
+  }
+
+  ran(command: RunnableCommand, argv: readonly Bytes[], db: number, reply: Reply): void {
+    this.report(command, argv, db, this.#timer.lap(), reply);
+  }
+
+  report(
+    command: RunnableCommand,
+    argv: readonly Bytes[],
+    db: number,
+    durationMs: number,
+    reply: Reply,
+  ): void {
+    this.#monitors.feedCalled(command, argv, db);
+    this.#answers.audit?.ran(this.caller as Session, command, argv, reply, db);
+    this.#answers.calledByScript(this.caller as Session, command, argv, durationMs, reply);
+  }
+
+  refused(command: Command | undefined, reply: ErrorReply): void {
+    this.#answers.metrics.countRejected(command, reply);
+  }
+
+  release(): void {}
 }

@@ -1,14 +1,22 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { Logger } from "../../base/log.ts";
+import { keySlot } from "../../base/slots.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import type { PopDelivery } from "../../commands/config/pop_delivery.ts";
 import type { DataContext } from "../../commands/data_context.ts";
+import { runCommand } from "../../commands/run.ts";
+import { findCommand, resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import { tenantOf } from "../../storage/databases.ts";
+import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
+import { NO_EXPIRY } from "../../storage/redis_operations.ts";
+import { dueMs } from "../../storage/wall_offsets.ts";
 import type { Pending } from "../clients/session.ts";
 import type { BatchCommand, Origin, Run } from "../entries/batch.ts";
+import { withoutUser } from "../entries/run_as.ts";
 import type { Metadata } from "../metadata.ts";
+import type { ReplayState } from "../replay_state.ts";
 import {
   elementsOf,
   type HeldPops,
@@ -17,11 +25,6 @@ import {
   ofProxySession,
 } from "./held_pops.ts";
 import { popDeliveryOf } from "./mode.ts";
-import { putBack } from "./put_back.ts";
-import { findCommand } from "../../commands/table.ts";
-import { withoutUser } from "../entries/run_as.ts";
-import type { ReplayState } from "../replay_state.ts";
-import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
 
 // The names of internal log commands, which clients cannot send. The sequence numbers refer to pops
 // of the node incarnation that sends the command.
@@ -188,4 +191,28 @@ export class PopCommands {
     return !this.#replay.isActive && node === this.#local.node &&
       incarnation === this.#local.incarnation;
   }
+}
+
+/**
+ * Returns the elements of a hold to their key. A missing key is created with its former expiry.
+ * Returns false if the elements cannot be put back: the key has expired or has another type, its
+ * slot belongs to another shard, or the cluster replicates from another server.
+ */
+export function putBack(context: DataContext, { db, words, expireAtMs }: Hold): boolean {
+  const key = words[1];
+  if (context.isReplica || !context.ops.shards.owns(keySlot(key))) return false;
+  context.db = db;
+  const expires = expireAtMs !== NO_EXPIRY && context.findSilently(key) === undefined;
+  if (expires && context.isPast(expireAtMs)) return false;
+  if (!run(context, words)) return false;
+  if (!expires) return true;
+  const leftMs = Math.ceil(dueMs(context.wall, expireAtMs) - context.nowMs);
+  return run(context, ["PEXPIRE", key, String(leftMs)]);
+}
+
+/** Runs a command without the memory limit, because the elements fitted before their pop. */
+function run(context: DataContext, argv: readonly Bytes[]): boolean {
+  const command = resolve(argv) as DataCommand;
+  const reply = context.ops.work.memory.freeing(() => runCommand(context, command, argv));
+  return !(reply instanceof ErrorReply);
 }

@@ -4,7 +4,14 @@ import { isStale } from "../../commands/levels.ts";
 import { type Bytes, sliceBytes } from "../../base/bytes.ts";
 import type { QueuedCommand } from "../clients/transaction.ts";
 import { NO_WORDS, PROXY_SESSION_ID_BYTES, type Ticket } from "../entries/ticket.ts";
-import { encodeOthers, lacksOthers, NOT_KEPT, runsAnywhere } from "./other_commands.ts";
+import {
+  encodeOthers,
+  isLogin,
+  lacksOthers,
+  NOT_KEPT,
+  repetitionOf,
+  runsAnywhere,
+} from "./other_commands.ts";
 import type { Resume, Settle } from "./session_commands.ts";
 import type { OwnProxySessions } from "./own_sessions.ts";
 import { EXEC_NAME } from "../writes/transaction_entry.ts";
@@ -20,7 +27,6 @@ import type { Tracking } from "../clients/tracking.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import { PROXY_SESSION_CERTAIN_MS } from "../../constants.ts";
 import { withoutUser } from "../entries/run_as.ts";
-import { isLogin, repetitionOf } from "./repetition.ts";
 import { encodeNotes, type Reader } from "./ticket_notes.ts";
 import type { Rule, Stage, Verdict } from "../admission/rule.ts";
 import type { ClientRequest } from "../clients/request.ts";

@@ -1,20 +1,20 @@
-import { memoryBytes } from "../../resp/reply_slices.ts";
-import { resolve } from "../../commands/table.ts";
-import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
-import { argumentsBytes, type BatchCommand } from "../entries/batch.ts";
-import { damageOf } from "../../storage/errors.ts";
-import type { DataContext } from "../../commands/data_context.ts";
-import { NEW_USER } from "../../commands/acl/user.ts";
-import { READ_VERSION, VERSION_NAME } from "../clients/versions.ts";
-import { asUser } from "../entries/run_as.ts";
-import { asReader } from "../reads/script_reads.ts";
-import { type Reader, readerIn } from "./ticket_notes.ts";
-import { ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../resp/reply.ts";
-import type { Ticket } from "../entries/ticket.ts";
-import type { Bytes } from "../../base/bytes.ts";
-import type { QueuedCommand } from "../clients/transaction.ts";
 import { pushAll } from "../../base/arrays.ts";
+import type { Bytes } from "../../base/bytes.ts";
+import { NEW_USER } from "../../commands/acl/user.ts";
+import type { DataCommand, RunnableCommand } from "../../commands/command.ts";
+import type { DataContext } from "../../commands/data_context.ts";
+import { resolve } from "../../commands/table.ts";
+import { ErrorReply, type Reply, TransactionReply, unknownOutcome } from "../../resp/reply.ts";
+import { memoryBytes } from "../../resp/reply_slices.ts";
+import { damageOf } from "../../storage/errors.ts";
+import type { QueuedCommand } from "../clients/transaction.ts";
+import { READ_VERSION, VERSION_NAME } from "../clients/versions.ts";
+import { argumentsBytes, type BatchCommand } from "../entries/batch.ts";
+import { asUser } from "../entries/run_as.ts";
+import type { Ticket } from "../entries/ticket.ts";
+import { asReader } from "../reads/script_reads.ts";
 import { runWrites } from "../writes/transaction_entry.ts";
+import { type Reader, readerIn } from "./ticket_notes.ts";
 
 // Runs the commands of a proxy session that do not write. Without a proxy, only the client's node
 // runs such commands. In a proxy session, every node must compute and keep their replies, because a
@@ -126,4 +126,42 @@ export function keptReplies({ replies }: TransactionReply, ticket: Ticket): Repl
     if (argv.length === 0) kept[position] = NOT_KEPT;
   }
   return kept;
+}
+
+/** How the next node answers a request whose reply was lost. */
+type Repetition =
+  /** The reply depends on the data. After a later write, only the original reply is correct. */
+  | "kept reply"
+  /** The request concerns only the connection or the node. Later writes need not wait for it. */
+  | "runs again"
+  /** The request runs again, but must not run after later writes, which await its confirmation. */
+  | "runs first";
+
+/** Besides searches, the local commands that read or change the replicated state. */
+const ON_STATE = /^(exec|wait|waitaof|migrate|ft\.cursor|acl\|(list|users|getuser|dryrun))$/;
+/** The local commands that concern only their own connection. */
+const ON_CONNECTION =
+  /^(discard|unwatch|readonly|readwrite|asking|[ps]?(un)?subscribe|command.*|client\|(?!kill|(un)?pause|unblock).*)$/;
+
+/**
+ * Classifies a request. `command` is undefined for an unknown command. `isLoggedIn`: whether the
+ * client was authenticated before the request.
+ */
+export function repetitionOf(
+  command: RunnableCommand | undefined,
+  argv: readonly Bytes[],
+  isLoggedIn: boolean,
+): Repetition {
+  if (command === undefined) return "runs again";
+  if (command.path !== "local" || command.inMulti === "one step") return "kept reply";
+  const { name, ignoresEarlierCommands, runsInTurn } = command;
+  if (ignoresEarlierCommands || runsInTurn) return "runs again";
+  // If a repeated second login failed, the writes after it would run again as the former user.
+  if (isLogin(command, argv)) return isLoggedIn ? "runs first" : "runs again";
+  if (ON_STATE.test(name)) return "kept reply";
+  return name === "hello" || ON_CONNECTION.test(name) ? "runs again" : "runs first";
+}
+
+export function isLogin({ name }: RunnableCommand, argv: readonly Bytes[]): boolean {
+  return name === "auth" || (name === "hello" && argv.length > 4);
 }

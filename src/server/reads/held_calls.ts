@@ -8,7 +8,7 @@ import type {
 } from "../../commands/scripting/surroundings.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
-import { CallTimer } from "../metrics/call_timer.ts";
+import { CallTimer } from "../metrics/metrics.ts";
 
 /** Beyond this many calls or bytes, buffered calls are reported even if the read may run again. */
 const HELD_MAX = 10_000;

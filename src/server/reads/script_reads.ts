@@ -7,11 +7,10 @@ import { WRITES } from "../../commands/scripting/eval.ts";
 import { resolve } from "../../commands/table.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import { nameOfScript } from "../../scripting/lua_module.ts";
+import { readWithin, type UnreadReplies } from "../clients/unread_replies.ts";
 import { AS_NAME, withoutUser } from "../entries/run_as.ts";
 import type { Call } from "../clients/request.ts";
 import type { Pending } from "../clients/session.ts";
-import type { UnreadReplies } from "../clients/unread_replies.ts";
-import { readWithin } from "./bounded_read.ts";
 import { CHANGES } from "./noops.ts";
 
 /**

@@ -5,7 +5,6 @@ import { packReply, unpackReply } from "../../resp/reply_pack.ts";
 import type { ShardId, ShardNodes } from "../../storage/metadata/shard_state.ts";
 import type { ShardTable } from "../../storage/metadata/shards.ts";
 import { STOPPING } from "../errors.ts";
-import { ANY_SHARD, LinkError, type ShardLinks } from "./links.ts";
 
 /** Answers a request. `words[0]` is its name. */
 export type CallHandler = (words: readonly Bytes[]) => Reply | Promise<Reply>;
@@ -150,4 +149,36 @@ export class ShardCalls {
     const handler = this.#handlers.get(words[0]);
     return handler ? handler(words) : err("the shard runs an earlier release: upgrade it first");
   }
+}
+
+// What requests between shards need from the network.
+
+/** Stands for the id of a cluster that is known only by an address. */
+export const ANY_SHARD: ShardId = "";
+
+/** A request between shards has no answer. */
+export class LinkError extends Error {
+  /** Whether the other node may have received it. */
+  readonly isSent: boolean;
+
+  constructor(message: string, isSent: boolean) {
+    super(message);
+    this.isSent = isSent;
+  }
+}
+
+/** Connections to the nodes of other shards, authenticated with the cluster secret. */
+export interface ShardLinks {
+  /** Sends a request to a node of `shard` (or ANY_SHARD). Rejects with LinkError. */
+  request(
+    to: { readonly shard: ShardId; readonly address: string },
+    words: readonly Bytes[],
+    timeoutMs: number,
+  ): Promise<Bytes>;
+  /** The cluster id of the node at an address; undefined without a connection to it. */
+  clusterAt(address: string): string | undefined;
+  /** Whether an attempt to connect to an address has no result yet. */
+  isConnecting(address: string): boolean;
+  /** Sets the receiver of requests. */
+  serve(answer: (words: readonly Bytes[]) => Promise<Bytes>): void;
 }

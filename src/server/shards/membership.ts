@@ -9,6 +9,7 @@ import {
   type ShardId,
   type ShardState,
 } from "../../storage/metadata/shard_state.ts";
+import { ANY_SHARD } from "./calls.ts";
 import { inheritedDefaults, sharedDefinitions } from "./definitions.ts";
 import type { ReportExchange } from "./exchange.ts";
 import type { ShardOptions } from "./options.ts";
@@ -16,7 +17,6 @@ import { isForked } from "./problems.ts";
 import type { ShardReport } from "./report.ts";
 import { SHARDS_MAX } from "./roster_steps.ts";
 import { differingNames } from "./settings.ts";
-import { ANY_SHARD } from "./links.ts";
 import { fromJson, SHARD_NAME, step } from "./shard_command.ts";
 
 /** A read without effect: after it, this node has applied all that its shard has committed. */

@@ -23,8 +23,7 @@ import {
 } from "../../storage/metadata/shard_state.ts";
 import type { ShardTable } from "../../storage/metadata/shards.ts";
 import { OVERLOADED, STOPPING } from "../errors.ts";
-import { ShardCalls } from "./calls.ts";
-import type { ShardLinks } from "./links.ts";
+import { ShardCalls, type ShardLinks } from "./calls.ts";
 import { SlotClaims } from "./claims.ts";
 import { definitionDigests } from "./definitions.ts";
 import { ReportExchange } from "./exchange.ts";

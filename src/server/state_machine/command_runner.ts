@@ -14,7 +14,7 @@ import { withoutUser } from "../entries/run_as.ts";
 import { NOT_DONE, WITHDRAWN } from "../errors.ts";
 import { resolveLogged } from "../logged_commands.ts";
 import type { Metadata } from "../metadata.ts";
-import { CallTimer } from "../metrics/call_timer.ts";
+import { CallTimer } from "../metrics/metrics.ts";
 import { PopCommands } from "../pops/pop_commands.ts";
 import { SHARD_NAME } from "../shards/shard_command.ts";
 import { Pieces } from "../writes/pieces.ts";

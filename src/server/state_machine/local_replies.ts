@@ -1,8 +1,8 @@
 import { DataContext } from "../../commands/data_context.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import type { LocalBlocking } from "../blocked_clients/waiting_commands.ts";
+import type { OwnMessages } from "../clients/answers.ts";
 import type { Notifications } from "../pubsub/notifications.ts";
-import type { OwnMessages } from "../clients/own_messages.ts";
 import type { Session } from "../clients/session.ts";
 import type { LocalPops } from "../pops/pop_commands.ts";
 import type { GroupClients } from "../group_clients.ts";

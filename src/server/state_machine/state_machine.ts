@@ -24,7 +24,7 @@ import { type Batch, decodeBatch, type Segment } from "../entries/batch.ts";
 import { prefetchKeys } from "../entries/key_prefetch.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import type { Metadata } from "../metadata.ts";
-import { CallTimer } from "../metrics/call_timer.ts";
+import { CallTimer } from "../metrics/metrics.ts";
 import { PopCommands, type PopCounts } from "../pops/pop_commands.ts";
 import { Pieces } from "../writes/pieces.ts";
 import { type Applying, Undo, type UndoOptions } from "../writes/undo.ts";

@@ -1,16 +1,15 @@
-import { MOVED_CLIENTS_FACTOR } from "../../constants.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { CountedEvent } from "../../commands/data_context.ts";
 import type { NodeView } from "../../commands/local_context.ts";
 import { limitError } from "../../commands/tenants/limits.ts";
+import { MOVED_CLIENTS_FACTOR } from "../../constants.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { TenantDefinition } from "../../storage/metadata/tenants.ts";
 import type { Session } from "../clients/session.ts";
+import type { WaitQueue } from "../clients/wait_queue.ts";
 import type { CallCounts } from "../monitoring/info.ts";
 import { CommandLog } from "../monitoring/slow_log.ts";
-import { RateLimit } from "./rate_limit.ts";
 import { TenantShare } from "./share.ts";
-import type { WaitQueue } from "../clients/wait_queue.ts";
 
 /** Scripts can make up error codes, so their number and length are limited. */
 const ERROR_CODES_MAX = 32;
@@ -89,5 +88,23 @@ export class TenantActivity {
     }
     this.statistics.rejectedConnections++;
     return limitError("ERR max number of clients reached", this.tenant, "maxclients");
+  }
+}
+
+/** A token bucket that holds the requests of one second. */
+class RateLimit {
+  #tokens = Infinity;
+  #filledMs = 0;
+
+  /** Whether one more request would exceed `perSecond`; 0 is no limit. */
+  isExceeded(perSecond: number, nowMs: number): boolean {
+    const added = (nowMs - this.#filledMs) * perSecond / 1000;
+    this.#tokens = perSecond === 0 ? Infinity : Math.min(perSecond, this.#tokens + added);
+    this.#filledMs = nowMs;
+    return this.#tokens < 1;
+  }
+
+  count(): void {
+    this.#tokens--;
   }
 }

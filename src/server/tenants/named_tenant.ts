@@ -1,21 +1,22 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { RunnableCommand } from "../../commands/command.ts";
 import type { NodeView } from "../../commands/local_context.ts";
+import { resolve } from "../../commands/table.ts";
 import { settingOf, slowLogLength } from "../../commands/tenant_admin/parameters.ts";
 import { limitError, RATE_EXCEEDED, TENANT_REMOVED } from "../../commands/tenants/limits.ts";
+import { tenantPermission } from "../../commands/tenants/permissions.ts";
 import { BACKGROUND_CHECK_MS } from "../../constants.ts";
-import type { ErrorReply, Reply } from "../../resp/reply.ts";
+import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { TenantId } from "../../storage/databases.ts";
 import type { Credential, TenantDefinition } from "../../storage/metadata/tenants.ts";
 import { type TenantTraits, traitsOf } from "../../storage/tenant_traits.ts";
+import type { Verdict } from "../admission/rule.ts";
 import type { ClientTenant } from "../clients/client_tenant.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import type { Session } from "../clients/session.ts";
 import { Wait } from "../clients/wait_queue.ts";
-import type { Verdict } from "../admission/rule.ts";
 import type { LoopOptions } from "../options.ts";
 import type { TenantActivity } from "./activity.ts";
-import { permissionRefusal } from "./permissions.ts";
 import type { TenantShare } from "./share.ts";
 import { tenantView, type TenantViewOptions } from "./view.ts";
 
@@ -197,4 +198,30 @@ function isRated(
   }
   if (attempt?.isRestoring && OF_CONNECTION.test(name)) return false;
   return credential !== undefined && (path !== "local" || !UNRATED.test(name));
+}
+
+/** The error if a tenant's client may not run a command. */
+function permissionRefusal(
+  tenant: ClientTenant,
+  command: RunnableCommand,
+  argv: readonly Bytes[],
+): ErrorReply | undefined {
+  const permission = tenantPermission(command) ?? "none";
+  if (permission === "none") {
+    return new ErrorReply(
+      `NOPERM Tenant '${tenant.name}' has no permissions to run the '${command.name}' command: ` +
+        "it needs an administrator's password",
+    );
+  }
+  if (permission === "read") return undefined;
+  if (tenant.credential?.isReadOnly && !(command.path === "write" && command.onlyReads?.(argv))) {
+    return new ErrorReply(
+      `NOPERM A read-only password has no permissions to run the '${command.name}' command`,
+    );
+  }
+  if (command.name !== "idempotent") return undefined;
+  const inner = resolve(argv.slice(3));
+  // IDEMPOTENT itself rejects an invalid command and a nested IDEMPOTENT.
+  if (inner instanceof ErrorReply || inner.name === "idempotent") return undefined;
+  return permissionRefusal(tenant, inner, argv.slice(3));
 }

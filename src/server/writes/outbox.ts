@@ -1,10 +1,10 @@
 import { assert } from "../../base/assert.ts";
 import { BATCH_BYTES_MAX } from "../../constants.ts";
+import { type TenantId, tenantOf } from "../../storage/databases.ts";
+import { withArguments } from "../clients/request.ts";
+import type { Pending } from "../clients/session.ts";
 import { ticketBytes } from "../entries/batch.ts";
 import { PIECE_NAME } from "./pieces.ts";
-import type { Pending } from "../clients/session.ts";
-import { TenantBytes } from "./tenant_bytes.ts";
-import { withArguments } from "../clients/request.ts";
 
 /** Consecutive commands for one segment, with the sequence number of the first. */
 export interface OutboxBatch {
@@ -182,4 +182,23 @@ export class Outbox {
 /** Returns an empty command. In place of a chunk, it drops the command's earlier chunks. */
 function blankOf(pending: Pending): Pending {
   return withArguments(pending, pending.piece === undefined ? [] : [PIECE_NAME]);
+}
+
+/** Counts the bytes of the commands in a queue, in total and for each tenant. */
+export class TenantBytes {
+  total = 0;
+  readonly #byTenant = new Map<TenantId, number>();
+
+  of(tenant: TenantId): number {
+    return this.#byTenant.get(tenant) ?? 0;
+  }
+
+  /** Adds a command in database `db`. `bytes` is negative when the command leaves the queue. */
+  add(db: number, bytes: number): void {
+    this.total += bytes;
+    const tenant = tenantOf(db);
+    const sum = this.of(tenant) + bytes;
+    if (sum === 0) this.#byTenant.delete(tenant);
+    else this.#byTenant.set(tenant, sum);
+  }
 }

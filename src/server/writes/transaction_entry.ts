@@ -1,13 +1,16 @@
+import { assert } from "../../base/assert.ts";
 import type { Bytes } from "../../base/bytes.ts";
 import type { DataCommand } from "../../commands/command.ts";
 import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../commands/config/change.ts";
 import type { DataContext } from "../../commands/data_context.ts";
-import { assert } from "../../base/assert.ts";
-import { ErrorReply, NIL_ARRAY, type Reply, TransactionReply } from "../../resp/reply.ts";
+import { runClientCommand } from "../../commands/run.ts";
+import { TRANSACTION_REPLIES_BYTES_MAX } from "../../constants.ts";
+import { err, ErrorReply, NIL_ARRAY, type Reply, TransactionReply } from "../../resp/reply.ts";
+import { encodedBytes } from "../../resp/reply_slices.ts";
+import { SINCE } from "../../state_versions.ts";
+import { areUnchanged, type WatchedKey } from "../clients/watches.ts";
 import type { BatchCommand } from "../entries/batch.ts";
 import { resolveScript } from "../entries/run_as.ts";
-import { WrittenReplies } from "../entries/written_replies.ts";
-import { areUnchanged, type WatchedKey } from "../clients/watches.ts";
 
 /** Names an EXEC in the log. No client can send a command of this name. */
 export const EXEC_NAME = "\0exec";
@@ -88,4 +91,26 @@ const EXEC_READS: DataCommand = { name: "exec", arity: -2, path: "read", run: ()
 /** Returns the command that runs a logged EXEC with these arguments. */
 export function resolveTransaction(words: readonly Bytes[]): DataCommand {
   return words[1] === "read" ? EXEC_READS : EXEC_WRITES;
+}
+
+const TOO_LONG = err(
+  `not carried out: the replies before it exceed ${TRANSACTION_REPLIES_BYTES_MAX} bytes`,
+);
+
+/**
+ * The replies to the writes of an EXEC. Every node holds them all in memory at the same time, so
+ * once they exceed a size limit, the remaining writes are refused, identically on all nodes.
+ */
+export class WrittenReplies {
+  readonly all: Reply[] = [];
+  #bytes = 0;
+
+  run(context: DataContext, command: DataCommand, argv: readonly Bytes[]): Reply {
+    const isFull = context.version >= SINCE.workLimits &&
+      this.#bytes > TRANSACTION_REPLIES_BYTES_MAX;
+    const reply = isFull ? TOO_LONG : runClientCommand(context, command, argv);
+    this.#bytes += encodedBytes(reply, 2);
+    this.all.push(reply);
+    return reply;
+  }
 }

@@ -17,6 +17,7 @@ import type { ErrorReply } from "../../resp/reply.ts";
 import { isOutdated } from "../../state_versions.ts";
 import type { Identity } from "../../storage/log/types.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
+import type { Leadership } from "../cluster/role.ts";
 import {
   type Batch,
   BatchFormatError,
@@ -28,10 +29,9 @@ import {
   segmentBytes,
 } from "../entries/batch.ts";
 import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED, TOO_LARGE } from "../errors.ts";
-import type { Leadership } from "../cluster/leadership.ts";
 import type { LogClock } from "../cluster/log_clock.ts";
 import { type RaftDriver, SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
-import { LargeCommands } from "./large_commands.ts";
+import { LargeCommands, type PieceTurns } from "./large_commands.ts";
 import { Outbox, type OutboxBatch } from "./outbox.ts";
 import type { PeerLink, Transfer } from "../peer_link.ts";
 import type { Pending, Session } from "../clients/session.ts";
@@ -39,7 +39,6 @@ import type { MemoryDurability } from "../cluster/memory_durability.ts";
 import type { ClientRequest } from "../clients/request.ts";
 import type { ForwardNotices } from "./forward_notices.ts";
 import { Gathering } from "./gathering.ts";
-import type { PieceTurns } from "./piece_turns.ts";
 
 export interface WritesOptions extends Pick<RaftDriver, "advance"> {
   /** Whether fsyncs of the log are slow. */

@@ -6,11 +6,11 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
 import { BodyReader } from "../../../src/listeners/http/body.ts";
 import { HttpConnection } from "../../../src/listeners/http/connection.ts";
-import { HttpCounts } from "../../../src/server/metrics/http_counts.ts";
 import { HttpResponse } from "../../../src/listeners/http/protocol/response.ts";
 import { OutputScheduler } from "../../../src/listeners/output_scheduler.ts";
 import { MemoryBudget } from "../../../src/server/memory/budget.ts";
 import { planMemory } from "../../../src/server/memory/plan.ts";
+import { HttpCounts } from "../../../src/server/metrics/metrics.ts";
 
 const LENGTH = 100_000;
 

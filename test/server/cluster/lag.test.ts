@@ -1,5 +1,5 @@
 import { beforeEach, expect, test } from "bun:test";
-import { Lag } from "../../../src/server/cluster/lag.ts";
+import { Lag } from "../../../src/server/cluster/loop_time.ts";
 
 let lag: Lag;
 let nowMs: number;

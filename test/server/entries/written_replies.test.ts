@@ -3,7 +3,7 @@ import type { DataCommand } from "../../../src/commands/command.ts";
 import type { DataContext } from "../../../src/commands/data_context.ts";
 import { TRANSACTION_REPLIES_BYTES_MAX } from "../../../src/constants.ts";
 import type { ErrorReply } from "../../../src/resp/reply.ts";
-import { WrittenReplies } from "../../../src/server/entries/written_replies.ts";
+import { WrittenReplies } from "../../../src/server/writes/transaction_entry.ts";
 import { WorkMeter } from "../../../src/storage/meters/work_meter.ts";
 
 test("after replies of too many bytes an EXEC runs no more writes, from version 2 on", () => {

@@ -3,7 +3,7 @@ import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
 import { MemoryBudget } from "../../../src/server/memory/budget.ts";
 import { planMemory } from "../../../src/server/memory/plan.ts";
 import { DescriptorBudget } from "../../../src/node/descriptor_budget.ts";
-import { pieceReserve } from "../../../src/server/memory/piece_reserve.ts";
+import { pieceReserve } from "../../../src/server/open_accounts.ts";
 import { FakeSession, pendingOf } from "../fakes.ts";
 import { heldBytesOf } from "../../../src/server/clients/client_memory.ts";
 

@@ -6,8 +6,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { DataCommand } from "../../../src/commands/command.ts";
 import { resolve } from "../../../src/commands/table.ts";
-import { NO_SPACE_NOW, UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
-import { readWithin } from "../../../src/server/reads/bounded_read.ts";
+import {
+  NO_SPACE_NOW,
+  readWithin,
+  UnreadReplies,
+} from "../../../src/server/clients/unread_replies.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { LocalRunner } from "../../commands/local_runner.ts";

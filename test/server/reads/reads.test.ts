@@ -1,10 +1,10 @@
 import { beforeEach, expect, test } from "bun:test";
 import type { DataContext } from "../../../src/commands/data_context.ts";
 import type { RaftCore } from "../../../src/raft/types.ts";
+import type { Leadership } from "../../../src/server/cluster/role.ts";
 import { makeMetadata } from "../../../src/server/metadata.ts";
 import type { ErrorReply } from "../../../src/resp/reply.ts";
 import { BEHIND, BEHIND_FOR_SPACE, NOT_DONE } from "../../../src/server/errors.ts";
-import type { Leadership } from "../../../src/server/cluster/leadership.ts";
 import type { LogClock } from "../../../src/server/cluster/log_clock.ts";
 import { NO_SPACE_NOW, UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
 import { CHANGES } from "../../../src/server/reads/noops.ts";

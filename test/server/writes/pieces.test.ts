@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { joinedIn, partsOf, pushJoined } from "../../../src/base/joined_bytes.ts";
 import { PIECES_ALONE_MIN, PIECES_IN_PROGRESS_MAX } from "../../../src/constants.ts";
 import { NOT_DONE, OUTCOME_UNKNOWN } from "../../../src/server/errors.ts";
-import { LargeCommands } from "../../../src/server/writes/large_commands.ts";
+import { LargeCommands, PieceTurns } from "../../../src/server/writes/large_commands.ts";
 import { Outbox } from "../../../src/server/writes/outbox.ts";
 import { PIECE_NAME, Pieces } from "../../../src/server/writes/pieces.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
@@ -13,7 +13,6 @@ import { PiecesTable } from "../../../src/storage/metadata/pieces.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { crashImage } from "../../storage/crash_image.ts";
 import { FakeSession, pendingOf } from "../fakes.ts";
-import { PieceTurns } from "../../../src/server/writes/piece_turns.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "balsa-pieces-"));
 afterAll(() => rmSync(directory, { recursive: true }));

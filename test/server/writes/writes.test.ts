@@ -1,9 +1,9 @@
 import { beforeEach, expect, test } from "bun:test";
 import { PIECE_BYTES, PIECES_IN_PROGRESS_MAX } from "../../../src/constants.ts";
 import type { RaftCore } from "../../../src/raft/types.ts";
+import type { Leadership } from "../../../src/server/cluster/role.ts";
 import { decodeBatch, decodeSegment, encodeSegment } from "../../../src/server/entries/batch.ts";
 import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED } from "../../../src/server/errors.ts";
-import type { Leadership } from "../../../src/server/cluster/leadership.ts";
 import { ForwardNotices } from "../../../src/server/writes/forward_notices.ts";
 import { Writes } from "../../../src/server/writes/writes.ts";
 import { STATE_VERSION_NEWEST, STATE_VERSION_PREVIOUS } from "../../../src/state_versions.ts";
