@@ -8,7 +8,7 @@
  *
  * - commands/legacy.ts lists the commands and options that were added, and the old handlers.
  * - commands/scripting/legacy.ts has what scripts could not call.
- * - server/replication/legacy.ts has what Redis replicas received.
+ * - server/features/replication/legacy.ts has what Redis replicas received.
  * - storage/metadata/legacy.ts has the former table of idempotency keys.
  * - A difference in the middle of a handler is an inline check, such as
  *   `version < SINCE.shortDoubles`. If the old behaviour takes more than a line, it is a function

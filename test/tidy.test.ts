@@ -221,6 +221,12 @@ describe("import layers", () => {
     expect(cyclesOf(valueImportsBetweenFiles())).toEqual([]);
   });
 
+  test("of the server's core, only the state machine imports features", () => {
+    const importers = [...importsBetweenSiblings()]
+      .filter(([, imported]) => imported.has("src/server/features"));
+    expect(importers.map(([folder]) => folder)).toEqual(["src/server/state_machine"]);
+  });
+
   test("the HTTP wire format imports nothing of the server", () => {
     const protocol = PROGRAM.filter((path) => path.startsWith("src/listeners/http/protocol/"));
     expect(linesThat(protocol, /from "\.\.\/(?!\.\.\/\.\.\/(base\/|constants\.ts))/, true)).toEqual(

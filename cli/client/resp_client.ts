@@ -6,7 +6,7 @@ import { encodeRequest } from "../../src/resp/encoder.ts";
 import { PushReply, type Reply } from "../../src/resp/reply.ts";
 import { ReplyDecoder } from "../../src/resp/reply_decoder.ts";
 import { hostPort } from "../../src/runtime/addresses.ts";
-import { type RespAddress, RespConnection } from "../../src/server/resp_connection.ts";
+import { type RespAddress, RespConnection } from "../../src/server/features/resp_connection.ts";
 import type { TlsClientOptions } from "../../src/sockets/types.ts";
 
 const CONNECT_TIMEOUT_MS = 10_000;

@@ -3,7 +3,7 @@ import { utf8Encode } from "../../src/base/bytes.ts";
 import { noEffectWarning } from "../../src/commands/config/types.ts";
 import type { RenamedCommands } from "../../src/commands/renamed.ts";
 import { findCommand } from "../../src/commands/table.ts";
-import type { PasswordAlias } from "../../src/server/access_control/access_control.ts";
+import type { PasswordAlias } from "../../src/server/features/access_control/access_control.ts";
 import type { GivenSettings, OtherHost, ServeConfig } from "../../src/server/config.ts";
 import type { FlagTable, Settings } from "../flags.ts";
 import { hostOf, isLoopback } from "../peer_address.ts";

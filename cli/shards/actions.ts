@@ -1,6 +1,6 @@
 import { countSlots } from "../../src/base/slots.ts";
 import { type Fix, shortShardId } from "../../src/commands/shards_view.ts";
-import { slotsText } from "../../src/server/shards/problems.ts";
+import { slotsText } from "../../src/server/features/shards/problems.ts";
 import { AnswerError } from "../admin/cluster_client.ts";
 import { confirm } from "./add.ts";
 import { findShard } from "./find_shard.ts";

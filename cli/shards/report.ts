@@ -10,7 +10,7 @@ import {
   shortShardId,
 } from "../../src/commands/shards_view.ts";
 import { hostPort } from "../../src/runtime/addresses.ts";
-import { rangesText, slotsText } from "../../src/server/shards/problems.ts";
+import { rangesText, slotsText } from "../../src/server/features/shards/problems.ts";
 import {
   memberLines,
   problemLines,

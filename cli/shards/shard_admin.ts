@@ -3,7 +3,7 @@ import { type Bytes, utf8Decode } from "../../src/base/bytes.ts";
 import { type ShardId, type ShardsStatus, shortShardId } from "../../src/commands/shards_view.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
 import { SEPARATION_TEXTS } from "../../src/server/admission/separation.ts";
-import { isTransient } from "../../src/server/shards/calls.ts";
+import { isTransient } from "../../src/server/features/shards/calls.ts";
 import { AnswerError, ClusterClient } from "../admin/cluster_client.ts";
 import { answerWithin, ConnectionError, type RespClient } from "../client/resp_client.ts";
 import type { ServerAddress } from "../client/server_address.ts";

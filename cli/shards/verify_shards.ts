@@ -3,7 +3,7 @@ import { type ShardStatus, shortShardId } from "../../src/commands/shards_view.t
 import { AnswerError } from "../admin/cluster_client.ts";
 import { ConnectionError } from "../client/resp_client.ts";
 import type { PeerAddress } from "../peer_address.ts";
-import { slotsText } from "../../src/server/shards/problems.ts";
+import { slotsText } from "../../src/server/features/shards/problems.ts";
 import { moveLines } from "./report.ts";
 import type { ShardAdmin } from "./shard_admin.ts";
 import { hasEachSlotOnce } from "../client/shards/topology.ts";

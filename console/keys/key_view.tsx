@@ -201,7 +201,8 @@ async function expire(seen: Seen, db: number, ttlMs = -1): Promise<void> {
 async function remove(seen: Seen, db: number, choose: KeyViewProps["choose"]): Promise<void> {
   const isSure = seen.isCopied || await askUser({
     title: `Delete ${shown(seen.key)}?`,
-    text: `This cannot be undone. Undo needs a key of at most ${sizeText(COPIED_BYTES_MAX)}, and the ` +
+    text:
+      `This cannot be undone. Undo needs a key of at most ${sizeText(COPIED_BYTES_MAX)}, and the ` +
       "permission to run MEMORY USAGE, DUMP and RESTORE.",
     confirm: "Delete",
     isDangerous: true,

@@ -66,7 +66,9 @@ export function StringView(props: ViewProps) {
       />
       {!isWhole && (
         <p class="dim">
-          {`The first ${sizeText(SHOWN_BYTES)} of ${sizeText(length)}. A value this long is read-only.`}
+          {`The first ${sizeText(SHOWN_BYTES)} of ${
+            sizeText(length)
+          }. A value this long is read-only.`}
         </p>
       )}
       {isWhole && (form === "Text" || form === "JSON")

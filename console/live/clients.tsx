@@ -58,7 +58,9 @@ export function Clients() {
                   {duration(Number(client.get("idle")) * 1000)}
                 </td>
                 <td data-label="Last command">{client.get("cmd")}</td>
-                <td data-label="Buffers" class="number">{sizeText(Number(client.get("tot-mem")))}</td>
+                <td data-label="Buffers" class="number">
+                  {sizeText(Number(client.get("tot-mem")))}
+                </td>
                 <td class="end">
                   {may("disconnect") && (
                     <button

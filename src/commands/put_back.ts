@@ -7,7 +7,7 @@ import { type DoubleReply, PairsReply, type Reply } from "../resp/reply.ts";
  */
 export type PutBack = (argv: readonly Bytes[], reply: Reply) => readonly Bytes[] | undefined;
 
-/** The commands' view of held elements, which are popped but not yet delivered: see server/pops. */
+/** Held elements, which are popped but not yet delivered: see server/features/pops. */
 export interface HeldView {
   /** Whether any element is held for a key for which `isMeant` is true. */
   some(isMeant: (db: number, key: Bytes) => boolean): boolean;

@@ -11,7 +11,7 @@ export type Commands = readonly (readonly Bytes[])[];
  * Undefined: the replica receives the new content of the changed keys instead.
  *
  * The replication stream is part of the state, so a rewrite may change only with the version of the
- * state machine: see server/replication/legacy.ts.
+ * state machine: see server/features/replication/legacy.ts.
  */
 export type Rewrite = (
   argv: readonly Bytes[],

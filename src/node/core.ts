@@ -25,7 +25,7 @@ import { Housekeeper } from "../server/housekeeper.ts";
 import { Loop } from "../server/loop.ts";
 import { MemoryBudget } from "../server/memory/budget.ts";
 import { THREAD_BYTES } from "../server/memory/plan.ts";
-import type { BackupHealth } from "../server/monitoring/info_sources.ts";
+import type { BackupHealth } from "../server/features/monitoring/info_sources.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { LoopOptions } from "../server/options.ts";
 import { BlockedCheckpoints } from "../storage/blocked_checkpoints.ts";

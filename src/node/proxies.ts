@@ -1,8 +1,8 @@
 import { endpointsOf } from "../commands/discovery/endpoints.ts";
 import { type ProxiedNode, Proxies } from "../listeners/proxied/proxies.ts";
 import type { Metadata } from "../server/metadata.ts";
-import { CatchUpCheck } from "../server/proxy_sessions/catch_up_check.ts";
-import { standingOf } from "../server/proxy_sessions/standing.ts";
+import { CatchUpCheck } from "../server/features/proxy_sessions/catch_up_check.ts";
+import { standingOf } from "../server/features/proxy_sessions/standing.ts";
 import type { NodeCore } from "./core.ts";
 
 /** Makes the registry of a node's proxies, which are told of each change of the node's status. */

@@ -1,5 +1,5 @@
 import type { RenamedCommands } from "../commands/renamed.ts";
-import type { PasswordAlias } from "./access_control/access_control.ts";
+import type { PasswordAlias } from "./features/access_control/access_control.ts";
 import type { IneffectiveSetting } from "../commands/config/types.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { Logger } from "../base/log.ts";

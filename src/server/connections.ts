@@ -4,20 +4,20 @@ import type { ShardsView } from "../commands/shards_view.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
 import { type Reply, Status } from "../resp/reply.ts";
 import type { Identity } from "../storage/log/types.ts";
-import { Blocking, type BlockingOptions } from "./blocked_clients/blocking.ts";
-import type { Waiters } from "./blocked_clients/waiters.ts";
-import { AccessControl } from "./access_control/access_control.ts";
+import { Blocking, type BlockingOptions } from "./features/blocked_clients/blocking.ts";
+import type { Waiters } from "./features/blocked_clients/waiters.ts";
+import { AccessControl } from "./features/access_control/access_control.ts";
 import { Answers, type AnswersOptions } from "./clients/answers.ts";
-import { Monitors, ObservedCalls } from "./monitoring/monitors.ts";
-import { Channels } from "./pubsub/channels.ts";
+import { Monitors, ObservedCalls } from "./features/monitoring/monitors.ts";
+import { Channels } from "./features/pubsub/channels.ts";
 import { RepeatedLines } from "../base/repeated_lines.ts";
 import { ClientMemory } from "./clients/client_memory.ts";
 import { ClientTable, type ClientTotals } from "./clients/client_table.ts";
 import { InnerSession, type RunStep, type Submit } from "./clients/inner_session.ts";
-import { KeyspaceEvents } from "./pubsub/keyspace_events.ts";
-import { ClientNotifications } from "./pubsub/notifications.ts";
-import { RestTokens } from "./access_control/rest_tokens.ts";
-import { Outlets } from "./pubsub/script_outlets.ts";
+import { KeyspaceEvents } from "./features/pubsub/keyspace_events.ts";
+import { ClientNotifications } from "./features/pubsub/notifications.ts";
+import { RestTokens } from "./features/access_control/rest_tokens.ts";
+import { Outlets } from "./features/pubsub/script_outlets.ts";
 import {
   makePending,
   type Pending,
@@ -25,27 +25,27 @@ import {
   type SessionSubscription,
 } from "./clients/session.ts";
 import type { Touches } from "./clients/touches.ts";
-import { Tracking } from "./clients/tracking.ts";
+import { Tracking } from "./features/tracking/tracking.ts";
 import type { LoopOptions } from "./options.ts";
 import { Transactions } from "./transactions.ts";
-import { Migrations } from "./migrate/migrations.ts";
+import { Migrations } from "./features/migrate/migrations.ts";
 import { MOVED_NAME } from "./writes/moved_key.ts";
 import { EXEC_NAME } from "./writes/transaction_entry.ts";
-import { ScriptCounts } from "./pubsub/script_counts.ts";
+import { ScriptCounts } from "./features/pubsub/script_counts.ts";
 import { Deliveries } from "./clients/deliveries.ts";
-import { SubscriberMode } from "./pubsub/subscriber_mode.ts";
-import { PublishFlow } from "./pubsub/publish_flow.ts";
-import { PeerClients } from "./clients/peer_clients.ts";
+import { SubscriberMode } from "./features/pubsub/subscriber_mode.ts";
+import { PublishFlow } from "./features/pubsub/publish_flow.ts";
+import { PeerClients } from "./features/monitoring/peer_clients.ts";
 import { WaitQueue } from "./clients/wait_queue.ts";
 import type { Bytes } from "../base/bytes.ts";
 import type { Durability } from "../commands/client_view.ts";
-import { WAITING } from "./blocked_clients/waiting_commands.ts";
+import { WAITING } from "./features/blocked_clients/waiting_commands.ts";
 import { requestOf } from "./clients/request.ts";
-import { OwnPops, type OwnPopsOptions } from "./pops/own_pops.ts";
-import { Logins, type LoginsOptions } from "./access_control/logins.ts";
+import { OwnPops, type OwnPopsOptions } from "./features/pops/own_pops.ts";
+import { Logins, type LoginsOptions } from "./features/access_control/logins.ts";
 import { promisesToRead } from "./reads/script_reads.ts";
 import type { ReplayState } from "./replay_state.ts";
-import { OwnProxySessions } from "./proxy_sessions/own_sessions.ts";
+import { OwnProxySessions } from "./features/proxy_sessions/own_sessions.ts";
 import type { MemoryBudget } from "./memory/budget.ts";
 
 export interface ConnectionsOptions extends

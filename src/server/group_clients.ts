@@ -2,8 +2,8 @@ import { LISTED_NAME_BYTES } from "../constants.ts";
 import type { CountedEvent } from "../commands/data_context.ts";
 import type { ErrorReply, Reply } from "../resp/reply.ts";
 import type { TenantId } from "../storage/databases.ts";
-import type { Blocking } from "./blocked_clients/blocking.ts";
-import type { LocalBlocking } from "./blocked_clients/waiting_commands.ts";
+import type { Blocking } from "./features/blocked_clients/blocking.ts";
+import type { LocalBlocking } from "./features/blocked_clients/waiting_commands.ts";
 import type { OwnMessages } from "./clients/answers.ts";
 import type { RunStep } from "./clients/inner_session.ts";
 import type { Pending, Session } from "./clients/session.ts";
@@ -11,8 +11,8 @@ import type { UnreadReplies } from "./clients/unread_replies.ts";
 import { BEHIND, NO_MEMORY_IN_TIME, NOT_DONE, OVERLOADED } from "./errors.ts";
 import type { Loop } from "./loop.ts";
 import { INPUT_FACTOR } from "./memory/budget.ts";
-import type { LocalPops } from "./pops/pop_commands.ts";
-import type { Notifications } from "./pubsub/notifications.ts";
+import type { LocalPops } from "./features/pops/pop_commands.ts";
+import type { Notifications } from "./features/pubsub/notifications.ts";
 
 /**
  * The Raft group's only interface to this node's clients, through which replies return to them.

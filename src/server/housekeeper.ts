@@ -5,7 +5,7 @@ import { isDiskFull } from "../storage/files.ts";
 import { isShort } from "./disk/disk_guard.ts";
 import type { LogPurger, LogUsers } from "./cluster/log_purger.ts";
 import type { NodeStorage } from "./node_storage.ts";
-import { InitialScan } from "./search/initial_scan.ts";
+import { InitialScan } from "./features/search/initial_scan.ts";
 
 /** The speeds of a flush. Each has the time budget of one step, and the pause after the step. */
 const PACES = {

@@ -4,7 +4,7 @@ import type { ConfigStore } from "../commands/config/store.ts";
 import { COMMAND_MEMORY_IN_EFFECT } from "../commands/memory_limit.ts";
 import { RENAMED_IN_EFFECT, type RenamedCommands, renamedText } from "../commands/renamed.ts";
 import { DATABASES_IN_EFFECT, type SettingsTable } from "../storage/metadata/settings.ts";
-import { POP_DELIVERY_DEFAULT, POP_DELIVERY_OF_LEADER } from "./pops/mode.ts";
+import { POP_DELIVERY_DEFAULT, POP_DELIVERY_OF_LEADER } from "./features/pops/mode.ts";
 import type { CommandLimit } from "./writes/command_limit.ts";
 import type { Writes } from "./writes/writes.ts";
 

@@ -1,6 +1,6 @@
 import { Prng } from "../base/prng.ts";
 import { LeaderSettings } from "./leader_settings.ts";
-import { Evictor } from "./eviction/evictor.ts";
+import { Evictor } from "./features/eviction/evictor.ts";
 import type { RaftGroup, RaftGroupOptions } from "./group.ts";
 import { LateKeys } from "./writes/late_keys.ts";
 

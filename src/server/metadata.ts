@@ -13,8 +13,8 @@ import { StreamTable } from "../storage/metadata/stream_position.ts";
 import { TenantsTable } from "../storage/metadata/tenants.ts";
 import { UsersTable } from "../storage/metadata/users.ts";
 import type { SideTableName } from "../storage/table_catalog.ts";
-import { HeldPops } from "./pops/held_pops.ts";
-import { ProxySessionTable } from "./proxy_sessions/table.ts";
+import { HeldPops } from "./features/pops/held_pops.ts";
+import { ProxySessionTable } from "./features/proxy_sessions/table.ts";
 import type { AppliedState } from "../storage/redis_operations.ts";
 import { SINCE } from "../state_versions.ts";
 

@@ -47,8 +47,8 @@ import { SnapshotStore, wholeSnapshots } from "../storage/snapshots/store.ts";
 import type { SqlDatabase, SqliteDriver } from "../storage/sqlite/types.ts";
 import { makeMetadata, type Metadata, sideTablesOf } from "./metadata.ts";
 import { logBytesOn } from "./cluster/log_purger.ts";
-import { RdbFiles } from "./rdb_export/rdb_files.ts";
-import { type RdbFile, type RdbTask, writeRdbInWorker } from "./rdb_export/task.ts";
+import { RdbFiles } from "./features/rdb_export/rdb_files.ts";
+import { type RdbFile, type RdbTask, writeRdbInWorker } from "./features/rdb_export/task.ts";
 import { THREAD_BYTES } from "./memory/plan.ts";
 
 /** At its compaction threshold, the log spans this many database files. */

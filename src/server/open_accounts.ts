@@ -1,13 +1,13 @@
 import type { Clock } from "../base/clock.ts";
 import { BACKGROUND_CHECK_MS } from "../constants.ts";
 import type { PiecesTable } from "../storage/metadata/pieces.ts";
-import type { Waiters } from "./blocked_clients/waiters.ts";
+import type { Waiters } from "./features/blocked_clients/waiters.ts";
 import type { Connections } from "./connections.ts";
 import type { RaftGroup } from "./group.ts";
 import { LEVEL } from "./memory/gauge.ts";
 import type { LoopOptions } from "./options.ts";
-import { PROXY_SESSION_BYTES } from "./proxy_sessions/session_commands.ts";
-import type { LongReads } from "./search/long_reads.ts";
+import { PROXY_SESSION_BYTES } from "./features/proxy_sessions/session_commands.ts";
+import type { LongReads } from "./features/search/long_reads.ts";
 
 /** Registers the parts of the loop that hold memory as accounts of the memory budget. */
 export function openAccounts(

@@ -1,5 +1,5 @@
 import type { Deadlines } from "../base/deadlines.ts";
-import type { PasswordAlias } from "./access_control/access_control.ts";
+import type { PasswordAlias } from "./features/access_control/access_control.ts";
 import type { RenamedCommands } from "../commands/renamed.ts";
 import type { ConfigStore } from "../commands/config/store.ts";
 import type { Announcement, ClusterStatus } from "../commands/server/cluster_view.ts";
@@ -8,8 +8,8 @@ import type { LocalDisk } from "./disk/disk_guard.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import type { SnapshotService } from "./cluster/snapshot_service.ts";
 import type { Limits } from "./limits.ts";
-import type { RdbSource } from "./replication/replicas.ts";
-import type { SourceSetup } from "./replication/source_link.ts";
+import type { RdbSource } from "./features/replication/replicas.ts";
+import type { SourceSetup } from "./features/replication/source_link.ts";
 import type { Logger } from "../base/log.ts";
 import type { NodeId, RaftCore } from "../raft/types.ts";
 import type { LogStore } from "../storage/log/types.ts";
@@ -20,8 +20,8 @@ import type { PeerLink, PeerMessages } from "./peer_link.ts";
 import type { LogClock } from "./cluster/log_clock.ts";
 import type { LoopTime } from "./cluster/loop_time.ts";
 import type { Metadata } from "./metadata.ts";
-import type { ShardLinks } from "./shards/calls.ts";
-import type { ShardFlags } from "./shards/settings.ts";
+import type { ShardLinks } from "./features/shards/calls.ts";
+import type { ShardFlags } from "./features/shards/settings.ts";
 import type { AuditLog } from "./clients/audit_log.ts";
 import type { MemoryBudget } from "./memory/budget.ts";
 

@@ -12,7 +12,7 @@ import { damageOf } from "../storage/errors.ts";
 import { Admission, type AdmissionOptions } from "./admission/admission.ts";
 import type { Rules } from "./admission/rule.ts";
 import { Wait } from "./clients/wait_queue.ts";
-import type { MaxmemoryRule } from "./eviction/maxmemory_rule.ts";
+import type { MaxmemoryRule } from "./features/eviction/maxmemory_rule.ts";
 import { InnerSession, type Submit } from "./clients/inner_session.ts";
 import { makePending, type Pending, type Session } from "./clients/session.ts";
 import type { Watchers } from "./clients/watches.ts";
@@ -31,7 +31,7 @@ import {
   type AttemptStart,
   ProxyRetryRule,
   ProxySessionAttempt,
-} from "./proxy_sessions/attempt.ts";
+} from "./features/proxy_sessions/attempt.ts";
 
 export interface ServerOptions extends Omit<AdmissionOptions, "features"> {
   readonly group: RaftGroup;
@@ -167,7 +167,7 @@ export class Server {
     return command instanceof ErrorReply ? undefined : command;
   }
 
-  /** Begins to serve a proxy's client on this node: see proxy_sessions/attempt.ts. */
+  /** Begins to serve a proxy's client on this node: see features/proxy_sessions/attempt.ts. */
   beginAttempt(start: AttemptStart, events: AttemptEvents): ProxySessionAttempt {
     const { ownProxySessions, transactions, tracking, channels: { recent } } = this.#connections;
     const parts = { server: this, ownProxySessions, transactions, tracking, recent };

@@ -23,7 +23,7 @@ import { SETTINGS, settingVersion, USERS, userVersion } from "./clients/versions
 import type { GivenSettings } from "./config.ts";
 import type { RaftGroup } from "./group.ts";
 import type { NodeStorage } from "./node_storage.ts";
-import { whyNotInForce } from "./pops/mode.ts";
+import { whyNotInForce } from "./features/pops/mode.ts";
 import { encodeTransaction, EXEC_STEP } from "./writes/transaction_entry.ts";
 
 type Group = Pick<RaftGroup, "runStep">;

@@ -35,7 +35,7 @@ import {
   selectedBy,
   type Transaction,
 } from "./clients/transaction.ts";
-import { queueRefusal, shardRefusal } from "./shards/request_route.ts";
+import { queueRefusal, shardRefusal } from "./features/shards/request_route.ts";
 import { areUnchanged, type WatchedKey, watchedKey, Watchers, Watches } from "./clients/watches.ts";
 import type { ClientRequest } from "./clients/request.ts";
 import { encodeTransaction, EXEC_NAME, WrittenReplies } from "./writes/transaction_entry.ts";

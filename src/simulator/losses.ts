@@ -1,7 +1,7 @@
 // The faults that end a seed, and go beyond what Raft tolerates: rollBackMajority, crashMajority and
 // rollBackLog. After a fault that may have lost writes, recoverFromLoss checks the cluster.
 import { memberIds } from "../raft/membership.ts";
-import { STREAM, STREAM_NAME } from "../server/replication/stream_command.ts";
+import { STREAM, STREAM_NAME } from "../server/features/replication/stream_command.ts";
 import type { AcceptanceOptions } from "./acceptance.ts";
 import { SimClient } from "./clients/client.ts";
 import { copyFiles, restoreFiles } from "./nodes/file_copies.ts";

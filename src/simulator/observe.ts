@@ -6,7 +6,7 @@ import type { MemoryMeter } from "../storage/meters/memory_meter.ts";
 import type { NodeCore } from "../node/core.ts";
 import type { NodeView } from "../commands/local_context.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
-import { waitForDisks, waitForReplicas } from "../server/blocked_clients/replica_wait.ts";
+import { waitForDisks, waitForReplicas } from "../server/features/blocked_clients/replica_wait.ts";
 import { ConfigStore } from "../commands/config/store.ts";
 import { Settings } from "../server/settings.ts";
 import type { NamedTable } from "../storage/metadata/named_table.ts";

@@ -1,5 +1,5 @@
 import { Prng } from "../base/prng.ts";
-import { STREAM, STREAM_NAME } from "../server/replication/stream_command.ts";
+import { STREAM, STREAM_NAME } from "../server/features/replication/stream_command.ts";
 import type { World } from "./world.ts";
 
 const SHARE = 0.3;

@@ -12,7 +12,7 @@ import { loadCatalog } from "../../src/commands/acl/catalog.ts";
 import { commands } from "../../src/commands/table.ts";
 import { TENANT_NAME } from "../../src/commands/tenant_admin/change.ts";
 import { ErrorReply, type Reply } from "../../src/resp/reply.ts";
-import { Waiters } from "../../src/server/blocked_clients/waiters.ts";
+import { Waiters } from "../../src/server/features/blocked_clients/waiters.ts";
 import { RAISE_NAME } from "../../src/server/cluster/state_versions.ts";
 import { encodeBatch, encodeSegment } from "../../src/server/entries/batch.ts";
 import { openNodeStorage } from "../../src/server/node_storage.ts";
@@ -22,7 +22,7 @@ import { databaseId } from "../../src/storage/databases.ts";
 import { loadSqlite } from "../../src/storage/sqlite/load.ts";
 import { FakeSession, NOBODY_POPS, NOBODY_WAITS, pendingOf } from "../server/fakes.ts";
 import { INDEX, KINDS } from "./work_kinds.ts";
-import { noNotifications } from "../../src/server/pubsub/notifications.ts";
+import { noNotifications } from "../../src/server/features/pubsub/notifications.ts";
 
 const UNIT_NS = 100;
 const FACTOR_MAX = 5;

@@ -26,12 +26,12 @@ import type {
 import { encodeReply } from "../../src/resp/encoder.ts";
 import type { PubSubView } from "../../src/commands/pubsub/view.ts";
 import type { Fieldsets } from "../../src/commands/hashes/import.ts";
-import { HotKeys } from "../../src/server/monitoring/hot_keys.ts";
-import { LatencyMonitor } from "../../src/server/monitoring/latency_monitor.ts";
-import { PubSub, type Subscription } from "../../src/server/pubsub/pubsub.ts";
+import { HotKeys } from "../../src/server/features/monitoring/hot_keys.ts";
+import { LatencyMonitor } from "../../src/server/features/monitoring/latency_monitor.ts";
+import { PubSub, type Subscription } from "../../src/server/features/pubsub/pubsub.ts";
 import { Transaction } from "../../src/server/clients/transaction.ts";
 import { err, ErrorReply, OK, type PushReply, type Reply } from "../../src/resp/reply.ts";
-import { SlowLog } from "../../src/server/monitoring/slow_log.ts";
+import { SlowLog } from "../../src/server/features/monitoring/slow_log.ts";
 import { SettingsTable } from "../../src/storage/metadata/settings.ts";
 import { WRONG_PASSWORD } from "../../src/commands/connection/hello_auth_select.ts";
 

@@ -1,5 +1,5 @@
 import { expect, test } from "bun:test";
-import { CatchUpCheck } from "../../src/server/proxy_sessions/catch_up_check.ts";
+import { CatchUpCheck } from "../../src/server/features/proxy_sessions/catch_up_check.ts";
 
 test("a follower serves a proxy only while its reads end in time, and an idle one reads nothing", async () => {
   let [nowMs, index, reads] = [0, 1, 0];

@@ -9,7 +9,7 @@ import type { PeerLink } from "../../src/server/peer_link.ts";
 import { LogClock } from "../../src/server/cluster/log_clock.ts";
 import type { LogStore } from "../../src/storage/log/types.ts";
 import type { RedisOperations } from "../../src/storage/redis_operations.ts";
-import type { LocalBlocking } from "../../src/server/blocked_clients/waiting_commands.ts";
+import type { LocalBlocking } from "../../src/server/features/blocked_clients/waiting_commands.ts";
 import { type Pending, Session } from "../../src/server/clients/session.ts";
 import { Deadlines } from "../../src/base/deadlines.ts";
 import { requestOf } from "../../src/server/clients/request.ts";

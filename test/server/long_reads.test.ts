@@ -7,7 +7,7 @@ import { Moved } from "../../src/commands/sharding/rules.ts";
 import { resolve } from "../../src/commands/table.ts";
 import { encodeReply } from "../../src/resp/encoder.ts";
 import { OK, type Reply } from "../../src/resp/reply.ts";
-import { LongReads } from "../../src/server/search/long_reads.ts";
+import { LongReads } from "../../src/server/features/search/long_reads.ts";
 import { type StoredRunner, storedRunners } from "../commands/typed_runner.ts";
 
 const open = storedRunners();

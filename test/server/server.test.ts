@@ -12,7 +12,7 @@ import { Limits } from "../../src/server/limits.ts";
 import { PONG } from "../../src/resp/reply.ts";
 import { LoopTime } from "../../src/server/cluster/loop_time.ts";
 import { Loop } from "../../src/server/loop.ts";
-import type { RdbSource } from "../../src/server/replication/replicas.ts";
+import type { RdbSource } from "../../src/server/features/replication/replicas.ts";
 import type { Server } from "../../src/server/server.ts";
 import type { RaftLog } from "../../src/storage/log/raft_log.ts";
 import { UnwrittenData } from "../../src/storage/flush/unwritten_data.ts";

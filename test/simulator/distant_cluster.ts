@@ -7,7 +7,7 @@ import { OutputScheduler } from "../../src/listeners/output_scheduler.ts";
 import { register } from "../../src/listeners/resp/listener.ts";
 import { RespSession } from "../../src/listeners/resp/session.ts";
 import { Limits } from "../../src/server/limits.ts";
-import { type Standing, standingOf } from "../../src/server/proxy_sessions/standing.ts";
+import { type Standing, standingOf } from "../../src/server/features/proxy_sessions/standing.ts";
 import { SimProxy } from "../../src/simulator/clients/proxied.ts";
 import { drainLater, loadDrain } from "../../src/simulator/drain.ts";
 import { type NodeRules, nodeRules } from "../../src/simulator/invariants/node_rules.ts";

@@ -3,7 +3,7 @@ import * as v from "valibot";
 import { MODULE_TYPES } from "../../commands/module_types.ts";
 import { ErrorReply, type MapReply, type Reply, Status } from "../../resp/reply.ts";
 import { VERSION_NAME } from "../../server/clients/versions.ts";
-import { isDiagnostic, type PeerCommands } from "../../server/monitoring/peer_commands.ts";
+import { isDiagnostic, type PeerCommands } from "../../server/features/monitoring/peer_commands.ts";
 import { senderTenant } from "../http/auth.ts";
 import type { BodyReader } from "../http/body.ts";
 import type { HttpCommands } from "../http/commands.ts";

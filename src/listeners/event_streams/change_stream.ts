@@ -1,6 +1,6 @@
 import { type Bytes, toBuffer, utf8Decode, utf8Encode } from "../../base/bytes.ts";
-import type { Change, EntryChanges } from "../../server/monitoring/change_feed.ts";
-import { databaseNumber } from "../../server/tenants/ids.ts";
+import type { Change, EntryChanges } from "../../server/features/monitoring/change_feed.ts";
+import { databaseNumber } from "../../server/features/tenants/ids.ts";
 import { CHUNK_CHARS, type EventSource, lastEvent } from "./event_stream.ts";
 import { type ChangeSource, HttpProblem, notWithShards } from "../http/types.ts";
 

@@ -1,6 +1,6 @@
 import { type Bytes, countChars, isAscii, utf8Decode } from "../../base/bytes.ts";
 import type { PushReply } from "../../resp/reply.ts";
-import type { PubSub } from "../../server/pubsub/pubsub.ts";
+import type { PubSub } from "../../server/features/pubsub/pubsub.ts";
 import { LineStream, type LineStreamOptions } from "./line_stream.ts";
 import type { SharedMessages } from "../../server/memory/shared_messages.ts";
 

@@ -1,9 +1,14 @@
 import { Hono } from "hono";
 import { ErrorReply } from "../../resp/reply.ts";
 import type { SharedMessages } from "../../server/memory/shared_messages.ts";
-import type { Monitors } from "../../server/monitoring/monitors.ts";
-import { isKeyspaceChannel } from "../../server/pubsub/keyspace_events.ts";
-import { databaseNumber, isInternal, type TenantId, tenantOf } from "../../server/tenants/ids.ts";
+import type { Monitors } from "../../server/features/monitoring/monitors.ts";
+import { isKeyspaceChannel } from "../../server/features/pubsub/keyspace_events.ts";
+import {
+  databaseNumber,
+  isInternal,
+  type TenantId,
+  tenantOf,
+} from "../../server/features/tenants/ids.ts";
 import { pathArguments, percentDecode } from "../http/arguments.ts";
 import { type Access, isReader, senderTenant } from "../http/auth.ts";
 import { type HttpContext, type HttpEnv, orRefuse, Refused, send } from "../http/context.ts";

@@ -6,7 +6,7 @@ import {
 } from "../../server/admission/separation.ts";
 import type { ClientTenant } from "../../server/clients/client_tenant.ts";
 import type { HttpCounts } from "../../server/metrics/metrics.ts";
-import type { TenantId } from "../../server/tenants/ids.ts";
+import type { TenantId } from "../../server/features/tenants/ids.ts";
 import type { BodyStream } from "../http/protocol/response.ts";
 import { EventStream, type SourceMaker } from "./event_stream.ts";
 import type { SharedMessages } from "../../server/memory/shared_messages.ts";

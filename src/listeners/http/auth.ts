@@ -3,7 +3,7 @@ import { isTenantPassword } from "../../commands/tenants/passwords.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
 import { type ClientTenant, DEFAULT_CLIENT_TENANT } from "../../server/clients/client_tenant.ts";
 import type { HttpOrigin } from "./origins.ts";
-import type { Logins } from "../../server/access_control/logins.ts";
+import type { Logins } from "../../server/features/access_control/logins.ts";
 import { parseRestToken } from "../../commands/acl/rest_token.ts";
 import { DEFAULT_USER_NAME } from "../../constants.ts";
 

@@ -7,7 +7,7 @@ import { Session, type SessionOptions } from "../../server/clients/session.ts";
 import { HeldReplies, NO_SPACE_NOW, type OnNoSpace } from "../../server/clients/unread_replies.ts";
 import { READ_VERSION, VERSION_NAME } from "../../server/clients/versions.ts";
 import { Watches } from "../../server/clients/watches.ts";
-import { SHARD_ADDED } from "../../server/shards/request_route.ts";
+import { SHARD_ADDED } from "../../server/features/shards/request_route.ts";
 import type { ExecuteOptions, Outcome, Position } from "./types.ts";
 import type { Server } from "../../server/server.ts";
 import { LONG_OUTPUT_BYTES } from "../socket_writes.ts";

@@ -7,7 +7,7 @@ import {
   QUEUED_INPUT_BYTES,
 } from "../../constants.ts";
 import type { ClientConnection, PopReceiver, Session } from "../../server/clients/session.ts";
-import { UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
+import { UnconfirmedPops } from "../../server/features/pops/unconfirmed_pops.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import type { OutputScheduler } from "../output_scheduler.ts";
 import { Tunnel } from "../proxied/tunnel.ts";

@@ -1,6 +1,6 @@
 import type { Bytes } from "../../base/bytes.ts";
 import type { ErrorReply } from "../../resp/reply.ts";
-import { databaseId, databaseNumber } from "../../server/tenants/ids.ts";
+import { databaseId, databaseNumber } from "../../server/features/tenants/ids.ts";
 import { queryToken } from "./arguments.ts";
 import {
   type Access,

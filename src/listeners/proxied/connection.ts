@@ -8,7 +8,7 @@ import { MOVED_CLIENTS_FACTOR } from "../../constants.ts";
 import { isLoopback } from "../../runtime/addresses.ts";
 import type { AttemptView } from "../../server/clients/session.ts";
 import { PROXY_SESSION_ID_BYTES } from "../../server/entries/ticket.ts";
-import type { NodeStanding } from "../../server/proxy_sessions/standing.ts";
+import type { NodeStanding } from "../../server/features/proxy_sessions/standing.ts";
 import type { Server } from "../../server/server.ts";
 import { sendImmediately } from "../../sockets/immediate.ts";
 import type { StreamSocket } from "../../sockets/types.ts";

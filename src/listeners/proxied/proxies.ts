@@ -1,7 +1,7 @@
 import type { Viewpoint } from "../../commands/discovery/endpoints.ts";
 import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../../constants.ts";
 import type { AttemptView } from "../../server/clients/session.ts";
-import type { NodeStanding } from "../../server/proxy_sessions/standing.ts";
+import type { NodeStanding } from "../../server/features/proxy_sessions/standing.ts";
 import type { ProxyConnection } from "./connection.ts";
 import type { Tunnel } from "./tunnel.ts";
 import { FLAG, type Report } from "./wire.ts";

@@ -17,7 +17,7 @@ import type { StreamOutput } from "./output.ts";
 import type { StreamSocket } from "../../sockets/types.ts";
 import { LOG_START, type LogPlace } from "../../base/log_place.ts";
 import type { Server } from "../../server/server.ts";
-import type { ProxySessionAttempt } from "../../server/proxy_sessions/attempt.ts";
+import type { ProxySessionAttempt } from "../../server/features/proxy_sessions/attempt.ts";
 
 /** How long a proxy has to read the remaining output of a closed stream, and to answer. */
 const LEAVE_MS = 60_000;

@@ -2,9 +2,9 @@
 
 import { Buffer } from "node:buffer";
 import type { Bytes } from "../../base/bytes.ts";
-import type { AttemptStart } from "../../server/proxy_sessions/attempt.ts";
+import type { AttemptStart } from "../../server/features/proxy_sessions/attempt.ts";
 import type { LogPlace } from "../../base/log_place.ts";
-import type { NodeStanding } from "../../server/proxy_sessions/standing.ts";
+import type { NodeStanding } from "../../server/features/proxy_sessions/standing.ts";
 
 /** The first bytes of a proxy's connection. Frames follow. Stream 0 is the connection itself. */
 export const MAGIC = "@proxy2\r\n";

@@ -1,5 +1,5 @@
 import type { Session } from "../../server/clients/session.ts";
-import { usesRedirect } from "../../server/clients/tracking.ts";
+import { usesRedirect } from "../../server/features/tracking/tracking.ts";
 import { encodeRequest } from "../../resp/encoder.ts";
 import { FLAG, type StateChange } from "../proxied/wire.ts";
 import type { RunnableCommand } from "../../commands/command.ts";

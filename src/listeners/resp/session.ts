@@ -24,7 +24,7 @@ import {
   Session,
   type SessionOptions,
 } from "../../server/clients/session.ts";
-import { UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
+import { UnconfirmedPops } from "../../server/features/pops/unconfirmed_pops.ts";
 import { NO_SPACE_NOW, type OnNoSpace } from "../../server/clients/unread_replies.ts";
 import type { Limits } from "../../server/limits.ts";
 import { INPUT_FACTOR } from "../../server/memory/budget.ts";

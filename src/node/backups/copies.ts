@@ -7,7 +7,7 @@ import type { Logger } from "../../base/log.ts";
 import type { RdbTarget } from "../../commands/rdb/value.ts";
 import type { CopiesView, CopyFormat, CopyView } from "../../commands/server/cluster_view.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
-import { RdbReader } from "../../server/rdb_export/rdb_files.ts";
+import { RdbReader } from "../../server/features/rdb_export/rdb_files.ts";
 import type { SnapshotReader } from "../../storage/snapshots/reader.ts";
 import { type CopyInfo, encodeCopyHeader } from "./copy_file.ts";
 

@@ -1,4 +1,4 @@
-import { Denied } from "../../server/access_control/access_control.ts";
+import { Denied } from "../../server/features/access_control/access_control.ts";
 import { type Bytes, utf8Decode } from "../../base/bytes.ts";
 import { SYSTEM_CLOCK, within } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
@@ -21,8 +21,8 @@ import type { SessionOptions } from "../../server/clients/session.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
 import type { MetricsPage } from "../../server/metrics/metrics_page.ts";
-import type { ChangeFeed } from "../../server/monitoring/change_feed.ts";
-import type { History } from "../../server/monitoring/history.ts";
+import type { ChangeFeed } from "../../server/features/monitoring/change_feed.ts";
+import type { History } from "../../server/features/monitoring/history.ts";
 import type { BackupOverview } from "../backups/overview.ts";
 import type { NodeCore } from "../core.ts";
 import { makeHttpUsers } from "./users.ts";

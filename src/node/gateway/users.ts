@@ -12,10 +12,10 @@ import {
 import { ErrorReply } from "../../resp/reply.ts";
 import { DEFAULT_CLIENT_TENANT } from "../../server/clients/client_tenant.ts";
 import type { User } from "../../storage/metadata/users.ts";
-import type { AccessControl } from "../../server/access_control/access_control.ts";
+import type { AccessControl } from "../../server/features/access_control/access_control.ts";
 import type { NodeCore } from "../core.ts";
 import { NOT_AUTHENTICATED } from "../../server/errors.ts";
-import { changesUsers } from "../../server/access_control/logins.ts";
+import { changesUsers } from "../../server/features/access_control/logins.ts";
 
 const TENANT_DATABASES = allDatabases(DATABASE_COUNT);
 /** A database number that no ACL rule names, so that only `alldbs` allows it. */

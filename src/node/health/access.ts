@@ -1,5 +1,5 @@
 import { utf8Decode } from "../../base/bytes.ts";
-import type { AccessControl } from "../../server/access_control/access_control.ts";
+import type { AccessControl } from "../../server/features/access_control/access_control.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import { isLoopback } from "../../runtime/addresses.ts";
 import type { NodeFacts } from "./report.ts";

@@ -9,7 +9,7 @@ import { hostPort } from "../../runtime/addresses.ts";
 import type { ReplicaLimit } from "../../server/admission/replica_limit.ts";
 import { isLoading } from "../../server/cluster/membership_requests.ts";
 import type { RaftGroup } from "../../server/group.ts";
-import type { BackupHealth } from "../../server/monitoring/info_sources.ts";
+import type { BackupHealth } from "../../server/features/monitoring/info_sources.ts";
 import type { PeerMessages } from "../../server/peer_link.ts";
 import { DEFAULT_TENANT } from "../../storage/databases.ts";
 import type { DamageHistory } from "../../storage/repair_records.ts";

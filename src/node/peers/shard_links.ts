@@ -10,7 +10,7 @@ import {
   encodeArguments,
 } from "../../server/entries/batch.ts";
 import { OVERLOADED } from "../../server/errors.ts";
-import { LinkError, type ShardLinks } from "../../server/shards/calls.ts";
+import { LinkError, type ShardLinks } from "../../server/features/shards/calls.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import type { FrameHandler, Peers } from "../../transport/peers.ts";

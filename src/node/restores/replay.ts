@@ -2,7 +2,7 @@ import type { Logger } from "../../base/log.ts";
 import { loadCatalog } from "../../commands/acl/catalog.ts";
 import { commands } from "../../commands/table.ts";
 import type { Entry } from "../../raft/types.ts";
-import { Waiters } from "../../server/blocked_clients/waiters.ts";
+import { Waiters } from "../../server/features/blocked_clients/waiters.ts";
 import { Touches, type TouchListener } from "../../server/clients/touches.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { LocalReplies } from "../../server/state_machine/local_replies.ts";
@@ -11,7 +11,7 @@ import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { BackupError } from "../backups/copy_file.ts";
 import type { Segment } from "../backups/objects.ts";
 import { entryTimeMs } from "../backups/source.ts";
-import { noNotifications } from "../../server/pubsub/notifications.ts";
+import { noNotifications } from "../../server/features/pubsub/notifications.ts";
 
 /** state.db is written after this many bytes of entries. */
 const FLUSH_BYTES = 32 * 1024 * 1024;

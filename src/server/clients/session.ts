@@ -28,7 +28,7 @@ import type { Ticket } from "../entries/ticket.ts";
 const SUBSCRIPTION_COMMAND = /^[ps]?(un)?subscribe$/;
 const NO_FIELDSETS: Fieldsets = new Map();
 
-/** What a session needs of its subscriptions: see `Subscription` in ../pubsub/pubsub.ts. */
+/** What a session needs of its subscriptions: see `Subscription` in ../features/pubsub/pubsub.ts. */
 export interface SessionSubscription extends SubscriptionView {
   readonly bytes: number;
   readonly isJoinable: boolean;
@@ -44,7 +44,7 @@ export interface SessionSubscription extends SubscriptionView {
 /**
  * What the request path needs of an _attempt_: one stream from a proxy to this node for one client.
  * After a failure, the proxy repeats unanswered requests in a new attempt. See
- * ../proxy_sessions/attempt.ts.
+ * ../features/proxy_sessions/attempt.ts.
  */
 export interface AttemptView {
   /** Whether the attempt has ended. Its requests that have not begun never run on this node. */
@@ -151,7 +151,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   reportedRole: ClientView["reportedRole"];
   fieldsets: Fieldsets = NO_FIELDSETS;
 
-  // --- login and permissions (../access_control, ../tenants) -------------------------------------
+  // --- login and permissions (features: access_control, tenants) ---------------------------------
   authenticated: boolean;
   user: Bytes = "default";
   /** For an HTTP request: the sender's name in logs, which may name a token from a flag. */
@@ -179,7 +179,7 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   /** Whether a WATCH has begun since the last EXEC. */
   mayWatch = false;
 
-  // --- messages (../pubsub, tracking.ts, ../monitoring, ../replication) --------------------------
+  // --- messages (features: pubsub, tracking, monitoring, replication) ----------------------------
   /** The channels that the client is subscribed to; undefined until the first. */
   subscription: SessionSubscription | undefined;
   /** CLIENT TRACKING; undefined when it is off. */
@@ -215,13 +215,13 @@ export abstract class Session extends InProgress<Pending> implements ClientView 
   /** The memory of its latest command that may block. */
   blockedBytes = 0;
 
-  // --- blocking commands (../blocked_clients) ----------------------------------------------------
+  // --- blocking commands (feature: blocked_clients) ----------------------------------------------
   /** Set while the client is blocked. */
   blocked: Blocked | undefined;
   /** Called when the command that occupies the session (blocked, or EXEC) fails prematurely. */
   onGiveUp: (() => void) | undefined;
 
-  // --- behind a proxy (../proxy_sessions) --------------------------------------------------------
+  // --- behind a proxy (feature: proxy_sessions) --------------------------------------------------
   /** Only for a client behind a proxy. */
   attempt: AttemptView | undefined;
   /** Called with the arguments that would resume a blocked read, with `$` resolved to an ID. */

@@ -23,7 +23,7 @@ export interface Ticket {
   readonly others: readonly Bytes[];
   /**
    * Encoded client settings, and earlier replies for all nodes to keep: see
-   * ../proxy_sessions/ticket_notes.ts.
+   * ../features/proxy_sessions/ticket_notes.ts.
    */
   notes: readonly Bytes[];
 }

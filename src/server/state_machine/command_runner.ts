@@ -6,7 +6,7 @@ import { runClientCommand } from "../../commands/run.ts";
 import { Waiting } from "../../commands/waiting_part.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import { WaitingCommands } from "../blocked_clients/waiting_commands.ts";
+import { WaitingCommands } from "../features/blocked_clients/waiting_commands.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import { digestReply } from "../cluster/digest.ts";
 import type { BatchCommand, Origin, Run, Segment } from "../entries/batch.ts";
@@ -15,8 +15,8 @@ import { NOT_DONE, WITHDRAWN } from "../errors.ts";
 import { resolveLogged } from "../logged_commands.ts";
 import type { Metadata } from "../metadata.ts";
 import { CallTimer } from "../metrics/metrics.ts";
-import { PopCommands } from "../pops/pop_commands.ts";
-import { SHARD_NAME } from "../shards/shard_command.ts";
+import { PopCommands } from "../features/pops/pop_commands.ts";
+import { SHARD_NAME } from "../features/shards/shard_command.ts";
 import { Pieces } from "../writes/pieces.ts";
 import { REPLY_LOST } from "../writes/undo.ts";
 import type { LocalReplies } from "./local_replies.ts";
@@ -24,7 +24,7 @@ import { Refusals } from "./refusals.ts";
 import { type EntryProgress, Steps } from "./steps.ts";
 import { Wakeups } from "./wakeups.ts";
 import { WorkLimit } from "./work_limit.ts";
-import type { ProxySessionCommands } from "../proxy_sessions/session_commands.ts";
+import type { ProxySessionCommands } from "../features/proxy_sessions/session_commands.ts";
 
 export interface CommandRunnerOptions {
   readonly ops: RedisOperations;

@@ -4,7 +4,7 @@ import { expiredThroughMs } from "../../storage/expiry_rule.ts";
 import type { ChangeRecorder } from "../../storage/metadata/change_recorder.ts";
 import { NO_EXPIRY } from "../../storage/redis_operations.ts";
 import { EXPIRED_KEYS_MAX } from "../entries/expiry_limit.ts";
-import { expireHidden } from "../shards/target_steps.ts";
+import { expireHidden } from "../features/shards/target_steps.ts";
 import { holdsReplies, tenantOf } from "../../storage/databases.ts";
 import { GROUP_BYTES, limitAt } from "../../storage/groups.ts";
 

@@ -1,12 +1,12 @@
 import { DataContext } from "../../commands/data_context.ts";
 import type { TenantId } from "../../storage/databases.ts";
-import type { LocalBlocking } from "../blocked_clients/waiting_commands.ts";
+import type { LocalBlocking } from "../features/blocked_clients/waiting_commands.ts";
 import type { OwnMessages } from "../clients/answers.ts";
-import type { Notifications } from "../pubsub/notifications.ts";
+import type { Notifications } from "../features/pubsub/notifications.ts";
 import type { Session } from "../clients/session.ts";
-import type { LocalPops } from "../pops/pop_commands.ts";
+import type { LocalPops } from "../features/pops/pop_commands.ts";
 import type { GroupClients } from "../group_clients.ts";
-import type { Effects } from "../replication/effects.ts";
+import type { Effects } from "../features/replication/effects.ts";
 import type { Writes } from "../writes/writes.ts";
 
 /**

@@ -7,12 +7,12 @@ import { SINCE } from "../../state_versions.ts";
 import { tenantOf } from "../../storage/databases.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
 import { traitsIn } from "../../storage/tenant_traits.ts";
-import { resolveWaiting } from "../blocked_clients/waiting_commands.ts";
+import { resolveWaiting } from "../features/blocked_clients/waiting_commands.ts";
 import type { BatchCommand } from "../entries/batch.ts";
 import { resolveLogged } from "../logged_commands.ts";
 import type { Metadata } from "../metadata.ts";
-import { PopCommands } from "../pops/pop_commands.ts";
-import { shardRefusal } from "../shards/request_route.ts";
+import { PopCommands } from "../features/pops/pop_commands.ts";
+import { shardRefusal } from "../features/shards/request_route.ts";
 import type { LocalReplies } from "./local_replies.ts";
 import { WorkLimit } from "./work_limit.ts";
 

@@ -17,15 +17,15 @@ import {
   type StateStorage,
 } from "../../storage/redis_operations.ts";
 import { takeOffset } from "../../storage/wall_offsets.ts";
-import type { Waiters } from "../blocked_clients/waiters.ts";
-import { WaitingCommands } from "../blocked_clients/waiting_commands.ts";
+import type { Waiters } from "../features/blocked_clients/waiters.ts";
+import { WaitingCommands } from "../features/blocked_clients/waiting_commands.ts";
 import { applyNoop } from "../cluster/lost_writes.ts";
 import { type Batch, decodeBatch, type Segment } from "../entries/batch.ts";
 import { prefetchKeys } from "../entries/key_prefetch.ts";
 import { withoutUser } from "../entries/run_as.ts";
 import type { Metadata } from "../metadata.ts";
 import { CallTimer } from "../metrics/metrics.ts";
-import { PopCommands, type PopCounts } from "../pops/pop_commands.ts";
+import { PopCommands, type PopCounts } from "../features/pops/pop_commands.ts";
 import { Pieces } from "../writes/pieces.ts";
 import { type Applying, Undo, type UndoOptions } from "../writes/undo.ts";
 import { CommandRunner } from "./command_runner.ts";
@@ -38,7 +38,7 @@ import { type EntryProgress, progressOf, Steps } from "./steps.ts";
 import { Wakeups } from "./wakeups.ts";
 import { WorkLimit } from "./work_limit.ts";
 import type { ReplayState } from "../replay_state.ts";
-import { ProxySessionCommands } from "../proxy_sessions/session_commands.ts";
+import { ProxySessionCommands } from "../features/proxy_sessions/session_commands.ts";
 import { INPUT_FACTOR } from "../memory/budget.ts";
 import { REPLICATED_LIMITS } from "../../storage/meters/replicated_limits.ts";
 

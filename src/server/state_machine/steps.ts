@@ -3,7 +3,7 @@ import type { Entry } from "../../raft/types.ts";
 import { ErrorReply } from "../../resp/reply.ts";
 import { SINCE } from "../../state_versions.ts";
 import type { AppliedState } from "../../storage/redis_operations.ts";
-import type { Notifications } from "../pubsub/notifications.ts";
+import type { Notifications } from "../features/pubsub/notifications.ts";
 import type { Pending } from "../clients/session.ts";
 import { FAILED, LEGACY_FAILED, TOO_MUCH, Undo } from "../writes/undo.ts";
 import { WorkLimit } from "./work_limit.ts";

@@ -2,17 +2,17 @@ import type { Bytes } from "../../base/bytes.ts";
 import { DataContext } from "../../commands/data_context.ts";
 import { ErrorReply, type Reply } from "../../resp/reply.ts";
 import type { RedisOperations } from "../../storage/redis_operations.ts";
-import type { Attempt, Waiters } from "../blocked_clients/waiters.ts";
+import type { Attempt, Waiters } from "../features/blocked_clients/waiters.ts";
 import {
   NO_MASTER_ANY_MORE,
   REWAIT_NAME,
   WaitingCommands,
-} from "../blocked_clients/waiting_commands.ts";
+} from "../features/blocked_clients/waiting_commands.ts";
 import { digestReply } from "../cluster/digest.ts";
 import type { Run } from "../entries/batch.ts";
 import type { Metadata } from "../metadata.ts";
-import { shardRefusal } from "../shards/request_route.ts";
-import { SHARD_NAME } from "../shards/shard_command.ts";
+import { shardRefusal } from "../features/shards/request_route.ts";
+import { SHARD_NAME } from "../features/shards/shard_command.ts";
 import { Undo } from "../writes/undo.ts";
 import type { LocalReplies } from "./local_replies.ts";
 import { type EntryProgress, Steps } from "./steps.ts";

@@ -26,7 +26,7 @@ import type { Process } from "../process.ts";
 import type { SimNode } from "../nodes/node.ts";
 import type { World } from "../world.ts";
 import type { PopReceiver } from "../../server/clients/session.ts";
-import { UnconfirmedPops } from "../../server/clients/unconfirmed_pops.ts";
+import { UnconfirmedPops } from "../../server/features/pops/unconfirmed_pops.ts";
 import { isFree } from "../oracle/free_databases.ts";
 import { isRepeatedElement } from "../workload/keys.ts";
 import { runOf } from "../oracle/reference_pops.ts";

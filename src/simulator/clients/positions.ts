@@ -1,6 +1,6 @@
 import type { Prng } from "../../base/prng.ts";
 import { ChangeStream } from "../../listeners/event_streams/change_stream.ts";
-import { type Change, ChangeFeed } from "../../server/monitoring/change_feed.ts";
+import { type Change, ChangeFeed } from "../../server/features/monitoring/change_feed.ts";
 import type { SimNode } from "../nodes/node.ts";
 import { MetadataOracle } from "../oracle/metadata.ts";
 import type { Timeline } from "../oracle/timelines.ts";

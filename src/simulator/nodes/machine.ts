@@ -12,7 +12,7 @@ import { type Checkpointer, InlineCheckpointer } from "../../storage/flush/check
 import { openDataDirectory } from "../../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../../storage/disk.ts";
 import { type Disk } from "../../storage/disk_interface.ts";
-import { writeRdbNow } from "../../server/rdb_export/task.ts";
+import { writeRdbNow } from "../../server/features/rdb_export/task.ts";
 import { SqliteStateFile } from "../../storage/snapshots/state_file.ts";
 import { type SqlDatabase, type SqliteDriver, SqliteError } from "../../storage/sqlite/types.ts";
 import { scanState } from "../../storage/verify/scan.ts";

@@ -5,7 +5,7 @@ import { DataContext } from "../../commands/data_context.ts";
 import { resolve } from "../../commands/table.ts";
 import { encodeReply } from "../../resp/encoder.ts";
 import { ErrorReply, type Reply, TransactionReply } from "../../resp/reply.ts";
-import { isTransient } from "../../server/shards/calls.ts";
+import { isTransient } from "../../server/features/shards/calls.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { SqlRedisOperations } from "../../storage/keys/sql_operations.ts";
 import type { ShardId } from "../../storage/metadata/shard_state.ts";

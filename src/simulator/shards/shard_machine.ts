@@ -11,7 +11,7 @@ import { InnerSession } from "../../server/clients/inner_session.ts";
 import { argumentsBytes } from "../../server/entries/batch.ts";
 import { Limits } from "../../server/limits.ts";
 import { type NodeStorage, openNodeStorage } from "../../server/node_storage.ts";
-import { SHARD_NAME, SHARD_STEP } from "../../server/shards/shard_command.ts";
+import { SHARD_NAME, SHARD_STEP } from "../../server/features/shards/shard_command.ts";
 import type { ShardId } from "../../storage/metadata/shard_state.ts";
 import { simConfig } from "../nodes/config.ts";
 import { MemoryMachine } from "../nodes/machine.ts";

@@ -44,7 +44,7 @@ export interface ShardNodes {
   readonly isDown?: boolean;
 }
 
-/** A move of slots from or to this shard. server/shards/README.md describes the phases. */
+/** A move of slots from or to this shard. server/features/shards/README.md describes the phases. */
 export interface Move {
   readonly name: string;
   readonly source: ShardId;

@@ -20,7 +20,7 @@ const READERS = [
     /\bConfigStore\b/.test(text)
   ),
   ...sourcesOf("src/server/{loop,connections}.ts"),
-  ...sourcesOf("src/server/monitoring/info.ts"),
+  ...sourcesOf("src/server/features/monitoring/info.ts"),
   ...sourcesOf("cli/serve/{serve,configure_node,restrictions}.ts"),
   ...sourcesOf("src/commands/discovery/cluster.ts"),
   ...sourcesOf("src/commands/hyperloglogs/count.ts"),

@@ -26,7 +26,7 @@ import {
   shardsDiffer,
   shardUnchecked,
   writesDiscarded,
-} from "../../../src/server/shards/problems.ts";
+} from "../../../src/server/features/shards/problems.ts";
 import { NO_SHARDS } from "../../../src/storage/metadata/shard_state.ts";
 import { runBalsa } from "../../cli/run_balsa.ts";
 import { ROOT } from "../../system/harness.ts";

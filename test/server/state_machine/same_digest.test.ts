@@ -1,5 +1,5 @@
 import { afterAll, expect, test } from "bun:test";
-import { SOURCE, SOURCE_NAME } from "../../../src/server/replication/source_command.ts";
+import { SOURCE, SOURCE_NAME } from "../../../src/server/features/replication/source_command.ts";
 import { STATE_VERSION_NEWEST } from "../../../src/state_versions.ts";
 import { ApplyingNode, removeAll } from "../writes/applying_node.ts";
 

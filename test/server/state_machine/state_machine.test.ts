@@ -15,13 +15,13 @@ import { makeMetadata } from "../../../src/server/metadata.ts";
 import { NOT_DONE } from "../../../src/server/errors.ts";
 import { PIECE_NAME } from "../../../src/server/writes/pieces.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
-import { Waiters } from "../../../src/server/blocked_clients/waiters.ts";
+import { Waiters } from "../../../src/server/features/blocked_clients/waiters.ts";
 import { StateMachine } from "../../../src/server/state_machine/state_machine.ts";
 import { NO_EXPIRY } from "../../../src/storage/redis_operations.ts";
 import { configurationOf } from "../../raft/cluster.ts";
 import { ModelRedisOperations } from "../../storage/model/redis_operations.ts";
 import { FakeSession, NOBODY_POPS, NOBODY_WAITS, pendingOf, SILENT } from "../fakes.ts";
-import { noNotifications } from "../../../src/server/pubsub/notifications.ts";
+import { noNotifications } from "../../../src/server/features/pubsub/notifications.ts";
 
 await loadCatalog(commands);
 

@@ -7,7 +7,7 @@ import { loadCatalog } from "../../../src/commands/acl/catalog.ts";
 import type { DataCommand } from "../../../src/commands/command.ts";
 import { commands } from "../../../src/commands/table.ts";
 import type { Reply } from "../../../src/resp/reply.ts";
-import { Waiters } from "../../../src/server/blocked_clients/waiters.ts";
+import { Waiters } from "../../../src/server/features/blocked_clients/waiters.ts";
 import type { Pending } from "../../../src/server/clients/session.ts";
 import { Touches } from "../../../src/server/clients/touches.ts";
 import { type NodeStorage, openNodeStorage } from "../../../src/server/node_storage.ts";
@@ -17,7 +17,7 @@ import type { WorkLimits } from "../../../src/storage/keys/state_store.ts";
 import { loadSqlite } from "../../../src/storage/sqlite/load.ts";
 import { dump } from "../../storage/redis_operations_fuzz.ts";
 import { FakeSession, NOBODY_POPS, NOBODY_WAITS, pendingOf } from "../fakes.ts";
-import { noNotifications } from "../../../src/server/pubsub/notifications.ts";
+import { noNotifications } from "../../../src/server/features/pubsub/notifications.ts";
 import { plainReply } from "../../resp/plain_reply.ts";
 
 const driver = await loadSqlite();

@@ -1,4 +1,4 @@
-import { SWITCH_DELAY_MS } from "../../../src/server/pubsub/sentinel_names.ts";
+import { SWITCH_DELAY_MS } from "../../../src/server/features/pubsub/sentinel_names.ts";
 import { sleep, until } from "../harness.ts";
 import type { ClusterNode, TestCluster } from "./cluster.ts";
 

@@ -1,5 +1,5 @@
 // Preloaded into a server: the metrics history throws, and the key "lost" is never found.
-import { History } from "../../../src/server/monitoring/history.ts";
+import { History } from "../../../src/server/features/monitoring/history.ts";
 import { SqlRedisOperations } from "../../../src/storage/keys/sql_operations.ts";
 
 History.prototype.tick = () => {

@@ -5,7 +5,7 @@ import { createServer } from "node:net";
 import process from "node:process";
 import { SYSTEM_CLOCK } from "../../../src/base/clock.ts";
 import { S3Store } from "../../../src/node/backups/s3_store.ts";
-import { MigrationConnection } from "../../../src/server/migrate/connection.ts";
+import { MigrationConnection } from "../../../src/server/features/migrate/connection.ts";
 import { closeAfter, connectTcp } from "../../../src/sockets/tcp.ts";
 import { connectTls } from "../../../src/sockets/tls.ts";
 import type { StreamSocket } from "../../../src/sockets/types.ts";

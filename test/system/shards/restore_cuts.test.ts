@@ -10,8 +10,8 @@ import { restoreMoment, type RestoreOptions } from "../../../src/node/restores/r
 import { savedKeys } from "../../../src/node/restores/saved_keys.ts";
 import { restoreShards } from "../../../src/node/restores/shards/restore_shards.ts";
 import { decodeBatch } from "../../../src/server/entries/batch.ts";
-import { reassign } from "../../../src/server/shards/holdings.ts";
-import { SHARD_NAME } from "../../../src/server/shards/shard_command.ts";
+import { reassign } from "../../../src/server/features/shards/holdings.ts";
+import { SHARD_NAME } from "../../../src/server/features/shards/shard_command.ts";
 import { type ShardState, slotsOf } from "../../../src/storage/metadata/shard_state.ts";
 import { backedUp } from "../backups/backed_up.ts";
 import { orThrow } from "../cluster/cluster.ts";

@@ -4,7 +4,7 @@ import { pushAll } from "../../../base/arrays.ts";
 import { countSlots, slotMask, SLOTS } from "../../../base/slots.ts";
 import { TAKING_OVER } from "../../../commands/sharding/rules.ts";
 import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
-import { isTransient } from "../../../server/shards/calls.ts";
+import { isTransient } from "../../../server/features/shards/calls.ts";
 import { type ShardId, slotsOf } from "../../../storage/metadata/shard_state.ts";
 import { DEFAULT_CLIENT_TENANT } from "../../../server/clients/client_tenant.ts";
 import type { Answer, Argv } from "./batch.ts";

@@ -18,7 +18,7 @@ import {
 } from "../../../resp/reply.ts";
 import { USERS, VERSION_NAME } from "../../../server/clients/versions.ts";
 import { STOPPING } from "../../../server/errors.ts";
-import { routeOfRequest } from "../../../server/shards/request_route.ts";
+import { routeOfRequest } from "../../../server/features/shards/request_route.ts";
 import type { NodeCore } from "../../core.ts";
 import { executeOn } from "../executor.ts";
 import { answerBatch, type Argv, BATCH_CALL } from "./batch.ts";

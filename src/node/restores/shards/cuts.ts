@@ -3,8 +3,12 @@ import { join } from "node:path";
 import type { Logger } from "../../../base/log.ts";
 import { formatRanges, hasSlot, SLOTS } from "../../../base/slots.ts";
 import { shortShardId } from "../../../commands/shards_view.ts";
-import { highestClaims, holdings, releasedMoves } from "../../../server/shards/holdings.ts";
-import { type RosterCopy, rosterCopyOf } from "../../../server/shards/roster_steps.ts";
+import {
+  highestClaims,
+  holdings,
+  releasedMoves,
+} from "../../../server/features/shards/holdings.ts";
+import { type RosterCopy, rosterCopyOf } from "../../../server/features/shards/roster_steps.ts";
 import {
   type Move,
   NO_SHARDS,

@@ -6,7 +6,7 @@ import {
   foreignKeys,
   type Place,
   unknownNodes,
-} from "../../../server/shards/copy_steps.ts";
+} from "../../../server/features/shards/copy_steps.ts";
 import { NO_SHARDS, type SlotRun, slotsOf } from "../../../storage/metadata/shard_state.ts";
 import { makeDirectory } from "../../new_cluster.ts";
 import { NewDirectory } from "../new_directory.ts";

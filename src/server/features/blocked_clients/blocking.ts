@@ -1,0 +1,448 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Clock, Timer } from "../../../base/clock.ts";
+import { resolve } from "../../../commands/table.ts";
+import { Waiting } from "../../../commands/waiting_part.ts";
+import type { DataCommand } from "../../../commands/command.ts";
+import type { DataContext } from "../../../commands/data_context.ts";
+import { ErrorReply, NIL_ARRAY, type Reply, unknownOutcome } from "../../../resp/reply.ts";
+import type { Identity } from "../../../storage/log/types.ts";
+import type { Answers } from "../../clients/answers.ts";
+import { NOT_DONE, OUTCOME_UNKNOWN, STOPPING } from "../../errors.ts";
+import { isUndecided } from "../../reads/reads.ts";
+import type { Ending, Pending, Session } from "../../clients/session.ts";
+import type { Touches } from "../../clients/touches.ts";
+import { withoutUser, withUser } from "../../entries/run_as.ts";
+import { type Attempt, commandOf, type Waiter, Waiters } from "./waiters.ts";
+import {
+  CANCEL_NAME,
+  type HeldAs,
+  type LocalBlocking,
+  resolveWaiting,
+  RETRY_NAME,
+  REWAIT_NAME,
+} from "./waiting_commands.ts";
+import { withArguments } from "../../clients/request.ts";
+import type { OwnPops } from "../pops/own_pops.ts";
+import { IdleWorkers, TIMEOUT_INTERVAL_MS } from "./idle_workers.ts";
+
+const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+/** The reply of an unblocked client. STOPPING is not sent: the connection closes instead. */
+const REPLIES: Readonly<Record<Ending, Reply>> = {
+  timeout: NIL_ARRAY,
+  error: UNBLOCKED,
+  gone: NIL_ARRAY,
+  close: STOPPING,
+};
+
+/** A longer timer would overflow and fire immediately. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
+/** The minimum interval between retries of a command that can be served by the passing of time. */
+const RETRY_MS_MIN = 250;
+
+export interface BlockingOptions {
+  readonly answers: Answers;
+  readonly clock: Clock;
+  readonly touches: Touches;
+  readonly identity: Identity;
+  /** The blocked commands of all nodes. */
+  readonly waiters: () => Waiters;
+  readonly pops: Pick<OwnPops, "replies" | "release">;
+  readonly requestTimeoutMs: number;
+  /** Returns the error for a command that its user may no longer run. */
+  readonly revoked: (pending: Pending) => ErrorReply | undefined;
+  /** Sends a command to the log without waiting for its reply. */
+  readonly enqueue: (pending: Pending) => void;
+  /** Calls `run` once the entry that is being applied is synced on a majority. */
+  readonly whenDurable: (run: () => void) => void;
+}
+
+/** A blocked client of this node. */
+class BlockedClient {
+  readonly pending: Pending;
+  /** The sequence number of the command in the log; for a read, its position in `#readers`. */
+  id: number;
+  /** The keys that must change for the logged command to be served; empty if not known. */
+  keys: readonly Bytes[] = [];
+  timer: Timer | undefined;
+  /** The timer for the next retry. Set only if the passing of time may serve the command. */
+  retry: Timer | undefined;
+  /** Cancellations in progress. `settle` is passed whether the client was still blocked. */
+  readonly endings: { readonly kind: Ending; readonly settle: (found: boolean) => void }[] = [];
+  /** The client was answered, or has disconnected. */
+  isOver = false;
+  /** The command was served, and its reply waits for the release of the elements. */
+  isReleasing = false;
+  /** The leader dropped the command, and this node has asked to block it again. */
+  isDropped = false;
+
+  constructor(pending: Pending, id: number) {
+    this.pending = pending;
+    this.id = id;
+  }
+}
+
+/**
+ * The blocked clients of this node. Commands that write are blocked in the replicated state, in one
+ * order with the commands of all other nodes (`waiters.ts`). The log order also decides whether a
+ * command is served, times out or is cancelled. Reads (XREAD BLOCK) take nothing from other
+ * clients, so they are blocked only on this node.
+ */
+export class Blocking implements LocalBlocking {
+  readonly node: number;
+  readonly incarnation: number;
+  readonly idleWorkers: IdleWorkers;
+  readonly #options: BlockingOptions;
+  /** The clients whose command is blocked in the replicated state, by its sequence number. */
+  readonly #inLog = new Map<number, BlockedClient>();
+  /** The clients whose read is blocked on this node only, by its position in `#readers`. */
+  readonly #reading = new Map<number, BlockedClient>();
+  readonly #readers: Waiters;
+  #lastReader = 0;
+
+  constructor(options: BlockingOptions) {
+    this.#options = options;
+    this.node = options.identity.nodeId;
+    this.incarnation = options.identity.incarnation;
+    this.#readers = new Waiters(() => options.touches.update());
+    options.touches.add(this.#readers);
+    this.idleWorkers = new IdleWorkers(options);
+  }
+
+  /** The number of blocked clients. */
+  get count(): number {
+    return this.#inLog.size + this.#reading.size;
+  }
+
+  /** Starts a command that may block. The session starts no other command until the reply. */
+  begins({ session }: Pending): void {
+    session.localBegins();
+    session.onGiveUp = () => this.#lift(session);
+  }
+
+  /** Called when a command that might have blocked is answered immediately. */
+  answered({ session, command, argv }: Pending): void {
+    if (command.waiting?.mayWait(withoutUser(argv))) this.#lift(session);
+  }
+
+  // --- in the log ------------------------------------------------------------------------------
+
+  /** Called when this node's command with this sequence number has blocked. */
+  waits(sequence: number, pending: Pending, waiting: Waiting): void {
+    const client = new BlockedClient(pending, sequence);
+    this.#inLog.set(sequence, client);
+    // Count this for a closed session too, which otherwise keeps its reserved keys and memory.
+    if (!pending.isAbandoned) pending.session.loggedEnds();
+    if (pending.isAbandoned || pending.session.closed) {
+      client.isOver = true;
+      this.#cancel(client, "gone");
+      return this.idleWorkers.applied(pending.session);
+    }
+    this.#block(client, waiting.timeoutMs, (kind) => this.#cancel(client, kind));
+    if (waiting.retryMs !== undefined) this.#planRetry(client, waiting.retryMs);
+    else if (waiting.timeoutMs >= TIMEOUT_INTERVAL_MS) client.keys = waiting.keys;
+    this.idleWorkers.applied(pending.session);
+  }
+
+  served(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void {
+    if (heldAs === "at-most-once") return this.#releaseFirst(waiter, reply);
+    const serve = () => this.#serve(waiter, reply, heldAs);
+    // A write with `memory` durability may serve a client that requires `disk` durability. That
+    // client's reply must wait until the entry is synced.
+    if (this.#inLog.get(waiter.sequence)?.pending.inMemory !== false) serve();
+    else this.#options.whenDurable(serve);
+  }
+
+  /** Releases the elements, then replies. If they were put back first, the client stays blocked. */
+  #releaseFirst(waiter: Waiter, reply: Reply): void {
+    const { sequence } = waiter;
+    const client = this.#inLog.get(sequence);
+    if (client === undefined || client.isOver) return this.#serve(waiter, reply, "at-most-once");
+    client.isReleasing = true;
+    this.#options.pops.release(sequence, client.pending, (isReleased) => {
+      client.isReleasing = false;
+      if (isReleased === undefined) this.#leaveLog(sequence, OUTCOME_UNKNOWN);
+      else if (isReleased) this.served(waiter, reply);
+      else this.dropped(waiter);
+    });
+  }
+
+  /** Replies to the client, or puts the popped elements back if the client cannot get them. */
+  #serve(waiter: Waiter, reply: Reply, heldAs: HeldAs | undefined): void {
+    const { pops, revoked } = this.#options;
+    const { sequence, argv, db } = waiter;
+    const client = this.#inLog.get(sequence);
+    const isThere = client !== undefined && !client.isOver;
+    // Before state machine version 5, the log does not record the user, so the command was served
+    // without a permission check.
+    const refusal = isThere ? revoked(client.pending) : undefined;
+    const isGiven = isThere && refusal === undefined;
+    const session = client?.pending.session;
+    // A proxy's client has left only if the proxy says so. Otherwise the session may move to
+    // another node, which sends the kept reply, so the elements must not be put back.
+    const mayMove = session?.attempt !== undefined && !session.inputEnded;
+    if (heldAs === "session") session?.attempt?.holds(client!.pending);
+    else if (heldAs !== undefined) pops.replies(sequence, isGiven ? client.pending : undefined);
+    else if (!isGiven && client !== undefined && !mayMove) {
+      const words = commandOf(waiter).putBack?.(argv, reply);
+      if (words !== undefined) this.#send(client, words, db);
+    }
+    const isWithheld = refusal !== undefined && !(reply instanceof ErrorReply);
+    const answer = isWithheld ? unknownOutcome(`The reply is withheld: ${refusal.text}`) : refusal;
+    this.#leaveLog(sequence, answer ?? reply);
+  }
+
+  cancelled(sequence: number, found: boolean): void {
+    const client = this.#inLog.get(sequence);
+    // Ignore a cancellation during a release, because the release decides the outcome.
+    const ending = client?.isReleasing ? undefined : client?.endings.shift();
+    if (client === undefined || ending === undefined) return;
+    if (found && ending.kind === "timeout") this.idleWorkers.timedOut(client.pending, client.keys);
+    if (found) this.#leaveLog(sequence, REPLIES[ending.kind]);
+    ending.settle(found);
+  }
+
+  retried(sequence: number, afterMs: number | undefined): void {
+    const client = this.#inLog.get(sequence);
+    if (client === undefined || client.endings.length > 0 || afterMs === undefined) return;
+    this.#planRetry(client, Math.max(afterMs, RETRY_MS_MIN));
+  }
+
+  #planRetry(client: BlockedClient, afterMs: number): void {
+    client.retry?.cancel();
+    client.retry = this.#options.clock.after(Math.min(afterMs, TIMER_MS_MAX), () => {
+      if (!client.isOver) this.#send(client, [RETRY_NAME, String(client.id)], 0);
+    });
+  }
+
+  dropped(waiter: Waiter): void {
+    const client = this.#inLog.get(waiter.sequence);
+    if (client === undefined) return;
+    // A cancellation in progress would not find the command any more.
+    if (client.endings.length > 0) return this.cancelled(waiter.sequence, true);
+    // A proxy session may have moved to another node by now, so let the proxy repeat the command.
+    if (client.pending.ticket !== undefined) return this.#leaveLog(waiter.sequence, NOT_DONE);
+    client.isDropped = true;
+    const { position, sequence, keys, user, argv } = waiter;
+    const words = [REWAIT_NAME, String(position), String(sequence), String(keys.length)];
+    this.#send(client, [...words, ...keys, ...withUser(user, argv)], waiter.db);
+  }
+
+  rewaited(from: number, to: number): void {
+    const client = this.#inLog.get(from);
+    // A retry that was in progress has missed the dropped command, so schedule another.
+    if (client?.retry !== undefined) this.#planRetry(client, RETRY_MS_MIN);
+    if (client === undefined) return;
+    this.#inLog.delete(from);
+    client.isDropped = false;
+    client.id = to;
+    this.#inLog.set(to, client);
+    // Pending cancellations name the old sequence number, so send them again with the new one.
+    for (let left = client.endings.length; left > 0; left--) {
+      this.#send(client, [CANCEL_NAME, String(to)], 0);
+    }
+  }
+
+  /**
+   * Called after a snapshot has replaced the state. The outcome of a command that is not blocked in
+   * the snapshot is unknown.
+   */
+  snapshotInstalled(): void {
+    for (const [sequence, { isDropped, isReleasing }] of [...this.#inLog]) {
+      if (isDropped || isReleasing || this.#isWaiting(sequence)) continue;
+      this.#leaveLog(sequence, OUTCOME_UNKNOWN);
+    }
+    this.#readers.allTouched();
+  }
+
+  /** Handles a command whose log entry a snapshot replaced. Returns true if it is still blocked. */
+  waitsInSnapshot(sequence: number, pending: Pending): boolean {
+    const { waiting } = pending.command;
+    if (pending.argv[0] === REWAIT_NAME) return this.#rewaitsInSnapshot(sequence, pending);
+    if (pending.argv[0] === RETRY_NAME) this.retried(Number(pending.argv[1]), RETRY_MS_MIN);
+    if (!this.#isWaiting(sequence) || waiting === undefined) return false;
+    // An abandoned command has lost its arguments, and needs no timeout.
+    const timeoutMs = pending.isAbandoned ? 0 : waiting.timeoutMs(withoutUser(pending.argv));
+    const retryMs = waiting.retryMs && RETRY_MS_MIN;
+    this.waits(sequence, pending, new Waiting([], timeoutMs, undefined, retryMs));
+    return true;
+  }
+
+  #rewaitsInSnapshot(sequence: number, { argv }: Pending): boolean {
+    const isWaiting = this.#isWaiting(sequence);
+    if (isWaiting) this.rewaited(Number(argv[2]), sequence);
+    else this.#leaveLog(Number(argv[2]), OUTCOME_UNKNOWN);
+    return isWaiting;
+  }
+
+  #isWaiting(sequence: number): boolean {
+    return this.#options.waiters().find(this.node, this.incarnation, sequence) !== undefined;
+  }
+
+  /** Answers and forgets a client whose command was blocked in the replicated state. */
+  #leaveLog(sequence: number, reply: Reply): void {
+    const client = this.#inLog.get(sequence);
+    this.#inLog.delete(sequence);
+    if (client === undefined) return;
+    for (const { settle } of client.endings.splice(0)) settle(false);
+    this.#answer(client, reply);
+  }
+
+  /** Logs a command that unblocks the client. The client may be served before that is applied. */
+  #cancel(
+    client: BlockedClient,
+    kind: Ending,
+    settle: (found: boolean) => void = () => {},
+  ): void {
+    const isFirst = client.endings.length === 0;
+    client.endings.push({ kind, settle });
+    this.#send(client, [CANCEL_NAME, String(client.id)], 0);
+    if (!isFirst) return;
+    const { clock, requestTimeoutMs } = this.#options;
+    client.timer?.cancel();
+    client.retry?.cancel();
+    client.retry = undefined;
+    client.timer = clock.after(requestTimeoutMs, () => this.#answer(client, OUTCOME_UNKNOWN));
+  }
+
+  #send(client: BlockedClient, argv: readonly Bytes[], db: number): void {
+    const { pending } = client;
+    this.#options.enqueue({
+      ...withArguments(pending, argv),
+      command: (resolveWaiting(argv[0]) ?? resolve(argv)) as Pending["command"],
+      db,
+      deadlineMs: 0,
+      wasSent: false,
+      isWithdrawn: false,
+      ticket: undefined,
+      // The reply is ignored, and the command is resent until it is applied.
+      isAbandoned: true,
+    });
+  }
+
+  // --- on this node alone ----------------------------------------------------------------------
+
+  /** Runs a read that may block. Returns undefined if it blocks, or must go through the log. */
+  read(context: DataContext, pending: Pending, command: DataCommand): Reply | undefined {
+    const served = command.waiting!.tryServe(context, pending.argv);
+    // The read will run again through the log, and only that run may block it.
+    if (isUndecided(context, pending.session)) return undefined;
+    if (!(served instanceof Waiting)) {
+      this.answered(pending);
+      return served;
+    }
+    if (served.argv !== undefined) pending.session.blockedAs?.(served.argv);
+    const position = ++this.#lastReader;
+    const client = new BlockedClient(pending, position);
+    this.#reading.set(position, client);
+    this.#readers.add({
+      position,
+      node: 0,
+      incarnation: 0,
+      sequence: position,
+      db: pending.db,
+      argv: served.argv ?? pending.argv,
+      keys: [...new Set(served.keys)],
+    });
+    this.#block(client, served.timeoutMs, (kind) => {
+      this.#leaveReading(position, REPLIES[kind]);
+    });
+    return undefined;
+  }
+
+  get hasReadyReads(): boolean {
+    return this.#readers.hasReady;
+  }
+
+  /** Answers the blocked reads that found their data. */
+  serveReads(context: DataContext, attempt: Attempt): void {
+    this.#readers.serve(
+      context,
+      attempt,
+      ({ position }, reply) => this.#leaveReading(position, reply),
+      true,
+    );
+  }
+
+  /** Ends each blocked read for whose keys `refusalOf` returns an error. */
+  endReads(refusalOf: (keys: readonly Bytes[]) => ErrorReply | undefined): void {
+    for (const { position, keys } of [...this.#readers.all()]) {
+      const refusal = refusalOf(keys);
+      if (refusal !== undefined) this.#leaveReading(position, refusal);
+    }
+  }
+
+  #leaveReading(position: number, reply: Reply): void {
+    const client = this.#reading.get(position);
+    if (client === undefined) return;
+    this.#reading.delete(position);
+    const waiter = this.#readers.find(0, 0, position);
+    if (waiter !== undefined) this.#readers.remove(waiter);
+    this.#answer(client, reply);
+  }
+
+  // --- both ------------------------------------------------------------------------------------
+
+  /**
+   * Marks the session as blocked, and starts its timeout (0: none). The timeout is reduced by the
+   * time that the command has already waited, on another node or in `IdleWorkers`.
+   */
+  #block(client: BlockedClient, timeoutMs: number, end: (kind: Ending) => void): void {
+    const { session } = client.pending;
+    session.blocked = {
+      end: (kind) => {
+        // A client that is gone gets no reply.
+        if (kind === "gone") client.isOver = true;
+        return new Promise((settle) => {
+          if (this.#inLog.has(client.id) && this.#inLog.get(client.id) === client) {
+            this.#cancel(client, kind, settle);
+          } else {
+            end(kind);
+            settle(true);
+          }
+        });
+      },
+    };
+    const waitedMs = session.attempt?.blocks() || this.idleWorkers.waitedMs(session);
+    if (timeoutMs > 0) {
+      const isShared = timeoutMs >= TIMEOUT_INTERVAL_MS && this.#inLog.get(client.id) === client;
+      this.#plan(
+        client,
+        Math.max(1, Math.ceil(timeoutMs - waitedMs)),
+        () => {
+          if (isShared) {
+            client.timer = this.idleWorkers.timeOut(() => end("timeout")) ?? client.timer;
+          } else end("timeout");
+        },
+      );
+    }
+    if (session.inputEnded) session.close(true);
+    else if (session.isFinishing) end("close");
+  }
+
+  #plan(client: BlockedClient, timeoutMs: number, expire: () => void): void {
+    const delayMs = Math.min(timeoutMs, TIMER_MS_MAX);
+    client.timer = this.#options.clock.after(delayMs, () => {
+      if (timeoutMs > delayMs) this.#plan(client, timeoutMs - delayMs, expire);
+      else expire();
+    });
+  }
+
+  #answer(client: BlockedClient, reply: Reply): void {
+    client.timer?.cancel();
+    client.retry?.cancel();
+    const { session } = client.pending;
+    if (client.isOver) return;
+    client.isOver = true;
+    session.blocked = undefined;
+    this.#lift(session);
+    if (reply === STOPPING) session.dismiss(false);
+    else this.#options.answers.complete(client.pending, reply, 0);
+  }
+
+  /** Lets the session start its next command. */
+  #lift(session: Session): void {
+    session.localEnds();
+    session.onGiveUp = undefined;
+    this.idleWorkers.applied(session);
+  }
+}

@@ -1,0 +1,146 @@
+import { memberIds } from "../../../raft/membership.ts";
+import type { NodeId, PeerStatus, RaftCore } from "../../../raft/types.ts";
+import type { Identity } from "../../../storage/log/types.ts";
+import { dropWords, OTHER_NODES } from "./waiting_commands.ts";
+import type { Waiters } from "./waiters.ts";
+import type { Writes } from "../../writes/writes.ts";
+import type { HeldPops } from "../pops/held_pops.ts";
+import { AWAY_MS } from "../../../constants.ts";
+
+export interface WaiterDropsOptions {
+  readonly raft: RaftCore;
+  readonly writes: Writes;
+  readonly identity: Identity;
+  /** Schedules an iteration of the event loop, in which `propose` is called. */
+  readonly schedule: () => void;
+}
+
+/**
+ * The interval between checks. A node is dropped only if two checks in a row find it silent,
+ * because the leader's own event loop may have stalled.
+ */
+const CHECK_MS = 100;
+
+/**
+ * Runs on the leader. Drops the blocked commands of lost nodes, and puts back the elements that
+ * these nodes hold.
+ *
+ * A node is dropped when its connection ends, or when it is silent. At the start of a term, the
+ * leader also drops all nodes that are not members, are not connected, or have restarted. If a
+ * dropped node is still running, it blocks its commands again at their old positions.
+ */
+export class WaiterDrops {
+  /** The nodes that report a stalled disk. They answer heartbeats, but cannot serve clients. */
+  readonly stalled: Set<NodeId> = new Set();
+  readonly #options: WaiterDropsOptions;
+  readonly #waiters: Waiters;
+  /** Connected nodes, and the incarnation of each. */
+  readonly #connected = new Map<NodeId, number>();
+  readonly #held: Pick<HeldPops, "isEmpty" | "owners">;
+  /** The drops to propose: for each node, the incarnation below which all are dropped. */
+  #due = new Map<NodeId, number>();
+  /** The nodes found lost at the last check. All incarnations below the value are lost. */
+  #suspects = new Map<NodeId, number>();
+  #checkMs = -Infinity;
+  /** The last log index when the latest drop was proposed. */
+  #proposedIndex = 0;
+  #isLeader = false;
+
+  constructor(
+    options: WaiterDropsOptions,
+    waiters: Waiters,
+    held: Pick<HeldPops, "isEmpty" | "owners">,
+  ) {
+    this.#held = held;
+    this.#options = options;
+    this.#waiters = waiters;
+  }
+
+  connected(node: NodeId, incarnation: number): void {
+    this.#connected.set(node, incarnation);
+  }
+
+  disconnected(node: NodeId, isLeader: boolean): void {
+    this.#connected.delete(node);
+    this.stalled.delete(node);
+    if (!isLeader) return;
+    this.#options.writes.peerGone(node);
+    if (this.#mayHaveWaiters) this.#due.set(node, Infinity);
+  }
+
+  /** This node's role has changed. */
+  roleChanged(isLeader: boolean): void {
+    this.#due = new Map();
+    this.#suspects = new Map();
+    this.#proposedIndex = 0;
+    this.#isLeader = isLeader;
+    if (!isLeader || !this.#mayHaveWaiters) return;
+    const { raft, identity } = this.#options;
+    const members = new Set(memberIds(raft.status().configuration));
+    for (const [node, incarnation] of this.#connected) {
+      if (members.has(node)) this.#due.set(node, incarnation);
+    }
+    this.#due.set(identity.nodeId, identity.incarnation);
+    // Covers nodes that joined and left again in entries that are not applied yet.
+    this.#due.set(OTHER_NODES, Infinity);
+  }
+
+  /** On the leader: drops a running node, so that it has no blocked commands or held elements. */
+  drop(node: NodeId): void {
+    this.#due.set(node, Infinity);
+    this.#options.schedule();
+  }
+
+  /** Looks for blocked commands and held elements whose node is gone. Returns the next deadline. */
+  check(nowMs: number): number {
+    const { raft, schedule } = this.#options;
+    const isNeeded = this.#isLeader && (this.#waiters.size > 0 || !this.#held.isEmpty);
+    if (!isNeeded) {
+      this.#suspects.clear();
+      return Infinity;
+    }
+    if (nowMs < this.#checkMs) return this.#checkMs;
+    const { peers, applied } = raft.status();
+    if (applied < this.#proposedIndex) return nowMs + CHECK_MS;
+    const before = this.#suspects;
+    this.#suspects = new Map();
+    let dueMs = Infinity;
+    for (const { node, incarnation } of [...this.#waiters.owners, ...this.#held.owners]) {
+      const peer = peers.find(({ id }) => id === node);
+      const living = this.#livingRun(node, peer, nowMs);
+      if (incarnation < living) this.#suspects.set(node, living);
+      else if (peer !== undefined) dueMs = Math.min(dueMs, peer.heardMs + AWAY_MS);
+    }
+    for (const [node, living] of this.#suspects) {
+      if (before.get(node) === living) this.#due.set(node, living);
+    }
+    if (this.#due.size > 0) schedule();
+    this.#checkMs = nowMs + CHECK_MS;
+    return this.#suspects.size > 0 ? this.#checkMs : Math.max(this.#checkMs, dueMs);
+  }
+
+  /** The incarnation of a node that can answer clients; Infinity if the node cannot. */
+  #livingRun(node: NodeId, peer: PeerStatus | undefined, nowMs: number): number {
+    const { nodeId, incarnation } = this.#options.identity;
+    if (node === nodeId) return incarnation;
+    const isSilent = peer === undefined || (!peer.active && nowMs - peer.heardMs >= AWAY_MS);
+    return isSilent || this.stalled.has(node) ? Infinity : this.#connected.get(node) ?? Infinity;
+  }
+
+  /**
+   * Proposes the drops that are due. Returns false if that must be retried before other proposals.
+   */
+  propose(): boolean {
+    if (this.#due.size === 0) return true;
+    if (!this.#options.writes.proposeOwn(dropWords(this.#due))) return false;
+    this.#due = new Map();
+    this.#proposedIndex = this.#options.raft.status().lastIndex;
+    return true;
+  }
+
+  /** Whether blocked commands or held elements exist, or may result from unapplied entries. */
+  get #mayHaveWaiters(): boolean {
+    const { applied, lastIndex } = this.#options.raft.status();
+    return this.#waiters.size > 0 || !this.#held.isEmpty || applied < lastIndex;
+  }
+}

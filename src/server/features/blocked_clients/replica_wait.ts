@@ -1,0 +1,97 @@
+import { type Clock, sleep } from "../../../base/clock.ts";
+import type { ClusterView } from "../../../commands/server/cluster_view.ts";
+import { ErrorReply } from "../../../resp/reply.ts";
+import { holdersHere } from "../../cluster/log_holders.ts";
+import type { RaftGroup } from "../../group.ts";
+import type { Ending, Session } from "../../clients/session.ts";
+import type { WaitAofArguments } from "../../../commands/local_context.ts";
+
+const UNBLOCKED = new ErrorReply("UNBLOCKED client unblocked via CLIENT UNBLOCK");
+/** The polling interval if this node is the leader. */
+const POLL_MS = 10;
+/** The polling interval if this node must ask the leader. */
+const ASK_MS = 50;
+/** The longest wait on a connection that is about to close. */
+const FINISHING_MS = 500;
+
+export interface ReplicaWaitOptions {
+  readonly group: Pick<RaftGroup, "durableIndex" | "leadership" | "ops" | "raft">;
+  readonly cluster: ClusterView;
+  readonly clock: Clock;
+  /** Counts the Redis servers that follow this leader and hold the writes. */
+  readonly countFollowers?: () => number;
+}
+
+/**
+ * WAIT: resolves to the number of other nodes known to have all of the session's writes. It
+ * resolves when that number reaches `wanted`, at the timeout (0: never), or on CLIENT UNBLOCK.
+ *
+ * Every acknowledged write has been applied on this node, so the applied index covers them all. In
+ * a transaction, WAIT does not block. With `onDisk`, it also waits until the writes are durable on
+ * this node and on a majority.
+ */
+export async function waitForReplicas(
+  options: ReplicaWaitOptions,
+  session: Session,
+  wanted: number,
+  timeoutMs: number,
+  onDisk = false,
+): Promise<number | ErrorReply> {
+  const { group, cluster, clock } = options;
+  const { index } = group.ops.applied;
+  const isInTransaction = session.localRunning;
+  const known = holdersHere(group, index);
+  const isReached = (count: number) => count >= wanted && (!onDisk || group.durableIndex >= index);
+  if (isReached(known) || isInTransaction) return known;
+  const waitedMs = session.attempt?.blocks() ?? 0;
+  // After a proxy session has moved here, leave time to ask the leader at least once.
+  const leftMs = Math.max(timeoutMs - waitedMs, Math.min(timeoutMs, FINISHING_MS));
+  let endMs = timeoutMs === 0 ? Infinity : clock.monotonicMs() + leftMs;
+  let ended: Ending | undefined;
+  session.blocked = {
+    end: (kind) => {
+      if (kind === "close") return Promise.resolve(false);
+      const isFirst = ended === undefined;
+      ended ??= kind;
+      return Promise.resolve(isFirst);
+    },
+  };
+  let count = known;
+  let asking: Promise<void> | undefined;
+  const nap = (delayMs: number) =>
+    sleep(clock, Math.max(0, Math.min(delayMs, endMs - clock.monotonicMs())));
+  try {
+    for (;;) {
+      const { isLeader } = group.leadership;
+      if (isLeader) {
+        count = holdersHere(group, index) + (options.countFollowers?.() ?? 0);
+      } else {
+        asking ??= cluster.holders(index).then((held) => {
+          count = held;
+          asking = undefined;
+        });
+        // An unreachable leader answers late or never, but the client's timeout must still apply.
+        await Promise.race([asking, nap(ASK_MS)]);
+      }
+      if (session.isFinishing) endMs = Math.min(endMs, clock.monotonicMs() + FINISHING_MS);
+      if (ended === "error") return UNBLOCKED;
+      const isOver = ended !== undefined || clock.monotonicMs() >= endMs;
+      if (isReached(count) || isOver) return count;
+      await nap(isLeader || group.durableIndex < index ? POLL_MS : ASK_MS);
+    }
+  } finally {
+    session.blocked = undefined;
+  }
+}
+
+/** WAITAOF: resolves to whether the session's writes are durable here, and to the count of WAIT. */
+export async function waitForDisks(
+  options: ReplicaWaitOptions,
+  session: Session,
+  { local, wanted, timeoutMs }: WaitAofArguments,
+): Promise<[local: number, others: number] | ErrorReply> {
+  const { group } = options;
+  const { index } = group.ops.applied;
+  const count = await waitForReplicas(options, session, wanted, timeoutMs, local > 0);
+  return count instanceof ErrorReply ? count : [Number(group.durableIndex >= index), count];
+}

@@ -1,0 +1,283 @@
+import { waiterBytes } from "../../clients/client_memory.ts";
+import type { Bytes } from "../../../base/bytes.ts";
+import { type DataCommand, READ_ONLY } from "../../../commands/command.ts";
+import { Waiting } from "../../../commands/waiting_part.ts";
+import type { DataContext } from "../../../commands/data_context.ts";
+import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import type { BatchCommand, Origin, Run } from "../../entries/batch.ts";
+import type { Pending } from "../../clients/session.ts";
+import { splitUser } from "../../entries/run_as.ts";
+import {
+  type Attempt,
+  commandOf,
+  refusalOf,
+  type Waiter,
+  type Waiters,
+  waitingOf,
+} from "./waiters.ts";
+import type { PopDelivery } from "../../../commands/config/pop_delivery.ts";
+import { type PopCommands, PUT_BACK_NAME, RELEASE_NAME } from "../pops/pop_commands.ts";
+import type { ReplayState } from "../../replay_state.ts";
+import { commandAt } from "../../../commands/since.ts";
+import { SINCE } from "../../../state_versions.ts";
+import { REPLICATED_LIMITS } from "../../../storage/meters/replicated_limits.ts";
+
+/**
+ * A command up to this size may block even above the memory limit, so that one client cannot stop
+ * the workers of another.
+ */
+const SMALL_WAITER_BYTES = 4096;
+/** Replaces SMALL_WAITER_BYTES from `SINCE.manyQueues` on. */
+const WORKER_BYTES = 16 * 1024;
+const TOO_MUCH_BLOCKED = new ErrorReply(
+  "OOM Blocked commands fill 'command-memory-limit': wait for fewer keys, or raise it",
+);
+
+/** The error for blocked commands when the cluster starts to replicate from another server. */
+export const NO_MASTER_ANY_MORE: ErrorReply = new ErrorReply(
+  "UNBLOCKED force unblock from blocking operation, instance state changed (master -> replica?)",
+);
+
+// The names of internal log commands. Clients cannot send them.
+/** `CANCEL_NAME, sequence`: unblocks the sending node's command with this sequence number. */
+export const CANCEL_NAME = "\0cancel";
+/** `RETRY_NAME, sequence`: retries a command that the passing of time may have made ready. */
+export const RETRY_NAME = "\0retry";
+/**
+ * `REWAIT_NAME, position, sequence, key count, key …, argument …`: blocks a dropped command again,
+ * at its old position.
+ */
+export const REWAIT_NAME = "\0rewait";
+/**
+ * `DROP_NAME, (node, incarnation) …`: for each node, drops the commands of all incarnations below
+ * the given one, and puts back their held elements.
+ */
+export const DROP_NAME = "\0drop";
+/** `PROXY_SESSION_NAME, step …`: resumes, confirms or closes sessions of proxies. */
+export const PROXY_SESSION_NAME = "\0session";
+/** In DROP_NAME, the node ID that stands for all nodes not listed. */
+export const OTHER_NODES = 0;
+
+/**
+ * The holder of popped elements: the client's node, in either delivery mode, or a proxy session.
+ */
+export type HeldAs = PopDelivery | "session";
+
+/** The interface from blocked commands to proxy sessions. */
+export interface WaitingProxySessions {
+  /** Runs PROXY_SESSION_NAME. */
+  run(argv: readonly Bytes[]): Reply;
+  /** Keeps the reply of a served command. Returns undefined if the command has no proxy session. */
+  served(command: DataCommand, waiter: Waiter, reply: Reply): "held" | "final" | undefined;
+}
+
+/** Receives the outcome of the blocked commands of this node's clients. */
+export interface LocalWaiters {
+  readonly node: number;
+  readonly incarnation: number;
+  /** The command was served, with this reply. `heldAs` is set if its elements are held. */
+  served(waiter: Waiter, reply: Reply, heldAs?: HeldAs): void;
+  /** The command was cancelled. `found`: it was still blocked. */
+  cancelled(sequence: number, found: boolean): void;
+  /** A retry found the command still blocked. `afterMs`: when to retry next; undefined: never. */
+  retried(sequence: number, afterMs: number | undefined): void;
+  /** The command was dropped, although its client is still connected. */
+  dropped(waiter: Waiter): void;
+  /** A dropped command is blocked again, with the sequence `to`. */
+  rewaited(from: number, to: number): void;
+}
+
+/** Everything that the state machine needs for this node's blocked clients. */
+export interface LocalBlocking extends LocalWaiters {
+  /** The command is blocked from now on. */
+  waits(sequence: number, pending: Pending, waiting: Waiting): void;
+  /** The command might have blocked, but was answered immediately. */
+  answered(pending: Pending): void;
+  /** Runs a read that may block, only on this node. Returns undefined if the read blocks. */
+  read(context: DataContext, pending: Pending, command: DataCommand): Reply | undefined;
+  readonly hasReadyReads: boolean;
+  /** Answers the blocked reads that found their data. `attempt` runs each. */
+  serveReads(context: DataContext, attempt: Attempt): void;
+}
+
+/** Runs the commands of the log that may block, and those that unblock or drop them. */
+export class WaitingCommands {
+  readonly #waiters: Waiters;
+  readonly #context: DataContext;
+  readonly #local: LocalWaiters;
+  readonly #pops: PopCommands;
+  readonly #replay: ReplayState;
+  /** Set by the state machine after construction, because proxy sessions also unblock commands. */
+  proxySessions: WaitingProxySessions | undefined;
+
+  constructor(
+    waiters: Waiters,
+    context: DataContext,
+    local: LocalWaiters,
+    pops: PopCommands,
+    replay: ReplayState,
+  ) {
+    this.#replay = replay;
+    this.#pops = pops;
+    this.#waiters = waiters;
+    this.#context = context;
+    this.#local = local;
+  }
+
+  /** Returns the reply, or `Waiting` if the command has joined the end of the blocked list. */
+  run(command: DataCommand, origin: Origin, { db, argv }: BatchCommand): Reply | Waiting {
+    if (argv[0] === CANCEL_NAME) return this.#cancel(origin, argv);
+    if (argv[0] === DROP_NAME) return this.#drop(argv);
+    if (argv[0] === PROXY_SESSION_NAME) return this.proxySessions!.run(argv);
+    if (argv[0] === RETRY_NAME) return this.#retry(origin, argv);
+    if (argv[0] === RELEASE_NAME || argv[0] === PUT_BACK_NAME) return this.#pops.run(origin, argv);
+    if (this.#context.isReplica && argv[0] !== REWAIT_NAME) return READ_ONLY;
+    if (argv[0] === REWAIT_NAME) return this.#rewait(origin, db, argv);
+    const request = splitUser(argv);
+    const served = refusalOf(this.#context, request) ??
+      commandAt(this.#context.version, command).waiting!.tryServe(this.#context, request.argv);
+    if (!(served instanceof Waiting)) return served;
+    if (!this.#hasSpace(waiterBytes(request))) return TOO_MUCH_BLOCKED;
+    const keys = [...new Set(served.keys)];
+    const position = this.#waiters.nextPosition();
+    const { user } = request;
+    this.#waiters.add({ ...origin, position, db, keys, user, argv: served.argv ?? request.argv });
+    return served;
+  }
+
+  #hasSpace(bytes: number): boolean {
+    const { version, memoryBytes } = this.#context;
+    const smallBytes = version >= SINCE.manyQueues ? WORKER_BYTES : SMALL_WAITER_BYTES;
+    return bytes <= smallBytes || version < SINCE.metadataWithinMemory ||
+      this.#waiters.bytes + bytes <= REPLICATED_LIMITS.blocked(memoryBytes);
+  }
+
+  /**
+   * Serves the commands whose keys have changed. `cause` is the node whose command changed them.
+   * `attempt` wraps each retry, and `replied` is called with each reply.
+   */
+  serve(cause: Run | undefined, attempt: Attempt, replied: (reply: Reply) => void): void {
+    this.#waiters.serve(this.#context, attempt, (waiter, reply) => {
+      replied(reply);
+      const command = commandOf(waiter);
+      const inProxySession = this.proxySessions?.served(command, waiter, reply);
+      let heldAs: HeldAs | undefined;
+      if (inProxySession === undefined) heldAs = this.#pops.served(command, waiter, reply, cause);
+      else if (inProxySession === "held") heldAs = "session";
+      if (this.#isLocal(waiter)) this.#local.served(waiter, reply, heldAs);
+    });
+  }
+
+  /** Ends each blocked command for which `refusalOf` returns an error. */
+  end(
+    refusalOf: (waiter: Waiter) => ErrorReply | undefined,
+    replied: (reply: Reply) => void,
+  ): void {
+    const all = [...this.#waiters.all()].sort((a, b) => a.position - b.position);
+    for (const waiter of all) {
+      const refusal = refusalOf(waiter);
+      if (refusal === undefined) continue;
+      this.#waiters.remove(waiter);
+      replied(refusal);
+      if (this.#isLocal(waiter)) this.#local.served(waiter, refusal);
+    }
+  }
+
+  /** Unblocks a command whose proxy session has moved to another node, or has ended. */
+  unblock(waiter: Waiter): void {
+    this.#waiters.remove(waiter);
+    if (this.#isLocal(waiter)) this.#local.dropped(waiter);
+  }
+
+  #cancel({ node, incarnation }: Origin, argv: readonly Bytes[]): Reply {
+    const sequence = Number(argv[1]);
+    const waiter = this.#waiters.find(node, incarnation, sequence);
+    if (waiter !== undefined) this.#waiters.remove(waiter);
+    if (this.#isLocal({ node, incarnation })) {
+      this.#local.cancelled(sequence, waiter !== undefined);
+    }
+    return waiter === undefined ? 0 : 1;
+  }
+
+  #retry({ node, incarnation }: Origin, argv: readonly Bytes[]): Reply {
+    const sequence = Number(argv[1]);
+    const waiter = this.#waiters.find(node, incarnation, sequence);
+    if (waiter === undefined) return 0;
+    this.#context.db = waiter.db;
+    const afterMs = waitingOf(waiter).retryMs?.(this.#context, waiter.argv);
+    if (afterMs === 0) {
+      for (const key of waiter.keys) this.#waiters.touched("wake", waiter.db, key);
+    }
+    if (this.#isLocal({ node, incarnation })) this.#local.retried(sequence, afterMs);
+    return 1;
+  }
+
+  #drop(argv: readonly Bytes[]): Reply {
+    const before = new Map<number, number>();
+    for (let at = 1; at < argv.length; at += 2) before.set(Number(argv[at]), Number(argv[at + 1]));
+    const others = before.get(OTHER_NODES) ?? 0;
+    const isDropped = ({ node, incarnation }: Run) => incarnation < (before.get(node) ?? others);
+    const dropped = [...this.#waiters.all()].filter(isDropped);
+    for (const waiter of dropped) this.#waiters.remove(waiter);
+    this.#pops.drop(isDropped);
+    for (const waiter of dropped) if (this.#isLocal(waiter)) this.#local.dropped(waiter);
+    return dropped.length;
+  }
+
+  #rewait(origin: Origin, db: number, argv: readonly Bytes[]): Reply {
+    const [position, from, keyCount] = argv.slice(1, 4).map(Number);
+    const keys = argv.slice(4, 4 + keyCount);
+    const waiter: Waiter = {
+      ...origin,
+      position,
+      db,
+      keys,
+      ...splitUser(argv.slice(4 + keyCount)),
+    };
+    this.#waiters.add(waiter);
+    if (this.#isLocal(origin)) this.#local.rewaited(from, origin.sequence);
+    // Data may have arrived while the command was dropped, so treat its keys as changed.
+    for (const key of keys) this.#waiters.touched("set", db, key);
+    return keys.length;
+  }
+
+  #isLocal({ node, incarnation }: Run): boolean {
+    const { node: own, incarnation: run } = this.#local;
+    return !this.#replay.isActive && node === own && incarnation === run;
+  }
+}
+
+/**
+ * The command table entry shared by all internal commands in `NAMES`. `WaitingCommands` runs them.
+ */
+export const WAITING: DataCommand = {
+  name: "waiting",
+  arity: -2,
+  path: "write",
+  refusedOnReplica: false,
+  isStep: true,
+  run: () => null,
+  waiting: { tryServe: () => null, type: "list", mayWait: () => false, timeoutMs: () => 0 },
+};
+
+const NAMES: readonly Bytes[] = [
+  CANCEL_NAME,
+  DROP_NAME,
+  REWAIT_NAME,
+  RETRY_NAME,
+  RELEASE_NAME,
+  PUT_BACK_NAME,
+  PROXY_SESSION_NAME,
+];
+
+/** Returns `WAITING` for the name of an internal command; undefined for any other name. */
+export function resolveWaiting(name: Bytes): DataCommand | undefined {
+  return NAMES.includes(name) ? WAITING : undefined;
+}
+
+/** Builds a DROP_NAME command. `before`: by node, the incarnation below which to drop. */
+export function dropWords(before: ReadonlyMap<number, number>): Bytes[] {
+  const words: Bytes[] = [DROP_NAME];
+  for (const [node, incarnation] of before) words.push(String(node), String(incarnation));
+  return words;
+}

@@ -1,0 +1,30 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { DataCommand } from "../../../commands/command.ts";
+
+/**
+ * `EVICT_NAME, database, key, version, …`: deletes the keys that still have this version. No client
+ * can send it.
+ */
+export const EVICT_NAME = "\0evict";
+
+/** The command EVICT_NAME in the state machine. */
+export const EVICT: DataCommand = {
+  name: "evict",
+  arity: -4,
+  path: "write",
+  run(context, argv: readonly Bytes[]) {
+    const { ops } = context;
+    let count = 0;
+    for (let at = 1; at < argv.length; at += 3) {
+      const [db, key, version] = [Number(argv[at]), argv[at + 1], Number(argv[at + 2])];
+      if (ops.shards.paused !== undefined) continue;
+      if (ops.findWithoutUse(db, key)?.version !== version) continue;
+      ops.del(db, key);
+      context.notify("evicted", "evicted", key, db);
+      context.countEvent(db, "evicted");
+      count++;
+    }
+    context.countEvicted(count);
+    return count;
+  },
+};

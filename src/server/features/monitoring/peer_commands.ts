@@ -1,0 +1,84 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Clock } from "../../../base/clock.ts";
+import type { OptionalServices } from "../../../base/optional_services.ts";
+import type { NodeId } from "../../../raft/types.ts";
+import { encodeReply } from "../../../resp/encoder.ts";
+import { err, type Reply } from "../../../resp/reply.ts";
+import type { PeerMessages } from "../../peer_link.ts";
+
+/** The timeout for an answer. */
+const ANSWER_MS_MAX = 2000;
+const ANSWER_BYTES_MAX = 4 * 1024 * 1024;
+const TOO_LONG = err("the reply is too long to be sent to another node");
+const DIAGNOSTICS: ReadonlySet<Bytes> = new Set([
+  "SLOWLOG GET",
+  "LATENCY HISTOGRAM",
+  "INFO commandstats",
+  "HOTKEYS START",
+  "HOTKEYS GET",
+]);
+
+/** Whether a node runs this command for another one. */
+export function isDiagnostic([name, second]: readonly Bytes[]): boolean {
+  return DIAGNOSTICS.has(`${name} ${second}`);
+}
+
+export interface PeerCommandsOptions {
+  readonly clock: Pick<Clock, "after">;
+  readonly peers: Pick<PeerMessages, "on" | "send">;
+  readonly services: Pick<OptionalServices, "runAsync">;
+  /** Runs a command on this node. Never rejects. */
+  readonly run: (argv: readonly Bytes[]) => Promise<Reply>;
+}
+
+/**
+ * Runs diagnostic commands on other nodes, because each node knows only what its own clients did.
+ * Messages between nodes: `run ID argument …`, answered by `ran ID reply`.
+ */
+export class PeerCommands {
+  readonly #options: PeerCommandsOptions;
+  /** By node and ID. */
+  readonly #waiting = new Map<string, (reply: Bytes | undefined) => void>();
+  #lastId = 0;
+
+  constructor(options: PeerCommandsOptions) {
+    const { peers, services } = this.#options = options;
+    peers.on("ran", (from, [, id, reply]) => this.#waiting.get(`${from} ${id}`)?.(reply));
+    peers.on("run", (from, [, id, ...argv]) => {
+      if (!isDiagnostic(argv)) return;
+      const answer = async () => peers.send(from, ["ran", id, await this.#run(argv)]);
+      void services.runAsync("console", answer);
+    });
+  }
+
+  /** Returns each node's reply in RESP2; undefined for a node that did not answer in time. */
+  runOnAll(
+    self: NodeId,
+    nodes: readonly NodeId[],
+    argv: readonly Bytes[],
+  ): Promise<(Bytes | undefined)[]> {
+    return Promise.all(
+      nodes.map((node) => node === self ? this.#run(argv) : this.#ask(node, argv)),
+    );
+  }
+
+  async #run(argv: readonly Bytes[]): Promise<Bytes> {
+    const reply = encodeReply(await this.#options.run(argv), 2);
+    return reply.length > ANSWER_BYTES_MAX ? encodeReply(TOO_LONG, 2) : reply;
+  }
+
+  #ask(node: NodeId, argv: readonly Bytes[]): Promise<Bytes | undefined> {
+    const { clock, peers } = this.#options;
+    const id = String(++this.#lastId);
+    return new Promise((resolve) => {
+      const settle = (reply?: Bytes) => {
+        timer.cancel();
+        this.#waiting.delete(`${node} ${id}`);
+        resolve(reply);
+      };
+      const timer = clock.after(ANSWER_MS_MAX, () => settle());
+      this.#waiting.set(`${node} ${id}`, settle);
+      if (!peers.send(node, ["run", id, ...argv])) settle();
+    });
+  }
+}

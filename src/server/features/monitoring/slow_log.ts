@@ -1,0 +1,161 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Clock } from "../../../base/clock.ts";
+import { headOf, type JoinedBytes, joinedIn } from "../../../base/joined_bytes.ts";
+import type { SlowLogEntry } from "../../../commands/local_context.ts";
+import { resolve } from "../../../commands/table.ts";
+import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import { encodedBytes } from "../../../resp/reply_slices.ts";
+import type { Session } from "../../clients/session.ts";
+import type { KeptWords, Limits, SizeLogLimits } from "../../limits.ts";
+import type { Account } from "../../memory/budget.ts";
+import { redacted } from "./redacted.ts";
+
+/** The overhead of an entry and of each of its arguments, besides their text. */
+const ENTRY_BYTES = 128;
+const WORD_BYTES = 48;
+
+/** How often commands were slow, and for how long. */
+export class SlowCounts {
+  count = 0;
+  totalMs = 0;
+  maxMs = 0;
+
+  add(durationMs: number): void {
+    this.count++;
+    this.totalMs += durationMs;
+    this.maxMs = Math.max(this.maxMs, durationMs);
+  }
+}
+
+/** The latest commands that exceeded a limit, newest first. */
+export class CommandLog {
+  readonly entries: SlowLogEntry[] = [];
+  bytes = 0;
+  #nextId = 0;
+
+  /** Adds an entry. `amount`: what exceeded the limit, in microseconds or bytes. */
+  keep(
+    session: Session,
+    argv: readonly Bytes[],
+    amount: number,
+    nowMs: number,
+    { entriesMax, words }: { readonly entriesMax: number; readonly words: KeptWords },
+  ): void {
+    if (entriesMax > 0) {
+      this.entries.unshift({
+        id: this.#nextId++,
+        atMs: nowMs,
+        amount,
+        argv: trim(redacted(argv), words, joinedIn(argv)),
+        remoteAddress: session.remoteAddress,
+        clientName: session.name,
+      });
+      this.bytes += bytesOf(this.entries[0]);
+    }
+    while (this.entries.length > entriesMax) this.bytes -= bytesOf(this.entries.pop()!);
+  }
+
+  shrink(bytes: number): void {
+    while (this.bytes > bytes) this.bytes -= bytesOf(this.entries.pop()!);
+  }
+
+  reset(): void {
+    this.shrink(0);
+  }
+}
+
+/** An owner of the account `slowlog`. When the account shrinks, each log keeps an equal share. */
+export function accountOf(logs: () => CommandLog[]): Account {
+  return {
+    bytes: () => logs().reduce((sum, { bytes }) => sum + bytes, 0),
+    shrink: (bytes) => logs().forEach((log, _, all) => log.shrink(bytes / all.length)),
+  };
+}
+
+function bytesOf({ argv, clientName }: SlowLogEntry): number {
+  return argv.reduce(
+    (sum, word) => sum + WORD_BYTES + word.length,
+    ENTRY_BYTES + clientName.length,
+  );
+}
+
+/** The log of slow commands, with their counts since the start or the last CONFIG RESETSTAT. */
+export class SlowLog extends CommandLog {
+  counts = new SlowCounts();
+  /** By full command name. */
+  readonly countsByCommand = new Map<string, SlowCounts>();
+
+  add(
+    session: Session,
+    argv: readonly Bytes[],
+    durationMs: number,
+    nowMs: number,
+    { slowLogMax, slowLogWords }: Pick<Limits, "slowLogMax" | "slowLogWords">,
+  ): void {
+    const limits = { entriesMax: slowLogMax, words: slowLogWords };
+    this.keep(session, argv, Math.round(durationMs * 1000), nowMs, limits);
+    if (slowLogMax === 0) return;
+    this.counts.add(durationMs);
+    const command = resolve(argv);
+    if (command instanceof ErrorReply) return;
+    const counts = this.countsByCommand.get(command.name) ?? new SlowCounts();
+    this.countsByCommand.set(command.name, counts);
+    counts.add(durationMs);
+  }
+
+  resetCounts(): void {
+    this.counts = new SlowCounts();
+    this.countsByCommand.clear();
+  }
+}
+
+/** Truncates a command's argument list and each argument, with a note of how much is omitted. */
+export function trim(
+  argv: readonly Bytes[],
+  { wordsMax, bytesMax }: KeptWords,
+  joined: readonly JoinedBytes[] | undefined,
+): Bytes[] {
+  const kept = argv.slice(0, argv.length > wordsMax ? wordsMax - 1 : wordsMax).map((arg) => {
+    const more = arg.length - bytesMax;
+    return more > 0 ? `${headOf(arg, bytesMax, joined)}... (${more} more bytes)` : arg;
+  });
+  const missing = argv.length - kept.length;
+  return missing > 0 ? [...kept, `... (${missing} more arguments)`] : kept;
+}
+
+/** The logs of COMMANDLOG for commands with large requests, and with large replies. */
+export class LargeCommandLogs {
+  readonly requests: CommandLog = new CommandLog();
+  readonly replies: CommandLog = new CommandLog();
+  readonly #limits: Limits;
+  readonly #clock: Clock;
+
+  constructor(limits: Limits, clock: Clock) {
+    this.#limits = limits;
+    this.#clock = clock;
+  }
+
+  /** Logs a command that ran, if it was large. */
+  ran(session: Session, argv: readonly Bytes[], reply: Reply): void {
+    const { largeRequests, largeReplies } = this.#limits;
+    if (largeRequests.bytes >= 0) {
+      this.#measured(this.requests, largeRequests, session, argv, encodedBytes(argv, 2));
+    }
+    if (largeReplies.bytes >= 0) {
+      const bytes = encodedBytes(reply, session.protocol);
+      this.#measured(this.replies, largeReplies, session, argv, bytes);
+    }
+  }
+
+  #measured(
+    log: CommandLog,
+    limits: SizeLogLimits,
+    session: Session,
+    argv: readonly Bytes[],
+    bytes: number,
+  ): void {
+    if (bytes < limits.bytes) return;
+    const kept = { entriesMax: limits.entriesMax, words: this.#limits.slowLogWords };
+    log.keep(session, argv, bytes, this.#clock.wallMs(), kept);
+  }
+}

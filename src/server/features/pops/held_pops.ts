@@ -1,0 +1,180 @@
+import { assert } from "../../../base/assert.ts";
+import { type Bytes, toBuffer } from "../../../base/bytes.ts";
+import type { HeldView } from "../../../commands/put_back.ts";
+import { type TenantId, tenantOf } from "../../../storage/databases.ts";
+import { RowsTable } from "../../../storage/metadata/rows_table.ts";
+import {
+  decodeArguments,
+  encodeArguments,
+  type Origin,
+  type Run,
+  runId,
+} from "../../entries/batch.ts";
+
+/** The elements that one pop has removed. The origin is the command whose reply contains them. */
+export interface Hold extends Origin {
+  readonly db: number;
+  /** The key's expiry at the time of the pop. */
+  readonly expireAtMs: number;
+  /** The command that puts the elements back. Its first argument is the key. */
+  readonly words: readonly Bytes[];
+}
+
+/** A hold in the table. Later pops have higher positions, which may differ between nodes. */
+interface Row {
+  readonly hold: Hold;
+  readonly position: number;
+  readonly bytes: number;
+}
+
+/** The memory overhead of a hold, besides its arguments. */
+const HOLD_BYTES = 256;
+/** The memory overhead of an argument, besides its characters. */
+const WORD_BYTES = 32;
+
+/**
+ * The _held_ elements: those that were popped, but are not yet known to have reached their client.
+ * A hold ends when its elements are released (dropped for good) or put back into their key. Part of
+ * the replicated state.
+ */
+export class HeldPops implements HeldView {
+  readonly table: RowsTable = new RowsTable("held");
+  /** The number of held elements. */
+  elements = 0;
+  /** The memory of all holds. */
+  bytes = 0;
+  /** By `runId`, and then by sequence. No inner map is empty, and each row is also in `table`. */
+  readonly #runs = new Map<string, Map<number, Row>>();
+  readonly #bytesByDatabase = new Map<number, number>();
+
+  constructor() {
+    this.table.loaded = () => {
+      this.#runs.clear();
+      this.#bytesByDatabase.clear();
+      this.elements = this.bytes = 0;
+      for (const [position, data] of this.table.rows) this.#enter(decodeHold(data), position);
+    };
+  }
+
+  get isEmpty(): boolean {
+    return this.#runs.size === 0;
+  }
+
+  /** The node incarnations that hold elements. */
+  get owners(): Run[] {
+    return [...this.#runs.values()].map((rows) => rows.values().next().value!.hold).filter((run) =>
+      !isOfProxySession(run)
+    );
+  }
+
+  bytesIn(db: number): number {
+    return this.#bytesByDatabase.get(db) ?? 0;
+  }
+
+  bytesOf(tenant: TenantId): number {
+    let sum = 0;
+    for (const [db, bytes] of this.#bytesByDatabase) if (tenantOf(db) === tenant) sum += bytes;
+    return sum;
+  }
+
+  /** The holds for which `isMeant` is true, in the order of their pops. */
+  where(isMeant: (hold: Hold) => boolean): Hold[] {
+    const rows = [...this.#runs.values()].flatMap((rows) => [...rows.values()]);
+    return inOrder(rows.filter(({ hold }) => isMeant(hold)));
+  }
+
+  /** The holds of one node incarnation's commands with these sequence numbers, in pop order. */
+  of(run: Run, sequences: readonly number[]): Hold[] {
+    const rows = this.#runs.get(runId(run));
+    return inOrder(sequences.flatMap((sequence) => rows?.get(sequence) ?? []));
+  }
+
+  /** Like `of`, for commands of any node incarnations. */
+  at(origins: readonly Origin[]): Hold[] {
+    return inOrder(
+      origins.flatMap((each) => this.#runs.get(runId(each))?.get(each.sequence) ?? []),
+    );
+  }
+
+  add(hold: Hold): void {
+    this.#enter(hold, this.table.append(encodeHold(hold), tenantOf(hold.db)));
+  }
+
+  remove(hold: Hold): void {
+    const id = runId(hold);
+    const rows = this.#runs.get(id);
+    const row = rows?.get(hold.sequence);
+    assert(rows !== undefined && row !== undefined, "a hold ends once");
+    rows.delete(hold.sequence);
+    if (rows.size === 0) this.#runs.delete(id);
+    this.table.delete(row.position);
+    this.#count(row, -1);
+  }
+
+  some(isMeant: (db: number, key: Bytes) => boolean): boolean {
+    return this.where(({ db, words }) => isMeant(db, words[1])).length > 0;
+  }
+
+  flush(isMeant: (db: number, key: Bytes) => boolean): void {
+    for (const hold of this.where(({ db, words }) => isMeant(db, words[1]))) this.remove(hold);
+  }
+
+  swap(first: number, second: number): void {
+    for (const hold of this.where(({ db }) => db === first || db === second)) {
+      this.remove(hold);
+      this.add({ ...hold, db: hold.db === first ? second : first });
+    }
+  }
+
+  #enter(hold: Hold, position: number): void {
+    const id = runId(hold);
+    let rows = this.#runs.get(id);
+    if (rows === undefined) this.#runs.set(id, rows = new Map());
+    assert(!rows.has(hold.sequence), "a command pops once");
+    const bytes = hold.words.reduce((sum, word) => sum + WORD_BYTES + word.length, HOLD_BYTES);
+    const row = { hold, position, bytes };
+    rows.set(hold.sequence, row);
+    this.#count(row, 1);
+  }
+
+  #count({ hold, bytes }: Row, sign: 1 | -1): void {
+    this.elements += sign * elementsOf(hold);
+    this.bytes += sign * bytes;
+    const inDatabase = this.bytesIn(hold.db) + sign * bytes;
+    assert(inDatabase >= 0 && this.elements >= 0, "a hold is uncounted as it was counted");
+    assert(this.isEmpty === (this.bytes === 0), "only holds are counted");
+    if (inDatabase === 0) this.#bytesByDatabase.delete(hold.db);
+    else this.#bytesByDatabase.set(hold.db, inDatabase);
+  }
+}
+
+/**
+ * The origin for a hold that belongs to a proxy session, and so must survive the loss of its node.
+ * A negated node ID marks such a hold.
+ */
+export function ofProxySession({ node, incarnation, sequence }: Origin): Origin {
+  return { node: -node, incarnation, sequence };
+}
+
+export function isOfProxySession({ node }: Run): boolean {
+  return node < 0;
+}
+
+/** The number of elements of a hold. */
+export function elementsOf({ words }: Hold): number {
+  return words[0] === "ZADD" ? (words.length - 3) / 2 : words.length - 2;
+}
+
+function inOrder(rows: Row[]): Hold[] {
+  return rows.sort((a, b) => a.position - b.position).map(({ hold }) => hold);
+}
+
+function encodeHold({ node, incarnation, sequence, db, expireAtMs, words }: Hold): Bytes {
+  return encodeArguments([`${node} ${incarnation} ${sequence} ${db} ${expireAtMs}`].concat(words));
+}
+
+function decodeHold(data: Bytes): Hold {
+  const words = decodeArguments(toBuffer(data));
+  const [node, incarnation, sequence, db, expireAtMs] = words.shift()!.split(" ").map(Number);
+  return { node, incarnation, sequence, db, expireAtMs, words };
+}

@@ -1,0 +1,71 @@
+import type { Clock, Timer } from "../../../base/clock.ts";
+import { assert } from "../../../base/assert.ts";
+import type { PopReceiver, SettlePop } from "../../clients/session.ts";
+
+/**
+ * Held elements are released this long after the operating system has accepted their reply, which
+ * gives the reply time to leave the machine.
+ */
+const LEAVE_MS = 50;
+
+/**
+ * Tracks the pops of a connection whose replies have not yet left the machine. Once a reply is
+ * written, it does not matter how the connection ends, because many programs reset it after reading
+ * everything. Positions are offsets in the connection's output, in any unit.
+ */
+export class UnconfirmedPops implements PopReceiver {
+  readonly #clock: Pick<Clock, "after">;
+  #written: () => number;
+  /** The pops whose reply is not in the output yet. */
+  #awaited: SettlePop[] = [];
+  /** The pops whose reply is in the output, with the positions where the replies end, ascending. */
+  readonly #queued: { readonly settle: SettlePop; readonly end: number }[] = [];
+  #timer: Timer | undefined;
+
+  /** `written` returns the position up to which the operating system has accepted the output. */
+  constructor(clock: Pick<Clock, "after">, written: () => number) {
+    this.#clock = clock;
+    this.#written = written;
+  }
+
+  add(settle: SettlePop): void {
+    this.#awaited.push(settle);
+  }
+
+  replyLost(): void {
+    for (const settle of this.#awaited.splice(0)) settle(false);
+  }
+
+  /** The output now ends at this position, and includes the replies of all added pops. */
+  queued(end: number): void {
+    if (this.#awaited.length === 0) return;
+    assert(end >= (this.#queued.at(-1)?.end ?? 0), "a connection's output only grows");
+    for (const settle of this.#awaited) this.#queued.push({ settle, end });
+    this.#awaited = [];
+    this.#scheduleRelease();
+  }
+
+  /**
+   * Call when the connection is gone. `position`: how much of the output its socket had accepted.
+   * The elements of all later replies are put back.
+   */
+  closed(position: number): void {
+    this.#written = () => position;
+    this.replyLost();
+    for (const { settle } of this.#queued.splice(this.#countUpTo(position))) settle(false);
+  }
+
+  #scheduleRelease(): void {
+    if (this.#timer !== undefined || this.#queued.length === 0) return;
+    const written = this.#written();
+    this.#timer = this.#clock.after(LEAVE_MS, () => {
+      this.#timer = undefined;
+      for (const { settle } of this.#queued.splice(0, this.#countUpTo(written))) settle(true);
+      this.#scheduleRelease();
+    });
+  }
+
+  #countUpTo(position: number): number {
+    return this.#queued.findLastIndex(({ end }) => end <= position) + 1;
+  }
+}

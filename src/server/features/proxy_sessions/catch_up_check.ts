@@ -1,0 +1,65 @@
+import { CAUGHT_UP_MS } from "../../../constants.ts";
+import type { NodeStanding } from "./standing.ts";
+
+/** A node that has caught up keeps its clients during a lag or an election of up to this length. */
+const GRACE_MS = 3 * CAUGHT_UP_MS;
+/** The interval of the checks while entries are applied. */
+const CHECK_MS = 2000;
+
+export interface CatchUpCheckOptions {
+  monotonicMs(): number;
+  appliedIndex(): number;
+  /** Runs a linearizable read. Resolves to whether it has succeeded. */
+  read(): Promise<boolean>;
+}
+
+/**
+ * Keeps proxies away from a follower that has not caught up. A follower counts as caught up if a
+ * linearizable read, the same as for `GET /ready`, succeeds within CAUGHT_UP_MS.
+ */
+export class CatchUpCheck {
+  readonly #options: CatchUpCheckOptions;
+  /** Since when a check has been due without a read succeeding in time; Infinity: none is due. */
+  #dueMs = -Infinity;
+  #checkedMs = -Infinity;
+  #reviewedMs = -Infinity;
+  #checkedIndex = 0;
+  #isReading = false;
+
+  constructor(options: CatchUpCheckOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns the readiness to report. Only this method starts checks, so none run without a proxy.
+   */
+  review(now: NodeStanding): NodeStanding {
+    const nowMs = this.#options.monotonicMs();
+    // After a long gap, the process was paused or had no proxy, so it must pass a new check.
+    if (nowMs - this.#reviewedMs >= GRACE_MS) this.#dueMs = -Infinity;
+    this.#reviewedMs = nowMs;
+    if (now.standing !== "serves") {
+      this.#dueMs = Math.min(this.#dueMs, nowMs);
+      return now;
+    }
+    if (now.isLeader) this.#dueMs = Infinity;
+    else if (
+      nowMs - this.#checkedMs >= CHECK_MS && this.#options.appliedIndex() !== this.#checkedIndex
+    ) {
+      this.#dueMs = Math.min(this.#dueMs, nowMs);
+    }
+    if (this.#dueMs <= nowMs && !this.#isReading) void this.#check(nowMs);
+    return nowMs - this.#dueMs < GRACE_MS
+      ? now
+      : { ...now, standing: "waits", reason: "it is catching up", lags: true };
+  }
+
+  async #check(startMs: number): Promise<void> {
+    const { read, monotonicMs, appliedIndex } = this.#options;
+    this.#isReading = true;
+    this.#checkedMs = startMs;
+    if (await read() && monotonicMs() - startMs <= CAUGHT_UP_MS) this.#dueMs = Infinity;
+    this.#checkedIndex = appliedIndex();
+    this.#isReading = false;
+  }
+}

@@ -1,0 +1,88 @@
+import type { ProxySessionRecord, ProxySessionTable } from "./table.ts";
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Durability } from "../../../commands/client_view.ts";
+import type { Resume, Settle } from "./session_commands.ts";
+import { PROXY_SESSION_NAME } from "../blocked_clients/waiting_commands.ts";
+import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import type { OwnPopsOptions } from "../pops/own_pops.ts";
+import type { SettingsTable } from "../../../storage/metadata/settings.ts";
+import type { RunStep } from "../../clients/inner_session.ts";
+
+/** Confirmations and ends of sessions are batched for this long. */
+const GATHER_MS = 50;
+/** The most confirmations and ends in one logged command. */
+const STEPS_MAX = 1000;
+
+export interface OwnProxySessionsOptions extends Pick<OwnPopsOptions, "clock" | "send"> {
+  readonly table: ProxySessionTable;
+  readonly settings: Pick<SettingsTable, "timelines">;
+  readonly runStep: RunStep;
+}
+
+interface Due {
+  readonly step: Settle;
+  readonly durability: Durability;
+  readonly done: (isApplied: boolean) => void;
+}
+
+/** Logs the fences, confirmations and ends of the proxy sessions on this node. */
+export class OwnProxySessions {
+  readonly #options: OwnProxySessionsOptions;
+  readonly #due: Due[] = [];
+
+  constructor(options: OwnProxySessionsOptions) {
+    this.#options = options;
+  }
+
+  /** A number that changes whenever writes may have been lost. */
+  get timeline(): number {
+    return this.#options.settings.timelines.skippedVersions;
+  }
+
+  /** The number of a session's last write that this node has applied. */
+  lastWriteOf(id: Bytes): number {
+    return this.#options.table.find(id)?.last ?? 0;
+  }
+
+  /** Waits until this node has applied every acknowledged write. Resolves to false on failure. */
+  async catchUp(): Promise<boolean> {
+    return await this.#read(() => 1) === 1;
+  }
+
+  /** Resolves to the session once its earlier attempts are fenced; to undefined if that fails. */
+  async resume(step: Resume): Promise<ProxySessionRecord | undefined> {
+    const { send, table } = this.#options;
+    // With `disk`, the writes behind the kept replies become durable too, even `memory` writes.
+    const reply = await send([PROXY_SESSION_NAME, JSON.stringify(step)], "disk");
+    const record = reply instanceof ErrorReply ? undefined : table.find(step.id);
+    return record?.attempt === step.attempt ? record : undefined;
+  }
+
+  /** Resolves to whether the step was applied. */
+  settle(step: Settle, durability: Durability): Promise<boolean> {
+    if (this.#due.length === 0) this.#options.clock.after(GATHER_MS, () => this.#sendDue());
+    return new Promise((done) => this.#due.push({ step, durability, done }));
+  }
+
+  /** Like `settle`, for an unauthenticated client. An invented ID must not cause a log entry. */
+  async settleIfKnown(step: Settle): Promise<boolean> {
+    const found = await this.#read(() => Number(this.#options.table.find(step.id) !== undefined));
+    return found === 1 ? await this.settle(step, "disk") : found === 0;
+  }
+
+  #read(run: () => Reply): Promise<Reply> {
+    const read = { name: "session", arity: 1, path: "read", isStep: true, run } as const;
+    return this.#options.runStep(read, ["session"]);
+  }
+
+  #sendDue(): void {
+    while (this.#due.length > 0) {
+      const due = this.#due.splice(0, STEPS_MAX);
+      const argv = [PROXY_SESSION_NAME].concat(due.map(({ step }) => JSON.stringify(step)));
+      const level = due.some(({ durability }) => durability === "disk") ? "disk" : "memory";
+      void this.#options.send(argv, level).then((reply) => {
+        for (const { done } of due) done(!(reply instanceof ErrorReply));
+      });
+    }
+  }
+}

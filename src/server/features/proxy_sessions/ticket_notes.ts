@@ -1,0 +1,50 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { BATCH_BYTES_MAX } from "../../../constants.ts";
+import type { Reply } from "../../../resp/reply.ts";
+import { packReplyInto, unpackReplyFrom } from "../../../resp/reply_pack.ts";
+import { argumentsBytes } from "../../entries/batch.ts";
+import { NO_WORDS, type Ticket } from "../../entries/ticket.ts";
+
+// The `notes` of a ticket: a Reader as JSON, and for each reply its number, structure and strings.
+
+/** The settings of a client on which the replies of its reads depend. */
+export interface Reader {
+  /** See DataContext. */
+  readonly deepestFirst?: boolean;
+  /** Only if ACL rules restrict the user. */
+  readonly user?: Bytes;
+}
+
+export interface NumberedReply {
+  readonly number: number;
+  readonly reply: Reply;
+}
+
+/** Encodes the notes. Omits the replies if they exceed one entry, since a ticket is not chunked. */
+export function encodeNotes(
+  reader: Reader | undefined,
+  replies: readonly NumberedReply[],
+): readonly Bytes[] {
+  if (reader === undefined && replies.length === 0) return NO_WORDS;
+  const words = [JSON.stringify(reader ?? {})];
+  for (const each of replies) packNumbered(each, words);
+  return argumentsBytes(words) > BATCH_BYTES_MAX ? [words[0]] : words;
+}
+
+export function readerIn({ notes }: Ticket): Reader {
+  return notes.length === 0 ? {} : JSON.parse(notes[0]);
+}
+
+export function packNumbered({ number, reply }: NumberedReply, words: Bytes[]): void {
+  const at = words.push(String(number), "") - 1;
+  words[at] = packReplyInto(reply, words);
+}
+
+/** Decodes the replies that `packNumbered` has appended after the first argument. */
+export function* unpackNumbered(all: readonly Bytes[]): Generator<NumberedReply> {
+  const words = all.values();
+  words.next();
+  for (const number of words) {
+    yield { number: Number(number), reply: unpackReplyFrom(words.next().value!, words) };
+  }
+}

@@ -1,0 +1,122 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Clock, Timer } from "../../../base/clock.ts";
+import type { ChannelSpace } from "../../../commands/pubsub/view.ts";
+import type { NodeId } from "../../../raft/types.ts";
+import type { PubSub, Subscriber } from "./pubsub.ts";
+
+/** After this time a subscription is confirmed to its client, even if some node did not answer. */
+const WAIT_MS_MAX = 500;
+/** A request that is unanswered for this long may be behind a backlog, so it is sent again. */
+const OVERTAKE_MS = 200;
+
+/** New subscriptions on this node. */
+export interface Announced {
+  readonly hub: PubSub;
+  readonly space: ChannelSpace;
+  readonly names: readonly Bytes[];
+  /** Repeats the request to a node on the control connection, which bypasses a backlog. */
+  readonly overtake: (node: NodeId) => void;
+}
+
+interface Announcement extends Announced {
+  readonly id: number;
+  /** The connected nodes that have not answered. */
+  readonly waitsFor: Set<NodeId>;
+  readonly settle: () => void;
+  timer: Timer;
+  /** When the clients got their confirmation, on the monotonic clock. */
+  confirmedMs: number;
+}
+
+/** The requests that one node has not answered. */
+interface Unanswered {
+  /** By the id of the request, in ascending order. */
+  readonly open: Map<number, Announcement>;
+  /** The newest request. The answer to a request covers all earlier requests. */
+  newest?: Announcement;
+  /** The ID of the last request that was repeated with `overtake`. */
+  overtakenId: number;
+}
+
+/**
+ * The subscriptions that other nodes have not acknowledged. Clients do not wait indefinitely for a
+ * slow or partitioned node, although that node forwards no messages to them until it knows their
+ * subscriptions.
+ */
+export class Announcements {
+  readonly #clock: Clock;
+  readonly #nodes = new Map<NodeId, Unanswered>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Records that request `id` was sent to `nodes`. Resolves when the clients may be confirmed. */
+  add(id: number, announced: Announced, nodes: readonly NodeId[]): Promise<void> {
+    return new Promise((settle) => {
+      const announcement: Announcement = {
+        ...announced,
+        id,
+        waitsFor: new Set(nodes),
+        settle,
+        timer: this.#clock.after(OVERTAKE_MS, () => this.#askAgain(announcement)),
+        confirmedMs: Infinity,
+      };
+      for (const node of nodes) {
+        const unanswered = this.#at(node);
+        unanswered.open.set(id, announcement);
+        unanswered.newest = announcement;
+      }
+    });
+  }
+
+  /**
+   * A node has answered all requests up to `id`. It last published a message without forwarding it
+   * `skippedAgoMs` ago. Returns the subscribers that may have missed that message.
+   */
+  answered(node: NodeId, id: number, skippedAgoMs: number): Set<Subscriber> {
+    const skippedMs = this.#clock.monotonicMs() - skippedAgoMs;
+    const affected = new Set<Subscriber>();
+    const { open } = this.#at(node);
+    for (const [own, announcement] of open) {
+      if (own > id) break;
+      const { hub, space, names, confirmedMs } = announcement;
+      open.delete(own);
+      this.#stopWaiting(announcement, node);
+      if (skippedMs < confirmedMs) continue;
+      for (const each of hub.subscribersAt(skippedMs, space, names)) affected.add(each);
+    }
+    return affected;
+  }
+
+  disconnected(node: NodeId): void {
+    for (const announcement of this.#at(node).open.values()) this.#stopWaiting(announcement, node);
+  }
+
+  #at(node: NodeId): Unanswered {
+    if (!this.#nodes.has(node)) this.#nodes.set(node, { open: new Map(), overtakenId: 0 });
+    return this.#nodes.get(node)!;
+  }
+
+  #askAgain(announcement: Announcement): void {
+    const confirm = () => this.#confirm(announcement);
+    announcement.timer = this.#clock.after(WAIT_MS_MAX - OVERTAKE_MS, confirm);
+    for (const node of announcement.waitsFor) {
+      const unanswered = this.#at(node);
+      if (unanswered.overtakenId >= announcement.id) continue;
+      unanswered.overtakenId = unanswered.newest!.id;
+      unanswered.newest!.overtake(node);
+    }
+  }
+
+  #stopWaiting(announcement: Announcement, node: NodeId): void {
+    announcement.waitsFor.delete(node);
+    if (announcement.waitsFor.size === 0) this.#confirm(announcement);
+  }
+
+  #confirm(announcement: Announcement): void {
+    announcement.confirmedMs = Math.min(announcement.confirmedMs, this.#clock.monotonicMs());
+    announcement.timer.cancel();
+    announcement.settle();
+  }
+}

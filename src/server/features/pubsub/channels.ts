@@ -1,0 +1,402 @@
+import { PUBLISH_BYTES_MAX } from "../../../constants.ts";
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Clock } from "../../../base/clock.ts";
+import type { ChannelSpace } from "../../../commands/pubsub/view.ts";
+import type { NodeId } from "../../../raft/types.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../../storage/databases.ts";
+import type { PeerMessages, PeerRun } from "../../peer_link.ts";
+import { Announcements } from "./announcements.ts";
+import { CHANNEL_SPACES, PubSub, type PubSubRelay, type Subscriber } from "./pubsub.ts";
+import type { Deliveries } from "../../clients/deliveries.ts";
+import { type ExchangeLimits, Exchanges } from "./exchanges.ts";
+import { ALL_SPACES } from "./missed_messages.ts";
+import type { PublishFlow } from "./publish_flow.ts";
+import { type LoggedMessage, RecentMessages } from "./recent_messages.ts";
+import { RemoteNames } from "./remote_names.ts";
+import { SentMessages } from "./sent_messages.ts";
+import { ITEM_BYTES } from "../../../storage/meters/memory_meter.ts";
+import { INDEXED_PATTERN_BYTES } from "../../../constants.ts";
+
+/** Names per frame when all subscriptions are sent over a new connection. */
+const NAMES_PER_FRAME = 10_000;
+
+export interface ChannelsOptions {
+  readonly peers: PeerMessages;
+  readonly clock: Clock;
+  readonly deliveries: Deliveries;
+  readonly flow: PublishFlow;
+  /** Counts subscribers that were disconnected because they have missed messages. */
+  readonly onMissed: (subscribers: number) => void;
+}
+
+/**
+ * The channels of all tenants. Messages travel over the connections between nodes and not through
+ * the log, so they are neither durable nor ordered with the writes of other clients.
+ *
+ * Each node knows the subscriptions on the other nodes. So PUBLISH can count all receivers
+ * immediately, and a message goes only to nodes with subscribers.
+ *
+ * The messages between nodes:
+ * - `reset`: starts a new connection. The receiver forgets the sender's subscriptions.
+ * - `counts ID space name count …`: updates subscriber counts. Without names, it only asks the
+ *   receiver to confirm the messages before it.
+ * - `known ID [ms since a message was not forwarded]`: answers `counts`.
+ * - `publish space channel payload`: forwards a message.
+ * - `missed argument …`: reports lost messages (see MissedMessages).
+ * - `expect ID`: overtakes a delayed `counts`. The receiver forwards all messages until that
+ *   `counts` arrives. `expect 0` serves as a ping.
+ * - `expects`: answers `expect`, with the same arguments as `known`.
+ */
+export class Channels {
+  /** The tenants that have used pub/sub on this node. */
+  readonly hubs: Map<TenantId, PubSub> = new Map();
+  readonly flow: PublishFlow;
+  readonly recent: RecentMessages;
+  readonly #onMissed: (subscribers: number) => void;
+  /** The messages sent to each member that has ever been connected. */
+  readonly #sent = new Map<NodeId, SentMessages>();
+  readonly #peers: PeerMessages;
+  readonly #clock: Clock;
+  readonly #deliveries: Deliveries;
+  /** The connected members. */
+  readonly #nodes = new Set<NodeId>();
+  /** The subscriptions on the other members, by `spaceWord`. */
+  readonly #remote = new Map<string, RemoteNames>();
+  /**
+   * The newly connected nodes whose subscriptions may not have arrived yet, each with the request
+   * whose answer will follow those subscriptions.
+   */
+  readonly #unknown = new Map<NodeId, { readonly id: string; readonly sinceMs: number }>();
+  /** By node: the ID of its last `counts`. */
+  readonly #countedIds = new Map<NodeId, number>();
+  /** By node: the ID of a later `counts` that the node has announced with `expect`. */
+  readonly #expectedIds = new Map<NodeId, number>();
+  /** When a working connection to each node last ended, or was replaced. */
+  readonly #lostMs = new Map<NodeId, number>();
+  readonly #announcements: Announcements;
+  readonly #exchanges: Exchanges;
+  #lastId = 0;
+  #remoteBytes = 0;
+
+  constructor({ peers, clock, deliveries, flow, onMissed }: ChannelsOptions) {
+    this.#deliveries = deliveries;
+    this.flow = flow;
+    this.recent = new RecentMessages(clock);
+    this.#onMissed = onMissed;
+    this.#peers = peers;
+    this.#clock = clock;
+    this.#announcements = new Announcements(clock);
+    this.#exchanges = new Exchanges(
+      clock,
+      (node) => peers.send(node, ["expect", "0"], "immediate"),
+    );
+    peers.on("publish", (_from, [, word, channel, payload]) => {
+      const [space, tenant = DEFAULT_TENANT] = word.split(" ");
+      if (space !== "channel" && space !== "shard") return;
+      this.deliver(Number(tenant), space, channel, payload);
+    });
+    peers.on("reset", (from) => {
+      this.#forget(from);
+      this.#nodes.add(from);
+    });
+    peers.on("counts", (from, words) => {
+      for (let at = 2; at + 2 < words.length && this.#nodes.has(from); at += 3) {
+        this.#setCount(from, words[at], words[at + 1], Number(words[at + 2]));
+      }
+      if (words[1] === "") return;
+      this.#countedIds.set(from, Number(words[1]));
+      if (Number(words[1]) >= (this.#expectedIds.get(from) ?? 0)) this.#expectedIds.delete(from);
+      peers.send(from, ["known", words[1]].concat(this.#skippedAgo(from)));
+    });
+    peers.on("expect", (from, [, id]) => {
+      const lastId = this.#expectedIds.get(from) ?? this.#countedIds.get(from) ?? 0;
+      if (Number(id) > lastId) this.#expectedIds.set(from, Number(id));
+      peers.send(from, ["expects", id].concat(this.#skippedAgo(from)), "immediate");
+    });
+    peers.on("expects", (from, [, id, skippedAgoMs = Infinity]) => {
+      this.#exchanges.heard(from);
+      this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs)));
+    });
+    peers.on("known", (from, [, id, skippedAgoMs = Infinity]) => {
+      const unknown = this.#unknown.get(from);
+      if (unknown?.id === id) {
+        this.#unknown.delete(from);
+        // Forget the losses only now, because the `missed` report might not have arrived before.
+        this.#sent.get(from)?.missed.reported(unknown.sinceMs);
+      }
+      this.#close(this.#announcements.answered(from, Number(id), Number(skippedAgoMs)));
+      this.#exchanges.answered(from, Number(id));
+      this.#sent.get(from)?.confirmed(id);
+    });
+    peers.on("missed", (from, words) => this.#closeMissing(words.slice(1), this.#lostMs.get(from)));
+    peers.watch(this);
+  }
+
+  /** The number of connected members. */
+  get peerCount(): number {
+    return this.#nodes.size;
+  }
+
+  /** Whether this node has a subscriber of a channel or pattern. */
+  get isHeard(): boolean {
+    for (const { isHeard } of this.hubs.values()) if (isHeard) return true;
+    return false;
+  }
+
+  /** The memory of the other nodes' subscriptions. */
+  get remoteBytes(): number {
+    return this.#remoteBytes;
+  }
+
+  /** Handles another shard's report of messages that this shard has missed (see MissedMessages). */
+  missedByAll(words: readonly Bytes[]): void {
+    this.#closeMissing(words);
+    this.#peers.broadcast(["missed"].concat(words));
+  }
+
+  /** This node has skipped entries, whose scripts and keyspace events may have sent messages. */
+  entriesSkipped(): void {
+    this.missedHere([...this.hubs.keys()]);
+  }
+
+  /** Disconnects this node's subscribers of some tenants, because they may have missed messages. */
+  missedHere(tenants: readonly TenantId[]): void {
+    this.#closeMissing(tenants.flatMap((id) => [String(id), ALL_SPACES, "", "0"]));
+  }
+
+  /**
+   * Disconnects the subscribers that a `missed` report affects. Subscribers from before `lostMs`
+   * are disconnected whatever age the report gives, because the clock of a frozen sender may have
+   * stopped.
+   */
+  #closeMissing(words: readonly Bytes[], lostMs: number = -Infinity): void {
+    const nowMs = this.#clock.monotonicMs();
+    const subscribers = new Set<Subscriber>();
+    for (let at = 0; at + 3 < words.length; at += 4) {
+      const [tenant, space, channel, ageMs] = words.slice(at, at + 4);
+      if (space !== "channel" && space !== "shard" && space !== ALL_SPACES) continue;
+      const hub = this.hubs.get(Number(tenant));
+      const atMs = Math.max(nowMs - Number(ageMs), lostMs);
+      for (const each of hub?.listenersAt(atMs, space, channel) ?? []) subscribers.add(each);
+    }
+    this.#close(subscribers);
+  }
+
+  /** The milliseconds since a message was last not forwarded to a node; empty if all were. */
+  #skippedAgo(node: NodeId): Bytes[] {
+    const skippedMs = this.#sent.get(node)?.skippedMs;
+    return skippedMs === undefined ? [] : [`${Math.floor(this.#clock.monotonicMs() - skippedMs)}`];
+  }
+
+  #close(subscribers: ReadonlySet<Subscriber>): void {
+    for (const subscriber of subscribers) subscriber.missed?.();
+    if (subscribers.size > 0) this.#onMissed(subscribers.size);
+  }
+
+  /**
+   * Resolves when all messages so far between this node and the others have arrived, or when one of
+   * the `limits` is reached.
+   */
+  async exchanged(limits: ExchangeLimits = {}): Promise<void> {
+    const exchange = (node: NodeId) =>
+      this.#exchanges.wait(node, Number(this.#askToConfirm(node)), limits);
+    await Promise.all([...this.#nodes].map(exchange));
+  }
+
+  /** Resolves when a tenant's messages queued so far were delivered to this node's subscribers. */
+  delivered(tenant: TenantId): Promise<void> {
+    return new Promise((resolve) =>
+      this.#deliveries.run(tenant, 0, () => {
+        resolve();
+        return 0;
+      })
+    );
+  }
+
+  /** The channels of a tenant. */
+  of(tenant: TenantId): PubSub {
+    let hub = this.hubs.get(tenant);
+    if (hub !== undefined) return hub;
+    this.hubs.set(tenant, hub = new PubSub(this.#relayOf(tenant), () => this.#clock.monotonicMs()));
+    return hub;
+  }
+
+  /** Queues a message for this node's subscribers, without counting the receivers. */
+  deliver(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): void {
+    const hub = this.hubs.get(tenant);
+    if (hub === undefined) return;
+    const bytes = channel.length + payload.length;
+    this.#deliveries.run(tenant, bytes, () => hub.deliver(space, channel, payload));
+  }
+
+  /**
+   * Like `deliver`, and also keeps the message in `recent`. Both happen in one step, so a
+   * subscriber that moves here gets the message either live or from `recent`, never both.
+   */
+  deliverAndKeep(message: LoggedMessage): void {
+    const { tenant, space, channel, payload, place } = message;
+    this.#deliveries.run(tenant, channel.length + payload.length, () => {
+      this.recent.add(message);
+      return this.hubs.get(tenant)?.deliver(space, channel, payload, place) ?? 0;
+    });
+  }
+
+  #relayOf(tenant: TenantId): PubSubRelay {
+    const remote = (space: ChannelSpace) => this.#remote.get(spaceWord(tenant, space));
+    return {
+      announce: (space, names) => this.#announce(tenant, space, names, true),
+      withdraw: (space, names) => void this.#announce(tenant, space, names, false),
+      publish: (space, channel, payload) => this.#publish(tenant, space, channel, payload),
+      count: (space, name) => remote(space)?.count(name) ?? 0,
+      names: (space) => remote(space)?.names() ?? [],
+      nameCount: (space) => remote(space)?.size ?? 0,
+    };
+  }
+
+  #setCount(node: NodeId, word: string, name: Bytes, count: number): void {
+    let names = this.#remote.get(word);
+    if (names === undefined) {
+      const [kind, tenant = DEFAULT_TENANT] = word.split(" ");
+      const space = CHANNEL_SPACES.find((each) => each === kind);
+      if (space === undefined) return;
+      this.recent.tenants.add(Number(tenant));
+      names = new RemoteNames(
+        space,
+        (name, change) => {
+          this.#remoteBytes += change *
+            (2 * ITEM_BYTES + name.length + (space === "pattern" ? INDEXED_PATTERN_BYTES : 0));
+          this.hubs.get(Number(tenant))?.changedElsewhere(space, name, change);
+        },
+      );
+      this.#remote.set(word, names);
+    }
+    names.set(node, name, count);
+    if (names.size === 0) this.#remote.delete(word);
+  }
+
+  #forget(node: NodeId): void {
+    this.#countedIds.delete(node);
+    for (const [word, names] of this.#remote) {
+      names.forget(node);
+      if (names.size === 0) this.#remote.delete(word);
+    }
+  }
+
+  /** Called when a connection to a node is up. Sends all subscriptions, since it may know none. */
+  connected({ nodeId: node }: PeerRun): void {
+    this.#noteLoss(node);
+    this.#expectedIds.delete(node);
+    this.#nodes.add(node);
+    this.#peers.send(node, ["reset"]);
+    this.#reportMissed(node);
+    for (const [tenant, hub] of this.hubs) {
+      for (const space of CHANNEL_SPACES) {
+        const names = [...hub.namesHere(space)];
+        for (let at = 0; at < names.length; at += NAMES_PER_FRAME) {
+          this.#sendCounts(node, "", tenant, space, names.slice(at, at + NAMES_PER_FRAME));
+        }
+      }
+    }
+    this.#unknown.set(node, { id: this.#askToConfirm(node), sinceMs: this.#clock.monotonicMs() });
+  }
+
+  /** Asks a node to confirm all messages sent to it so far. Returns the ID of the request. */
+  #askToConfirm(node: NodeId): string {
+    this.#peers.send(node, ["counts", String(++this.#lastId)]);
+    return String(this.#lastId);
+  }
+
+  #reportMissed(node: NodeId): void {
+    const ask = () => this.#askToConfirm(node);
+    const sent = this.#sent.get(node) ??
+      new SentMessages({ clock: this.#clock, flow: this.flow, ask });
+    this.#sent.set(node, sent);
+    sent.disconnected();
+    if (sent.missed.isEmpty) return;
+    this.#peers.send(node, ["missed"].concat(sent.missed.words(this.#clock.monotonicMs())));
+  }
+
+  #noteLoss(node: NodeId): void {
+    if (!this.#nodes.has(node) || this.#unknown.has(node)) return;
+    this.#lostMs.set(node, this.#clock.monotonicMs());
+  }
+
+  disconnected(node: NodeId): void {
+    this.#noteLoss(node);
+    this.#sent.get(node)?.disconnected();
+    this.#nodes.delete(node);
+    this.#forget(node);
+    this.#unknown.delete(node);
+    this.#announcements.disconnected(node);
+    this.#exchanges.disconnected(node);
+  }
+
+  #announce(
+    tenant: TenantId,
+    space: ChannelSpace,
+    names: readonly Bytes[],
+    isNew: boolean,
+  ): Promise<void> | undefined {
+    if (this.#nodes.size === 0) return undefined;
+    const id = ++this.#lastId;
+    const nodes = [...this.#nodes].filter((node) =>
+      this.#sendCounts(node, String(id), tenant, space, names)
+    );
+    if (nodes.length === 0 || !isNew) return undefined;
+    const hub = this.of(tenant);
+    // Names with several subscribers are already forwarded, or are in an earlier announcement.
+    const first = names.filter((name) => hub.countHere(space, name) === 1);
+    const overtake = (node: NodeId) =>
+      void this.#peers.send(node, ["expect", String(id)], "immediate");
+    return this.#announcements.add(id, { hub, space, names: first, overtake }, nodes);
+  }
+
+  /**
+   * Forwards a message to the nodes that have a subscriber, or whose subscriptions are not known
+   * yet. Records the message as missed for unreachable nodes. Returns the number of receivers on
+   * other nodes.
+   */
+  #publish(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): number {
+    // Only a script can send such a large message, because PUBLISH rejects it.
+    if (channel.length + payload.length > PUBLISH_BYTES_MAX) return 0;
+    const channels = this.#remote.get(spaceWord(tenant, space));
+    const patterns = space === "shard" ? undefined : this.#remote.get(spaceWord(tenant, "pattern"));
+    const matching = patterns?.patterns?.matching(channel) ?? [];
+    let receivers = 0;
+    for (const [node, sent] of this.#sent) {
+      const isConnected = this.#nodes.has(node);
+      let there = channels?.countAt(node, channel) ?? 0;
+      for (const pattern of matching) there += patterns!.countAt(node, pattern);
+      if (isConnected && there === 0 && !this.#unknown.has(node) && !this.#expectedIds.has(node)) {
+        sent.skippedMs = this.#clock.monotonicMs();
+        continue;
+      }
+      const words = ["publish", spaceWord(tenant, space), channel, payload];
+      if (isConnected && this.#peers.send(node, words)) {
+        receivers += there;
+        sent.sent(tenant, space, channel, payload);
+      } else sent.missed.add(tenant, space, channel, this.#clock.monotonicMs());
+    }
+    return receivers;
+  }
+
+  #sendCounts(
+    node: NodeId,
+    id: string,
+    tenant: TenantId,
+    space: ChannelSpace,
+    names: readonly Bytes[],
+  ): boolean {
+    const words: Bytes[] = ["counts", id];
+    const hub = this.hubs.get(tenant);
+    for (const name of names) {
+      words.push(spaceWord(tenant, space), name, String(hub?.countHere(space, name) ?? 0));
+    }
+    return this.#peers.send(node, words);
+  }
+}
+
+/** Names a tenant's kind of subscriptions between nodes: "pattern", or "pattern 7" for tenant 7. */
+function spaceWord(tenant: TenantId, space: ChannelSpace): string {
+  return tenant === DEFAULT_TENANT ? space : `${space} ${tenant}`;
+}

@@ -1,0 +1,418 @@
+import { PIPELINE_DEPTH_MAX } from "../../../constants.ts";
+import type { Bytes } from "../../../base/bytes.ts";
+import type {
+  ChannelSpace,
+  SubscriberCounts,
+  SubscriptionView,
+} from "../../../commands/pubsub/view.ts";
+import { PushReply } from "../../../resp/reply.ts";
+import { LISTED_NAME_BYTES } from "../../../constants.ts";
+import { LOG_START, type LogPlace } from "../../../base/log_place.ts";
+import { LoggedPush } from "./logged_push.ts";
+import { INDEXED_PATTERN_BYTES } from "../../../constants.ts";
+import { Patterns } from "./patterns.ts";
+import { memoryBytes } from "../../../resp/reply_slices.ts";
+
+/** Receives messages: a connection, or a stream of server-sent events. */
+export interface Subscriber {
+  /** Whether the subscriber is connected by TLS. Default: false. */
+  readonly isSecure?: boolean;
+  /** The "host:port" at which the subscriber has reached this node. */
+  readonly localAddress?: string;
+  /**
+   * Gets a message. Its items are `message channel payload`, `pmessage pattern channel payload` or
+   * `smessage channel payload`.
+   */
+  receive(message: PushReply): void;
+  /** Called when the subscriber has missed a message. Ends its connection or stream to tell it. */
+  missed?(): void;
+}
+
+/** A subscriber as `PubSub` stores it. */
+interface Listener extends Subscriber {
+  /** When the subscriber first subscribed, on the monotonic clock. */
+  readonly sinceMs: number;
+}
+
+/** Passes this node's subscriptions and messages on to the other nodes. */
+export interface PubSubRelay {
+  /**
+   * Tells the other nodes that these names have a new subscriber on this node. Resolves when they
+   * have acknowledged; undefined if there are no other nodes.
+   */
+  announce(space: ChannelSpace, names: readonly Bytes[]): Promise<void> | undefined;
+  /** Tells the other nodes that these names have lost a subscriber. */
+  withdraw(space: ChannelSpace, names: readonly Bytes[]): void;
+  /** Sends a message to the other nodes with subscribers. Returns the number of subscribers. */
+  publish(space: "channel" | "shard", channel: Bytes, payload: Bytes): number;
+  /** The number of subscribers of a name on other nodes. */
+  count(space: ChannelSpace, name: Bytes): number;
+  /** The names with subscribers on other nodes. */
+  names(space: ChannelSpace): Iterable<Bytes>;
+  /** The number of distinct names with subscribers on other nodes. */
+  nameCount(space: ChannelSpace): number;
+}
+
+export const CHANNEL_SPACES: readonly ChannelSpace[] = ["channel", "pattern", "shard"];
+
+/** The channels of Sentinel's events and of CLIENT TRACKING, to which only the node publishes. */
+const OF_THE_NODE = /^([+-][a-z-]+|__redis__:invalidate)$/;
+
+const NO_RELAY: PubSubRelay = {
+  announce: () => undefined,
+  withdraw: () => {},
+  publish: () => 0,
+  count: () => 0,
+  names: () => [],
+  nameCount: () => 0,
+};
+
+/**
+ * A tenant's subscriptions on this node and, through the relay, on other nodes.
+ *
+ * To subscribe, call `pubsub.open(subscriber)`, then `add` and `announced` on the result, and
+ * finally `close`. Messages are not kept: a client that is not connected misses them.
+ */
+export class PubSub {
+  /** The connection to other nodes. */
+  readonly relay: PubSubRelay;
+  /** The `LogPlace` of the last delivered message that a log entry caused. */
+  delivered: LogPlace = LOG_START;
+  readonly #spaces: Readonly<Record<ChannelSpace, Map<Bytes, Set<Listener>>>> = {
+    channel: new Map(),
+    pattern: new Map(),
+    shard: new Map(),
+  };
+  readonly #patterns = new Patterns();
+  /** The number of names with subscribers both on this node and on others. */
+  readonly #shared: Record<ChannelSpace, number> = { channel: 0, pattern: 0, shard: 0 };
+
+  /** The subscribers of this node. */
+  readonly here: SubscriberCounts = {
+    names: (space) => this.namesHere(space),
+    nameCount: (space) => this.#spaces[space].size,
+    count: (space, name) => this.countHere(space, name),
+  };
+  /** Reads the monotonic clock. */
+  readonly nowMs: () => number;
+
+  constructor(relay: PubSubRelay = NO_RELAY, nowMs: () => number = () => 0) {
+    this.relay = relay;
+    this.nowMs = nowMs;
+  }
+
+  /**
+   * The subscribers on this node that would have received a message on this channel at `atMs`. With
+   * "all": on any channel that clients publish to.
+   */
+  listenersAt(atMs: number, space: ChannelSpace | "all", channel: Bytes): Subscriber[] {
+    if (space === "all") {
+      return CHANNEL_SPACES.flatMap((of) => this.subscribersAt(atMs, of, [...this.namesHere(of)]));
+    }
+    const sets = [this.#spaces[space].get(channel)];
+    for (const pattern of space === "channel" ? this.#patterns.matching(channel) : []) {
+      sets.push(this.#spaces.pattern.get(pattern));
+    }
+    return sets.flatMap((set) => [...set ?? []]).filter(({ sinceMs }) => sinceMs <= atMs);
+  }
+
+  /** The subscribers of these names since `atMs` or earlier, except for the node's own channels. */
+  subscribersAt(atMs: number, space: ChannelSpace, names: readonly Bytes[]): Subscriber[] {
+    return names.filter((name) => !OF_THE_NODE.test(name))
+      .flatMap((name) => [...this.#spaces[space].get(name) ?? []])
+      .filter(({ sinceMs }) => sinceMs <= atMs);
+  }
+
+  /** Returns an empty subscription. `changed` is called with the number of its channels. */
+  open(subscriber: Subscriber, changed: (total: number) => void = () => {}): Subscription {
+    return new Subscription(this, subscriber, changed);
+  }
+
+  /** Sends a message to all subscribers in the cluster. Returns their number. */
+  publish(space: "channel" | "shard", channel: Bytes, payload: Bytes): number {
+    return this.publishHere(space, channel, payload) +
+      this.relay.publish(space, channel, payload);
+  }
+
+  /** Sends a message to the subscribers on this node, or to some. Returns their number. */
+  publishHere(
+    space: "channel" | "shard",
+    channel: Bytes,
+    payload: Bytes,
+    isFor: (subscriber: Subscriber) => boolean = isForAll,
+    place?: LogPlace,
+  ): number {
+    let receivers = 0;
+    const listeners = this.#spaces[space].get(channel);
+    if (listeners !== undefined) {
+      const word = space === "channel" ? "message" : "smessage";
+      receivers += send(listeners, pushOf([word, channel, payload], place), isFor);
+    }
+    if (space === "shard") return receivers;
+    for (const pattern of this.#patterns.matching(channel)) {
+      const subscribers = this.#spaces.pattern.get(pattern);
+      // An earlier delivery may have disconnected the pattern's last subscriber.
+      if (subscribers === undefined) continue;
+      receivers += send(subscribers, pushOf(["pmessage", pattern, channel, payload], place), isFor);
+    }
+    return receivers;
+  }
+
+  /**
+   * Like `publishHere`, but returns the cost for `Deliveries`: one for each receiver, and an eighth
+   * for each pattern tried.
+   */
+  deliver(space: "channel" | "shard", channel: Bytes, payload: Bytes, place?: LogPlace): number {
+    const { tries } = this.#patterns;
+    const receivers = this.publishHere(space, channel, payload, isForAll, place);
+    if (place !== undefined) this.delivered = place;
+    return receivers + (this.#patterns.tries - tries) / 8;
+  }
+
+  /** Whether this node has subscribers to anything but shard channels. */
+  get isHeard(): boolean {
+    return this.#spaces.channel.size > 0 || this.#spaces.pattern.size > 0;
+  }
+
+  /** The number of subscribers of a name in the cluster. */
+  count(space: ChannelSpace, name: Bytes): number {
+    return this.countHere(space, name) + this.relay.count(space, name);
+  }
+
+  countHere(space: ChannelSpace, name: Bytes): number {
+    return this.#spaces[space].get(name)?.size ?? 0;
+  }
+
+  /** The names with subscribers in the cluster, each once. */
+  names(space: ChannelSpace): Set<Bytes> {
+    return new Set(this.eachName(space));
+  }
+
+  /** Like `names`, but yields a name once for each node that has subscribers. */
+  *eachName(space: ChannelSpace): Iterable<Bytes> {
+    yield* this.#spaces[space].keys();
+    yield* this.relay.names(space);
+  }
+
+  /** The size of `names`. */
+  nameCount(space: ChannelSpace): number {
+    return this.#spaces[space].size + this.relay.nameCount(space) - this.#shared[space];
+  }
+
+  /** A name has got its first subscriber on other nodes (1), or lost its last (-1). */
+  changedElsewhere(space: ChannelSpace, name: Bytes, change: 1 | -1): void {
+    if (this.#spaces[space].has(name)) this.#shared[space] += change;
+  }
+
+  namesHere(space: ChannelSpace): Iterable<Bytes> {
+    return this.#spaces[space].keys();
+  }
+
+  /** Only for Subscription. */
+  enter(space: ChannelSpace, name: Bytes, subscriber: Listener): void {
+    const subscribers = this.#spaces[space].get(name);
+    if (subscribers !== undefined) return void subscribers.add(subscriber);
+    this.#spaces[space].set(name, new Set([subscriber]));
+    if (space === "pattern") this.#patterns.add(name);
+    if (this.relay.count(space, name) > 0) this.#shared[space]++;
+  }
+
+  /** Only for Subscription. */
+  leave(space: ChannelSpace, names: readonly Bytes[], subscriber: Listener): void {
+    for (const name of names) {
+      const subscribers = this.#spaces[space].get(name);
+      subscribers?.delete(subscriber);
+      if (subscribers?.size !== 0) continue;
+      this.#spaces[space].delete(name);
+      if (space === "pattern") this.#patterns.delete(name);
+      if (this.relay.count(space, name) > 0) this.#shared[space]--;
+    }
+    if (names.length > 0) this.relay.withdraw(space, names);
+  }
+}
+
+const isForAll = () => true;
+
+function pushOf(items: readonly Bytes[], place: LogPlace | undefined): PushReply {
+  return place === undefined ? new PushReply(items) : new LoggedPush(items, place);
+}
+
+function send(
+  subscribers: ReadonlySet<Subscriber>,
+  message: PushReply,
+  isFor: (subscriber: Subscriber) => boolean,
+): number {
+  let receivers = 0;
+  for (const subscriber of subscribers) {
+    if (!isFor(subscriber)) continue;
+    subscriber.receive(message);
+    receivers++;
+  }
+  return receivers;
+}
+
+function bytesOf(space: ChannelSpace, name: Bytes): number {
+  return LISTED_NAME_BYTES + name.length + (space === "pattern" ? INDEXED_PATTERN_BYTES : 0);
+}
+
+/** A new or moved subscriber is disconnected if more bytes of messages must be buffered for it. */
+export const HELD_BYTES_MAX = 32 * 1024 * 1024;
+
+/** The channels and patterns that one subscriber listens to. */
+export class Subscription implements SubscriptionView {
+  /** The memory of the names. */
+  bytes = 0;
+  readonly #hub: PubSub;
+  readonly #subscriber: Listener;
+  readonly #changed: (total: number) => void;
+  readonly #names: Readonly<Record<ChannelSpace, Set<Bytes>>> = {
+    channel: new Set(),
+    pattern: new Set(),
+    shard: new Set(),
+  };
+  /** Names that were added, but not announced to other nodes yet. */
+  #fresh: (readonly [ChannelSpace, Bytes])[] = [];
+  #isWaiting = false;
+  /**
+   * The waits that `join` has added to the announcement in progress. Undefined once that
+   * announcement's own wait is over.
+   */
+  #joined: Promise<void>[] | undefined;
+  #isJoining = false;
+  #held: (PushReply | (() => void))[] = [];
+  #heldBytes = 0;
+  /** The hub's `delivered` when the wait began. */
+  #deliveredBeforeWait = LOG_START;
+
+  constructor(hub: PubSub, subscriber: Subscriber, changed: (total: number) => void) {
+    this.#hub = hub;
+    this.#changed = changed;
+    this.#subscriber = {
+      isSecure: subscriber.isSecure,
+      localAddress: subscriber.localAddress,
+      sinceMs: hub.nowMs(),
+      missed: subscriber.missed,
+      receive: (message) => {
+        if (this.#isWaiting) this.#hold(message);
+        else subscriber.receive(message);
+      },
+    };
+  }
+
+  names(space: ChannelSpace): readonly Bytes[] {
+    return [...this.#names[space]];
+  }
+
+  count(space: ChannelSpace): number {
+    return this.#names[space].size;
+  }
+
+  has(space: ChannelSpace, name: Bytes): boolean {
+    return this.#names[space].has(name);
+  }
+
+  /** The subscriber has received its messages of the log up to this place. */
+  get delivered(): LogPlace {
+    return this.#isWaiting ? this.#deliveredBeforeWait : this.#hub.delivered;
+  }
+
+  get #total(): number {
+    const { channel, pattern, shard } = this.#names;
+    return channel.size + pattern.size + shard.size;
+  }
+
+  add(space: ChannelSpace, name: Bytes): void {
+    if (this.#names[space].has(name)) return;
+    this.#names[space].add(name);
+    this.bytes += bytesOf(space, name);
+    this.#hub.enter(space, name, this.#subscriber);
+    this.#fresh.push([space, name]);
+    this.#changed(this.#total);
+  }
+
+  remove(space: ChannelSpace, name: Bytes): void {
+    if (!this.#names[space].delete(name)) return;
+    this.bytes -= bytesOf(space, name);
+    this.#hub.leave(space, [name], this.#subscriber);
+    this.#changed(this.#total);
+  }
+
+  /**
+   * Announces the added names to the other nodes, so that they forward their messages. Resolves
+   * when they have acknowledged. Messages are buffered until `confirmed` is called. Returns
+   * undefined if there are no other nodes.
+   */
+  announced(): Promise<void> | undefined {
+    const waits: Promise<void>[] = [];
+    for (const space of CHANNEL_SPACES) {
+      const names = this.#fresh.filter(([of]) => of === space).map(([, name]) => name);
+      const wait = names.length === 0 ? undefined : this.#hub.relay.announce(space, names);
+      if (wait !== undefined) waits.push(wait);
+    }
+    this.#fresh = [];
+    if (waits.length === 0) return undefined;
+    if (this.#isJoining) return void this.#joined!.push(Promise.all(waits).then(() => {}));
+    const joined: Promise<void>[] = this.#joined = [];
+    this.#deliveredBeforeWait = this.delivered;
+    this.#isWaiting = true;
+    return Promise.all(waits).then(async () => {
+      this.#joined = undefined;
+      if (joined.length > 0) await Promise.all(joined);
+    });
+  }
+
+  get isJoinable(): boolean {
+    return this.#joined !== undefined && this.#held.length < PIPELINE_DEPTH_MAX;
+  }
+
+  /** Runs `change`, and makes the announcement in progress wait for the added names too. */
+  join(change: () => void): void {
+    this.#isJoining = true;
+    change();
+    this.#isJoining = false;
+  }
+
+  /** Makes `confirmed` call `run`, after the messages buffered so far. */
+  afterHeld(run: () => void): void {
+    this.#held.push(run);
+  }
+
+  #hold(message: PushReply): void {
+    if (this.#heldBytes > HELD_BYTES_MAX) return this.#subscriber.missed?.();
+    this.#held.push(message);
+    this.#heldBytes += memoryBytes(message);
+  }
+
+  /** Called once the client has its SUBSCRIBE reply. Delivers the messages buffered meanwhile. */
+  confirmed(): void {
+    if (!this.#isWaiting) return;
+    this.#isWaiting = false;
+    const held = this.#held;
+    this.#held = [];
+    this.#heldBytes = 0;
+    for (const each of held) {
+      if (typeof each === "function") each();
+      else this.#subscriber.receive(each);
+    }
+  }
+
+  /** Unsubscribes the client from channels that have left the shard. */
+  endShardChannels(isMeant: (name: Bytes) => boolean): void {
+    for (const name of this.names("shard").filter(isMeant)) {
+      this.remove("shard", name);
+      this.#subscriber.receive(new PushReply(["sunsubscribe", name, this.count("shard")]));
+    }
+  }
+
+  /** Ends all subscriptions. */
+  close(): void {
+    for (const space of CHANNEL_SPACES) {
+      const names = [...this.#names[space]];
+      this.#names[space].clear();
+      this.#hub.leave(space, names, this.#subscriber);
+    }
+    this.#held = [];
+    this.bytes = 0;
+    this.#changed(0);
+  }
+}

@@ -1,0 +1,77 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Clock, Timer } from "../../../base/clock.ts";
+import type { TenantId } from "../../../storage/databases.ts";
+import { MissedMessages } from "./missed_messages.ts";
+import { MESSAGE_BYTES, type PublishFlow } from "./publish_flow.ts";
+
+/** A node is asked to confirm messages after this time, or this many bytes. */
+const CONFIRM_MS = 100;
+const CONFIRM_BYTES = 512 * 1024;
+
+interface Batch {
+  readonly messages: (readonly [TenantId, space: "channel" | "shard", channel: Bytes])[];
+  bytes: number;
+}
+
+export interface SentMessagesOptions {
+  readonly clock: Clock;
+  readonly flow: PublishFlow;
+  /** Asks the node to confirm all messages so far. Returns the id of the request. */
+  readonly ask: () => string;
+}
+
+/** The messages to another member that it has not confirmed, and those that it has missed. */
+export class SentMessages {
+  readonly missed: MissedMessages = new MissedMessages();
+  /** When a message was last not forwarded, because the member had no known subscriber. */
+  skippedMs: number | undefined;
+  readonly #options: SentMessagesOptions;
+  /** The unconfirmed batches, by the ID of their confirmation request. */
+  readonly #asked = new Map<string, Batch>();
+  /** The messages since the last confirmation request. */
+  #latest: Batch = { messages: [], bytes: 0 };
+  /** The size of all unconfirmed messages. */
+  #bytes = 0;
+  #timer: Timer | undefined;
+
+  constructor(options: SentMessagesOptions) {
+    this.#options = options;
+  }
+
+  sent(tenant: TenantId, space: "channel" | "shard", channel: Bytes, payload: Bytes): void {
+    const bytes = MESSAGE_BYTES + channel.length + payload.length;
+    this.#latest.messages.push([tenant, space, channel]);
+    this.#latest.bytes += bytes;
+    this.#options.flow.report(this, this.#bytes += bytes);
+    if (this.#latest.bytes >= CONFIRM_BYTES) this.#ask();
+    else this.#timer ??= this.#options.clock.after(CONFIRM_MS, () => this.#ask());
+  }
+
+  confirmed(id: string): void {
+    this.#bytes -= this.#asked.get(id)?.bytes ?? 0;
+    if (this.#asked.delete(id)) this.#options.flow.report(this, this.#bytes);
+  }
+
+  /** Called when the connection has ended. All unconfirmed messages count as missed. */
+  disconnected(): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    for (const { messages } of [...this.#asked.values(), this.#takeLatest()]) {
+      for (const message of messages) this.missed.add(...message, nowMs);
+    }
+    this.#asked.clear();
+    this.#options.flow.report(this, this.#bytes = 0);
+  }
+
+  #ask(): void {
+    const batch = this.#takeLatest();
+    this.#asked.set(this.#options.ask(), batch);
+  }
+
+  #takeLatest(): Batch {
+    const batch = this.#latest;
+    this.#latest = { messages: [], bytes: 0 };
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    return batch;
+  }
+}

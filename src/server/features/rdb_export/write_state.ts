@@ -1,0 +1,301 @@
+import { assert } from "../../../base/assert.ts";
+import type { Bytes } from "../../../base/bytes.ts";
+import { dataType } from "../../../commands/data_types.ts";
+import { isModuleType, moduleType } from "../../../commands/module_types.ts";
+import { AMBIGUOUS_LENGTH_MIN } from "../../../commands/rdb/back_length.ts";
+import { VALKEY_VERSION_MIN, VERSION } from "../../../commands/rdb/footer.ts";
+import {
+  isAmbiguous,
+  streamParts,
+  type StreamSource,
+  streamType,
+} from "../../../commands/rdb/stream_write.ts";
+import {
+  countKey,
+  DEFAULT_TARGET,
+  type DumpedField,
+  type DumpedValue,
+  noCounts,
+  OPCODE,
+  RDB_TYPE,
+  type RdbTarget,
+  VALKEY_HASH,
+  type WrittenCounts,
+} from "../../../commands/rdb/value.ts";
+import { moduleValueParts, rdbTypeOf, writeValue } from "../../../commands/rdb/write.ts";
+import { REDIS_VERSION } from "../../../constants.ts";
+import type { Collections, CollectionType } from "../../../storage/collections/types.ts";
+import { databaseNumber } from "../../../storage/databases.ts";
+import { assertStored, DamagedStateError } from "../../../storage/errors.ts";
+import { isExpiredAt } from "../../../storage/expiry_rule.ts";
+import { type KeyRecord, NO_EXPIRY } from "../../../storage/redis_operations.ts";
+import { StateView } from "../../../storage/snapshots/state_view.ts";
+import { ID_MAX, ID_ZERO } from "../../../storage/streams/id.ts";
+import type { ModuleTypeName } from "../../../storage/types.ts";
+import { dueMs } from "../../../storage/wall_offsets.ts";
+import { RdbOutput } from "./output.ts";
+import { GROUP_BYTES } from "../../../storage/groups.ts";
+
+/** Collections with more elements, or with many bytes, are streamed element by element. */
+const WHOLE_ELEMENTS_MAX = 512;
+/** A string that is stored in parts is read in slices of this size. */
+const SLICE_BYTES = 64_000;
+
+interface ViewedKey {
+  readonly db: number;
+  readonly key: Bytes;
+  readonly record: KeyRecord;
+}
+
+export interface WriteOptions {
+  readonly target?: RdbTarget;
+  /** Called before each key, with the number of keys before it and in all. */
+  readonly progress?: (done: number, total: number) => void;
+}
+
+/**
+ * Writes all keys and functions of a state as an RDB file. Expired keys and fields are left out.
+ */
+export function writeState(
+  view: StateView,
+  output: RdbOutput,
+  options: WriteOptions = {},
+): WrittenCounts {
+  return new StateWriter(view, output, options).run();
+}
+
+class StateWriter {
+  readonly #view: StateView;
+  readonly #output: RdbOutput;
+  readonly #counts = noCounts();
+  readonly #target: RdbTarget;
+  readonly #progress: WriteOptions["progress"];
+  readonly #logTimeMs: number;
+  readonly #isForValkey: boolean;
+
+  constructor(
+    view: StateView,
+    output: RdbOutput,
+    { target = DEFAULT_TARGET, progress }: WriteOptions,
+  ) {
+    this.#target = target;
+    this.#progress = progress;
+    this.#isForValkey = target.startsWith("valkey");
+    this.#view = view;
+    this.#output = output;
+    this.#logTimeMs = view.applied.logTimeMs;
+  }
+
+  run(): WrittenCounts {
+    const [view, output] = [this.#view, this.#output];
+    const createdAt = Math.floor((this.#logTimeMs + view.applied.wall.offsetMs) / 1000);
+    output.raw(
+      this.#isForValkey
+        ? `VALKEY${String(VALKEY_VERSION_MIN).padStart(3, "0")}`
+        : `REDIS${String(VERSION).padStart(4, "0")}`,
+    );
+    const facts = { "redis-ver": REDIS_VERSION, "redis-bits": "64", ctime: String(createdAt) };
+    for (const [name, value] of Object.entries(facts)) {
+      output.byte(OPCODE.aux);
+      output.string(name);
+      output.string(value);
+    }
+    for (const code of view.libraries()) {
+      output.byte(OPCODE.function);
+      output.string(code);
+    }
+    const databases = view.databases();
+    const total = databases.reduce((sum, { keys }) => sum + keys, 0);
+    let done = 0;
+    for (const database of databases) {
+      output.byte(OPCODE.selectDb);
+      output.length(databaseNumber(database.db));
+      output.byte(OPCODE.resizeDb);
+      output.length(database.keys);
+      output.length(database.expiring);
+      for (const key of view.ops.keys(database.db)) {
+        this.#progress?.(done++, total);
+        const record = view.ops.findWithoutUse(database.db, key);
+        assertStored(record !== undefined, "the index has each key");
+        this.#key({ db: database.db, key, record });
+      }
+    }
+    assertStored(done === total, "the databases have as many keys as they count");
+    output.end();
+    return this.#counts;
+  }
+
+  #key(viewed: ViewedKey): void {
+    const { type, expireAtMs, size, dataBytes = 0 } = viewed.record;
+    if (expireAtMs !== NO_EXPIRY && this.#hasExpired(expireAtMs)) return;
+    const expires = type === "hash" && this.#read(viewed, "hash").nextExpiryMs !== NO_EXPIRY;
+    if (type === "string") this.#string(viewed);
+    else if (type === "stream") this.#stream(viewed);
+    else if (isModuleType(type)) this.#moduleValue(viewed, type);
+    else if (expires && this.#isForValkey) this.#valkeyHash(viewed);
+    else if (size <= WHOLE_ELEMENTS_MAX && dataBytes <= GROUP_BYTES) this.#whole(viewed);
+    else if (expires) this.#expiringHash(viewed);
+    else this.#elements(viewed);
+  }
+
+  #read<T extends CollectionType>({ db, key }: ViewedKey, type: T): Collections[T] {
+    return this.#view.ops.collection(db, key, type) as Collections[T];
+  }
+
+  /** Writes the header of a value. */
+  #begin({ key, record }: ViewedKey, type: number): void {
+    const { expireAtMs } = record;
+    const output = this.#output;
+    if (expireAtMs !== NO_EXPIRY) {
+      output.byte(OPCODE.expiryMs);
+      output.time(this.#wallTimeOf(expireAtMs));
+    }
+    output.byte(type);
+    output.string(key);
+    countKey(this.#counts, type, record.type);
+  }
+
+  #string(viewed: ViewedKey): void {
+    const { long } = viewed.record;
+    this.#begin(viewed, RDB_TYPE.string);
+    if (long === undefined) return this.#output.string(viewed.record.value);
+    this.#output.length(long.length);
+    for (let at = 0; at < long.length; at += SLICE_BYTES) {
+      this.#output.raw(long.read(at, at + SLICE_BYTES));
+    }
+  }
+
+  #whole(viewed: ViewedKey): void {
+    const value = this.#valueOf(viewed);
+    if (value.type === "hash" && value.fields.length === 0) return;
+    const written = writeValue(value);
+    this.#begin(viewed, written.charCodeAt(0));
+    this.#output.raw(written.slice(1));
+  }
+
+  #moduleValue(viewed: ViewedKey, type: ModuleTypeName): void {
+    this.#begin(viewed, rdbTypeOf(type));
+    const contents = moduleType(type).dump(this.#read(viewed, type));
+    for (const part of moduleValueParts(type, contents)) this.#output.raw(part);
+  }
+
+  /** A small collection. */
+  #valueOf(viewed: ViewedKey): DumpedValue {
+    const { type } = viewed.record;
+    assert(type !== "string", "a string is written from its record");
+    // Unlike DUMP, a file leaves out the fields that have expired.
+    if (type === "hash") return { type, fields: [...this.#fields(viewed)] };
+    return dataType(type).dump(this.#read(viewed, type), this.#view.applied.wall);
+  }
+
+  *#fields(viewed: ViewedKey): Generator<DumpedField> {
+    for (const [name, { value, expireAtMs }] of this.#read(viewed, "hash").entries()) {
+      if (expireAtMs === NO_EXPIRY) yield { name, value, expireAtMs };
+      else if (!this.#hasExpired(expireAtMs)) {
+        yield { name, value, expireAtMs: this.#wallTimeOf(expireAtMs) };
+      }
+    }
+  }
+
+  /** Streams a large collection, in an encoding that needs only the element count up front. */
+  #elements(viewed: ViewedKey): void {
+    const { type, size } = viewed.record;
+    const output = this.#output;
+    const begin = (form: number) => {
+      this.#begin(viewed, form);
+      output.length(size);
+    };
+    let left = size;
+    if (type === "list") {
+      begin(RDB_TYPE.list);
+      for (const item of this.#read(viewed, type).values(0)) left--, output.string(item);
+    } else if (type === "set") {
+      begin(RDB_TYPE.set);
+      for (const member of this.#read(viewed, type).members()) left--, output.string(member);
+    } else if (type === "zset") {
+      begin(RDB_TYPE.zset2);
+      for (const { name, score } of this.#read(viewed, type).range(0, Infinity, true)) {
+        left--;
+        output.string(name);
+        output.double(score);
+      }
+    } else {
+      begin(RDB_TYPE.hash);
+      for (const { name, value } of this.#fields(viewed)) {
+        left--;
+        output.string(name);
+        output.string(value);
+      }
+    }
+    checkCount(viewed, left);
+  }
+
+  /** A large hash whose fields expire, in the form of Redis 7.4. */
+  #expiringHash(viewed: ViewedKey): void {
+    const output = this.#output;
+    let [count, earliestMs] = [0, NO_EXPIRY];
+    for (const { expireAtMs } of this.#fields(viewed)) {
+      count++;
+      earliestMs = Math.min(earliestMs, expireAtMs);
+    }
+    if (count === 0) return;
+    if (earliestMs === NO_EXPIRY) earliestMs = 0;
+    this.#begin(viewed, RDB_TYPE.hashWithExpiries);
+    output.time(earliestMs);
+    output.length(count);
+    for (const { name, value, expireAtMs } of this.#fields(viewed)) {
+      output.length(expireAtMs === NO_EXPIRY ? 0 : expireAtMs - earliestMs + 1);
+      output.string(name);
+      output.string(value);
+    }
+  }
+
+  /** A hash whose fields expire, in the form of Valkey 9. */
+  #valkeyHash(viewed: ViewedKey): void {
+    const output = this.#output;
+    let count = 0;
+    for (const _ of this.#fields(viewed)) count++;
+    if (count === 0) return;
+    this.#begin(viewed, VALKEY_HASH);
+    output.length(count);
+    for (const { name, value, expireAtMs } of this.#fields(viewed)) {
+      output.string(name);
+      output.string(value);
+      output.time(expireAtMs === NO_EXPIRY ? -1 : expireAtMs);
+    }
+  }
+
+  #stream(viewed: ViewedKey): void {
+    const stored = this.#read(viewed, "stream");
+    const shiftMs = this.#view.applied.wall.offsetMs;
+    const storedGroups = { each: () => stored.eachGroup(), shiftMs };
+    const outline = { ...stored.outline(false), storedGroups };
+    const whole = () => ({ ...outline, entries: stored.range(ID_ZERO, ID_MAX) });
+    let stream: StreamSource = whole();
+    if (stream.nodes.some(({ bytes }) => bytes >= AMBIGUOUS_LENGTH_MIN)) {
+      const target = isAmbiguous(stream) ? this.#target : undefined;
+      if (target !== undefined) this.#counts.ambiguous++;
+      // The entries can be read only once.
+      stream = { ...whole(), target };
+    }
+    this.#begin(viewed, streamType(stream));
+    for (const part of streamParts(stream)) this.#output.raw(part);
+  }
+
+  #hasExpired(expireAtMs: number): boolean {
+    return isExpiredAt(this.#view.applied, expireAtMs, this.#logTimeMs);
+  }
+
+  #wallTimeOf(expireAtMs: number): number {
+    const { wall } = this.#view.applied;
+    return Math.floor(dueMs(wall, expireAtMs) + wall.offsetMs);
+  }
+}
+
+function checkCount({ key, record: { type } }: ViewedKey, left: number): void {
+  if (left === 0) return;
+  throw new DamagedStateError(
+    "state.db",
+    `a ${type} has a different number of elements than its key records: ${key}`,
+  );
+}

@@ -1,0 +1,313 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { DataContext } from "../../../commands/data_context.ts";
+import type { EffectsView, Replicated } from "../../../commands/effects_view.ts";
+import { hashContentOf } from "../../../commands/hashes/rewrites.ts";
+import type { Commands, Rewrite } from "../../../commands/rewrite.ts";
+import type { Waiting } from "../../../commands/waiting_part.ts";
+import { dumpPayload, valueOf, wholeBytes } from "../../../commands/keys/dump.ts";
+import { needsNewerVersion } from "../../../commands/rdb/write.ts";
+import { encodeRequest } from "../../../resp/encoder.ts";
+import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import { SINCE } from "../../../state_versions.ts";
+import { traitsIn } from "../../../storage/tenant_traits.ts";
+import { isSignalOnly, type TouchKind } from "../../../storage/metadata/change_recorder.ts";
+import type { StreamTable } from "../../../storage/metadata/stream_position.ts";
+import { NO_EXPIRY } from "../../../storage/redis_operations.ts";
+import type { StreamId } from "../../../storage/streams/id.ts";
+import type { TouchListener } from "../../clients/touches.ts";
+import { EVICT_NAME } from "../eviction/evict_command.ts";
+import { RETIME_NAME } from "../../writes/late_keys.ts";
+import { isDefect } from "../../writes/undo.ts";
+import type { Backlog } from "./backlog.ts";
+import { legacyRewriteOf } from "./legacy.ts";
+
+/** An entry that adds more than this starts a new stream, because a full sync needs less memory. */
+const ENTRY_BYTES_MAX = 384 * 2 ** 20;
+/** On small nodes, the limit is `factor` times `command-memory-limit`, but at least `bytesMin`. */
+const SMALL_NODE = { factor: 1.25, bytesMin: 20 * 2 ** 20 } as const;
+/** Commands are concatenated in groups, because a separate string takes ten times its size. */
+const GROUP_COMMANDS = 1024;
+/** The first commands stay separate, because `#endCommand` must count and inspect them. */
+const APART_COMMANDS = 3;
+/** The approximate RESP overhead of an argument. */
+const WORD_BYTES = 8;
+
+export interface EffectsListener {
+  /** The stream has begun or ended. */
+  idleChanged(): void;
+  /** A write could not be added, so a new stream has begun. */
+  failed(error: unknown): void;
+  /** Announces the memory for a copy of commands. */
+  onAllocate(bytes: number): void;
+}
+
+/** A changed key, or a flushed or swapped database. */
+interface Touched {
+  readonly kind: TouchKind;
+  readonly db: number;
+  readonly key: Bytes;
+}
+
+/**
+ * Generates the command stream for Redis replicas as a function of the log: each entry adds the
+ * same bytes on every node. A command is added as its `rewrite` returns it, or else as the new
+ * content of the changed keys. Replicas get only the default tenant. Costs nothing while there are
+ * no replicas.
+ */
+export class Effects implements EffectsView, TouchListener {
+  readonly isReplicated = true;
+  readonly #table: StreamTable;
+  readonly #backlog: Backlog;
+  readonly #listener: EffectsListener;
+  #isOn = false;
+  /** The version of the state machine. The bytes of the stream depend on it. */
+  #version = 0;
+  /** The bytes that the entry has added. */
+  #bytes = 0;
+  #bytesMax = ENTRY_BYTES_MAX;
+  /** Why a write of the current entry could not be added to the stream. */
+  #failure: Error | undefined;
+  #trimmed: StreamId[] = [];
+  #touched = new Map<string, Touched>();
+  /** What the running logged command has added to the stream. */
+  #commands: Bytes[] = [];
+  /** The index in `#commands` at which the next group begins. */
+  #groupAt = APART_COMMANDS;
+  #text: Bytes = "";
+  /** The database that is selected in the stream; -1 if some replica may not know which one is. */
+  #db = -1;
+
+  constructor(table: StreamTable, backlog: Backlog, listener: EffectsListener) {
+    this.#table = table;
+    this.#backlog = backlog;
+    this.#listener = listener;
+  }
+
+  get isIdle(): boolean {
+    return !this.#isOn;
+  }
+
+  touched(kind: TouchKind, db: number, key: Bytes): void {
+    if (!traitsIn(db).reachesReplicas) return;
+    const isOfDatabase = kind === "flush" || kind === "swap";
+    const id = `${isOfDatabase ? kind : ""}:${db}:${key}`;
+    // Do not let a change of a stream's consumer groups overwrite a change of the value.
+    if (isSignalOnly(kind) && this.#touched.has(id)) return;
+    this.#touched.set(id, { kind, db, key });
+  }
+
+  /** An entry begins. Returns the receiver of its commands; undefined while the stream is off. */
+  beginEntry(version: number, commandBytes: number): Effects | undefined {
+    const fittingBytes = Math.max(SMALL_NODE.bytesMin, SMALL_NODE.factor * commandBytes);
+    this.#bytesMax = Math.min(
+      ENTRY_BYTES_MAX,
+      version < SINCE.streamWithinMemory ? Infinity : fittingBytes,
+    );
+    this.#version = version;
+    this.#bytes = 0;
+    this.#failure = undefined;
+    this.#trimmed = [];
+    const { isOn, syncs, db } = this.#table.state;
+    this.#text = "";
+    this.#db = syncs > 0 ? -1 : db;
+    this.#takeCommands();
+    this.#touched.clear();
+    if (isOn !== this.#isOn) {
+      this.#isOn = isOn;
+      this.#listener.idleChanged();
+    }
+    return isOn ? this : undefined;
+  }
+
+  ran(
+    context: DataContext,
+    db: number,
+    command: Replicated,
+    argv: readonly Bytes[],
+    reply: Reply | Waiting,
+  ): void {
+    if (!traitsIn(db).reachesReplicas) return void this.#trimmed.splice(0);
+    // Evicted keys are sent one by one and outside a transaction, like expired keys.
+    if (argv[0] === EVICT_NAME || (this.#touched.size === 0 && !command.changesFunctions)) return;
+    const isSimple = !(reply instanceof ErrorReply) && !context.hasSeenExpired;
+    this.#guarded(context, () => {
+      context.db = db;
+      const isOfGroups = [...this.#touched.values()].every(({ kind }) => isSignalOnly(kind));
+      const changes = { isOfGroups, trimmed: this.#trimmed };
+      const commands = isSimple
+        ? rewritten(command, argv, reply as Reply, context, changes)
+        : undefined;
+      if (commands === undefined) this.#addContents(context, command.changesExpiryOnly === true);
+      else for (const each of commands) this.#addTo(db, each);
+    });
+  }
+
+  replace(db: number, key: Bytes, commands: Commands): void {
+    if (this.#version < SINCE.exactReplication || !traitsIn(db).reachesReplicas) return;
+    this.#touched.delete(`:${db}:${key}`);
+    for (const command of commands) this.#addTo(db, command);
+  }
+
+  trimmed({ ms, seq }: StreamId): void {
+    this.#trimmed.push({ ms, seq });
+  }
+
+  /** Called when a logged command has completed, including all commands that it has run. */
+  endCommand(context: DataContext): void {
+    this.#guarded(context, () => this.#endCommand(context));
+  }
+
+  /** Runs `add`. A bug in generating the stream must not fail the write or stop the node. */
+  #guarded(context: DataContext, add: () => void): void {
+    const { db } = context;
+    try {
+      if (this.#failure === undefined) add();
+    } catch (error) {
+      // Earlier releases fail the write, and all nodes must do the same.
+      if (!isDefect(error) || this.#version < SINCE.exactReplication) throw error;
+      this.#failure = error as Error;
+    }
+    context.db = db;
+    this.#touched.clear();
+    if (this.#trimmed.length > 0) this.#trimmed = [];
+  }
+
+  #endCommand(context: DataContext): void {
+    const isOfCommand = this.#commands.length > 0;
+    if (this.#touched.size > 0) this.#addContents(context, false, !isOfCommand);
+    if (this.#commands.length === 0) return;
+    const commands = this.#takeCommands();
+    this.#listener.onAllocate(lengthOf(commands));
+    if (!isOfCommand) {
+      this.#text += commands.join("");
+      return;
+    }
+    // Before version 6, as in Redis 7.0, the first SELECT preceded MULTI.
+    const selectsBefore = commands.length <= 2 || this.#version < SINCE.redis88Replication;
+    if (selectsBefore && commands[0].startsWith(SELECT)) this.#text += commands.shift();
+    const isOne = commands.length === 1;
+    this.#text += isOne
+      ? commands[0]
+      : [encodeRequest(["MULTI"]), ...commands, encodeRequest(["EXEC"])].join("");
+  }
+
+  #takeCommands(): Bytes[] {
+    const commands = this.#commands;
+    this.#commands = [];
+    this.#groupAt = APART_COMMANDS;
+    return commands;
+  }
+
+  cannotReplicate(db: number, reason: string): void {
+    if (traitsIn(db).reachesReplicas) this.#failure ??= new Error(reason);
+  }
+
+  admits(bytes: number): boolean {
+    return this.#version < SINCE.streamWithinMemory || this.#fits(bytes);
+  }
+
+  #fits(moreBytes: number): boolean {
+    if (this.#bytes + moreBytes <= this.#bytesMax) return true;
+    this.#failure ??= new Error(
+      `a write has more than ${Math.floor(this.#bytesMax / 2 ** 20)} MiB`,
+    );
+    return false;
+  }
+
+  selectAnew(): void {
+    this.#db = -1;
+  }
+
+  add(command: readonly Bytes[]): void {
+    const text = encodeRequest(command);
+    this.#listener.onAllocate(text.length);
+    if (this.#commands.push(text) < this.#groupAt + GROUP_COMMANDS) return;
+    const group = this.#commands.splice(this.#groupAt++);
+    this.#listener.onAllocate(lengthOf(group));
+    this.#commands.push(group.join(""));
+  }
+
+  /** The entry is applied. */
+  endEntry(index: number): void {
+    const text = this.#text;
+    // `beginEntry` is not called for entries without commands.
+    this.#text = "";
+    if (!this.#isOn) return;
+    if (this.#failure !== undefined) {
+      this.#takeCommands();
+      this.#table.restart();
+      return this.#listener.failed(this.#failure);
+    }
+    const { run, offset, db } = this.#table.state;
+    if (text === "" && db === this.#db) return;
+    this.#table.update({ offset: offset + text.length, db: this.#db });
+    if (text !== "") this.#backlog.add({ index, run, offset, text });
+  }
+
+  #addTo(db: number, command: readonly Bytes[]): void {
+    for (const { length } of command) this.#bytes += length + WORD_BYTES;
+    if (this.#version >= SINCE.exactReplication && !this.#fits(0)) return;
+    const select = db === this.#db ? "" : encodeRequest(["SELECT", String(db)]);
+    this.#db = db;
+    if (this.#version >= SINCE.streamWithinMemory) this.#bytes += select.length;
+    if (select !== "") this.#commands.push(select);
+    this.add(command);
+  }
+
+  /**
+   * Adds the new content of the changed keys. With `isAlone`, no enclosing MULTI will be added, so
+   * a key that needs several commands gets its own transaction.
+   */
+  #addContents(context: DataContext, isExpiryOnly: boolean, isAlone = false): void {
+    const { db: selected } = context;
+    for (const { kind, db, key } of this.#touched.values()) {
+      context.db = db;
+      if (kind === "flush") this.#addTo(db, ["FLUSHDB"]);
+      else if (kind === "swap") this.#addTo(db, ["SWAPDB", String(db), key]);
+      else {
+        const commands = contentOf(context, key, isExpiryOnly);
+        const isTransaction = isAlone && commands.length > 1;
+        if (isTransaction) this.#addTo(db, ["MULTI"]);
+        for (const command of commands) this.#addTo(db, command);
+        if (isTransaction) this.#addTo(db, ["EXEC"]);
+      }
+    }
+    context.db = selected;
+  }
+}
+
+function lengthOf(texts: readonly Bytes[]): number {
+  return texts.reduce((sum, { length }) => sum + length, 0);
+}
+
+/** Returns what a replica receives for a command that has changed something. */
+function rewritten(command: Replicated, ...request: Parameters<Rewrite>): Commands | undefined {
+  const [argv, , { version }] = request;
+  if (version < SINCE.exactReplication) return legacyRewriteOf(command, argv)?.(...request);
+  // This command changes how expiries are stored, but not their wall-clock time.
+  if (argv[0] === RETIME_NAME) return [];
+  // Internal commands, whose names begin with a zero byte, have no rewrite.
+  return argv[0].charCodeAt(0) === 0 ? undefined : command.rewrite?.(...request);
+}
+
+/** The commands that give a key its present content. */
+function contentOf(context: DataContext, key: Bytes, isExpiryOnly: boolean): Commands {
+  const record = context.ops.findWithoutUse(context.db, key);
+  if (record === undefined) return [["DEL", key]];
+  const expires = record.expireAtMs !== NO_EXPIRY;
+  const atMs = expires ? String(Math.floor(context.wallTimeOf(record.expireAtMs))) : "0";
+  if (isExpiryOnly) return [expires ? ["PEXPIREAT", key, atMs] : ["PERSIST", key]];
+  if (context.effects?.admits(wholeBytes(context, key, record)) === false) return [];
+  if (record.type === "string") {
+    return [["SET", key, record.value, ...expires ? ["PXAT", atMs] : []]];
+  }
+  const value = valueOf(context, key, record);
+  if (value.type === "hash" && value.fields.length === 0) return [["DEL", key]];
+  if (value.type === "hash" && needsNewerVersion(value)) {
+    const commands = hashContentOf(key, value.fields);
+    return expires ? [...commands, ["PEXPIREAT", key, atMs]] : commands;
+  }
+  return [["RESTORE", key, atMs, dumpPayload(context, key, record), "REPLACE", "ABSTTL"]];
+}
+
+const SELECT = "*2\r\n$6\r\nSELECT\r\n";

@@ -1,0 +1,350 @@
+import { type Bytes, fromUint8Array, utf8Encode } from "../../../base/bytes.ts";
+import { type Clock, sleep } from "../../../base/clock.ts";
+import { messageOf } from "../../../base/errors.ts";
+import type { Logger } from "../../../base/log.ts";
+import type { ConfigStore } from "../../../commands/config/store.ts";
+import { DEFAULT_TARGET, type RdbTarget } from "../../../commands/rdb/value.ts";
+import type { DataCommand } from "../../../commands/command.ts";
+import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import { sha1Hex } from "../../../scripting/lua_module.ts";
+import type { Disk } from "../../../storage/disk_interface.ts";
+import type { Identity } from "../../../storage/log/types.ts";
+import type { Metadata } from "../../metadata.ts";
+import type { RdbFile } from "../rdb_export/task.ts";
+import type { Session } from "../../clients/session.ts";
+import { Backlog } from "./backlog.ts";
+import { STREAM, STREAM_NAME } from "./stream_command.ts";
+import type { RdbRequest } from "../rdb_export/rdb_files.ts";
+
+const NEWLINE_MS = 1000;
+/** If a ping is this late, the leader assumes that no running node has a replica. */
+const PING_DELAY_MS = 5000;
+const CHECK_MS = 2;
+const PIECE_BYTES = 256 * 1024;
+
+/** A connected replica. */
+export interface Replica {
+  readonly session: Session;
+  /** The port that the replica has announced with REPLCONF. */
+  port: number;
+  /** The offset that the replica has acknowledged; -1 before it has all data. */
+  offset: number;
+  /** The number of the stream that the replica follows; 0 before it has all data. */
+  run: number;
+  /** The offset up to which the stream was sent. */
+  sent: number;
+}
+
+export interface ReplicasOptions {
+  readonly config: Pick<ConfigStore, "number" | "follow">;
+  readonly rdb: RdbSource;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly identity: Identity;
+  readonly metadata: Pick<Metadata, "stream" | "source" | "settings">;
+  readonly logTimeMs: () => number;
+  /** Runs a command in the log, ahead of all commands submitted after this call. */
+  readonly runStep: (command: DataCommand, argv: readonly Bytes[]) => Promise<Reply>;
+}
+
+/** Writes the data of one log index as an RDB file, and reads it. */
+export interface RdbSource {
+  readonly write: (request: RdbRequest) => Promise<RdbFile>;
+  readonly disk: Disk;
+}
+
+/** The replicas that follow this node by Redis's protocol: PSYNC, SYNC and REPLCONF. */
+export class Replicas {
+  /**
+   * The failure that last disconnected replicas; "" once a replica is online or the stream ends.
+   */
+  problem: Bytes = "";
+  readonly backlog: Backlog = new Backlog();
+  /** The syncs since the start. `refused`: a partial resync was requested, but not possible. */
+  readonly syncs = { full: 0, partial: 0, refused: 0 };
+  readonly #options: ReplicasOptions;
+  readonly #all = new Map<Session, Replica>();
+  /** The ports announced by clients that are not replicas yet. */
+  readonly #ports = new WeakMap<Session, number>();
+  /** The kinds of servers, as far as REPLCONF has shown them. */
+  readonly #targets = new WeakMap<Session, RdbTarget>();
+  /** Clients that want the file of a full sync, and no stream. */
+  readonly #downloads = new WeakSet<Session>();
+  #isLeader = false;
+  #reportedAtMs = 0;
+  #isReporting = false;
+
+  constructor(options: ReplicasOptions) {
+    this.#options = options;
+    options.config.follow("repl-backlog-size", (bytes) => this.backlog.bytesMax = Number(bytes));
+    this.backlog.onAdded = ({ run, offset, text }) => {
+      for (const replica of this.#all.values()) {
+        if (replica.run === 0) continue;
+        // A snapshot or a full sync has left a gap in the stream, so the replica must resync.
+        const isCut = run !== replica.run || offset !== replica.sent;
+        if (isCut || !options.metadata.stream.isFollowed) replica.session.close(true);
+        else replica.session.sendBytes(text);
+        replica.sent = offset + text.length;
+      }
+    };
+  }
+
+  /** Whether a replica is connected. */
+  get isInUse(): boolean {
+    return this.#all.size > 0;
+  }
+
+  /** The replicas that have all data. */
+  get online(): readonly Replica[] {
+    return [...this.#all.values()].filter(({ run }) => run > 0);
+  }
+
+  /** The id of the present stream; undefined while there is none. */
+  get id(): string | undefined {
+    const { isOn, run } = this.#options.metadata.stream.state;
+    return isOn ? sha1Hex(`${this.#options.identity.clusterId} ${run}`) : undefined;
+  }
+
+  /** The position that the stream has reached. */
+  get offset(): number {
+    return this.#options.metadata.stream.state.offset;
+  }
+
+  roleChanged(isLeader: boolean): void {
+    this.#isLeader = isLeader;
+  }
+
+  /** REPLCONF name value … */
+  configure(session: Session, words: readonly Bytes[]): void {
+    for (let at = 0; at + 1 < words.length; at += 2) {
+      const [name, value] = [words[at].toLowerCase(), Number(words[at + 1])];
+      const replica = this.#all.get(session);
+      if (name === "listening-port") this.#ports.set(session, value);
+      const target = targetOf(name, words[at + 1], this.#targets.get(session));
+      // redis-cli --rdb names no port, and its file may go to any server.
+      const isServer = name === "version" || this.#ports.has(session);
+      if (target !== undefined && isServer) this.#targets.set(session, target);
+      if (name === "rdb-only" && value === 1) this.#downloads.add(session);
+      if (name === "ack" && replica !== undefined) replica.offset = value;
+    }
+  }
+
+  /**
+   * Forwards a PUBLISH or SPUBLISH to replicas. The message goes through the log, like everything
+   * in the stream. A cluster that replicates from another server forwards only that server's
+   * messages.
+   */
+  publish(space: "channel" | "shard", channel: Bytes, message: Bytes): void {
+    const { stream, source } = this.#options.metadata;
+    if (!stream.state.isOn || source.isFollowing) return;
+    const name = space === "channel" ? "publish" : "spublish";
+    // The stream is on, so all nodes know its command.
+    this.#options.runStep(STREAM, [STREAM_NAME, name, channel, message])
+      .catch((error) => this.failed(error));
+  }
+
+  /**
+   * Returns a function that counts the replicas that have acknowledged the current offset. Its
+   * first call requests their offsets, which they otherwise report once a second.
+   */
+  counter(): () => number {
+    const { offset } = this;
+    let hasAsked = false;
+    return () => {
+      const { online } = this;
+      const count = online.filter((replica) => replica.offset >= offset).length;
+      if (hasAsked || count === online.length) return count;
+      hasAsked = true;
+      this.#options.runStep(STREAM, [STREAM_NAME, "replconf", "GETACK", "*"])
+        .catch((error) => this.failed(error));
+      return count;
+    };
+  }
+
+  /** PSYNC id offset, or SYNC without a position. The session gets the stream from now on. */
+  begin(session: Session, position?: readonly [id: Bytes, offset: number]): void {
+    session.type = "slave";
+    session.replicationCommand = position === undefined ? "sync" : "psync";
+    session.replyMode = "off";
+    const replica: Replica = {
+      session,
+      port: this.#ports.get(session) ?? 0,
+      offset: -1,
+      run: 0,
+      sent: 0,
+    };
+    this.#all.set(session, replica);
+    const { logger } = this.#options;
+    this.#begin(replica, position).catch((error) => {
+      const problem = messageOf(error);
+      logger.warn("a full sync to a Redis replica failed", { problem });
+      if (!session.closed) this.problem = utf8Encode(`a full sync failed: ${problem}`);
+      session.close(true);
+    });
+  }
+
+  /**
+   * Called when a write is missing from the stream. Disconnects the replicas, which then resync.
+   */
+  failed(error: unknown): void {
+    const problem = messageOf(error);
+    this.problem = utf8Encode(`replicas were disconnected: ${problem}`);
+    this.#options.logger.error("replication stream failed: disconnecting replicas", { problem });
+    for (const session of this.#all.keys()) session.close(true);
+  }
+
+  /** Sends pings, and ends a stream without replicas. `nowMs` is monotonic time. */
+  tick(nowMs: number): void {
+    const { config, metadata: { stream, settings }, logTimeMs } = this.#options;
+    for (const [session, { offset }] of this.#all) {
+      const timeoutMs = 1000 * (config.number("repl-timeout") || 60);
+      // Replicas that used SYNC never acknowledge, so they cannot time out.
+      const isSilent = offset >= 0 && nowMs - session.lastActiveMs > timeoutMs;
+      if (isSilent || settings.shards.isSharded) session.close(true);
+      if (session.closed) this.#all.delete(session);
+    }
+    if (!stream.state.isOn) this.problem = "";
+    if (!stream.state.isOn || this.#isReporting) return;
+    const pingMs = 1000 * (config.number("repl-ping-replica-period") || 10);
+    if (nowMs - this.#reportedAtMs < pingMs) return;
+    const unusedMs = 1000 * config.number("repl-backlog-ttl") || Infinity;
+    const sinceMs = this.#isLeader ? logTimeMs() - stream.state.usedAtMs : 0;
+    const isIdle = sinceMs > pingMs + PING_DELAY_MS && stream.isFollowed;
+    if (this.#all.size === 0 && sinceMs <= unusedMs && !isIdle) return;
+    this.#reportedAtMs = nowMs;
+    this.#isReporting = true;
+    const step = this.#all.size > 0 ? "ping" : sinceMs > unusedMs ? "off" : "idle";
+    void this.#step(step).catch((error) => this.failed(error))
+      .finally(() => this.#isReporting = false);
+  }
+
+  async #begin(replica: Replica, position?: readonly [id: Bytes, offset: number]): Promise<void> {
+    const { session } = replica;
+    const { isFollowing, state: { link } } = this.#options.metadata.source;
+    // Two servers that replicate from each other would repeat full syncs forever.
+    if (isFollowing && link !== "connected") {
+      return session.sendBytes("-NOMASTERLINK Can't SYNC while not connected with my master\r\n");
+    }
+    const { backlog } = this;
+    const { stream } = this.#options.metadata;
+    if (position === undefined && this.#downloads.has(session)) return this.#sendOnlyFile(session);
+    if (position !== undefined && position[0] === this.id && !stream.isFollowed) {
+      const reply = await this.#step("resume");
+      if (reply instanceof ErrorReply) return session.sendBytes(`-${reply.text}\r\n`);
+    }
+    const { run, offset } = stream.state;
+    if (position !== undefined && position[0] === this.id && stream.isFollowed) {
+      const missing = backlog.since(run, position[1] - 1, offset);
+      if (missing !== undefined) {
+        this.syncs.partial++;
+        session.sendBytes(`+CONTINUE ${this.id}\r\n`);
+        return this.#goOnline(replica, missing);
+      }
+    }
+    if (position !== undefined && position[0] !== "?") this.syncs.refused++;
+    this.syncs.full++;
+    const release = backlog.hold();
+    try {
+      const reply = await this.#step("begin");
+      if (reply instanceof ErrorReply) return session.sendBytes(`-${reply.text}\r\n`);
+      await this.#sendAll(replica, stream.state.run, position !== undefined);
+    } finally {
+      release();
+    }
+  }
+
+  /** For `redis-cli --rdb`. */
+  async #sendOnlyFile(session: Session): Promise<void> {
+    const { rdb } = this.#options;
+    this.syncs.full++;
+    const file = await this.#meanwhile(session, rdb.write({ isWanted: () => !session.closed }));
+    try {
+      session.sendBytes(`$${file.bytes}\r\n`);
+      await this.#sendFile(session, rdb.disk, file);
+      session.close();
+    } finally {
+      rdb.disk.removeInBackground(file.path);
+    }
+  }
+
+  /** Sends the data of one log index, and the stream from there. */
+  async #sendAll(replica: Replica, run: number, isPsync: boolean): Promise<void> {
+    const { session } = replica;
+    const { backlog } = this;
+    const { rdb, metadata: { stream } } = this.#options;
+    const target = this.#targets.get(session) ?? DEFAULT_TARGET;
+    const made = rdb.write({ target, isWanted: () => !session.closed }).finally(() =>
+      this.#step("made")
+    );
+    const file = await this.#meanwhile(session, made);
+    try {
+      const { id } = this;
+      if (stream.state.run !== run || id === undefined) throw new Error("the data were replaced");
+      const offset = backlog.offsetAfter(file.index, this.offset);
+      if (offset === undefined) throw new Error("too much was written meanwhile");
+      if (isPsync) session.sendBytes(`+FULLRESYNC ${id} ${offset}\r\n`);
+      session.sendBytes(`$${file.bytes}\r\n`);
+      await this.#sendFile(session, rdb.disk, file);
+      const missing = backlog.since(run, offset, this.offset);
+      if (missing === undefined || !stream.isFollowed) throw new Error("it was too slow");
+      this.#goOnline(replica, missing);
+    } finally {
+      rdb.disk.removeInBackground(file.path);
+    }
+  }
+
+  #goOnline(replica: Replica, missing: readonly Bytes[]): void {
+    for (const text of missing) replica.session.sendBytes(text);
+    const { run, offset } = this.#options.metadata.stream.state;
+    this.problem = "";
+    replica.run = run;
+    replica.sent = offset;
+    const { remoteAddress } = replica.session;
+    this.#options.logger.info("a Redis replica connected", { address: remoteAddress });
+  }
+
+  /** Sends empty lines while the replica waits for an answer. */
+  async #meanwhile<T>(session: Session, work: Promise<T>): Promise<T> {
+    let isDone = false;
+    const beat = () => {
+      if (isDone || session.closed) return;
+      session.sendBytes("\n");
+      this.#options.clock.after(NEWLINE_MS, beat);
+    };
+    this.#options.clock.after(NEWLINE_MS, beat);
+    return await work.finally(() => isDone = true);
+  }
+
+  async #sendFile(session: Session, disk: Disk, file: RdbFile): Promise<void> {
+    const fd = disk.open(file.path, "r");
+    try {
+      const piece = new Uint8Array(PIECE_BYTES);
+      for (let at = 0; at < file.bytes;) {
+        const length = disk.read(fd, piece, 0, PIECE_BYTES, at);
+        if (length === 0) throw new Error("its file is cut off");
+        at += length;
+        session.sendBytes(fromUint8Array(piece.subarray(0, length)));
+        do await sleep(this.#options.clock, CHECK_MS); while (session.outputBlocked);
+        if (session.closed) throw new Error("it has closed the connection");
+      }
+    } finally {
+      disk.close(fd);
+    }
+  }
+
+  #step(name: "begin" | "made" | "ping" | "idle" | "resume" | "off"): Promise<Reply> {
+    return this.#options.runStep(STREAM, [STREAM_NAME, name]);
+  }
+}
+
+/** Infers the replica's RDB format from a REPLCONF option. Only Valkey sends its version. */
+function targetOf(name: string, value: Bytes, known: RdbTarget | undefined): RdbTarget | undefined {
+  if (name === "version") {
+    const [major, minor] = value.split(".", 2).map(Number);
+    if (major === 9 && minor === 0) return "valkey-9.0";
+    return major >= 9 ? "valkey-9.1" : "redis-7.0";
+  }
+  if (name !== "capa") return undefined;
+  // Redis 8 has this capability. Its releases before 8.8 reject a file that they cannot read.
+  return value === "rdb-channel-repl" ? "redis-8.8" : known ?? "redis-7.0";
+}

@@ -1,0 +1,251 @@
+import type { TlsClientOptions } from "../../../sockets/types.ts";
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Logger } from "../../../base/log.ts";
+import { quoted } from "../../../commands/help.ts";
+import { isTooMuchMemory, tooLargeToCopy } from "../../../commands/memory_limit.ts";
+import { RdbFileError, ValueTooLarge } from "../../../commands/rdb/file_reader.ts";
+import { ProtocolError, RequestDecoder } from "../../../resp/decoder.ts";
+import { encodeRequest } from "../../../resp/encoder.ts";
+import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import type { SourceState } from "../../../storage/metadata/source.ts";
+import { CannotFollow, readFile, SyncedData, type SyncStep } from "./full_sync.ts";
+import { STALE } from "./source_command.ts";
+import { SourceError, SourceSocket } from "./source_socket.ts";
+import { describeWrite, SourceStream } from "./source_stream.ts";
+
+/** A newer REPLICAOF, or commands that another leader has logged, made this connection obsolete. */
+export class Superseded extends Error {}
+
+export interface SourceSessionOptions {
+  /** The source, and the offset from which to replicate. */
+  readonly state: SourceState;
+  /** The arguments of AUTH; none without a password. */
+  readonly credentials: readonly Bytes[];
+  /** Undefined without TLS. */
+  readonly tls?: TlsClientOptions;
+  /** This node's port for clients, which the source shows. */
+  readonly port: number;
+  /** The address that the source is to show for this node. */
+  readonly ip?: string;
+  /** How long the source may send nothing. */
+  readonly timeoutMs: () => number;
+  readonly logger: Logger;
+  /** A monotonic clock. */
+  readonly nowMs: () => number;
+  /** Called with the size of each chunk that the source has sent. */
+  readonly received: (bytes: number) => void;
+  /** The limit for the memory of a command. */
+  readonly limitBytes: () => number;
+  readonly databaseCount: () => number;
+  /** Whether so many changes are unflushed that further ones must wait. */
+  readonly mustWait: () => boolean;
+  readonly sleep: (ms: number) => Promise<void>;
+  /** Runs a step of the command in the log. */
+  readonly run: (words: readonly Bytes[]) => Promise<Reply>;
+}
+
+/** Valkey aborts a full sync with expiring hash fields unless the replica names its version. */
+const VALKEY_VERSION = "9.0.0";
+
+/** Transient errors, after which the step may be retried. */
+const IS_PASSING = /^(BUSY|CLUSTERDOWN|LOADING|MISCONF|SHUTDOWN|TRYAGAIN|UNKNOWN)\b/;
+/** The transient errors after which the step had no effect, so it can simply be repeated. */
+const IS_NOT_DONE = /^(BUSY|TRYAGAIN)\b/;
+const RETRY_MS = 100;
+const RETRIES_MAX = 600;
+/** How often a waiting step checks whether state.db has caught up. */
+const WAIT_MS = 5;
+
+/** One connection to the followed server, from PING to its end. */
+export class SourceSession {
+  readonly #options: SourceSessionOptions;
+  readonly #socket: SourceSocket;
+  /** The offset up to which the source's commands are logged. */
+  #offset: number;
+  /** When data last arrived from the source. */
+  heardMs: number;
+  /** Whether the source has begun a full sync, for which it forks. */
+  isFullSync = false;
+  /** When the command stream began. */
+  receivingSinceMs = Infinity;
+  #phase: "greeting" | "loading" | "receiving" = "greeting";
+  #isClosed = false;
+
+  constructor(options: SourceSessionOptions) {
+    this.#options = options;
+    this.#offset = options.state.offset;
+    this.heardMs = options.nowMs();
+    const { state: { host, port }, tls } = options;
+    this.#socket = new SourceSocket({ host, port, tls }, options);
+  }
+
+  get run(): number {
+    return this.#options.state.run;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#socket.close();
+  }
+
+  /** Acknowledges the applied offset to the source. Call it each second. */
+  acknowledge(): void {
+    if (this.#phase === "loading") this.#socket.write("\n");
+    if (this.#phase === "receiving") this.#send(["REPLCONF", "ACK", String(this.#offset)]);
+  }
+
+  /** Follows until the connection ends. Throws the reason. */
+  async follow(): Promise<void> {
+    const { id, offset, db } = this.#options.state;
+    await this.#greet();
+    const from = id === "" ? ["?", "-1"] : [id, String(offset + 1)];
+    const answer = await this.#ask(["PSYNC", ...from]);
+    if (/^-ERR unknown command/i.test(answer)) {
+      throw new CannotFollow(
+        "the source has no PSYNC: enable the command there, or use balsa import with a dump",
+      );
+    }
+    const [word, newId, start] = answer.split(" ");
+    // A source that cannot fork or save answers with an error.
+    this.isFullSync = word === "+FULLRESYNC" || word === "-ERR";
+    let stream: SourceStream;
+    if (word === "+FULLRESYNC" && Number.isSafeInteger(Number(start))) {
+      const selected = await this.#load(newId, start);
+      stream = new SourceStream(Number(start), selected, this.#options.databaseCount());
+    } else if (word === "+CONTINUE") {
+      await this.#submit("renamed", [id, String(offset), newId ?? id]);
+      stream = new SourceStream(offset, db, this.#options.databaseCount());
+    } else throw new SourceError(answer.replace(/^-/, ""));
+    this.#phase = "receiving";
+    this.receivingSinceMs = this.#options.nowMs();
+    this.acknowledge();
+    await this.#receive(stream, newId ?? id);
+  }
+
+  async #greet(): Promise<void> {
+    const { credentials, port, ip } = this.#options;
+    await this.#socket.connected();
+    const pong = await this.#ask(["PING"]);
+    const isThere = pong.startsWith("+") || /^-(NOAUTH|NOPERM|ERR operation not)/.test(pong);
+    if (!isThere) throw new SourceError(pong.slice(1));
+    if (credentials.length > 0) {
+      const answer = await this.#ask(["AUTH", ...credentials]);
+      if (answer.startsWith("-")) throw new SourceError(`AUTH failed: ${answer.slice(1)}`);
+    }
+    // Old servers know none of these, and continue.
+    await this.#ask(["REPLCONF", "listening-port", String(port)]);
+    if (ip) await this.#ask(["REPLCONF", "ip-address", ip]);
+    await this.#ask(["REPLCONF", "capa", "eof", "capa", "psync2"]);
+    await this.#ask(["REPLCONF", "version", VALKEY_VERSION]);
+  }
+
+  /** Receives a full sync. Returns the database that is selected after it. */
+  async #load(id: Bytes, offset: Bytes): Promise<number> {
+    this.#phase = "loading";
+    const load = String(await this.#submit("load", []));
+    const limitBytes = this.#options.limitBytes();
+    const data = new SyncedData(limitBytes, this.#options.databaseCount());
+    const submit = async (steps: Iterable<SyncStep>) => {
+      for (const { name, words, largest } of steps) {
+        await this.#submit(name, [load, ...words], describeKey(largest));
+      }
+    };
+    try {
+      for await (const piece of readFile(this.#socket)) await submit(data.push(piece));
+      await submit(data.end());
+    } catch (error) {
+      if (error instanceof ValueTooLarge) {
+        throw new CannotFollow(tooLargeToCopy(describeKey(error.key), limitBytes));
+      }
+      if (!(error instanceof RdbFileError)) throw error;
+      throw new CannotFollow(`the full sync cannot be read: ${error.message}`);
+    }
+    await this.#submit("loaded", [load, id, offset, String(data.db), ...data.libraries]);
+    if (data.skippedModules.size > 0) {
+      this.#options.logger.warn("module data other than keys, such as indexes, are not copied", {
+        modules: [...data.skippedModules].join(" "),
+      });
+    }
+    this.#offset = Number(offset);
+    return data.db;
+  }
+
+  async #receive(stream: SourceStream, id: Bytes): Promise<never> {
+    const decoder = new RequestDecoder();
+    const apply = async () => {
+      const portion = stream.take();
+      if (portion === undefined) return;
+      const { words, offset, db } = portion;
+      const position = [id, String(this.#offset), String(offset), String(db)];
+      const count = Number(words[1] ?? 0);
+      const what = describeWrite(words.slice(2, 2 + count)) +
+        (words.length > 2 + count ? ", with the writes after it," : "");
+      await this.#submit("commands", [...position, ...words], what);
+      this.#offset = offset;
+    };
+    while (true) {
+      decoder.push(await this.#socket.read());
+      this.heardMs = this.#options.nowMs();
+      const limitBytes = this.#options.limitBytes();
+      while (true) {
+        let isAsked: boolean;
+        try {
+          const argv = decoder.next();
+          if (argv === undefined) {
+            const { argv: begun, bytes } = decoder.incomplete;
+            stream.checkSize(begun, bytes, limitBytes);
+            break;
+          }
+          stream.checkSize(argv, 0, limitBytes);
+          isAsked = stream.add(argv);
+        } catch (error) {
+          await apply();
+          if (!(error instanceof ProtocolError)) throw error;
+          throw new CannotFollow(`the source's stream cannot be read: ${error.message}`);
+        }
+        if (isAsked || stream.isFull) await apply();
+        if (isAsked) this.acknowledge();
+      }
+      await apply();
+    }
+  }
+
+  /** Runs a step in the log. Throws unless it was done. `what` names its data in an error. */
+  async #submit(step: Bytes, words: readonly Bytes[], what = "the full sync"): Promise<Reply> {
+    const reply = await this.#runWhenReady([step, String(this.run), ...words]);
+    if (reply === STALE) throw new Superseded();
+    if (!(reply instanceof ErrorReply)) return reply;
+    if (IS_PASSING.test(reply.text)) throw new SourceError(`the log refuses writes: ${reply.text}`);
+    if (isTooMuchMemory(reply)) {
+      throw new CannotFollow(tooLargeToCopy(what, this.#options.limitBytes()));
+    }
+    throw new CannotFollow(reply.text.replace(/^ERR /, ""));
+  }
+
+  /**
+   * Runs a step. Waits while flushes are behind, as writers do, and retries while the log is busy.
+   */
+  async #runWhenReady(words: readonly Bytes[]): Promise<Reply> {
+    const { mustWait, sleep, run } = this.#options;
+    for (let retries = 0;; retries++) {
+      while (mustWait() && !this.#isClosed) await sleep(WAIT_MS);
+      const reply = await run(words);
+      const isNotDone = reply instanceof ErrorReply && IS_NOT_DONE.test(reply.text);
+      if (!isNotDone || this.#isClosed || retries === RETRIES_MAX) return reply;
+      await sleep(RETRY_MS);
+    }
+  }
+
+  async #ask(argv: readonly Bytes[]): Promise<Bytes> {
+    this.#send(argv);
+    return await this.#socket.readLine();
+  }
+
+  #send(argv: readonly Bytes[]): void {
+    this.#socket.write(encodeRequest(argv));
+  }
+}
+
+function describeKey(key: Bytes | undefined): string {
+  return key === undefined ? "a value of the source" : `the source's key '${quoted(key, 128)}'`;
+}

@@ -1,0 +1,52 @@
+import { assert } from "../../../base/assert.ts";
+import type { DataCommand } from "../../../commands/command.ts";
+import { since } from "../../../commands/since.ts";
+import { SINCE } from "../../../state_versions.ts";
+
+/** The name of `STREAM` in the log. */
+export const STREAM_NAME = "\0stream";
+
+/**
+ * The internal command that controls the replication stream, which Redis replicas read after PSYNC.
+ * It has nothing to do with the stream data type.
+ *
+ * Every node derives that stream from the log, and must have the same bytes at the same offsets, so
+ * that a replica can resume at any node. So whatever else changes the stream goes through the log
+ * too, as `STREAM_NAME step [word …]`. `StreamPosition` describes the state that the steps change.
+ *
+ * - `begin`: a full sync begins. If the stream is off, a new one starts at offset 0.
+ * - `made`: the RDB file of that full sync is complete.
+ * - `ping`: replicas are still connected. Sends them a PING.
+ * - `publish channel message`, `spublish channel message`: sends them a client's message.
+ * - `idle`: no replica has been connected for some time, so `memory` writes need not wait for
+ *   disks.
+ * - `resume`: a replica continues from its offset, which ends the idle state.
+ * - `off`: the stream ends. The next replica needs a full sync.
+ */
+export const STREAM: DataCommand = since(SINCE.redisReplication, {
+  name: "psync",
+  arity: -2,
+  path: "write",
+  refusedOnReplica: false,
+  isStep: true,
+  run(context, [, step, ...words]) {
+    const { stream, effects, logTimeMs: usedAtMs } = context;
+    assert(stream !== undefined, "it runs where the state is changed");
+    const { run, isOn, syncs } = stream.state;
+    if (step === "begin" || step === "resume") stream.update({ isIdle: undefined });
+    if (step === "off") stream.update({ isOn: false });
+    else if (step === "idle") stream.update({ isIdle: true });
+    else if (step === "resume") stream.update({ usedAtMs });
+    else if (step === "begin" && !isOn) {
+      stream.update({ run: run + 1, isOn: true, offset: 0, db: -1, syncs: 1, usedAtMs });
+    } else if (step === "begin") stream.update({ syncs: syncs + 1, usedAtMs });
+    else if (step === "made") {
+      stream.update({ syncs: Math.max(0, syncs - 1), usedAtMs });
+      effects?.selectAnew();
+    } else if (step === "ping") {
+      stream.update({ usedAtMs });
+      effects?.add(["PING"]);
+    } else effects?.add([step.toUpperCase(), ...words]);
+    return 1;
+  },
+});

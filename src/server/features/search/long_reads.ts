@@ -1,0 +1,335 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { Clock } from "../../../base/clock.ts";
+import { keySlot } from "../../../base/slots.ts";
+import { mayReadAllKeys, mayReadKey } from "../../../commands/acl/check.ts";
+import type { DataCommand } from "../../../commands/command.ts";
+import type { DataContext } from "../../../commands/data_context.ts";
+import type { Budget, SearchView } from "../../../commands/local_context.ts";
+import { tooMuchMemory } from "../../../commands/memory_limit.ts";
+import { Cursors } from "../../../commands/search/aggregate/cursors.ts";
+import { SearchError } from "../../../commands/search/arguments.ts";
+import type { SearchCatalog } from "../../../commands/search/index/catalog.ts";
+import {
+  type LongRead,
+  Outdated,
+  type Task,
+  type TaskContext,
+} from "../../../commands/search/task.ts";
+import { Moved } from "../../../commands/sharding/rules.ts";
+import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
+import { measured } from "../../../resp/reply_slices.ts";
+import { expiredThroughMs, isExpiredAt } from "../../../storage/expiry_rule.ts";
+import { haveAllFieldsExpired } from "../../../storage/field_expiry.ts";
+import { NO_EXPIRY, type RedisOperations } from "../../../storage/redis_operations.ts";
+import { InnerSession, type Submit } from "../../clients/inner_session.ts";
+import type { Session } from "../../clients/session.ts";
+import { ColdTask } from "../cold_data/cold_task.ts";
+import { DISK_READ_TIMEOUT } from "../../errors.ts";
+import { isFull } from "../../../storage/groups.ts";
+
+/** How long all long reads together may block the loop at a time. */
+const SLICE_MS = 4;
+/** The steps between two readings of the clock. */
+const STEPS_PER_CHECK = 8;
+/** A read that holds this much memory may have a long reply, which is measured in slices too. */
+const MEASURED_BYTES_MIN = 256 * 1024;
+/** The pause of a read that waits for background work. */
+const IDLE_MS = 2;
+/** The number of due keys among which a read looks for its own. */
+const DUE_KEYS_MAX = 64;
+/** The limit for the steps of all searches in one transaction. */
+const TRANSACTION_STEPS_MAX = 250_000;
+
+export interface LongReadsOptions {
+  readonly ops: RedisOperations;
+  readonly catalog: SearchCatalog;
+  readonly clock: Clock;
+  readonly submit: Submit;
+  /** Calls `run` in the next iteration of the event loop: see `nextTurn`. */
+  readonly schedule: (run: () => void, sliceMs: number) => void;
+  readonly requestTimeoutMs: number;
+  /** The value of `search-max-search-results`. */
+  readonly resultsMax: () => number;
+  /** The memory that all long reads together may hold, in bytes. */
+  readonly memoryBytes: () => number;
+  /** Returns the reply for an unexpected error, or throws it if it must stop the node. */
+  readonly threw: (error: unknown) => ErrorReply;
+  readonly fatal: (error: unknown) => void;
+}
+
+/** A read that has begun. */
+interface Running {
+  readonly session: Session;
+  readonly read: LongRead;
+  readonly timeoutMs: number;
+  readonly deadlineMs: number;
+  readonly resolve: (reply: Reply) => void;
+  readonly wasSharded: boolean;
+  task: Task<Reply> | undefined;
+  /** The identity of the database when the task began. */
+  database?: object;
+  heldBytes: number;
+  /** Set once a read of one key has run on a slow disk. */
+  cold?: ColdTask;
+}
+
+/**
+ * Runs searches. Each waits for a read index like any read, and then runs in time slices between
+ * iterations of the event loop. All running searches share one slice per iteration.
+ */
+export class LongReads implements SearchView {
+  readonly catalog: SearchCatalog;
+  readonly cursors: SearchView["cursors"] = new Cursors();
+  readonly #options: LongReadsOptions;
+  #queue: Running[] = [];
+  #isScheduled = false;
+  #heldBytes = 0;
+  #sliceEndMs = 0;
+  #steps = 0;
+  /** Set while a command runs as a step of a transaction. */
+  #step: { readonly context: DataContext; readonly budget: Budget } | undefined;
+
+  constructor(options: LongReadsOptions) {
+    this.#options = options;
+    this.catalog = options.catalog;
+  }
+
+  /** Returns the reply of a read. */
+  run(session: Session, read: LongRead): Reply | Promise<Reply> {
+    if (this.#step === undefined) return this.#runInSlices(session, read);
+    const { context, budget } = this.#step;
+    readPoint(read).run(context, []);
+    const running = { session, heldBytes: 0 };
+    const shouldYield = (steps = 1) => {
+      if ((budget.spent += steps) <= TRANSACTION_STEPS_MAX) return false;
+      throw new SearchError(TOO_MUCH_WORK);
+    };
+    const task = read.run({ ...this.#contextOf(running, context.nowMs), shouldYield });
+    try {
+      // Here the task yields only to wait for background work, which a transaction cannot do.
+      const step = task.next();
+      return step.done ? step.value : INCOMPLETE;
+    } catch (error) {
+      if (error instanceof SearchError) return error.reply;
+      throw error;
+    } finally {
+      task.return(null);
+      this.#heldBytes -= running.heldBytes;
+    }
+  }
+
+  inOneStep(context: DataContext, budget: Budget, command: () => Reply): Reply {
+    // Bring the indexes up to date with the entry's earlier commands and with expired keys. As at
+    // the end of an entry, this work counts toward no limit.
+    const memory = context.ops.work.memory;
+    memory.uncounted(() => this.catalog.endEntry());
+    this.#step = { context, budget };
+    try {
+      return command();
+    } finally {
+      this.#step = undefined;
+    }
+  }
+
+  async #runInSlices(session: Session, read: LongRead): Promise<Reply> {
+    const { clock, submit, requestTimeoutMs } = this.#options;
+    const startMs = clock.monotonicMs();
+    const wasSharded = this.#options.ops.shards.isSharded;
+    const inner = new InnerSession(submit, session.db, startMs);
+    inner.consistency = session.consistency;
+    const [reached] = await inner.run([[readPoint(read), ["dbsize"]]]);
+    if (reached instanceof ErrorReply) return reached;
+    const timeoutMs = read.timeoutMs ?? requestTimeoutMs;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    return await new Promise((resolve) => {
+      this.#add({
+        session,
+        read,
+        timeoutMs,
+        deadlineMs,
+        resolve,
+        wasSharded,
+        task: undefined,
+        heldBytes: 0,
+      });
+    });
+  }
+
+  /** A new read goes first, as most end in their first slice. */
+  #add(running: Running): void {
+    if (running.task === undefined) this.#queue.unshift(running);
+    else this.#queue.push(running);
+    this.#schedule(running.task === undefined ? 0 : SLICE_MS);
+  }
+
+  #schedule(sliceMs: number): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#options.schedule(() => {
+      this.#isScheduled = false;
+      try {
+        this.#options.ops.readTogether(() => this.#runSlice());
+      } catch (error) {
+        this.#options.fatal(error);
+      }
+    }, sliceMs);
+  }
+
+  #runSlice(): void {
+    const { clock } = this.#options;
+    const turn = this.#queue.splice(0);
+    const endMs = clock.monotonicMs() + SLICE_MS;
+    for (const [at, running] of turn.entries()) {
+      const nowMs = clock.monotonicMs();
+      if (nowMs >= endMs) {
+        this.#queue = turn.slice(at).concat(this.#queue);
+        return this.#schedule(SLICE_MS);
+      }
+      this.#sliceEndMs = nowMs + (endMs - nowMs) / (turn.length - at);
+      const reply = this.#advance(running, nowMs);
+      if (reply === undefined) continue;
+      this.#end(running);
+      running.resolve(reply);
+    }
+  }
+
+  /** Returns the reply, or undefined if the read continues later. */
+  #advance(running: Running, nowMs: number): Reply | undefined {
+    if (running.session.closed) return null;
+    if (running.task !== undefined && nowMs > running.deadlineMs) {
+      return timedOut(running.timeoutMs, running.read.remedy);
+    }
+    const { ops } = this.#options;
+    const { key } = running.read;
+    if (ops.shards.isSharded) {
+      if (key === undefined && !running.wasSharded) return NOW_SHARDED;
+      if (key !== undefined && !ops.shards.owns(keySlot(key))) return new Moved(keySlot(key));
+    }
+    try {
+      // FLUSHDB, SWAPDB or a snapshot invalidates everything that the task holds.
+      const database = ops.identity(running.session.db);
+      const isOutdated = running.task !== undefined && running.database !== database;
+      running.database = database;
+      running.task ??= this.#start(running);
+      const step = isOutdated ? running.task.throw(new Outdated()) : this.#next(running);
+      if (step === undefined) return undefined;
+      if (step.done) return step.value;
+      if (step.value === "idle") this.#options.clock.after(IDLE_MS, () => this.#add(running));
+      else this.#add(running);
+    } catch (error) {
+      if (error instanceof SearchError) return error.reply;
+      if (!(error instanceof Outdated)) return this.#options.threw(error);
+      this.#end(running);
+      running.task = this.#start(running);
+      this.#add(running);
+    }
+    return undefined;
+  }
+
+  /**
+   * Runs the task's next step. Returns undefined if it stopped for a slow disk, in which case it
+   * restarts when its pages are loaded.
+   */
+  #next(running: Running): ReturnType<Task<Reply>["next"]> | undefined {
+    const { ops: { misses }, clock } = this.#options;
+    const task = running.task!;
+    // Only single-key reads restart. An index search would repeat too much work.
+    if (running.read.key === undefined || !misses.isSlow) return task.next();
+    running.cold ??= new ColdTask(misses, clock, running.deadlineMs, (isLoaded) => {
+      if (isLoaded) this.#add(running);
+      else running.resolve(DISK_READ_TIMEOUT);
+    });
+    const step = running.cold.run(() => task.next());
+    if (step !== undefined) return step;
+    this.#end(running);
+    running.task = undefined;
+    return undefined;
+  }
+
+  *#start(running: Running): Task<Reply> {
+    const context = this.#contextOf(running);
+    const reply = yield* running.read.run(context);
+    if (running.heldBytes < MEASURED_BYTES_MIN || reply instanceof ErrorReply) return reply;
+    return yield* measured(reply, running.session.protocol, context.shouldYield);
+  }
+
+  #end(running: Running): void {
+    running.task?.return(null);
+    this.#heldBytes -= running.heldBytes;
+    running.heldBytes = 0;
+  }
+
+  /** `nowMs`: the log time of a transaction. */
+  #contextOf(running: Pick<Running, "session" | "heldBytes">, nowMs?: number): TaskContext {
+    const { ops, clock, resultsMax, memoryBytes } = this.#options;
+    const bytesMax = memoryBytes();
+    const { db, restriction: user } = running.session;
+    // Expired keys may still exist, because each entry deletes only a limited number of them.
+    const hasExpired =
+      ops.nextExpiryMs() <= expiredThroughMs(ops.applied.version, nowMs ?? ops.applied.logTimeMs);
+    return {
+      ops,
+      db,
+      resultsMax: resultsMax(),
+      seesAll: !hasExpired && (user === undefined || mayReadAllKeys(user, db)),
+      isVisible(key: Bytes): boolean {
+        if (user !== undefined && !mayReadKey(user, db, key)) return false;
+        if (!hasExpired) return true;
+        const [{ applied }, record] = [ops, ops.findWithoutUse(db, key)];
+        const timeMs = nowMs ?? applied.logTimeMs;
+        if (record === undefined || isExpiredAt(applied, record.expireAtMs, timeMs)) return false;
+        return !isExpiredAt(applied, record.nextExpiryMs ?? NO_EXPIRY, timeMs) ||
+          !haveAllFieldsExpired(applied, ops.collection(db, key, "hash")!, timeMs);
+      },
+      shouldYield: (steps = 1) => {
+        if ((this.#steps += steps) < STEPS_PER_CHECK) return false;
+        this.#steps = 0;
+        return clock.monotonicMs() >= this.#sliceEndMs;
+      },
+      hold: (bytes) => {
+        if (bytes > 0 && bytes <= bytesMax) ops.work.pressure.grows(bytes);
+        running.heldBytes += bytes;
+        if ((this.#heldBytes += bytes) <= bytesMax) return;
+        throw new SearchError(running.heldBytes > bytesMax ? tooMuchMemory(bytesMax) : BUSY);
+      },
+    };
+  }
+}
+
+const BUSY = new ErrorReply(
+  "TRYAGAIN the searches that run together have used up 'command-memory-limit'",
+);
+
+const NOW_SHARDED = new ErrorReply("TRYAGAIN the cluster has become a shard during the query");
+
+const TOO_MUCH_WORK =
+  `The searches of a transaction may take ${TRANSACTION_STEPS_MAX} steps of work: narrow ` +
+  "the query, or send it outside MULTI";
+const INCOMPLETE = new ErrorReply(
+  "TRYAGAIN the index is not complete yet, and a transaction cannot wait: send the search " +
+    "outside MULTI",
+);
+
+const SEARCH_REMEDY =
+  "narrow the query, raise TIMEOUT, or wait until FT.INFO shows that the index is complete";
+
+function timedOut(timeoutMs: number, remedy = SEARCH_REMEDY): ErrorReply {
+  return new ErrorReply(`ERR Timeout limit was reached (${timeoutMs} ms): ${remedy}`);
+}
+
+/**
+ * A read without effect, which obtains a read index. If a key that `read` covers has expired, it
+ * goes through the log, so that the key is deleted first.
+ */
+function readPoint(read: LongRead): DataCommand {
+  const run = (context: DataContext) => {
+    const { ops } = context;
+    const throughMs = expiredThroughMs(context.version, context.nowMs);
+    if (ops.nextExpiryMs() > throughMs) return OK;
+    const due = ops.expired(throughMs, DUE_KEYS_MAX);
+    context.dueSeen = isFull(due, DUE_KEYS_MAX) ||
+      due.some(({ db, key }) => db === context.db && read.covers(key));
+    return OK;
+  };
+  return { name: "dbsize", arity: 1, path: "read", isStep: true, run };
+}

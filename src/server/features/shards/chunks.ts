@@ -1,0 +1,208 @@
+import { Buffer } from "node:buffer";
+import { type Bytes, sliceBytes, writeBytes } from "../../../base/bytes.ts";
+import type { DataContext } from "../../../commands/data_context.ts";
+import { type TenantId, tenantOf } from "../../../storage/databases.ts";
+import type { RawKey, TreeCounters, TreeEntry } from "../../../storage/keys/raw_keys.ts";
+import type { TimeShift } from "../../../storage/keys/time_shift.ts";
+import type { KeyCounts } from "../../../storage/metadata/shard_state.ts";
+import { addCount } from "../../../storage/metadata/shards.ts";
+import type { Position } from "../../../storage/pages/tree.ts";
+import { NO_EXPIRY } from "../../../storage/redis_operations.ts";
+import type { KeyType } from "../../../storage/types.ts";
+import type { StoredReply } from "../../../storage/metadata/idempotency.ts";
+import { storeReply } from "../../../commands/transactions/idempotent.ts";
+
+/*
+ * A chunk is a list of words that changes the target's copy of some keys. Logs contain it. Its
+ * times are in the target's log time.
+ *
+ *   d db                                the database of the following keys
+ *   x key                               deletes a key
+ *   s key value expiry encoding         sets a string
+ *   t key type                          replaces a key by an empty tree, and opens it
+ *   o key                               opens a tree; without it, the key is reported as missing
+ *   r position position                 removes entries of the open tree
+ *   e position value                    sets an entry
+ *   c numbers encoding                  closes the tree: it is consistent, with these counters
+ *   i tenant key fingerprint due reply  remembers the reply of an idempotency key
+ *
+ * A position is `section u8, key f64, tag f64, name`. A tree that is not closed has the size 0, and
+ * nothing of it expires.
+ */
+
+const WORD_BYTES = 4;
+const POSITION = Buffer.alloc(17);
+const OPEN: TreeCounters = { size: 0, elementBytes: 0, lastInsertion: 0, nextExpiryMs: NO_EXPIRY };
+
+/** Builds a chunk on the source. */
+export class ChunkWriter {
+  readonly words: Bytes[] = [];
+  bytes = 0;
+  readonly #shift: TimeShift;
+  readonly #bytesMax: number;
+  #db = -1;
+
+  constructor(shift: TimeShift, bytesMax: number) {
+    this.#bytesMax = bytesMax;
+    this.#shift = shift;
+  }
+
+  get isFull(): boolean {
+    return this.bytes >= this.#bytesMax;
+  }
+
+  select(db: number): void {
+    if (db !== this.#db) this.#add(["d", String(this.#db = db)]);
+  }
+
+  delete(key: Bytes): void {
+    this.#add(["x", key]);
+  }
+
+  string(key: Bytes, value: Bytes, { expireAtMs, encoding = "" }: RawKey): void {
+    const expiry = expireAtMs === NO_EXPIRY ? "" : String(this.#shift.expiry(expireAtMs));
+    this.#add(["s", key, value, expiry, encoding]);
+  }
+
+  open(key: Bytes, type: KeyType, isNew: boolean): void {
+    if (isNew) this.#add(["t", key, type]);
+    else this.#add(["o", key]);
+  }
+
+  remove(type: KeyType, from: Position, to: Position): void {
+    this.#add([
+      "r",
+      ...[from, to].map((end) => encodePosition(this.#shift.position(type, end), 0)),
+    ]);
+  }
+
+  entry(type: KeyType, entry: TreeEntry): void {
+    const { position, tag, value } = this.#shift.entry(type, entry);
+    this.#add(["e", encodePosition(position, tag), value]);
+  }
+
+  close(counters: TreeCounters, { expireAtMs, encoding = "" }: RawKey): void {
+    const { size, elementBytes, lastInsertion, nextExpiryMs } = counters;
+    const times = [nextExpiryMs, expireAtMs].map((ms) => this.#shift.expiry(ms));
+    this.#add(["c", [size, elementBytes, lastInsertion, ...times].join(), encoding]);
+  }
+
+  reply({ tenant, key, fingerprint, dueAtMs, reply }: StoredReply): void {
+    this.#add(["i", String(tenant), key, fingerprint, String(this.#shift.expiry(dueAtMs)), reply]);
+  }
+
+  #add(words: readonly Bytes[]): void {
+    for (const word of words) {
+      this.words.push(word);
+      this.bytes += WORD_BYTES + word.length;
+    }
+  }
+}
+
+function encodePosition([section, key, name]: Position, tag: number): Bytes {
+  POSITION[0] = section;
+  POSITION.writeDoubleBE(key, 1);
+  POSITION.writeDoubleBE(tag, 9);
+  return sliceBytes(POSITION, 0, POSITION.length) + name;
+}
+
+function decodeEntry(word: Bytes, value: Bytes = ""): TreeEntry {
+  writeBytes(POSITION, word.slice(0, POSITION.length), 0);
+  const position = [POSITION[0], POSITION.readDoubleBE(1), word.slice(POSITION.length)] as const;
+  return { position, tag: POSITION.readDoubleBE(9), value };
+}
+
+/** The number of words after each kind of item. */
+const ARITIES: Readonly<Record<Bytes, number>> = {
+  d: 1,
+  x: 1,
+  s: 4,
+  t: 2,
+  o: 1,
+  r: 2,
+  e: 2,
+  c: 2,
+  i: 5,
+};
+
+/** Applies a chunk on the target. */
+export class ChunkLoader {
+  readonly counts: Record<number, KeyCounts[number]>;
+  /** `db, key, …`: trees that have expired here, and must be sent again. */
+  readonly missing: Bytes[] = [];
+  readonly #context: DataContext;
+  #db = 0;
+  #tree: Bytes | undefined;
+
+  /** `counts`: those of the earlier chunks. */
+  constructor(context: DataContext, counts: KeyCounts) {
+    this.#context = context;
+    this.counts = { ...counts };
+  }
+
+  load(words: readonly Bytes[]): void {
+    for (let at = 0; at < words.length;) {
+      const kind = words[at++];
+      const item = words.slice(at, at += ARITIES[kind]);
+      if (kind === "d") this.#db = Number(item[0]);
+      else if (kind === "i") this.#remember(item);
+      else if (!this.#exists(tenantOf(this.#db))) continue;
+      else if ("xsto".includes(kind)) this.#key(kind, item);
+      else if (this.#tree !== undefined) this.#edit(this.#tree, kind, item);
+    }
+  }
+
+  /** This shard may know of a tenant's removal before the source does. */
+  #exists(tenant: TenantId): boolean {
+    return this.#context.tenants.of(tenant).exists;
+  }
+
+  #key(kind: Bytes, [key, value, expiry, encoding]: readonly Bytes[]): void {
+    const { raw } = this.#context.ops;
+    const db = this.#db;
+    const before = raw.find(db, key);
+    this.#tree = undefined;
+    if (before !== undefined) addCount(this.counts, db, -1, before.expireAtMs !== NO_EXPIRY);
+    else if (kind === "o") return void this.missing.push(String(db), key);
+    if (kind === "x") return raw.remove(db, key);
+    addCount(this.counts, db, 1, Boolean(expiry));
+    if (kind === "s") {
+      return raw.putString(
+        db,
+        key,
+        value,
+        expiry ? Number(expiry) : NO_EXPIRY,
+        encoding || undefined,
+      );
+    }
+    if (kind === "t") raw.putTree(db, key, value as KeyType);
+    raw.describeTree(db, this.#tree = key, OPEN, NO_EXPIRY, "raw");
+  }
+
+  #edit(key: Bytes, kind: Bytes, [first, second]: readonly Bytes[]): void {
+    const { raw } = this.#context.ops;
+    const db = this.#db;
+    if (kind === "e") return raw.putEntry(db, key, decodeEntry(first, second));
+    if (kind === "r") {
+      return raw.removeEntries(db, key, decodeEntry(first).position, decodeEntry(second).position);
+    }
+    const [size, elementBytes, lastInsertion, nextExpiryMs, expireAtMs] = first.split(",").map(
+      Number,
+    );
+    const counters = { size, elementBytes, lastInsertion, nextExpiryMs };
+    raw.describeTree(db, key, counters, expireAtMs, second || undefined);
+    addCount(this.counts, db, -1, false);
+    addCount(this.counts, db, 1, expireAtMs !== NO_EXPIRY);
+  }
+
+  #remember([tenant, key, fingerprint, dueAtMs, reply]: readonly Bytes[]): void {
+    if (!this.#exists(Number(tenant))) return;
+    storeReply(this.#context, {
+      tenant: Number(tenant),
+      key,
+      fingerprint,
+      dueAtMs: Number(dueAtMs),
+      reply,
+    });
+  }
+}

@@ -1,0 +1,74 @@
+import { crc32 } from "node:zlib";
+import type { Bytes } from "../../../base/bytes.ts";
+import { TOKEN_KEY_NAME } from "../../../commands/acl/rest_token.ts";
+import { DATABASES_IN_EFFECT } from "../../../storage/metadata/settings.ts";
+import { userVersion } from "../../clients/versions.ts";
+import type { ShardOptions } from "./options.ts";
+import type { Inheritance, SharedDefinitions } from "./roster_steps.ts";
+import { defaultUser, type User } from "../../../commands/acl/user.ts";
+
+/** A new shard gets the newest scripts up to this size, loaded ones first. Clients load the rest. */
+const SCRIPT_BYTES_MAX = 4 * 1024 * 1024;
+
+/** Equal on shards that have the same definitions. */
+export interface DefinitionDigests {
+  /** The default user, whose password may come from a flag. */
+  readonly password: number;
+  readonly users: number;
+  readonly functions: number;
+}
+
+type Sources = Pick<ShardOptions, "metadata" | "connections">;
+
+/** Caches the digest of each library row, which is safe because rows are immutable. */
+const libraryDigests = new WeakMap<object, number>();
+
+export function definitionDigests(
+  { metadata: { users, libraries }, connections }: Sources,
+): DefinitionDigests {
+  const sum = (digests: readonly number[]) => digests.reduce((a, b) => (a + b) >>> 0, 0);
+  const ofUser = (name: Bytes) => userDigest(name, connections.access.user(name));
+  return {
+    password: ofUser("default"),
+    users: sum([...users.names].filter((name) => name !== "default").map(ofUser)),
+    functions: sum(libraries.rows.map((row) => {
+      if (!libraryDigests.has(row)) libraryDigests.set(row, crc32(row[1], row[2]));
+      return libraryDigests.get(row)!;
+    })),
+  };
+}
+
+function userDigest(name: Bytes, user: User | undefined): number {
+  return crc32(`${name} ${userVersion(user)}`);
+}
+
+/** This shard's users and functions, prepared for the shard that has the digests `other`. */
+export function sharedDefinitions(sources: Sources, other: DefinitionDigests): SharedDefinitions {
+  const { metadata: { users, libraries }, connections: { access } } = sources;
+  const shared = new Map([...users.names].map((name) => [name, users.find(name)!]));
+  const own = access.user("default")!;
+  // If both shards have the same --password, do not store it, so that the flag stays in effect.
+  const isSame = [own, defaultUser(access.nodePassword)]
+    .some((user) => userDigest("default", user) === other.password);
+  if (!isSame) shared.set("default", own);
+  return {
+    users: [...shared],
+    libraries: libraries.rows.map(([, code, tenant]) => [tenant, code]),
+  };
+}
+
+/** The settings and cached scripts that a new shard takes over. */
+export function inheritedDefaults(
+  { settings, scripts }: Sources["metadata"],
+): Pick<Inheritance, "settings" | "scripts"> {
+  const isShared = (name: Bytes) =>
+    name[0] !== "\0" || name === DATABASES_IN_EFFECT || name === TOKEN_KEY_NAME;
+  let bytes = 0;
+  const newest = scripts.scripts.toReversed()
+    .sort((a, b) => Number(b.origin === "loaded") - Number(a.origin === "loaded"))
+    .filter(({ sha1, text }) => (bytes += sha1.length + text.length) <= SCRIPT_BYTES_MAX);
+  return {
+    settings: [...settings.names].filter(isShared).map((name) => [name, settings.find(name)!]),
+    scripts: newest.toReversed().map(({ tenant, sha1, text }) => [tenant, sha1, text]),
+  };
+}

@@ -1,0 +1,266 @@
+import type { Problem } from "../../../commands/server/cluster_view.ts";
+import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import {
+  isInRoster,
+  type ShardId,
+  type ShardNodes,
+  slotsOf,
+} from "../../../storage/metadata/shard_state.ts";
+import { isCurrent, type SlotClaims } from "./claims.ts";
+import type { ShardOptions } from "./options.ts";
+import { ownershipProblems, shardDown, shardsDiffer, shardUnchecked } from "./problems.ts";
+import {
+  ANSWER_MS,
+  ownReport,
+  PATIENCE_MS,
+  REFRESH_MS,
+  reportFor,
+  RETRY_MS,
+  type ShardReport,
+} from "./report.ts";
+import { hintsFrom, type RosterCopy, rosterCopyOf } from "./roster_steps.ts";
+import { fromJson, step, toJson } from "./shard_command.ts";
+import { abandonedMoves } from "./target_steps.ts";
+
+/** The callbacks through which the exchange notifies the other parts. */
+export interface ExchangeListener {
+  readonly claims: Pick<SlotClaims, "hear">;
+  /** Requests a tick. */
+  wake(): void;
+  /** Another shard lists this cluster in its roster, but this cluster's state is not sharded. */
+  onListed(): void;
+  /** The leader of a shard in the roster reports that its state is not sharded. */
+  onUnaware(report: ShardReport): Promise<unknown>;
+}
+
+/** This leader's contact with another shard. */
+interface Contact {
+  report?: ShardReport;
+  /** Whether the reports have agreed on the owners of slots since the shard last began to answer. */
+  hasAgreed?: boolean;
+  /** When the shard's leader last sent a report; at first, when this contact was created. */
+  heardMs: number;
+  /** When the shard last sent a report that was at least as recent as the hints. */
+  newestMs: number;
+  /**
+   * This shard's last report that the other shard has received, as JSON without the fields whose
+   * change needs no immediate report.
+   */
+  delivered: string;
+  /**
+   * The earliest time for the next report to the shard; Infinity while a request is in progress.
+   */
+  askAgainMs: number;
+}
+
+/**
+ * Exchanges reports (`ShardReport`) between the leaders of all shards. Each leader sends its report
+ * to every other shard after a change and every REFRESH_MS, and gets that shard's report in reply.
+ *
+ * Reports serve two purposes:
+ * - They update this shard's _hints_: its replicated, possibly outdated knowledge of the other
+ *   shards' nodes and slots, which is used for redirections. The leader proposes a step only if a
+ *   report has news.
+ * - They are compared, to find health problems such as a slot with two owners (`problems`).
+ *
+ * Contacts and findings are only in memory, and are discarded in each new term.
+ */
+export class ReportExchange {
+  readonly #options: ShardOptions;
+  readonly #listener: ExchangeListener;
+  readonly #contacts = new Map<ShardId, Contact>();
+  /** The problems that the last tick found in the reports, and since when, by message. */
+  #findings = new Map<string, { readonly problem: Problem; readonly sinceMs: number }>();
+  #term = 0;
+
+  constructor(options: ShardOptions, listener: ExchangeListener) {
+    this.#options = options;
+    this.#listener = listener;
+    options.calls.on("report", async ([, json]) => {
+      if (json === undefined) return toJson(this.report());
+      const report = fromJson<ShardReport>(json);
+      if (options.ops.shards.state.self === "") listener.onListed();
+      await this.#receive(report);
+      return toJson(reportFor(this.report(), report));
+    });
+    options.calls.on("roster", () => toJson(this.rosterCopy()));
+  }
+
+  report(): ShardReport {
+    return ownReport(this.#options);
+  }
+
+  rosterCopy(): RosterCopy {
+    const { metadata, ops: { shards: { state: { self, nodes } } } } = this.#options;
+    return { ...rosterCopyOf(metadata), nodes: { ...nodes, [self]: this.report().nodes } };
+  }
+
+  /** Copies the roster of another shard, if that is newer. */
+  async fetchRoster(from: ShardId): Promise<Reply> {
+    const copy = await this.#options.calls.call(from, ["roster"]);
+    return copy instanceof ErrorReply ? copy : this.#options.run(step("adopt", fromJson(copy)));
+  }
+
+  /** Sends the reports that are due. Returns the next deadline. */
+  tick(nowMs: number): number {
+    const { ops, leadingTerm, fatal } = this.#options;
+    if (leadingTerm() !== this.#term) {
+      this.#contacts.clear();
+      this.#findings.clear();
+    }
+    if ((this.#term = leadingTerm()) === 0) return Infinity;
+    const { state } = ops.shards;
+    const own = this.report();
+    const nodes = { ...own.nodes, applied: 0 };
+    const summary = JSON.stringify({ ...own, nodes, runs: [], lastAttempts: {} });
+    for (const id of this.#contacts.keys()) if (!isInRoster(state, id)) this.#contacts.delete(id);
+    let dueMs = Infinity;
+    for (const { id } of state.roster.shards) {
+      if (id === state.self) continue;
+      const contact = this.#contacts.get(id) ??
+        { heardMs: nowMs, newestMs: nowMs, delivered: "", askAgainMs: 0 };
+      this.#contacts.set(id, contact);
+      // Regular reports set no deadline. They go out at the periodic wake-up of all tasks.
+      if (contact.delivered === summary && nowMs - contact.heardMs < REFRESH_MS) continue;
+      if (nowMs < contact.askAgainMs) dueMs = Math.min(dueMs, contact.askAgainMs);
+      else this.#ask(id, contact, { own, summary }).catch(fatal);
+    }
+    this.#compare(own, nowMs);
+    return dueMs;
+  }
+
+  /** Compares the latest reports of all reachable shards, and updates `#findings`. */
+  #compare(own: ShardReport, nowMs: number): void {
+    const { nodes } = this.#options.ops.shards.state;
+    const reports = [...this.#contacts].flatMap(([id, { report }]) =>
+      report === undefined || nodes[id]?.isDown ? [] : [report]
+    );
+    const holders = [own, ...reports].map(({ id, claims, released }) => {
+      return { id, slots: slotsOf(claims, id), released };
+    });
+    const ofSlots = ownershipProblems(holders, reports.length === this.#contacts.size);
+    for (const contact of this.#contacts.values()) {
+      if (!reports.includes(contact.report!)) contact.hasAgreed = false;
+      else if (ofSlots.length === 0) contact.hasAgreed = true;
+    }
+    const problems = [...ofSlots, ...reports.flatMap((report) => shardsDiffer(own, report))];
+    this.#findings = new Map(problems.map((problem) => {
+      const { sinceMs = nowMs } = this.#findings.get(problem.message) ?? {};
+      return [problem.message, { problem, sinceMs }];
+    }));
+  }
+
+  /** Sends this shard's report to another shard, and processes the report in the reply. */
+  async #ask(
+    id: ShardId,
+    contact: Contact,
+    { own, summary }: { own: ShardReport; summary: string },
+  ): Promise<void> {
+    const { calls, clock, ops, run } = this.#options;
+    const { state } = ops.shards;
+    contact.askAgainMs = Infinity;
+    const json = toJson(reportFor(own, contact.report));
+    const reply = await calls.call(id, ["report", json], { timeoutMs: ANSWER_MS });
+    const report = reply instanceof ErrorReply ? undefined : fromJson<ShardReport>(reply);
+    const isHeard = report !== undefined && await this.#receive(report);
+    if (report?.roster.id === "") {
+      contact.report = undefined;
+      calls.preferLeader(id, report.nodes);
+      if (isCurrent(report)) await this.#listener.onUnaware(report);
+    }
+    if (!isHeard) await this.#markForeign(id);
+    const nowMs = clock.monotonicMs();
+    const isDown = nowMs - contact.heardMs > PATIENCE_MS;
+    if (isDown && state.nodes[id]?.isDown !== true && this.#options.leadingTerm() !== 0) {
+      await run(step("down", id));
+    }
+    if (isHeard) contact.delivered = summary;
+    contact.askAgainMs = isHeard ? 0 : nowMs + (isDown ? REFRESH_MS : RETRY_MS);
+    if (!isHeard || ops.shards.state !== state) this.#listener.wake();
+  }
+
+  /** Marks the addresses at which another cluster listens, so that clients are not sent there. */
+  async #markForeign(id: ShardId): Promise<void> {
+    const { calls, ops, run, leadingTerm } = this.#options;
+    const known = ops.shards.state.nodes[id];
+    const isNew = ({ address, isForeign }: ShardNodes["members"][number]) =>
+      !isForeign && calls.isForeign(id, address);
+    if (!known?.members.some(isNew) || leadingTerm() === 0) return;
+    const members = known.members.map((each) => isNew(each) ? { ...each, isForeign: true } : each);
+    const attempts = { last: 0, open: [] };
+    await run(step("learn", { id, nodes: { ...known, members }, claims: [], attempts }));
+  }
+
+  /** Processes a report. Returns whether it came from a shard's leader. */
+  async #receive(report: ShardReport): Promise<boolean> {
+    const { ops: { shards }, calls, clock, run } = this.#options;
+    const { id, claims, attempts, roster } = report;
+    if (roster.id !== shards.state.roster.id || calls.isDetached) return false;
+    this.#listener.claims.hear(report);
+    calls.preferLeader(id, report.nodes);
+    if (roster.version > shards.state.roster.version) await this.fetchRoster(id);
+    const { state } = shards;
+    if (!report.isLeader || !isInRoster(state, id)) return false;
+    const contact = this.#contacts.get(id);
+    const isChanged = `${contact?.report?.claims}` !== `${claims}` || !contact?.report;
+    if (contact !== undefined) Object.assign(contact, { report, heardMs: clock.monotonicMs() });
+    if (contact !== undefined && isChanged) this.#listener.wake();
+    const nodes = this.#nodesOf(report, contact);
+    const news = Object.keys(hintsFrom(state, { id, nodes, claims })).length +
+      abandonedMoves(state, id, attempts).length;
+    if (news > 0) await run(step("learn", { id, nodes, claims, attempts }));
+    return true;
+  }
+
+  /**
+   * Returns the node list of a report, for the step `learn`. That step ignores a list with an
+   * earlier term or applied index than the stored hint. But if such lists keep coming, or the shard
+   * was down or had a foreign address, the shard has restarted from older data. The list then gets
+   * the hint's term and index, so that the step accepts it.
+   */
+  #nodesOf(report: ShardReport, contact: Contact | undefined): ShardNodes {
+    const known = this.#options.ops.shards.state.nodes[report.id];
+    if (known === undefined) return report.nodes;
+    const nodes = withKnownPorts(report.nodes, known);
+    if (contact === undefined) return nodes;
+    const isOld = (nodes.term - known.term || nodes.applied - known.applied) < 0;
+    if (!isOld) contact.newestMs = contact.heardMs;
+    const isLost = known.isDown || known.members.some(({ isForeign }) => isForeign);
+    const counts = isOld && (isLost || contact.heardMs - contact.newestMs > PATIENCE_MS);
+    return counts ? { ...nodes, term: known.term, applied: known.applied } : nodes;
+  }
+
+  /**
+   * The problems between this shard and the others. Only a leader compares shards. Reports are
+   * taken at different times, so a difference counts only if it persists. Until then, a shard that
+   * has just answered counts as unchecked.
+   */
+  problems(): Problem[] {
+    const { ops: { shards: { state } }, clock, leadingTerm } = this.#options;
+    const nowMs = clock.monotonicMs();
+    const lasting = [...this.#findings.values()].filter(({ problem, sinceMs }) =>
+      problem.code === "shard_backup_missing" || nowMs - sinceMs >= PATIENCE_MS
+    ).map(({ problem }) => problem);
+    const isDisputed = lasting.some(({ code }) => code.startsWith("slots_"));
+    const unknown = state.roster.shards.flatMap(({ id }) => {
+      if (state.nodes[id]?.isDown) return [shardDown(state, id)];
+      if (id === state.self || leadingTerm() === 0) return [];
+      const contact = leadingTerm() === this.#term ? this.#contacts.get(id) : undefined;
+      const isChecked = contact?.report !== undefined && (contact.hasAgreed || isDisputed);
+      return isChecked ? [] : [shardUnchecked(id)];
+    });
+    return [...unknown, ...lasting];
+  }
+}
+
+/** A starting node may lead before it listens for clients. Use its last known ports until then. */
+function withKnownPorts(nodes: ShardNodes, known: ShardNodes): ShardNodes {
+  const members = nodes.members.map((member) => {
+    if (!member.isLeader || member.clientPort !== undefined) return member;
+    const { clientPort, clientTlsPort, announcement } = known.members.find(({ id }) =>
+      id === member.id
+    ) ?? {};
+    return { ...member, clientPort, clientTlsPort, announcement };
+  });
+  return { ...nodes, members };
+}

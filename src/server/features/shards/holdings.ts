@@ -1,0 +1,101 @@
+// Decides which shard gets each slot, from shard states that were taken at different times.
+import { maxOf } from "../../../base/arrays.ts";
+import { rangesOf, slotMask, type SlotRange, SLOTS } from "../../../base/slots.ts";
+import {
+  type Move,
+  runIndexOf,
+  type ShardId,
+  type ShardState,
+  type SlotRun,
+  slotsOf,
+  withClaims,
+} from "../../../storage/metadata/shard_state.ts";
+import { claimsOf } from "./source_steps.ts";
+
+/** A cluster that takes the place of a lost shard. */
+export interface Successor {
+  readonly id: ShardId;
+  readonly lost: ShardId;
+  /** The successor's state, if it is a copy of the lost shard. */
+  readonly copy: ShardState | undefined;
+}
+
+/** All slots, each with its claim of the highest epoch. Without a claim, the owner is "". */
+export function highestClaims(claims: readonly SlotRun[]): readonly SlotRun[] {
+  return withClaims([[0, SLOTS - 1, "", 0]], claims.filter(([, , owner]) => owner !== ""));
+}
+
+/** The parts of `claims` with a higher epoch than in `runs`. With `of`: only that shard's slots. */
+export function laterClaims(
+  runs: readonly SlotRun[],
+  claims: readonly SlotRun[],
+  of?: ShardId,
+): SlotRun[] {
+  const later: SlotRun[] = [];
+  for (const [first, last, owner, epoch] of claims) {
+    for (let at = runIndexOf(runs, first); at < runs.length && runs[at][0] <= last; at++) {
+      const [from, to, holder, known] = runs[at];
+      if (known >= epoch || holder !== (of ?? holder)) continue;
+      later.push([Math.max(first, from), Math.min(last, to), owner, epoch]);
+    }
+  }
+  return later;
+}
+
+/** The moves whose slots a shard has given away, as far as its state still lists them. */
+export function releasedMoves({ self, moves }: ShardState): Move[] {
+  return moves.filter(({ source, phase }) =>
+    source === self && (phase === "released" || phase === "success")
+  );
+}
+
+/** The slots that a shard owns, plus those that it has fully received and that were released. */
+export function holdings(state: ShardState, all: readonly ShardState[]): SlotRun[] {
+  const received = state.hidden.filter(({ phase }) => phase === "complete").flatMap((hidden) =>
+    all.flatMap(releasedMoves)
+      .filter(({ source, attempt }) => source === hidden.source && attempt === hidden.attempt)
+  );
+  return [
+    ...state.runs.filter(([, , owner]) => owner === state.self),
+    ...received.flatMap(claimsOf),
+  ];
+}
+
+/** Assigns all slots that no live shard owns. `emptied`: the slots whose keys no state has. */
+export function reassign(
+  live: readonly ShardState[],
+  successors: readonly Successor[],
+): { readonly claims: readonly SlotRun[]; readonly emptied: readonly SlotRange[] } {
+  const copies = successors.flatMap(({ copy }) => copy ?? []);
+  const all = [...live, ...copies];
+  const known = highestClaims(all.flatMap(({ runs }) => runs));
+  const ofLive = highestClaims(live.flatMap(({ runs }) => runs));
+  const held = highestClaims(copies.flatMap((copy) => holdings(copy, all)));
+  // Skip one epoch, because a lost shard may have released slots with the next one.
+  const epoch = maxOf(known.map(([, , , epoch]) => epoch)) + 2;
+  const open = slotMask(live.flatMap(({ self }) => slotsOf(ofLive, self))).map((bit) => 1 - bit);
+  const claims: SlotRun[] = [];
+  const give = (slots: readonly SlotRange[], owner: ShardId) => {
+    for (const [first, last] of rangesOf(slotMask(slots).map((bit, slot) => bit & open[slot]))) {
+      claims.push([first, last, owner, epoch]);
+      open.fill(0, first, last + 1);
+    }
+  };
+  // A move whose live target has all keys is completed, unless the source's copy has them too.
+  const arrived = live.flatMap(({ self, hidden }) => hidden.map((each) => ({ ...each, self })))
+    .filter(({ phase, source }) =>
+      phase === "complete" && successors.some(({ lost }) => lost === source)
+    );
+  for (const { self, source, slots } of arrived.sort((a, b) => b.attempt - a.attempt)) {
+    if (hasAll(open, slots) && !hasAll(slotMask(slotsOf(held, source)), slots)) give(slots, self);
+  }
+  for (const { id, lost } of successors) give(slotsOf(held, lost), id);
+  const emptied = rangesOf(open);
+  for (const { id, lost } of successors) give(slotsOf(known, lost), id);
+  give(emptied, successors[0].id);
+  return { claims, emptied };
+}
+
+function hasAll(mask: Uint8Array, slots: readonly SlotRange[]): boolean {
+  return slots.every(([first, last]) => !mask.subarray(first, last + 1).includes(0));
+}

@@ -1,0 +1,237 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import type { DataCommand } from "../../../commands/command.ts";
+import { readCommand } from "../../../commands/define.ts";
+import { errQuoting, quoted } from "../../../commands/help.ts";
+import { err, ErrorReply, OK, type Reply, unknownOutcome } from "../../../resp/reply.ts";
+import {
+  isInRoster,
+  type Roster,
+  type ShardId,
+  type ShardState,
+} from "../../../storage/metadata/shard_state.ts";
+import { ANY_SHARD } from "./calls.ts";
+import { inheritedDefaults, sharedDefinitions } from "./definitions.ts";
+import type { ReportExchange } from "./exchange.ts";
+import type { ShardOptions } from "./options.ts";
+import { isForked } from "./problems.ts";
+import type { ShardReport } from "./report.ts";
+import { SHARDS_MAX } from "./roster_steps.ts";
+import { differingNames } from "./settings.ts";
+import { fromJson, SHARD_NAME, step } from "./shard_command.ts";
+
+/** A read without effect: after it, this node has applied all that its shard has committed. */
+export const CATCH_UP: DataCommand = readCommand("raft.shard", 1, () => OK, { isStep: true });
+export const DETACHED: ErrorReply = err(
+  "That cluster is a copy of a shard: run balsa shard add --replace on a live shard first",
+);
+export const REMOVED: ErrorReply = err(
+  "This shard was removed from its cluster: use a node of another shard",
+);
+
+/** Adds and removes shards, and changes the definitions that they share. Runs on any node. */
+export class ShardMembership {
+  readonly #options: ShardOptions;
+  readonly #exchange: ReportExchange;
+
+  constructor(options: ShardOptions, exchange: ReportExchange) {
+    this.#options = options;
+    this.#exchange = exchange;
+    options.calls.on("change", ([, ...words]) => this.#changeHere(words));
+  }
+
+  get #state(): ShardState {
+    return this.#options.ops.shards.state;
+  }
+
+  /** Adds an empty cluster, or reconnects a shard of the roster. Resolves to its id. */
+  async add(address: string): Promise<Reply> {
+    const { calls, run } = this.#options;
+    if (calls.isDetached) return DETACHED;
+    const added = await this.probe(address);
+    if (added instanceof ErrorReply) return added;
+    const own = this.#exchange.report();
+    if (added.id === own.id) {
+      return err("That node belongs to this shard: name a node of a new, empty cluster");
+    }
+    const isKnown = () => this.#state.self === own.id && isInRoster(this.#state, added.id);
+    const refusal = errorOf(await run(step("found", memberOf(own)))) ?? await this.#refresh();
+    // Reconnect even if the refresh failed, because the shard whose address has changed may be the
+    // first shard, from which the roster is fetched.
+    if (refusal !== REMOVED && isKnown()) return this.#reconnect(added, address);
+    if (refusal !== undefined) return refusal;
+    const { roster } = this.#state;
+    if (roster.shards.length >= SHARDS_MAX) {
+      return err(`A cluster has at most ${SHARDS_MAX} shards`);
+    }
+    const joined = await this.invite(added, address, roster);
+    if (joined instanceof ErrorReply) return joined;
+    const next = {
+      ...roster,
+      version: roster.version + 1,
+      shards: [...roster.shards, memberOf(added)],
+    };
+    const nodes = { [added.id]: added.nodes };
+    return errorOf(await this.change(step("changeRoster", { roster: next, nodes }))) ?? added.id;
+  }
+
+  /** The report of the cluster with a node at this peer address. */
+  async probe(address: string): Promise<ShardReport | ErrorReply> {
+    const reply = await this.#callAt(ANY_SHARD, address, ["report"]);
+    if (!(reply instanceof ErrorReply)) return fromJson<ShardReport>(reply);
+    const reason = reply.text.replace(/^[^(]*\((.*)\)$/, "$1");
+    return err(`Cannot add the shard: ${reason}. Check that this is a running node's peer port`);
+  }
+
+  /** Asks an empty cluster to join as a shard, before the roster is updated. */
+  async invite({ id, digests }: ShardReport, address: string, roster: Roster): Promise<Reply> {
+    const inherited = {
+      ...this.#exchange.rosterCopy(),
+      ...sharedDefinitions(this.#options, digests),
+      ...inheritedDefaults(this.#options.metadata),
+      roster,
+      self: id,
+      runs: this.#state.runs,
+    };
+    const reply = await this.#callAt(id, address, step("join", inherited));
+    if (!(reply instanceof ErrorReply)) return reply;
+    return new ErrorReply(reply.text.replace(" ", " Cannot add the shard. "));
+  }
+
+  /**
+   * Adds a shard of the roster again, after it has started from data that predates its addition.
+   */
+  async readmit(report: ShardReport): Promise<void> {
+    const { calls, logger } = this.#options;
+    const { id, nodes: { members } } = report;
+    const { address } = members.find(({ isLeader }) => isLeader)!;
+    const { roster } = this.#state;
+    // The founding shard owned all slots in that data, and keeps those without a later claim.
+    const reply = id === roster.id
+      ? await calls.call(id, step("found", memberOf(report)))
+      : await this.invite(report, address, roster);
+    if (reply instanceof ErrorReply) return;
+    await calls.call(id, step("adopt", this.#exchange.rosterCopy()));
+    logger.warn("adding a shard again whose data predate its addition", { shard: id });
+  }
+
+  /** Gives a shard the addresses of the other shards, and gives them its address. */
+  async #reconnect({ id, nodes }: ShardReport, address: string): Promise<Reply> {
+    const { calls, run } = this.#options;
+    const copy = this.#exchange.rosterCopy();
+    const locate = step("locate", { ...copy.nodes, [id]: nodes });
+    const refusal = errorOf(await this.#callAt(id, address, step("adopt", copy))) ??
+      errorOf(await this.#callAt(id, address, locate)) ?? errorOf(await run(locate));
+    if (refusal !== undefined) return refusal;
+    calls.prefer(id, address);
+    // A shard that misses this call learns the address from the next report.
+    const others = Object.entries(this.#state.nodes).filter(([each, { isDown }]) =>
+      each !== id && !isDown
+    );
+    await Promise.all(others.map(([each]) => calls.call(each, locate)));
+    return id;
+  }
+
+  #callAt(id: ShardId, address: string, words: readonly Bytes[]): Promise<Reply> {
+    const { calls, requestTimeoutMs: timeoutMs } = this.#options;
+    return calls.call(id, words, { addresses: [address], timeoutMs });
+  }
+
+  async remove(id: ShardId): Promise<Reply> {
+    const { calls, ops } = this.#options;
+    const refusal = ops.shards.isSharded ? await this.#refresh() : undefined;
+    if (refusal !== undefined) return refusal;
+    if (!ops.shards.isSharded) return err("The cluster has only one shard");
+    const copy = this.#exchange.rosterCopy();
+    const { roster } = copy;
+    if (!isInRoster(copy, id)) {
+      return errQuoting(`Unknown shard ${quoted(id, 128)}: balsa status lists all`);
+    }
+    const shards = roster.shards.filter((each) => each.id !== id);
+    const next = { ...roster, version: roster.version + 1, shards };
+    return errorOf(await calls.call(id, step("adopt", copy))) ??
+      errorOf(await calls.call(id, step("leave", roster.version))) ??
+      this.change(step("changeRoster", { roster: next, nodes: {} }));
+  }
+
+  /** Copies this shard's roster, users, functions and settings to all shards that answer. */
+  async sync(): Promise<Reply> {
+    const { calls, ops } = this.#options;
+    if (!ops.shards.isSharded) return OK;
+    const refusal = await this.#refresh();
+    if (refusal === DETACHED || refusal === REMOVED) return refusal;
+    const others = this.#state.roster.shards.filter(({ id }) => id !== this.#state.self);
+    const errors = await Promise.all(others.map(async ({ id }) => {
+      const reply = errorOf(await calls.call(id, step("adopt", this.#exchange.rosterCopy()))) ??
+        await calls.call(id, ["report"]);
+      return errorOf(reply) ?? this.#align(fromJson(reply));
+    }));
+    const error = errors.find((each) => each !== undefined);
+    return error === undefined ? OK : unknownOutcome(`Not all shards were changed: ${error.text}`);
+  }
+
+  async #align(other: ShardReport): Promise<ErrorReply | undefined> {
+    const { calls } = this.#options;
+    const own = this.#exchange.report();
+    if (isForked(own, other)) {
+      const copy = this.#exchange.rosterCopy();
+      const next = { ...copy, roster: { ...copy.roster, version: own.roster.version + 1 } };
+      const error = errorOf(
+        await this.change(step("supersede", { version: own.roster.version, next })),
+      );
+      if (error !== undefined) return error;
+    }
+    const { parameters } = own.settings;
+    const settings = differingNames(parameters, other.settings.parameters)
+      .map((name) => [name, parameters[name]] as const);
+    const definitions = sharedDefinitions(this.#options, other.digests);
+    return errorOf(await calls.call(other.id, step("define", definitions))) ??
+      (settings.length === 0
+        ? undefined
+        : errorOf(await calls.call(other.id, step("configure", settings))));
+  }
+
+  /** Runs a step on the first shard. Resolves when all reachable shards have its result. */
+  async change(words: readonly Bytes[]): Promise<Reply> {
+    const { calls, group, requestTimeoutMs: timeoutMs } = this.#options;
+    if (calls.isDetached) return DETACHED;
+    if (!isInRoster(this.#state, this.#state.self)) return REMOVED;
+    const reply = await calls.call(this.#state.roster.shards[0].id, ["change", ...words], {
+      timeoutMs,
+    });
+    await group.runStep(CATCH_UP, [SHARD_NAME]);
+    return reply;
+  }
+
+  async #changeHere(words: readonly Bytes[]): Promise<Reply> {
+    const { calls, run } = this.#options;
+    if (calls.isDetached) return DETACHED;
+    const reachable = () => {
+      const { self, roster, nodes } = this.#state;
+      return roster.shards.filter(({ id }) => id !== self && !nodes[id]?.isDown)
+        .map(({ id }) => [id, calls.addressesOf(id)] as const);
+    };
+    const before = reachable();
+    const reply = await run(words);
+    if (reply instanceof ErrorReply) return reply;
+    const adopt = step("adopt", this.#exchange.rosterCopy());
+    // A shard that misses this call fetches the roster after its next exchange of reports.
+    const receivers = [...new Map([...before, ...reachable()])];
+    await Promise.all(receivers.map(([id, addresses]) => calls.call(id, adopt, { addresses })));
+    return reply;
+  }
+
+  /** Gets the latest roster. */
+  async #refresh(): Promise<ErrorReply | undefined> {
+    if (this.#options.calls.isDetached) return DETACHED;
+    const reply = await this.#exchange.fetchRoster(this.#state.roster.shards[0].id);
+    return errorOf(reply) ?? (isInRoster(this.#state, this.#state.self) ? undefined : REMOVED);
+  }
+}
+
+export function memberOf({ id, nodes }: ShardReport): Roster["shards"][number] {
+  return { id, addresses: nodes.members.map(({ address }) => address) };
+}
+
+function errorOf(reply: Reply): ErrorReply | undefined {
+  return reply instanceof ErrorReply ? reply : undefined;
+}

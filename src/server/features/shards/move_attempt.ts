@@ -1,0 +1,242 @@
+import { type Bytes, utf8Decode } from "../../../base/bytes.ts";
+import { sleep } from "../../../base/clock.ts";
+import { countSlots, hasSlot, keySlot } from "../../../base/slots.ts";
+import { ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
+import { TimeShift } from "../../../storage/keys/time_shift.ts";
+import type { Move } from "../../../storage/metadata/shard_state.ts";
+import type { AppliedState } from "../../../storage/redis_operations.ts";
+import { isTransient } from "./calls.ts";
+import type { ShardOptions } from "./options.ts";
+import type { RosterCopy } from "./roster_steps.ts";
+import { fromJson, step } from "./shard_command.ts";
+import { SlotCopy } from "./slot_copy.ts";
+import { ATTEMPT_ENDED, CHANGED_SINCE, openAttempts } from "./source_steps.ts";
+import { STILL_PURGING, TARGET_FLUSHED } from "./target_steps.ts";
+
+const ATTEMPTS_MAX = 10;
+/** A move fails if its target accepts nothing for this long. */
+const UNREACHABLE_MS = 15_000;
+/** An attempt ends if requests have waited this long for it. */
+const PAUSE_MS_MAX = 1500;
+/** How long the paused slots wait for the delivery of popped elements. */
+const DELIVERY_MS_MAX = 750;
+const DELIVERY_CHECK_MS = 10;
+/** After this many chunks of changes, the slots are paused although more changes are left. */
+const CATCH_UP_CHUNKS_MAX = 400;
+/** Writers are throttled only while chunks are sent at least this often. */
+const PROGRESS_MS = 500;
+export const MOVE_RETRY_MS = 50;
+
+/** Ends an attempt. Unless `isFinal`, the move starts again. */
+class AttemptFailed extends Error {
+  readonly isFinal: boolean;
+
+  constructor(message: string, isFinal = false) {
+    super(message);
+    this.isFinal = isFinal;
+  }
+}
+
+/** What an attempt needs to know of its own shard. */
+export interface MoveSource {
+  rosterCopy(): RosterCopy;
+  /** Why another shard may own the slots by now; undefined if that is ruled out. */
+  whyUnsure(): string | undefined;
+}
+
+/**
+ * One attempt of the source's leader to move slots: it copies the keys, pauses the slots, sends the
+ * last changes and logs `release`. The release succeeds only if no entry has changed the slots
+ * since the last chunk. Until then, any failure leaves the slots with the source.
+ */
+export class MoveAttempt {
+  readonly move: Move;
+  copy: SlotCopy | undefined;
+  readonly #options: ShardOptions;
+  readonly #source: MoveSource;
+  readonly #term: number;
+  #chunks = 0;
+  #chunkMs = 0;
+  /** The version of the roster that the target has. */
+  #rosterVersion = 0;
+  #pausedUntilMs = Infinity;
+
+  constructor(options: ShardOptions, move: Move, source: MoveSource) {
+    this.#options = options;
+    this.move = move;
+    this.#source = source;
+    this.#term = options.leadingTerm();
+  }
+
+  /** Whether writers of a slot must be throttled, so that the copy can catch up. */
+  throttles(slot: number, nowMs: number): boolean {
+    return nowMs - this.#chunkMs < PROGRESS_MS && this.copy?.isBehindOn(slot) === true;
+  }
+
+  async run(): Promise<void> {
+    const { ops, run, logger, leadingTerm } = this.#options;
+    const { name, attempt, attempts, target, slots } = this.move;
+    try {
+      const copy = this.copy = await this.#begin();
+      while (!copy.isDrained && copy.catchUpChunks < CATCH_UP_CHUNKS_MAX) await this.#send(copy);
+      await this.#handOver(copy);
+      logger.info("slots released", { name, target, slots: countSlots(slots) });
+    } catch (error) {
+      if (!(error instanceof AttemptFailed)) throw error;
+      if (leadingTerm() === 0) return;
+      const message = error.message.replace(/^ERR /, "");
+      const isFinal = error.isFinal || attempts >= ATTEMPTS_MAX;
+      if (await run(step("abort", { attempt, message, isFinal })) !== OK) return;
+      logger.warn(`a slot move ${isFinal ? "has failed" : "starts again"}`, {
+        name,
+        reason: utf8Decode(message),
+      });
+    } finally {
+      ops.raw.observe(undefined);
+    }
+  }
+
+  async #begin(): Promise<SlotCopy> {
+    const { ops, metadata: { settings }, group, clock } = this.#options;
+    const { move } = this;
+    await this.#awaitCertainty();
+    await this.#sendRoster();
+    for (;; await sleep(clock, MOVE_RETRY_MS)) {
+      let sentMs = 0;
+      const reply = await this.#ask(() => {
+        sentMs = Math.floor(group.time.nowMs());
+        const attempts = openAttempts(ops.shards.state);
+        return step("begin", { move, attempts, databases: settings.databaseCount });
+      });
+      if (reply === STILL_PURGING) continue;
+      const { logTimeMs, wall } = fromJson<Pick<AppliedState, "logTimeMs" | "wall">>(reply);
+      // The target read its time after `sentMs`, and rounds it down, so no TTL can end early.
+      const shift = new TimeShift(logTimeMs + 1 - sentMs, () => ops.applied.wall, wall);
+      this.#check();
+      const copy = new SlotCopy(this.#options, move.slots, shift);
+      ops.raw.observe(copy);
+      return copy;
+    }
+  }
+
+  /**
+   * Waits until this shard's ownership is confirmed. Releasing outdated slots would give them a
+   * higher epoch than their real owner has.
+   */
+  async #awaitCertainty(): Promise<void> {
+    const { clock } = this.#options;
+    const untilMs = clock.monotonicMs() + UNREACHABLE_MS;
+    for (;; await sleep(clock, MOVE_RETRY_MS)) {
+      this.#check();
+      const reason = this.#source.whyUnsure();
+      if (reason === undefined) return;
+      if (clock.monotonicMs() > untilMs) throw new AttemptFailed(reason, true);
+    }
+  }
+
+  async #handOver(copy: SlotCopy): Promise<void> {
+    const { attempt } = this.move;
+    await this.#log(step("pause", attempt));
+    this.#pausedUntilMs = this.#options.clock.monotonicMs() + PAUSE_MS_MAX;
+    for (;;) {
+      await this.#awaitDeliveries();
+      const readAt = this.#options.ops.applied.index;
+      await this.#send(copy);
+      if (!copy.isDrained) continue;
+      const reply = await this.#log(step("release", { attempt, readAt, counts: copy.counts }));
+      if (reply !== CHANGED_SINCE) return;
+    }
+  }
+
+  /** Waits until no element of the slots is held. Those whose delivery is slow are put back. */
+  async #awaitDeliveries(): Promise<void> {
+    const { clock, group: { held, drops } } = this.#options;
+    let untilMs = clock.monotonicMs() + DELIVERY_MS_MAX;
+    for (;; await sleep(clock, DELIVERY_CHECK_MS)) {
+      const holds = held.where(({ words }) => hasSlot(this.move.slots, keySlot(words[1])));
+      if (holds.length === 0) return;
+      this.#check();
+      if (clock.monotonicMs() < untilMs) continue;
+      for (const { node } of holds) drops.drop(node);
+      untilMs = Infinity;
+    }
+  }
+
+  /** Sends the next chunk, and waits until the target has committed it. */
+  async #send(copy: SlotCopy): Promise<void> {
+    const { clock } = this.#options;
+    const { source, attempt } = this.move;
+    this.#check();
+    const chunk = copy.take();
+    this.#chunkMs = clock.monotonicMs();
+    const isLast = copy.isDrained && this.#pausedUntilMs !== Infinity;
+    if (chunk.length === 0 && !isLast) return sleep(clock, 0);
+    // The chunk may have keys of a new tenant.
+    await this.#sendRoster();
+    const words = step("load", { source, attempt, number: ++this.#chunks, isLast }, chunk);
+    const missing = await this.#ask(() => words);
+    this.#check();
+    copy.resend(missing as Bytes[]);
+  }
+
+  async #sendRoster(): Promise<void> {
+    const { version } = this.#options.ops.shards.state.roster;
+    if (version !== this.#rosterVersion) {
+      await this.#ask(() => step("adopt", this.#source.rosterCopy()));
+    }
+    this.#rosterVersion = version;
+  }
+
+  /** Runs a step in the target's log, and repeats it after a transient error. */
+  async #ask(words: () => readonly Bytes[]): Promise<Reply> {
+    const { calls, clock } = this.#options;
+    const untilMs = clock.monotonicMs() + UNREACHABLE_MS;
+    for (;; await sleep(clock, MOVE_RETRY_MS)) {
+      this.#check();
+      const reply = await this.#withinPause(calls.call(this.move.target, words()));
+      if (!(reply instanceof ErrorReply)) return reply;
+      const { text } = reply;
+      if (!isTransient(reply)) throw new AttemptFailed(text, text !== TARGET_FLUSHED.text);
+      if (clock.monotonicMs() > untilMs) throw new AttemptFailed(text, true);
+    }
+  }
+
+  #withinPause(reply: Promise<Reply>): Promise<Reply> {
+    if (this.#pausedUntilMs === Infinity) return reply;
+    const { clock } = this.#options;
+    return new Promise((resolve, reject) => {
+      const timer = clock.after(
+        this.#pausedUntilMs - clock.monotonicMs(),
+        () => reject(pausedTooLong()),
+      );
+      reply.then(resolve, reject).finally(() => timer.cancel());
+    });
+  }
+
+  async #log(words: readonly Bytes[]): Promise<Reply> {
+    this.#check();
+    const reply = await this.#options.run(words);
+    if (reply instanceof ErrorReply) throw new AttemptFailed(reply.text);
+    return reply;
+  }
+
+  /**
+   * Throws if the attempt must end. It ends with the leadership, because a follower may install a
+   * snapshot, whose changes the copy would not see.
+   */
+  #check(): void {
+    const { ops, clock, leadingTerm } = this.#options;
+    if (this.#term === 0 || leadingTerm() !== this.#term) {
+      throw new AttemptFailed("the leader has changed");
+    }
+    if (!openAttempts(ops.shards.state).open.includes(this.move.attempt)) {
+      throw new AttemptFailed(ATTEMPT_ENDED.text);
+    }
+    if (this.copy?.failure !== undefined) throw new AttemptFailed(this.copy.failure);
+    if (clock.monotonicMs() > this.#pausedUntilMs) throw pausedTooLong();
+  }
+}
+
+function pausedTooLong(): AttemptFailed {
+  return new AttemptFailed(`the target did not get the last changes within ${PAUSE_MS_MAX} ms`);
+}

@@ -1,0 +1,123 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { sleep, within } from "../../../base/clock.ts";
+import { PUBLISH_BYTES_MAX } from "../../../constants.ts";
+import { ErrorReply, type Reply } from "../../../resp/reply.ts";
+import type { TenantId } from "../../../storage/databases.ts";
+import { isInRoster, type ShardId } from "../../../storage/metadata/shard_state.ts";
+import { MissedMessages } from "../pubsub/missed_messages.ts";
+import { MESSAGE_BYTES } from "../pubsub/publish_flow.ts";
+import { isTransient } from "./calls.ts";
+import type { ShardOptions } from "./options.ts";
+
+const BATCH_BYTES = 256 * 1024;
+/** The pause before the list of missed messages is sent to a shard again. */
+const RETRY_MS = 500;
+/**
+ * The longest that the reply to a batch waits for the receiving shard's other nodes. It must be
+ * shorter than the call's timeout.
+ */
+const RELAY_MS_MAX = 1500;
+
+type Message = readonly [tenant: TenantId, channel: Bytes, payload: Bytes];
+
+/** The messages for a shard. */
+interface Outbox {
+  readonly messages: Message[];
+  /** The size of the queued messages, including those being sent. */
+  bytes: number;
+  readonly missed: MissedMessages;
+}
+
+/**
+ * Forwards PUBLISH to the other shards in order, with one batch in flight per shard. The calls are
+ * `messages (tenant channel payload) …`, and `missed` with the arguments from MissedMessages.
+ */
+export class ShardPublisher {
+  readonly #options: ShardOptions;
+  /** Each outbox has a running `#send`. */
+  readonly #outboxes = new Map<ShardId, Outbox>();
+
+  constructor(options: ShardOptions) {
+    const { calls, connections: { channels } } = this.#options = options;
+    calls.on("messages", (words) => this.#receive(words));
+    calls.on("missed", (words) => {
+      channels.missedByAll(words.slice(1));
+      return 0;
+    });
+  }
+
+  publish(tenant: TenantId, channel: Bytes, payload: Bytes): void {
+    const { ops: { shards: { state } }, connections: { channels }, clock, fatal } = this.#options;
+    for (const { id } of state.roster.shards) {
+      if (id === state.self) continue;
+      const known = this.#outboxes.get(id);
+      const outbox = known ?? { messages: [], bytes: 0, missed: new MissedMessages() };
+      // Only a script sends a message that is too long.
+      if (state.nodes[id]?.isDown || channel.length + payload.length > PUBLISH_BYTES_MAX) {
+        outbox.missed.add(tenant, "channel", channel, clock.monotonicMs());
+      } else {
+        outbox.messages.push([tenant, channel, payload]);
+        channels.flow.report(outbox, outbox.bytes += bytesOf([tenant, channel, payload]));
+      }
+      if (known !== undefined) continue;
+      this.#outboxes.set(id, outbox);
+      this.#send(id, outbox).catch(fatal);
+    }
+  }
+
+  async #send(id: ShardId, outbox: Outbox): Promise<void> {
+    const { ops: { shards }, connections: { channels }, calls, clock, isStopped } = this.#options;
+    const { messages, missed } = outbox;
+    const lose = (lost: readonly Message[]) => {
+      const nowMs = clock.monotonicMs();
+      for (const [tenant, channel] of lost) missed.add(tenant, "channel", channel, nowMs);
+    };
+    while (
+      (messages.length > 0 || !missed.isEmpty) && isInRoster(shards.state, id) && !isStopped()
+    ) {
+      const nowMs = clock.monotonicMs();
+      const isDown = !missed.isEmpty &&
+        isTransient(await calls.call(id, ["missed"].concat(missed.words(nowMs))));
+      if (!isDown) missed.reported(nowMs);
+      // Publishers must not wait for a shard that does not answer.
+      const batch = messages.splice(0, isDown ? messages.length : batchLength(messages));
+      if (isDown || (batch.length > 0 && !await this.#deliver(id, batch))) lose(batch);
+      for (const message of batch) outbox.bytes -= bytesOf(message);
+      channels.flow.report(outbox, outbox.bytes);
+      if (isDown || (batch.length === 0 && !missed.isEmpty)) await sleep(clock, RETRY_MS);
+    }
+    this.#outboxes.delete(id);
+    channels.flow.report(outbox, 0);
+  }
+
+  /** Resolves to whether the shard has got all messages. */
+  async #deliver(id: ShardId, batch: readonly Message[]): Promise<boolean> {
+    const words = ["messages"].concat(batch.flat().map(String));
+    return !(await this.#options.calls.call(id, words) instanceof ErrorReply);
+  }
+
+  #receive(words: readonly Bytes[]): Reply | Promise<Reply> {
+    const { connections: { channels }, metadata: { tenants }, clock } = this.#options;
+    for (let at = 1; at + 2 < words.length; at += 3) {
+      const tenant = Number(words[at]);
+      if (!tenants.of(tenant).exists) continue;
+      channels.of(tenant).relay.publish("channel", words[at + 1], words[at + 2]);
+      channels.deliver(tenant, "channel", words[at + 1], words[at + 2]);
+    }
+    const drained = channels.flow.drained();
+    return drained === undefined ? 0 : within(clock, RELAY_MS_MAX, drained, () => {}).then(() => 0);
+  }
+}
+
+function bytesOf([, channel, payload]: Message): number {
+  return MESSAGE_BYTES + channel.length + payload.length;
+}
+
+/** The number of messages in the next batch. */
+function batchLength(messages: readonly Message[]): number {
+  let length = 0;
+  for (let bytes = 0; length < messages.length && bytes < BATCH_BYTES; length++) {
+    bytes += bytesOf(messages[length]);
+  }
+  return length;
+}

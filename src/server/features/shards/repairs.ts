@@ -1,0 +1,164 @@
+import { maxOf } from "../../../base/arrays.ts";
+import { countSlots, rangesOf, slotMask } from "../../../base/slots.ts";
+import { shortShardId } from "../../../commands/shards_view.ts";
+import { err, ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
+import {
+  hasEnded,
+  isInRoster,
+  type ShardId,
+  type ShardState,
+  slotsOf,
+} from "../../../storage/metadata/shard_state.ts";
+import type { ReportExchange } from "./exchange.ts";
+import { highestClaims, laterClaims } from "./holdings.ts";
+import { DETACHED, REMOVED } from "./membership.ts";
+import type { ShardOptions } from "./options.ts";
+import { unownedSlots } from "./problems.ts";
+import { accepted, Refused, replyOf, VERSION_GAP } from "./replacement.ts";
+import { fromJson, step, toJson } from "./shard_command.ts";
+
+const MOVING = new ErrorReply("TRYAGAIN Slots are moving: nothing was changed");
+
+/** Changes that need the states of all live shards, but no new cluster. */
+export class ShardRepairs {
+  readonly #options: ShardOptions;
+  readonly #exchange: ReportExchange;
+
+  constructor(options: ShardOptions, exchange: ReportExchange) {
+    this.#options = options;
+    this.#exchange = exchange;
+  }
+
+  get #ids(): ShardId[] {
+    return this.#options.ops.shards.state.roster.shards.map(({ id }) => id);
+  }
+
+  /** Removes a shard that does not answer, if the others own all slots. */
+  removeLost(id: ShardId): Promise<Reply> {
+    return this.#removeLost(id).catch(replyOf);
+  }
+
+  /**
+   * Gives this shard the slots without an owner, and the slots that another shard claims at the
+   * same epoch. Resolves to the JSON of a `Fix`.
+   */
+  fix(): Promise<Reply> {
+    return this.#fix().catch(replyOf);
+  }
+
+  async #removeLost(lost: ShardId): Promise<Reply> {
+    const { calls, requestTimeoutMs: timeoutMs } = this.#options;
+    const live = await this.#refresh(lost);
+    const copy = this.#exchange.rosterCopy();
+    const { roster } = copy;
+    if (!isInRoster(copy, lost)) return OK;
+    const shards = roster.shards.filter(({ id }) => id !== lost);
+    const [first] = shards;
+    if (!live.includes(first.id) && roster.shards[0].id !== lost) return noAnswer(first.id);
+    // Check locally first, so that the shards make no needless `exclude` promise.
+    checkCovered([this.#options.ops.shards.state], live, lost);
+    const states = await Promise.all(live.map(async (id) => {
+      accepted(await calls.call(id, step("adopt", copy), { timeoutMs }));
+      for (const silent of this.#ids.filter((each) => !live.includes(each))) {
+        const promise = step("exclude", { id: silent, version: roster.version });
+        accepted(await calls.call(id, promise, { timeoutMs }));
+      }
+      return this.#stateOf(id, [lost]);
+    }));
+    checkCovered(states, live, lost);
+    const version = roster.version + (roster.shards[0].id === lost ? VERSION_GAP : 1);
+    const next = { ...copy, roster: { ...roster, version, shards } };
+    const decision = step("supersede", { version: roster.version, next });
+    accepted(await calls.call(shards.find(({ id }) => live.includes(id))!.id, decision));
+    // A shard that misses this call fetches the roster after its next exchange of reports.
+    await Promise.all(live.map((id) => calls.call(id, step("adopt", next))));
+    return OK;
+  }
+
+  async #fix(): Promise<Reply> {
+    const { ops: { shards }, calls, run, logger } = this.#options;
+    if (!shards.isSharded) return toJson({ emptied: [], kept: [] });
+    await this.#refresh();
+    const survey = () => Promise.all(this.#ids.map((id) => this.#stateOf(id)));
+    const owned = ({ self, runs }: ShardState) => runs.filter(([, , owner]) => owner === self);
+    // Two identical surveys without an open move are a consistent snapshot of all shards.
+    const [before, states] = [await survey(), await survey()];
+    const isMoving = states.some(({ moves }) => !moves.every(hasEnded));
+    if (isMoving || `${before.map(owned)}` !== `${states.map(owned)}`) return MOVING;
+    const known = highestClaims(states.flatMap(({ runs }) => runs));
+    const holders = states.map(({ self, runs }) => ({ id: self, slots: slotsOf(runs, self) }));
+    const own = states.find(({ self }) => self === shards.state.self)!;
+    const others = holders.filter(({ id }) => id !== own.self).flatMap(({ slots }) => slots);
+    const outranked = slotMask(laterClaims(own.runs, known).map(([first, last]) => [first, last]));
+    const ofOthers = slotMask(others);
+    const kept = rangesOf(
+      slotMask(slotsOf(own.runs, own.self)).map((bit, slot) =>
+        bit & ofOthers[slot] & ~outranked[slot]
+      ),
+    );
+    const emptied = unownedSlots(holders);
+    const epoch = maxOf(known.map(([, , , epoch]) => epoch)) + 2;
+    if (emptied.length + kept.length > 0) {
+      accepted(await run(step("claim", { slots: [...emptied, ...kept], epoch })));
+      logger.warn("slots were claimed", {
+        empty: countSlots(emptied),
+        contested: countSlots(kept),
+      });
+    }
+    for (const { self } of states.filter(({ lostWrites }) => lostWrites)) {
+      accepted(await calls.call(self, step("claim", { slots: [], epoch })));
+    }
+    return toJson({ emptied, kept });
+  }
+
+  /** Gets the latest roster. Resolves to the shards that have answered. */
+  async #refresh(except?: ShardId): Promise<ShardId[]> {
+    const { ops: { shards }, calls } = this.#options;
+    if (calls.isDetached) throw new Refused(DETACHED);
+    const ids = this.#ids.filter((id) => id !== except);
+    const replies = await Promise.all(ids.map((id) => this.#exchange.fetchRoster(id)));
+    if (!isInRoster(shards.state, shards.state.self)) throw new Refused(REMOVED);
+    return ids.filter((id, at) =>
+      isInRoster(shards.state, id) && !(replies[at] instanceof ErrorReply)
+    );
+  }
+
+  async #stateOf(id: ShardId, lost: readonly ShardId[] = []): Promise<ShardState> {
+    const { calls, requestTimeoutMs: timeoutMs } = this.#options;
+    const reply = await calls.call(id, ["survey", ...lost], { timeoutMs });
+    if (reply instanceof ErrorReply && !reply.text.startsWith("ERR ")) {
+      throw new Refused(noAnswer(id));
+    }
+    const state = fromJson<ShardState>(accepted(reply));
+    if (state.self === id) return state;
+    throw new Refused(
+      err(`Shard ${shortShardId(id)} has data from before it was added: see balsa status`),
+    );
+  }
+}
+
+/** Throws unless the live shards own all slots. */
+function checkCovered(
+  states: readonly ShardState[],
+  live: readonly ShardId[],
+  lost: ShardId,
+): void {
+  const owners = highestClaims(states.flatMap(({ runs }) => runs)).map(([, , owner]) => owner);
+  if (owners.includes(lost)) {
+    throw new Refused(
+      new ErrorReply(
+        `CLUSTERDOWN Shard ${shortShardId(lost)} has slots, and does not answer: start it, or ` +
+          "replace it with balsa shard add --replace",
+      ),
+    );
+  }
+  // The lost shard may have received slots from another shard that is down.
+  const silent = owners.find((owner) => !live.includes(owner));
+  if (silent !== undefined) throw new Refused(noAnswer(silent));
+}
+
+function noAnswer(id: ShardId): ErrorReply {
+  return new ErrorReply(
+    `CLUSTERDOWN Shard ${shortShardId(id)} does not answer: start, replace or remove it first`,
+  );
+}

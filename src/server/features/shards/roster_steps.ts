@@ -1,0 +1,324 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { overlap } from "../../../base/slots.ts";
+import { CHANGE_SETTINGS, SETTINGS_NAME } from "../../../commands/config/change.ts";
+import type { DataContext } from "../../../commands/data_context.ts";
+import {
+  CHANGE_TENANT,
+  deleteData,
+  LAST_ID,
+  TENANT_NAME,
+} from "../../../commands/tenant_admin/change.ts";
+import { err, ErrorReply, OK, type Reply } from "../../../resp/reply.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../../storage/databases.ts";
+import {
+  firstRuns,
+  hasEnded,
+  isInRoster,
+  NO_SHARDS,
+  type Roster,
+  type ShardId,
+  type ShardNodes,
+  type ShardState,
+  type SlotRun,
+  slotsOf,
+  withClaims,
+  withoutOwner,
+} from "../../../storage/metadata/shard_state.ts";
+import type { TenantDefinition } from "../../../storage/metadata/tenants.ts";
+import type { User } from "../../../storage/metadata/users.ts";
+import type { Metadata } from "../../metadata.ts";
+import { Aborted } from "../../writes/undo.ts";
+import { changeMove, type OpenAttempts } from "./source_steps.ts";
+import { discardAbandoned, TARGET_STEPS } from "./target_steps.ts";
+
+export const SHARDS_MAX = 256;
+
+export const ROSTER_CHANGED: ErrorReply = new ErrorReply(
+  "TRYAGAIN A shard or tenant has just changed: the command was not carried out",
+);
+
+/** A version of the roster, with what all shards copy along with it. */
+export interface RosterCopy {
+  readonly roster: Roster;
+  readonly tenants: readonly TenantDefinition[];
+  readonly lastTenant: Bytes;
+  /** For shards that the receiver does not know yet. */
+  readonly nodes: ShardState["nodes"];
+}
+
+// The logs of released versions have these as JSON arrays.
+type NamedUser = readonly [name: Bytes, user: User];
+type Library = readonly [tenant: TenantId, code: Bytes];
+type Setting = readonly [name: Bytes, value: Bytes];
+type Script = readonly [tenant: TenantId, sha1: Bytes, text: Bytes];
+
+/** The definitions that each shard stores separately, but that should be equal on all shards. */
+export interface SharedDefinitions {
+  readonly users: readonly NamedUser[];
+  readonly libraries: readonly Library[];
+}
+
+/** What a new shard takes over. */
+export interface Inheritance extends RosterCopy, SharedDefinitions {
+  readonly self: ShardId;
+  readonly runs: readonly SlotRun[];
+  readonly settings: readonly Setting[];
+  readonly scripts: readonly Script[];
+}
+
+/** The committed state that a leader reports about its shard. */
+export interface ShardFacts {
+  readonly id: ShardId;
+  readonly nodes: ShardNodes;
+  readonly claims: readonly SlotRun[];
+  readonly attempts: OpenAttempts;
+}
+
+/** A shard's roster and tenants, without nodes. */
+export function rosterCopyOf({ tenants, settings }: Metadata): RosterCopy {
+  const { roster } = settings.shards.state;
+  return {
+    roster,
+    tenants: [...tenants.all],
+    lastTenant: settings.find(LAST_ID) ?? "0",
+    nodes: {},
+  };
+}
+
+/**
+ * The changes that another shard's report makes to this shard's _hints_: its possibly outdated
+ * records of the other shards' nodes and slots.
+ */
+export function hintsFrom(
+  state: ShardState,
+  { id, nodes, claims }: Omit<ShardFacts, "attempts">,
+): Partial<ShardState> {
+  const known = state.nodes[id];
+  const isSame = known !== undefined && known.term === nodes.term &&
+    known.isDown === nodes.isDown &&
+    JSON.stringify(known.members) === JSON.stringify(nodes.members);
+  const isOld = known !== undefined &&
+    (nodes.term - known.term || nodes.applied - known.applied) < 0;
+  const runs = withClaims(state.runs, claims, state.self);
+  return {
+    ...(runs !== state.runs && { runs }),
+    ...(!isOld && !isSame && { nodes: { ...state.nodes, [id]: nodes } }),
+  };
+}
+
+/** Why a cluster cannot be one of several shards. */
+function obstacle({ search, isReplica }: DataContext): ErrorReply | undefined {
+  if (isReplica) {
+    return err(
+      "A cluster that follows another server cannot be sharded: run REPLICAOF NO ONE first",
+    );
+  }
+  if (search!.all.length === 0) return undefined;
+  return err(
+    "A cluster with search indexes cannot be sharded: drop them first, also those of tenants",
+  );
+}
+
+function setRoster(context: DataContext, roster: Roster, more: ShardState["nodes"]): void {
+  const { ops: { shards }, stream } = context;
+  const { self, nodes: known, roster: before } = shards.state;
+  const nodes = Object.entries({ ...more, ...known })
+    .filter(([id]) => id !== self && isInRoster({ roster }, id));
+  shards.update({ roster, nodes: Object.fromEntries(nodes) });
+  if (!shards.isSharded) shards.update({ aloneSince: context.ops.applied.index + 1 });
+  takeReassigned(context, roster.reassigned ?? []);
+  for (const { id } of before.shards) {
+    if (id !== self && !isInRoster({ roster }, id)) {
+      discardAbandoned(context, id, { last: Infinity, open: [] });
+    }
+  }
+  // End the replication stream, because a Redis replica would miss the other shards' keys.
+  if (shards.isSharded && stream!.state.isOn) stream!.update({ isOn: false });
+}
+
+/** Gives replaced shards' slots to their new owners, and ends the moves of removed shards. */
+function takeReassigned(context: DataContext, claims: readonly SlotRun[]): void {
+  const { shards } = context.ops;
+  shards.update({ runs: withClaims(shards.state.runs, claims) });
+  const { state } = shards;
+  for (const move of state.moves) {
+    const { source, target, slots, phase } = move;
+    if (hasEnded(move) || (isInRoster(state, source) && isInRoster(state, target))) continue;
+    if (source !== state.self) {
+      if (overlap(slots, slotsOf(state.runs, target))) TARGET_STEPS.own(context, move);
+    } else if (phase === "released") changeMove(context, move, { phase: "success" });
+    else changeMove(context, move, { phase: "failed", message: "a shard has left the cluster" });
+  }
+}
+
+function adopt(context: DataContext, copy: RosterCopy): Reply {
+  const { id, version } = context.ops.shards.state.roster;
+  if (copy.roster.id !== id) return err("the shard belongs to another cluster");
+  if (copy.roster.version <= version) return OK;
+  setRoster(context, copy.roster, copy.nodes);
+  setTenants(context, copy);
+  return OK;
+}
+
+function setTenants(context: DataContext, { tenants, lastTenant }: RosterCopy): void {
+  const table = context.tenants;
+  const ids = new Set(tenants.map(({ id }) => id));
+  const names = new Set(tenants.map(({ name }) => name));
+  const before = new Map(
+    [...table.all].sort((a, b) => a.id - b.id).map((each) => [each.name, each]),
+  );
+  const nameOf = new Map(tenants.map(({ id, name }) => [id, name]));
+  for (const { id, name } of before.values()) {
+    if (!ids.has(id)) deleteData(context, id);
+    // Also delete a name whose id belongs to another name after TENANT REPLACE.
+    if (!names.has(name) || (nameOf.get(id) ?? name) !== name) table.delete(name);
+  }
+  for (const tenant of tenants) {
+    const known = before.get(tenant.name);
+    const isReplaced = known !== undefined && known.id !== tenant.id;
+    const own = {
+      ...tenant,
+      replacedAt: isReplaced ? context.ops.applied.index + 1 : known?.replacedAt,
+    };
+    if (JSON.stringify(own) !== JSON.stringify(known)) table.set(own.name, own);
+  }
+  context.settings!.set(LAST_ID, lastTenant);
+}
+
+function setDefinitions(context: DataContext, { users, libraries }: SharedDefinitions): Reply {
+  const wanted = new Map(users);
+  for (const name of [...context.users!.names]) {
+    if (!wanted.has(name) && name !== "default") context.users!.delete(name);
+  }
+  for (const [name, user] of users) context.users!.set(name, user);
+  const tenants = [...context.tenants.all].map(({ id }) => id).sort((a, b) => a - b);
+  for (const tenant of [DEFAULT_TENANT, ...tenants]) {
+    const codes = libraries.flatMap(([owner, code]) => owner === tenant ? [code] : []);
+    const refusal = context.scripting!.librariesOf(tenant).restore(codes, "flush", context.version);
+    if (refusal !== undefined) throw new Aborted(refusal);
+  }
+  return OK;
+}
+
+function isFirst({ self, roster }: ShardState): boolean {
+  return roster.shards[0]?.id === self;
+}
+
+/** The steps that change the set of shards, and a shard's hints about the others. */
+export const ROSTER_STEPS = {
+  /** Prepares a cluster for its second shard. The cluster's behaviour does not change yet. */
+  found(context: DataContext, shard: Roster["shards"][number]): Reply {
+    const { shards } = context.ops;
+    const { id } = shard;
+    const refusal = obstacle(context);
+    if (refusal !== undefined || shards.isSharded || shards.state.self === id) return refusal ?? OK;
+    const roster = { id, version: 1, shards: [shard] };
+    shards.update({ ...NO_SHARDS, self: id, roster, runs: firstRuns(id) });
+    return OK;
+  },
+
+  /** Makes an empty cluster a shard without slots, which is not in the roster yet. */
+  join(context: DataContext, inherited: Inheritance): Reply {
+    const { ops, scripting } = context;
+    const { state, isSharded, hasHidden } = ops.shards;
+    const { self, runs, roster, nodes } = inherited;
+    if (isSharded && isInRoster(state, state.self)) {
+      return err("It is a shard of a cluster already: remove it there first");
+    }
+    if (hasHidden) return new ErrorReply("TRYAGAIN It is still deleting the keys that it had");
+    if (state.roster.id === roster.id && state.roster.version > roster.version) {
+      return ROSTER_CHANGED;
+    }
+    const hasOwn = !isSharded &&
+      context.tenants.size + scripting!.librariesOf(DEFAULT_TENANT).all.length > 0;
+    if (hasOwn || ops.usage.totalKeys > 0) {
+      return err("It is not empty: a new shard must have no keys, tenants or functions");
+    }
+    const refusal = obstacle(context);
+    if (refusal !== undefined) return refusal;
+    // An outdated hint must not give slots back to a shard that was removed.
+    ops.shards.update({ self, runs: withoutOwner(runs, self), leavingAt: 0, nodes: {} });
+    ops.shards.clearOptional();
+    setRoster(context, roster, nodes);
+    setTenants(context, inherited);
+    CHANGE_SETTINGS.run(context, [SETTINGS_NAME, ...inherited.settings.flat()]);
+    for (const [tenant, sha1, text] of inherited.scripts) {
+      if (scripting!.table.find(tenant, sha1) === undefined) {
+        scripting!.table.add(tenant, sha1, text);
+      }
+    }
+    return setDefinitions(context, inherited);
+  },
+
+  /**
+   * Promises to accept no slots under this roster version, so that the next can omit this shard.
+   */
+  leave({ ops: { shards } }: DataContext, version: number): Reply {
+    const { self, runs, moves, roster } = shards.state;
+    if (roster.version !== version) return ROSTER_CHANGED;
+    if (slotsOf(runs, self).length > 0 || !moves.every(hasEnded)) {
+      return err("The shard has slots or migrations: balsa shard remove empties it first");
+    }
+    shards.update({ leavingAt: version });
+    return OK;
+  },
+
+  /** On the first shard: sets the next version of the roster. */
+  changeRoster(
+    context: DataContext,
+    { roster, nodes }: Pick<RosterCopy, "roster" | "nodes">,
+  ): Reply {
+    const { state } = context.ops.shards;
+    if (!isFirst(state) || roster.id !== state.roster.id) return ROSTER_CHANGED;
+    if (roster.version !== state.roster.version + 1) return ROSTER_CHANGED;
+    const refusal = obstacle(context);
+    if (refusal === undefined) setRoster(context, roster, nodes);
+    return refusal ?? OK;
+  },
+
+  /** On the first shard: a step of CHANGE_TENANT. */
+  changeTenant(context: DataContext, words: readonly Bytes[]): Reply {
+    const { shards } = context.ops;
+    if (!isFirst(shards.state)) return ROSTER_CHANGED;
+    const reply = CHANGE_TENANT.run(context, [TENANT_NAME, ...words]);
+    const { roster } = shards.state;
+    if (!(reply instanceof ErrorReply)) {
+      shards.update({ roster: { ...roster, version: roster.version + 1 } });
+    }
+    return reply;
+  },
+
+  adopt,
+
+  /** On the first live shard: sets the roster that replaces lost shards of `version`. */
+  supersede(context: DataContext, { version, next }: { version: number; next: RosterCopy }): Reply {
+    return context.ops.shards.state.roster.version > version
+      ? ROSTER_CHANGED
+      : adopt(context, next);
+  },
+
+  /** Updates the addresses of other shards. */
+  locate({ ops: { shards } }: DataContext, found: ShardState["nodes"]): Reply {
+    for (const [id, nodes] of Object.entries(found)) {
+      if (nodes.isDown || id === shards.state.self || !isInRoster(shards.state, id)) continue;
+      shards.update(hintsFrom(shards.state, { id, nodes, claims: [] }));
+    }
+    return OK;
+  },
+
+  define: setDefinitions,
+
+  learn(context: DataContext, facts: ShardFacts): Reply {
+    const { shards } = context.ops;
+    if (!isInRoster(shards.state, facts.id) || facts.id === shards.state.self) return OK;
+    shards.update(hintsFrom(shards.state, facts));
+    discardAbandoned(context, facts.id, facts.attempts);
+    return OK;
+  },
+
+  down({ ops: { shards } }: DataContext, id: ShardId): Reply {
+    const { nodes } = shards.state;
+    if (id in nodes) shards.update({ nodes: { ...nodes, [id]: { ...nodes[id], isDown: true } } });
+    return OK;
+  },
+};

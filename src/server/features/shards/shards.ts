@@ -1,0 +1,298 @@
+import { pushAll } from "../../../base/arrays.ts";
+import { type Bytes, utf8Decode } from "../../../base/bytes.ts";
+import { sleep } from "../../../base/clock.ts";
+import type { Task } from "../../../base/deadlines.ts";
+import { SLOTS } from "../../../base/slots.ts";
+import type { Problem } from "../../../commands/server/cluster_view.ts";
+import type {
+  MoveRequest,
+  Replacement,
+  ShardsStatus,
+  ShardStatus,
+  ShardsView,
+} from "../../../commands/shards_view.ts";
+import { PROMPT_CHECK_MS } from "../../../constants.ts";
+import { err, ErrorReply, type Reply } from "../../../resp/reply.ts";
+import { DEFAULT_TENANT, type TenantId } from "../../../storage/databases.ts";
+import {
+  hasEnded,
+  isInRoster,
+  type ShardId,
+  type ShardState,
+  slotsOf,
+} from "../../../storage/metadata/shard_state.ts";
+import type { ShardTable } from "../../../storage/metadata/shards.ts";
+import { OVERLOADED, STOPPING } from "../../errors.ts";
+import { ShardCalls, type ShardLinks } from "./calls.ts";
+import { SlotClaims } from "./claims.ts";
+import { definitionDigests } from "./definitions.ts";
+import { ReportExchange } from "./exchange.ts";
+import { ShardGate } from "./gate.ts";
+import { CATCH_UP, DETACHED, ShardMembership } from "./membership.ts";
+import { Mover } from "./mover.ts";
+import type { ShardOptions } from "./options.ts";
+import {
+  type Holder,
+  NOT_ADDED,
+  OLDER_THAN_SHARDS,
+  ownershipProblems,
+  shardDetached,
+  shardDown,
+  shardsDiffer,
+  writesDiscarded,
+} from "./problems.ts";
+import { ShardRepairs } from "./repairs.ts";
+import { ShardReplacement } from "./replacement.ts";
+import { ANSWER_MS, RETRY_MS, type ShardReport } from "./report.ts";
+import { fromJson, isStepName, SHARD_NAME, SHARD_STEP, step, toJson } from "./shard_command.ts";
+import { slotSizes } from "./slot_sizes.ts";
+import { ShardPublisher } from "./publisher.ts";
+
+/** How long a chunk waits for state.db before its source is asked to send it again. */
+const LOAD_WAIT_MS = 2000;
+const NOT_FROM_HERE = err("This cluster waits to be added: send the command to a live shard");
+
+export type ShardsOptions = Omit<ShardOptions, "calls" | "run" | "leadingTerm" | "isStopped"> & {
+  readonly shardLinks: ShardLinks;
+};
+
+/** This node's part in a sharded cluster. With one shard it does nothing. See README.md. */
+export class Shards implements ShardsView {
+  readonly table: ShardTable;
+  readonly calls: ShardCalls;
+  readonly gate: ShardGate;
+  readonly #options: ShardOptions;
+  readonly #exchange: ReportExchange;
+  readonly #membership: ShardMembership;
+  readonly #replacement: ShardReplacement;
+  readonly #repairs: ShardRepairs;
+  readonly #mover: Mover;
+  readonly #publisher: ShardPublisher;
+  readonly #task: Task;
+  /** The last state that `applied` has processed. */
+  #seen: ShardState;
+  #isStopped = false;
+
+  constructor(given: ShardsOptions) {
+    const { group, deadlines } = given;
+    this.table = given.ops.shards;
+    this.#seen = this.table.state;
+    const calls = this.calls = new ShardCalls(
+      given.shardLinks,
+      this.table,
+      group.identity.clusterId,
+    );
+    const options = this.#options = {
+      ...given,
+      calls,
+      run: (words: readonly Bytes[]) => this.#run(words),
+      leadingTerm: () => group.leadership.isLeader && !this.#isStopped ? group.leadership.term : 0,
+      isStopped: () => this.#isStopped,
+    };
+    const wake = () => deadlines.runSoon(this.#task);
+    const claims = new SlotClaims(options, (id) => exchange.fetchRoster(id), wake);
+    const exchange: ReportExchange = this.#exchange = new ReportExchange(options, {
+      claims,
+      wake,
+      onListed: () => {
+        this.gate.listed();
+        claims.servedAlone();
+      },
+      onUnaware: (report) => this.#membership.readmit(report),
+    });
+    this.#membership = new ShardMembership(options, exchange);
+    this.#replacement = new ShardReplacement(options, exchange, this.#membership);
+    this.#repairs = new ShardRepairs(options, exchange);
+    this.#mover = new Mover(options, {
+      rosterCopy: () => exchange.rosterCopy(),
+      whyUnsure: () => claims.whyUnsure,
+    });
+    this.gate = new ShardGate(options, this.#mover, claims);
+    this.#task = deadlines.add((nowMs) => {
+      if (!this.table.isSharded) return Infinity;
+      this.#mover.review();
+      if (calls.isDetached) return Infinity;
+      claims.review();
+      this.gate.targets.review();
+      return exchange.tick(nowMs);
+    });
+    calls.on(SHARD_NAME, async (words) => await this.#refusal(words) ?? this.#run(words));
+    calls.on("status", async () => {
+      await this.#catchUp();
+      return this.#isStopped ? STOPPING : toJson([exchange.report(), this.#ownStatus()]);
+    });
+    this.#publisher = new ShardPublisher(options);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Entries or a snapshot were applied. */
+  applied(): void {
+    const [before, { state }] = [this.#seen, this.table];
+    if (state === before) return;
+    this.#seen = state;
+    if (state.runs !== before.runs && state.self !== "") this.gate.slotsChanged(before);
+    this.gate.resume();
+    // Wake the readers of the change feed, which must end when a shard is added.
+    if (state.roster !== before.roster) this.#options.metadata.changes.onEntry?.();
+    this.#options.deadlines.runSoon(this.#task);
+  }
+
+  /** Equal on shards with the same users. */
+  get usersDigest(): string {
+    const { password, users } = definitionDigests(this.#options);
+    return `${password} ${users}`;
+  }
+
+  get isAwaited(): boolean {
+    return this.gate.isAwaited;
+  }
+
+  problems(): readonly Problem[] {
+    const { state, isSharded } = this.table;
+    if (this.calls.isDetached) return [shardDetached(state)];
+    if (this.gate.isAwaited) return [this.gate.isListed ? OLDER_THAN_SHARDS : NOT_ADDED];
+    return isSharded ? [...writesDiscarded(state), ...this.#exchange.problems()] : [];
+  }
+
+  async #run(words: readonly Bytes[]): Promise<Reply> {
+    return this.#isStopped ? STOPPING : await this.#options.group.runStep(SHARD_STEP, words);
+  }
+
+  /** The admission checks for a step from another shard. */
+  async #refusal([, name, json]: readonly Bytes[]): Promise<ErrorReply | undefined> {
+    if (!isStepName(name)) return err("the shard runs an earlier release: upgrade it first");
+    if (this.calls.isDetached) return DETACHED;
+    if (name !== "load" || fromJson<{ isLast: boolean }>(json).isLast) return undefined;
+    const { group: { disk, dataLimits }, unwritten, clock } = this.#options;
+    if (!disk.takesData) return err("the disk of the target is full");
+    if (dataLimits.of(DEFAULT_TENANT).some((limit) => dataLimits.refusesWrites(limit))) {
+      return err("the target has reached maxmemory");
+    }
+    for (const untilMs = clock.monotonicMs() + LOAD_WAIT_MS; unwritten().isMuch;) {
+      if (clock.monotonicMs() > untilMs) return OVERLOADED;
+      await sleep(clock, PROMPT_CHECK_MS);
+    }
+    return undefined;
+  }
+
+  async status(): Promise<ShardsStatus> {
+    const { clusterId } = this.#options.group.identity;
+    if (!this.table.isSharded) {
+      return { self: clusterId, shards: [this.#ownStatus()], problems: [] };
+    }
+    const first = await this.#survey();
+    if (first.ofSlots.length === 0) return first.status;
+    // Survey again, because shards answer at different times, so moving slots may seem to have no
+    // owner, or two.
+    await sleep(this.#options.clock, RETRY_MS);
+    const { status, ofSlots } = await this.#survey();
+    const lasting = ofSlots.filter(({ code }) => first.ofSlots.some((each) => each.code === code));
+    return { ...status, problems: [...lasting, ...status.problems] };
+  }
+
+  /** Asks all shards. `ofSlots` has the problems of ownership, and `status` all others. */
+  async #survey(): Promise<{ status: ShardsStatus; ofSlots: Problem[] }> {
+    const { state } = this.table;
+    const problems: Problem[] = [];
+    const holders: Holder[] = [];
+    const own = this.#exchange.report();
+    const shards = await Promise.all(
+      state.roster.shards.map(async ({ id }): Promise<ShardStatus> => {
+        const reply = await this.calls.call(id, ["status"]);
+        if (reply instanceof ErrorReply) {
+          if (!this.calls.isDetached) problems.push(shardDown(state, id));
+          const members = state.nodes[id]?.members ?? [];
+          return { id, slots: slotsOf(state.runs, id), members, error: utf8Decode(reply.text) };
+        }
+        const [report, status] = fromJson<[ShardReport, ShardStatus]>(reply);
+        pushAll(problems, shardsDiffer(own, report));
+        const released = status.moves?.flatMap(({ phase, slots }) =>
+          phase === "released" ? slots : []
+        );
+        holders.push({ id, slots: status.slots, released });
+        return status;
+      }),
+    );
+    const isComplete = holders.length === shards.length && isInRoster(state, state.self) &&
+      shards.every(({ status }) => status?.leader);
+    const ofSlots = ownershipProblems(holders, isComplete);
+    return { status: { self: state.self, shards, problems }, ofSlots };
+  }
+
+  /** Catches up with the shard's log, but only briefly, because a status must not need a leader. */
+  async #catchUp(): Promise<void> {
+    const { group: { leadership, runStep }, clock } = this.#options;
+    if (leadership.isLeader || leadership.leader === 0 || this.#isStopped) return;
+    await new Promise<unknown>((resolve, reject) => {
+      const timer = clock.after(RETRY_MS, () => resolve(undefined));
+      runStep(CATCH_UP, [SHARD_NAME]).then(resolve, reject).finally(() => timer.cancel());
+    });
+  }
+
+  #ownStatus(): ShardStatus {
+    const { usage } = this.#options.ops;
+    const { state: { self, runs, moves, hidden }, isSharded } = this.table;
+    const { attempt } = this.#mover;
+    const status = this.#options.status();
+    return {
+      id: isSharded ? self : status.clusterId,
+      slots: isSharded ? slotsOf(runs, self) : [[0, SLOTS - 1]],
+      members: status.members,
+      status,
+      keys: usage.totalKeys,
+      bytes: usage.totalBytes,
+      isPurging: hidden.some(({ phase }) => phase === "discarded"),
+      moves: moves.filter((move) => move.source === self && !hasEnded(move)).map((move) => {
+        const copy = attempt?.move.name === move.name ? attempt.copy : undefined;
+        const sentKeys = Object.values(copy?.counts ?? {}).reduce((sum, [keys]) => sum + keys, 0);
+        return { ...move, sentKeys, sentBytes: copy?.sentBytes ?? 0 };
+      }),
+    };
+  }
+
+  add(address: string): Promise<Reply> {
+    return this.isAwaited ? Promise.resolve(NOT_FROM_HERE) : this.#membership.add(address);
+  }
+
+  replace(wanted: readonly Replacement[]): Promise<Reply> {
+    return this.#replacement.replace(wanted);
+  }
+
+  async remove(id: ShardId): Promise<Reply> {
+    const isLost = this.table.isSharded && isInRoster(this.table.state, id) &&
+      await this.calls.call(id, ["report"], { timeoutMs: ANSWER_MS }) instanceof ErrorReply;
+    return isLost ? this.#repairs.removeLost(id) : this.#membership.remove(id);
+  }
+
+  fix(): Promise<Reply> {
+    return this.#repairs.fix();
+  }
+
+  sync(): Promise<Reply> {
+    return this.#membership.sync();
+  }
+
+  /** Runs a step of CHANGE_TENANT for all shards. */
+  changeTenant(words: readonly Bytes[]): Promise<Reply> {
+    return this.#membership.change(step("changeTenant", words));
+  }
+
+  sizes(cursor: Bytes): Reply {
+    return slotSizes(this.#options.ops, cursor);
+  }
+
+  migrate(requests: readonly MoveRequest[]): Promise<Reply> {
+    return this.#run(step("queue", requests));
+  }
+
+  cancelMigrations(): Promise<Reply> {
+    return this.#run(step("cancel", null));
+  }
+
+  publish(tenant: TenantId, channel: Bytes, payload: Bytes): void {
+    if (this.table.isSharded) this.#publisher.publish(tenant, channel, payload);
+  }
+}

@@ -1,0 +1,27 @@
+import type { Bytes } from "../../../base/bytes.ts";
+import { keySlot } from "../../../base/slots.ts";
+import { err, type Reply } from "../../../resp/reply.ts";
+import { isInternal } from "../../../storage/databases.ts";
+import type { RedisOperations } from "../../../storage/redis_operations.ts";
+
+const PAGE = { count: 1024, gapsMax: 4096 } as const;
+
+/** RAFT.SHARD SIZES. A cursor is "0", or a database id and a position in it. */
+export function slotSizes(ops: RedisOperations, cursor: Bytes): Reply {
+  if (!/^\d+(:\d+)?$/.test(cursor)) return err("invalid cursor");
+  const [from, position = Infinity] = cursor.split(":").map(Number);
+  const [db, nextDb = 0] = ops.databases().filter((db) =>
+    db >= from && !isInternal(db) && ops.size(db) > 0
+  );
+  if (db === undefined) return ["0", []];
+  const { next, found } = ops.page(db, { ...PAGE, before: db === from ? position : Infinity });
+  const sizes = new Map<number, readonly number[]>();
+  ops.readTogether(() => {
+    for (const { key } of found) {
+      const slot = keySlot(key);
+      const [, keys = 0, bytes = 0] = sizes.get(slot) ?? [];
+      sizes.set(slot, [slot, keys + 1, bytes + (ops.findWithoutUse(db, key)?.dataBytes ?? 0)]);
+    }
+  });
+  return [next === 0 ? String(nextDb) : `${db}:${next}`, [...sizes.values()].flat()];
+}
