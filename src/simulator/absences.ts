@@ -71,7 +71,7 @@ export async function leaveNode(
   if (kind === "hung disk" && hasLogThread(node)) {
     const { diskStall } = node.group!;
     const givesWay = () => diskStall.isStalled && !node.group?.leadership.isLeader;
-    // A synchronous write, such as that of the clock record, freezes the node instead.
+    // A write that cannot wait, such as the record of a peer's restart, freezes the node instead.
     const isFrozen = () => node.process?.isBlocked === true;
     if (!await within(LIMIT_MS, () => givesWay() || isFrozen())) {
       stuck("a node with a hung disk gives way", node.name);

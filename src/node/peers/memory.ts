@@ -17,7 +17,10 @@ const RecordSchema = v.strictObject({
 const RecordsSchema = v.record(v.string(), RecordSchema);
 
 /** The part of the log's store that keeps these records durable. */
-export type PeerRecordStore = Pick<LogStore, "identity" | "peerRecords" | "setPeerRecords">;
+export type PeerRecordStore = Pick<
+  LogStore,
+  "identity" | "peerRecords" | "setPeerRecords" | "betweenAppends"
+>;
 
 /**
  * This node's records of the history of other nodes. A node that comes back with less than it once
@@ -105,8 +108,12 @@ export class PeerMemory {
 
   /** Persists the records when a node disconnects, because it may be away for a long time. */
   lost(): void {
-    if (this.#isAhead) this.#write();
+    this.#log.betweenAppends(this.#writeIfAhead);
   }
+
+  readonly #writeIfAhead = (): void => {
+    if (this.#isAhead) this.#write();
+  };
 
   /** Encodes the records for other nodes. */
   encode(): Buffer {

@@ -229,7 +229,7 @@ export class LogClock {
     if (version < SINCE.elapsedLogTime) return false;
     if (monotonicMs - this.#uptimeCheckedMs >= UPTIME_CHECK_MS) {
       this.#uptimeCheckedMs = monotonicMs;
-      this.#recordUptime();
+      this.#options.log.betweenAppends(this.#recordUptime);
     }
     const nowMs = this.nowMs();
     if (isLeader) {
@@ -304,7 +304,7 @@ export class LogClock {
   }
 
   /** Stores how far log time is ahead of the uptime, for the next start of the process. */
-  #recordUptime(): void {
+  readonly #recordUptime = (): void => {
     const { log } = this.#options;
     const uptime = this.#options.uptime();
     if (uptime === undefined || !this.#isKnown) return;
@@ -320,7 +320,7 @@ export class LogClock {
       // With a full disk, the next check tries again.
       if (!isDiskFull(error)) throw error;
     }
-  }
+  };
 
   /**
    * Adopts the leader's wall clock for the next entries if it has differed from the offset in the

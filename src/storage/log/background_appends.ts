@@ -24,6 +24,8 @@ export class BackgroundAppends {
   #pending: PendingAppend | undefined;
   /** Calls `written` for an append that has ended. Undefined when there is none. */
   #report: (() => void) | undefined;
+  /** The writes that wait for the end of the pending append. */
+  readonly #waiting = new Set<() => void>();
 
   constructor(writer: LogWriter, mode: LogWriterMode, commits: LogCommits) {
     this.writer = writer;
@@ -56,12 +58,24 @@ export class BackgroundAppends {
     this.#collect();
   }
 
+  /** See `LogStore.betweenAppends`. */
+  between(write: () => void): void {
+    if (this.#pending === undefined) write();
+    else this.#waiting.add(write);
+  }
+
   /** Reports an append that has ended to its caller. Throws as `settle` does. */
   poll(): void {
     this.#collect();
     const report = this.#report;
     this.#report = undefined;
-    report?.();
+    if (report === undefined) return;
+    // Run these first, because the report may begin the next append.
+    for (const write of this.#waiting) {
+      this.#waiting.delete(write);
+      write();
+    }
+    report();
   }
 
   readonly #tookMs = (): number | undefined => this.writer.tookMs();

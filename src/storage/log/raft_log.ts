@@ -323,6 +323,11 @@ export class RaftLog implements LogStore {
     this.#background?.settle();
   }
 
+  betweenAppends(write: () => void): void {
+    if (this.#background === undefined) write();
+    else this.#background.between(write);
+  }
+
   prepareWriter(): void {
     this.#background?.writer.prepare?.();
   }

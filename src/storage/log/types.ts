@@ -134,6 +134,11 @@ export interface LogStore extends LogReader {
   ): boolean;
   /** Blocks until no append is in progress. */
   settle(): void;
+  /**
+   * Calls `write` now or, if an append is in progress, once at its end. Use it for a write that can
+   * wait, because a direct write would block the event loop behind an append that hangs.
+   */
+  betweenAppends(write: () => void): void;
   /** Starts the thread for background appends, or keeps it alive for some more seconds. */
   prepareWriter(): void;
   /**

@@ -14,6 +14,10 @@ class Store implements PeerRecordStore {
   isFull = false;
   writes = 0;
 
+  betweenAppends(write: () => void): void {
+    write();
+  }
+
   setPeerRecords(records: PeerRecords): void {
     if (this.isFull) throw new SqliteError("full", "SQLITE_FULL");
     this.writes++;

@@ -50,6 +50,7 @@ class Machine extends FakeClock {
       log: {
         clockRecord: this.record,
         setClockRecord: store,
+        betweenAppends: (write) => write(),
       } as Partial<LogStore> as LogStore,
       logger: { debug() {}, info() {}, warn() {}, error() {} },
       uptime: () => ({ boot: this.boot, ms: this.upMs }),

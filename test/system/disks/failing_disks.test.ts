@@ -1,6 +1,7 @@
 import { afterEach, expect, test } from "bun:test";
 import {
   copyFileSync,
+  existsSync,
   readdirSync,
   readFileSync,
   renameSync,
@@ -50,6 +51,24 @@ test("a node with a hung disk yields to the others, unless all disks hang", asyn
   expect(await problemsAt(leader)).not.toContain("disk_stalled");
   release(cluster.nodes);
   expect(await written).toBe("OK");
+});
+
+test("a node with a hung disk still answers after it has lost a peer", async () => {
+  const cluster = await TestCluster.start({
+    args: ["--log-writer", "worker"],
+    env: await stallable(),
+  });
+  // A leader has new records of its peers after each write, and stores them when one disconnects.
+  const [hung, other] = await cluster.leaderFirst();
+  await ask(hung.port, "SET", "k", "1");
+  writeFileSync(join(hung.data, "stall"), "");
+  const written = ask(hung.port, "SET", "k", "2").catch(() => {});
+  await until(() => existsSync(join(hung.data, "stalled")), "the hung append");
+  await other.kill9();
+  await until(async () => (await problemsAt(hung)).includes("member_down"), "the report");
+  expect(await ask(hung.port, "PING")).toBe("PONG");
+  release([hung]);
+  await written;
 });
 
 const replace = (path: string) => {
