@@ -106,13 +106,12 @@ export class MemoryInvariants {
     const { id, group, storage: { ops, metadata }, oracle } = this.#options;
     const status = group.raft.status();
     oracle.check(status);
-    const bounded = {
-      "state.db": ops.durable.index,
-      "a node without a vote": isVoter(status.configuration, id) ? 0 : ops.applied.index,
-      "the stream of Redis replicas": metadata.stream.isFollowed ? ops.applied.index : 0,
-    };
-    for (const [what, index] of Object.entries(bounded)) {
-      oracle.outlives(`${what} on node ${id}`, index);
+    oracle.outlives(`state.db on node ${id}`, ops.durable.index);
+    if (!isVoter(status.configuration, id)) {
+      oracle.outlives(`a node without a vote on node ${id}`, ops.applied.index);
+    }
+    if (metadata.stream.isFollowed) {
+      oracle.outlives(`the stream of Redis replicas on node ${id}`, ops.applied.index);
     }
   }
 }

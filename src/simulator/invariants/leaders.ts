@@ -38,7 +38,7 @@ export class LeaderInvariants {
   #sinceMs = 0;
   /** Since when the leader has been handing over. */
   #transferMs = Infinity;
-  /** Identifies the current role, term and voters. */
+  /** Identifies the term and the voters while the node leads. */
   #leadership = "";
   /** The last short lease that this node has promised to its voters. */
   #shortLease: ShortLease | undefined;
@@ -78,16 +78,16 @@ export class LeaderInvariants {
     raft.tick = (nowMs) => {
       const before = raft.status();
       tick(nowMs);
-      this.#judgeEnd(before, nowMs);
+      const after = raft.status();
+      this.#judgeEnd(before, after, nowMs);
       if (nowMs - this.#nowMs > electionTimeoutMs / 2) this.#sinceMs = nowMs;
       this.#nowMs = nowMs;
-      this.#judge();
+      this.#judge(after);
     };
   }
 
-  #judge(): void {
+  #judge(status: RaftStatus): void {
     const { id, raft, violate } = this.#options;
-    const status = raft.status();
     const { role, term, configuration, transferTarget, baseTimeoutMs } = status;
     this.#transferMs = transferTarget === 0 ? Infinity : Math.min(this.#transferMs, this.#nowMs);
     // Allow for the distance to the target. The leader's own timeout covers only its nearest
@@ -99,7 +99,7 @@ export class LeaderInvariants {
     this.#judgeCommit(status);
     this.#judgeLease(status);
     const halves = [configuration.voters, configuration.votersOutgoing];
-    const leadership = `${role} ${term} ${halves.join("/")}`;
+    const leadership = role === "leader" ? `${term} ${halves.join("/")}` : "";
     if (leadership !== this.#leadership) this.#sinceMs = this.#nowMs;
     this.#leadership = leadership;
     const fromMs = this.#nowMs - TIMEOUTS * baseTimeoutMs;
@@ -145,7 +145,8 @@ export class LeaderInvariants {
   #judgeCommit(status: RaftStatus): void {
     const { role, term, configuration, peers, persistedIndex, durableCommit: commit } = status;
     const { id, termAt, violate } = this.#options;
-    if (role !== "leader") return;
+    // This runs at each tick, and an idle leader has committed all that any node has.
+    if (role !== "leader" || status.lastIndex <= commit) return;
     const matches = new Map(peers.map(({ id, match }) => [id, match]));
     matches.set(id, persistedIndex);
     const halves = [configuration.voters, configuration.votersOutgoing];
@@ -161,9 +162,8 @@ export class LeaderInvariants {
   }
 
   /** A leader steps down at a tick only if it does not hear a quorum any more. */
-  #judgeEnd(before: RaftStatus, nowMs: number): void {
-    const { id, raft, electionTimeoutMs, violate } = this.#options;
-    const { role, term } = raft.status();
+  #judgeEnd(before: RaftStatus, { role, term }: RaftStatus, nowMs: number): void {
+    const { id, electionTimeoutMs, violate } = this.#options;
     if (before.role !== "leader" || role === "leader" || before.term !== term) return;
     const fromMs = nowMs - electionTimeoutMs / 2;
     const { voters, votersOutgoing } = before.configuration;
