@@ -36,12 +36,8 @@ export function parseTokens(
   });
   for (const token of tokens) {
     if (token.kind === "option-terminator") {
-      return {
-        values,
-        positionals: [...positionals, ...args.slice(token.index + 1)],
-        help,
-        replaced,
-      };
+      const rest = args.slice(token.index + 1);
+      return { values, positionals: [...positionals, ...rest], help, replaced };
     }
     if (token.kind === "positional" && mixed) {
       positionals.push(token.value);
@@ -68,6 +64,7 @@ export function parseTokens(
           `--${token.name}=VALUE)`,
       );
     }
+    // The values of a repeated flag are joined if it has a separator. Otherwise the last one counts.
     const separator = flag.isCumulative ? "\n" : flag.isRepeatable ? " " : flag.kind.separator;
     const former = separator === undefined ? undefined : values.get(token.name);
     const differs = values.has(token.name) && values.get(token.name) !== token.value;

@@ -21,7 +21,10 @@ export async function stat(session: CliSession, intervalMs: number): Promise<fal
     }
     const info = rawReply(reply);
     const field = (name: string) => new RegExp(`^${name}:(\\S*)`, "m").exec(info)?.[1] ?? "";
-    const keys = [...info.matchAll(/^db\d+:keys=(\d+)/gm)].reduce((sum, [, n]) => sum + +n, 0);
+    const keys = [...info.matchAll(/^db\d+:keys=(\d+)/gm)].reduce(
+      (sum, [, n]) => sum + Number(n),
+      0,
+    );
     const requests = Number(field("total_commands_processed"));
     if (row % ROWS_PER_HEADER === 0) session.write(STAT_HEADER);
     session.write(statRow([

@@ -38,8 +38,8 @@ export function findOtherRuntime(
       timeout: PROBE_MS_MAX,
     });
     const [version, readsTypes] = (stdout ?? "").trim().split(" ");
-    const isRead = readsTypes === "true" || !script.endsWith(".ts");
-    if (isSqliteNewEnough(version) && isRead) return [program, ...run, script];
+    const canRunScript = readsTypes === "true" || !script.endsWith(".ts");
+    if (isSqliteNewEnough(version) && canRunScript) return [program, ...run, script];
   }
   return undefined;
 }
@@ -54,19 +54,19 @@ function candidateRuntimes(script: string): Runtime[] {
 
 /** Runs a command on the other runtime until it exits. Returns the exit code. */
 export function runElsewhere(
-  [program, ...words]: readonly string[],
+  [program, ...runtimeArgs]: readonly string[],
   args: readonly string[],
 ): number {
-  return spawnSync(program, [...words, ...args], { stdio: "inherit" }).status ?? 1;
+  return spawnSync(program, [...runtimeArgs, ...args], { stdio: "inherit" }).status ?? 1;
 }
 
 /** Runs `balsa serve` on the other runtime until `stopping` settles. Resolves to the exit code. */
 export function serveElsewhere(
-  [program, ...words]: readonly string[],
+  [program, ...runtimeArgs]: readonly string[],
   args: readonly string[],
   stopping: Promise<unknown>,
 ): Promise<number> {
-  const child = spawn(program, [...words, ...args], {
+  const child = spawn(program, [...runtimeArgs, ...args], {
     // The child stops when its standard input ends, also when this process is killed.
     env: { ...process.env, [STOP_AT_STDIN_END]: "1" },
     stdio: ["pipe", "inherit", "inherit"],

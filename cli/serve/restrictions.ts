@@ -57,6 +57,7 @@ export function tlsPolicy(parameters: Readonly<Record<string, Bytes>>): TlsPolic
     throw notEnforceable("tls-protocols", "name TLSv1.2, TLSv1.3 or both");
   }
   const versions = named.length > 0 ? named : VERSIONS;
+  /** Returns a parameter's list of ciphers. Throws if `why` gives a reason against it. */
   const usable = (name: string, why: (list: string) => string | undefined) => {
     const reason = parameters[name] ? why(parameters[name]) : undefined;
     if (reason === undefined) return parameters[name];

@@ -99,10 +99,7 @@ export class MemberLink {
     const { sentBytes } = this.messages;
     if (sentBytes - this.#markedBytes >= BACKLOG_BYTES && this.control !== undefined) {
       this.#markedBytes = sentBytes;
-      this.#marks.push({
-        sentBytes: this.#markedBytes,
-        atMs: this.#clock.monotonicMs(),
-      });
+      this.#marks.push({ sentBytes, atMs: this.#clock.monotonicMs() });
     }
     return isSent;
   }
@@ -118,15 +115,15 @@ export class MemberLink {
     return true;
   }
 
-  /** Closes silent connections, and pings the others with the payload `word`. Call it regularly. */
-  ping(word: Uint8Array): void {
+  /** Closes silent connections, and pings the others with this payload. Call it regularly. */
+  ping(payload: Uint8Array): void {
     const { messages } = this;
     for (const each of [messages, this.#control]) {
       if (each !== undefined && each.pingsUnheard++ >= PINGS_UNHEARD_MAX) {
         each.close("it does not respond");
       }
     }
-    (this.control ?? messages).send(FRAME.ping, word);
+    (this.control ?? messages).send(FRAME.ping, payload);
     if (messages.sentBytes === this.#bytesAtPing) messages.send(FRAME.ping, NOTHING);
     this.#bytesAtPing = messages.sentBytes;
   }

@@ -241,7 +241,7 @@ describeWith("chromium")("an operator's tasks in the console", () => {
       .waitFor();
     await answer(page, "Cancel");
     await set("2gb");
-    await page.getByRole("cell", { name: "2.0 GB" }).waitFor();
+    await page.getByRole("cell", { name: "2 GiB" }).waitFor();
     await cluster.converged();
     expect(await other.command("CONFIG", "GET", "maxmemory")).toEqual(["maxmemory", "2147483648"]);
 

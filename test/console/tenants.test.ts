@@ -35,11 +35,11 @@ describeWith("chromium")("tenants in the console", () => {
     await dialog.getByLabel("Size").fill("500mb");
     await answer(page, "Create");
     const first = await issued();
-    await press(page, "Limits", "of 500 MB");
+    await press(page, "Limits", "of 500 MiB");
     await dialog.getByLabel("Connections").fill("7");
     await admin.run("TENANT SET shop maxmemory 600mb");
     await answer(page, "Apply");
-    await page.getByRole("row", { name: "of 600 MB 0 of 7" }).waitFor();
+    await page.getByRole("row", { name: "of 600 MiB 0 of 7" }).waitFor();
 
     await press(page, "Rotate", "shop");
     await answer(page, "Rotate");

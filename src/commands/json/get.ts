@@ -78,6 +78,7 @@ function get(context: DataContext, argv: readonly Bytes[]): Reply {
   return write(byPath);
 }
 
+/** Charges the work of writing a text to the command, and returns the text. */
 function charged(context: DataContext, text: Bytes): Bytes {
   context.ops.work.charge(text.length / 4);
   return text;

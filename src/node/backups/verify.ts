@@ -55,6 +55,7 @@ export async function verify(
   return { errors: [...new Set(findings.errors)], warnings: findings.warnings };
 }
 
+/** Reads an object. Returns what is wrong with it, or undefined. */
 async function damageOf(
   objects: BackupObjects,
   { name }: StoredObject,
