@@ -272,7 +272,10 @@ export class TestCluster {
     // Until the leader has heard from all members, commands behave as in the previous release.
     const isRaised = async () => {
       const info = await (await this.findLeader())?.info();
-      return info !== undefined && info.raft_state_version !== "1";
+      if (info === undefined) return false;
+      const isHeld = this.nodes.some(({ args }) => args.includes("--hold-upgrade"));
+      const { raft_state_version: version, raft_state_version_known: known } = info;
+      return Number(version) >= Number(known) - (isHeld ? 1 : 0);
     };
     await this.#until(isRaised, "a leader and its state machine version", 60_000, SLOW_POLL_MS);
   }
