@@ -291,18 +291,18 @@ testWithRelease.each(sample(BEFORE_LAST, 7))(
     await third.kill9();
     orThrow(await leader.command("SET", "acknowledged", "1"));
     await second.kill9();
-    // Without a majority, this entry stays in the leader's log.
-    const lastIndex = async () => Number((await leader.info())!.raft_last_index);
-    const before = await lastIndex();
+    // Without a majority, this entry stays in the log, unless the leader has stepped down by then.
+    const before = (await leader.info())!.raft_last_index;
     leader.command("INCR", "acknowledged").catch(() => {});
-    await until(async () => await lastIndex() > before, "the entry");
+    await until(async () => (await leader.info())!.raft_role !== "leader", "no leader");
+    const isLogged = (await leader.info())!.raft_last_index !== before;
     await leader.kill9();
     for (const node of cluster.nodes) node.program = undefined;
     // The third node's log is behind, so only the former leader can be elected.
     for (const node of [leader, third]) node.start();
     await third.ready();
     await untilVersion(third, LAST_RELEASE.stateVersion);
-    expect(await third.command("GETDEL", "acknowledged")).toBe("2");
+    expect(await third.command("GETDEL", "acknowledged")).toBe(isLogged ? "2" : "1");
     second.start();
     await second.ready();
     await untilVersion(second, STATE_VERSION_NEWEST);

@@ -76,7 +76,7 @@ beforeEach(() => {
     tick: () => {},
   };
   const ops = new ModelRedisOperations();
-  ops.setApplied({ ...NOTHING_APPLIED });
+  ops.setApplied({ ...NOTHING_APPLIED, version: STATE_VERSION_NEWEST });
   config = new ConfigStore();
   const fatal = (error: unknown) => {
     throw error;
@@ -228,7 +228,6 @@ test("a CLIENT PAUSE WRITE does not weaken a pause of all commands", () => {
 
 test("the rule of a feature is active only while the feature is in use", () => {
   const { rules, pause, replicaLimit } = server.admission;
-  loop.group.ops.setApplied({ ...NOTHING_APPLIED, version: STATE_VERSION_NEWEST });
   server.admission.entriesApplied(0);
   const optional = () => Object.values(rules.active).flat().filter((rule) => "isActive" in rule);
   expect(optional()).toEqual([]);
@@ -295,7 +294,6 @@ test("a snapshot that covers an abandoned command does not unblock a later comma
 
 test("a no-op write is not answered without a read index", () => {
   const { ops } = loop.group;
-  ops.setApplied({ ...NOTHING_APPLIED, version: STATE_VERSION_NEWEST });
   // The leader may have deleted the key since.
   ops.set(0, "lock", "mine", NO_EXPIRY);
   session.receive(Buffer.from("SETNX lock yours\r\n"));

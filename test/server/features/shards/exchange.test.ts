@@ -9,7 +9,9 @@ const ROSTER = { id: "r", version: 2, shards: [{ id: "a" }, { id: "b" }] };
 
 function reportOf(id: string, first: number, last: number) {
   const [claims, attempts] = [[[first, last, id, 1]], { last: 0, open: [] }];
-  return { id, isLeader: true, nodes: NODES, claims, attempts, roster: ROSTER, digests: {} };
+  const settings = { parameters: {}, backup: "", flags: {} };
+  const compared = { roster: ROSTER, digests: {}, settings };
+  return { id, isLeader: true, isCurrent: true, nodes: NODES, claims, attempts, ...compared };
 }
 
 test("a shard that is back is unchecked until its slots agree again", async () => {
