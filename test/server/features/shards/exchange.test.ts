@@ -10,7 +10,7 @@ const ROSTER = { id: "r", version: 2, shards: [{ id: "a" }, { id: "b" }] };
 function reportOf(id: string, first: number, last: number) {
   const [claims, attempts] = [[[first, last, id, 1]], { last: 0, open: [] }];
   const settings = { parameters: {}, backup: "", flags: {} };
-  const compared = { roster: ROSTER, digests: {}, settings };
+  const compared = { roster: ROSTER, digests: {}, settings, runs: [], lastAttempts: {} };
   return { id, isLeader: true, isCurrent: true, nodes: NODES, claims, attempts, ...compared };
 }
 
