@@ -1,6 +1,6 @@
 import { basename } from "node:path";
 import process from "node:process";
-import { envFileWarnings } from "./environment.ts";
+import { envFileWarnings } from "./env_files.ts";
 import { nearest } from "./nearest.ts";
 import { isConfigPath } from "./serve/config_path.ts";
 import { HelpRequest, UsageError } from "./usage_error.ts";

@@ -13,15 +13,6 @@ const FORMAT_VERSION = 1;
  */
 const FORMAT_VERSION_REPLICAS = 2;
 
-/** The configuration of a node that has not joined a cluster. Such a node waits for a leader. */
-export const EMPTY_CONFIGURATION: Configuration = {
-  voters: [],
-  votersOutgoing: [],
-  learners: [],
-  learnersNext: [],
-  addresses: {},
-};
-
 /** Whether `configuration` is a joint one (C_old,new; section 6). */
 export function isJoint(configuration: Configuration): boolean {
   return configuration.votersOutgoing.length > 0;

@@ -535,3 +535,12 @@ export interface RaftCore {
   readonly hasOtherVoters: boolean;
   status(): RaftStatus;
 }
+
+/** The configuration of a node that has not joined a cluster. Such a node waits for a leader. */
+export const EMPTY_CONFIGURATION: Configuration = {
+  voters: [],
+  votersOutgoing: [],
+  learners: [],
+  learnersNext: [],
+  addresses: {},
+};

@@ -1,15 +1,16 @@
 import { assert } from "../../src/base/assert.ts";
 import { Prng } from "../../src/base/prng.ts";
-import { decodeConfiguration, EMPTY_CONFIGURATION } from "../../src/raft/membership.ts";
+import { decodeConfiguration } from "../../src/raft/membership.ts";
 import { decodeMessage } from "../../src/raft/message.ts";
 import { Raft } from "../../src/raft/raft.ts";
-import type {
-  Configuration,
-  Entry,
-  Message,
-  RaftOptions,
-  Ready,
-  SnapshotMeta,
+import {
+  type Configuration,
+  EMPTY_CONFIGURATION,
+  type Entry,
+  type Message,
+  type RaftOptions,
+  type Ready,
+  type SnapshotMeta,
 } from "../../src/raft/types.ts";
 import { MemoryLog } from "./memory_log.ts";
 

@@ -3,13 +3,12 @@ import { Prng } from "../../src/base/prng.ts";
 import {
   changed,
   decodeConfiguration,
-  EMPTY_CONFIGURATION,
   encodeConfiguration,
   isJoint,
   left,
   memberIds,
 } from "../../src/raft/membership.ts";
-import type { Configuration } from "../../src/raft/types.ts";
+import { type Configuration, EMPTY_CONFIGURATION } from "../../src/raft/types.ts";
 import { DecodeError } from "../../src/raft/wire.ts";
 
 const THREE: Configuration = {

@@ -1,6 +1,11 @@
 import { assert } from "../../src/base/assert.ts";
-import { EMPTY_CONFIGURATION } from "../../src/raft/membership.ts";
-import type { Entry, HardState, LogReader, SnapshotMeta } from "../../src/raft/types.ts";
+import {
+  EMPTY_CONFIGURATION,
+  type Entry,
+  type HardState,
+  type LogReader,
+  type SnapshotMeta,
+} from "../../src/raft/types.ts";
 
 /** A log in memory, with the data that a crash would leave. */
 export class MemoryLog implements LogReader {

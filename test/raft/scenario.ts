@@ -1,7 +1,12 @@
 import { assert } from "../../src/base/assert.ts";
 import { decodeMessage, encodeMessage } from "../../src/raft/message.ts";
-import { EMPTY_CONFIGURATION } from "../../src/raft/membership.ts";
-import type { Entry, MembershipChange, Message, RaftCore } from "../../src/raft/types.ts";
+import {
+  EMPTY_CONFIGURATION,
+  type Entry,
+  type MembershipChange,
+  type Message,
+  type RaftCore,
+} from "../../src/raft/types.ts";
 import { ClusterNode, configurationOf, type NodeEvents, OPTIONS } from "./cluster.ts";
 import type { NodeOptions } from "./cluster.ts";
 import { configurationText, entriesText, messageText, readyLines } from "./scenario_text.ts";

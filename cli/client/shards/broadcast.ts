@@ -1,5 +1,5 @@
 import { type Bytes, utf8Encode } from "../../../src/base/bytes.ts";
-import { FOR_ALL_SHARDS } from "../../../src/commands/sharding/rules.ts";
+import { FOR_ALL_SHARDS } from "../../../src/commands/sharding/all_shards.ts";
 import { ErrorReply, type Reply, unknownOutcome } from "../../../src/resp/reply.ts";
 import { ConnectionError } from "../resp_client.ts";
 import type { ShardClients } from "./shard_clients.ts";

@@ -1,3 +1,4 @@
+import { EMPTY_CONFIGURATION } from "../../raft/types.ts";
 import { memoryBytes } from "../../runtime/memory.ts";
 import { SqlRedisOperations } from "../../storage/keys/sql_operations.ts";
 import { NOTHING_APPLIED } from "../../storage/redis_operations.ts";
@@ -8,7 +9,7 @@ import { dataType } from "../../commands/data_types.ts";
 import { VALKEY_VERSION_MIN } from "../../commands/rdb/footer.ts";
 import { readValue } from "../../commands/rdb/read.ts";
 import { DATABASE_COUNT } from "../../constants.ts";
-import { EMPTY_CONFIGURATION, encodeConfiguration } from "../../raft/membership.ts";
+import { encodeConfiguration } from "../../raft/membership.ts";
 import { fromUint8Array } from "../../base/bytes.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { Disk } from "../../storage/disk_interface.ts";

@@ -1,5 +1,4 @@
-import { EMPTY_CONFIGURATION } from "../../raft/membership.ts";
-import type { HardState, SnapshotMeta } from "../../raft/types.ts";
+import { EMPTY_CONFIGURATION, type HardState, type SnapshotMeta } from "../../raft/types.ts";
 import { metaChecksum } from "./codec.ts";
 import type { ClockRecord, Identity, PeerRecords } from "./types.ts";
 import { readPragma } from "../sqlite/open.ts";

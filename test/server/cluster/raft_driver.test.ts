@@ -1,14 +1,14 @@
 import { beforeEach, expect, test } from "bun:test";
-import { EMPTY_CONFIGURATION } from "../../../src/raft/membership.ts";
-import type {
-  Entry,
-  HardState,
-  Message,
-  RaftCore,
-  RaftStatus,
-  Ready,
-  Role,
-  SnapshotMeta,
+import {
+  EMPTY_CONFIGURATION,
+  type Entry,
+  type HardState,
+  type Message,
+  type RaftCore,
+  type RaftStatus,
+  type Ready,
+  type Role,
+  type SnapshotMeta,
 } from "../../../src/raft/types.ts";
 import { LoopTime } from "../../../src/server/cluster/loop_time.ts";
 import { RaftDriver } from "../../../src/server/cluster/raft_driver.ts";

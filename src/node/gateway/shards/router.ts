@@ -1,12 +1,8 @@
 import { pushAll } from "../../../base/arrays.ts";
 import { keySlot } from "../../../base/slots.ts";
 import type { ConfigStore } from "../../../commands/config/store.ts";
-import {
-  CROSS_SLOT,
-  FOR_ALL_SHARDS,
-  joinRoutes,
-  type Route,
-} from "../../../commands/sharding/rules.ts";
+import { FOR_ALL_SHARDS } from "../../../commands/sharding/all_shards.ts";
+import { CROSS_SLOT, joinRoutes, type Route } from "../../../commands/sharding/rules.ts";
 import { resolve } from "../../../commands/table.ts";
 import type { ExecuteOptions, HttpExecutor, Outcome } from "../../../listeners/http/types.ts";
 import {
