@@ -128,6 +128,7 @@ export class CommandRequests {
         beforeBytes,
         afterBytes: received.length,
         commands: () => [inPath ?? parseFirstStrings(received)],
+        mayRun: (argv) => senders.refusal(access, argv, sender.requestOptions) === undefined,
       });
     };
     return bodies.use(request.body, inPath === undefined ? "commands" : "value", (whole) => {

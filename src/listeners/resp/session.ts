@@ -198,6 +198,7 @@ export class RespSession extends Session implements ClientConnection, MessageRea
       beforeBytes,
       afterBytes: memoryBytes + heldBytes,
       commands: () => [...commands.map(({ argv }) => argv), incomplete.argv],
+      mayRun: (argv) => this.#server.access.mayRun(this, argv),
     });
   }
 

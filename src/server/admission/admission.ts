@@ -91,6 +91,7 @@ export class Admission {
       ...common,
       loopTime: group.loopTime,
       large: writes.large,
+      mayRun: (session, argv) => connections.access.mayRun(session, argv),
       coldWrites,
       onChange: () => {
         deadlines.noteActivity();

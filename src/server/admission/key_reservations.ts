@@ -76,6 +76,8 @@ export interface Arrival {
   readonly afterBytes: number;
   /** Returns the commands so far. The last one may lack arguments. */
   commands(): readonly (readonly Bytes[])[];
+  /** Whether the client's permissions allow a command. */
+  mayRun(argv: readonly Bytes[]): boolean;
 }
 
 export interface KeyReservationsOptions {
@@ -87,6 +89,8 @@ export interface KeyReservationsOptions {
   /** Has the writes that wait for their data from a slow disk. */
   readonly coldWrites: { waitingOf(session: Session): readonly Pending[] };
   readonly requestTimeoutMs: number;
+  /** A request that its session may not run reserves nothing. */
+  readonly mayRun: (session: Session, argv: readonly Bytes[]) => boolean;
   /** Called when `isActive` may have changed. `review` must then be called soon. */
   readonly onChange: () => void;
 }
@@ -135,12 +139,13 @@ export class KeyReservations implements Rule, PeerListener {
    * Call when more of an incomplete request has been read. Its client may have sent all of it long
    * ago, since a node reads only a part in each iteration.
    */
-  arrives({ connection, tenant, bytes, beforeBytes, afterBytes, commands }: Arrival): void {
+  arrives(arrival: Arrival): void {
+    const { connection, tenant, bytes, beforeBytes, afterBytes } = arrival;
     const steps = (count: number) => Math.ceil(count / ARRIVING_STEP_BYTES);
     if (steps(beforeBytes) === steps(afterBytes) || !this.#options.large.isLarge(bytes)) return;
     const known = this.#arriving.get(connection);
     if (known !== undefined) return void (known.checks = 0);
-    const keys = KeySet.ofIncomplete(commands());
+    const keys = KeySet.ofIncomplete(arrival.commands(), arrival.mayRun);
     if (keys.isEmpty) return;
     const cause = { arrivedMs: this.#arrivalNow(), hasLeft: false, checks: 0 };
     this.#arriving.set(connection, this.#announce(tenant, keys, cause));
@@ -175,7 +180,7 @@ export class KeyReservations implements Rule, PeerListener {
     const begun = large === undefined ? cold : [large, ...cold];
     const waiting = session.attempt?.isOver ? [] : [
       ...session.transaction?.commands.map(({ argv }) => argv) ?? [],
-      ...session.waitingRequests(),
+      ...session.waitingRequests().filter((argv) => this.#options.mayRun(session, argv)),
     ];
     const keys = KeySet.of([...begun.map(({ argv }) => argv), ...waiting]);
     if (keys.isEmpty) return;

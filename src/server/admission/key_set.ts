@@ -57,13 +57,19 @@ export class KeySet {
     return new KeySet(Int32Array.from(hashes).sort(), hasScript);
   }
 
-  /** The keys that are known so far, where the last request may lack arguments. */
-  static ofIncomplete(requests: readonly (readonly Bytes[])[]): KeySet {
+  /**
+   * The keys that are known so far, where the last request may lack arguments. That request counts
+   * only if its sender may run it.
+   */
+  static ofIncomplete(
+    requests: readonly (readonly Bytes[])[],
+    mayRun: (argv: readonly Bytes[]) => boolean,
+  ): KeySet {
     const last = requests.at(-1)?.slice(0, INCOMPLETE_ARGUMENTS_MAX) ?? [];
     const arity = Math.abs(findCommand(last[0] ?? "")?.arity ?? 0);
     // At least one argument is missing.
     do last.push(""); while (last.length < arity);
-    const keys = KeySet.of([...requests.slice(0, -1), last]);
+    const keys = KeySet.of([...requests.slice(0, -1), ...mayRun(last) ? [last] : []]);
     return keys.#hashes === undefined ? KeySet.of([]) : keys;
   }
 

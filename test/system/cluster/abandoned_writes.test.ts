@@ -241,3 +241,30 @@ test("a write whose client has left is refused if it waits for the request timeo
   await other.command("CLIENT", "UNPAUSE");
   expect(await other.command("SETNX", "k", "newer")).toBe(1);
 });
+
+test.each(["RESP", "HTTP"])(
+  "an upload that its user may not write delays nobody: %s",
+  async (way) => {
+    const { port, httpPort } = await startBalsa();
+    const other = await RespClient.open(port);
+    await other.command("ACL", "SETUSER", "guest", "on", ">pw", "~guest:*", "+@all");
+    const [step, steps] = ["x".repeat(256 * 1024), 40];
+    const upload = await RespClient.open(way === "RESP" ? port : httpPort);
+    if (way === "RESP") {
+      await upload.command("AUTH", "guest", "pw");
+      await upload.send(`*3\r\n$3\r\nSET\r\n$4\r\nlock\r\n$${step.length * steps}\r\n`);
+    } else {
+      const token = await other.command("ACL", "RESTTOKEN", "guest", "pw");
+      const headers = `Host: localhost\r\nAuthorization: Bearer ${token}`;
+      const length = `Content-Length: ${step.length * steps}`;
+      await upload.send(`POST /set/lock HTTP/1.1\r\n${headers}\r\n${length}\r\n\r\n`);
+    }
+    let [sent, reply] = [0, undefined as Decoded | undefined];
+    for (; sent < steps - 1 && reply === undefined; sent++) {
+      await upload.send(step);
+      await sleep(50);
+      if (sent === 2) void other.command("SET", "lock", "1").then((value) => reply = value);
+    }
+    expect(reply).toBe("OK");
+  },
+);

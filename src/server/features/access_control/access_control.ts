@@ -334,6 +334,15 @@ export class AccessControl implements Rule {
     if (reply instanceof Denied) this.note(session, reply.denial);
   }
 
+  /** Whether a request is a valid command that the session's tenant and user permit. */
+  mayRun(session: Session, argv: readonly Bytes[]): boolean {
+    const command = resolve(argv);
+    if (command instanceof ErrorReply) return false;
+    const db = session.transaction?.db ?? session.db;
+    return (session.tenant.refusal(command, argv) ?? this.refusal(session, command, argv, db)) ===
+      undefined;
+  }
+
   #mayDebug({ isRemote }: Origin): boolean {
     const { debugCommand } = this.#options;
     return debugCommand === "yes" || (debugCommand === "local" && !isRemote);
