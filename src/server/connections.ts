@@ -368,10 +368,9 @@ export class Connections {
     durability: Durability,
   ): Promise<Reply> {
     const startMs = clock.monotonicMs();
-    const times = { startMs, deadlineMs: startMs + requestTimeoutMs };
     const submit: Submit = (session, command, argv) => {
       session.loggedBegins(false);
-      enqueue(makePending(requestOf(session, command, argv), command, times));
+      enqueue(makePending(requestOf(session, command, argv), command, startMs, requestTimeoutMs));
       return true;
     };
     const session = new InnerSession(submit, 0, startMs);

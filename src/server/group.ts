@@ -25,7 +25,6 @@ import type { Identity } from "../storage/log/types.ts";
 import { WaiterDrops } from "./features/blocked_clients/drops.ts";
 import type { Waiters } from "./features/blocked_clients/waiters.ts";
 import { DefaultLevels } from "./clients/levels.ts";
-import type { ClientRequest } from "./clients/request.ts";
 import type { Touches } from "./clients/touches.ts";
 import { DigestHistory } from "./cluster/digest_check.ts";
 import type { Leadership } from "./cluster/role.ts";
@@ -37,7 +36,6 @@ import { RaftDriver, type RaftEvents } from "./cluster/raft_driver.ts";
 import { type Readiness, readinessOf } from "./cluster/readiness.ts";
 import { StateVersions } from "./cluster/state_versions.ts";
 import { DiskSpace } from "./disk/disk_space.ts";
-import { DISK_FULL, STOPPING } from "./errors.ts";
 import { DataLimits } from "./features/eviction/data_limits.ts";
 import { UseReports } from "./features/eviction/use_reports.ts";
 import { GroupChecks } from "./group_checks.ts";
@@ -368,14 +366,6 @@ export class RaftGroup {
   /** Returns the reply to a read that has thrown. */
   readThrew(error: unknown): ErrorReply {
     return this.#machine.undo.readThrew(error);
-  }
-
-  /** Why a command may not go into the log now; undefined if it may. */
-  refusal(request: ClientRequest): ErrorReply | undefined {
-    if (this.#stopping) return STOPPING;
-    // A node that cannot write its log cannot apply it either, and so would never answer.
-    if (this.disk.isLogFull) return DISK_FULL;
-    return this.writes.refusal(request);
   }
 
   /** Whether the replay at startup is waiting for data from the disk. */

@@ -235,7 +235,11 @@ export class Server {
     const { transactions } = this.#connections;
     // Read the tenant first, because the command may move the session to another one.
     const { tenant } = session;
-    const request = command.path === "local" ? sent : this.#asItRuns(sent, command);
+    let request = sent;
+    if (command.path !== "local") {
+      if (command.runsScript || command.name === "idempotent") request = this.#asScript(sent);
+      else if (command.onlyReads) request = { ...sent, command: asReader(command, argv) };
+    }
     let isTaken: boolean;
     if (session.transaction !== undefined) isTaken = transactions.take(request);
     else if (command.path !== "local") isTaken = this.submit(request as ClientRequest<DataCommand>);
@@ -246,13 +250,11 @@ export class Server {
   }
 
   /**
-   * Returns a data command in the form in which it runs. A write that only reads becomes a read. A
-   * script is restricted while writes are rejected, or gets the subscriber counts that it may read.
+   * Returns a script in the form in which it runs: restricted while writes are rejected, as a read
+   * if it declares that, and otherwise with the subscriber counts that it may read.
    */
-  #asItRuns(sent: ClientRequest, command: DataCommand): ClientRequest {
+  #asScript(sent: ClientRequest): ClientRequest {
     const { session } = sent;
-    if (command.onlyReads !== undefined) return { ...sent, command: asReader(command, sent.argv) };
-    if (!command.runsScript && command.name !== "idempotent") return sent;
     const request = this.admission.replicaLimit.restricted(sent) ??
       this.#options.features.maxmemory.restricted(sent) ?? sent;
     const read = session.transaction === undefined
@@ -278,39 +280,29 @@ export class Server {
   submit(request: ClientRequest<DataCommand>): boolean {
     const { session, argv } = request;
     const { attempt } = session;
-    this.#noteRequest(request);
+    const { deadlines, requestTimeoutMs } = this.#options;
+    deadlines.noteActivity();
+    const isNodesOwn = request.command.isStep && session.connection === undefined;
+    if (!isNodesOwn) this.#requestMs = deadlines.nowMs;
+    this.admission.share.seen(session);
+
     // A write that seems to change nothing is tried as a read.
     const mayTry = request.command.noopReply !== undefined && attempt?.mayTry !== false;
-    const command = mayTry ? this.#group.reads.noops.tried(request) : request.command;
+    let command = mayTry ? this.#group.reads.noops.tried(request) : request.command;
     const isLogged = command.path === "write" || session.pendingLog > 0 ||
       attempt?.logsReads === true;
     const verdict = this.#rules.check(request, isLogged ? "log" : "read");
     if (verdict !== "run") return this.#decline(request, verdict);
+
     this.answers.begin(session, command, argv);
-    const pending = this.#pending(request, command);
-    if (isLogged) this.toLog(pending);
-    else this.#toReads(pending);
-    return true;
-  }
-
-  #noteRequest({ session, command }: ClientRequest<DataCommand>): void {
-    const { deadlines } = this.#options;
-    deadlines.noteActivity();
-    const isOwn = command.isStep && session.connection === undefined;
-    if (!isOwn) this.#requestMs = deadlines.nowMs;
-    this.admission.share.seen(session);
-  }
-
-  #pending(request: ClientRequest, command: DataCommand): Pending {
-    const { session, argv } = request;
     if (session.tracking !== undefined) {
       command = this.#connections.tracking.noting(session, command);
     }
-    const startMs = this.answers.turnMs();
-    const times = { startMs, deadlineMs: startMs + this.#options.requestTimeoutMs };
-    const pending = makePending(request, command, times);
+    const pending = makePending(request, command, this.answers.turnMs(), requestTimeoutMs);
     if (command.waiting?.mayWait(argv)) this.#connections.blocking.begins(pending);
-    return pending;
+    if (isLogged) this.toLog(pending);
+    else this.#toReads(pending);
+    return true;
   }
 
   /** Runs a read now if its consistency level permits that, or else after the next read index. */
@@ -332,7 +324,7 @@ export class Server {
     const { idleWorkers } = this.#connections.blocking;
     pending.session.loggedBegins(pending.command.path === "read");
     if (pending.command.waiting !== undefined) pending = this.#withUser(pending);
-    pending = asLogged(pending, this.answers.unread);
+    if (pending.command.path === "read") pending = asLogged(pending, this.answers.unread);
     pending.session.attempt?.logs(pending);
     // A worker that would only block again on its empty queue may wait for the next entry.
     if (!idleWorkers.isIdle) return idleWorkers.take(pending, (later) => this.#toWrites(later));

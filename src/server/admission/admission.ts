@@ -1,6 +1,9 @@
 import type { Clock } from "../../base/clock.ts";
 import type { Deadlines } from "../../base/deadlines.ts";
-import { PROMPT_CHECK_MS } from "../../constants.ts";
+import { tooMuchMemory } from "../../commands/memory_limit.ts";
+import { COMMAND_BYTES_MAX, PROMPT_CHECK_MS } from "../../constants.ts";
+import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
+import { DISK_FULL, STOPPING, TOO_LARGE } from "../errors.ts";
 import type { UnwrittenData } from "../../storage/flush/unwritten_data.ts";
 import type { RaftGroup } from "../group.ts";
 import type { Limits } from "../limits.ts";
@@ -36,7 +39,8 @@ export interface AdmissionOptions {
     | "source"
     | "disk"
     | "reads"
-    | "refusal"
+    | "isStopping"
+    | "commandLimit"
     | "writes"
     | "absence"
     | "loopTime"
@@ -135,7 +139,7 @@ export class Admission {
       this.pacing, // slow scripts
 
       // Before a data command begins.
-      { stages: ["log"], check: (request) => group.refusal(request) ?? "run" }, // the log's limits
+      logLimitsRule(group),
       this.sessionOrder, // the session's commands in progress
       coldWrites, // the session's earlier writes wait for a slow disk
       this.share, // the session has its share of the next entry
@@ -174,4 +178,21 @@ export class Admission {
     this.rules.review();
     return Math.min(dueMs, this.requestMemory.tick(nowMs));
   }
+}
+
+/** Rejects a command that cannot go into the log. */
+function logLimitsRule(group: AdmissionOptions["group"]): Rule {
+  return {
+    stages: ["log"],
+    check({ session, argv, bytes }) {
+      if (group.isStopping) return STOPPING;
+      // A node that cannot write its log cannot apply it either, and so would never answer.
+      if (group.disk.isLogFull) return DISK_FULL;
+      if (bytes > COMMAND_BYTES_MAX) return TOO_LARGE;
+      // The commands of an EXEC were counted as they were queued.
+      if (session.transaction !== undefined) return "run";
+      const bytesMax = group.commandLimit.bytes;
+      return bytes + argv.length * ITEM_BYTES > bytesMax ? tooMuchMemory(bytesMax) : "run";
+    },
+  };
 }

@@ -479,7 +479,8 @@ export interface Look {
 export function makePending(
   { session, argv, bytes }: ClientRequest,
   command: DataCommand,
-  { startMs, deadlineMs }: Pick<Pending, "startMs" | "deadlineMs">,
+  startMs: number,
+  timeoutMs: number,
 ): Pending {
   const silent = session.replyMode !== "on";
   if (session.replyMode === "skip") session.replyMode = "on";
@@ -494,7 +495,7 @@ export function makePending(
     inMemory: session.durability === "memory" && command.needsDisks?.(argv) !== true,
     silent,
     startMs,
-    deadlineMs,
+    deadlineMs: startMs + timeoutMs,
     wasSent: false,
     isAbandoned: false,
     isWithdrawn: false,

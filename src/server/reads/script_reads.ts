@@ -78,7 +78,6 @@ export function isReadNoMore({ name }: RunnableCommand, reply: Reply | undefined
 export function asLogged(pending: Pending, unread: UnreadReplies): Pending {
   const { command } = pending;
   if (command.tries !== undefined) return { ...pending, command: command.tries };
-  if (command.path !== "read") return pending;
   const isWriter = command.name === "fcall" || command.onlyReads !== undefined;
   if (!isWriter) return { ...pending, command: bounded(pending, unread) };
   return { ...pending, command: { ...command, path: "write" } };

@@ -146,7 +146,11 @@ export class CommandRunner {
       }
       if (reply !== undefined && command.path === "write") this.#digest(progress, reply);
       this.#reportChanges(progress, command, logged.argv, client?.session);
-      if (client !== undefined) this.#answer(client, reply);
+      if (client !== undefined) {
+        // A command that blocks has no reply yet.
+        if (reply !== undefined) this.#local.reply(client, reply, this.#timer.lap());
+        this.#local.ownMessages?.end();
+      }
       this.#wakeBlocked(progress, segment, client);
     }
     if (pending !== client) this.#giveUp(pending!, failure ?? REPLY_LOST);
@@ -252,12 +256,6 @@ export class CommandRunner {
     const isWrapped = name === "idempotent";
     const inner = isWrapped ? withoutUser(argv)[3].toLowerCase() : name;
     this.#metadata.changes.recorder.endCommand(inner);
-  }
-
-  /** `reply` is undefined if the command blocks. */
-  #answer(client: Pending, reply: Reply | undefined): void {
-    if (reply !== undefined) this.#local.reply(client, reply, this.#timer.lap());
-    this.#local.ownMessages?.end();
   }
 
   /** Serves the blocked commands that waited for the changes of the last command. */

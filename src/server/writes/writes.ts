@@ -1,13 +1,10 @@
 import { type Bytes, toBuffer } from "../../base/bytes.ts";
-import { tooMuchMemory } from "../../commands/memory_limit.ts";
 import { DEFAULT_TENANT, type TenantId } from "../../storage/databases.ts";
-import { ITEM_BYTES } from "../../storage/meters/memory_meter.ts";
 import type { Clock, Timer } from "../../base/clock.ts";
 import type { Prng } from "../../base/prng.ts";
 import {
   BACKGROUND_CHECK_MS,
   BATCH_BYTES_MAX,
-  COMMAND_BYTES_MAX,
   PIECE_BYTES,
   REQUEST_TIMEOUT_MS,
   UNCOMMITTED_BYTES_MAX,
@@ -28,7 +25,7 @@ import {
   type Segment,
   segmentBytes,
 } from "../entries/batch.ts";
-import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED, TOO_LARGE } from "../errors.ts";
+import { NOT_DONE, OUTCOME_UNKNOWN, OVERLOADED } from "../errors.ts";
 import type { LogClock } from "../cluster/log_clock.ts";
 import { type RaftDriver, SMALL_ENTRY_BYTES } from "../cluster/raft_driver.ts";
 import { LargeCommands, type PieceTurns } from "./large_commands.ts";
@@ -36,7 +33,6 @@ import { Outbox, type OutboxBatch } from "./outbox.ts";
 import type { PeerLink, Transfer } from "../peer_link.ts";
 import type { Pending, Session } from "../clients/session.ts";
 import type { MemoryDurability } from "../cluster/memory_durability.ts";
-import type { ClientRequest } from "../clients/request.ts";
 import type { ForwardNotices } from "./forward_notices.ts";
 import { Gathering } from "./gathering.ts";
 
@@ -248,15 +244,6 @@ export class Writes {
   waitingBytesOf(tenant: TenantId): number {
     return this.outbox.byTenant.of(tenant) + this.large.byTenant.of(tenant) +
       (tenant === DEFAULT_TENANT ? this.#forwardedBytes : 0);
-  }
-
-  /** The error for a command that is too large. */
-  refusal({ session, argv, bytes }: ClientRequest): ErrorReply | undefined {
-    if (bytes > COMMAND_BYTES_MAX) return TOO_LARGE;
-    // The commands of an EXEC were counted as they were queued.
-    if (session.transaction !== undefined) return undefined;
-    const memoryBytes = this.#options.memoryBytes();
-    return bytes + argv.length * ITEM_BYTES > memoryBytes ? tooMuchMemory(memoryBytes) : undefined;
   }
 
   /** Queues a command of a client of this node. */
