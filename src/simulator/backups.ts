@@ -9,6 +9,7 @@ import type { SqliteDriver } from "../storage/sqlite/types.ts";
 import { latestIndex, unrestorable } from "./invariants/backups.ts";
 import { keyedObjects, MemoryStore } from "./nodes/backup_store.ts";
 import { MemoryMachine, RealMachine } from "./nodes/machine.ts";
+import { plantDefect } from "./nodes/node.ts";
 import { Process } from "./process.ts";
 import { wrongKey } from "./oracle/keys.ts";
 import type { World } from "./world.ts";
@@ -210,6 +211,8 @@ export class SimBackups {
       // Use the nodes' work limit, so that the restore undoes the same commands.
       workLimits: { commandUnitsMax: nodes[0].rules.workLimits.commandUnitsMax },
     });
+    // The same release restores the backup, so the same commands throw.
+    plantDefect(storage);
     const objects = keyedObjects(this.#store.copy(), KEYS);
     const { value: latest } = await plans(objects, { until: "latest" }).next();
     const { archive, snapshot, log, span } = latest as Plan;
