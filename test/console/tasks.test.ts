@@ -110,7 +110,7 @@ describeWith("chromium")("an operator's tasks in the console", () => {
     expect(await rows.first().innerText()).toMatch(
       /^thumb:\*\s+2\.[89]\d? MiB\s+7\d % · 300 keys$/,
     );
-    await rows.nth(1).getByRole("img", { name: /^list 9\d\d KB$/ }).waitFor();
+    await rows.nth(1).getByRole("img", { name: /^list 9\d\d KiB$/ }).waitFor();
     await press(page, "log:*");
     await rows.getByRole("link", { name: "log:app" }).click();
     await page.getByRole("button", { name: "app list" }).waitFor();
