@@ -264,7 +264,7 @@ const EVENTS: ReadonlySet<string> = new Set([
   "repair: joining as a new member",
   TIME_UNKNOWN,
   "time of day follows the wall clock",
-  "all members support a newer state machine version",
+  "raising the state machine version",
   "a command threw as it was applied: it was undone",
   "a command exceeded the work limit: it was undone",
   "joined as a learner",
