@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import process from "node:process";
 import { messageOf } from "../src/base/errors.ts";
-import type { Recovery as OpenRecovery, RecoveryFacts } from "../src/node/recover.ts";
+import type { Recovery as OpenRecovery, RecoverySummary } from "../src/node/recover.ts";
 import { replacementLine } from "./backups/texts.ts";
 import { type Flag, flagHelp, type FlagTable, parseCommandLine } from "./flags.ts";
 import { SERVE_FLAGS } from "./serve/flags.ts";
@@ -45,15 +45,17 @@ export async function recover(args: readonly string[]): Promise<number> {
   let recovery: OpenRecovery | undefined;
   try {
     recovery = await Recovery.open(dataDirectoryIn(settings.data), settings["sqlite-driver"]);
-    for (const line of consequences(recovery.facts)) console.log(line);
+    for (const line of consequences(recovery.summary)) console.log(line);
     if (!settings.yes && process.stdin.isTTY && !await confirmed()) {
       console.log("nothing was changed");
       return 1;
     }
     const clusterId = recovery.forceNewCluster();
-    console.log(`done: new cluster ${clusterId}, its only member is node ${recovery.facts.nodeId}`);
+    console.log(
+      `done: new cluster ${clusterId}, its only member is node ${recovery.summary.nodeId}`,
+    );
     console.log(`start it:  balsa serve --data ${settings.data} (and its other flags)`);
-    if (recovery.facts.shard !== undefined) console.log(replacementLine(recovery.facts.shard));
+    if (recovery.summary.shard !== undefined) console.log(replacementLine(recovery.summary.shard));
     return 0;
   } catch (error) {
     if (settings["sqlite-driver"] === "auto" && (error as Error).name === "SqliteTooOldError") {
@@ -82,8 +84,8 @@ function recoverHelp(): string {
   ].join("\n");
 }
 
-function consequences(facts: RecoveryFacts): string[] {
-  const { clusterId, nodeId, members, commit, lastIndex } = facts;
+function consequences(summary: RecoverySummary): string[] {
+  const { clusterId, nodeId, members, commit, lastIndex } = summary;
   const others = members.filter(({ id }) => id !== nodeId);
   const unconfirmed = lastIndex - commit;
   return [

@@ -27,7 +27,7 @@ export async function backups(args: readonly string[]): Promise<number> {
   if ("file" in source) throw new UsageError(`${from} is a file: balsa backup-check reads it`);
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
   const { listBackups } = await import("../../src/node/backups/overview.ts");
-  const { groupClusters, lacksBackup } = await import("../../src/node/backups/shard_sets.ts");
+  const { groupClusters, noBackupText } = await import("../../src/node/backups/shard_sets.ts");
   try {
     const objects = await openBackups(source);
     const { backups, locked } = await listBackups(objects);
@@ -45,7 +45,7 @@ export async function backups(args: readonly string[]): Promise<number> {
     else if (backups.length > 0) console.log(texts.join("\n\n"));
     const missing = sets.flatMap(({ shards }) => shards)
       .filter((id) => ![...backups, ...locked].some(({ cluster }) => cluster === id));
-    for (const id of missing) console.error(`balsa: ${lacksBackup(id)}`);
+    for (const id of missing) console.error(`balsa: ${noBackupText(id)}`);
     if (backups.length > 0) return missing.length === 0 ? 0 : 1;
     console.error(`balsa: there is no backup in ${from}`);
   } catch (error) {

@@ -46,7 +46,7 @@ async function checkLocation(
   choice: Choice,
 ): Promise<boolean> {
   const { openBackups } = await import("../../src/node/backups/open_store.ts");
-  const { lacksBackup } = await import("../../src/node/backups/shard_sets.ts");
+  const { noBackupText } = await import("../../src/node/backups/shard_sets.ts");
   const { selectChains } = await import("../../src/node/restores/selection.ts");
   const { verify } = await import("../../src/node/backups/verify.ts");
   const objects = await openBackups(location);
@@ -56,7 +56,7 @@ async function checkLocation(
   for (const { cluster, stored, missing } of found) {
     const name = found.length > 1 ? `cluster ${cluster} in ${from}` : from;
     const progress = new Progress();
-    for (const id of missing) console.error(`balsa: ${name}: ${lacksBackup(id)}`);
+    for (const id of missing) console.error(`balsa: ${name}: ${noBackupText(id)}`);
     isSound &&= missing.length === 0;
     try {
       const restored = await tryRestore(location, { ...choice, cluster });

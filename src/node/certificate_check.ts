@@ -97,7 +97,8 @@ function* defectsOfOne(
   const name = isOwn
     ? "the certificate"
     : `the certificate of the issuer ${oneLine(certificate.subject)}`;
-  const [from, until] = [new Date(certificate.validFrom), new Date(certificate.validTo)];
+  const from = new Date(certificate.validFrom);
+  const until = new Date(certificate.validTo);
   if (nowMs > until.getTime()) {
     yield { kind: "expired", text: `${name} has expired at ${until.toISOString()}` };
   }

@@ -17,7 +17,7 @@ import {
   expiriesOf,
   type NamedExpiry,
 } from "./certificate_check.ts";
-import type { CertificateFacts } from "./health/report.ts";
+import type { CertificateHealth } from "./health/report.ts";
 
 /** The interval at which the files are read again. */
 const RELOAD_MS = 2000;
@@ -68,7 +68,7 @@ export class CertificateFiles {
   }
 
   /** The certificate's status for the health model. */
-  get facts(): CertificateFacts {
+  get health(): CertificateHealth {
     // An expiry is reported as a separate problem.
     const isExpired = this.#expiry.atMs < SYSTEM_CLOCK.wallMs();
     const defects = this.#defects.filter(({ kind }) => !isExpired || kind !== "expired");
@@ -142,12 +142,8 @@ export class CertificateFiles {
       const reason = messageOf(error);
       if (this.#rejection === reason) return;
       this.#rejection = reason;
-      this.#logger.error(
-        "the changed TLS certificate does not load: the previous one stays in use",
-        {
-          reason,
-        },
-      );
+      const message = "the changed TLS certificate does not load: the previous one stays in use";
+      this.#logger.error(message, { reason });
     }
   }
 

@@ -20,7 +20,7 @@ import { logBytesOn, LogPurger } from "../server/cluster/log_purger.ts";
 import { LoopTime, type Usage } from "../server/cluster/loop_time.ts";
 import { STALLED } from "../server/cluster/slow_peers.ts";
 import type { ServeConfig } from "../server/config.ts";
-import { DiskGuard, diskMarginBytes } from "../server/disk/disk_guard.ts";
+import { DiskGuard } from "../server/disk/disk_guard.ts";
 import { Housekeeper } from "../server/housekeeper.ts";
 import { Loop } from "../server/loop.ts";
 import { MemoryBudget } from "../server/memory/budget.ts";
@@ -28,16 +28,14 @@ import { THREAD_BYTES } from "../server/memory/plan.ts";
 import type { BackupHealth } from "../server/features/monitoring/info_sources.ts";
 import type { NodeStorage } from "../server/node_storage.ts";
 import type { LoopOptions } from "../server/options.ts";
-import { BlockedCheckpoints } from "../storage/blocked_checkpoints.ts";
 import { NO_MEMORY_FOR_THREAD } from "../storage/errors.ts";
 import { DAMAGE_HISTORY } from "../storage/repair_records.ts";
 import { describe } from "./backups/copies.ts";
 import type { BackupObjects } from "./backups/objects.ts";
 import type { BackupSource } from "./backups/source.ts";
 import { BackupWriter } from "./backups/writer.ts";
-import { accessFacts } from "./health/access.ts";
 import { HealthMonitor } from "./health/monitor.ts";
-import type { CertificateFacts, ConsolePorts } from "./health/report.ts";
+import type { CertificateHealth, ConsolePorts } from "./health/report.ts";
 import type { Outside } from "./outside.ts";
 import { ClusterNode, type ClusterNodeOptions } from "./peers/cluster_node.ts";
 import { numbers } from "./peers/link.ts";
@@ -79,7 +77,7 @@ export interface NodeCoreOptions {
   /** The size of the chunks into which the log splits large commands; has a default. */
   readonly pieceBytes?: number;
   /** The state of the TLS certificate; undefined without TLS. */
-  readonly certificate?: () => CertificateFacts | undefined;
+  readonly certificate?: () => CertificateHealth | undefined;
   /** Where the console is served; undefined without one. */
   readonly consolePorts?: () => ConsolePorts | undefined;
 }
@@ -120,7 +118,7 @@ export class NodeCore {
 
   constructor(options: NodeCoreOptions) {
     this.#options = options;
-    const { logger, storage, outside, fatal, restartToJoin = () => {} } = options;
+    const { config, logger, storage, outside, fatal, restartToJoin = () => {} } = options;
     const { disk, directory } = storage;
     void storage.faults.syncFailed.then(fatal);
     // A node with other members stops, so that it can be repaired from them. A node without other
@@ -134,7 +132,58 @@ export class NodeCore {
       this.server?.metrics.countDelay(lateMs);
       options.onWake?.(lateMs);
     };
-    this.budget = new MemoryBudget(options.config.memory, outside.clock, outside.memory);
+    this.budget = new MemoryBudget(config.memory, outside.clock, outside.memory);
+    this.#openAccounts();
+    this.deadlines = new Deadlines({ clock: outside.clock, fatal, onWake });
+    this.#loopTime = new LoopTime(this.deadlines, () => options.usage?.());
+    this.#guard = new DiskGuard({
+      storage,
+      clock: outside.clock,
+      logger,
+      onShrunk: () => this.group?.stateWritten(),
+      isTidy: () => this.#housekeeper.isTidy,
+    });
+    const logBytesMax = options.logBytesMax ?? logBytesOn(disk.totalBytes(directory.path));
+    const purger = new LogPurger(storage, logger, logBytesMax);
+    this.services = new OptionalServices(logger);
+    const withHealth = (status: ClusterStatus) =>
+      this.#health?.complete({ ...status, ...this.verifications }) ?? status;
+    const backupHold = () => this.#backupHold();
+    this.cluster = new ClusterNode({
+      ...options,
+      purger,
+      budget: this.budget,
+      deadlines: this.deadlines,
+      users: () => {
+        const access = this.connections?.access;
+        return access?.names.map((name) => access.user(name)!);
+      },
+      withHealth,
+      verify: () => this.#verifier!.start(),
+      backupHold,
+      restartToJoin,
+    });
+    this.backup = this.#makeBackup();
+    this.#housekeeper = new Housekeeper({
+      storage,
+      clock: outside.clock,
+      logger,
+      purger,
+      users: {
+        status: () => this.group!.raft.status(),
+        snapshotHold: () => Math.min(this.cluster.snapshots.hold(), backupHold()),
+        diskState: () => this.#guard.measured,
+      },
+      fatal,
+      onStep: () => this.group?.stateWritten(),
+      onIdle: () => outside.rest?.(),
+      onStillIdle: () => outside.restAgain?.(),
+    });
+  }
+
+  /** Adds the memory that the storage uses to the budget. */
+  #openAccounts(): void {
+    const { storage } = this.#options;
     this.budget.open("cache", {
       bytes: () => {
         const { heldBytes, derivedBytes, copiedBytes } = storage.ops.cache;
@@ -153,57 +202,6 @@ export class NodeCore {
       bytes: () => storage.ops.cache.derivedBytes,
       shrink: () => storage.ops.cache.dropDerived(),
     });
-    this.deadlines = new Deadlines({ clock: outside.clock, fatal, onWake });
-    this.#loopTime = new LoopTime(this.deadlines, () => options.usage?.());
-    this.#guard = new DiskGuard({
-      storage,
-      clock: outside.clock,
-      logger,
-      onShrunk: () => this.group?.stateWritten(),
-      isTidy: () => this.#housekeeper.isTidy,
-    });
-    const logBytesMax = options.logBytesMax ?? logBytesOn(disk.totalBytes(directory.path));
-    const purger = new LogPurger(storage, logger, logBytesMax);
-    this.services = new OptionalServices(logger);
-    const withHealth = (status: ClusterStatus) =>
-      this.#health?.complete({ ...status, ...this.verifications }) ?? status;
-    const backupHold = () => this.#backupHold();
-    this.cluster = new ClusterNode({
-      config: options.config,
-      logger,
-      storage,
-      purger,
-      outside,
-      budget: this.budget,
-      deadlines: this.deadlines,
-      fatal,
-      snapshotIdleMs: options.snapshotIdleMs,
-      stateVersion: options.stateVersion,
-      users: () => {
-        const access = this.connections?.access;
-        return access?.names.map((name) => access.user(name)!);
-      },
-      withHealth,
-      verify: () => this.#verifier!.start(),
-      backupHold,
-      restartToJoin,
-    });
-    this.backup = this.#makeBackup();
-    this.#housekeeper = new Housekeeper({
-      storage,
-      clock: outside.clock,
-      logger,
-      purger,
-      users: {
-        status: () => this.group!.raft.status(),
-        snapshotHold: () => Math.min(this.cluster.snapshotHold(), backupHold()),
-        diskState: () => this.#guard.measured,
-      },
-      fatal,
-      onStep: () => this.group?.stateWritten(),
-      onIdle: () => outside.rest?.(),
-      onStillIdle: () => outside.restAgain?.(),
-    });
   }
 
   /** Starts the loop of a node that has an identity. */
@@ -219,7 +217,12 @@ export class NodeCore {
       config: options.config,
       clock: this.#options.outside.clock,
     });
-    this.#health = this.#makeHealth(loop);
+    this.#health = new HealthMonitor({
+      ...this.#options,
+      core: this,
+      loop,
+      verifier: this.#verifier,
+    });
     this.cluster.attach(loop.group);
     this.#addTasks(loop);
     this.#reportLoss(loop).catch(this.#options.fatal);
@@ -357,60 +360,6 @@ export class NodeCore {
     return isTooLong ? Infinity : this.backup?.hold() ?? Infinity;
   }
 
-  #makeHealth({ group, shards, server: { admission } }: Loop): HealthMonitor {
-    const { storage, certificate = () => undefined, consolePorts, logger, fatal } = this.#options;
-    const { ops, log, maker, scans, rdb } = storage;
-    const checkpoints = new BlockedCheckpoints({
-      ops,
-      log,
-      isReadingState: () => maker.isActive || scans.threads > 0 || rdb.threads > 0,
-      freeBytes: () => this.freeBytes,
-      logger,
-    });
-    return new HealthMonitor({
-      group,
-      replicaLimit: admission.replicaLimit,
-      peers: this.cluster.router,
-      services: this.services,
-      deadlines: this.deadlines,
-      status: () => this.cluster.view(group).status(),
-      isConnected: (id) => this.cluster.isConnected(id),
-      backup: this.backup,
-      disk: () => ({
-        freeBytes: this.freeBytes,
-        totalBytes: storage.disk.totalBytes(storage.directory.path),
-        snapshotBytes: (storage.disk.size(storage.directory.statePath) ?? 0) +
-          storage.ops.growthBytes + diskMarginBytes(storage.disk, storage.directory.path),
-      }),
-      blockedSnapshot: () => this.cluster.snapshots.missingSpace,
-      blockedCheckpoints: () => {
-        try {
-          return checkpoints.check();
-        } catch (error) {
-          // An I/O error of the data must stop the node, not only the health reports.
-          fatal(error);
-          return [];
-        }
-      },
-      olderPeers: () => this.cluster.olderPeers.names,
-      slowPeers: () => this.cluster.snapshots.catchUps.slowPeers,
-      wrongAddresses: () => this.cluster.wrongAddresses,
-      finding: () => this.#verifier?.finding,
-      repairs: DAMAGE_HISTORY.read(storage.disk, storage.directory.path)?.repairs ?? [],
-      certificate,
-      consolePorts,
-      access: () => accessFacts(this.#options.config, this.connections?.access),
-      shardProblems: () => shards.problems(),
-      whyNotJoined: () => this.cluster.whyNotJoined,
-      secondCluster: () => {
-        const { whyStopped, watch } = this.cluster;
-        const secondClusters = watch?.secondClusters ?? [];
-        return { whyStopped, ...secondClusters.length > 0 && { secondClusters } };
-      },
-      isRemoved: () => this.cluster.isRemoved,
-    });
-  }
-
   #makeLoop(options: RunOptions, node: () => NodeView): Loop {
     const { config, logger, storage, outside, fatal } = this.#options;
     const { log, ops, metadata } = storage;
@@ -431,27 +380,7 @@ export class NodeCore {
     });
     ops.indexMax = () => raft.durableIndex;
     const { link, router, snapshots, clientPorts } = this.cluster;
-    const loopTime = this.#loopTime;
-    // The interval between keepalives ("signs of life") during one long event loop iteration.
-    const signMs = (this.#options.raft?.heartbeatMs ?? RAFT_DEFAULTS.heartbeatMs) / 2;
-    let signedMs = -Infinity;
-    // Keepalives are sent only when work makes progress, so a frozen process or a hung disk sends
-    // none.
-    ops.work.listener = () => {
-      const nowMs = clock.monotonicMs();
-      const lastedMs = loopTime.working(nowMs);
-      if (lastedMs >= signMs && nowMs - signedMs >= signMs) {
-        signedMs = nowMs;
-        // Serving many clients does not count as a stall, because the same load would follow the
-        // leadership to the next node.
-        const stalledMs = Math.min(lastedMs, nowMs - loopTime.servedMs);
-        if (stalledMs >= STALL_MS) router.broadcast([STALLED, loopTime.cause], "immediate");
-        link.send(raft.signsOfLife(), /* isAmidTurn */ true);
-        this.onBusy(stalledMs);
-      }
-      this.group?.working();
-      this.#options.onWork?.(lastedMs);
-    };
+    ops.work.listener = this.#makeWorkListener(raft);
     return new Loop({
       ...options,
       raft,
@@ -459,7 +388,7 @@ export class NodeCore {
       ops,
       metadata,
       clock,
-      loopTime,
+      loopTime: this.#loopTime,
       time: new LogClock({ ...storage, clock, logger, uptime: outside.uptime }),
       logger,
       seed: randomUint32(entropy),
@@ -492,5 +421,33 @@ export class NodeCore {
       unwritten: () => ops.unwritten,
       localDisk: this.#guard,
     });
+  }
+
+  /**
+   * Returns the function that runs regularly during long work on the data, and sends keepalives
+   * ("signs of life"). It runs only when work makes progress, so a frozen process or a hung disk
+   * sends no keepalives.
+   */
+  #makeWorkListener(raft: Raft): () => void {
+    const { clock } = this.#options.outside;
+    const { link, router } = this.cluster;
+    const loopTime = this.#loopTime;
+    const intervalMs = (this.#options.raft?.heartbeatMs ?? RAFT_DEFAULTS.heartbeatMs) / 2;
+    let sentMs = -Infinity;
+    return () => {
+      const nowMs = clock.monotonicMs();
+      const lastedMs = loopTime.working(nowMs);
+      if (lastedMs >= intervalMs && nowMs - sentMs >= intervalMs) {
+        sentMs = nowMs;
+        // Serving many clients does not count as a stall, because the same load would follow the
+        // leadership to the next node.
+        const stalledMs = Math.min(lastedMs, nowMs - loopTime.servedMs);
+        if (stalledMs >= STALL_MS) router.broadcast([STALLED, loopTime.cause], "immediate");
+        link.send(raft.signsOfLife(), /* isAmidTurn */ true);
+        this.onBusy(stalledMs);
+      }
+      this.group?.working();
+      this.#options.onWork?.(lastedMs);
+    };
   }
 }

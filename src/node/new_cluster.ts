@@ -5,6 +5,7 @@ import { SYSTEM_CLOCK } from "../base/clock.ts";
 import { newClusterId } from "../base/cluster_id.ts";
 import { drawRun, SYSTEM_ENTROPY } from "../base/entropy.ts";
 import { encodeConfiguration } from "../raft/membership.ts";
+import { type Configuration, EMPTY_CONFIGURATION, type NodeId } from "../raft/types.ts";
 import { uptime } from "../base/uptime.ts";
 import { holdsNothing, RESTORING } from "../storage/data_directory.ts";
 import { SYSTEM_DISK } from "../storage/disk.ts";
@@ -88,20 +89,19 @@ export function foundCluster(
   setClock(log, applied);
   const index = log.lastIndex + 1;
   const term = Math.max(log.hardState.term, log.term(log.lastIndex) ?? 0) + 1;
-  const data = encodeConfiguration({
-    voters: [NODE_ID],
-    votersOutgoing: [],
-    learners: [],
-    learnersNext: [],
-    // The node makes its address known when it starts.
-    addresses: { [NODE_ID]: "" },
-  });
+  // The node makes its address known when it starts.
+  const data = encodeConfiguration(clusterOfOne(NODE_ID, ""));
   log.append([{ index, term, kind: "configuration", data }], {
     term,
     votedFor: NODE_ID,
     commit: index,
   });
   return clusterId;
+}
+
+/** The configuration of a cluster with a single member. */
+export function clusterOfOne(nodeId: NodeId, address: string): Configuration {
+  return { ...EMPTY_CONFIGURATION, voters: [nodeId], addresses: { [nodeId]: address } };
 }
 
 /** Sets the log clock so that all time since the backup, however long, counts for key expiry. */

@@ -49,7 +49,7 @@ import { NodeCore } from "./core.ts";
 import { Declarations } from "./declarations.ts";
 import { DescriptorBudget } from "./descriptor_budget.ts";
 import { executeOn, readiness } from "./gateway/executor.ts";
-import { configurationOf, HttpGateway, type HttpPort } from "./gateway/gateway.ts";
+import { HttpGateway, type HttpPort } from "./gateway/gateway.ts";
 import { ShardRouter } from "./gateway/shards/router.ts";
 import { HeavyEntry } from "./heavy_entry.ts";
 import { SYSTEM, systemFor } from "./outside.ts";
@@ -128,7 +128,7 @@ export class Node implements RunningServer {
   readonly #proxies: Proxies;
   /**
    * The last client ID. It starts at a random value, because a client behind a proxy may reuse an
-   * ID at another node, where that ID must not match any client. The start leaves room for a
+   * ID at another node, where that ID must not match any client. The start leaves space for a
    * billion connections within 32 bits.
    */
   #sessionIds = randomUint32(SYSTEM.entropy) >>> 2;
@@ -211,11 +211,11 @@ export class Node implements RunningServer {
     };
     const { unknownPeersMax } = this.#descriptors;
     const outside = systemFor(config, () => this.#certificates!.material, unknownPeersMax);
-    const certificate = () => this.#certificates?.facts;
+    const certificate = () => this.#certificates?.health;
     const consolePorts = () => config.hasConsole ? this.#httpPorts : undefined;
     const { ops, directory } = storage;
-    const heavy = this.#heavy = new HeavyEntry(directory.path, ops, logger);
-    const onWork = (lastedMs: number) => heavy.working(lastedMs);
+    this.#heavy = new HeavyEntry(directory.path, ops, logger);
+    const onWork = (lastedMs: number) => this.#heavy.working(lastedMs);
     const usage = () => {
       const { user, system } = process.cpuUsage();
       const diskMs = ops.misses.blockedMs + storage.log.metrics.blockedMs;
@@ -317,8 +317,8 @@ export class Node implements RunningServer {
     if (tls !== undefined) this.#certificates = this.#certificateFiles(tls);
     if (sourceTls !== undefined) this.#sourceTls = readSourceTls(sourceTls);
     this.#core.cluster.checkAddresses();
-    const { cluster, backups } = this.#core;
-    const oneCluster = cluster.keepOneCluster(backups, () => this.#isListening);
+    const { cluster } = this.#core;
+    const oneCluster = cluster.keepOneCluster(() => this.#isListening);
     const run = () => {
       this.#run();
       return this.#core.group && oneCluster.start(this.#core.group);
@@ -400,16 +400,12 @@ export class Node implements RunningServer {
       scheduler: this.#scheduler,
       history: this.#history,
       peers: () => this.#core.server && this.#peerCommands,
-      configuration: configurationOf(this.#core, {
-        users: this.#storage.metadata.users,
-        settings: this.#settings,
-        router: this.#router,
-      }),
-      execute: this.#router.execute,
+      settings: this.#settings,
+      router: this.#router,
       connections: this.#descriptors.forHttp(),
       limits: this.#limits,
     });
-    this.#http.separated(this.#core.server?.admission.separation.separation);
+    this.#http.app.separated(this.#core.server?.admission.separation.separation);
     return this.#http;
   }
 
@@ -508,12 +504,14 @@ export class Node implements RunningServer {
 
   /** Serves until proxies have subscribed at other nodes, so that their clients miss no message. */
   async #awaitSubscribers({ channels }: Connections): Promise<void> {
-    let [fewest, deadlineMs] = [Infinity, Infinity];
+    let fewest = Infinity;
+    let deadlineMs = Infinity;
     while (channels.peerCount > 0 && clock.monotonicMs() < deadlineMs) {
       const { subscribers } = this.#proxies;
       if (subscribers === 0) return;
       if (subscribers < fewest) {
-        [fewest, deadlineMs] = [subscribers, clock.monotonicMs() + SUBSCRIBER_MS];
+        fewest = subscribers;
+        deadlineMs = clock.monotonicMs() + SUBSCRIBER_MS;
       }
       await sleep(clock, PROMPT_CHECK_MS);
     }
@@ -585,8 +583,8 @@ export class Node implements RunningServer {
     if (this.#hasFailed || this.#core.group === undefined || this.joins.length > 0) {
       return Promise.resolve(undefined);
     }
-    const words = this.#parameters.text("shutdown-on-sigterm").toLowerCase().split(" ");
-    const atSignal = words.includes("save") || (words.includes("nosave") ? false : undefined);
+    const flags = this.#parameters.text("shutdown-on-sigterm").toLowerCase().split(" ");
+    const atSignal = flags.includes("save") || (flags.includes("nosave") ? false : undefined);
     return this.#dumps.finish(this.#shutdown === undefined ? atSignal : this.#shutdown.saves);
   }
 
@@ -639,13 +637,8 @@ export class Node implements RunningServer {
       this.#lateMs = 0;
       const { freeBytes } = this.#core;
       const { keyMetrics } = group;
-      return readHistorySource({
-        server,
-        keyMetrics,
-        storage: this.#storage,
-        loopLateMs,
-        freeBytes,
-      });
+      const storage = this.#storage;
+      return readHistorySource({ server, keyMetrics, storage, loopLateMs, freeBytes });
     });
     if (row !== undefined) this.#core.cluster.router.broadcast(["figures", ...row.map(String)]);
   }
@@ -694,15 +687,8 @@ export class Node implements RunningServer {
   /** Returns what local commands see of this node. */
   #view(loop: Loop): NodeView {
     const { group, connections, server: { admission, metrics } } = loop;
-    connections.access.listeners.add(() => this.#http?.usersChanged());
-    watchSeparation({
-      loop,
-      deadlines: this.#core.deadlines,
-      isNodeRemoved: () => this.#core.cluster.isRemoved,
-      isSecondCluster: () => this.#core.cluster.watch?.stop !== undefined,
-      logger: this.#logger,
-      onChange: (separation) => this.#http?.separated(separation),
-    });
+    connections.access.listeners.add(() => this.#http?.app.usersChanged());
+    watchSeparation(this.#core, loop, this.#logger, (why) => this.#http?.app.separated(why));
     if (this.#config.sentinelPort !== undefined) watchRole(loop, this.#core.deadlines);
     const cluster = this.#core.cluster.view(group);
     const name = utf8Encode(this.#config.sentinelName);

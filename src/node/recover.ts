@@ -13,13 +13,14 @@ import type { SqliteDriverName } from "../storage/sqlite/types.ts";
 import { StorageFormatError } from "../storage/errors.ts";
 import { lastConfiguration } from "../storage/log/configuration.ts";
 import { SYSTEM_ENTROPY } from "../base/entropy.ts";
+import { clusterOfOne } from "./new_cluster.ts";
 import { recordRecovery } from "./peers/founding.ts";
 import { CLUSTER_RECORD } from "./second_cluster/record.ts";
 
 const CACHE_BYTES = 16 * 1024 * 1024;
 
 /** What a node's data directory says about its cluster, for `balsa recover`. */
-export interface RecoveryFacts {
+export interface RecoverySummary {
   readonly clusterId: string;
   readonly nodeId: NodeId;
   readonly members: readonly { readonly id: NodeId; readonly address: string }[];
@@ -36,7 +37,7 @@ export interface RecoveryFacts {
  * permanently lost its majority, into a new cluster with that node as its only member.
  */
 export class Recovery {
-  readonly facts: RecoveryFacts;
+  readonly summary: RecoverySummary;
   readonly #storage: NodeStorage;
   readonly #configuration: Configuration;
 
@@ -49,7 +50,7 @@ export class Recovery {
     const { clusterId, nodeId } = log.identity;
     this.#configuration = lastConfiguration(log);
     const { addresses } = this.#configuration;
-    this.facts = {
+    this.summary = {
       clusterId,
       nodeId,
       members: memberIds(this.#configuration).map((id) => ({ id, address: addresses[id] ?? "" })),
@@ -67,7 +68,7 @@ export class Recovery {
     if (!existsSync(join(path, "log.db"))) {
       throw new StorageFormatError(`${path} is not a node's data directory`);
     }
-    const driver = await loadSqlite(driverName === "auto" ? undefined : driverName);
+    const driver = await loadSqlite(driverName);
     const storage = openNodeStorage(driver, { path, cacheBytes: CACHE_BYTES });
     try {
       return new Recovery(storage);
@@ -101,7 +102,8 @@ export class Recovery {
     directory.sync();
     const index = log.lastIndex + 1;
     const term = log.hardState.term + 1;
-    const data = encodeConfiguration(this.#alone(nodeId));
+    const address = this.#configuration.addresses[nodeId] ?? "";
+    const data = encodeConfiguration(clusterOfOne(nodeId, address));
     log.append([
       { index, term, kind: "configuration", data },
       // Start a new timeline (a new range of the positions that clients see), because clients may
@@ -114,15 +116,5 @@ export class Recovery {
   /** Resolves once the directory is unlocked. */
   close(): Promise<void> {
     return this.#storage.close();
-  }
-
-  #alone(nodeId: NodeId): Configuration {
-    return {
-      voters: [nodeId],
-      votersOutgoing: [],
-      learners: [],
-      learnersNext: [],
-      addresses: { [nodeId]: this.#configuration.addresses[nodeId] ?? "" },
-    };
   }
 }

@@ -1,26 +1,22 @@
-import type { Deadlines } from "../base/deadlines.ts";
 import type { Logger } from "../base/log.ts";
 import { BACKGROUND_CHECK_MS, ISOLATED_MS, ISOLATED_TIMEOUTS } from "../constants.ts";
 import { isTemporary, type Separation } from "../server/admission/separation.ts";
 import type { Loop } from "../server/loop.ts";
-
-export interface SeparationOptions {
-  readonly loop: Loop;
-  readonly deadlines: Deadlines;
-  readonly logger: Logger;
-  readonly isNodeRemoved: () => boolean;
-  readonly isSecondCluster: () => boolean;
-  /** Called when the reason for the separation changes, with undefined when the separation ends. */
-  readonly onChange: (separation: Separation | undefined) => void;
-}
+import type { NodeCore } from "./core.ts";
 
 /**
  * Watches whether this node is separated from its cluster: it was removed, is part of a
  * second cluster, belongs to a removed shard, has a stalled disk, or hears from no leader. While
  * it is separated, clients that would wait in vain are disconnected, so that they try another node.
+ *
+ * `onChange` is called when the reason changes, and with undefined when the separation ends.
  */
-export function watchSeparation(options: SeparationOptions): void {
-  const { logger, loop: { group, server, connections, shards: { table } } } = options;
+export function watchSeparation(
+  { cluster, deadlines }: NodeCore,
+  { group, server, connections, shards: { table } }: Loop,
+  logger: Logger,
+  onChange: (separation: Separation | undefined) => void,
+): void {
   const { separation: rule, rules } = server.admission;
   let heardMs = group.monotonicMs();
   // Returns the time left until this node counts as isolated. Only received messages count as
@@ -34,13 +30,13 @@ export function watchSeparation(options: SeparationOptions): void {
     return limitMs - group.loopTime.listenedMs(heardMs, nowMs);
   };
   const separationOf = (isIsolated: boolean): Separation | undefined => {
-    if (options.isNodeRemoved()) return "node_removed";
-    if (options.isSecondCluster()) return "second_cluster";
+    if (cluster.isRemoved) return "node_removed";
+    if (cluster.watch?.stop !== undefined) return "second_cluster";
     if (table.isOutside) return "shard_removed";
     if (group.diskStall.isStalled) return "disk_stalled";
     return isIsolated ? "isolated" : undefined;
   };
-  const task = options.deadlines.add((nowMs) => {
+  const task = deadlines.add((nowMs) => {
     const leftMs = untilIsolatedMs(nowMs);
     const separation = separationOf(leftMs <= 0);
     if (separation !== rule.separation) {
@@ -51,7 +47,7 @@ export function watchSeparation(options: SeparationOptions): void {
       rule.separation = separation;
       group.isIsolated = isTemporary(separation) || separation === "second_cluster";
       rules.review();
-      options.onChange(separation);
+      onChange(separation);
     }
     if (separation === undefined) return nowMs + leftMs;
     for (const session of [...connections.sessions.values()]) {
@@ -60,5 +56,5 @@ export function watchSeparation(options: SeparationOptions): void {
     // Poll while isolated, because no event tells a read replica that its leader is back.
     return group.isIsolated ? nowMs + BACKGROUND_CHECK_MS : Infinity;
   });
-  table.onAdmitted = () => options.deadlines.runSoon(task);
+  table.onAdmitted = () => deadlines.runSoon(task);
 }

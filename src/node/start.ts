@@ -56,7 +56,7 @@ export async function startServer(
   logger: Logger,
   { damage, signal }: StartOptions = {},
 ): Promise<RunningServer> {
-  const driver = await loadSqlite(config.sqliteDriver === "auto" ? undefined : config.sqliteDriver);
+  const driver = await loadSqlite(config.sqliteDriver);
   for (;;) {
     try {
       if (damage !== undefined) await repairFiles(damage, { config, driver, logger, signal });
@@ -88,15 +88,13 @@ async function start(
   driver: SqliteDriver,
 ): Promise<RunningServer> {
   const { dataDirectory: path, cacheBytes, changesBytes, logWriter } = config;
-  const logCacheBytes = cacheBytes * LOG_CACHE_SHARE;
-  const documentBytes = config.memory.limits.documents;
   const options = {
     path,
     cacheBytes,
-    documentBytes,
+    documentBytes: config.memory.limits.documents,
     changesBytes,
     logWriter,
-    logCacheBytes,
+    logCacheBytes: cacheBytes * LOG_CACHE_SHARE,
     logger,
   };
   const files = new OpenFiles(driver, path);

@@ -67,7 +67,7 @@ export function unfinished(node: SimNode): string | undefined {
     );
     if (bytes !== log.bytes) return `its log has ${bytes} bytes, and counts ${log.bytes}`;
   }
-  const hold = node.core?.cluster.snapshotHold() ?? Infinity;
+  const hold = node.core?.cluster.snapshots.hold() ?? Infinity;
   if (hold !== Infinity) return `its log is held back after ${hold}`;
   // The next start removes what an error has left behind.
   if (machine instanceof MemoryMachine && machine.hasFailed) return undefined;

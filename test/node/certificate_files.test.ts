@@ -60,7 +60,7 @@ test.each([[825, 21], [90, 18], [5, 1], [1 / 24, 1 / 120]])(
       expect(lines).toMatch(said);
       expect(proxy.problems.join()).toMatch(said);
     }
-    expect(files.facts.certificateNoticeMs! / DAY_MS).toBeCloseTo(noticeDays, 4);
+    expect(files.health.certificateNoticeMs! / DAY_MS).toBeCloseTo(noticeDays, 4);
   },
 );
 
@@ -76,9 +76,9 @@ test("a short-lived certificate does not hide the expiry of its CA", async () =>
   ];
   const files = new CertificateFiles({ ...NO_PORTS, certFile, keyFile, caFile }, SILENT, () => {});
   files.stop();
-  expect(files.facts.certificateAuthority).toBeString();
+  expect(files.health.certificateAuthority).toBeString();
   setSystemTime(new Date(Date.now() + 1.5 * DAY_MS));
-  expect(files.facts.certificateAuthority).toBeUndefined();
+  expect(files.health.certificateAuthority).toBeUndefined();
 });
 
 test("the first expiry counts, among the certificates that a node relies on", async () => {

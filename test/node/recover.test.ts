@@ -52,7 +52,7 @@ async function recover(): Promise<string> {
 test("Recovery reports what the node has, and changes nothing before it is confirmed", async () => {
   await makeMember([entry(1), entry(2), entry(3)], 2);
   const recovery = await Recovery.open(directory, "auto");
-  expect(recovery.facts).toEqual({
+  expect(recovery.summary).toEqual({
     clusterId: OLD_CLUSTER,
     nodeId: 2,
     members: [{ id: 1, address: "a:1" }, { id: 2, address: "b:2" }, { id: 3, address: "c:3" }],
@@ -123,7 +123,7 @@ test("recovery ends a membership change that was in progress", async () => {
   await makeMember([entry(1), entry(2, { ...joint, addresses: { 2: "moved:2" } })], 1);
   await recover();
   const again = await Recovery.open(directory, "auto");
-  expect(again.facts.members).toEqual([{ id: 2, address: "moved:2" }]);
+  expect(again.summary.members).toEqual([{ id: 2, address: "moved:2" }]);
   await again.close();
 });
 

@@ -30,12 +30,9 @@ export async function awsProfile(environment: Environment): Promise<AwsProfile> 
   );
   // Give the texts to the SDK, also for its credential chain. By itself, it would ignore all errors,
   // a byte order mark, and later changes of the files.
-  for (const [path, header] of [[configPath, "[profile $1]"], [credentialsPath, "[$1]"]]) {
-    externalDataInterceptor.interceptFile(
-      path,
-      readIfPresent(path).replace(PROFILE_HEADER, header),
-    );
-  }
+  const { interceptFile } = externalDataInterceptor;
+  interceptFile(configPath, readIfPresent(configPath).replace(PROFILE_HEADER, "[profile $1]"));
+  interceptFile(credentialsPath, readIfPresent(credentialsPath).replace(PROFILE_HEADER, "[$1]"));
   const { configFile, credentialsFile } = await loadSharedConfigFiles({
     configFilepath: configPath,
     filepath: credentialsPath,

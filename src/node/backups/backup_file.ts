@@ -94,8 +94,11 @@ async function* plainChunks(
   if (head.toString("latin1") !== MAGIC) {
     if (start === 0) yield head;
     else input.position = start;
-    for (let chunk; (chunk = await input.read(CHUNK_BYTES)).length > 0;) yield chunk;
-    return;
+    for (;;) {
+      const chunk = await input.read(CHUNK_BYTES);
+      if (chunk.length === 0) return;
+      yield chunk;
+    }
   }
   for (let at = 0;; at += CHUNK_BYTES) {
     const prefix = await input.read(LENGTH_BYTES);

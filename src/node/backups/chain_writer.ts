@@ -15,6 +15,7 @@ import {
   wholeMs,
 } from "./layout.ts";
 import type { BackupObjects, StoredSnapshot } from "./objects.ts";
+import type { Pruner } from "./pruner.ts";
 import type { Shipper } from "./shipper.ts";
 import type { BackupSource, SourceSnapshot } from "./source.ts";
 
@@ -38,6 +39,16 @@ const LOG_WAIT_MS = 20;
 /** The largest segment that serves as a sample, which each follower reads repeatedly. */
 const SAMPLE_BYTES_MAX = 64 * 1024;
 
+/**
+ * The size of the parts in which a snapshot is uploaded. A part is in memory up to three times
+ * while it is compressed and encrypted.
+ */
+const PART_BYTES = 8 * 1024 * 1024;
+/** The number of bytes that are read per event loop iteration. */
+const STEP_BYTES = 256 * 1024;
+/** The longest pause after a part. */
+const PAUSE_MS_MAX = 1000;
+
 export interface ChainOptions
   extends Pick<BackupConfig, "keep" | "snapshotEveryMs" | "logEveryMs"> {
   readonly objects: BackupObjects;
@@ -56,10 +67,7 @@ export interface ChainOwner {
   retryMs(): number;
   /** Asks for the next segment now, because a snapshot waits for it. */
   hurryLog(): void;
-  /** Protects the parts of a snapshot from pruning, until its upload has ended. */
-  uploadBegins(directory: string): void;
-  /** Records that a snapshot is complete, whatever later listings show. */
-  snapshotFinished(directory: string): void;
+  readonly pruner: Pick<Pruner, "uploadBegins" | "snapshotFinished">;
 }
 
 /**
@@ -127,7 +135,8 @@ export class ChainWriter {
 
   /**
    * The name of a small object of the chain, by which followers recognize the location. If possible
-   * it is one that this leader has written, because an outdated copy of the location lacks those.
+   * it is one that this leader has written, because those are missing from an outdated copy of the
+   * location.
    */
   get sample(): string | undefined {
     const first = this.shipper.firstSegment;
@@ -223,7 +232,7 @@ export class ChainWriter {
   }
 
   async #upload(): Promise<void> {
-    const { objects, source, clock, entropy, logger } = this.#options;
+    const { source, clock, entropy, logger } = this.#options;
     const opened = this.#opened;
     this.#opened = undefined;
     const snapshot = opened ?? await source.snapshot();
@@ -233,9 +242,10 @@ export class ChainWriter {
     const logTimeMs = snapshot.copy.logTimeMs || source.logTimeMs();
     const taken = { ...snapshot.copy, timeMs, logTimeMs };
     const directory = snapshotDirectory(this.shipper.chain, taken, randomHex(entropy, 4));
-    this.#owner.uploadBegins(directory);
-    const options = { objects, clock, directory, check: () => this.#check() };
-    const stored = await uploadParts(snapshot, options).finally(() => snapshot.reader.close());
+    this.#owner.pruner.uploadBegins(directory);
+    const stored = await this.#uploadParts(snapshot, directory).finally(() =>
+      snapshot.reader.close()
+    );
     // Publish the snapshot only once the uploaded log has reached its index. The next leader
     // appends to the chain only if the log continues from the snapshot without a gap.
     while (this.shipper.position < index) {
@@ -243,12 +253,36 @@ export class ChainWriter {
       this.#owner.hurryLog();
       await sleep(clock, LOG_WAIT_MS);
     }
-    this.#descriptor = await publish({ ...stored, roster: source.roster?.() }, options);
+    this.#descriptor = await this.#publish({ ...stored, roster: source.roster?.() }, directory);
     this.#hasPublished = true;
-    this.#owner.snapshotFinished(directory);
+    this.#owner.pruner.snapshotFinished(directory);
     if (this.snapshot === undefined) this.#planAudit(0);
     this.snapshot = { index, timeMs };
     logger.info("snapshot backed up", { index });
+  }
+
+  /** Writes the parts of a snapshot. Rejects if its file is damaged. */
+  async #uploadParts(snapshot: SourceSnapshot, directory: string): Promise<StoredSnapshot> {
+    const { objects, clock } = this.#options;
+    const { copy, reader } = snapshot;
+    await reader.verify(clock);
+    const parts: string[] = [];
+    for (let offset = 0; offset < copy.bytes; offset += PART_BYTES) {
+      this.#check();
+      const startMs = clock.monotonicMs();
+      const part = await readPart(snapshot, offset, clock);
+      parts.push(await objects.write(partName(directory, parts.length + 1), part));
+      // Pause for as long as the part took, to leave half of the time to the clients.
+      await sleep(clock, Math.min(PAUSE_MS_MAX, clock.monotonicMs() - startMs));
+    }
+    return { copy, parts };
+  }
+
+  /** Writes the descriptor of a snapshot, which makes it restorable. Returns its name. */
+  async #publish(stored: StoredSnapshot, directory: string): Promise<string> {
+    this.#check();
+    const name = descriptorName(directory, stored.parts.length);
+    return await this.#options.objects.write(name, Buffer.from(JSON.stringify(stored)));
   }
 
   #check(): void {
@@ -259,53 +293,6 @@ export class ChainWriter {
 /** The current Unix time in milliseconds, derived from log time instead of this node's clock. */
 export function timeOfDayMs(source: BackupSource): number {
   return wholeMs(source.logTimeMs() + source.applied().wall.offsetMs);
-}
-
-/**
- * The size of the parts in which a snapshot is uploaded. A part is in memory up to three times
- * while it is compressed and encrypted.
- */
-const PART_BYTES = 8 * 1024 * 1024;
-/** The number of bytes that are read per event loop iteration. */
-const STEP_BYTES = 256 * 1024;
-/** The longest pause after a part. */
-const PAUSE_MS_MAX = 1000;
-
-interface UploadOptions {
-  readonly objects: BackupObjects;
-  readonly clock: Clock;
-  readonly directory: string;
-  /** Throws when the upload is no longer wanted. */
-  readonly check: () => void;
-}
-
-/** Writes the parts of a snapshot. Rejects if its file is damaged. */
-async function uploadParts(
-  snapshot: SourceSnapshot,
-  { objects, clock, directory, check }: UploadOptions,
-): Promise<StoredSnapshot> {
-  const { copy, reader } = snapshot;
-  await reader.verify(clock);
-  const parts: string[] = [];
-  for (let offset = 0; offset < copy.bytes; offset += PART_BYTES) {
-    check();
-    const startMs = clock.monotonicMs();
-    const part = await readPart(snapshot, offset, clock);
-    parts.push(await objects.write(partName(directory, parts.length + 1), part));
-    // Pause for as long as the part took, to leave half of the time to the clients.
-    await sleep(clock, Math.min(PAUSE_MS_MAX, clock.monotonicMs() - startMs));
-  }
-  return { copy, parts };
-}
-
-/** Writes the descriptor of a snapshot, which makes it restorable. Returns its name. */
-async function publish(
-  stored: StoredSnapshot,
-  { objects, directory, check }: UploadOptions,
-): Promise<string> {
-  check();
-  const name = descriptorName(directory, stored.parts.length);
-  return await objects.write(name, Buffer.from(JSON.stringify(stored)));
 }
 
 async function readPart(

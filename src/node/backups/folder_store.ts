@@ -6,7 +6,7 @@ import process from "node:process";
 import { errnoOf } from "../../base/errors.ts";
 import { sortedNames } from "../../runtime/sorted_names.ts";
 import { spaceOf } from "../../storage/file_system.ts";
-import type { Mount } from "./mount.ts";
+import { type Mount, unlessMissing } from "./mount.ts";
 import type { BackupStore, StoredObject, StoreSpace } from "./store.ts";
 
 const TEMPORARY = /^\.tmp-/;
@@ -120,7 +120,8 @@ export class FolderStore implements BackupStore {
 function* inBatches(names: Iterable<string>): Iterable<readonly string[]> {
   const batch: string[] = [];
   for (const name of names) {
-    if (!TEMPORARY.test(name) && batch.push(name) === STAT_BATCH) yield batch.splice(0);
+    if (!TEMPORARY.test(name)) batch.push(name);
+    if (batch.length === STAT_BATCH) yield batch.splice(0);
   }
   yield batch;
 }
@@ -143,15 +144,6 @@ async function write(path: string, bytes: Uint8Array): Promise<void> {
     throw error;
   }
   await syncDirectory(directory);
-}
-
-async function unlessMissing<T>(result: Promise<T>): Promise<T | undefined> {
-  try {
-    return await result;
-  } catch (error) {
-    if (errnoOf(error) === "ENOENT") return undefined;
-    throw error;
-  }
 }
 
 async function syncDirectory(path: string): Promise<void> {

@@ -1,4 +1,3 @@
-import type { Stats } from "node:fs";
 import { mkdir, readFile, realpath, stat, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { errnoOf } from "../../base/errors.ts";
@@ -25,7 +24,6 @@ export class Mount {
   readonly #memory: string;
   /** The content of that file. */
   #remembered: string | undefined;
-
   readonly #tables: typeof TABLES;
 
   constructor(path: string, memory: string, tables = TABLES) {
@@ -40,7 +38,7 @@ export class Mount {
    */
   async look(): Promise<boolean> {
     const description = await this.#describe();
-    const isMarked = await statOf(join(this.#path, MARKER)) !== undefined;
+    const isMarked = await unlessMissing(stat(join(this.#path, MARKER))) !== undefined;
     if (isMarked && await this.#recall() !== description) {
       await writeFile(this.#memory, description, { mode: 0o600 });
       this.#remembered = description;
@@ -97,7 +95,7 @@ export class Mount {
     const device = Number.parseInt(description.slice(this.#path.length + 1));
     let isCovered = false;
     for (let at = this.#path;; at = dirname(at)) {
-      const stats = await statOf(at);
+      const stats = await unlessMissing(stat(at));
       if (stats?.dev === device) return isCovered;
       isCovered ||= stats !== undefined;
       if (at === dirname(at)) return false;
@@ -109,7 +107,7 @@ export class Mount {
   }
 
   async #describe(): Promise<string> {
-    const stats = await statOf(this.#path);
+    const stats = await unlessMissing(stat(this.#path));
     return `${this.#path}\n${stats?.dev} ${stats?.ino} ${stats?.birthtimeMs}`;
   }
 }
@@ -123,9 +121,10 @@ async function mountPoints(table: string): Promise<string[]> {
   );
 }
 
-async function statOf(path: string): Promise<Stats | undefined> {
+/** Resolves to undefined if a file operation fails because the file does not exist. */
+export async function unlessMissing<T>(result: Promise<T>): Promise<T | undefined> {
   try {
-    return await stat(path);
+    return await result;
   } catch (error) {
     if (errnoOf(error) === "ENOENT") return undefined;
     throw error;

@@ -106,15 +106,7 @@ export class BackupOverview {
   async #read(): Promise<string> {
     const { url, endpoint, region, urlStyle, keys = [], keyFile } = this.#place;
     const { backups } = await listBackups(this.#objects);
-    const isEncrypted = keys.length > 0;
-    return JSON.stringify({
-      place: url,
-      endpoint,
-      region,
-      urlStyle,
-      isEncrypted,
-      keyFile,
-      backups,
-    });
+    const location = { place: url, endpoint, region, urlStyle };
+    return JSON.stringify({ ...location, isEncrypted: keys.length > 0, keyFile, backups });
   }
 }

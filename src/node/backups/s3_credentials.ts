@@ -2,6 +2,7 @@ import process from "node:process";
 import * as v from "valibot";
 import { type Clock, SYSTEM_CLOCK, within } from "../../base/clock.ts";
 import { readTextFile } from "../../runtime/text_file.ts";
+import { parseJson } from "../../transport/json.ts";
 import { assertMetadataAllowed, awsProfile, type Environment } from "./aws_profile.ts";
 import type { ChainOptions } from "./aws_providers.ts";
 import { errorReason, rootOf } from "./xml.ts";
@@ -77,10 +78,8 @@ export class CredentialCache {
     const current = this.#current!;
     const nowMs = this.#clock.wallMs();
     const leftMs = (current.expiresMs ?? NaN) - nowMs;
-    this.#renewMs = nowMs +
-      (Number.isNaN(leftMs)
-        ? REREAD_MS
-        : Math.max(RENEW_PAUSE_MS_MIN, leftMs / 2, leftMs - RENEW_BEFORE_MS));
+    const usableMs = Math.max(RENEW_PAUSE_MS_MIN, leftMs / 2, leftMs - RENEW_BEFORE_MS);
+    this.#renewMs = nowMs + (Number.isNaN(leftMs) ? REREAD_MS : usableMs);
     return current;
   }
 }
@@ -103,7 +102,7 @@ export async function loadCredentials(region: string): Promise<S3Credentials> {
   const hasSource = [...profile.settings.keys()].some((key) => PROFILE_SOURCE.test(key));
   if (id && secret && !hasSource) return fixed(id, secret, environment.AWS_SESSION_TOKEN);
   const url = environment[CONTAINER_URL];
-  if (url) return await fromContainer(environment, CONTAINER_URL, url);
+  if (url) return await fromContainer(environment, url);
   throw new Error(
     "no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, " +
       `AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN, ${CONTAINER_URL}, or the profile ` +
@@ -146,54 +145,44 @@ function withoutSecrets(reason: string): string {
  * Fetches container credentials without the SDK, which refuses both a plain HTTP endpoint on
  * another container and a token with a line break.
  */
-async function fromContainer(
-  environment: Environment,
-  source: string,
-  url: string,
-): Promise<S3Credentials> {
+async function fromContainer(environment: Environment, url: string): Promise<S3Credentials> {
   const { AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE: file } = environment;
-  const token = file ? readToken(source, file) : environment.AWS_CONTAINER_AUTHORIZATION_TOKEN;
+  const token = file ? readToken(file) : environment.AWS_CONTAINER_AUTHORIZATION_TOKEN;
   if (token !== undefined && !/^[ -~]*$/.test(token)) {
-    throw failure(source, "the authorization token must be one line of ASCII");
+    throw containerError("the authorization token must be one line of ASCII");
   }
-  const json = await request(source, url, { headers: token ? { authorization: token } : {} });
-  return issued(source, () => JSON.parse(json));
-}
-
-function readToken(source: string, path: string): string {
-  try {
-    return readTextFile(path).trim();
-  } catch (error) {
-    throw failure(source, `cannot read ${path}: ${messageOf(error)}`);
+  const issued = parseJson(IssuedSchema, await askContainer(url, token));
+  if (issued === undefined) {
+    throw containerError("the answer has no AccessKeyId and SecretAccessKey");
   }
-}
-
-async function request(source: string, url: string, init: RequestInit): Promise<string> {
-  let response: Response;
-  let answer: string;
-  try {
-    const signal = AbortSignal.timeout(TIMEOUT_MS);
-    response = await fetch(url, { ...init, redirect: "manual", signal });
-    answer = await response.text();
-  } catch (error) {
-    throw failure(source, messageOf(error));
-  }
-  if (!response.ok) throw failure(source, errorReason(response.status, rootOf(answer)));
-  return answer;
-}
-
-function issued(source: string, parse: () => unknown): S3Credentials {
-  let answer: v.InferOutput<typeof IssuedSchema>;
-  try {
-    answer = v.parse(IssuedSchema, parse());
-  } catch {
-    throw failure(source, "the answer has no AccessKeyId and SecretAccessKey");
-  }
-  const { AccessKeyId, SecretAccessKey, SessionToken, Token, Expiration } = answer;
+  const { AccessKeyId, SecretAccessKey, SessionToken, Token, Expiration } = issued;
   const expiresMs = Date.parse(Expiration ?? "") || undefined;
   return { ...fixed(AccessKeyId, SecretAccessKey, SessionToken ?? Token ?? undefined), expiresMs };
 }
 
-function failure(source: string, reason: string): Error {
-  return new Error(`no credentials for S3 from ${source}: ${reason}`);
+function readToken(path: string): string {
+  try {
+    return readTextFile(path).trim();
+  } catch (error) {
+    throw containerError(`cannot read ${path}: ${messageOf(error)}`);
+  }
+}
+
+async function askContainer(url: string, token: string | undefined): Promise<string> {
+  const headers: Record<string, string> = token ? { authorization: token } : {};
+  let response: Response;
+  let answer: string;
+  try {
+    const signal = AbortSignal.timeout(TIMEOUT_MS);
+    response = await fetch(url, { headers, redirect: "manual", signal });
+    answer = await response.text();
+  } catch (error) {
+    throw containerError(messageOf(error));
+  }
+  if (!response.ok) throw containerError(errorReason(response.status, rootOf(answer)));
+  return answer;
+}
+
+function containerError(reason: string): Error {
+  return new Error(`no credentials for S3 from ${CONTAINER_URL}: ${reason}`);
 }

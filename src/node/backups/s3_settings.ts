@@ -58,11 +58,10 @@ export async function s3Location(
 }
 
 function amazonUrl(region: string, environment: Environment, profile: AwsProfile): string {
-  const domain = Object.entries(DOMAINS).find(([start]) => region.startsWith(start))?.[1];
+  const domain = Object.entries(DOMAINS).find(([start]) => region.startsWith(start))?.[1] ??
+    "amazonaws.com";
   const service = isOn("use_fips_endpoint", environment, profile) ? "s3-fips" : "s3";
   const isDualStack = isOn("use_dualstack_endpoint", environment, profile) ||
     isOn("s3.use_dualstack_endpoint", {}, profile);
-  return `https://${service}${isDualStack ? ".dualstack" : ""}.${region}.${
-    domain ?? "amazonaws.com"
-  }`;
+  return `https://${service}${isDualStack ? ".dualstack" : ""}.${region}.${domain}`;
 }

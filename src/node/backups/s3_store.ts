@@ -188,7 +188,9 @@ export class S3Store implements BackupStore {
   /** Waits until the server's `Retry-After` has passed. Throws if that would take too long. */
   async #awaitPause(): Promise<void> {
     const { clock } = this.#options;
-    for (let leftMs: number; (leftMs = this.#pause.endMs - clock.monotonicMs()) > 0;) {
+    for (;;) {
+      const leftMs = this.#pause.endMs - clock.monotonicMs();
+      if (leftMs <= 0) return;
       if (leftMs > RETRY_AFTER_WAIT_MS_MAX) {
         throw new Error(`the server has asked for a long pause (${this.#pause.reason})`);
       }

@@ -7,9 +7,6 @@ import * as zlib from "node:zlib";
 import { freeMemory } from "../../base/bytes.ts";
 import { BackupError } from "./copy_file.ts";
 
-/** How the content of an object is compressed. */
-type Packing = "gzip" | "zstd";
-
 /**
  * Converts content to the stored bytes of an object and back, by compression and optional
  * encryption.
@@ -43,10 +40,7 @@ const OUTPUT_BYTES_MIN = 1024;
 const OUTPUT_BYTES_MAX = 1024 * 1024;
 
 const { constants } = zlib;
-const GZIP = {
-  level: constants.Z_BEST_SPEED,
-  memLevel: constants.Z_MAX_MEMLEVEL,
-};
+const GZIP = { level: constants.Z_BEST_SPEED, memLevel: constants.Z_MAX_MEMLEVEL };
 /**
  * These parameters give gzip's ratio in at most two thirds of its time. They use a small hash
  * table, longer matches, and steps of several bytes where nothing matches.
@@ -81,7 +75,7 @@ export function makeSealer(secrets: readonly Uint8Array[] = []): Sealer {
   return {
     async seal(content) {
       const packing = HAS_ZSTD ? "zstd" : "gzip";
-      const packed = await pack(content, packing);
+      const packed = await pack(content);
       const { text } = HEADS.find((h) => h.packing === packing && h.isEncrypted === isEncrypted)!;
       const head = Buffer.from(text);
       if (!isEncrypted) return joinAndFree([head, packed]);
@@ -125,11 +119,12 @@ function joinAndFree(parts: readonly Uint8Array[]): Uint8Array {
   return joined;
 }
 
-async function pack(content: Uint8Array, packing: Packing): ReturnType<typeof compress.gzip> {
+/** Compresses with zstd, or with gzip if the runtime has no zstd. */
+async function pack(content: Uint8Array): ReturnType<typeof compress.gzip> {
   // Large output chunks mean few calls to the compression thread.
   const output = Math.min(OUTPUT_BYTES_MAX, Math.max(OUTPUT_BYTES_MIN, content.length / 4));
   const chunkSize = Math.ceil(output);
-  return packing === "gzip" || compress.zstd === undefined
+  return compress.zstd === undefined
     ? await compress.gzip(content, { ...GZIP, chunkSize })
     : await compress.zstd(content, { params: ZSTD, chunkSize });
 }

@@ -54,7 +54,7 @@ export function isNamed({ id, shards, stored }: ShardSet, prefix: string): boole
   return [id, ...shards, ...stored].some((each) => each.startsWith(prefix));
 }
 
-export function lacksBackup(shard: ShardId): string {
+export function noBackupText(shard: ShardId): string {
   return `shard ${shard} has no backup: give its nodes the same --backup-to as the others`;
 }
 

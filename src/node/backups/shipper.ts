@@ -37,11 +37,7 @@ export class Shipper {
   constructor(
     objects: BackupObjects,
     source: BackupSource,
-    { chain, author, end }: {
-      readonly chain: Chain;
-      readonly author: Author;
-      readonly end: LogEnd;
-    },
+    { chain, author, end }: { chain: Chain; author: Author; end: LogEnd },
   ) {
     this.chain = chain;
     this.#objects = objects;

@@ -22,7 +22,7 @@ const RETRY_MS_MAX = 30_000;
  * The interval between idle markers, which record that nothing has been written until their time.
  */
 const IDLE_MARK_MS = 60_000;
-/** The pause between listings of a location that lacks the backup which other voters find. */
+/** The pause between listings of a location without the backup that other voters find. */
 const RELIST_MS = 5000;
 const COMPACTED = "entries were compacted before they were backed up";
 const ELSEWHERE = "other voters find the backup there, but the leader does not: mount the share " +
@@ -50,6 +50,7 @@ export class TermWriter implements ChainOwner {
   readonly author: Author;
   /** Attempts that have failed since the last one that succeeded. */
   failures = 0;
+  readonly pruner: Pruner;
   readonly #options: ChainOptions;
   #state: State = { kind: "unknown" };
   /** When that state began. */
@@ -66,21 +67,19 @@ export class TermWriter implements ChainOwner {
   readonly #begun = { count: 0, nextMs: 0 };
   /** The snapshot upload in progress. It may outlast its chain, and the next chain waits for it. */
   #upload: Promise<void> | undefined;
-  readonly #pruner: Pruner;
   readonly #spaceWatch: SpaceWatch;
   #idleMarkDueMs: number;
   /** Set when the node is about to stop: see `hurry`. */
   #isHurried = false;
   /** The event since which the backup has been behind the log; undefined once it has caught up. */
   #behindSince: "election" | "failure" | undefined = "election";
-
   readonly #location: SameLocation;
 
   constructor(options: ChainOptions, term: number, location: SameLocation) {
     this.#location = location;
     this.#options = options;
     this.author = { term, id: randomHex(options.entropy, 4) };
-    this.#pruner = new Pruner(options, term);
+    this.pruner = new Pruner(options, term);
     this.#spaceWatch = new SpaceWatch(options.objects.store);
     this.#idleMarkDueMs = options.clock.monotonicMs() + IDLE_MARK_MS;
   }
@@ -108,7 +107,7 @@ export class TermWriter implements ChainOwner {
 
   get lowSpace(): BackupStatus["lowSpace"] {
     const { space } = this.#spaceWatch;
-    return space && lowSpaceOf(space, this.#pruner.snapshotBytes);
+    return space && lowSpaceOf(space, this.pruner.snapshotBytes);
   }
 
   /** Why the backup is unhealthy; undefined if it is healthy. */
@@ -143,7 +142,7 @@ export class TermWriter implements ChainOwner {
   /** When the next work begins; 0 while work is in progress, whose end may make more work due. */
   get dueMs(): number {
     if (this.#round.isRunning || this.#upload !== undefined) return 0;
-    return Math.min(this.#round.dueMs, this.#chain === undefined ? Infinity : this.#pruner.dueMs);
+    return Math.min(this.#round.dueMs, this.#chain === undefined ? Infinity : this.pruner.dueMs);
   }
 
   /** Starts the work that is due. */
@@ -155,10 +154,10 @@ export class TermWriter implements ChainOwner {
     }
     this.#upload ??= chain?.startDueSnapshot(nowMs)?.finally(() => {
       this.#upload = undefined;
-      this.#pruner.uploadEnded();
+      this.pruner.uploadEnded();
     });
-    const scope = nowMs >= this.#pruner.dueMs ? this.#pruneScope : undefined;
-    if (scope !== undefined) this.#pruner.tick(nowMs, scope);
+    const scope = nowMs >= this.pruner.dueMs ? this.#pruneScope : undefined;
+    if (scope !== undefined) this.pruner.tick(nowMs, scope);
     this.#spaceWatch.tick(nowMs);
   }
 
@@ -171,7 +170,7 @@ export class TermWriter implements ChainOwner {
 
   end(): void {
     this.#enter({ kind: "ended" });
-    this.#pruner.end();
+    this.pruner.end();
   }
 
   retryMs(): number {
@@ -182,14 +181,6 @@ export class TermWriter implements ChainOwner {
 
   hurryLog(): void {
     if (this.#round.error === undefined) this.#round.dueMs = 0;
-  }
-
-  uploadBegins(directory: string): void {
-    this.#pruner.uploadBegins(directory);
-  }
-
-  snapshotFinished(directory: string): void {
-    this.#pruner.snapshotFinished(directory);
   }
 
   /**
@@ -263,7 +254,7 @@ export class TermWriter implements ChainOwner {
       await work;
       if (round.error !== undefined) {
         logger.info("backup resumed", {});
-        this.#pruner.hurry();
+        this.pruner.hurry();
       }
       round.error = undefined;
       if (this.#chain?.error === undefined) this.failures = 0;
@@ -279,7 +270,7 @@ export class TermWriter implements ChainOwner {
       round.untilIndex = 0;
       round.dueMs = this.retryMs();
       // Prune after any failure, because stores report a lack of space in many different ways.
-      this.#pruner.hurry();
+      this.pruner.hurry();
       warn("backup failed, retrying", round.error);
     } finally {
       round.isRunning = false;
@@ -297,7 +288,7 @@ export class TermWriter implements ChainOwner {
     if ("kind" in end) return this.#enter(end);
     const { chain, snapshot, log: { objectCount } } = found;
     const shipper = new Shipper(objects, source, { chain, author: this.author, end });
-    this.snapshotFinished(snapshot.directory);
+    this.pruner.snapshotFinished(snapshot.directory);
     const start = { kind: "stored", snapshot, objectCount } as const;
     this.#enter(new ChainWriter(this.#options, this, shipper, start));
   }

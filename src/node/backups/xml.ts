@@ -24,7 +24,8 @@ export function rootOf(xml: string): XmlElement | undefined {
  */
 export async function rootInSlices(xml: string, repeated: string): Promise<XmlElement | undefined> {
   const tag = `<${repeated}>`;
-  const [start, end] = [xml.indexOf(tag), xml.lastIndexOf(tag)];
+  const start = xml.indexOf(tag);
+  const end = xml.lastIndexOf(tag);
   if (end - start < SLICE_CHARS) return rootOf(xml);
   const root = rootOf(`${xml.slice(0, start)}<${PLACEHOLDER}/>${xml.slice(end)}`);
   const [placeholder] = childrenNamed(root, PLACEHOLDER);

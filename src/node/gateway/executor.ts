@@ -1,5 +1,5 @@
 import { Denied } from "../../server/features/access_control/access_control.ts";
-import { type Bytes, utf8Decode } from "../../base/bytes.ts";
+import { utf8Decode, utf8Encode } from "../../base/bytes.ts";
 import { SYSTEM_CLOCK, within } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import { resolve } from "../../commands/table.ts";
@@ -17,14 +17,13 @@ import type {
   Outcome,
 } from "../../listeners/http/types.ts";
 import { ErrorReply } from "../../resp/reply.ts";
-import type { SessionOptions } from "../../server/clients/session.ts";
 import type { Readiness } from "../../server/cluster/readiness.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
 import type { MetricsPage } from "../../server/metrics/metrics_page.ts";
-import type { ChangeFeed } from "../../server/features/monitoring/change_feed.ts";
-import type { History } from "../../server/features/monitoring/history.ts";
-import type { BackupOverview } from "../backups/overview.ts";
+import { ChangeFeed } from "../../server/features/monitoring/change_feed.ts";
+import { BackupOverview } from "../backups/overview.ts";
 import type { NodeCore } from "../core.ts";
+import type { HttpGatewayOptions } from "./gateway.ts";
 import { makeHttpUsers } from "./users.ts";
 
 /** The state that a node reports before its Raft group runs. */
@@ -35,19 +34,15 @@ const JOINING: NodeState = { index: 0, node: 0, role: "joining", clusterId: "" }
  * the node has joined a cluster, so each function must handle a `core` that does not run yet.
  */
 export function makeHttpExecutor(
-  { core, execute, changes, page, history, backups, nodePassword, databaseCount }: {
-    readonly core: NodeCore;
-    readonly execute: HttpExecutor["execute"];
-    readonly changes: ChangeFeed;
-    readonly page: MetricsPage;
-    readonly history: History;
-    readonly backups: BackupOverview | undefined;
-    readonly nodePassword: Bytes;
-    readonly databaseCount: () => number;
-  },
+  { core, config, storage: { metadata }, router, history }: HttpGatewayOptions,
+  page: MetricsPage,
 ): HttpExecutor {
+  const durableIndex = () => core.group?.durableIndex ?? 0;
+  const changes = new ChangeFeed(metadata.changes, metadata.settings, durableIndex);
+  const backups = config.backup && core.backups &&
+    new BackupOverview(config.backup, core.backups, () => SYSTEM_CLOCK.monotonicMs());
   return {
-    execute,
+    execute: router.execute,
     state() {
       if (core.group === undefined) return JOINING;
       const { identity, ops, role } = core.group;
@@ -68,10 +63,10 @@ export function makeHttpExecutor(
         (json) => ({ json }),
         (error) => ({ error: messageOf(error) }),
       ),
-    users: makeHttpUsers(core, nodePassword),
+    users: makeHttpUsers(core, utf8Encode(config.password)),
     audit: makeHttpAudit(core),
     tenants: makeHttpTenants(core),
-    databaseCount,
+    databaseCount: () => metadata.settings.databaseCount,
     get unread() {
       return core.server?.answers.unread;
     },
@@ -165,13 +160,7 @@ function makeHttpAudit(core: Pick<NodeCore, "server">): HttpAudit {
   const sessionOf = (client: HttpClient, more: ExecuteOptions = {}) => {
     const { address: remoteAddress, localAddress } = client.origin;
     const { nowMs } = core.server!.answers;
-    const options: SessionOptions = {
-      id: 0,
-      nowMs,
-      remoteAddress,
-      localAddress,
-      passwordRequired: () => false,
-    };
+    const options = { id: 0, nowMs, remoteAddress, localAddress, passwordRequired: NEVER };
     return new BatchSession(core.server!, [], { ...options, ...more, client });
   };
   return {

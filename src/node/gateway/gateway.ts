@@ -1,5 +1,4 @@
 import { hostname } from "node:os";
-import { utf8Encode } from "../../base/bytes.ts";
 import { sleep, SYSTEM_CLOCK } from "../../base/clock.ts";
 import type { Histogram } from "../../base/histogram.ts";
 import type { Logger } from "../../base/log.ts";
@@ -16,7 +15,6 @@ import type { HttpExecutor } from "../../listeners/http/types.ts";
 import { HttpApp } from "../../listeners/http_app.ts";
 import type { OutputScheduler } from "../../listeners/output_scheduler.ts";
 import type { Tunnel } from "../../listeners/proxied/tunnel.ts";
-import type { Separation } from "../../server/admission/separation.ts";
 import { userVersion } from "../../server/clients/versions.ts";
 import type { ServeConfig } from "../../server/config.ts";
 import { NOT_STARTED } from "../../server/errors.ts";
@@ -24,13 +22,10 @@ import type { Limits } from "../../server/limits.ts";
 import type { MetricSources } from "../../server/metrics/metric_families.ts";
 import { TenantMetrics } from "../../server/metrics/metric_tenants.ts";
 import { MetricsPage } from "../../server/metrics/metrics_page.ts";
-import { ChangeFeed } from "../../server/features/monitoring/change_feed.ts";
 import type { History } from "../../server/features/monitoring/history.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { Settings } from "../../server/settings.ts";
 import type { TlsMaterial } from "../../sockets/types.ts";
-import type { UsersTable } from "../../storage/metadata/users.ts";
-import { BackupOverview } from "../backups/overview.ts";
 import type { NodeCore } from "../core.ts";
 import { EarlierValuesReader } from "../restores/earlier_values.ts";
 import { KeyRestorer, type KeyRestorerOptions } from "../restores/key_restorer.ts";
@@ -44,7 +39,7 @@ export interface HttpGatewayOptions {
   readonly otherHosts?: OtherHosts;
   readonly config: ServeConfig;
   readonly core: NodeCore;
-  readonly execute: HttpExecutor["execute"];
+  readonly router: ShardRouter;
   readonly logger: Logger;
   readonly storage: NodeStorage;
   readonly sqliteVersion: string;
@@ -54,7 +49,7 @@ export interface HttpGatewayOptions {
   readonly scheduler: OutputScheduler;
   readonly history: History;
   readonly peers: ConsoleServices["peers"];
-  readonly configuration: ConsoleServices["configuration"];
+  readonly settings: Settings;
   readonly connections: ConnectionLimits;
   readonly limits: Pick<Limits, "listenerOutput">;
 }
@@ -65,41 +60,27 @@ export interface HttpPort {
   readonly tls?: TlsMaterial;
 }
 
-type BackupReader = KeyRestorer | EarlierValuesReader | undefined;
-
 /** A node's HTTP server, connected to its core. */
 export class HttpGateway {
+  readonly app: HttpApp;
   /** The first server has no port, and serves the clients of proxies. */
   readonly #servers: HttpServer[];
   readonly #options: HttpGatewayOptions;
-  readonly #app: HttpApp;
   /** The backup readers, which run in child processes. */
-  readonly #readers: readonly BackupReader[];
+  readonly #readers: readonly (KeyRestorer | EarlierValuesReader | undefined)[];
 
   constructor(options: HttpGatewayOptions) {
-    const { config, core, storage } = options;
+    const { config, core: { budget, services }, scheduler, peers } = options;
     const { host, password, token, readonlyToken, corsOrigin, httpHostNames, advertise } = config;
-    const feed = new ChangeFeed(
-      storage.metadata.changes,
-      storage.metadata.settings,
-      () => core.group?.durableIndex ?? 0,
-    );
     const tenantMetrics = new TenantMetrics();
-    const page = new MetricsPage(() => metricSources(options, app, tenantMetrics));
-    const executor = makeHttpExecutor({
-      core,
-      execute: options.execute,
-      changes: feed,
-      page,
-      history: options.history,
-      backups: backupsOf(options),
-      nodePassword: utf8Encode(password),
-      databaseCount: () => storage.metadata.settings.databaseCount,
-    });
+    const page = new MetricsPage(() => metricSources(options, this.app, tenantMetrics));
+    const executor = makeHttpExecutor(options, page);
     const restoring = restoreOptionsOf(options, executor);
     const restores = restoring && new KeyRestorer(restoring);
     const earlierValues = restoring && new EarlierValuesReader(restoring);
-    const app = new HttpApp(executor, {
+    const hasPort = config.httpPort !== "off" || (config.tls?.httpPort ?? "off") !== "off";
+    const configuration = configurationOf(options);
+    this.app = new HttpApp(executor, {
       // A token that equals the password belongs to the default user, for as long as it has that
       // password.
       tokens: token === "" || token === password ? [] : [token],
@@ -108,42 +89,27 @@ export class HttpGateway {
       trustedProxies: config.trustedProxies,
       corsOrigin: corsOrigin === "" ? undefined : corsOrigin,
       hostNames: [host, advertise.replace(/:\d+$/, ""), hostname(), ...httpHostNames],
-      bodyBytesMax: Math.min(HTTP_BODY_BYTES_MAX, options.config.commandMemoryBytes ?? Infinity),
-      budget: core.budget,
+      bodyBytesMax: Math.min(HTTP_BODY_BYTES_MAX, config.commandMemoryBytes ?? Infinity),
+      budget,
       subscriberBytesMax: () => options.limits.listenerOutput.hardBytes,
-      scheduler: options.scheduler,
+      scheduler,
       restores,
-      console: config.hasConsole &&
-          (config.httpPort !== "off" || (config.tls?.httpPort ?? "off") !== "off")
-        ? {
-          files: new ConsoleFiles(core.services),
-          peers: options.peers,
-          configuration: options.configuration,
-          earlierValues,
-        }
+      console: config.hasConsole && hasPort
+        ? { files: new ConsoleFiles(services), peers, configuration, earlierValues }
         : undefined,
     });
     this.#options = options;
-    this.#app = app;
     this.#readers = [restores, earlierValues];
-    this.#servers = [
-      new HttpServer({
-        host,
-        port: 0,
-        scheduler: options.scheduler,
-        answer: app.answer,
-        budget: core.budget,
-      }),
-    ];
+    this.#servers = [new HttpServer({ host, port: 0, scheduler, answer: this.app.answer, budget })];
   }
 
   /** Rejects with a ListenError. */
   async listen({ port, tls }: HttpPort): Promise<void> {
     const { config: { host, isHttpForProbes }, core, otherHosts, scheduler, connections } =
       this.#options;
-    const answer = isHttpForProbes && tls === undefined ? this.#app.answerProbe : this.#app.answer;
+    const answer = isHttpForProbes && tls === undefined ? this.app.answerProbe : this.app.answer;
     const dismisses: HttpApp["dismisses"] = (request) =>
-      core.group?.isDraining || this.#app.dismisses(request);
+      core.group?.isDraining || this.app.dismisses(request);
     this.#servers.push(
       await HttpServer.listen({
         host,
@@ -165,19 +131,6 @@ export class HttpGateway {
     this.#servers[0].accept(tunnel);
   }
 
-  /** The rules or passwords of users or tenants have changed. */
-  usersChanged(): void {
-    this.#app.usersChanged();
-  }
-
-  /**
-   * Passes on why the node is separated from its cluster (../separation.ts); undefined if it is
-   * not.
-   */
-  separated(separation: Separation | undefined): void {
-    this.#app.separated(separation);
-  }
-
   /** The ports in use, in the order in which they were asked for. */
   get ports(): readonly number[] {
     return this.#servers.slice(1).map(({ port }) => port);
@@ -193,8 +146,8 @@ export class HttpGateway {
    * that does not read the rest of its stream is disconnected.
    */
   stop(): Promise<void> {
-    void this.#app.stop();
-    const sent = () => this.#app.stop().then(() => sleep(SYSTEM_CLOCK, ANSWER_SENT_MS));
+    void this.app.stop();
+    const sent = () => this.app.stop().then(() => sleep(SYSTEM_CLOCK, ANSWER_SENT_MS));
     const restored = this.#readers.map((reader) => reader?.stop());
     return Promise.all([...restored, ...this.#servers.map((server) => server.stop(sent))])
       .then(() => {});
@@ -204,14 +157,9 @@ export class HttpGateway {
   async cut(): Promise<void> {
     const closed = this.#servers.map((server) => server.stop());
     for (const server of this.#servers) server.cutAll();
-    void this.#app.stop();
+    void this.app.stop();
     await Promise.all([...closed, ...this.#readers.map((reader) => reader?.stop())]);
   }
-}
-
-function backupsOf({ config, core }: HttpGatewayOptions): BackupOverview | undefined {
-  if (config.backup === undefined || core.backups === undefined) return undefined;
-  return new BackupOverview(config.backup, core.backups, () => SYSTEM_CLOCK.monotonicMs());
 }
 
 function restoreOptionsOf(
@@ -253,7 +201,7 @@ function metricSources(
     raft: group.raft.status(),
     tenants: () => tenantMetrics.read(tenants),
     http: app.counts,
-    snapshots: core.cluster.snapshotCounts,
+    snapshots: core.cluster.snapshots.counts,
     loopDelayMs,
     stalls,
     sqliteVersion,
@@ -262,14 +210,8 @@ function metricSources(
 }
 
 /** The users and settings of a node, for the console. */
-export function configurationOf(
-  core: NodeCore,
-  { users, settings, router }: {
-    readonly users: UsersTable;
-    readonly settings: Settings;
-    readonly router: ShardRouter;
-  },
-): Configuration {
+function configurationOf({ core, storage, settings, router }: HttpGatewayOptions): Configuration {
+  const { users } = storage.metadata;
   return {
     versionOf: (kind, name) =>
       kind === "user" ? userVersion(users.find(name)) : settings.versionOf(name),

@@ -8,7 +8,7 @@ import { maxOf } from "../../base/arrays.ts";
 import type { ClusterStatus, MemberView, Problem } from "../../commands/server/cluster_view.ts";
 import type { SlowCause } from "../../server/cluster/loop_time.ts";
 import { PREVIOUS_RELEASE, STATE_VERSION_PREVIOUS, UPGRADE_PATHS } from "../../state_versions.ts";
-import type { NodeFacts } from "./report.ts";
+import type { NodeHealth } from "./report.ts";
 import type { LostWrites } from "../../storage/metadata/lost_writes.ts";
 
 /** The severity of each problem. The codes are stable: alerts and scripts depend on them. */
@@ -96,9 +96,9 @@ const SLOW_MEMBERS = {
 } as const;
 
 /** What is known about a member beyond its `MemberView`. */
-export interface MemberFacts {
+export interface MemberHealth {
   /** The member's own report; absent without a recent one. */
-  readonly own?: NodeFacts;
+  readonly own?: NodeHealth;
   /** The member is connected, but has sent nothing for some seconds. */
   readonly isSilent?: boolean;
   /** Why its event loop has been stalled for seconds. */
@@ -110,11 +110,11 @@ export interface MemberFacts {
 }
 
 /** The cluster as one node observes it. */
-export interface HealthFacts {
+export interface HealthInput {
   /** Unix time. */
   readonly nowMs: number;
   readonly status: ClusterStatus;
-  readonly members: ReadonlyMap<number, MemberFacts>;
+  readonly members: ReadonlyMap<number, MemberHealth>;
   /** Too few voters have free space, so commands that add data are refused. */
   readonly isDiskFull: boolean;
   /** The server that REPLICAOF names; absent if the cluster follows none. */
@@ -130,7 +130,7 @@ export interface HealthFacts {
 }
 
 /** Computes the problems of a cluster, the critical ones first. An empty list means healthy. */
-export function problemsOf(facts: HealthFacts): readonly Problem[] {
+export function problemsOf(input: HealthInput): readonly Problem[] {
   const checks = [
     secondClusters,
     quorum,
@@ -149,7 +149,7 @@ export function problemsOf(facts: HealthFacts): readonly Problem[] {
     access,
     unknowns,
   ];
-  const all = checks.flatMap((check) => [...check(facts)]).concat(facts.shardProblems ?? []);
+  const all = checks.flatMap((check) => [...check(input)]).concat(input.shardProblems ?? []);
   const having = (wanted: string) => all.filter(({ severity }) => severity === wanted);
   return [...having("critical"), ...having("warning")];
 }
@@ -166,17 +166,21 @@ function problem(
   return { code, severity, ...(node === undefined ? {} : { node }), message, remedy };
 }
 
-function isRemoved({ status, isRemoved = false }: HealthFacts): boolean {
+function isRemoved({ status, isRemoved = false }: HealthInput): boolean {
   return isRemoved || !status.members.some(({ id }) => id === status.nodeId);
 }
 
-function hasMajority(facts: HealthFacts): boolean {
-  const voters = facts.status.members.filter(({ role }) => role === "voter");
-  return voters.filter((voter) => !isDown(voter, facts)).length * 2 > voters.length;
+function votersOf({ status }: HealthInput): MemberView[] {
+  return status.members.filter(({ role }) => role === "voter");
 }
 
-function* secondClusters(facts: HealthFacts): Problems {
-  const all = reports(facts).map(([, own]) => own);
+function hasMajority(input: HealthInput): boolean {
+  const voters = votersOf(input);
+  return voters.filter((voter) => !isDown(voter, input)).length * 2 > voters.length;
+}
+
+function* secondClusters(input: HealthInput): Problems {
+  const all = reports(input).map(([, own]) => own);
   const why = all.find(({ whyStopped }) => whyStopped !== undefined)?.whyStopped;
   if (why !== undefined) {
     yield problem(
@@ -196,18 +200,18 @@ function* secondClusters(facts: HealthFacts): Problems {
   }
 }
 
-function* quorum(facts: HealthFacts): Problems {
-  const { leader, nodeId, members } = facts.status;
-  const voters = members.filter(({ role }) => role === "voter");
-  const down = voters.filter((member) => isDown(member, facts));
-  if (isRemoved(facts)) {
+function* quorum(input: HealthInput): Problems {
+  const { leader, nodeId } = input.status;
+  const voters = votersOf(input);
+  const down = voters.filter((member) => isDown(member, input));
+  if (isRemoved(input)) {
     yield problem(
       "not_a_member",
       `node ${nodeId} is not a member of the cluster`,
       "If it was removed, stop it. To add it again, start it with an empty --data and --join.",
       nodeId,
     );
-  } else if (!hasMajority(facts)) {
+  } else if (!hasMajority(input)) {
     yield problem(
       "no_majority",
       `no majority: ${voters.length - down.length} of ${voters.length} voters are reachable`,
@@ -222,10 +226,10 @@ function* quorum(facts: HealthFacts): Problems {
       "A majority of the voters elects one within seconds. If it does not, read their logs.",
     );
   }
-  if (facts.whyNotJoined !== undefined) {
+  if (input.whyNotJoined !== undefined) {
     yield problem(
       "not_joined",
-      `node ${nodeId} is ${facts.whyNotJoined}`,
+      `node ${nodeId} is ${input.whyNotJoined}`,
       "To join, start it with an empty --data. To keep its data, remove --join, or " +
         "empty the --data of the other nodes, which then join it.",
       nodeId,
@@ -237,16 +241,16 @@ function* quorum(facts: HealthFacts): Problems {
   }
 }
 
-function* members(facts: HealthFacts): Problems {
+function* members(input: HealthInput): Problems {
   // The members refuse a removed node, so they would all appear to be down.
-  if (isRemoved(facts)) return;
-  for (const member of facts.status.members) {
+  if (isRemoved(input)) return;
+  for (const member of input.status.members) {
     const { id, isConnected } = member;
-    const { own, isLagging, divergedAt, slowCause } = facts.members.get(id) ?? {};
+    const { own, isLagging, divergedAt, slowCause } = input.members.get(id) ?? {};
     if (divergedAt !== undefined) {
       yield problem(
         "digest_mismatch",
-        `nodes ${facts.status.nodeId} and ${id} differ in their data at index ${divergedAt}`,
+        `nodes ${input.status.nodeId} and ${id} differ in their data at index ${divergedAt}`,
         "Start all voters: a node that differs from their majority repairs itself. Delete no data.",
         id,
       );
@@ -258,9 +262,9 @@ function* members(facts: HealthFacts): Problems {
         "Check its volume. The node serves again when its disk responds.",
         id,
       );
-    } else if (isDown(member, facts)) {
+    } else if (isDown(member, input)) {
       // A removal needs a majority. Without one, `no_majority` has the remedy.
-      const ifLost = hasMajority(facts) ? ` If it is lost for good, run balsa remove ${id}.` : "";
+      const ifLost = hasMajority(input) ? ` If it is lost for good, run balsa remove ${id}.` : "";
       yield problem(
         "member_down",
         `${nameOf(member)} ${isConnected ? "does not respond" : "is not connected"}`,
@@ -270,7 +274,7 @@ function* members(facts: HealthFacts): Problems {
     } else if (slowCause !== undefined || own?.isDiskSlow) {
       const { code, symptom, remedy } = SLOW_MEMBERS[slowCause ?? "disk"];
       yield problem(code, `${nameOf(member)} is slow: ${symptom}`, remedy, id);
-    } else if (reports(facts).some(([, { slowPeers }]) => slowPeers?.includes(id))) {
+    } else if (reports(input).some(([, { slowPeers }]) => slowPeers?.includes(id))) {
       yield problem(
         "member_lagging",
         `${nameOf(member)} cannot catch up: its link or its disk is slower than the writes`,
@@ -288,13 +292,13 @@ function* members(facts: HealthFacts): Problems {
   }
 }
 
-function* addresses(facts: HealthFacts): Problems {
+function* addresses(input: HealthInput): Problems {
   // A read replica needs only the leader, and may be firewalled from the other members.
-  const findings = reports(facts).filter(([{ role }]) => role !== "replica")
+  const findings = reports(input).filter(([{ role }]) => role !== "replica")
     .flatMap(([{ id }, own]) => own.wrongAddresses?.map((each) => ({ ...each, by: id })) ?? []);
-  for (const member of facts.status.members) {
+  for (const member of input.status.members) {
     const found = findings.find(({ node }) => node === member.id);
-    if (found === undefined || isDown(member, facts)) continue;
+    if (found === undefined || isDown(member, input)) continue;
     yield problem(
       "address_unreachable",
       `node ${found.by} does not reach node ${member.id} at its address ${found.address}: ` +
@@ -306,8 +310,8 @@ function* addresses(facts: HealthFacts): Problems {
   }
 }
 
-function* damage(facts: HealthFacts): Problems {
-  for (const [member, { damage, repairs = 0 }] of reports(facts)) {
+function* damage(input: HealthInput): Problems {
+  for (const [member, { damage, repairs = 0 }] of reports(input)) {
     if (damage !== undefined) {
       yield problem(
         "data_damaged",
@@ -328,7 +332,7 @@ function* damage(facts: HealthFacts): Problems {
   }
 }
 
-function* losses({ lostWrites = [] }: HealthFacts): Problems {
+function* losses({ lostWrites = [] }: HealthInput): Problems {
   for (const { node, from, to, folder } of lostWrites) {
     if (to === undefined) {
       yield problem(
@@ -353,9 +357,9 @@ function* losses({ lostWrites = [] }: HealthFacts): Problems {
   }
 }
 
-function* versions(facts: HealthFacts): Problems {
-  const { members, version } = facts.status;
-  for (const name of new Set(reports(facts).flatMap(([, own]) => own.olderPeers ?? []))) {
+function* versions(input: HealthInput): Problems {
+  const { members, version } = input.status;
+  for (const name of new Set(reports(input).flatMap(([, own]) => own.olderPeers ?? []))) {
     yield problem(
       "upgrade_required",
       `${name} is refused: it runs a release before ${PREVIOUS_RELEASE}`,
@@ -388,8 +392,8 @@ function* versions(facts: HealthFacts): Problems {
  * Reports the limits that make nodes refuse writes. Limits from flags can differ between nodes, so
  * each distinct problem is reported once, with the nodes that have it.
  */
-function* limits(facts: HealthFacts): Problems {
-  const reporting = reports(facts);
+function* limits(input: HealthInput): Problems {
+  const reporting = reports(input);
   const found = new Map<string, { problem: Problem; at: MemberView[] }>();
   for (const [member, own] of reporting) {
     for (const each of refusals(own)) {
@@ -403,7 +407,7 @@ function* limits(facts: HealthFacts): Problems {
   }
 }
 
-function* refusals({ exceededLimits, unmetReplicasMin }: NodeFacts): Problems {
+function* refusals({ exceededLimits, unmetReplicasMin }: NodeHealth): Problems {
   for (const { db, maxBytes } of exceededLimits) {
     const effect = `(${sizeText(maxBytes)}) is reached: writes that add data are refused`;
     yield db === undefined
@@ -426,20 +430,20 @@ function* refusals({ exceededLimits, unmetReplicasMin }: NodeFacts): Problems {
   );
 }
 
-function* disks(facts: HealthFacts): Problems {
+function* disks(input: HealthInput): Problems {
   const remedy = "Delete keys or other files, or enlarge the volume.";
-  if (facts.isDiskFull) {
+  if (input.isDiskFull) {
     const message = "too few voters have free disk space: writes that add data are refused";
     yield problem("cluster_disk_full", message, remedy);
   }
-  for (const member of facts.status.members) {
-    const { lowSpace, snapshotSpace, blockedSnapshot } = facts.members.get(member.id)?.own ?? {};
+  for (const member of input.status.members) {
+    const { lowSpace, snapshotSpace, blockedSnapshot } = input.members.get(member.id)?.own ?? {};
     const has = ({ freeBytes }: { readonly freeBytes: number }) =>
       `${nameOf(member)} has ${sizeText(freeBytes)} of free disk space`;
     if (blockedSnapshot !== undefined) {
       const message = `${has(blockedSnapshot)}, and cannot catch up: it needs ` +
         `${sizeText(blockedSnapshot.neededBytes)} to receive a snapshot`;
-      yield problem("snapshot_blocked", message, snapshotRemedy(facts, member), member.id);
+      yield problem("snapshot_blocked", message, snapshotRemedy(input, member), member.id);
     }
     if (member.isDiskFull) {
       const message = `${nameOf(member)} has a disk that is nearly full`;
@@ -447,7 +451,7 @@ function* disks(facts: HealthFacts): Problems {
     } else if (lowSpace !== undefined) {
       const message = `${has(lowSpace)}, and should have ${sizeText(lowSpace.neededBytes)}`;
       yield problem("disk_space_low", message, remedy, member.id);
-    } else if (snapshotSpace && !blockedSnapshot && facts.status.members.length > 1) {
+    } else if (snapshotSpace && !blockedSnapshot && input.status.members.length > 1) {
       const message = `${has(snapshotSpace)}, and would need ` +
         `${sizeText(snapshotSpace.neededBytes)} to receive a snapshot if it fell far behind`;
       const otherwise = "Otherwise such a node must join again with an empty data directory.";
@@ -456,8 +460,8 @@ function* disks(facts: HealthFacts): Problems {
   }
 }
 
-function* checkpoints(facts: HealthFacts): Problems {
-  for (const [member, { blockedCheckpoints = [] }] of reports(facts)) {
+function* checkpoints(input: HealthInput): Problems {
+  for (const [member, { blockedCheckpoints = [] }] of reports(input)) {
     for (const { path, walBytes } of blockedCheckpoints) {
       yield problem(
         "checkpoint_blocked",
@@ -475,11 +479,11 @@ function* checkpoints(facts: HealthFacts): Problems {
  * The remedy for a node without space for a snapshot. It suggests deleting the node's data only if
  * the other voters form a majority that can readmit the node.
  */
-function snapshotRemedy(facts: HealthFacts, blocked: MemberView): string {
-  const voters = facts.status.members.filter(({ role }) => role === "voter");
+function snapshotRemedy(input: HealthInput, blocked: MemberView): string {
+  const voters = votersOf(input);
   const others = voters.filter((voter) =>
-    voter.id !== blocked.id && !isDown(voter, facts) && !voter.isDiskFull &&
-    facts.members.get(voter.id)?.own?.blockedSnapshot === undefined
+    voter.id !== blocked.id && !isDown(voter, input) && !voter.isDiskFull &&
+    input.members.get(voter.id)?.own?.blockedSnapshot === undefined
   );
   return "Delete other files there, or enlarge the volume. " +
     (others.length * 2 > voters.length
@@ -489,10 +493,10 @@ function snapshotRemedy(facts: HealthFacts, blocked: MemberView): string {
 }
 
 /** The voters and shards that have the leader's `--backup-to`, but not its location. */
-function* backupLocations(facts: HealthFacts): Problems {
-  const { leader, backup } = facts.status;
+function* backupLocations(input: HealthInput): Problems {
+  const { leader, backup } = input.status;
   if (backup?.failures !== 0) return;
-  for (const [member, { backupPlace, backupFinding = "found" }] of reports(facts)) {
+  for (const [member, { backupPlace, backupFinding = "found" }] of reports(input)) {
     const { id, role } = member;
     if (id === leader || role === "replica" || backupPlace !== backup.place) continue;
     if (backupFinding === "unchecked") {
@@ -509,8 +513,8 @@ function* backupLocations(facts: HealthFacts): Problems {
     }
   }
   // Different flags of shards are reported already.
-  if (facts.shardProblems?.some(({ code }) => code === "shard_backup_missing")) return;
-  for (const id of facts.members.get(leader)?.own?.shardsNotBackedUp ?? []) {
+  if (input.shardProblems?.some(({ code }) => code === "shard_backup_missing")) return;
+  for (const id of input.members.get(leader)?.own?.shardsNotBackedUp ?? []) {
     yield problem(
       "backup_lacks_shard",
       `${backup.place} has no backup of shard ${shortShardId(id)}, and cannot restore the cluster`,
@@ -519,12 +523,12 @@ function* backupLocations(facts: HealthFacts): Problems {
   }
 }
 
-function* backups(facts: HealthFacts): Problems {
-  const { leader, backup } = facts.status;
+function* backups(input: HealthInput): Problems {
+  const { leader, backup } = input.status;
   // A read replica never leads, so it never writes the backup.
-  const candidates = reports(facts).filter(([{ role }]) => role !== "replica");
-  const expected = facts.members.get(leader)?.own?.backupPlace ??
-    reports(facts).find(([, own]) => own.backupPlace !== undefined)?.[1].backupPlace;
+  const candidates = reports(input).filter(([{ role }]) => role !== "replica");
+  const expected = input.members.get(leader)?.own?.backupPlace ??
+    reports(input).find(([, own]) => own.backupPlace !== undefined)?.[1].backupPlace;
   for (const [member, { backupPlace }] of candidates) {
     if (backupPlace === expected) continue;
     const name = nameOf(member);
@@ -571,7 +575,7 @@ function* backups(facts: HealthFacts): Problems {
   }
 }
 
-function* source({ source }: HealthFacts): Problems {
+function* source({ source }: HealthInput): Problems {
   if (source === undefined || source.link === "connected") return;
   const { address, link } = source;
   const reason = source.problem === "" ? "" : `: ${source.problem}`;
@@ -596,8 +600,8 @@ function* source({ source }: HealthFacts): Problems {
   }
 }
 
-function* nodes(facts: HealthFacts): Problems {
-  for (const [member, own] of reports(facts)) {
+function* nodes(input: HealthInput): Problems {
+  for (const [member, own] of reports(input)) {
     const {
       certificateExpiresMs = Infinity,
       certificateNoticeMs = CERTIFICATE_NOTICE_MS,
@@ -606,7 +610,7 @@ function* nodes(facts: HealthFacts): Problems {
       certificateRejection,
       stoppedServices,
     } = own;
-    const leftMs = certificateExpiresMs - facts.nowMs;
+    const leftMs = certificateExpiresMs - input.nowMs;
     if (leftMs <= certificateNoticeMs) {
       const what = certificateAuthority === undefined
         ? "TLS certificate"
@@ -648,24 +652,23 @@ function* nodes(facts: HealthFacts): Problems {
   }
 }
 
-function* access(facts: HealthFacts): Problems {
-  for (const [member, { localOnlyUsers }] of reports(facts)) {
-    if (localOnlyUsers !== undefined) {
-      yield problem(
-        "password_missing",
-        `${nameOf(member)} listens beyond loopback, where it refuses logins without a password, ` +
-          `but these users have none: ${localOnlyUsers.join(", ")}`,
-        "Run ACL SETUSER NAME >PASSWORD, or turn the user off. To allow anyone in, start the " +
-          "node with --insecure, and undo any CONFIG SET protected-mode yes.",
-        member.id,
-      );
-    }
+function* access(input: HealthInput): Problems {
+  for (const [member, { localOnlyUsers }] of reports(input)) {
+    if (localOnlyUsers === undefined) continue;
+    yield problem(
+      "password_missing",
+      `${nameOf(member)} listens beyond loopback, where it refuses logins without a password, ` +
+        `but these users have none: ${localOnlyUsers.join(", ")}`,
+      "Run ACL SETUSER NAME >PASSWORD, or turn the user off. To allow anyone in, start the " +
+        "node with --insecure, and undo any CONFIG SET protected-mode yes.",
+      member.id,
+    );
   }
 }
 
 /** Missing reports are a problem too, so that an empty list means that everything was checked. */
-function* unknowns(facts: HealthFacts): Problems {
-  const { nodeId, leader, members, backup } = facts.status;
+function* unknowns(input: HealthInput): Problems {
+  const { nodeId, leader, members, backup } = input.status;
   if (leader !== nodeId) {
     yield problem(
       "health_unknown",
@@ -676,8 +679,8 @@ function* unknowns(facts: HealthFacts): Problems {
     return;
   }
   for (const member of members) {
-    const { own, slowCause } = facts.members.get(member.id) ?? {};
-    if (isDown(member, facts) || own !== undefined || slowCause !== undefined) continue;
+    const { own, slowCause } = input.members.get(member.id) ?? {};
+    if (isDown(member, input) || own !== undefined || slowCause !== undefined) continue;
     yield problem(
       "health_unknown",
       `${nameOf(member)} sends no health report: it may have problems`,
@@ -692,14 +695,14 @@ function* unknowns(facts: HealthFacts): Problems {
 }
 
 /** The members with a recent report. */
-function reports({ status, members }: HealthFacts): (readonly [MemberView, NodeFacts])[] {
+function reports({ status, members }: HealthInput): (readonly [MemberView, NodeHealth])[] {
   return status.members.flatMap((member) => {
     const own = members.get(member.id)?.own;
     return own === undefined ? [] : [[member, own] as const];
   });
 }
 
-function isDown({ id, isConnected }: MemberView, { members }: HealthFacts): boolean {
+function isDown({ id, isConnected }: MemberView, { members }: HealthInput): boolean {
   return !isConnected || members.get(id)?.isSilent === true;
 }
 

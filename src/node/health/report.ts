@@ -19,7 +19,7 @@ const optionalSpace = v.optional(v.object({ freeBytes: number, neededBytes: numb
 const WrongAddressSchema = v.object({ node: number, address: v.string(), reason: v.string() });
 
 /** The observations that a node reports about itself and its connections. */
-const NodeFactsSchema = v.object({
+const NodeHealthSchema = v.object({
   /** The last applied index that is also committed on a majority's disks. */
   applied: number,
   /** The digest of the state at that index. */
@@ -66,7 +66,6 @@ const NodeFactsSchema = v.object({
   certificateRejection: v.optional(v.string()),
   /** Some of the users without a password, whom the node refuses from non-loopback addresses. */
   localOnlyUsers: v.optional(v.array(v.string())),
-  /** Why settings that restrict access are not in force. */
   /** The location of `--backup-to`; absent without the flag. */
   backupPlace: v.optional(v.string()),
   /** Whether it has found the leader's sample there. Absent before 0.10.0. */
@@ -110,12 +109,12 @@ const VerdictSchema = v.object({
   })),
 });
 
-const ReportSchema = v.object({ facts: NodeFactsSchema, verdict: v.optional(VerdictSchema) });
+const ReportSchema = v.object({ facts: NodeHealthSchema, verdict: v.optional(VerdictSchema) });
 
-export type NodeFacts = v.InferOutput<typeof NodeFactsSchema>;
+export type NodeHealth = v.InferOutput<typeof NodeHealthSchema>;
 export type WrongAddress = v.InferOutput<typeof WrongAddressSchema>;
-export type CertificateFacts = Pick<NodeFacts, keyof NodeFacts & `certificate${string}`>;
-export type ConsolePorts = NonNullable<NodeFacts["consolePorts"]>;
+export type CertificateHealth = Pick<NodeHealth, keyof NodeHealth & `certificate${string}`>;
+export type ConsolePorts = NonNullable<NodeHealth["consolePorts"]>;
 /** What a node sends to all others, as JSON. Only the leader adds a verdict. */
 export type HealthReport = v.InferOutput<typeof ReportSchema>;
 

@@ -41,8 +41,7 @@ export async function convertAof(options: ConvertAofOptions): Promise<string> {
   const data = join(directory, "data");
   const result = join(directory, "converted.rdb");
   await NewDirectory.make(data, driver, async (made) => {
-    const filling = new Filling(made, options);
-    await filling.run();
+    await new Filling(made, options).run();
     const { path } = await made.storage.rdb.write();
     renameSync(path, result);
   });
@@ -132,21 +131,26 @@ class Filling {
   }
 
   async #take(item: RdbItem | AofCommand, name: string): Promise<void> {
-    if (item.kind === "command") {
-      const replay = this.#replay ?? await this.#started();
-      this.#commands++;
-      const problem = replay.run(item.argv);
-      const what = `command ${this.#commands} of ${name}, ${item.argv[0]}`;
-      if (problem !== undefined) this.#options.refused(what, problem);
-    } else if (item.kind === "module") this.#options.omitted(item);
-    else if (item.kind === "aux") return;
-    else if (this.#replay !== undefined) {
-      throw new RdbFileError(`${name} has data of its own behind the commands of other files`);
-    } else if (item.kind === "function") this.#libraries.push(libraryCommand(item));
-    else {
-      const problem = this.#loader.add(item);
-      if (problem !== undefined) this.#options.refused(`a key of ${name}`, problem);
+    switch (item.kind) {
+      case "command": {
+        const replay = this.#replay ?? await this.#started();
+        this.#commands++;
+        const problem = replay.run(item.argv);
+        const what = `command ${this.#commands} of ${name}, ${item.argv[0]}`;
+        if (problem !== undefined) this.#options.refused(what, problem);
+        return;
+      }
+      case "module":
+        return this.#options.omitted(item);
+      case "aux":
+        return;
     }
+    if (this.#replay !== undefined) {
+      throw new RdbFileError(`${name} has data of its own behind the commands of other files`);
+    }
+    if (item.kind === "function") return void this.#libraries.push(libraryCommand(item));
+    const problem = this.#loader.add(item);
+    if (problem !== undefined) this.#options.refused(`a key of ${name}`, problem);
   }
 
   /**

@@ -29,7 +29,7 @@ export class LoadedDirectory implements LoadingTarget {
     fill: (made: LoadedDirectory) => Promise<void>,
   ): Promise<void> {
     const open = async () => {
-      const driver = await loadSqlite(driverName === "auto" ? undefined : driverName);
+      const driver = await loadSqlite(driverName);
       return new LoadedDirectory(driver, openDataDirectory(driver, path));
     };
     await makeDirectory(path, open, fill);

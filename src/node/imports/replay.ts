@@ -67,10 +67,9 @@ export class Replay {
       const db = Number(argv[1]);
       // Fail, because the following commands must not run in the previous database.
       if (!/^\d+$/.test(argv[1]) || db >= context.databaseCount) {
+        const most = context.databaseCount;
         throw new RdbFileError(
-          `the log selects database ${
-            argv[1]
-          }, and --databases is at most ${context.databaseCount}`,
+          `the log selects database ${argv[1]}, and --databases is at most ${most}`,
         );
       }
       context.db = db;

@@ -63,28 +63,25 @@ export class PeerAdmission {
     if (purpose === "request") {
       const isForeign = remote.clusterId !== "" && own.clusterId !== "" &&
         remote.clusterId !== own.clusterId;
-      return isForeign ? OTHER_CLUSTER : this.#isTooOld(remote);
+      return isForeign ? OTHER_CLUSTER : this.#whyTooOld(remote);
     }
     if (own.clusterId === "") return IN_NO_CLUSTER;
     if (remote.clusterId !== own.clusterId) return OTHER_CLUSTER;
     if (remote.nodeId === own.nodeId) {
       return "it has this node's identity: its data directory is a copy of this one's";
     }
-    const { olderPeers, storage } = this.#options;
+    const { olderPeers, storage: { ops }, forks, memory, guard } = this.#options;
     olderPeers.upgraded(`node ${remote.nodeId}`);
     // A majority of upgraded nodes would raise the version, and could then not go back.
-    if (isOutdated(storage.ops.applied) && olderPeers.hasMember) {
-      return `the data are not upgraded while ${
-        olderPeers.names.join(" and ")
-      } runs an old release`;
+    if (isOutdated(ops.applied) && olderPeers.hasMember) {
+      const names = olderPeers.names.join(" and ");
+      return `the data are not upgraded while ${names} runs an old release`;
     }
-    const unfit = this.#isTooOld(remote) ??
-      this.#options.forks.refusal(remote.nodeId, remote.history);
+    const unfit = this.#whyTooOld(remote) ?? forks.refusal(remote.nodeId, remote.history);
     if (unfit !== undefined) return unfit;
-    const { origins } = this.#options.storage.ops.applied;
-    const applied = origins.find(({ node }) => node === remote.nodeId)?.incarnation ?? 0;
-    const reason = this.#options.memory.refusal(remote, applied);
-    if (reason === undefined) this.#options.guard(() => this.#options.memory.met(remote));
+    const origin = ops.applied.origins.find(({ node }) => node === remote.nodeId);
+    const reason = memory.refusal(remote, origin?.incarnation ?? 0);
+    if (reason === undefined) guard(() => memory.met(remote));
     return reason;
   }
 
@@ -92,7 +89,7 @@ export class PeerAdmission {
   refusedAsTooOld({ remote, purpose, remoteAddress }: PeerConnection): void {
     const { olderPeers, isMember, storage: { log, ops } } = this.#options;
     if (remote.clusterId === log.identity?.clusterId && isMember(remote.nodeId)) {
-      olderPeers.refused(`node ${remote.nodeId}`, true);
+      olderPeers.refused(`node ${remote.nodeId}`, /* isMember */ true);
     } else if (purpose === "shard" && ops.shards.isSharded) {
       olderPeers.refused(`a shard at ${remoteAddress.replace(/:\d+$/, "")}`);
     }
@@ -111,7 +108,7 @@ export class PeerAdmission {
   }
 
   /** Returns the reason for a refusal if the node's release is too old to apply the log. */
-  #isTooOld({ knows }: PeerIdentity): string | undefined {
+  #whyTooOld({ knows }: PeerIdentity): string | undefined {
     const { version } = this.#options.storage.ops.applied;
     if (knows >= version) return undefined;
     return `the cluster's data are at version ${version}, its release knows ${knows}: ` +

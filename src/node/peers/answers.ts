@@ -28,15 +28,12 @@ interface Running {
 
 /** Answers the requests of other nodes (`questions.ts`), which need not be members. */
 export class RequestAnswers {
+  /** Undefined until the Raft group runs. */
+  running: Running | undefined;
   readonly #options: RequestAnswersOptions;
-  #running: Running | undefined;
 
   constructor(options: RequestAnswersOptions) {
     this.#options = options;
-  }
-
-  attach(running: Running): void {
-    this.#running = running;
   }
 
   /** Validates the body of a request, and returns the answer. */
@@ -53,8 +50,8 @@ export class RequestAnswers {
     }
     // An empty node must join the cluster that serves, although --join may name both.
     if (request.kind === "join" && watch?.stop !== undefined) return { ok: false, error: STOPPED };
-    if (this.#running === undefined) return { ok: false, error: IN_NO_CLUSTER };
-    const { group, cluster, donor } = this.#running;
+    if (this.running === undefined) return { ok: false, error: IN_NO_CLUSTER };
+    const { group, cluster, donor } = this.running;
     if (request.kind === "majority") {
       // Forward the request, because the damaged member may not know the leader's address.
       const leader = this.#options.peers().addressOf(group.leadership.leader);
@@ -81,11 +78,8 @@ export class RequestAnswers {
   }
 
   #whereabouts(): Whereabouts {
-    const members = this.#options.peers().connected().map(({ nodeId, address }) => ({
-      id: nodeId,
-      address,
-    }));
-    return { ok: true, members };
+    const peers = this.#options.peers().connected();
+    return { ok: true, members: peers.map(({ nodeId, address }) => ({ id: nodeId, address })) };
   }
 }
 

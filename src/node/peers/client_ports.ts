@@ -4,6 +4,7 @@ import type { NodeId } from "../../raft/types.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { NodePorts } from "../../server/options.ts";
 import { FRAME } from "../../transport/frame.ts";
+import { parseJson } from "../../transport/json.ts";
 import type { Peers } from "../../transport/peers.ts";
 import { NUMBER_BYTES, numbers } from "./link.ts";
 
@@ -14,22 +15,18 @@ import { NUMBER_BYTES, numbers } from "./link.ts";
 const PORTS_BYTES = 2 * NUMBER_BYTES;
 const HOST = v.optional(v.string());
 const PORT = v.optional(v.pipe(v.number(), v.integer()));
-const ANNOUNCEMENT = v.pipe(
-  v.string(),
-  v.parseJson(),
-  v.object({
-    listenHost: HOST,
-    isAlwaysMaster: v.optional(v.boolean()),
-    sentinelPort: PORT,
-    replicaIp: HOST,
-    replicaPort: PORT,
-    clusterIp: HOST,
-    clusterHostname: HOST,
-    clusterPort: PORT,
-    clusterTlsPort: PORT,
-    clusterBusPort: PORT,
-  }),
-);
+const AnnouncementSchema = v.object({
+  listenHost: HOST,
+  isAlwaysMaster: v.optional(v.boolean()),
+  sentinelPort: PORT,
+  replicaIp: HOST,
+  replicaPort: PORT,
+  clusterIp: HOST,
+  clusterHostname: HOST,
+  clusterPort: PORT,
+  clusterTlsPort: PORT,
+  clusterBusPort: PORT,
+});
 
 /**
  * Keeps the RESP ports and announced addresses of all nodes. Each node sends its own to the others.
@@ -73,17 +70,13 @@ export class ClientPorts {
 
   /** Records the ports in a frame from a peer. Ignores the frame if the ports are invalid. */
   heard(peer: NodeId, payload: Buffer): void {
-    const [port = 0, tlsPort = 0] = Array.from(
-      { length: Math.floor(Math.min(payload.length, PORTS_BYTES) / NUMBER_BYTES) },
-      (_, i) => payload.readDoubleBE(i * NUMBER_BYTES),
-    );
+    const numberAt = (offset: number) =>
+      offset + NUMBER_BYTES <= payload.length ? payload.readDoubleBE(offset) : 0;
+    const port = numberAt(0);
+    const tlsPort = numberAt(NUMBER_BYTES);
     const isPort = (value: number) => Number.isInteger(value) && value >= 0;
     if (!isPort(port) || port === 0 || !isPort(tlsPort)) return;
-    const parsed = v.safeParse(ANNOUNCEMENT, payload.subarray(PORTS_BYTES).toString());
-    this.byNode.set(peer, {
-      port,
-      tlsPort,
-      ...(parsed.success && { announcement: parsed.output }),
-    });
+    const announcement = parseJson(AnnouncementSchema, payload.subarray(PORTS_BYTES));
+    this.byNode.set(peer, { port, tlsPort, ...announcement && { announcement } });
   }
 }

@@ -1,7 +1,6 @@
 import { sleep } from "../../base/clock.ts";
 import type { Deadlines } from "../../base/deadlines.ts";
 import { errnoOf } from "../../base/errors.ts";
-import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
 import type { ClusterStatus, ClusterView } from "../../commands/server/cluster_view.ts";
 import { BACKGROUND_CHECK_MS, PROMPT_CHECK_MS } from "../../constants.ts";
@@ -9,9 +8,7 @@ import type { NodeId } from "../../raft/types.ts";
 import type { LogPurger } from "../../server/cluster/log_purger.ts";
 import { Cluster } from "../../server/cluster/membership_requests.ts";
 import { isUnused } from "../../server/cluster/unused.ts";
-import type { ServeConfig } from "../../server/config.ts";
 import type { RaftGroup } from "../../server/group.ts";
-import type { NodeStorage } from "../../server/node_storage.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import type { User } from "../../storage/metadata/users.ts";
 import { reachableAt } from "../../transport/address.ts";
@@ -19,10 +16,8 @@ import { FRAME } from "../../transport/frame.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import { type FrameHandler, Peers } from "../../transport/peers.ts";
 import { Copies } from "../backups/copies.ts";
+import type { NodeCoreOptions } from "../core.ts";
 import type { WrongAddress } from "../health/report.ts";
-import type { Outside } from "../outside.ts";
-import type { SnapshotCounts } from "../../server/metrics/metrics.ts";
-import type { BackupObjects } from "../backups/objects.ts";
 import { describeStop } from "../second_cluster/record.ts";
 import type { SecondClusterWatch } from "../second_cluster/watch.ts";
 import { Snapshots } from "../snapshot_transfer/snapshots.ts";
@@ -60,27 +55,18 @@ const NOT_JOINED_HINT =
  */
 const FRAME_PAYLOAD_BYTES_MAX = 80 * 1024 * 1024;
 
-export interface ClusterNodeOptions {
-  readonly config: ServeConfig;
-  readonly logger: Logger;
-  readonly storage: NodeStorage;
+export interface ClusterNodeOptions extends Omit<NodeCoreOptions, "restartToJoin"> {
   readonly purger: LogPurger;
-  readonly outside: Outside;
   readonly deadlines: Deadlines;
   readonly budget: MemoryBudget;
-  readonly fatal: (error: unknown) => void;
-  /** How long a received snapshot, or a part of one, is kept without use. */
-  readonly snapshotIdleMs?: number;
-  /** The newest state machine version that this node supports. Default: that of its release. */
-  readonly stateVersion?: number;
   /** The cluster's users, once the Raft group runs. */
-  readonly users?: () => readonly User[] | undefined;
+  readonly users: () => readonly User[] | undefined;
   /** Adds the backup and the problems to a status. */
   readonly withHealth: (status: ClusterStatus) => ClusterStatus;
   /** Begins a verification on this leader, and returns its index. */
   readonly verify: () => number;
   /** Returns the index after which the backup still needs the log, which limits compaction. */
-  readonly backupHold?: () => number;
+  readonly backupHold: () => number;
   /** Stops the node, so that it joins the cluster of these members as a new node. */
   readonly restartToJoin: (addresses: readonly string[]) => void;
 }
@@ -97,18 +83,12 @@ export class ClusterNode {
   readonly router: PeerRouter;
   readonly olderPeers: OlderPeers;
   readonly shardLinks: PeerShardLinks;
-  readonly #config: ServeConfig;
-  readonly #logger: Logger;
-  readonly #repeated: RepeatedLines;
-  readonly #storage: NodeStorage;
-  readonly #outside: Outside;
-  readonly #deadlines: Deadlines;
-  readonly #requests: PeerRequests;
   readonly snapshots: Snapshots;
+  readonly clientPorts: ClientPorts;
+  readonly #options: ClusterNodeOptions;
+  readonly #repeated: RepeatedLines;
+  readonly #requests: PeerRequests;
   readonly #copies: Copies;
-  readonly #withHealth: ClusterNodeOptions["withHealth"];
-  readonly #verify: ClusterNodeOptions["verify"];
-  #donor: Donor | undefined;
   readonly #memory: PeerMemory;
   readonly #forks: Forks;
   readonly #admission: PeerAdmission;
@@ -117,126 +97,84 @@ export class ClusterNode {
   readonly #answers: RequestAnswers;
   readonly #search: MemberSearch;
   readonly #targets: JoinTargets;
-  readonly #fatal: (error: unknown) => void;
-  readonly #restartToJoin: ClusterNodeOptions["restartToJoin"];
+  readonly #times: PeerTimes;
+  readonly #feed: Feed;
+  #peers: Peers;
+  #founding: Founding | undefined;
+  #group: RaftGroup | undefined;
+  #cluster: Cluster | undefined;
+  #donor: Donor | undefined;
+  #addressCheck: AddressCheck | undefined;
+  #oneCluster: OneCluster | undefined;
+  #otherVoters: OtherVoters | undefined;
   /**
    * Set when a peer disconnects, so that the next check stores and sends the records of PeerMemory.
    */
   #isPeerLost = false;
   #notJoinedLoggedMs = -Infinity;
-  readonly #times: PeerTimes;
-  readonly #feed: Feed;
-  readonly #budget: MemoryBudget;
-  #peers: Peers;
-  #founding: Founding | undefined;
-  #group: RaftGroup | undefined;
-  readonly clientPorts: ClientPorts;
-  #cluster: Cluster | undefined;
-  #addressCheck: AddressCheck | undefined;
-  #oneCluster: OneCluster | undefined;
-  #otherVoters: OtherVoters | undefined;
 
   constructor(options: ClusterNodeOptions) {
-    const { config, logger, storage, outside } = options;
-    this.#config = config;
-    this.#logger = logger;
-    this.#repeated = new RepeatedLines(logger, outside.clock);
-    this.#storage = storage;
-    this.#outside = outside;
-    this.#deadlines = options.deadlines;
-    this.#budget = options.budget;
-    this.#budget.open("peers", { bytes: () => this.#peers.unsentBytes });
-    this.#fatal = options.fatal;
-    this.#restartToJoin = options.restartToJoin;
-    this.#verify = options.verify;
-    this.#withHealth = options.withHealth;
-    this.#memory = new PeerMemory(storage.log);
-    this.#forks = new Forks(storage, options.fatal);
-    this.#times = new PeerTimes(outside.clock);
-    this.snapshots = new Snapshots({
-      storage,
-      purger: options.purger,
-      logger,
-      fatal: options.fatal,
-      snapshotIdleMs: options.snapshotIdleMs,
-      backupHold: options.backupHold,
-      clock: outside.clock,
-      open: (node, handler) => this.#openForSnapshot(node, handler),
-    });
-    this.#feed = new Feed({
-      from: config.feedFrom ?? "",
-      log: storage.log,
-      snapshots: this.snapshots,
-      deadlines: options.deadlines,
-      peers: () => this.#peers,
-      logger,
-    });
-    this.#copies = new Copies({
-      storage,
-      logger,
-      fresh: () => this.snapshots.synced(),
-      clock: outside.clock,
-    });
-    this.router = new PeerRouter(() => this.#peers, this.#repeated);
-    this.link = new ClusterLink((message) => this.#memory.heard(message));
-    this.#requests = new PeerRequests(() => this.#peers, outside.clock, logger);
-    this.shardLinks = new PeerShardLinks({
-      peers: () => this.#peers,
-      clock: outside.clock,
-      payloadBytesMax: FRAME_PAYLOAD_BYTES_MAX,
-      onPayload: (bytes) => this.#budget.allocates(INPUT_FACTOR * bytes),
-      fatal: options.fatal,
-    });
-    this.#targets = new JoinTargets(config, outside);
-    this.clientPorts = new ClientPorts(storage.log, () => this.#peers);
-    this.#search = new MemberSearch({
-      peers: () => this.#peers,
-      requests: this.#requests,
-      locations: () => this.#locations(),
-    });
+    this.#options = options;
+    const { config, logger, storage, outside, deadlines, budget, fatal } = options;
+    const { clock } = outside;
+    const peers = () => this.#peers;
     const address = () => this.address;
     const group = () => this.#group;
     const guard = (write: () => void) => this.#writeOrFail(write);
-    this.olderPeers = new OlderPeers(outside.clock, logger);
+    this.#repeated = new RepeatedLines(logger, clock);
+    budget.open("peers", { bytes: () => this.#peers.unsentBytes });
+    this.#memory = new PeerMemory(storage.log);
+    this.#forks = new Forks(storage, fatal);
+    this.#times = new PeerTimes(clock);
+    const open = (node: NodeId, handler: FrameHandler) => this.#openForSnapshot(node, handler);
+    this.snapshots = new Snapshots({ ...options, clock, open });
+    const { snapshots } = this;
+    const from = config.feedFrom ?? "";
+    this.#feed = new Feed({ from, log: storage.log, snapshots, deadlines, peers, logger });
+    this.#copies = new Copies({ storage, logger, fresh: () => snapshots.synced(), clock });
+    this.router = new PeerRouter(peers, this.#repeated);
+    this.link = new ClusterLink((message) => this.#memory.heard(message));
+    const requests = new PeerRequests(peers, clock, logger);
+    this.#requests = requests;
+    this.shardLinks = new PeerShardLinks({
+      peers,
+      clock,
+      payloadBytesMax: FRAME_PAYLOAD_BYTES_MAX,
+      onPayload: (bytes) => budget.allocates(INPUT_FACTOR * bytes),
+      fatal,
+    });
+    this.#targets = new JoinTargets(config, outside);
+    this.clientPorts = new ClientPorts(storage.log, peers);
+    this.#search = new MemberSearch({ peers, requests, locations: () => this.#locations() });
+    this.olderPeers = new OlderPeers(clock, logger);
+    const shared = { storage, memory: this.#memory, address, group, guard };
     this.#admission = new PeerAdmission({
+      ...shared,
       olderPeers: this.olderPeers,
       isMember: (nodeId) => this.#members.others.has(nodeId),
-      storage,
       forks: this.#forks,
-      memory: this.#memory,
       shardLinks: this.shardLinks,
       stateVersion: options.stateVersion ?? STATE_VERSION_NEWEST,
-      holdsUpgrade: options.config.holdUpgrade,
-      address,
-      group,
-      guard,
+      holdsUpgrade: config.holdUpgrade,
     });
     this.#secrets = new PeerSecrets({
       config,
       disk: storage.disk,
       directory: storage.directory.path,
       // The rest of the log may set a password.
-      users: () => this.#group?.isReplaying ? [] : options.users?.(),
+      users: () => this.#group?.isReplaying ? [] : options.users(),
       mayBeOld: (remote, purpose) => this.#admission.mayBeOld(remote, purpose),
     });
     this.#members = new Members({
+      ...shared,
       config,
-      storage,
-      memory: this.#memory,
-      clock: outside.clock,
+      clock,
       repeated: this.#repeated,
-      peers: () => this.#peers,
+      peers,
       cluster: () => this.#cluster,
-      address,
-      group,
-      guard,
     });
-    this.#answers = new RequestAnswers({
-      requests: this.#requests,
-      peers: () => this.#peers,
-      founding: () => this.#makeFounding(),
-      watch: () => this.watch,
-    });
+    const founding = () => this.#makeFounding();
+    this.#answers = new RequestAnswers({ requests, peers, founding, watch: () => this.watch });
     this.#peers = this.#makePeers(config.peerPort);
     this.#addRoutes();
     const nodeId = () => this.#admission.identity().nodeId;
@@ -258,19 +196,15 @@ export class ClusterNode {
           this.#peers.send(peer.nodeId, FRAME.records, this.#memory.encode());
         }
         this.clientPorts.sendTo(peer.nodeId);
-        this.#deadlines.review();
+        this.#options.deadlines.review();
       },
       disconnected: (nodeId) => {
         this.#isPeerLost = true;
         this.#times.disconnected(nodeId);
         this.#addressCheck?.disconnected(nodeId);
-        this.#deadlines.review();
+        this.#options.deadlines.review();
       },
     });
-  }
-
-  get snapshotCounts(): SnapshotCounts {
-    return this.snapshots.counts;
   }
 
   /** Whether the cluster has another member. */
@@ -284,20 +218,18 @@ export class ClusterNode {
 
   /** Where other nodes reach this one. */
   get address(): string {
-    const { advertise, peerHost } = this.#config;
+    const { advertise, peerHost } = this.#options.config;
     return reachableAt(advertise, peerHost, this.port);
   }
 
   /** Opens the peer port. If the port is in use and is not fixed, a free port is used instead. */
   async listen(): Promise<void> {
+    const { config: { isPeerPortFixed, peerPort }, logger } = this.#options;
     try {
       await this.#peers.listen();
     } catch (error) {
-      if (this.#config.isPeerPortFixed || errnoOf(error) !== "EADDRINUSE") {
-        throw error;
-      }
-      const { peerPort } = this.#config;
-      this.#logger.warn("peer port in use, taking a free one", { port: peerPort });
+      if (isPeerPortFixed || errnoOf(error) !== "EADDRINUSE") throw error;
+      logger.warn("peer port in use, taking a free one", { port: peerPort });
       this.#peers = this.#makePeers(0);
       await this.#peers.listen();
     }
@@ -306,7 +238,8 @@ export class ClusterNode {
   /** Resolves once this node has an identity. */
   async findIdentity(): Promise<void> {
     const founding = this.#makeFounding();
-    if (this.#addressCheck && this.#config.join.length > 0) await founding.awaitOwnAddress();
+    const { join } = this.#options.config;
+    if (this.#addressCheck && join.length > 0) await founding.awaitOwnAddress();
     await founding.run();
   }
 
@@ -315,7 +248,7 @@ export class ClusterNode {
    * `listen`.
    */
   checkAddresses(): void {
-    this.#addressCheck = new AddressCheck(this.#requests, this.#outside.clock);
+    this.#addressCheck = new AddressCheck(this.#requests, this.#options.outside.clock);
   }
 
   /** The connected members that are not reachable at their address. */
@@ -327,26 +260,20 @@ export class ClusterNode {
    * Enables the defences against a second cluster. Call it before `listen`, and `start` of the
    * result once the Raft group runs.
    */
-  keepOneCluster(
-    backups: BackupObjects | undefined,
-    isListening: () => boolean,
-  ): Pick<OneCluster, "start"> {
+  keepOneCluster(isListening: () => boolean): Pick<OneCluster, "start"> {
     return this.#oneCluster = new OneCluster({
-      config: this.#config,
-      storage: this.#storage,
-      backups,
+      ...this.#options,
       requests: this.#requests,
       targets: this.#targets,
       router: this.router,
-      clock: this.#outside.clock,
-      logger: this.#logger,
+      clock: this.#options.outside.clock,
       address: () => this.address,
       founding: () => this.#makeFounding(),
       isConnected: (node) => this.#peers.isConnected(node),
       guard: (write) => this.#writeOrFail(write),
-      onChange: () => this.#deadlines.review(),
+      onChange: () => this.#options.deadlines.review(),
       // A node cannot restart while it starts. The watch calls again at its next comparison.
-      join: (addresses) => isListening() && this.#restartToJoin(addresses),
+      join: (addresses) => isListening() && this.#options.restartToJoin(addresses),
     });
   }
 
@@ -362,31 +289,22 @@ export class ClusterNode {
 
   /** Connects a Raft group that has started to run. */
   attach(group: RaftGroup): void {
+    const { outside: { clock }, logger, deadlines } = this.#options;
     this.#group = group;
     this.clientPorts.noteOwn();
     this.snapshots.attach(group);
     this.#times.attach(this.#peers, this.router, group);
-    this.#cluster ??= this.#makeCluster(group);
+    const cluster = this.view(group);
     this.#forks.attach(group, this.router);
     group.onTermApplied = () => this.#forks.announce();
     this.link.attach(this.#peers, this.router, group);
     this.#feed.attach(this.router, group);
-    this.#otherVoters = new OtherVoters({
-      group,
-      peers: this.router,
-      clock: this.#outside.clock,
-      logger: this.#logger,
-    });
-    this.#donor = new Donor({
-      raft: group.raft,
-      peers: this.#peers,
-      snapshot: () => this.snapshots.fresh(),
-      clock: this.#outside.clock,
-      logger: this.#logger,
-    });
-    this.#answers.attach({ group, cluster: this.#cluster, donor: this.#donor });
-    this.#deadlines.add((nowMs) => this.#checkMembers(nowMs), BACKGROUND_CHECK_MS);
-    this.#deadlines.add((nowMs) => this.#checkSnapshots(nowMs), PROMPT_CHECK_MS);
+    this.#otherVoters = new OtherVoters({ group, peers: this.router, clock, logger });
+    const snapshot = () => this.snapshots.fresh();
+    this.#donor = new Donor({ raft: group.raft, peers: this.#peers, snapshot, clock, logger });
+    this.#answers.running = { group, cluster, donor: this.#donor };
+    deadlines.add((nowMs) => this.#checkMembers(nowMs), BACKGROUND_CHECK_MS);
+    deadlines.add((nowMs) => this.#checkSnapshots(nowMs), PROMPT_CHECK_MS);
     this.#members.follow();
   }
 
@@ -396,7 +314,7 @@ export class ClusterNode {
    */
   get whyNotJoined(): string | undefined {
     if (!this.#oneCluster?.isNotJoined || this.watch?.stop !== undefined) return undefined;
-    const others = this.#config.join.filter((address) => address !== this.address);
+    const others = this.#options.config.join.filter((address) => address !== this.address);
     return `alone in a cluster of its own, it has NOT joined ${others.join()}`;
   }
 
@@ -414,9 +332,8 @@ export class ClusterNode {
     this.#repeated.log("warn", `${whyNotJoined}: ${NOT_JOINED_HINT}`, {});
   }
 
-  view(group: RaftGroup): ClusterView {
-    this.#cluster ??= this.#makeCluster(group);
-    return this.#cluster;
+  view(group: RaftGroup): Cluster {
+    return this.#cluster ??= this.#makeCluster(group);
   }
 
   /** Whether this node has a connection to another node. */
@@ -462,7 +379,7 @@ export class ClusterNode {
       // Raft refuses transfers for a while after a failed one.
       const refusal = group.transferLeader(0);
       if (refusal !== undefined && refusal !== "transferring") return;
-      await sleep(this.#outside.clock, 5);
+      await sleep(this.#options.outside.clock, 5);
     }
   }
 
@@ -478,13 +395,8 @@ export class ClusterNode {
     this.#peers.stop();
   }
 
-  /** The index after which snapshots in progress still need the log; Infinity if none does. */
-  snapshotHold(): number {
-    return this.snapshots.hold();
-  }
-
   #openForSnapshot(node: NodeId, handler: FrameHandler): Promise<PeerConnection> {
-    this.#deadlines.noteActivity();
+    this.#options.deadlines.noteActivity();
     const address = this.#peers.addressOf(node) ??
       this.#group?.raft.status().configuration.addresses[node];
     if (address === undefined) return Promise.reject(new Error("the node is no longer a member"));
@@ -492,13 +404,14 @@ export class ClusterNode {
   }
 
   #makePeers(port: number): Peers {
+    const { outside, config, logger, budget } = this.#options;
     return new Peers({
-      ...this.#outside,
-      host: this.#config.peerHost,
+      ...outside,
+      host: config.peerHost,
       port,
       secrets: this.#secrets,
       payloadBytesMax: FRAME_PAYLOAD_BYTES_MAX,
-      logger: this.#logger,
+      logger,
       local: () => this.#admission.identity(),
       tooOld: (connection) => this.#admission.refusedAsTooOld(connection),
       refuse: (remote, purpose) => this.#admission.refuse(remote, purpose),
@@ -515,9 +428,9 @@ export class ClusterNode {
       stranger: (address) => this.watch?.metStranger(address),
       word: () => this.#times.word(),
       heard: (from, word) => this.#times.heard(from, word),
-      sending: (bytes) => this.#budget.allocates(OUTPUT_FACTOR * bytes),
+      sending: (bytes) => budget.allocates(OUTPUT_FACTOR * bytes),
       message: (from, frame) => {
-        this.#budget.allocates(INPUT_FACTOR * frame.payload.length);
+        budget.allocates(INPUT_FACTOR * frame.payload.length);
         this.router.receive(from, frame);
       },
       accepted: (connection) => this.#accepted(connection),
@@ -525,30 +438,29 @@ export class ClusterNode {
   }
 
   #makeFounding(): Founding {
-    const { join, bootstrapExpect, replica = false } = this.#config;
-    this.#founding ??= new Founding({
-      storage: this.#storage,
+    const { config, storage, outside: { clock, entropy }, logger } = this.#options;
+    return this.#founding ??= new Founding({
+      storage,
       requests: this.#requests,
-      clock: this.#outside.clock,
-      entropy: this.#outside.entropy,
-      logger: this.#logger,
+      clock,
+      entropy,
+      logger,
       address: this.address,
-      join,
+      join: config.join,
       targets: this.#targets,
-      bootstrapExpect,
-      replica,
-      isFutureShard: this.#config.futureShard,
+      bootstrapExpect: config.bootstrapExpect,
+      replica: config.replica ?? false,
+      isFutureShard: config.futureShard,
       refusal: this.#oneCluster && (() => this.#oneCluster!.foundingRefusal()),
     });
-    return this.#founding;
   }
 
   #makeCluster(group: RaftGroup): Cluster {
     return new Cluster({
       group,
-      identity: this.#storage.log.identity!,
-      clock: this.#outside.clock,
-      logger: this.#logger,
+      identity: this.#options.storage.log.identity!,
+      clock: this.#options.outside.clock,
+      logger: this.#options.logger,
       isConnected: (node) => this.#peers.isConnected(node),
       isSecure: (node) => this.#peers.isSecure(node),
       addressOf: (node) => this.#peers.addressOf(node),
@@ -558,10 +470,10 @@ export class ClusterNode {
         askLeader(this.#requests, this.#peers.addressOf(leader) ?? target, request),
       snapshot: () => this.snapshots.take(),
       copies: this.#copies,
-      verify: this.#verify,
-      withHealth: this.#withHealth,
-      isUnused: () => isUnused(this.#storage),
-      isPreferred: this.#config.preferLeader === true,
+      verify: this.#options.verify,
+      withHealth: this.#options.withHealth,
+      isUnused: () => isUnused(this.#options.storage),
+      isPreferred: this.#options.config.preferLeader === true,
       join: (addresses) => this.#join(addresses),
       resume: () => this.watch?.resume()?.clusterId,
     });
@@ -575,8 +487,9 @@ export class ClusterNode {
     for (const address of addresses) {
       const reason = await this.#requests.whyNoOtherCluster(address);
       if (reason === undefined) {
-        if (!isUnused(this.#storage)) return { ok: false, error: "it was written to meanwhile" };
-        this.#restartToJoin(addresses);
+        const { storage } = this.#options;
+        if (!isUnused(storage)) return { ok: false, error: "it was written to meanwhile" };
+        this.#options.restartToJoin(addresses);
         return { ok: true };
       }
       reasons.push(`${address}: ${reason}`);
@@ -588,7 +501,7 @@ export class ClusterNode {
     try {
       write();
     } catch (error) {
-      this.#fatal(error);
+      this.#options.fatal(error);
     }
   }
 
@@ -597,7 +510,7 @@ export class ClusterNode {
     if (connection.purpose === "request") {
       return answerRequests(connection, (request) => this.#answers.answer(request));
     }
-    this.#deadlines.noteActivity();
+    this.#options.deadlines.noteActivity();
     return this.snapshots.accept(connection);
   }
 

@@ -107,7 +107,8 @@ export class Feed {
       this.#leaderApplied(payload.readDoubleBE(0), group.monotonicMs(), group);
     });
     router.onFrame(FRAME.fed, (from, payload) => {
-      const [index, forMs] = [payload.readDoubleBE(0), payload.readDoubleBE(NUMBER_BYTES)];
+      const index = payload.readDoubleBE(0);
+      const forMs = payload.readDoubleBE(NUMBER_BYTES);
       group.raft.reportFed(from, index, Math.min(forMs, FED_MS));
     });
     router.onFrame(FRAME.feed, (from, payload) => {

@@ -6,7 +6,7 @@ import { type Clock, sleep } from "../../base/clock.ts";
 import { drawRun, type Entropy, randomHex } from "../../base/entropy.ts";
 import type { Logger } from "../../base/log.ts";
 import { RepeatedLines } from "../../base/repeated_lines.ts";
-import type { Configuration } from "../../raft/types.ts";
+import { type Configuration, EMPTY_CONFIGURATION } from "../../raft/types.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import { writeFileDurably } from "../../storage/files.ts";
 import { AddressSchema, Hex32Schema } from "../../transport/json.ts";
@@ -72,7 +72,7 @@ export const AdmissionSchema = v.variant("ok", [
   v.strictObject({ ok: v.literal(false), error: v.string() }),
 ]);
 
-type Record_ = v.InferOutput<typeof RecordSchema>;
+type FoundingRecord = v.InferOutput<typeof RecordSchema>;
 
 /** The key in `#obstacles` for a problem that concerns no single address. */
 const FOUNDING = "founding";
@@ -133,7 +133,7 @@ export class Founding {
    * gets another id.
    */
   #nonce: string | undefined;
-  #record: Record_;
+  #record: FoundingRecord;
   /** The nodes without a cluster that answered in the last round, and this node, by boot id. */
   #seen = new Map<string, Founder>();
   /** For each address of --join: why this node cannot join there. Used for log lines only. */
@@ -155,11 +155,7 @@ export class Founding {
   standing(): Standing {
     const { log } = this.#options.storage;
     if (log.identity !== undefined) {
-      return {
-        state: "member",
-        clusterId: log.identity.clusterId,
-        roster: this.#record.roster,
-      };
+      return { state: "member", clusterId: log.identity.clusterId, roster: this.#record.roster };
     }
     return {
       state: "fresh",
@@ -265,16 +261,16 @@ export class Founding {
     const answers = await Promise.all(locations.map((location) => this.#ask(location)));
     // Whether an existing member answers at this node's own address.
     const isTaken = answers[locations.indexOf(this.#options.address)]?.state === "member";
-    for (const [i, standing] of answers.entries()) {
-      if (standing?.state !== "member") continue;
+    for (const [i, answer] of answers.entries()) {
+      if (answer?.state !== "member") continue;
       // If this node is among the founders of that cluster, it takes its place there. Otherwise it
       // asks to join as a new node, unless it has promised to found another cluster.
-      const mine = standing.roster?.some(({ bootId }) => bootId === this.#record.bootId);
-      if (mine === true && standing.roster !== null) this.#found(standing.roster);
+      const mine = answer.roster?.some(({ bootId }) => bootId === this.#record.bootId);
+      if (mine === true && answer.roster !== null) this.#found(answer.roster);
       else if (isTaken || promised.length > 0 || !(await this.#join(locations[i]))) continue;
       return true;
     }
-    const hasCluster = answers.some((standing) => standing?.state === "member");
+    const hasCluster = answers.some((answer) => answer?.state === "member");
     // Stop reporting other new nodes as seen. They may not reach the existing cluster, and must not
     // count on this node as a founder.
     if (hasCluster) this.#seeOnlySelf();
@@ -315,12 +311,12 @@ export class Founding {
   #wrongSetting(answers: readonly (Standing | undefined)[]): string | undefined {
     const { address, bootstrapExpect, replica } = this.#options;
     const owners = new Map([[address, this.#record.bootId]]);
-    for (const standing of answers) {
-      if (standing?.state !== "fresh") continue;
-      if ((owners.get(standing.address) ?? standing.bootId) !== standing.bootId) {
-        return `two nodes have the address ${standing.address}: ${ADVERTISE_HINT}`;
+    for (const answer of answers) {
+      if (answer?.state !== "fresh") continue;
+      if ((owners.get(answer.address) ?? answer.bootId) !== answer.bootId) {
+        return `two nodes have the address ${answer.address}: ${ADVERTISE_HINT}`;
       }
-      owners.set(standing.address, standing.bootId);
+      owners.set(answer.address, answer.bootId);
     }
     return bootstrapExpect === 0 && !replica && answers.some(Boolean) ? EXPECT_HINT : undefined;
   }
@@ -332,8 +328,8 @@ export class Founding {
     const { bootId, promised = [] } = this.#record;
     const others = new Map<string, Candidate>();
     const nodes = new Map<string, string | undefined>();
-    for (const [i, standing] of answers.entries()) {
-      const fresh = standing?.state === "fresh" ? standing : undefined;
+    for (const [i, answer] of answers.entries()) {
+      const fresh = answer?.state === "fresh" ? answer : undefined;
       nodes.set(locations[i], fresh?.bootId);
       if (fresh === undefined || fresh.bootId === bootId || !this.#hasSamePlan(fresh)) continue;
       others.set(fresh.bootId, { ...fresh, promised: fresh.promised ?? [] });
@@ -411,25 +407,20 @@ export class Founding {
     if (expected === 0) return false;
     const seen = new Map([[this.#record.bootId, { bootId: this.#record.bootId, address }]]);
     const opinions: string[] = [];
-    for (const standing of answers) {
-      if (standing?.state !== "fresh") continue;
-      if (!this.#hasSamePlan(standing)) continue;
-      seen.set(standing.bootId, { bootId: standing.bootId, address: standing.address });
-      opinions.push(standing.seen.join());
+    for (const answer of answers) {
+      if (answer?.state !== "fresh" || !this.#hasSamePlan(answer)) continue;
+      seen.set(answer.bootId, { bootId: answer.bootId, address: answer.address });
+      opinions.push(answer.seen.join());
     }
     this.#seen = seen;
     if (seen.size !== expected) {
-      this.#obstacles.set(
-        FOUNDING,
-        `--bootstrap-expect is ${expected}, nodes found: ${seen.size}`,
-      );
+      this.#obstacles.set(FOUNDING, `--bootstrap-expect is ${expected}, nodes found: ${seen.size}`);
+      return false;
     }
+    // Each other founder must have reported what it has seen. One report fewer than `expected` is
+    // enough, because this node answers itself only if it is in its own --join list.
+    if (opinions.length < expected - 1) return false;
     const own = [...seen.keys()].sort().join();
-    if (seen.size !== expected || opinions.length < expected) {
-      // Each other founder must have reported what it has seen. One report fewer than `expected` is
-      // enough, because this node answers itself only if it is in its own --join list.
-      if (seen.size !== expected || opinions.length < expected - 1) return false;
-    }
     if (opinions.some((opinion) => opinion !== own)) return false;
     this.#found([...seen.values()]);
     return true;
@@ -440,17 +431,14 @@ export class Founding {
    */
   #found(founders: readonly Founder[]): void {
     const roster = [...founders].sort((a, b) => a.bootId < b.bootId ? -1 : 1);
-    const ids = roster.map((_, i) => i + 1);
     const names = roster.map(({ bootId }) => bootId).join();
     const clusterId = createHash("sha256").update(names).digest("hex").slice(0, 32);
     this.#record = { bootId: this.#record.bootId, roster };
     this.#writeRecord();
     const nodeId = roster.findIndex(({ bootId }) => bootId === this.#record.bootId) + 1;
     this.#settle(clusterId, nodeId, {
-      voters: ids,
-      votersOutgoing: [],
-      learners: [],
-      learnersNext: [],
+      ...EMPTY_CONFIGURATION,
+      voters: roster.map((_, i) => i + 1),
       addresses: Object.fromEntries(roster.map((founder, i) => [i + 1, founder.address])),
     });
     this.#options.logger.info("cluster founded", {
@@ -472,7 +460,7 @@ export class Founding {
     return `${this.#options.bootstrapExpect}:${[...this.#options.join].sort().join()}`;
   }
 
-  #readRecord(): Record_ {
+  #readRecord(): FoundingRecord {
     const { storage, entropy } = this.#options;
     const path = join(storage.directory.path, RECORD_FILE);
     const text = storage.disk.readText(path);
@@ -502,7 +490,7 @@ export function recordRecovery(storage: NodeStorage, entropy: Entropy): void {
   writeRecord(storage, { bootId: randomHex(entropy, 16), roster: [] });
 }
 
-function writeRecord({ directory, disk }: NodeStorage, record: Record_): void {
+function writeRecord({ directory, disk }: NodeStorage, record: FoundingRecord): void {
   const text = JSON.stringify(record) + "\n";
   writeFileDurably(disk, join(directory.path, RECORD_FILE), Buffer.from(text));
 }
@@ -512,7 +500,7 @@ function withHint(reason: string): string {
   return /ECONNREFUSED|connection refused/i.test(reason) ? `${reason} (${HOST_HINT})` : reason;
 }
 
-function obstacleOf(standing: Standing, ownBootId: string): string {
-  if (standing.state === "member") return "it has not admitted this node yet";
-  return standing.bootId === ownBootId ? "this node" : "it has no cluster either";
+function obstacleOf(answer: Standing, ownBootId: string): string {
+  if (answer.state === "member") return "it has not admitted this node yet";
+  return answer.bootId === ownBootId ? "this node" : "it has no cluster either";
 }

@@ -38,7 +38,7 @@ export class JoinTargets {
   /** The addresses that DNS returned recently, each with the time of its last answer. */
   readonly #named = new Map<string, number>();
   /** When DNS last returned a new address. */
-  #newsMs = 0;
+  #newsMs: number;
   #asking: Promise<void> | undefined;
 
   constructor({ join, peerPort }: JoinConfig, { names, clock }: Pick<Outside, "names" | "clock">) {

@@ -39,12 +39,8 @@ export class ClusterLink implements PeerLink {
         // The frame reader reuses the buffer of a short frame.
         const body = payload.subarray(NUMBER_BYTES);
         const segment = isOwn ? body : Buffer.from(body);
-        group.peers.receiveForward(
-          from,
-          payload.readDoubleBE(0),
-          segment,
-          type === FRAME.forwardMemory,
-        );
+        const term = payload.readDoubleBE(0);
+        group.peers.receiveForward(from, term, segment, type === FRAME.forwardMemory);
       });
     }
     router.onFrame(FRAME.readRequest, (from, payload) => {
@@ -52,12 +48,10 @@ export class ClusterLink implements PeerLink {
       group.peers.receiveReadRequest(from, payload.readDoubleBE(0), byLease);
     });
     router.onFrame(FRAME.readPoint, (_from, payload) => {
+      const id = payload.readDoubleBE(0);
+      const index = payload.readDoubleBE(NUMBER_BYTES);
       const term = payload.readDoubleBE(2 * NUMBER_BYTES);
-      group.peers.receiveReadIndex(
-        payload.readDoubleBE(0),
-        payload.readDoubleBE(NUMBER_BYTES),
-        term,
-      );
+      group.peers.receiveReadIndex(id, index, term);
     });
     router.onFrame(FRAME.digest, (from, payload) => {
       group.peers.receiveDigest(from, payload.readDoubleBE(0), payload.readDoubleBE(NUMBER_BYTES));

@@ -130,7 +130,8 @@ export class Members {
         others: [...new Set(members.values())].filter((address) => address !== ""),
       });
     }
-    const isRemoved = this.#isOutside = addresses[self] === undefined && !isAwaited(self);
+    const isRemoved = addresses[self] === undefined && !isAwaited(self);
+    this.#isOutside = isRemoved;
     // A recovered node has no members that could accept it again.
     if (members.size === 0) this.#isRefusedAsRemoved = false;
     config.onMembership?.(!isRemoved && !this.#isRefusedAsRemoved);

@@ -124,7 +124,8 @@ export class PeerMemory {
   learn(payload: Buffer, members: ReadonlySet<NodeId>): void {
     const records = this.#known();
     let isNews = false;
-    for (const [key, reported] of Object.entries(parseRecords(payload))) {
+    // Ignore an invalid payload, so that a peer cannot cause an error.
+    for (const [key, reported] of Object.entries(parseJson(RecordsSchema, payload) ?? {})) {
       const id = Number(key);
       const known = records.get(id);
       if (!members.has(id) || (known !== undefined && !isLater(reported, known))) continue;
@@ -173,9 +174,4 @@ function isLater(a: PeerRecord, b: PeerRecord): boolean {
   if (a.incarnation !== b.incarnation) return a.incarnation > b.incarnation;
   if (a.run !== b.run) return false;
   return a.term > b.term || (a.term === b.term && a.match > b.match);
-}
-
-/** Returns no records if the payload is invalid, so that a peer cannot cause an error. */
-function parseRecords(payload: Buffer): Readonly<Record<string, PeerRecord>> {
-  return parseJson(RecordsSchema, payload) ?? {};
 }

@@ -35,7 +35,7 @@ export interface OneClusterOptions
   extends Pick<WatchOptions, "clock" | "logger" | "guard" | "onChange" | "join"> {
   readonly config: ServeConfig;
   readonly storage: NodeStorage;
-  readonly backups: BackupObjects | undefined;
+  readonly backups?: BackupObjects;
   readonly requests: PeerRequests;
   readonly targets: JoinTargets;
   readonly router: WatchOptions["peers"];

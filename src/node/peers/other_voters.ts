@@ -52,10 +52,8 @@ export class OtherVoters {
     const { group, clock, logger } = this.#options;
     const startMs = clock.monotonicMs();
     let round = { goal: group.raft.durableIndex, beganMs: startMs };
-    for (
-      let isLogged = false;;
-      await sleep(clock, isLogged ? CAUGHT_UP_MS / 10 : PROMPT_CHECK_MS)
-    ) {
+    let isLogged = false;
+    for (;;) {
       const nowMs = clock.monotonicMs();
       const isLong = nowMs - round.beganMs > CAUGHT_UP_MS;
       const { lagging, canCatchUp } = this.#ask(round.goal, startMs, nowMs);
@@ -74,6 +72,7 @@ export class OtherVoters {
           secondsMax: timeoutMs / 1000,
         });
       }
+      await sleep(clock, isLogged ? CAUGHT_UP_MS / 10 : PROMPT_CHECK_MS);
     }
   }
 

@@ -1,10 +1,9 @@
-import { Buffer } from "node:buffer";
 import * as v from "valibot";
 import type { Clock } from "../../base/clock.ts";
 import { messageOf } from "../../base/errors.ts";
 import type { Logger } from "../../base/log.ts";
 import { FRAME, type Frame } from "../../transport/frame.ts";
-import { parseJson } from "../../transport/json.ts";
+import { encodeJson, parseJson } from "../../transport/json.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import { type FrameHandler, OTHER_CLUSTER, type Peers } from "../../transport/peers.ts";
 
@@ -87,7 +86,7 @@ export class PeerRequests {
       this.#peers().open(address, to, handler).then((opened) => {
         connection = opened;
         met?.(opened.remote.nodeId);
-        opened.send(FRAME.request, Buffer.from(JSON.stringify(request)));
+        opened.send(FRAME.request, encodeJson(request));
       }, (error) => {
         timer.cancel();
         reject(error);
@@ -101,18 +100,12 @@ export function answerRequests(
   connection: PeerConnection,
   answer: (request: unknown) => Promise<unknown>,
 ): FrameHandler {
+  const respond = (value: unknown) => connection.send(FRAME.response, encodeJson(value));
   return {
     frame: ({ type, payload }: Frame) => {
       if (type !== FRAME.request) return connection.close("it sent an invalid request");
-      answer(parseJson(v.unknown(), payload)).then((value) => {
-        connection.send(FRAME.response, Buffer.from(JSON.stringify(value)));
-      }, (error) => {
-        const reason = messageOf(error);
-        connection.send(
-          FRAME.response,
-          Buffer.from(JSON.stringify({ ok: false, error: reason })),
-        );
-      });
+      const fail = (error: unknown) => respond({ ok: false, error: messageOf(error) });
+      answer(parseJson(v.unknown(), payload)).then(respond, fail);
     },
     closed: () => {},
   };

@@ -136,10 +136,10 @@ function startupUsers({ password, declaredUsers }: ServeConfig): readonly User[]
 
 /** Whether a user may add a node and read all keys, and so gains nothing by joining. */
 function mayAddNodes(user: User): boolean {
+  if (!user.isOn) return false;
+  if (isUnrestricted(user)) return true;
   const catalog = catalogNow();
-  if (!user.isOn || isUnrestricted(user) || catalog === undefined) {
-    return user.isOn && isUnrestricted(user);
-  }
+  if (catalog === undefined) return false;
   const add = ["raft.node", "add", "0", ""];
   const scan = ["scan", "0"];
   return denialOf(catalog, user, resolve(add) as RunnableCommand, add, 0, 1) === undefined &&

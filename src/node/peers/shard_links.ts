@@ -50,7 +50,7 @@ export interface PeerShardLinksOptions {
 export class PeerShardLinks implements ShardLinks {
   readonly #options: PeerShardLinksOptions;
   readonly #links = new Map<string, Link>();
-  #answer: ((words: readonly Bytes[]) => Promise<Bytes>) | undefined;
+  #answer: ((args: readonly Bytes[]) => Promise<Bytes>) | undefined;
   #lastId = 0;
   #isStopped = false;
 
@@ -62,7 +62,7 @@ export class PeerShardLinks implements ShardLinks {
     return this.#answer !== undefined;
   }
 
-  serve(answer: (words: readonly Bytes[]) => Promise<Bytes>): void {
+  serve(answer: (args: readonly Bytes[]) => Promise<Bytes>): void {
     this.#answer = answer;
   }
 
@@ -76,9 +76,9 @@ export class PeerShardLinks implements ShardLinks {
     const frame = ({ type, payload }: Frame): void => {
       if (type !== FRAME.request) return;
       this.#options.onPayload(payload.length);
-      const [id, ...words] = wordsOf(payload);
-      if (words.length === 0) return connection.close("it sent an invalid request");
-      this.#answer!(words).then((reply) => {
+      const [id, ...args] = argumentsOf(payload);
+      if (args.length === 0) return connection.close("it sent an invalid request");
+      this.#answer!(args).then((reply) => {
         const fits = reply.length + REQUEST_BYTES <= payloadBytesMax;
         const sent = fits
           ? reply
@@ -98,9 +98,11 @@ export class PeerShardLinks implements ShardLinks {
   }
 
   async request(
-    ...[{ shard, address }, words, timeoutMs]: Parameters<ShardLinks["request"]>
+    { shard, address }: Parameters<ShardLinks["request"]>[0],
+    args: readonly Bytes[],
+    timeoutMs: number,
   ): Promise<Bytes> {
-    const bytes = REQUEST_BYTES + argumentsBytes(words);
+    const bytes = REQUEST_BYTES + argumentsBytes(args);
     if (bytes > this.#options.payloadBytesMax) {
       return packReply(err("a request or a single element is too large for another shard"));
     }
@@ -114,7 +116,7 @@ export class PeerShardLinks implements ShardLinks {
         throw new LinkError("it belongs to another shard", /* isSent */ false);
       }
       this.#options.onPayload(bytes);
-      return await this.#exchange(link, connection, { words, timeoutMs });
+      return await this.#exchange(link, connection, args, timeoutMs);
     } finally {
       link.waitingBytes -= bytes;
     }
@@ -123,10 +125,11 @@ export class PeerShardLinks implements ShardLinks {
   #exchange(
     link: Link,
     connection: PeerConnection,
-    { words, timeoutMs }: { readonly words: readonly Bytes[]; readonly timeoutMs: number },
+    args: readonly Bytes[],
+    timeoutMs: number,
   ): Promise<Bytes> {
     const id = String(++this.#lastId);
-    if (!connection.send(FRAME.request, toBuffer(encodeArguments([id].concat(words))))) {
+    if (!connection.send(FRAME.request, toBuffer(encodeArguments([id].concat(args))))) {
       throw new LinkError("the connection was closed", /* isSent */ false);
     }
     const { answers } = link;
@@ -137,10 +140,8 @@ export class PeerShardLinks implements ShardLinks {
         // The node has sent no response at all. Use a new connection from now on, because TCP may
         // need minutes to recover. The other pending requests keep their timeout.
         this.#forget(link);
-        this.#options.clock.after(
-          REQUEST_TIMEOUT_MS,
-          () => connection.close("it does not respond"),
-        );
+        const close = () => connection.close("it does not respond");
+        this.#options.clock.after(REQUEST_TIMEOUT_MS, close);
       });
       link.waiting.set(id, (answer) => {
         timer.cancel();
@@ -156,7 +157,7 @@ export class PeerShardLinks implements ShardLinks {
     const handler: FrameHandler = {
       frame: ({ payload }) => {
         this.#options.onPayload(payload.length);
-        const [id, reply] = wordsOf(payload);
+        const [id, reply] = argumentsOf(payload);
         link.answers++;
         link.waiting.get(id)?.(reply);
       },
@@ -194,7 +195,7 @@ export class PeerShardLinks implements ShardLinks {
 }
 
 /** Decodes the arguments of a payload; an empty list if it is malformed. */
-function wordsOf(payload: Uint8Array): readonly Bytes[] {
+function argumentsOf(payload: Uint8Array): readonly Bytes[] {
   try {
     return decodeArguments(payload);
   } catch (error) {

@@ -171,9 +171,8 @@ class Repair {
       const repairs = damage.kind === "fork"
         ? before
         : [...before, { ...damage, atMs: clock.wallMs() }];
-      if (
-        !DAMAGE_HISTORY.write(disk, path, { unreported, repairs: repairs.slice(-REPAIRS_KEPT) })
-      ) {
+      const history = { unreported, repairs: repairs.slice(-REPAIRS_KEPT) };
+      if (!DAMAGE_HISTORY.write(disk, path, history)) {
         DAMAGE_HISTORY.remove(disk, path);
         disk.syncDirectory(path);
       }
@@ -236,7 +235,9 @@ class Repair {
       }
       if (!isReported) await this.#wait();
     }
-    for (let bytes; (bytes = missingBytes(disk, path, MEMBER_FILES, 1)) > 0;) {
+    for (;;) {
+      const bytes = missingBytes(disk, path, MEMBER_FILES, 1);
+      if (bytes === 0) return;
       await this.#wait(`The node keeps its files, and rejoins when ${bytes} more bytes are free`);
     }
   }

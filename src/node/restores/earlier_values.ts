@@ -86,20 +86,19 @@ export class EarlierValuesReader implements EarlierValues {
         pattern: key,
         db,
       });
-      for await (const [word, value] of search.reader.messages()) {
+      for await (const [kind, value] of search.reader.messages()) {
         if (SYSTEM_CLOCK.monotonicMs() - search.askedMs > ABANDONED_MS) {
           throw new Error("the page has stopped asking for the result");
         }
-        if (word === "failed") throw new Error(utf8Decode(value));
-        if (word === "versions") {
+        if (kind === "failed") throw new Error(utf8Decode(value));
+        if (kind === "versions") {
           search.state = { phase: "done", versions: JSON.parse(value) };
           break;
         }
         search.state = { phase: "reading", share: Number(value) };
       }
     } catch (error) {
-      const text = messageOf(error);
-      search.state = { phase: "failed", error: text };
+      search.state = { phase: "failed", error: messageOf(error) };
     }
     await search.reader?.end();
     rmSync(path, { recursive: true, force: true, maxRetries: 10 });

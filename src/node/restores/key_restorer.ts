@@ -65,7 +65,8 @@ export class KeyRestorer implements KeyRestores {
   constructor(options: KeyRestorerOptions) {
     this.#options = options;
     this.#writer = new KeyWriter(options);
-    this.#state = options.services.run(SERVICE, () => this.#left()) ?? { id: "", phase: "none" };
+    this.#state = options.services.run(SERVICE, () => this.#removeLeftovers()) ??
+      { id: "", phase: "none" };
   }
 
   get state(): RestoreState {
@@ -100,7 +101,7 @@ export class KeyRestorer implements KeyRestores {
     this.#access = access;
     const written = { keys: 0, kept: 0, refused: 0 };
     this.#update({ phase: "writing", existing, written, problems: [] });
-    this.#note();
+    this.#markWriting();
     this.#reader?.order("write");
     return undefined;
   }
@@ -160,17 +161,14 @@ export class KeyRestorer implements KeyRestores {
    * Handles a message of the child process: see task.ts. `isMine` is false once this restore has
    * ended.
    */
-  async #take([word, ...values]: readonly Bytes[], isMine: () => boolean): Promise<void> {
+  async #take([kind, ...values]: readonly Bytes[], isMine: () => boolean): Promise<void> {
     const state = this.#state;
-    switch (word) {
+    switch (kind) {
       case "reading":
         return this.#update({ share: Number(values[0]) });
       case "names": {
-        const { found, versions } = await this.#writer.look(
-          state.found ?? NOTHING,
-          values,
-          this.#access(),
-        );
+        const before = state.found ?? NOTHING;
+        const { found, versions } = await this.#writer.look(before, values, this.#access());
         if (isMine()) this.#update({ share: 1, found });
         return this.#reader?.order("next", versions);
       }
@@ -184,7 +182,7 @@ export class KeyRestorer implements KeyRestores {
       case "values":
       case "part": {
         const { existing = "keep", written } = state;
-        const more = await this.#writer[word === "part" ? "writePart" : "write"](
+        const more = await this.#writer[kind === "part" ? "writePart" : "write"](
           values,
           existing,
           this.#access(),
@@ -217,7 +215,7 @@ export class KeyRestorer implements KeyRestores {
   }
 
   /** Records that keys are being written, in case this node crashes meanwhile. */
-  #note(): void {
+  #markWriting(): void {
     const { data, logger } = this.#options;
     const path = join(data, DIRECTORY + this.#state.id, WRITING);
     try {
@@ -231,7 +229,7 @@ export class KeyRestorer implements KeyRestores {
    * Removes the directories that an earlier run of this node has left. Returns the state of a
    * restore that was interrupted while it wrote keys, if there is one.
    */
-  #left(): RestoreState {
+  #removeLeftovers(): RestoreState {
     const { data } = this.#options;
     let state: RestoreState = { id: "", phase: "none" };
     for (const name of readdirSync(data).filter((each) => each.startsWith(DIRECTORY))) {

@@ -171,7 +171,8 @@ export class KeyWriter {
     access: Access,
     isActive: () => boolean,
   ): Promise<Written> {
-    const [db, temporary] = [Number(database), temporaryOf(key)];
+    const db = Number(database);
+    const temporary = temporaryOf(key);
     const version = existing === "unchanged" && seen !== "0" ? Number(seen) : undefined;
     const replaces = existing === "replace" || version !== undefined;
     const run = async (command: readonly Bytes[], version?: number) => {

@@ -78,7 +78,7 @@ export class NewDirectory {
 
   static async #open(options: OpenOptions): Promise<NewDirectory> {
     const { path, cacheBytes = CACHE_BYTES } = options;
-    const driver = await loadSqlite(options.driver === "auto" ? undefined : options.driver);
+    const driver = await loadSqlite(options.driver);
     return new NewDirectory(openNodeStorage(driver, { path, cacheBytes }), driver);
   }
 

@@ -132,8 +132,8 @@ async function sendKeys(
     if (timeMs > latest.timeMs) latest = { index, timeMs };
   });
   await orders.after("found", ...[latest.index, latest.timeMs, found.expired].map(String));
-  const seen = found.seen.values();
-  await withEach(({ storage }) => sendValues(storage, { ...task, orders }, seen));
+  const versions = found.seen.values();
+  await withEach(({ storage }) => sendValues(storage, { ...task, orders }, versions));
 }
 
 type Search = Pick<RestoreTask, "pattern" | "db" | "limitBytes"> & { readonly orders: Orders };
@@ -183,7 +183,9 @@ async function sendValues(
       }
       await orders.after(...head, "end", String(expireAtMs));
     };
-    let [batch, positions, bytes]: [Bytes[], number[], number] = [[], [], 0];
+    let batch: Bytes[] = [];
+    let positions: number[] = [];
+    let bytes = 0;
     const flush = async () => {
       const tooLarge = batch.length > 0
         ? await orders.after("values", String(page[0].db), ...batch)
@@ -191,7 +193,9 @@ async function sendValues(
       for (const at of tooLarge) await sendLarge(positions[at]);
       // Empty the cache, because the values that were read are not needed again.
       if (bytes >= BATCH_BYTES) storage.ops.reload();
-      [batch, positions, bytes] = [[], [], 0];
+      batch = [];
+      positions = [];
+      bytes = 0;
     };
     for (const [at, name] of page.entries()) {
       if (isGone(name)) continue;

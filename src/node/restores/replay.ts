@@ -10,6 +10,7 @@ import { StateMachine } from "../../server/state_machine/state_machine.ts";
 import { STATE_VERSION_NEWEST } from "../../state_versions.ts";
 import { BackupError } from "../backups/copy_file.ts";
 import type { Segment } from "../backups/objects.ts";
+import type { GivenMoment } from "./given_moment.ts";
 import { entryTimeMs } from "../backups/source.ts";
 import { noNotifications } from "../../server/features/pubsub/notifications.ts";
 
@@ -17,7 +18,7 @@ import { noNotifications } from "../../server/features/pubsub/notifications.ts";
 const FLUSH_BYTES = 32 * 1024 * 1024;
 
 /** Where the replay ends: with the last entry up to an index, or up to a time of day. */
-export type Moment = { readonly index: number } | { readonly timeMs: number } | "latest";
+export type Moment = GivenMoment | "latest";
 
 /** Called with each entry before it is applied, and with the keys that it changes. */
 export interface ReplayObserver extends TouchListener {

@@ -44,9 +44,7 @@ export async function restoreFile(options: RestoreFileOptions): Promise<Restored
   async function* chunks() {
     let bytes = start.length - headerBytes;
     yield start.subarray(headerBytes);
-    for (;;) {
-      const { done, value } = await source.next();
-      if (done === true) return;
+    for await (const value of source) {
       bytes += value.length;
       progress?.(bytes, info.bytes);
       yield value;

@@ -69,7 +69,7 @@ export interface SalvageOptions {
  */
 export async function salvage(options: SalvageOptions): Promise<SalvageReport> {
   const { from, to, driverName, logger } = options;
-  const driver = await loadSqlite(driverName === "auto" ? undefined : driverName);
+  const driver = await loadSqlite(driverName);
   const source = openStoppedNode(driver, from);
   let report: SalvageReport | undefined;
   try {
@@ -234,7 +234,8 @@ function rebuildIndexes({ ops, metadata: { search } }: NodeStorage): void {
 function copyReadable(disk: Disk, from: string, to: string): void {
   const block = new Uint8Array(BLOCK_BYTES);
   const bytes = disk.size(from) ?? 0;
-  const [source, target] = [disk.open(from, "r"), disk.open(to, "w")];
+  const source = disk.open(from, "r");
+  const target = disk.open(to, "w");
   try {
     disk.truncate(target, bytes);
     for (let at = 0; at < bytes;) {

@@ -149,9 +149,8 @@ export async function abandonedWarning(
   if (selection.until !== "latest" || selection.chain !== undefined) return undefined;
   const [chain, next] = (await selectChains(store, selection)).slice(-2);
   if (next === undefined || !await isAbandoned(store, chain, next)) return undefined;
-  return `cluster ${
-    chain.cluster.slice(0, 8)
-  } was started on older data, so chain ${next.number} ` +
+  return `cluster ${chain.cluster.slice(0, 8)} was started on older data, ` +
+    `so chain ${next.number} ` +
     `lacks the last writes of chain ${chain.number}: --chain ${chain.number} restores those instead`;
 }
 

@@ -9,7 +9,6 @@ import {
 } from "../backups/layout.ts";
 import type { BackupObjects } from "../backups/objects.ts";
 import { BackupError } from "../backups/copy_file.ts";
-import { KeyError } from "../backups/sealer.ts";
 
 /**
  * Returns the ID of a cluster that can be restored from a backup location, and of which no member
@@ -62,7 +61,7 @@ async function addressesIn(objects: BackupObjects, descriptor: string): Promise<
     const { addresses } = decodeConfiguration(Buffer.from(copy.configuration, "hex"));
     return Object.values(addresses);
   } catch (error) {
-    if (error instanceof BackupError || error instanceof KeyError) return [];
+    if (error instanceof BackupError) return [];
     throw error;
   }
 }

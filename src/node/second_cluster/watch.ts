@@ -5,6 +5,7 @@ import { isRelated } from "../../base/cluster_id.ts";
 import type { Logger } from "../../base/log.ts";
 import type { NodeStorage } from "../../server/node_storage.ts";
 import type { PeerMessages } from "../../server/peer_link.ts";
+import { parseJson } from "../../transport/json.ts";
 import {
   CLUSTER_RECORD,
   type ClusterRecord,
@@ -82,9 +83,8 @@ export class SecondClusterWatch {
     this.#record = stored?.clusterId === initial.clusterId ? stored : initial;
     this.#store();
     peers.on(MESSAGE, (_from, [, json]) => {
-      const schema = v.pipe(v.string(), v.parseJson(), SharedSchema);
-      const parsed = v.safeParse(schema, utf8Decode(json ?? ""));
-      if (parsed.success) this.#learn(parsed.output);
+      const shared = parseJson(SharedSchema, utf8Decode(json ?? ""));
+      if (shared !== undefined) this.#learn(shared);
     });
     peers.watch({
       connected: ({ nodeId }) => void peers.send(nodeId, this.#message),
@@ -158,13 +158,8 @@ export class SecondClusterWatch {
       clusterId,
       reason,
     }));
-    return {
-      ...this.#options.observe(),
-      ...shared,
-      origin,
-      found: [...this.#found.keys()],
-      stopped,
-    };
+    const found = [...this.#found.keys()];
+    return { ...this.#options.observe(), ...shared, origin, found, stopped };
   }
 
   #recentlyStopped() {
@@ -255,11 +250,8 @@ export class SecondClusterWatch {
       if (!this.#stopped.has(clusterId)) {
         logger.warn("a second cluster has stopped serving", { cluster: clusterId, address });
       }
-      this.#stopped.set(clusterId, {
-        address,
-        reason: verdict.reason,
-        seenMs: clock.monotonicMs(),
-      });
+      const seenMs = clock.monotonicMs();
+      this.#stopped.set(clusterId, { address, reason: verdict.reason, seenMs });
       return;
     }
     this.#stopped.delete(clusterId);

@@ -12,7 +12,7 @@ import { FRAME, type Frame } from "../../transport/frame.ts";
 import { encodeJson } from "../../transport/json.ts";
 import type { PeerConnection } from "../../transport/peer_connection.ts";
 import type { FrameHandler } from "../../transport/peers.ts";
-import { parseChunk, parseOffer } from "./frames.ts";
+import { parseChunk, parseOffer, type TransferState } from "./frames.ts";
 
 /** The file is synced after this many bytes, so that little is left to sync at the end. */
 const SYNC_BYTES = 8 * 1024 * 1024;
@@ -127,7 +127,7 @@ export class SnapshotIntake {
     const { store, clock, logger } = this.#options;
     if (store.current?.sha256 === info.sha256 && store.holds(info)) {
       this.refused = undefined;
-      return this.#answer(connection, info.bytes, /* isDone */ true);
+      return sendState(connection, { offset: info.bytes, isDone: true });
     }
     if (this.#receiver?.info.sha256 !== info.sha256) {
       this.#receiver?.close();
@@ -140,22 +140,16 @@ export class SnapshotIntake {
     const neededBytes = bytes - offset + diskMarginBytes(store.disk, store.directory);
     const freeBytes = store.disk.freeBytes(store.directory);
     if (freeBytes < neededBytes) {
-      const fields = { freeBytes, neededBytes };
       if (this.refused === undefined) {
-        logger.warn("too little free disk space for a snapshot", fields);
+        logger.warn("too little free disk space for a snapshot", { freeBytes, neededBytes });
       }
       this.refused = { index, neededBytes };
-      return this.#answer(
-        connection,
-        offset,
-        /* isDone */ false,
-        "no space on the disk for the snapshot",
-      );
+      return sendState(connection, { offset, error: "no space on the disk for the snapshot" });
     }
     this.refused = undefined;
     logger.info("receiving a snapshot", { index, bytes, offset, from: connection.remote.nodeId });
     if (offset === bytes) await this.#finish(connection, this.#receiver);
-    else this.#answer(connection, offset, /* isDone */ false);
+    else sendState(connection, { offset });
   }
 
   async #received(
@@ -173,7 +167,7 @@ export class SnapshotIntake {
       this.#unsyncedBytes = 0;
       await receiver.sync();
     }
-    this.#answer(connection, receiver.offset, /* isDone */ false);
+    sendState(connection, { offset: receiver.offset });
   }
 
   async #finish(connection: PeerConnection, receiver: SnapshotReceiver): Promise<void> {
@@ -181,17 +175,13 @@ export class SnapshotIntake {
     const { info } = receiver;
     if (!await receiver.finish()) {
       logger.warn("received snapshot is damaged: its transfer starts again", { index: info.index });
-      return this.#answer(connection, 0, /* isDone */ false);
+      return sendState(connection, { offset: 0 });
     }
     this.#receiver = undefined;
     store.adopt(info);
     crashPoint("receive_done");
     logger.info("snapshot received", { index: info.index, bytes: info.bytes });
-    this.#answer(connection, info.bytes, /* isDone */ true);
-  }
-
-  #answer(connection: PeerConnection, offset: number, isDone: boolean, error = ""): void {
-    connection.send(FRAME.snapshotState, encodeJson({ offset, isDone, error }));
+    sendState(connection, { offset: info.bytes, isDone: true });
   }
 
   #failed(connection: PeerConnection, error: unknown): void {
@@ -199,6 +189,14 @@ export class SnapshotIntake {
     this.#options.logger.error("disk full: a snapshot cannot be received");
     // The received part would take the space that the log needs.
     this.discard();
-    this.#answer(connection, 0, /* isDone */ false, "disk full");
+    sendState(connection, { offset: 0, error: "disk full" });
   }
+}
+
+/** Reports the receiver's progress to the sender. */
+function sendState(
+  connection: PeerConnection,
+  { offset, isDone = false, error = "" }: Partial<TransferState>,
+): void {
+  connection.send(FRAME.snapshotState, encodeJson({ offset, isDone, error }));
 }

@@ -47,7 +47,9 @@ export class SnapshotSender {
    * with SnapshotGivenUp if this snapshot can never be sent.
    */
   async run(): Promise<void> {
-    for (let failures = 0, retryMs = RETRY_MS_MIN;;) {
+    let failures = 0;
+    let retryMs = RETRY_MS_MIN;
+    for (;;) {
       const before = this.#best;
       try {
         return await this.#attempt();

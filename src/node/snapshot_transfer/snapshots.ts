@@ -29,21 +29,8 @@ import { SnapshotSource } from "./source.ts";
 const SYNC_WAIT_MS = 3000;
 /** A backup stops waiting for the deletion of expired keys if no entry is applied for this long. */
 const EXPIRY_WAIT_MS = 1000;
-
-type Group = Pick<
-  RaftGroup,
-  | "durableIndex"
-  | "flushDurable"
-  | "disk"
-  | "driver"
-  | "leadership"
-  | "monotonicMs"
-  | "raft"
-  | "snapshotInstalled"
-  | "snapshotSent"
-  | "time"
-  | "versions"
->;
+/** The pause between two checks in these waits. */
+const POLL_MS = 10;
 
 export interface SnapshotsOptions {
   readonly storage: NodeStorage;
@@ -118,33 +105,28 @@ export class Snapshots implements SnapshotService {
   readonly #interrupted = new Map<NodeId, { reader: SnapshotReader; untilMs: number }>();
   readonly #transfers = new Map<NodeId, Transfer>();
   readonly #retryMs = new Map<NodeId, number>();
-  #group: Group | undefined;
+  #group: RaftGroup | undefined;
   /** When a received snapshot was last in use. It is deleted after `snapshotIdleMs` without use. */
   #usedMs = 0;
   #isInstalling = false;
   #isStopped = false;
 
   constructor(options: SnapshotsOptions) {
-    const { storage, logger, fatal } = options;
+    const { storage, logger, fatal, clock } = options;
     this.#options = options;
-    this.#repeated = new RepeatedLines(logger, options.clock);
+    this.#repeated = new RepeatedLines(logger, clock);
     this.catchUps = new CatchUps(storage.log);
-    this.#intake = new SnapshotIntake({
-      clock: options.clock,
-      store: storage.snapshots,
-      logger,
-      fatal,
-    });
+    this.#intake = new SnapshotIntake({ clock, store: storage.snapshots, logger, fatal });
     this.#source = new SnapshotSource({
       storage,
-      clock: options.clock,
+      clock,
       logger,
       isUnavailable: () => this.#isStopped || this.#isInstalling,
       onMade: () => this.counts.made++,
     });
   }
 
-  attach(group: Group): void {
+  attach(group: RaftGroup): void {
     this.#group = group;
     this.#usedMs = group.monotonicMs();
   }
@@ -237,7 +219,9 @@ export class Snapshots implements SnapshotService {
     const group = this.#group!;
     const { index } = ops.applied;
     const deadlineMs = clock.monotonicMs() + SYNC_WAIT_MS;
-    while (group.durableIndex < index && clock.monotonicMs() < deadlineMs) await sleep(clock, 10);
+    while (group.durableIndex < index && clock.monotonicMs() < deadlineMs) {
+      await sleep(clock, POLL_MS);
+    }
     this.#checkAvailable();
     const last = Math.min(index, group.durableIndex);
     if (last < index) {
@@ -256,7 +240,7 @@ export class Snapshots implements SnapshotService {
     // The rows of flushed databases and deleted collections are removed in the background.
     const isPurging = () => ops.flusher.hasGarbage && !ops.retry.isStuck && !ops.retry.isLocked;
     while (use === "backup" && isPurging()) {
-      await sleep(clock, 10);
+      await sleep(clock, POLL_MS);
       this.#checkAvailable();
     }
     return await this.#source.open((info) => info.index >= index, use);
@@ -269,12 +253,14 @@ export class Snapshots implements SnapshotService {
     // While the cluster follows a Redis server, that server decides when keys are deleted.
     if (metadata.source.isFollowing) return;
     const timeMs = this.#group!.time.nowMs();
-    let [index, deadlineMs] = [-1, Infinity];
+    let index = -1;
+    let deadlineMs = Infinity;
     while (ops.nextExpiryMs() < timeMs && clock.monotonicMs() < deadlineMs) {
       if (ops.applied.index > index) {
-        [index, deadlineMs] = [ops.applied.index, clock.monotonicMs() + EXPIRY_WAIT_MS];
+        index = ops.applied.index;
+        deadlineMs = clock.monotonicMs() + EXPIRY_WAIT_MS;
       }
-      await sleep(clock, 10);
+      await sleep(clock, POLL_MS);
       this.#checkAvailable();
     }
   }
@@ -310,7 +296,7 @@ export class Snapshots implements SnapshotService {
     const deadlineMs = clock.monotonicMs() + RELEASE_WAIT_MS;
     // Wait only for `meta.index - 1`, because the backup always keeps its last entry in the log.
     while (this.#neededAfter() < meta.index - 1 && clock.monotonicMs() < deadlineMs) {
-      await sleep(clock, 10);
+      await sleep(clock, POLL_MS);
       this.#checkAvailable();
     }
     const target = purger.positionUpTo(this.#neededAfter(), meta);
@@ -500,11 +486,8 @@ export class Snapshots implements SnapshotService {
       const { index, bytes } = info;
       transfer.index = index;
       this.#repeated.log("info", "sending a snapshot", { node: peer, index, bytes });
-      transfer.sender = new SnapshotSender(
-        (handler) => this.#options.open(peer, handler),
-        reader,
-        clock,
-      );
+      const open = (handler: FrameHandler) => this.#options.open(peer, handler);
+      transfer.sender = new SnapshotSender(open, reader, clock);
       await transfer.sender.run();
       this.#release(peer);
       return info;

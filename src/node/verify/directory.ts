@@ -43,7 +43,7 @@ export async function verifyDirectory(
   path: string,
   progress: (share: number) => void,
 ): Promise<DirectoryReport> {
-  const driver = await loadSqlite(driverName === "auto" ? undefined : driverName);
+  const driver = await loadSqlite(driverName);
   const directory = openStoppedNode(driver, path);
   const report: DirectoryReport = { damage: [], lacksChecksums: false };
   const attempt = (verify: (files: Inspection) => void): boolean => {
@@ -63,7 +63,11 @@ export async function verifyDirectory(
     }
     const hasLog = attempt(verifyLog);
     attempt((files) => {
-      report.lacksChecksums = !verifyState(files, hasLog ? checkLog(files) : undefined, progress);
+      report.lacksChecksums = !verifyState(
+        files,
+        hasLog ? checkLog(files) : undefined,
+        progress,
+      );
     });
     const { pending } = DAMAGE_HISTORY.read(SYSTEM_DISK, path) ?? {};
     if (pending?.kind === "divergence") report.damage.push(pending.message);
@@ -96,7 +100,10 @@ function verifyState(
   checkStructure(sql, "integrity_check");
   if (formatOf(sql) !== STATE_FORMAT) return false;
   let read = 0;
-  const onRead = (more: number): void => progress(Math.min(1, (read += more) / bytes));
+  const onRead = (more: number): void => {
+    read += more;
+    progress(Math.min(1, read / bytes));
+  };
   scanState(sql, { withDigest: false, onRead });
   return !new Backfill(sql).isPending;
 }

@@ -103,7 +103,12 @@ export class LocalScan {
       if (this.#control.isStopped) throw new Error("the scan was stopped");
     };
     await pause(0);
-    for (let next = 0, bytes = 0; (next = Math.max(next, log.firstIndex)) <= index;) {
+    let next = 0;
+    let bytes = 0;
+    for (;;) {
+      // The log may have been compacted during a pause.
+      next = Math.max(next, log.firstIndex);
+      if (next > index) break;
       const { last, dataBytes } = log.verifyRow(next);
       ops.work.pressure.grows(dataBytes);
       next = last + 1;

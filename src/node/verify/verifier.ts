@@ -149,23 +149,29 @@ export class Verifier {
   }
 
   #receive(from: NodeId, message: VerifyMessage | undefined): void {
-    const { group, storage, clock } = this.#options;
     if (message === undefined || this.#isStopped) return;
-    if (message.kind === "status") return this.#learn(from, message.verification);
-    if (message.kind === "request") {
-      const isFree = group.leadership.isLeader && this.#coordinated === undefined;
-      return isFree ? void this.start(this.#options.config.number("verify-rate")) : undefined;
+    const { group, config, clock } = this.#options;
+    switch (message.kind) {
+      case "begin":
+        return this.#join(from, message.index, message.bytesPerSecond);
+      case "status":
+        return this.#learn(from, message.verification);
+      case "request":
+        if (!group.leadership.isLeader || this.#coordinated !== undefined) return;
+        return void this.start(config.number("verify-rate"));
+      case "report":
+        if (message.index !== this.#coordinated?.tally.index) return;
+        this.#coordinated.tally.add(from, message, clock.monotonicMs());
+        if (message.result !== "running") this.#publish();
     }
-    const { index } = message;
-    if (message.kind === "report") {
-      if (index !== this.#coordinated?.tally.index) return;
-      this.#coordinated.tally.add(from, message, clock.monotonicMs());
-      return message.result === "running" ? undefined : this.#publish();
-    }
+  }
+
+  /** Takes part in the verification that the node `from` coordinates. */
+  #join(from: NodeId, index: number, bytesPerSecond: number | undefined): void {
+    const { group, storage, clock } = this.#options;
     if (from !== this.#self) this.#coordinated = undefined;
     this.#leave();
     const onEnd = (): void => void this.#send(from, scan.report());
-    const { bytesPerSecond } = message;
     const scan: LocalScan = new LocalScan({ storage, clock, index, bytesPerSecond, onEnd });
     this.#joined = { coordinator: from, index, scan, heardMs: clock.monotonicMs() };
     group.afterEntry(index, () => scan.begin());
@@ -181,8 +187,8 @@ export class Verifier {
     peers.broadcast(encodeMessage({ kind: "status", verification }));
     this.#learn(this.#self, verification);
     // On an idle cluster, propose an entry, because the scans start only when `index` is applied.
-    const lacksEntry = group.raft.status().lastIndex < verification.index;
-    if (lacksEntry && group.leadership.isLeader) group.proposeEntry();
+    const needsEntry = group.raft.status().lastIndex < verification.index;
+    if (needsEntry && group.leadership.isLeader) group.proposeEntry();
   }
 
   /** Handles the progress or the verdict of a verification, whether or not this node took part. */

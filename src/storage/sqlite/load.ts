@@ -15,8 +15,9 @@ import { isBunExecutable } from "../../runtime/self_command.ts";
  * load it or its SQLite is too old.
  */
 export async function loadSqlite(
-  name: SqliteDriverName = defaultSqliteDriver(),
+  wanted: SqliteDriverName | "auto" = "auto",
 ): Promise<SqliteDriver> {
+  const name = wanted === "auto" ? defaultSqliteDriver() : wanted;
   const driver = await load(name);
   checkSqliteVersion(driver.version, name);
   return driver;

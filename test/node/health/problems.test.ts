@@ -11,12 +11,12 @@ import type {
   Problem,
 } from "../../../src/commands/server/cluster_view.ts";
 import {
-  type HealthFacts,
-  type MemberFacts,
+  type HealthInput,
+  type MemberHealth,
   problemsOf,
   SEVERITIES,
 } from "../../../src/node/health/problems.ts";
-import { type NodeFacts, parseReport } from "../../../src/node/health/report.ts";
+import { type NodeHealth, parseReport } from "../../../src/node/health/report.ts";
 import {
   NOT_ADDED,
   OLDER_THAN_SHARDS,
@@ -33,14 +33,16 @@ import { ROOT } from "../../system/harness.ts";
 
 const NOW_MS = Date.UTC(2030, 0, 1);
 const DAY_MS = 86_400_000;
-const OWN: NodeFacts = { applied: 9, digest: 1, exceededLimits: [], stoppedServices: [] };
+const OWN: NodeHealth = { applied: 9, digest: 1, exceededLimits: [], stoppedServices: [] };
 const BACKUP = { place: "s3://b", index: 9, ageMs: 0, snapshotIndex: 3, failures: 0, error: "" };
 
-type Member = Partial<MemberView> & Omit<MemberFacts, "own"> & { own?: Partial<NodeFacts> | null };
-type More = Partial<Omit<HealthFacts, "status">> & { status?: Partial<ClusterStatus> };
+type Member = Partial<MemberView> & Omit<MemberHealth, "own"> & {
+  own?: Partial<NodeHealth> | null;
+};
+type More = Partial<Omit<HealthInput, "status">> & { status?: Partial<ClusterStatus> };
 
 /** The facts on node 1, which leads. `own: null` stands for a member without a report. */
-function factsOf(members: readonly Member[], more: More = {}): HealthFacts {
+function factsOf(members: readonly Member[], more: More = {}): HealthInput {
   const views = members.map((member, i): MemberView => ({
     id: i + 1,
     address: `n${i + 1}:1`,
@@ -84,7 +86,7 @@ const shardStarted = (backup: string, tls: string) => ({
 });
 const ofShards = (...shardProblems: Problem[]) => ({ ...third({}), shardProblems });
 
-const CASES: readonly (readonly [string, HealthFacts, string])[] = [
+const CASES: readonly (readonly [string, HealthInput, string])[] = [
   ["one node", factsOf([{}]), ""],
   ["three nodes and a replica", factsOf([...THREE, { role: "replica" }]), ""],
   ["two voters and a learner", third({ role: "learner" }), "two_voters"],

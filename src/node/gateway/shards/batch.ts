@@ -153,19 +153,19 @@ export async function answerBatch(
   const isKnown = tenant.isValid && (user === undefined || access.user(user));
   const error = isKnown ? undefined : await core.tenants!.catchUp();
   if (error !== undefined) return error;
-  const { replies, ...facts } = await runBatch(core, batch);
+  const { replies, ...head } = await runBatch(core, batch);
   const refusal = await admitAnswer(core, replies);
   if (refusal !== undefined) {
     pops.replyLost();
     return refusal;
   }
-  return [toJson({ ...facts, ticket: relayed.keep(pops) }), replies.map(tagged)];
+  return [toJson({ ...head, ticket: relayed.keep(pops) }), replies.map(tagged)];
 }
 
 /** Parses the result of `answerBatch`. */
 export function decodeAnswer(reply: Reply): Answer {
-  const [facts, replies] = reply as readonly [Bytes, readonly Tagged[]];
-  return { ...fromJson<Omit<Answer, "replies">>(facts), replies: replies.map(untagged) };
+  const [head, replies] = reply as readonly [Bytes, readonly Tagged[]];
+  return { ...fromJson<Omit<Answer, "replies">>(head), replies: replies.map(untagged) };
 }
 
 /** A reply, tagged with the classes that `packReply` does not preserve. */

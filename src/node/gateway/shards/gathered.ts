@@ -39,7 +39,7 @@ const JOINS: ReadonlyMap<string, Join> = new Map<string, Join>([
  */
 export function joinOf({ name, argv }: Unwrapped): Join | undefined {
   // Other forms of INFO describe this node, also while another shard is down.
-  const isOfNode = name === "info" && !argv.some((word) => word.toLowerCase() === "keyspace");
+  const isOfNode = name === "info" && !argv.some((arg) => arg.toLowerCase() === "keyspace");
   return isOfNode ? undefined : JOINS.get(name);
 }
 
@@ -64,10 +64,8 @@ export async function flush(request: ShardedRequest, { argv, wrap }: Unwrapped):
   if (down !== undefined) return down;
   const outcomes: Reply[] = [];
   return await request.repeat(async (round) => {
-    const { replies, isWhole } = await askAll(
-      request,
-      wrap(argv, round === 0 ? "" : `\0r${round}`),
-    );
+    const suffix = round === 0 ? "" : `\0r${round}`;
+    const { replies, isWhole } = await askAll(request, wrap(argv, suffix));
     const ended = replies.filter((each) =>
       !(each instanceof ErrorReply && each.text === TAKING_OVER.text)
     );

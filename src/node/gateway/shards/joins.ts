@@ -69,10 +69,7 @@ export function joinTenants(
     const sizes = all("used-memory");
     tenant.set("keys", sum(all("keys"))).set("used-memory", sum(sizes));
     if (missing.length > 0) tenant.set("missing-shards", missing.map(shortShardId).join(" "));
-    return new MapReply([...tenant, [
-      "largest-shard-memory",
-      maxOf(sizes),
-    ]]);
+    return new MapReply([...tenant, ["largest-shard-memory", maxOf(sizes)]]);
   });
 }
 

@@ -77,7 +77,9 @@ function settle(request: ShardedRequest, parts: readonly Part[], replies: readon
   // A slot may leave and return while commands are in the log. A command that a later one has
   // overtaken must not be sent again.
   const lastRun = new Map<number, number>();
-  parts.forEach(({ slot }, at) => replies[at] instanceof Moved || lastRun.set(slot, at));
+  for (const [at, { slot }] of parts.entries()) {
+    if (!(replies[at] instanceof Moved)) lastRun.set(slot, at);
+  }
   for (const [at, part] of parts.entries()) {
     if (!(replies[at] instanceof Moved)) part.reply = request.hold(part.argv, replies[at]);
     else if (at < (lastRun.get(part.slot) ?? 0)) part.reply = STILL_MOVING;
@@ -85,12 +87,14 @@ function settle(request: ShardedRequest, parts: readonly Part[], replies: readon
 }
 
 function* portionsOf(parts: readonly Part[]): Generator<readonly Part[]> {
-  let [start, bytes] = [0, 0];
+  let start = 0;
+  let bytes = 0;
   for (let end = 1; end <= parts.length; end++) {
     bytes += argumentsBytes(parts[end - 1].argv);
     if (end < parts.length && end - start < PORTION_PARTS && bytes < PORTION_BYTES) continue;
     yield parts.slice(start, end);
-    [start, bytes] = [end, 0];
+    start = end;
+    bytes = 0;
   }
 }
 

@@ -166,12 +166,8 @@ export class ShardedRequest {
     const { unread } = this.#core.connections!.answers;
     const bytes = memoryBytes(reply);
     if (this.#heldBytes + bytes > OUTPUT_CHUNK_BYTES && !(reply instanceof ErrorReply)) {
-      const refusal = unread.insteadOf(
-        reply,
-        bytes,
-        isRead(argv) ? "refuse" : "lose",
-        this.#heldBytes,
-      );
+      const action = isRead(argv) ? "refuse" : "lose";
+      const refusal = unread.insteadOf(reply, bytes, action, this.#heldBytes);
       if (refusal !== undefined) return refusal;
     }
     this.#heldBytes += bytes;

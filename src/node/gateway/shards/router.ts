@@ -193,9 +193,6 @@ function readsVersion(request: ShardedRequest, argv: Argv): boolean {
   return argv[0] === VERSION_NAME && request.options.readsVersions === true;
 }
 
-// Applies changes of scripts, functions, users and settings to all shards, because each shard has
-// its own copy of them.
-
 /**
  * Returns the command that the other shards must run after this node has run `argv`; undefined if
  * there is none. For CONFIG SET, the parameters that concern only this node are left out.
@@ -219,7 +216,8 @@ function sharedPart(
 }
 
 /**
- * Makes a change on this shard, which validates it, and then runs `shared` on all other shards.
+ * Changes a script, function, user or setting on all shards, because each shard has its own copy.
+ * Makes the change on this shard, which validates it, and then runs `shared` on all other shards.
  * Resolves to the reply of `changeHere`, where nil means a conflict.
  */
 async function define(

@@ -19,7 +19,8 @@ import { type ShardedRequest, STILL_MOVING } from "./request.ts";
  */
 const FIRST = 2n ** 47n;
 /** The range of single-shard cursors, which the encoding skips. */
-const [SKIPPED_FROM, SKIPPED_TO] = [2n ** 51n, 2n ** 53n];
+const SKIPPED_FROM = 2n ** 51n;
+const SKIPPED_TO = 2n ** 53n;
 /**
  * The modulus of the slot table's version. It is a prime above the number of slots, so that a move
  * changes the remainder.

@@ -1,6 +1,5 @@
 import { rmSync } from "node:fs";
 import { join } from "node:path";
-import type { Logger } from "../../../base/log.ts";
 import { formatRanges, hasSlot, SLOTS } from "../../../base/slots.ts";
 import { shortShardId } from "../../../commands/shards_view.ts";
 import {
@@ -40,6 +39,8 @@ export interface Cover {
   readonly copy: RosterCopy;
 }
 
+type CutsOptions = Pick<RestoreOptions, "path" | "logger" | "isExact">;
+
 /**
  * Restores the shards of a cluster so that each slot has an owner. A cut is one shard's restored
  * state. The shards' backups end at different times, so their cuts may disagree about a slot that
@@ -53,21 +54,14 @@ export interface Cover {
  */
 export class Cuts {
   readonly #source: ShardSource;
-  readonly #path: string;
-  readonly #logger: Logger;
-  readonly #isExact: boolean;
+  readonly #options: CutsOptions;
   readonly #cuts = new Map<ShardId, Cut>();
   /** The shards that could not be restored, each with the reason. */
   readonly #missing = new Map<ShardId, BackupError>();
 
-  constructor(
-    source: ShardSource,
-    { path, logger, isExact = false }: Pick<RestoreOptions, "path" | "logger" | "isExact">,
-  ) {
+  constructor(source: ShardSource, options: CutsOptions) {
     this.#source = source;
-    this.#path = path;
-    this.#logger = logger;
-    this.#isExact = isExact;
+    this.#options = options;
   }
 
   /**
@@ -83,7 +77,7 @@ export class Cuts {
         continue;
       }
       for (const [, , owner] of highestClaims(states.flatMap(({ runs }) => runs))) {
-        if (founder !== undefined && this.#missing.has(owner)) throw this.#lacks(owner);
+        if (founder !== undefined && this.#missing.has(owner)) throw this.#missingError(owner);
       }
       const runs = highestClaims(states.flatMap((state) => holdings(state, states)));
       const unowned = slotsOf(runs, "");
@@ -92,7 +86,7 @@ export class Cuts {
       if (move !== undefined) await this.#undo(move);
       else if (!await this.#add(stored.concat(founder ?? []))) {
         const [missing] = this.#missing.keys();
-        throw missing !== undefined ? this.#lacks(missing) : new BackupError(
+        throw missing !== undefined ? this.#missingError(missing) : new BackupError(
           `no backup has the slots ${formatRanges(unowned)} at that moment: choose an earlier one`,
         );
       }
@@ -108,7 +102,7 @@ export class Cuts {
 
   /** With `index`, restores the shard again, up to that entry. */
   async #restore(id: ShardId, index?: number): Promise<void> {
-    const path = join(this.#path, `restoring-${id}`);
+    const path = join(this.#options.path, `restoring-${id}`);
     rmSync(path, { recursive: true, force: true });
     let found: Pick<Cut, "state" | "copy"> | undefined;
     const look = ({ storage: { ops, metadata } }: NewDirectory) => {
@@ -145,14 +139,13 @@ export class Cuts {
   /** Restores the source of a move again, up to a point at which it still owned the slots. */
   async #undo({ source, target, changedAt }: Move): Promise<void> {
     await this.#restore(source, changedAt);
-    this.#warn(
-      source,
-      `later it gave slots to shard ${shortShardId(target)}, whose data lack them`,
-    );
+    const reason = `later it gave slots to shard ${shortShardId(target)}, whose data lack them`;
+    this.#warn(source, reason);
   }
 
   /** Keeps the cuts that are in the newest roster or own slots, and deletes the others. */
   #finish(runs: readonly SlotRun[]): Cover {
+    const { isExact, logger } = this.#options;
     const all = [...this.#cuts.values()];
     if (all.every(({ shortfall }) => shortfall !== undefined)) {
       throw all.toSorted((a, b) => b.timeMs - a.timeMs)[0].shortfall;
@@ -166,28 +159,27 @@ export class Cuts {
     const cuts = [...ids].flatMap((id) => members.find(({ from }) => from === id) ?? []);
     for (const cut of all) {
       if (!cuts.includes(cut)) rmSync(cut.path, { recursive: true });
-      else if (cut.shortfall && this.#isExact) {
-        throw ofShard(
-          cut.from,
-          new BackupError(`${cut.shortfall.message}. --allow-stale accepts that`),
-        );
+      else if (cut.shortfall && isExact) {
+        const error = new BackupError(`${cut.shortfall.message}. --allow-stale accepts that`);
+        throw ofShard(cut.from, error);
       } else if (cut.shortfall) {
         this.#warn(cut.from, "it was idle then, or its backup lacks writes");
       }
     }
     for (const [id, { message }] of this.#missing) {
       if (!ids.has(id)) continue;
-      this.#logger.warn(`shard ${shortShardId(id)} has no slots, and is left out: ${message}`, {});
+      logger.warn(`shard ${shortShardId(id)} has no slots, and is left out: ${message}`, {});
     }
     return { cuts, runs, copy: newest.copy };
   }
 
   #warn(id: ShardId, reason: string): void {
     const time = new Date(this.#cuts.get(id)!.timeMs).toISOString();
-    this.#logger.warn(`shard ${shortShardId(id)} is restored only up to ${time}: ${reason}`, {});
+    const { logger } = this.#options;
+    logger.warn(`shard ${shortShardId(id)} is restored only up to ${time}: ${reason}`, {});
   }
 
-  #lacks(id: ShardId): unknown {
+  #missingError(id: ShardId): unknown {
     const { message } = this.#missing.get(id)!;
     return ofShard(id, new BackupError(`${message}; --shard ID restores one shard alone`));
   }

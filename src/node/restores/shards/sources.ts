@@ -40,14 +40,11 @@ export async function shardsInLocation(
       "each shard has its own chains and log indexes: give --at a time, or add --shard ID",
     );
   }
-  const upTo = (cluster: ShardId, point: { index: number; chain?: number }, to: Destination) =>
-    restoreMoment({
-      ...options,
-      ...to,
-      cluster,
-      chain: point.chain,
-      until: { index: point.index },
-    });
+  const upTo = (
+    cluster: ShardId,
+    { index, chain }: { index: number; chain?: number },
+    to: Destination,
+  ) => restoreMoment({ ...options, ...to, cluster, chain, until: { index } });
   return {
     ...set,
     async restore(cluster, to) {
