@@ -127,6 +127,7 @@ export class Admission {
       this.separation, // this node is cut off from its cluster
       this.replicaLimit, // min-replicas-to-write
       group.source, // the cluster is a replica
+      this.requestMemory.timeouts, // the request has waited too long for memory
       keptNamesRule(budget), // too many watched keys or channels
       new DiskLimit(common), // before maxmemory, because a full disk may stop the eviction
       features.maxmemory,

@@ -9,7 +9,6 @@ import {
 import type { ClientRequest } from "../clients/request.ts";
 import type { Answers } from "../clients/answers.ts";
 import { heldBytesOf, waiterBytes } from "../clients/client_memory.ts";
-import { InnerSession } from "../clients/inner_session.ts";
 import { Wait } from "../clients/wait_queue.ts";
 import type { Session } from "../clients/session.ts";
 import type { MemoryBudget } from "../memory/budget.ts";
@@ -46,11 +45,13 @@ export interface RequestMemoryOptions {
   /** Has the node's writes that are not yet applied. */
   readonly outbox: Pick<Writes["outbox"], "bytes">;
   readonly requestTimeoutMs: number;
+  readonly rulesChanged: () => void;
 }
 
 /** Makes data commands wait for memory, in the budget's queue `running`. */
 export class RequestMemory implements Rule {
   readonly stages: readonly Stage[] = ["read", "log"];
+  readonly timeouts: MemoryTimeouts = new MemoryTimeouts();
   readonly #options: RequestMemoryOptions;
   readonly #budget: MemoryBudget;
   /** The reservation of each session, which lasts until the session has no request in progress. */
@@ -59,8 +60,6 @@ export class RequestMemory implements Rule {
   readonly #readers = new Map<Session, number>();
   /** While memory is short, a long reply keeps its reservation until it is sent. */
   readonly #sending = new Map<Holder, Session>();
-  /** The session that is being resumed because its wait has timed out. */
-  #overdue: Session | undefined;
 
   constructor(options: RequestMemoryOptions) {
     this.#options = options;
@@ -71,10 +70,6 @@ export class RequestMemory implements Rule {
   /** The memory of a command that may run is reserved, so no later rule may delay the command. */
   check(request: ClientRequest, stage: Stage): Verdict {
     const { session, command } = request;
-    if (session === this.#overdue) {
-      this.#overdue = undefined;
-      return NO_MEMORY_IN_TIME;
-    }
     if (stage === "read") return this.#reserve(request, 0, 0);
     const replyBytes = this.#longReplyBytes(request);
     if (replyBytes > 0 && command.path === "read" && !this.#mayLogReply(session, replyBytes)) {
@@ -164,12 +159,35 @@ export class RequestMemory implements Rule {
 
   #holderFor(session: Session): Holder {
     const proceed = (hasSpace: boolean) => {
-      // The node's own commands keep waiting, because nobody would send them again.
-      if (!hasSpace && !(session instanceof InnerSession)) this.#overdue = session;
+      if (!hasSpace) {
+        this.timeouts.add(session);
+        this.#options.rulesChanged();
+      }
       if (!session.closed) session.resume();
-      this.#overdue = undefined;
     };
     return { proceed, timeoutMs: this.#options.requestTimeoutMs };
+  }
+}
+
+/**
+ * Rejects the requests whose wait for memory has timed out. This rule comes before those that only
+ * delay, so that none of them makes the wait start again.
+ */
+export class MemoryTimeouts implements Rule {
+  /** Set at the first timeout. */
+  isActive = false;
+  /** The `waitingSinceMs` of each session's overdue request, which identifies that request. */
+  readonly #overdue = new WeakMap<Session, number | undefined>();
+
+  add(session: Session): void {
+    this.isActive = true;
+    this.#overdue.set(session, session.waitingSinceMs);
+  }
+
+  check({ session }: ClientRequest): Verdict {
+    const { waitingSinceMs } = session;
+    const isOverdue = waitingSinceMs !== undefined && waitingSinceMs === this.#overdue.get(session);
+    return isOverdue ? NO_MEMORY_IN_TIME : "run";
   }
 }
 

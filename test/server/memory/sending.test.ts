@@ -1,7 +1,8 @@
 import { expect, test } from "bun:test";
 import { steppedClock } from "./stepped_clock.ts";
-import { RequestMemory } from "../../../src/server/admission/request_memory.ts";
+import { MemoryTimeouts, RequestMemory } from "../../../src/server/admission/request_memory.ts";
 import { UnreadReplies } from "../../../src/server/clients/unread_replies.ts";
+import { NO_MEMORY_IN_TIME } from "../../../src/server/errors.ts";
 import { MemoryBudget } from "../../../src/server/memory/budget.ts";
 import { AMPLE_MEMORY } from "../../../src/server/memory/plan.ts";
 
@@ -15,6 +16,7 @@ test("when memory is short, a long reply keeps its reservation while its client 
     shortReads: { longBytes: () => 5e6 },
     outbox: { bytes: 0 },
     requestTimeoutMs: 5000,
+    rulesChanged() {},
   });
   const session = { pendingLog: 0, pendingReads: 0, deferredReads: [], outputBufferBytes: 5e6 };
   Object.assign(session, { attempt: { logsReads: true } });
@@ -30,4 +32,13 @@ test("when memory is short, a long reply keeps its reservation while its client 
   pass(1000);
   memory.tick(4000);
   expect(budget.running.bytes).toBe(0);
+});
+
+test("a timeout rejects the request that has waited whenever it returns, and no later one", () => {
+  const timeouts = new MemoryTimeouts();
+  const session = { waitingSinceMs: 5 as number | undefined };
+  const check = () => timeouts.check({ session } as never);
+  timeouts.add(session as never);
+  expect([check(), check()]).toEqual([NO_MEMORY_IN_TIME, NO_MEMORY_IN_TIME]);
+  for (session.waitingSinceMs of [undefined, 9]) expect(check()).toBe("run");
 });
