@@ -104,7 +104,7 @@ export function fakeTime(
   const time = new LogClock({
     clock,
     ops: ops as RedisOperations,
-    log: {} as Partial<LogStore> as LogStore,
+    log: { betweenAppends: (write) => write() } as Partial<LogStore> as LogStore,
     logger: { debug() {}, info() {}, warn() {}, error() {} },
     uptime: () => undefined,
   });
