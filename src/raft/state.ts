@@ -209,8 +209,10 @@ export class RaftState {
     const entry: Entry = { index: this.log.lastIndex + 1, term: this.term, kind, data, local };
     this.log.append(entry);
     const leading = this.leading as Leadership;
-    if (inMemory) leading.memoryIndexes.push(leading.lastMemoryIndex = entry.index);
-    else leading.lastDiskIndex = entry.index;
+    if (inMemory) {
+      leading.lastMemoryIndex = entry.index;
+      leading.memoryIndexes.push(entry.index);
+    } else leading.lastDiskIndex = entry.index;
     this.mustSync ||= !inMemory;
     return entry;
   }

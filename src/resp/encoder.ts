@@ -225,7 +225,8 @@ export function encodeFitting(
   bytesMax: number,
 ): { readonly text: Bytes; readonly next: number } {
   const end = Math.min(SCRATCH_BYTES, bytesMax);
-  let [at, next] = [0, from];
+  let at = 0;
+  let next = from;
   for (; next < items.length; next++) {
     const after = writeReply(scratch, at, end, items[next], protocol);
     if (after === NO_SPACE) break;

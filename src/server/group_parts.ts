@@ -97,7 +97,7 @@ export function buildWrites(group: RaftGroup, options: RaftGroupOptions, prng: P
     isLogSlow: () => group.driver.isLogSlow,
     defersExpiry: (timeMs, segments) => group.coldExpiry.defers(timeMs, segments),
     hasSpaceFor: (bytes) => disk.hasSpaceFor(bytes),
-    isHeldBack: () => disk.state === "crowded" || (unwritten().reserveBytes < 0 && disk.takesData),
+    isThrottled: () => disk.state === "crowded" || (unwritten().reserveBytes < 0 && disk.takesData),
     stillWaits: (sequence, pending) => clients.blocking.waitsInSnapshot(sequence, pending),
     giveUp: clients.giveUpLogged,
   });

@@ -180,7 +180,8 @@ export class Loop {
   /** Sends the commands that were gathered in a turn, and applies what is committed. */
   #runGroup(): void {
     this.connections.answers.resetTurnClock();
-    this.group.endTurn(this.#turnStartMs = this.#clock.monotonicMs());
+    this.#turnStartMs = this.#clock.monotonicMs();
+    this.group.endTurn(this.#turnStartMs);
   }
 
   /** Sends the output of a turn, and resumes the clients that have waited for it. */

@@ -19,7 +19,8 @@ export function openAccounts(
   const { scripting, held, proxySessions, users, tenants, libraries, search, pieces, changes } =
     metadata;
   const { backlog } = group.replicas;
-  const [{ pressure }, { unread }] = [ops.work, answers];
+  const { pressure } = ops.work;
+  const { unread } = answers;
   // A read that can wait for other replies to drain must not use the margin.
   const readLevel = () =>
     unread.canWait && unread.bytes > unread.bytesMax / 8 ? LEVEL.high : LEVEL.alone;

@@ -139,7 +139,8 @@ export class Acceptance {
   async #removeWithoutMajority(): Promise<boolean> {
     const { world, random, within, isConverged, stuck } = this.#options;
     await within(LIMIT_MS, isConverged);
-    const [voters, leader] = [this.#voters, this.#leader];
+    const voters = this.#voters;
+    const leader = this.#leader;
     // An even number of voters has one to spare.
     if (leader === undefined || voters.length < 3 || voters.length % 2 === 0) return true;
     // A cluster in which a learner or a joining node becomes a voter meanwhile also has one to

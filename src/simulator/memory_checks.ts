@@ -34,8 +34,10 @@ export class MemoryInvariants {
   constructor(options: MemoryInvariantsOptions) {
     this.#options = options;
     const { group: { raft }, oracle } = options;
-    const [propose, step] = [raft.propose.bind(raft), raft.step.bind(raft)];
-    const [tick, ready] = [raft.tick.bind(raft), raft.ready.bind(raft)];
+    const propose = raft.propose.bind(raft);
+    const step = raft.step.bind(raft);
+    const tick = raft.tick.bind(raft);
+    const ready = raft.ready.bind(raft);
     const persisted = raft.persisted.bind(raft);
     raft.propose = (data, local, inMemory) => {
       const before = raft.status();
@@ -51,7 +53,8 @@ export class MemoryInvariants {
     };
     raft.tick = (nowMs) => {
       this.#ledMs ??= nowMs;
-      tick(this.#nowMs = nowMs);
+      this.#nowMs = nowMs;
+      tick(nowMs);
     };
     raft.persisted = (token) => {
       this.#writes = this.#writes.filter((each) => each.token.sequence > token.sequence);

@@ -555,7 +555,8 @@ export class Nemesis {
   /** Damages the disk of one node, which must notice that and repair itself, or be unaffected. */
   #damage(node: SimNode): boolean {
     const { machine, storage } = node;
-    const [world, random] = [this.#world, this.#random];
+    const world = this.#world;
+    const random = this.#random;
     if (machine instanceof RealMachine || node.isDamaged || storage === undefined) return false;
     if (!this.#expendable.isExpendable(node) || !isAddressKnown(world, node)) return false;
     // After a full disk, a node may not have recorded the present members yet.
@@ -577,7 +578,8 @@ export class Nemesis {
     if (what === undefined) return false;
     world.note(`${node.name}: ${what}`);
     world.count(what);
-    return node.isDamaged = true;
+    node.isDamaged = true;
+    return true;
   }
 
   /**
@@ -586,7 +588,8 @@ export class Nemesis {
   #damageFiles(node: SimNode, machine: MemoryMachine): string | undefined {
     const { id } = node;
     node.crash(false, "a file is damaged");
-    const [now, before] = [copyFiles(machine), this.#copies.get(id)];
+    const now = copyFiles(machine);
+    const before = this.#copies.get(id);
     const [name, paths] = this.#random.next() < 0.6
       ? ["log", /\/log[^/]*\.db$/]
       : ["state.db", /\/state\.db$/];

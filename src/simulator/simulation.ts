@@ -360,7 +360,7 @@ class Simulation {
     if (!hasLeader) return this.#stuck("a leader within 20 election timeouts", "there is none");
     const convergedByMs = this.#scheduler.nowMs + CONVERGE_MS;
     if (!await this.#runUntil(() => this.#isConverged(), convergedByMs)) {
-      return this.#stuck("all nodes converge", this.#standing());
+      return this.#stuck("all nodes converge", this.#describeNodes());
     }
     const options = this.#acceptanceOptions();
     const missing = () => this.#world.subscribers.missing((node) => this.#isMember(node));
@@ -389,7 +389,7 @@ class Simulation {
       if (await this.#runUntil(() => scheduler.nowMs > dueMs && this.#isForgotten, limitMs)) {
         continue;
       }
-      this.#stuck("what has expired is deleted", this.#standing());
+      this.#stuck("what has expired is deleted", this.#describeNodes());
     }
     return this.#isStrict;
   }
@@ -473,7 +473,7 @@ class Simulation {
       this.#stuck("writes are served", [...open].map(({ name }) => name).join());
     }
     if (await this.#runUntil(() => this.#isConverged(), limitMs)) return;
-    this.#stuck("all nodes converge", this.#standing());
+    this.#stuck("all nodes converge", this.#describeNodes());
   }
 
   /**
@@ -568,7 +568,7 @@ class Simulation {
     );
   }
 
-  #standing(): string {
+  #describeNodes(): string {
     const nodes = this.#world.nodes.map((node) => {
       const status = node.group?.raft.status();
       const where = status === undefined

@@ -40,7 +40,9 @@ export function entriesOfTree(
   check(page.level === level, "a page has another level");
   const entries: StoredEntry[] = [];
   for (let at = 0; at < page.count; at++) {
-    const [section, key, name] = [page.section(at), page.key(at), page.name(at)];
+    const section = page.section(at);
+    const key = page.key(at);
+    const name = page.name(at);
     const entry = { section, key, name, tag: page.tag(at), value: page.value(at) };
     check(at === 0 || compareEntries(entries.at(-1)!, entry) < 0, "entries are out of order");
     if (level === 0) {

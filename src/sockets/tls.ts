@@ -216,7 +216,8 @@ function defaultAuthorities(): Buffer {
     : [...tls.getCACertificates("default"), ...tls.getCACertificates("system")];
   if (IS_DENO && process.env.DENO_CERT) all.push(readFileSync(process.env.DENO_CERT, "latin1"));
   const distinct = new Map(all.map((pem) => [pem.replace(/\s/g, ""), pem]));
-  return defaults = Buffer.from([...distinct.values()].join("\n"), "latin1");
+  defaults = Buffer.from([...distinct.values()].join("\n"), "latin1");
+  return defaults;
 }
 
 function unverified({ authorizationError }: TLSSocket): string {

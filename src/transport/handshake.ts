@@ -138,7 +138,7 @@ export function makeNonce(entropy: Entropy): string {
 }
 
 /** Whether a challenge comes from a release up to 0.4.0, which would call any proof wrong. */
-export function lacksMark({ nonce }: Challenge): boolean {
+export function isUnmarked({ nonce }: Challenge): boolean {
   return !nonce.startsWith(NONCE_MARK);
 }
 

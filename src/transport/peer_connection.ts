@@ -20,7 +20,7 @@ import {
   encodeIntroduction,
   encodeWelcome,
   HandshakeError,
-  lacksMark,
+  isUnmarked,
   makeNonce,
   parseChallenge,
   parseHello,
@@ -278,7 +278,7 @@ export class PeerConnection {
 
   #takeChallenge(payload: Buffer): void {
     this.#challenge = parseChallenge(payload);
-    if (lacksMark(this.#challenge)) throw new HandshakeError(TOO_OLD);
+    if (isUnmarked(this.#challenge)) throw new HandshakeError(TOO_OLD);
     const proof = dialerProof(this.#secret, this.#transcript);
     this.#state = "welcome";
     this.#write(FRAME.proof, encodeJson({ proof }));

@@ -144,7 +144,10 @@ export class KeyReservations implements Rule, PeerListener {
     const steps = (count: number) => Math.ceil(count / ARRIVING_STEP_BYTES);
     if (steps(beforeBytes) === steps(afterBytes) || !this.#options.large.isLarge(bytes)) return;
     const known = this.#arriving.get(connection);
-    if (known !== undefined) return void (known.checks = 0);
+    if (known !== undefined) {
+      known.checks = 0;
+      return;
+    }
     const keys = KeySet.ofIncomplete(arrival.commands(), arrival.mayRun);
     if (keys.isEmpty) return;
     const cause = { arrivedMs: this.#arrivalNow(), hasLeft: false, checks: 0 };
@@ -287,7 +290,8 @@ export class KeyReservations implements Rule, PeerListener {
   /** Returns the time of an arrival. Each is later than the last, so that any two are ordered. */
   #arrivalNow(): number {
     const nowMs = this.#options.clock.monotonicMs();
-    return this.#lastArrivalMs = Math.max(nowMs, this.#lastArrivalMs + ARRIVAL_STEP_MS);
+    this.#lastArrivalMs = Math.max(nowMs, this.#lastArrivalMs + ARRIVAL_STEP_MS);
+    return this.#lastArrivalMs;
   }
 
   /** Replaces the reservation of a session. */

@@ -43,7 +43,8 @@ export class KeySet {
       let argv = withoutUser(request);
       let command = resolve(argv);
       if (!(command instanceof ErrorReply) && command.name === "idempotent") {
-        command = resolve(argv = argv.slice(3));
+        argv = argv.slice(3);
+        command = resolve(argv);
       }
       if (command instanceof ErrorReply || command.path !== "write") continue;
       const metadata = catalogNow()?.get(command.name)?.metadata;
@@ -94,13 +95,15 @@ export class KeySet {
   /** Whether both sets may have a key in common. Takes a binary search for each of this set's keys. */
   overlaps(other: KeySet): boolean {
     if (this.isEmpty || other.isEmpty) return false;
-    const [own, others] = [this.#hashes, other.#hashes];
+    const own = this.#hashes;
+    const others = other.#hashes;
     return own === undefined || others === undefined || own.some((hash) => has(others, hash));
   }
 }
 
 function has(sorted: Int32Array, hash: number): boolean {
-  let [low, high] = [0, sorted.length];
+  let low = 0;
+  let high = sorted.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (sorted[middle] < hash) low = middle + 1;

@@ -94,7 +94,10 @@ export class RequestMemory implements Rule {
     const mustEnd = heldBytes > (running.hasWaiters ? 0 : SESSION_LOG_BYTES_MAX + readBytes);
     if (mustEnd && !session.idle) return REQUESTS_IN_PROGRESS;
     if (isSmall) return "run";
-    if (holder === undefined) this.#holders.set(session, holder = this.#holderFor(session));
+    if (holder === undefined) {
+      holder = this.#holderFor(session);
+      this.#holders.set(session, holder);
+    }
     const isAdmitted = running.add(holder, bytes);
     if (replyBytes > 0) this.#readers.set(session, readBytes + (isAdmitted ? replyBytes : 0));
     return isAdmitted ? "run" : REQUESTS_IN_PROGRESS;

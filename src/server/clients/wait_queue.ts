@@ -46,7 +46,8 @@ export class WaitQueue {
   add(wait: Wait, session: Session, retryMs: number = Infinity): Wait {
     let waiting = this.#byReason.get(wait);
     if (waiting === undefined) {
-      this.#byReason.set(wait, waiting = { sinceMs: new Map(), retryMs: Infinity });
+      waiting = { sinceMs: new Map(), retryMs: Infinity };
+      this.#byReason.set(wait, waiting);
     }
     if (!waiting.sinceMs.has(session)) waiting.sinceMs.set(session, this.#deadlines.nowMs);
     this.retryAt(wait, retryMs);

@@ -72,7 +72,8 @@ export class LoopTime {
     const startMs = this.#startMs ??= Math.min(nowMs, this.#dueMs);
     this.running(nowMs);
     if (nowMs - startMs <= PROMPT_MS) return nowMs - startMs;
-    this.#noteDelay(startMs, this.workedMs = nowMs);
+    this.workedMs = nowMs;
+    this.#noteDelay(startMs, nowMs);
     const usage = this.#before === undefined && this.#usage();
     if (usage) this.#before = { ...usage, atMs: nowMs };
     return nowMs - startMs;
@@ -85,7 +86,8 @@ export class LoopTime {
 
   /** Why the current iteration is long. */
   get cause(): SlowCause {
-    const [before, now] = [this.#before, this.#usage()];
+    const before = this.#before;
+    const now = this.#usage();
     if (before === undefined || now === undefined) return "computing";
     const elapsedMs = this.ranMs - before.atMs;
     if (now.cpuMs - before.cpuMs >= elapsedMs / 3) return "computing";

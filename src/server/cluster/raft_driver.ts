@@ -388,7 +388,8 @@ export class RaftDriver {
 
 /** Whether `messages` is a single acknowledgement that the first of `next` makes redundant. */
 function isSuperseded(messages: readonly Message[], next: readonly Message[] | undefined): boolean {
-  const [a, b] = [messages[0], next?.[0]];
+  const a = messages[0];
+  const b = next?.[0];
   return messages.length === 1 && a.type === "append_response" && b?.type === "append_response" &&
     a.success && b.success && a.to === b.to && a.term === b.term && a.index <= b.index;
 }

@@ -28,7 +28,8 @@ export const RAISE: DataCommand = {
       );
     }
     // Two leaders may have proposed the same version.
-    return context.version = Math.max(context.version, version);
+    context.version = Math.max(context.version, version);
+    return context.version;
   },
 };
 

@@ -25,7 +25,10 @@ export function prefetchKeys(
   let previous: Bytes = "";
   for (let i = at; i < end; i++) {
     const key = likelyKey(commands[i].argv);
-    if (key.length <= KEY_BYTES_MAX && key !== previous) keys.push(previous = key);
+    if (key.length <= KEY_BYTES_MAX && key !== previous) {
+      previous = key;
+      keys.push(key);
+    }
   }
   ops.prefetch(commands[at].db, keys);
 }

@@ -179,7 +179,8 @@ export class MemoryBudget {
    * Returns false if the allocation would raise the pressure to `level`.
    */
   allocates(bytes: number, level: number = LEVEL.critical): boolean {
-    return (this.#untilMeasuredBytes -= bytes) > 0 ||
+    this.#untilMeasuredBytes -= bytes;
+    return this.#untilMeasuredBytes > 0 ||
       this.#measure(bytes) - bytes >= this.gauge.at(level);
   }
 
@@ -199,7 +200,8 @@ export class MemoryBudget {
   /** Shrinks accounts, if a measurement has found that necessary. Call it between commands. */
   relieve(): void {
     if (this.#measurements >= MEASUREMENTS_PER_SUM) this.#limitHeld();
-    const [{ gauge }, wantedBytes] = [this, this.#wantedBytes];
+    const { gauge } = this;
+    const wantedBytes = this.#wantedBytes;
     if (wantedBytes === undefined) return;
     this.#wantedBytes = undefined;
     // Use the peak since the GC, because later allocations may already be garbage.
@@ -222,7 +224,8 @@ export class MemoryBudget {
 
   /** Measures the process, and forces a GC if one is due. Returns the free bytes. */
   #measure(comingBytes: number): number {
-    const [{ gauge }, last] = [this, this.#collected];
+    const { gauge } = this;
+    const last = this.#collected;
     let freeBytes = gauge.read();
     const highBytes = gauge.at(LEVEL.high);
     const garbageBytesMin = GARBAGE_SHARE.margin * gauge.marginBytes;
@@ -232,7 +235,8 @@ export class MemoryBudget {
       const isWorthwhile = last.freeBytes - freeBytes + this.#releasedBytes + comingBytes >=
         Math.max(garbageBytesMin, GARBAGE_SHARE.free * (last.freeBytes - gauge.at(LEVEL.ceiling)));
       if (isWorthwhile || this.#clock.monotonicMs() >= last.untilMs) {
-        freeBytes = this.#collect(this.#wantedBytes = comingBytes);
+        this.#wantedBytes = comingBytes;
+        freeBytes = this.#collect(this.#wantedBytes);
       }
     }
     this.isShort = freeBytes < highBytes;
@@ -266,10 +270,12 @@ export class MemoryBudget {
 
   /** Forces a GC. Returns the free bytes afterwards. */
   #collect(comingBytes: number): number {
-    const [{ gauge }, startMs] = [this, this.#clock.monotonicMs()];
+    const { gauge } = this;
+    const startMs = this.#clock.monotonicMs();
     this.#process?.collect(gauge.capacityBytes - gauge.at(LEVEL.critical) - comingBytes);
     this.collections++;
-    const [freeBytes, endMs] = [gauge.read(), this.#clock.monotonicMs()];
+    const freeBytes = gauge.read();
+    const endMs = this.#clock.monotonicMs();
     const untilMs = endMs + PAUSE_FACTOR * (endMs - startMs);
     this.#collected = { freeBytes, outputBytes: this.#outputBytes, untilMs };
     return freeBytes;

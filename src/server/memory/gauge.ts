@@ -77,7 +77,8 @@ export class MemoryGauge {
   read(): number {
     if (this.#process === undefined) return this.capacityBytes;
     const { totalBytes, heapBytes } = this.#plan;
-    const [bytes, nowMs] = [this.#process.privateBytes(), this.#clock.monotonicMs()];
+    const bytes = this.#process.privateBytes();
+    const nowMs = this.#clock.monotonicMs();
     if (nowMs - this.#checkedMs >= CAPACITY_CHECK_MS) {
       this.#checkedMs = nowMs;
       const possibleBytes = bytes + (this.#process.availableBytes?.() ?? Infinity);

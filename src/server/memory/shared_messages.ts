@@ -39,7 +39,8 @@ export class SharedMessages {
   hold(text: string): SharedMessage {
     let message = this.#byText.get(text);
     if (message === undefined) {
-      this.#byText.set(text, message = { text, holders: 0 });
+      message = { text, holders: 0 };
+      this.#byText.set(text, message);
       this.bytes += MESSAGE_BYTES + text.length;
       this.onAllocate(MESSAGE_BYTES + text.length);
     }

@@ -28,7 +28,8 @@ export class TenantMetrics {
   /** The current values, by label. */
   read(source: TenantSource): ReadonlyMap<string, Readonly<TenantSeries>> {
     const tenants = [...source.table.all].sort((a, b) => a.id - b.id);
-    const [earlier, lastUsage] = [this.#series, this.#lastUsage];
+    const earlier = this.#series;
+    const lastUsage = this.#lastUsage;
     this.#series = new Map();
     this.#lastUsage = new Map();
     let free = LABELS_MAX - tenants.filter(({ name }) => earlier.has(name)).length;
@@ -37,7 +38,8 @@ export class TenantMetrics {
       const series = this.#series.get(label) ??
         { commands: 0, rejected: 0, ...earlier.get(label), ...NO_GAUGES };
       const key = `${tenant.id} ${tenant.name}`;
-      const [usage, last] = [source.usage(tenant), lastUsage.get(key)];
+      const usage = source.usage(tenant);
+      const last = lastUsage.get(key);
       series.keys += usage.keys;
       series.usedBytes += usage.usedBytes;
       series.connections += usage.connections;

@@ -136,7 +136,8 @@ export class Metrics {
     this.operationsPerSecond = Math.round(commands * 1000 / passedMs);
     this.bytesInPerSecond = (this.bytesIn - this.#sampledBytesIn) * 1000 / passedMs;
     this.bytesOutPerSecond = (this.bytesOut - this.#sampledBytesOut) * 1000 / passedMs;
-    const [sourceBytes, replicaBytes] = [this.sourceBytesIn, this.replicaBytesOut];
+    const sourceBytes = this.sourceBytesIn;
+    const replicaBytes = this.replicaBytesOut;
     this.sourceBytesInPerSecond = (sourceBytes - this.#sampledSourceBytesIn) * 1000 / passedMs;
     this.replicaBytesOutPerSecond = (replicaBytes - this.#sampledReplicaBytesOut) * 1000 /
       passedMs;

@@ -70,7 +70,10 @@ export class Noops {
     if (command.noopReply === undefined || session.pendingLog > 0) return command;
     if (isStale(session.consistency) || !this.#looksLikeNoop(request)) return command;
     let read = this.#tries.get(command);
-    if (read === undefined) this.#tries.set(command, read = inOneShape(this.#asRead(command)));
+    if (read === undefined) {
+      read = inOneShape(this.#asRead(command));
+      this.#tries.set(command, read);
+    }
     return read;
   }
 

@@ -23,7 +23,7 @@ import type { PeerLink } from "../peer_link.ts";
 import { ColdReads, type ColdReadsOptions } from "./cold_reads.ts";
 import { DataAge } from "./data_age.ts";
 import { ShortReads } from "./short_reads.ts";
-import { lacksSpace, WaitingReads } from "./waiting_reads.ts";
+import { isNoSpaceError, WaitingReads } from "./waiting_reads.ts";
 import { CHANGES, Noops } from "./noops.ts";
 import { isReadNoMore } from "./script_reads.ts";
 import type { Pending, Session } from "../clients/session.ts";
@@ -254,7 +254,7 @@ export class Reads {
    * needs no retry, or if a retry could see a later write of its client.
    */
   waitsAfterLog(pending: Pending, reply: Reply): boolean {
-    const waits = pending.command.path === "read" && pending.session.idle && lacksSpace(reply);
+    const waits = pending.command.path === "read" && pending.session.idle && isNoSpaceError(reply);
     if (!waits) return false;
     pending.session.attempt?.runsAgain(pending);
     this.#waitingReads.add(pending, 0);
@@ -614,7 +614,8 @@ export class Reads {
         continue;
       }
       if (this.#defer(pending)) continue;
-      context.beginCommand(pending.db, true, this.running = session, this.#calls);
+      this.running = session;
+      context.beginCommand(pending.db, true, session, this.#calls);
       const command = pending.command;
       let reply: Reply | undefined = null;
       if (session.pendingLog === 0) {
@@ -632,7 +633,7 @@ export class Reads {
       this.#calls.release();
       if (reply === undefined) continue;
       const durationMs = timer.lap();
-      if (lacksSpace(reply)) {
+      if (isNoSpaceError(reply)) {
         // The reply's size is unknown. If it exceeded the free space, wait for more than that.
         this.#waitingReads.add(pending, context.replyBytesLeft < 0 ? unread.freeBytes + 1 : 0);
         continue;
@@ -642,7 +643,8 @@ export class Reads {
         continue;
       }
       this.#waitingReads.answered(pending);
-      if ((spentMs += durationMs) >= SLICE_MS && session.pendingReads > 0) {
+      spentMs += durationMs;
+      if (spentMs >= SLICE_MS && session.pendingReads > 0) {
         (paused ??= new Set()).add(session);
       }
     }

@@ -65,12 +65,14 @@ export class WaitingReads {
    */
   tick(nowMs: number): void {
     const { unread, proceed, giveUp } = this.#options;
-    const [hasAnswered, isSending] = [this.#answered > 0, this.#slices !== unread.slices];
+    const hasAnswered = this.#answered > 0;
+    const isSending = this.#slices !== unread.slices;
     this.#slices = unread.slices;
     this.#idleTicks = hasAnswered ? 0 : this.#idleTicks + 1;
     // Other memory may have become free, so reads are also tried after 1, 4, 16, … ticks.
     const isDue = hasAnswered || Math.log2(this.#idleTicks) % 2 === 0;
-    let [{ freeBytes }, retries] = [unread, this.#answered + 1];
+    let { freeBytes } = unread;
+    let retries = this.#answered + 1;
     this.#answered = 0;
     for (const [pending, waiter] of this.#waiting) {
       const { session } = pending;
@@ -96,7 +98,7 @@ export class WaitingReads {
 }
 
 /** Whether a read, or a read in a transaction, failed because there was no memory for its reply. */
-export function lacksSpace(reply: Reply): boolean {
+export function isNoSpaceError(reply: Reply): boolean {
   return reply === NO_SPACE_NOW ||
     (reply instanceof TransactionReply && reply.replies.includes(NO_SPACE_NOW));
 }

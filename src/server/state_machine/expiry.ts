@@ -27,7 +27,8 @@ export function deleteExpired(
   const throughMs = expiredThroughMs(context.version, context.logTimeMs);
   // A replica does not expire keys, because its source sends the deletions.
   if (context.isReplica || limit === 0) return { keys: 0, fields: 0 };
-  let [keys, fields] = [0, 0];
+  let keys = 0;
+  let fields = 0;
   let left = limit;
   let fieldBytesLeft = limitAt(context.version, GROUP_BYTES);
   for (const { db, key } of ops.expired(throughMs, limit)) {
@@ -71,7 +72,9 @@ export function deleteExpiredBeforeWrite(
   names: readonly Bytes[],
 ): Expired {
   const { ops, db, logTimeMs } = context;
-  let [keys, fields, fieldsLeft] = [0, 0, EXPIRED_KEYS_MAX];
+  let keys = 0;
+  let fields = 0;
+  let fieldsLeft = EXPIRED_KEYS_MAX;
   for (const key of names) {
     const record = ops.findWithoutUse(db, key);
     if (record === undefined) continue;

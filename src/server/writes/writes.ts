@@ -50,7 +50,7 @@ export interface WritesOptions extends Pick<RaftDriver, "advance"> {
   readonly identity: Identity;
   readonly leadership: () => Leadership;
   /** Whether backpressure currently forbids new entries. */
-  readonly isHeldBack: () => boolean;
+  readonly isThrottled: () => boolean;
   /**
    * Whether an entry with this time and these commands should leave the deletion of expired keys to
    * a later entry.
@@ -327,10 +327,10 @@ export class Writes {
 
   /** Whether commands only wait for a busy link. If so, they neither time out nor are resent. */
   awaitsLink(nowMs: number, requestTimeoutMs: number): boolean {
-    const { notices, leadership, isHeldBack } = this.#options;
+    const { notices, leadership, isThrottled } = this.#options;
     if (nowMs - this.#backlogMs >= RESEND_AFTER_MS || this.outbox.length === 0) return false;
     if (nowMs - this.#movedMs >= BUSY_TIMEOUTS_MAX * requestTimeoutMs) return false;
-    return leadership().isLeader ? !isHeldBack() : !notices.wasDropped;
+    return leadership().isLeader ? !isThrottled() : !notices.wasDropped;
   }
 
   /**
@@ -575,7 +575,8 @@ export class Writes {
 
   /** Whether this node leads and has applied its whole log, so no earlier copy can still run. */
   get #hasAppliedAll(): boolean {
-    const [{ isLeader, term }, { applied }] = [this.#options.leadership(), this.#options.ops];
+    const { isLeader, term } = this.#options.leadership();
+    const { applied } = this.#options.ops;
     return isLeader && applied.term === term && applied.index >= this.#proposedIndex;
   }
 
@@ -591,8 +592,8 @@ export class Writes {
    * The error for a command that cannot run any more: there was no leader, or it was overloaded.
    */
   #notDone(): ErrorReply {
-    const { leadership, isHeldBack } = this.#options;
-    return leadership().isLeader && isHeldBack() ? OVERLOADED : NOT_DONE;
+    const { leadership, isThrottled } = this.#options;
+    return leadership().isLeader && isThrottled() ? OVERLOADED : NOT_DONE;
   }
 
   /**
@@ -602,8 +603,8 @@ export class Writes {
    * forwarded segments. If the Raft core refuses an entry, its commands return to their queues.
    */
   #propose(): void {
-    const { raft, identity, time, advance, isHeldBack } = this.#options;
-    if (isHeldBack() || !time.isKnown || this.#isGathering()) return;
+    const { raft, identity, time, advance, isThrottled } = this.#options;
+    if (isThrottled() || !time.isKnown || this.#isGathering()) return;
     while (this.outbox.hasUnsent || this.#forwarded.length > 0) {
       if (raft.uncommitted >= ENTRIES_IN_FLIGHT_MAX) return;
       const segments: Segment[] = [];
@@ -647,7 +648,10 @@ export class Writes {
       const isEarly = this.#gathering.isExpecting
         ? this.#options.ops.applied.index < this.#proposedIndex
         : raft.uncommitted > 0;
-      if (isEarly) return this.#awaitsEntry = true;
+      if (isEarly) {
+        this.#awaitsEntry = true;
+        return true;
+      }
     }
     return this.#gathering.waits(this.outbox.unsentLength);
   }

@@ -77,7 +77,8 @@ export class SimProxy {
     const at = this.progress.push(0) - 1;
     const violate = (what: string) =>
       oracle.violate("behind a proxy, each command runs once", what);
-    let [awaited, sent] = ["", ""];
+    let awaited = "";
+    let sent = "";
     const send = ([requests, replies]: Exchange): void => {
       [awaited, sent] = [replies, requests.join(" ")];
       socket.write(requests.map(encodeRequest).join(""));
@@ -85,7 +86,8 @@ export class SimProxy {
     socket.on("data", (chunk: Buffer) => {
       const text = chunk.toString("latin1");
       if (!awaited.startsWith(text)) return violate(JSON.stringify({ sent, text, awaited }));
-      if ((awaited = awaited.slice(text.length)) !== "") return;
+      awaited = awaited.slice(text.length);
+      if (awaited !== "") return;
       this.progress[at]++;
       scheduler.after(this.#random.next() * THINK_MS_MAX, () => send(conversation.next().value));
     });

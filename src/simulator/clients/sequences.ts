@@ -64,7 +64,8 @@ export class Sequences {
   /** A watched key is set and deleted before EXEC, or set while EXEC is sent. The oracle checks. */
   async #watch(change: "undone" | "concurrent"): Promise<boolean> {
     const { watch, changes, transaction } = this.#options.workload.comeAndGone();
-    const [watcher, writer] = [this.#connect(0), this.#connect(0)];
+    const watcher = this.#connect(0);
+    const writer = this.#connect(0);
     const ask = async (send: typeof watcher, operations: readonly Operation[]) => {
       const replies = send(operations);
       const isOver = () => replies.length === operations.length || replies.includes("closed");

@@ -240,7 +240,8 @@ export class Workload {
 
   /** A WATCH, changes that undo each other, and a transaction. */
   comeAndGone(): { watch: Operation; changes: Operation[]; transaction: Operation[] } {
-    const [first, second] = [`t${this.#next++}`, `t${this.#next++}`];
+    const first = `t${this.#next++}`;
+    const second = `t${this.#next++}`;
     const key = `w${first.slice(1)}`;
     const of = (argv: readonly Bytes[], token: string) =>
       this.#operation(argv, 0, token, "linearizable");
@@ -271,7 +272,9 @@ export class Workload {
   invoked(operation: Operation, nowMs: number): void {
     this.#oracle.reference.pops.sent(operation.token, nowMs);
     const commitOn = this.#oracle.timelines.latest;
-    const [position, positionOn, commit] = [this.#known, this.#knownOn, commitOn.entries.length];
+    const position = this.#known;
+    const positionOn = this.#knownOn;
+    const commit = commitOn.entries.length;
     const known = { atMs: nowMs, position, positionOn, commit, commitOn };
     const ageMs = ageMaxMs(operation.consistency);
     operation.known = ageMs === undefined

@@ -113,9 +113,9 @@ export class FollowerInvariants {
   /** A node that has just heard a leader takes no part in an election (thesis, section 4.2.3). */
   #ignore({ from, term }: Message, step: () => void): void {
     const { id, raft, violate } = this.#options;
-    const before = standing(raft);
+    const before = statusText(raft);
     step();
-    const after = standing(raft);
+    const after = statusText(raft);
     if (before === after) return;
     const what =
       `node ${id} takes part in ${from}'s election of term ${term}: ${before} -> ${after}`;
@@ -125,9 +125,9 @@ export class FollowerInvariants {
   /** A pre-vote must not change the receiver's state (section 9.6 of the thesis). */
   #answerPreVote({ from, term }: Message, step: () => void): void {
     const { id, raft, violate } = this.#options;
-    const before = standing(raft);
+    const before = statusText(raft);
     step();
-    const after = standing(raft);
+    const after = statusText(raft);
     if (before === after) return;
     const what = `node ${id} answers ${from}'s pre-vote of term ${term}: ${before} -> ${after}`;
     violate("a pre-vote changes nothing", what);
@@ -136,9 +136,9 @@ export class FollowerInvariants {
   /** A message from an earlier term may be answered, but must change nothing (figure 2). */
   #takeLate({ type, from, term }: Message, step: () => void): void {
     const { id, raft, violate } = this.#options;
-    const before = standing(raft);
+    const before = statusText(raft);
     step();
-    const after = standing(raft);
+    const after = statusText(raft);
     if (before === after) return;
     const what = `node ${id} takes ${type} of term ${term} from ${from}: ${before} -> ${after}`;
     violate("messages of an earlier term are ignored", what);
@@ -169,7 +169,7 @@ export class FollowerInvariants {
   }
 }
 
-function standing(raft: RaftCore): string {
+function statusText(raft: RaftCore): string {
   const { term, votedFor, role, leader, isSticky, commit, lastIndex, peers } = raft.status();
   const matches = peers.map(({ id, match }) => `${id}: ${match}`);
   return [term, votedFor, role, leader, isSticky, commit, lastIndex, ...matches].join();

@@ -107,7 +107,8 @@ export class ReadInvariants {
     const { raft, commit } = this.#options;
     const { term } = raft.status();
     this.#enter(term);
-    const [round, answered] = [this.#sentRound, this.#answered];
+    const round = this.#sentRound;
+    const answered = this.#answered;
     this.#asked.set(id, { round, commit: commit(), answered, isConfirmed: false });
   }
 

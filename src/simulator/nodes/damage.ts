@@ -104,7 +104,8 @@ function damageRow(
 }
 
 function withBitChanged(value: SqlValue, random: Prng): SqlValue {
-  const [share, bit] = [random.next(), 1 << random.below(5)];
+  const share = random.next();
+  const bit = 1 << random.below(5);
   if (typeof value !== "string" && !(value instanceof Uint8Array)) return Number(value) + bit;
   const bytes = Buffer.from(value);
   bytes[Math.floor(share * bytes.length)] ^= bit;

@@ -31,7 +31,8 @@ export class SimStream implements StreamSocket {
   static open(scheduler: Scheduler, random: Prng, process?: Process): SimStream {
     const near = new SimStream(scheduler, random);
     near.peer = new SimStream(scheduler, random, process);
-    return near.peer.peer = near;
+    near.peer.peer = near;
+    return near;
   }
 
   write(data: string | Uint8Array): void {

@@ -78,7 +78,8 @@ export class FreeOracle {
 
   #compare(id: number, index: number, storage: NodeStorage, name: string, seen: Seen): void {
     const { ops, metadata } = storage;
-    const [db, key] = [parseInt(name), name.slice(name.indexOf("/") + 1)];
+    const db = parseInt(name);
+    const key = name.slice(name.indexOf("/") + 1);
     const tenant = tenantOf(db);
     // The change feed does not list the keys of a removed tenant.
     if (tenant !== DEFAULT_TENANT && metadata.tenants.withId(tenant) === undefined) return;

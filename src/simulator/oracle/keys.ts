@@ -36,7 +36,8 @@ export function wrongKey(reference: Reference, { ops }: NodeStorage): string | u
 export function wrongChange(reference: Reference, { ops }: NodeStorage): string | undefined {
   const { index } = ops.applied;
   for (const name of reference.takeChanged(index)) {
-    const [db, key] = [Number(name[0]), name.slice(2)];
+    const db = Number(name[0]);
+    const key = name.slice(2);
     if (key === CHANCE_KEY) continue;
     const version = versionAt(reference.versions(db, key), endOf(index));
     if (!isAs(ops.findWithoutUse(db, key), version, ops.applied)) return name;

@@ -184,7 +184,10 @@ export class Oracle {
 
   shadow(id: NodeId): ShadowLog {
     let shadow = this.shadows.get(id);
-    if (shadow === undefined) this.shadows.set(id, shadow = new ShadowLog());
+    if (shadow === undefined) {
+      shadow = new ShadowLog();
+      this.shadows.set(id, shadow);
+    }
     return shadow;
   }
 

@@ -240,10 +240,8 @@ export class Reference {
   /** Whether an entry has changed a key. */
   differs(key: string, index: number): boolean {
     const versions = this.#versions.get(key) ?? [];
-    const [before, after] = [
-      versionAt(versions, endOf(index - 1)),
-      versionAt(versions, endOf(index)),
-    ];
+    const before = versionAt(versions, endOf(index - 1));
+    const after = versionAt(versions, endOf(index));
     return before?.value !== after?.value ||
       after?.value !== undefined && before?.expireAtMs !== after.expireAtMs;
   }
@@ -334,7 +332,8 @@ export class Reference {
     const returned = undone.filter((held) => {
       const { db, key, element, push, expireAtMs = NO_EXPIRY } = held;
       this.#forgetPop(held);
-      const [list, before] = [`${db}/${key}`, this.#get(`${db}/${key}`)];
+      const list = `${db}/${key}`;
+      const before = this.#get(`${db}/${key}`);
       if (before === undefined ? expireAtMs <= this.#logTimeMs : before[0] !== "l") return false;
       this.#reply(db, [push, key, element]);
       if (before === undefined) this.#put(list, this.#get(list), expireAtMs);
@@ -418,7 +417,10 @@ export class Reference {
       ? known.reply
       : OTHER_COMMAND;
     let answers = this.once.get(name);
-    if (answers === undefined) this.once.set(name, answers = []);
+    if (answers === undefined) {
+      answers = [];
+      this.once.set(name, answers);
+    }
     answers.push({ at: this.#at, reply });
     if (known !== undefined) return;
     this.#remembered.set(name, { command, reply, dueAtMs: this.#logTimeMs + Number(ttl) });

@@ -39,7 +39,8 @@ export class Timeline {
   /** The last entry that this timeline shares with another; Infinity with itself. */
   sharedWith(other: Timeline): number {
     if (other === this) return Infinity;
-    const [own, theirs] = [this.#origin, other.#origin];
+    const own = this.#origin;
+    const theirs = other.#origin;
     if (own !== undefined && (theirs === undefined || own.index >= theirs.index)) {
       return Math.min(own.index, own.parent.sharedWith(other));
     }

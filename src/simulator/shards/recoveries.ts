@@ -11,7 +11,9 @@ import type { ShardWorld } from "./shard_world.ts";
 type Group = readonly ShardMachine[];
 
 /** The keys whose slots a shard gives away, gets, and gets back, after its directories are copied. */
-const [GIVEN, RECEIVED, RETURNED] = ["given", "received", "returned"];
+const GIVEN = "given";
+const RECEIVED = "received";
+const RETURNED = "returned";
 /** A leader must report a problem by itself once it has lasted this long. */
 const NOTICE_MS = 5000;
 const OF_SHARDS = /^(shards?|slots)_|^no_leader$/;
@@ -154,7 +156,8 @@ export class Recoveries {
 
   async #watchHealth(): Promise<void> {
     const world = this.#world;
-    let [last, sinceMs] = [this.#invariants.ownershipFault, world.scheduler.nowMs];
+    let last = this.#invariants.ownershipFault;
+    let sinceMs = world.scheduler.nowMs;
     for (const untilMs = sinceMs + NOTICE_MS + 1000; world.scheduler.nowMs < untilMs;) {
       const before = this.#invariants.ownershipFault;
       if (before === undefined) return;

@@ -151,7 +151,8 @@ export class ShardClient {
   /** Requests that only exercise the invariants: short TTLs, a blocked client, and an undo. */
   async #unchecked(tag: Bytes): Promise<void> {
     const world = this.#world;
-    const [key, lifeMs] = [`{${tag}}e${world.random.below(9)}`, 1 + world.random.below(600)];
+    const key = `{${tag}}e${world.random.below(9)}`;
+    const lifeMs = 1 + world.random.below(600);
     const line = world.pick([
       `SET ${key} v PX ${lifeMs}`,
       `HSETEX ${key}h PX ${lifeMs} FIELDS 1 f v`,

@@ -212,7 +212,8 @@ class ShardSimulation {
   /** Moves some or all slots of a shard, or changes the shards or the tenants. */
   async #operate(): Promise<void> {
     const world = this.#world;
-    const [source, target] = [world.pick(this.#joined), world.pick(this.#joined)];
+    const source = world.pick(this.#joined);
+    const target = world.pick(this.#joined);
     const draw = world.random.next();
     if (!this.#members.includes(target)) await this.#add(target);
     else if (draw < 0.08) {

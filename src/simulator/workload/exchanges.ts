@@ -12,7 +12,9 @@ const QUEUED = "+QUEUED\r\n";
 
 /** Counts with single commands, pipelines, transactions and scripts. `key` must be new. */
 export function* counting(key: Bytes): Conversation {
-  const [incr, get, other] = [["INCR", key], ["GET", key], `${key}:other`];
+  const incr = ["INCR", key];
+  const get = ["GET", key];
+  const other = `${key}:other`;
   for (let n = 0;;) {
     yield [[incr], `:${++n}\r\n`];
     yield [

@@ -19,7 +19,7 @@ let writes: Writes;
 let onPropose: (local: unknown) => void;
 let turns: number;
 let isLogSlow: boolean;
-let isHeldBack: boolean;
+let isThrottled: boolean;
 let voters: number[];
 let raft: Partial<RaftCore>;
 let ops: ModelRedisOperations;
@@ -33,7 +33,7 @@ beforeEach(() => {
   proposed = [];
   onPropose = () => {};
   turns = 0;
-  isHeldBack = isLogSlow = false;
+  isThrottled = isLogSlow = false;
   voters = [1];
   ops = new ModelRedisOperations();
   ops.setApplied({ ...ops.applied, term: leadership.term, version: STATE_VERSION_NEWEST });
@@ -69,7 +69,7 @@ function start(logClock: typeof time): void {
     advance: () => {},
     isLogSlow: () => isLogSlow,
     defersExpiry: () => false,
-    isHeldBack: () => isHeldBack,
+    isThrottled: () => isThrottled,
     hasSpaceFor: () => true,
     memoryBytes: () => 16 * 2 ** 20,
     schedule: () => turns++,
@@ -371,7 +371,7 @@ test("later commands are answered after a large one that has made progress", () 
 
 test("an overloaded leader does not report a missing leader", () => {
   leadership = { isLeader: true, term: 5, leader: 1 };
-  isHeldBack = true;
+  isThrottled = true;
   write("a", clock.nowMs + 100);
   writes.abandonOverdue(clock.nowMs + 101);
   expect([proposed.length, session.replies]).toEqual([0, [OVERLOADED]]);
@@ -452,7 +452,7 @@ test.each([0, 1])("skipped commands are not done once the leader applied its log
   leadership = { isLeader: true, term: 5, leader: 1 };
   write("a", 2000);
   ops.setApplied({ ...ops.applied, index });
-  isHeldBack = true;
+  isThrottled = true;
   writes.deferred(true);
   writes.send();
   writes.abandonOverdue(clock.nowMs + 60_000);

@@ -406,7 +406,9 @@ export class AccessControl implements Rule {
 
   /** Whether a user may list and read all keys of a database. */
   readsAllKeys(name: Bytes, db: number): boolean {
-    const [user, catalog, argv] = [this.user(name), catalogNow(), ["scan", "0"]];
+    const user = this.user(name);
+    const catalog = catalogNow();
+    const argv = ["scan", "0"];
     return user !== undefined && catalog !== undefined &&
       readsAllKeys(catalog, user, resolve(argv) as RunnableCommand, argv, db);
   }

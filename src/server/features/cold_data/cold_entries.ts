@@ -41,7 +41,10 @@ export class ColdEntries {
     const { misses } = this.#ops;
     if (!misses.isSlow && this.#attempt === undefined) return false;
     const attempt = this.#attempt ??= new Attempt(misses, true, this.#schedule);
-    if (attempt.isWaiting) return this.isPaused = true;
+    if (attempt.isWaiting) {
+      this.isPaused = true;
+      return true;
+    }
     if (misses.isSlow) {
       this.#load(attempt, entries[at]);
       this.#loadExpired(attempt, entries[at]);
@@ -56,7 +59,8 @@ export class ColdEntries {
     // Load the expired keys for one entry only. Until they are applied, all entries would find the
     // same keys.
     this.#loadExpired(attempt, entries[at] ?? entries[at - 1]);
-    return this.isPaused = true;
+    this.isPaused = true;
+    return true;
   }
 
   /** Whether the entry that has waited may be tried again now. */

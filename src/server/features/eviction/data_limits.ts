@@ -134,7 +134,8 @@ export class DataLimits {
   }
 
   #count(tenant: TenantId, change: 1 | -1): void {
-    const [by, isLimited] = [this.#rules.get(tenant)?.policy?.by, this.of(tenant).length > 0];
+    const by = this.#rules.get(tenant)?.policy?.by;
+    const isLimited = this.of(tenant).length > 0;
     if (isLimited) this.#counts.limited += change;
     if (by === "lfu" || (by === "lru" && isLimited)) this.#counts[by] += change;
   }

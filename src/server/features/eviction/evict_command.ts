@@ -16,7 +16,9 @@ export const EVICT: DataCommand = {
     const { ops } = context;
     let count = 0;
     for (let at = 1; at < argv.length; at += 3) {
-      const [db, key, version] = [Number(argv[at]), argv[at + 1], Number(argv[at + 2])];
+      const db = Number(argv[at]);
+      const key = argv[at + 1];
+      const version = Number(argv[at + 2]);
       if (ops.shards.paused !== undefined) continue;
       if (ops.findWithoutUse(db, key)?.version !== version) continue;
       ops.del(db, key);

@@ -186,7 +186,10 @@ export class Evictor {
 
   #victimsOf(db: number): Victims {
     let victims = this.#victims.get(db);
-    if (victims === undefined) this.#victims.set(db, victims = new Victims(this.#options.prng));
+    if (victims === undefined) {
+      victims = new Victims(this.#options.prng);
+      this.#victims.set(db, victims);
+    }
     return victims;
   }
 }

@@ -129,7 +129,10 @@ export class HeldPops implements HeldView {
   #enter(hold: Hold, position: number): void {
     const id = runId(hold);
     let rows = this.#runs.get(id);
-    if (rows === undefined) this.#runs.set(id, rows = new Map());
+    if (rows === undefined) {
+      rows = new Map();
+      this.#runs.set(id, rows);
+    }
     assert(!rows.has(hold.sequence), "a command pops once");
     const bytes = hold.words.reduce((sum, word) => sum + WORD_BYTES + word.length, HOLD_BYTES);
     const row = { hold, position, bytes };

@@ -167,7 +167,8 @@ export class PopCommands {
 
   /** Puts back the latest pop first, so that the elements regain their order. */
   #putBack(holds: readonly Hold[]): void {
-    let [returned, discarded] = [0, 0];
+    let returned = 0;
+    let discarded = 0;
     for (const hold of holds.toReversed()) {
       this.#held.remove(hold);
       if (putBack(this.#context, hold)) returned += elementsOf(hold);

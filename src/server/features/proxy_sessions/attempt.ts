@@ -7,8 +7,8 @@ import { NO_WORDS, PROXY_SESSION_ID_BYTES, type Ticket } from "../../entries/tic
 import {
   encodeOthers,
   isLogin,
-  lacksOthers,
   NOT_KEPT,
+  omitsOthers,
   repetitionOf,
   runsAnywhere,
 } from "./other_commands.ts";
@@ -176,7 +176,7 @@ export class ProxySessionAttempt implements AttemptView {
   }
 
   get mayTry(): boolean {
-    return !this.isFollowed && !this.#unkept.hasOpen && !this.#lacksConfirmation;
+    return !this.isFollowed && !this.#unkept.hasOpen && !this.#isConfirmationMissing;
   }
 
   /** Whether the proxy should confirm replies immediately, and not only with its next request. */
@@ -263,7 +263,7 @@ export class ProxySessionAttempt implements AttemptView {
   }
 
   holdsWrite(): boolean {
-    this.#isWriteHeld = this.#lacksConfirmation;
+    this.#isWriteHeld = this.#isConfirmationMissing;
     if (this.#isWriteHeld) this.#events.changed();
     return this.#isWriteHeld || this.#unkept.hasOpen;
   }
@@ -323,7 +323,7 @@ export class ProxySessionAttempt implements AttemptView {
     const isWrite = command.path === "write";
     const mayWait = command.waiting?.mayWait(withoutUser(argv)) === true;
     const isKept = isWrite ||
-      (argv[0] === EXEC_NAME ? !lacksOthers(ticket) : !mayWait && runsAnywhere(command, argv));
+      (argv[0] === EXEC_NAME ? !omitsOthers(ticket) : !mayWait && runsAnywhere(command, argv));
     if (!isKept) {
       (this.#withoutTicket ??= new WeakMap()).set(pending, ticket.number);
       pending.ticket = undefined;
@@ -415,7 +415,7 @@ export class ProxySessionAttempt implements AttemptView {
     return this.#parts.ownProxySessions.lastWriteOf(this.id) > this.#start.answered;
   }
 
-  get #lacksConfirmation(): boolean {
+  get #isConfirmationMissing(): boolean {
     return this.#confirmed < Math.min(this.#unkept.toConfirm, this.confirmable);
   }
 
@@ -466,7 +466,8 @@ export class ProxySessionAttempt implements AttemptView {
     // stale reads skip the fence, because they must work without a majority.
     if (number !== this.#oldest || confirmed < answered) return !isStale(session.consistency);
     this.#earlier = "none";
-    return this.isUnfenced = false;
+    this.isUnfenced = false;
+    return false;
   }
 
   /**

@@ -45,7 +45,7 @@ export function runsAnywhere(command: RunnableCommand, argv: readonly Bytes[]): 
 }
 
 /** Whether the ticket of an EXEC omits the arguments of one of its commands that do not write. */
-export function lacksOthers({ others }: Ticket): boolean {
+export function omitsOthers({ others }: Ticket): boolean {
   return decodeOthers(others).some(({ argv }) => argv.length === 0);
 }
 
@@ -66,8 +66,10 @@ export function encodeOthers(queue: readonly QueuedCommand[]): Bytes[] {
 function decodeOthers(words: readonly Bytes[]): Other[] {
   const others: Other[] = [];
   for (let at = 0; at < words.length;) {
-    const [position, db, count] = words.slice(at, at += 3).map(Number);
-    others.push({ position, db, argv: words.slice(at, at += count) });
+    const [position, db, count] = words.slice(at, at + 3).map(Number);
+    at += 3;
+    others.push({ position, db, argv: words.slice(at, at + count) });
+    at += count;
   }
   return others;
 }

@@ -6,7 +6,7 @@ import { isOutdated } from "../../../state_versions.ts";
 import type { Metadata } from "../../metadata.ts";
 import { PROXY_MOVE_MS } from "../../../constants.ts";
 
-/** A node's readiness to serve the clients of a proxy. */
+/** A node's readiness to serve the clients of a proxy, as the field `standing` of its reports. */
 export type Standing =
   /** The node has a leader, and applies the log. */
   | "serves"
@@ -49,7 +49,7 @@ export function standingOf(
 ): NodeStanding {
   const status = group.raft.status();
   const { configuration } = group.raft;
-  const [standing, reason, lags] = judge(group, status, separation);
+  const [standing, reason, lags] = readinessForProxies(group, status, separation);
   const { clusterId, nodeId } = group.identity;
   const timeline = settings.timelines.skippedVersions;
   return {
@@ -68,7 +68,7 @@ export function standingOf(
   };
 }
 
-function judge(
+function readinessForProxies(
   group: RaftGroup,
   { role, term, leader, contactMs, quorumHeardMs, baseTimeoutMs }: RaftStatus,
   separation: Separation | undefined,

@@ -217,7 +217,8 @@ export class Channels {
   of(tenant: TenantId): PubSub {
     let hub = this.hubs.get(tenant);
     if (hub !== undefined) return hub;
-    this.hubs.set(tenant, hub = new PubSub(this.#relayOf(tenant), () => this.#clock.monotonicMs()));
+    hub = new PubSub(this.#relayOf(tenant), () => this.#clock.monotonicMs());
+    this.hubs.set(tenant, hub);
     return hub;
   }
 

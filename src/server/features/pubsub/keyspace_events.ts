@@ -78,14 +78,16 @@ export class KeyspaceEvents implements TouchListener {
   /** Applies the default tenant's notify-keyspace-events, and reloads the other tenants' values. */
   configure(ofDefault: Bytes): void {
     this.#letters.clear();
-    this.#set(DEFAULT_TENANT, this.#ofDefault = ofDefault);
+    this.#ofDefault = ofDefault;
+    this.#set(DEFAULT_TENANT, this.#ofDefault);
     for (const { id } of this.#options.tenants.all) this.#takeTenant(id);
     this.#lettersChanged();
   }
 
   /** Returns whether the tenant's letters have changed. */
   #takeTenant(id: TenantId): boolean {
-    const [tenant, before] = [this.#options.tenants.withId(id), this.#letters.get(id)];
+    const tenant = this.#options.tenants.withId(id);
+    const before = this.#letters.get(id);
     this.#set(id, tenant === undefined ? "" : settingOf(tenant, "notify-keyspace-events"));
     return this.#letters.get(id) !== before;
   }
@@ -111,7 +113,8 @@ export class KeyspaceEvents implements TouchListener {
   }
 
   readonly #notify: Notifier = (eventClass, event, key, id, fields) => {
-    const [tenant, db] = [tenantOf(id), databaseNumber(id)];
+    const tenant = tenantOf(id);
+    const db = databaseNumber(id);
     const letters = this.#letters.get(tenant);
     if (!letters?.includes(LETTERS[eventClass])) return;
     const has = (letter: string) => letters.includes(letter);

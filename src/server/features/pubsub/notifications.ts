@@ -165,7 +165,8 @@ export class ClientNotifications implements Notifications {
   }
 
   release(): void {
-    const [held, missed] = [this.#held.reverse(), this.#missed];
+    const held = this.#held.reverse();
+    const missed = this.#missed;
     [this.#held, this.#missed] = [[], []];
     if (missed.length > 0) this.#options.channels.missedHere(missed);
     // Remove each message from the array as it is sent, so that it can be garbage-collected.

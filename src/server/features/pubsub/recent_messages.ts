@@ -96,7 +96,8 @@ export class RecentMessages {
       for (const [channel, kept] of patternNames.length > 0 ? byChannel : []) {
         if (patterns.tries > PATTERN_TRIES_MAX) break;
         for (const pattern of patterns.matching(channel)) {
-          if ((patterns.tries += kept.length) > PATTERN_TRIES_MAX) break;
+          patterns.tries += kept.length;
+          if (patterns.tries > PATTERN_TRIES_MAX) break;
           collect("channel", ["pmessage", pattern], kept);
         }
       }

@@ -78,7 +78,8 @@ export class ScriptCounts {
   }
 
   #callsOf(tenant: TenantId, argv: readonly Bytes[]): Calls {
-    const [name, script] = [argv[0].toLowerCase(), argv[1]];
+    const name = argv[0].toLowerCase();
+    const script = argv[1];
     if (name === "eval") return callsIn(script);
     const library = name === "fcall"
       ? this.#scripting.librariesOf(tenant).find(script)?.[0]

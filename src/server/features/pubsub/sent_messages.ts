@@ -42,7 +42,8 @@ export class SentMessages {
     const bytes = MESSAGE_BYTES + channel.length + payload.length;
     this.#latest.messages.push([tenant, space, channel]);
     this.#latest.bytes += bytes;
-    this.#options.flow.report(this, this.#bytes += bytes);
+    this.#bytes += bytes;
+    this.#options.flow.report(this, this.#bytes);
     if (this.#latest.bytes >= CONFIRM_BYTES) this.#ask();
     else this.#timer ??= this.#options.clock.after(CONFIRM_MS, () => this.#ask());
   }
@@ -59,7 +60,8 @@ export class SentMessages {
       for (const message of messages) this.missed.add(...message, nowMs);
     }
     this.#asked.clear();
-    this.#options.flow.report(this, this.#bytes = 0);
+    this.#bytes = 0;
+    this.#options.flow.report(this, this.#bytes);
   }
 
   #ask(): void {

@@ -87,15 +87,16 @@ class StateWriter {
   }
 
   run(): WrittenCounts {
-    const [view, output] = [this.#view, this.#output];
+    const view = this.#view;
+    const output = this.#output;
     const createdAt = Math.floor((this.#logTimeMs + view.applied.wall.offsetMs) / 1000);
     output.raw(
       this.#isForValkey
         ? `VALKEY${String(VALKEY_VERSION_MIN).padStart(3, "0")}`
         : `REDIS${String(VERSION).padStart(4, "0")}`,
     );
-    const facts = { "redis-ver": REDIS_VERSION, "redis-bits": "64", ctime: String(createdAt) };
-    for (const [name, value] of Object.entries(facts)) {
+    const auxFields = { "redis-ver": REDIS_VERSION, "redis-bits": "64", ctime: String(createdAt) };
+    for (const [name, value] of Object.entries(auxFields)) {
       output.byte(OPCODE.aux);
       output.string(name);
       output.string(value);
@@ -233,7 +234,8 @@ class StateWriter {
   /** A large hash whose fields expire, in the form of Redis 7.4. */
   #expiringHash(viewed: ViewedKey): void {
     const output = this.#output;
-    let [count, earliestMs] = [0, NO_EXPIRY];
+    let count = 0;
+    let earliestMs = NO_EXPIRY;
     for (const { expireAtMs } of this.#fields(viewed)) {
       count++;
       earliestMs = Math.min(earliestMs, expireAtMs);

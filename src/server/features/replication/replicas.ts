@@ -117,7 +117,8 @@ export class Replicas {
   /** REPLCONF name value … */
   configure(session: Session, words: readonly Bytes[]): void {
     for (let at = 0; at + 1 < words.length; at += 2) {
-      const [name, value] = [words[at].toLowerCase(), Number(words[at + 1])];
+      const name = words[at].toLowerCase();
+      const value = Number(words[at + 1]);
       const replica = this.#all.get(session);
       if (name === "listening-port") this.#ports.set(session, value);
       const target = targetOf(name, words[at + 1], this.#targets.get(session));

@@ -202,7 +202,8 @@ export class SourceLink implements Rule {
     }
     const { state } = this.table;
     if (state.run !== run || state.link !== "connect" || !this.#isLeader) return;
-    const [user, password] = [config.text("masteruser"), config.text("masterauth")];
+    const user = config.text("masteruser");
+    const password = config.text("masterauth");
     const tls = config.flag("tls-replication") ? sourceSetup?.tls() ?? {} : undefined;
     if (typeof tls === "string") return this.#stopFor(new CannotFollow(tls));
     const session = new SourceSession({

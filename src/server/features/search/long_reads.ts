@@ -101,7 +101,8 @@ export class LongReads implements SearchView {
     readPoint(read).run(context, []);
     const running = { session, heldBytes: 0 };
     const shouldYield = (steps = 1) => {
-      if ((budget.spent += steps) <= TRANSACTION_STEPS_MAX) return false;
+      budget.spent += steps;
+      if (budget.spent <= TRANSACTION_STEPS_MAX) return false;
       throw new SearchError(TOO_MUCH_WORK);
     };
     const task = read.run({ ...this.#contextOf(running, context.nowMs), shouldYield });
@@ -275,21 +276,24 @@ export class LongReads implements SearchView {
       isVisible(key: Bytes): boolean {
         if (user !== undefined && !mayReadKey(user, db, key)) return false;
         if (!hasExpired) return true;
-        const [{ applied }, record] = [ops, ops.findWithoutUse(db, key)];
+        const { applied } = ops;
+        const record = ops.findWithoutUse(db, key);
         const timeMs = nowMs ?? applied.logTimeMs;
         if (record === undefined || isExpiredAt(applied, record.expireAtMs, timeMs)) return false;
         return !isExpiredAt(applied, record.nextExpiryMs ?? NO_EXPIRY, timeMs) ||
           !haveAllFieldsExpired(applied, ops.collection(db, key, "hash")!, timeMs);
       },
       shouldYield: (steps = 1) => {
-        if ((this.#steps += steps) < STEPS_PER_CHECK) return false;
+        this.#steps += steps;
+        if (this.#steps < STEPS_PER_CHECK) return false;
         this.#steps = 0;
         return clock.monotonicMs() >= this.#sliceEndMs;
       },
       hold: (bytes) => {
         if (bytes > 0 && bytes <= bytesMax) ops.work.pressure.grows(bytes);
         running.heldBytes += bytes;
-        if ((this.#heldBytes += bytes) <= bytesMax) return;
+        this.#heldBytes += bytes;
+        if (this.#heldBytes <= bytesMax) return;
         throw new SearchError(running.heldBytes > bytesMax ? tooMuchMemory(bytesMax) : BUSY);
       },
     };

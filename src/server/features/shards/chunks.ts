@@ -52,7 +52,10 @@ export class ChunkWriter {
   }
 
   select(db: number): void {
-    if (db !== this.#db) this.#add(["d", String(this.#db = db)]);
+    if (db !== this.#db) {
+      this.#db = db;
+      this.#add(["d", String(db)]);
+    }
   }
 
   delete(key: Bytes): void {
@@ -143,7 +146,8 @@ export class ChunkLoader {
   load(words: readonly Bytes[]): void {
     for (let at = 0; at < words.length;) {
       const kind = words[at++];
-      const item = words.slice(at, at += ARITIES[kind]);
+      const item = words.slice(at, at + ARITIES[kind]);
+      at += ARITIES[kind];
       if (kind === "d") this.#db = Number(item[0]);
       else if (kind === "i") this.#remember(item);
       else if (!this.#exists(tenantOf(this.#db))) continue;
@@ -176,7 +180,8 @@ export class ChunkLoader {
       );
     }
     if (kind === "t") raw.putTree(db, key, value as KeyType);
-    raw.describeTree(db, this.#tree = key, OPEN, NO_EXPIRY, "raw");
+    this.#tree = key;
+    raw.describeTree(db, key, OPEN, NO_EXPIRY, "raw");
   }
 
   #edit(key: Bytes, kind: Bytes, [first, second]: readonly Bytes[]): void {

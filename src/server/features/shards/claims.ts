@@ -79,12 +79,13 @@ export class SlotClaims {
     const superseded = superseding.flatMap(([first, last, owner]): SlotRange[] =>
       owner === state.self ? [] : [[first, last]]
     );
-    return this.#doubts = {
+    this.#doubts = {
       state,
       superseding,
       superseded,
       forgotten: slotsOf(claims, state.self),
     };
+    return this.#doubts;
   }
 
   /** Why this shard must not give slots away now; undefined if it may. */

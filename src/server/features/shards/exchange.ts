@@ -108,7 +108,8 @@ export class ReportExchange {
       this.#contacts.clear();
       this.#findings.clear();
     }
-    if ((this.#term = leadingTerm()) === 0) return Infinity;
+    this.#term = leadingTerm();
+    if (this.#term === 0) return Infinity;
     const { state } = ops.shards;
     const own = this.report();
     const nodes = { ...own.nodes, applied: 0 };

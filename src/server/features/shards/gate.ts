@@ -153,7 +153,9 @@ export class ShardGate implements Rule {
       const [, end, owner, epoch] = before.runs[runIndexOf(before.runs, slot)] ?? [0, SLOTS, "", 1];
       const [, last, ownerNow, epochNow] = state.runs[runIndexOf(state.runs, slot)];
       const isLost = owner === before.self && (ownerNow !== state.self || epochNow !== epoch);
-      lost.fill(Number(isLost), slot, slot = Math.min(end, last) + 1);
+      const nextSlot = Math.min(end, last) + 1;
+      lost.fill(Number(isLost), slot, nextSlot);
+      slot = nextSlot;
     }
     if (!lost.includes(1)) return;
     const isLost = (name: Bytes) => lost[keySlot(name)] === 1;

@@ -22,7 +22,8 @@ export function shardsDiffer(one: Compared, other: Compared): Problem[] {
   const [a, b] = one.id < other.id ? [one, other] : [other, one];
   const both = `shards ${shortShardId(a.id)} and ${shortShardId(b.id)} have different`;
   const values = (kind: "parameters" | "flags") => {
-    const [ofA, ofB] = [a.settings[kind], b.settings[kind]];
+    const ofA = a.settings[kind];
+    const ofB = b.settings[kind];
     return differingNames(ofA, ofB).map((name) =>
       `${name} (${ofA[name] || '""'}, ${ofB[name] || '""'})`
     );
@@ -62,7 +63,8 @@ export function isForked({ roster: a }: Compared, { roster: b }: Compared): bool
 }
 
 function backupsDiffer(a: Compared, b: Compared): Problem[] {
-  const [ofA, ofB] = [a.settings.backup, b.settings.backup];
+  const ofA = a.settings.backup;
+  const ofB = b.settings.backup;
   if (ofA === ofB) return [];
   const [nameA, nameB] = [a.id, b.id].map(shortShardId);
   const isMissing = ofA === "" || ofB === "";

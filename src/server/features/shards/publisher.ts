@@ -57,7 +57,8 @@ export class ShardPublisher {
         outbox.missed.add(tenant, "channel", channel, clock.monotonicMs());
       } else {
         outbox.messages.push([tenant, channel, payload]);
-        channels.flow.report(outbox, outbox.bytes += bytesOf([tenant, channel, payload]));
+        outbox.bytes += bytesOf([tenant, channel, payload]);
+        channels.flow.report(outbox, outbox.bytes);
       }
       if (known !== undefined) continue;
       this.#outboxes.set(id, outbox);

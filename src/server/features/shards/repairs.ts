@@ -82,7 +82,8 @@ export class ShardRepairs {
     const survey = () => Promise.all(this.#ids.map((id) => this.#stateOf(id)));
     const owned = ({ self, runs }: ShardState) => runs.filter(([, , owner]) => owner === self);
     // Two identical surveys without an open move are a consistent snapshot of all shards.
-    const [before, states] = [await survey(), await survey()];
+    const before = await survey();
+    const states = await survey();
     const isMoving = states.some(({ moves }) => !moves.every(hasEnded));
     if (isMoving || `${before.map(owned)}` !== `${states.map(owned)}`) return MOVING;
     const known = highestClaims(states.flatMap(({ runs }) => runs));

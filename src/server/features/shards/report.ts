@@ -8,7 +8,7 @@ import {
 } from "../../../storage/metadata/shard_state.ts";
 import { type DefinitionDigests, definitionDigests } from "./definitions.ts";
 import type { ShardOptions } from "./options.ts";
-import type { ShardFacts } from "./roster_steps.ts";
+import type { ShardMetadata } from "./roster_steps.ts";
 import { type ComparedSettings, comparedSettings } from "./settings.ts";
 import { openAttempts } from "./source_steps.ts";
 
@@ -20,7 +20,7 @@ export const ANSWER_MS = 1000;
 export const PATIENCE_MS = 3000;
 
 /** What a node says about its shard. */
-export interface ShardReport extends ShardFacts {
+export interface ShardReport extends ShardMetadata {
   readonly isLeader: boolean;
   /** Whether the node has applied an entry of the present term. */
   readonly isCurrent: boolean;

@@ -36,7 +36,8 @@ export function routeOfRequest(shards: ShardTable, words: readonly Bytes[]): Rou
   let request = argv;
   let command = resolve(request);
   if (!(command instanceof ErrorReply) && command.name === "idempotent") {
-    command = resolve(request = argv.slice(3));
+    request = argv.slice(3);
+    command = resolve(request);
   }
   return command instanceof ErrorReply ? undefined : routeIn(shards, command, request);
 }

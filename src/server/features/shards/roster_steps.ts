@@ -67,7 +67,7 @@ export interface Inheritance extends RosterCopy, SharedDefinitions {
 }
 
 /** The committed state that a leader reports about its shard. */
-export interface ShardFacts {
+export interface ShardMetadata {
   readonly id: ShardId;
   readonly nodes: ShardNodes;
   readonly claims: readonly SlotRun[];
@@ -91,7 +91,7 @@ export function rosterCopyOf({ tenants, settings }: Metadata): RosterCopy {
  */
 export function hintsFrom(
   state: ShardState,
-  { id, nodes, claims }: Omit<ShardFacts, "attempts">,
+  { id, nodes, claims }: Omit<ShardMetadata, "attempts">,
 ): Partial<ShardState> {
   const known = state.nodes[id];
   const isSame = known !== undefined && known.term === nodes.term &&
@@ -308,11 +308,11 @@ export const ROSTER_STEPS = {
 
   define: setDefinitions,
 
-  learn(context: DataContext, facts: ShardFacts): Reply {
+  learn(context: DataContext, metadata: ShardMetadata): Reply {
     const { shards } = context.ops;
-    if (!isInRoster(shards.state, facts.id) || facts.id === shards.state.self) return OK;
-    shards.update(hintsFrom(shards.state, facts));
-    discardAbandoned(context, facts.id, facts.attempts);
+    if (!isInRoster(shards.state, metadata.id) || metadata.id === shards.state.self) return OK;
+    shards.update(hintsFrom(shards.state, metadata));
+    discardAbandoned(context, metadata.id, metadata.attempts);
     return OK;
   },
 

@@ -130,7 +130,8 @@ export class Shards implements ShardsView {
 
   /** Entries or a snapshot were applied. */
   applied(): void {
-    const [before, { state }] = [this.#seen, this.table];
+    const before = this.#seen;
+    const { state } = this.table;
     if (state === before) return;
     this.#seen = state;
     if (state.runs !== before.runs && state.self !== "") this.gate.slotsChanged(before);

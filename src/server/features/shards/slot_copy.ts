@@ -144,7 +144,8 @@ export class SlotCopy implements RawObserver {
     if (stale === undefined) {
       if (before !== undefined && this.#isUnscanned(db, before)) return;
       if (before !== undefined) addCount(this.counts, db, -1, before.expireAtMs !== NO_EXPIRY);
-      this.#stale.set(idOf(db, key), stale = { db, key, ranges: isWhole ? undefined : new Map() });
+      stale = { db, key, ranges: isWhole ? undefined : new Map() };
+      this.#stale.set(idOf(db, key), stale);
       this.#weight += weightOf(key);
     }
     if (isWhole) this.#forgetRanges(stale);
@@ -169,7 +170,8 @@ export class SlotCopy implements RawObserver {
   /** Queues keys that the target reports as missing: `db, key, …`. */
   resend(missing: readonly Bytes[]): void {
     for (let at = 0; at < missing.length; at += 2) {
-      const [db, key] = [Number(missing[at]), missing[at + 1]];
+      const db = Number(missing[at]);
+      const key = missing[at + 1];
       this.willChange(db, key, this.#ops.raw.find(db, key), true);
       this.isDrained = false;
     }
@@ -217,7 +219,8 @@ export class SlotCopy implements RawObserver {
       }
       if (next !== 0) return void this.#unscanned.set(db, next);
       this.#unscanned.delete(db);
-      if ((count -= found.reduce((sum, { key }) => sum + weightOf(key), 1)) <= 0) return;
+      count -= found.reduce((sum, { key }) => sum + weightOf(key), 1);
+      if (count <= 0) return;
     }
   }
 

@@ -41,7 +41,8 @@ export class TenantStatistics {
   #countsOf(name: string): CallCounts {
     let counts = this.commands.get(name);
     if (counts === undefined) {
-      this.commands.set(name, counts = { calls: 0, totalMs: 0, rejected: 0, failed: 0 });
+      counts = { calls: 0, totalMs: 0, rejected: 0, failed: 0 };
+      this.commands.set(name, counts);
     }
     return counts;
   }

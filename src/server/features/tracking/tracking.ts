@@ -226,7 +226,8 @@ export class Tracking implements TouchListener {
   touched(kind: TouchKind, db: number, name: Bytes): void {
     if (kind === "swap" || kind === "flush" || isSignalOnly(kind)) return;
     const key = scopedName(tenantOf(db), name);
-    const [isNew, by] = [!this.#changed.has(key), this.#changed.get(key)];
+    const isNew = !this.#changed.has(key);
+    const by = this.#changed.get(key);
     const readers = this.#invalidate(key, this.#current);
     // A script may change one key a million times.
     if (!isNew && by === this.#current && readers === undefined) return;
